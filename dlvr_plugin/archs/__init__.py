@@ -8,6 +8,7 @@ from dlvr_plugin.archs.loss_net_arch import JointPass, LossNetT
 from dlvr_plugin.archs.rrn_arch import RRN
 from dlvr_plugin.archs.spandrel_net import SpandrelNet
 from dlvr_plugin.archs.spec import ArchSpec, NetworkSpec, register_spec, spec_of
+from dlvr_plugin.archs.steadynet_arch import SteadyNet
 from dlvr_plugin.archs.stfan_arch import STFAN
 from dlvr_plugin.archs.strcnn_arch import STRCNN
 
@@ -23,6 +24,7 @@ __all__ = [
     'LossNetT',
     'NetworkSpec',
     'SpandrelNet',
+    'SteadyNet',
     'register_spec',
     'spec_of',
 ]

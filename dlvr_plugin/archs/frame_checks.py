@@ -34,8 +34,8 @@ def check_frames(
         raise InvalidValueError(f'{network} takes {_LAYOUTS[dims]}, got {frames.dim()} dimensions: {shape}.')
     if shape[-3] != channels:
         raise InvalidValueError(
-            f'{network} takes frames of {channels} channels, got {shape[-3]}: {shape}. Set num_in_ch, or change the '
-            'frames.'
+            f'{network} takes frames of {channels} channels, got {shape[-3]}: {shape}. Set num_in_ch where the '
+            'network has it, or change the frames.'
         )
     if min(shape[-2:]) < smallest:
         raise InvalidValueError(

@@ -17,6 +17,7 @@ GENERATORS = {
     'FRNet as TensorFlow': {'type': 'FRNet', 'num_feat': 4, 'num_block': 1, 'tf_semantics': True},
     'RRN': {'type': 'RRN', 'num_feat': 4, 'num_block': 1},
     'RRN of published weights': {'type': 'RRN', 'num_feat': 4, 'num_block': 1, 'upscale': 2, 'value_range': 255},
+    'SteadyNet': {'type': 'SteadyNet', 'num_feat': 4, 'num_block': 1},
     'STFAN': {'type': 'STFAN', 'num_feat': 4, 'detach': False},
     'STRCNN': {'type': 'STRCNN', 'num_feat': 4, 'num_block': 1},
     'STRCNN as ESTRNN': {'type': 'STRCNN', 'num_feat': 4, 'num_block': 1, 'border': 'kept'},
@@ -88,6 +89,8 @@ def test_gradients_against_finite_differences(name):
     assert all(gradient.abs().max() > 0 for gradient in gradients)
     for _ in range(3):
         directions = [torch.randn_like(each) * each.detach().abs().mean() for each in inputs]
+        if name == 'SteadyNet':  # whose flow follows the input, and passes no gradient
+            directions[0].zero_()
         expected = sum((one * other).sum() for one, other in zip(gradients, directions, strict=True))
         values = []
         for step in (1e-7, -1e-7):
@@ -122,7 +125,7 @@ def test_a_sample_of_a_batch_does_not_depend_on_the_others(name):
 
 
 @torch.no_grad()
-@pytest.mark.parametrize('name', GENERATORS)
+@pytest.mark.parametrize('name', [name for name in GENERATORS if name != 'SteadyNet'])  # which takes RGB alone
 def test_other_channels(name):
     net, spec, arch = build(name, num_in_ch=1)
     assert net(torch.rand(shape_of(spec, (9, 9), channels=1))).shape[-3] == 1

@@ -1,0 +1,60 @@
+"""Dense optical flow without weights, in operators that every device and ONNX have."""
+
+import torch
+import torch.nn.functional as F
+from torch import Tensor
+
+from dlvr_plugin.core.warping import warp
+
+_NUM_LEVELS = 4  # each finds about a pixel of its own size
+_DAMPING = 3e-5  # squared gradient below which a window keeps the flow of the coarser level
+
+
+@torch.no_grad()
+def estimate_flow(frames: Tensor, previous: Tensor) -> Tensor:
+    """Return the flow with which ``warp`` lays the previous frames onto these; it follows up to about 10 pixels.
+
+    Args:
+        frames: Frames (B, C, h, w) in [0, 1], of any size.
+        previous: Those before them.
+
+    Returns:
+        (B, 2, h, w) in pixels, float32, without a gradient.
+
+    Source: Lucas and Kanade, An iterative image registration technique (1981), from coarse to fine.
+    """
+    with torch.autocast(frames.device.type, enabled=False):
+        pyramid = [torch.stack((frames.float().mean(1), previous.float().mean(1)), dim=1)]  # pairs of grey frames
+        for _ in range(_NUM_LEVELS - 1):
+            pyramid.append(_halve(pyramid[-1]))
+        flow = torch.zeros_like(pyramid[-1])
+        for level, pair in enumerate(reversed(pyramid)):
+            flow = _refine(pair, 2 * _double(flow, like=pair) if level else flow)
+        return _refine(pyramid[0], flow)
+
+
+def _refine(pair: Tensor, flow: Tensor) -> Tensor:
+    """Return for each window the one flow that explains it best, with the frames linearised at a flow."""
+    frame, warped = pair[:, :1], warp(pair[:, 1:], flow)
+    both = F.pad(frame + warped, (1, 1, 1, 1), mode='replicate')
+    dx, dy = (both[:, :, 1:-1, 2:] - both[:, :, 1:-1, :-2]) / 4, (both[:, :, 2:, 1:-1] - both[:, :, :-2, 1:-1]) / 4
+    u, v = flow[:, :1], flow[:, 1:]
+    change = frame - warped + dx * u + dy * v
+    sums = dx * dx + _DAMPING, dx * dy, dy * dy + _DAMPING, dx * change + _DAMPING * u, dy * change + _DAMPING * v
+    xx, xy, yy, xt, yt = _blur(_halve(torch.cat(sums, dim=1)), (1, 2, 2, 2, 1)).split(1, dim=1)
+    return _double(torch.cat((yy * xt - xy * yt, xx * yt - xy * xt), dim=1) / (xx * yy - xy * xy), like=pair)
+
+
+def _halve(maps: Tensor) -> Tensor:
+    return _blur(maps, (1, 3, 3, 1), stride=2)
+
+
+def _double(maps: Tensor, *, like: Tensor) -> Tensor:
+    return F.interpolate(maps, scale_factor=2.0, mode='bilinear')[:, :, : like.shape[2], : like.shape[3]]
+
+
+def _blur(maps: Tensor, taps: tuple[int, ...], stride: int = 1) -> Tensor:
+    channels, total = int(maps.shape[1]), sum(taps) ** 2
+    kernel = torch.tensor([[[[a * b / total for a in taps] for b in taps]]] * channels, device=maps.device)
+    padded = F.pad(maps, ((len(taps) - 1) // 2, len(taps) // 2) * 2, mode='replicate')
+    return F.conv2d(padded, kernel, stride=stride, groups=channels)
