@@ -60,7 +60,9 @@ class RRN(nn.Module):
         MediaTek's challenge on real-time video super-resolution (MAI 2022).
     """
 
-    spec = ArchSpec(takes='clip', gives='clip', scale='upscale', is_recurrent=True, step='step')
+    spec = ArchSpec(
+        takes='clip', gives='clip', scale='upscale', is_recurrent=True, step='step', first_state='first_state'
+    )
 
     def __init__(
         self,
@@ -80,6 +82,10 @@ class RRN(nn.Module):
         self.conv_last = nn.Conv2d(num_feat, num_in_ch * upscale**2, 3, 1, 1)
         self.conv_hidden = nn.Conv2d(num_feat, num_feat, 3, 1, 1)
 
+    def first_state(self, frame: Tensor) -> RRNState:
+        """Return the state before the first frame (B, C, h, w) of a clip, which stands for the one before it."""
+        return RRNState(frame, torch.zeros_like(frame[:, :1]).repeat(1, self.num_feat, 1, 1))
+
     def step(self, frame: Tensor, state: RRNState | None = None) -> tuple[Tensor, RRNState]:
         """Restore the next frame of a clip.
 
@@ -96,7 +102,7 @@ class RRN(nn.Module):
         check_frames('RRN', frame, dims=4, channels=self.num_in_ch)
         hidden_shape = (len(frame), self.num_feat, *frame.shape[-2:])
         if state is None:
-            state = RRNState(frame, frame.new_zeros(hidden_shape))
+            state = self.first_state(frame)
         else:
             check_state('RRN', state._asdict(), {'frame': frame.shape, 'hidden': hidden_shape})
         both = torch.cat((state.frame, frame), dim=1) * self.value_range

@@ -1,7 +1,7 @@
 """A graph in ONNX Runtime against the network in torch: a file gets its name when both give the same."""
 
+from collections.abc import Callable, Sequence
 from types import ModuleType
-from typing import Any
 
 import numpy as np
 import torch
@@ -60,12 +60,16 @@ def check_graph(step: OnnxStep, graph: bytes, sizes: list[Size]) -> float:
     options = onnxruntime.SessionOptions()
     options.log_severity_level = 4  # what fails is told below
     session = onnxruntime.InferenceSession(graph, options, providers=['CPUExecutionProvider'])
+
+    def run(inputs: Sequence[np.ndarray]) -> Sequence[np.ndarray]:
+        return list(session.run(None, dict(zip(step.input_names, inputs, strict=True))))
+
     largest = 0.0
     for index, (height, width) in enumerate(sizes):
         hint = 'Name the size of your frames with --size HEIGHTxWIDTH.' if index else 'It cannot be exported.'
         where = f'{step.spec.arch} as an ONNX graph, frames of {height}x{width}'
         try:
-            difference = _difference(step, session, (height, width))
+            difference = difference_of_graph(step, run, (height, width))
         except Exception as error:  # ONNX Runtime raises several kinds, all for a graph that does not hold
             raise CheckpointError(f'{where}: ONNX Runtime fails ({str(error)[:200]}). {hint}') from error
         if not difference <= LARGEST_DIFFERENCE:
@@ -78,8 +82,10 @@ def check_graph(step: OnnxStep, graph: bytes, sizes: list[Size]) -> float:
 
 
 @torch.no_grad()
-def _difference(step: OnnxStep, session: Any, size: Size) -> float:
-    """Return the largest difference of restored frames, infinity where the sizes differ."""
+def difference_of_graph(
+    step: OnnxStep, run: Callable[[Sequence[np.ndarray]], Sequence[np.ndarray]], size: Size
+) -> float:
+    """Return how far the frames that ``run`` restores are from PyTorch's at most, infinity where sizes differ."""
     frames, state = step.random_frames(size), [each.numpy() for each in step.zero_state(size)]
     expected_state, largest = None, 0.0
     for index in range(_NUM_STEPS if state else 1):
@@ -90,8 +96,7 @@ def _difference(step: OnnxStep, session: Any, size: Size) -> float:
             expected, expected_state = step.first_step(frames)
         else:
             expected, *expected_state = step(frames, *expected_state)
-        inputs = dict(zip(step.input_names, (frames.numpy(), *state), strict=True))
-        restored, *state = session.run(None, inputs)
+        restored, *state = run([frames.numpy(), *state])
         if restored.shape != tuple(expected.shape):
             return float('inf')
         largest = float(np.maximum(largest, np.abs(restored - expected.numpy()).max()))  # keeps what is no number

@@ -98,7 +98,8 @@ class OnnxStep(nn.Module):
             return self.net(inputs)
         if self.spec.first_state is not None:
             first = getattr(self.net, self.spec.first_state)(inputs)
-            is_first = ~torch.cat([each.flatten() for each in state]).any()
+            # Not by any(), which in a graph rounds to whole numbers first.
+            is_first = torch.stack([each.abs().max() for each in state]).max() == 0
             state = tuple(torch.where(is_first, one, other) for one, other in zip(first, state, strict=True))
         restored, after = getattr(self.net, str(self.spec.step))(inputs, self.state_type(*state))
         return (restored, *after)

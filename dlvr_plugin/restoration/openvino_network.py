@@ -9,9 +9,8 @@ from torch import Tensor
 
 from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.restoration.load_model import LoadedGenerator
+from dlvr_plugin.restoration.onnx_check import LARGEST_DIFFERENCE, difference_of_graph
 from dlvr_plugin.restoration.onnx_graph import OnnxStep, Size, build_graph
-
-_LARGEST_DIFFERENCE = 1e-4  # from PyTorch; a step of 8 bits is 4e-3
 
 
 def is_installed() -> bool:
@@ -73,13 +72,8 @@ class OpenVinoNetwork:
     def _compare(self) -> None:
         """Demand the frames that PyTorch gives, also of a size that the graph was not made with."""
         for size in (self._step.traced_at(), self._step.other_size()):
-            frames = self._step.random_frames(size)
-            inputs = frames, *self._step.zero_state(size)
-            with torch.no_grad():
-                expected = self._step(*inputs)
-            expected = expected if isinstance(expected, Tensor) else expected[0]
-            found = self._run(*inputs)[0]
-            if found.shape != expected.shape or not (found - expected).abs().max() <= _LARGEST_DIFFERENCE:
+            difference = difference_of_graph(self._step, lambda inputs: self._request.infer(inputs).to_tuple(), size)
+            if not difference <= LARGEST_DIFFERENCE:
                 raise UserError(f'{self._step.spec.arch} gives other frames by OpenVINO than by PyTorch.')
 
 

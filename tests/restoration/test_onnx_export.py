@@ -26,6 +26,7 @@ FAST = {
     'EDSR': {'type': 'EDSR', **IMAGE, 'upscale': 2},
     'RRDBNet': {**RRDB, 'scale': 2},
     **{name: GENERATORS[name] for name in ('EnhanceNet', 'DBN', 'STFAN', 'STRCNN', 'FRNet', 'FRNet as TensorFlow')},
+    **{name: GENERATORS[name] for name in ('RRN', 'SteadyNet')},
 }
 SLOW = {
     'EDVR': EDVR,
@@ -97,6 +98,8 @@ def test_restores_as_torch_does(tmp_path, name):
     spec, session = spec_of(network), open_graph(tmp_path / 'net.onnx')
     for size in sizes:
         clip = torch.rand(3, 3, *(spec.padded(side) for side in size))
+        if name == 'SteadyNet':  # between frames that have nothing in common, rounding decides its flow
+            clip = torch.stack([clip[0].roll(index, -1) for index in range(3)])
         expected = restore_in_torch(net, spec, clip).numpy()
         found = restore_in_onnx(session, clip)
         assert found.shape == expected.shape

@@ -8,7 +8,7 @@ import torch
 
 from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.restoration import openvino_network
-from dlvr_plugin.restoration.engine import Engine, EngineOptions
+from dlvr_plugin.restoration.engine import Engine, EngineOptions, to_tensor
 from dlvr_plugin.restoration.onnx_graph import OnnxStep
 from dlvr_plugin.restoration.scene_parts import ScenePart
 from tests.helpers import REPOSITORY
@@ -27,11 +27,14 @@ def test_single_frames_of_any_size():
 
 
 @torch.no_grad()
-def test_a_recurrent_network_keeps_its_state():
-    generator = tiny_generator('FRNet')
+@pytest.mark.parametrize('name', ['FRNet', 'RRN', 'SteadyNet'])
+def test_a_recurrent_network_keeps_its_state(name):
+    """Also after frames that are dark or black, whose state may look like that of a beginning."""
+    generator = tiny_generator(name)
     found, step = openvino_network.make(generator), getattr(generator.net, generator.spec.step)
     state = expected_state = None
-    for frame in torch.rand(4, 1, 3, 16, 24):
+    for image, light in zip(moving_images(4), (1, 0.9, 0, 1), strict=True):
+        frame = light * to_tensor(image)
         restored, state = found.step(frame, state)
         expected, expected_state = step(frame, expected_state)
         torch.testing.assert_close(restored, expected, rtol=0, atol=1e-4)

@@ -17,6 +17,8 @@ NETWORKS: dict[str, dict[str, Any]] = {
     | {'num_reconstruct_block': 1},
     'BasicVSR': {'type': 'BasicVSR', 'num_feat': 4, 'num_block': 1},
     'FRNet': {'type': 'FRNet', 'num_feat': 8, 'num_block': 1},
+    'RRN': {'type': 'RRN', 'num_feat': 4, 'num_block': 1},
+    'SteadyNet': {'type': 'SteadyNet', 'num_feat': 4, 'num_block': 1},
     'STRCNN': {'type': 'STRCNN', 'num_feat': 4, 'num_block': 1},
     'SRVGGNetCompact': {'type': 'SRVGGNetCompact', 'num_feat': 4, 'num_conv': 1},
 }
