@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 import torch
 from torch import Tensor
 
+from dlvr_plugin.archs.spandrel_net import SpandrelNet
 from dlvr_plugin.archs.spec import find_arch
 from dlvr_plugin.core.checkpoints import check_weights, read_checkpoint, weights_in
 from dlvr_plugin.core.choices import Original
@@ -230,10 +231,40 @@ def _read_keras_rrn(path: Path) -> dict[str, Tensor]:
     return weights
 
 
+def _convert_rrdbnet(path: Path) -> Converted:
+    """Give weights the names of ESRGAN's first release, which spandrel has, too."""
+    net = SpandrelNet(path=str(path))
+    if net.network_spec.arch != 'ESRGAN':
+        raise CheckpointError(f'{path} holds {net.network_spec.arch}, not the network of ESRGAN.')
+    return Converted({'type': 'SpandrelNet', 'path': str(path)}, dict(net.state_dict()))
+
+
+def _convert_esrgan(path: Path) -> Converted:
+    old = _convert_rrdbnet(path).weights
+    num_feat, num_in_ch = old['model.0.weight'].shape[:2]
+    network = {
+        'type': 'RRDBNet',
+        'num_in_ch': 3,
+        'num_out_ch': 3,
+        'scale': {12: 2, 48: 1}.get(num_in_ch, 4),  # for less than x4, pixels are folded into channels first
+        'num_feat': num_feat,
+        'num_block': _count(old, r'model\.1\.sub\.(\d+)\.RDB'),
+    }
+    wanted = _wanted(network)
+    if [each.shape for each in old.values()] != [each.shape for each in wanted.values()]:
+        raise CheckpointError(
+            f'{path} holds a form of ESRGAN that RRDBNet does not have, such as another scale. Use the file as it is: '
+            'with --model, or as the path of a SpandrelNet.'
+        )
+    return Converted(network, dict(zip(wanted, old.values(), strict=True)))  # both have their layers in one order
+
+
 _CONVERSIONS: dict[Original, Callable[[Path], Converted]] = {
     'TecoGAN-PyTorch': _convert_tecogan_pytorch,
     'TecoGAN-TensorFlow': _convert_tecogan_tensorflow,
     'STFAN': _convert_stfan,
     'EDVR': _convert_edvr,
     'RRN': _convert_rrn,
+    'ESRGAN': _convert_esrgan,
+    'RRDBNet': _convert_rrdbnet,
 }

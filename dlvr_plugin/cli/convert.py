@@ -20,7 +20,11 @@ def add_parser(groups: Any) -> None:
         description='Make a checkpoint (.pth) of published weights: names, layout and order of colours as the network '
         'here has them, and the options that build it. Nothing in the file is executed.',
     )
-    parser.add_argument('original', choices=get_args(Original), help='whose weights they are')
+    parser.add_argument(
+        'original',
+        choices=get_args(Original),
+        help="whose weights they are; ESRGAN's old names become those of RRDBNet, and the other way round",
+    )
     parser.add_argument(
         'file', type=Path, help='file with the weights; for TensorFlow the .index file, with its .data file beside it'
     )
@@ -43,7 +47,9 @@ def run(args: argparse.Namespace) -> None:
     network, weights = convert(args.original, args.file)
     spec = spec_of(network)
     options = {'name': args.original, 'scale': spec.scale if spec else 1, 'network_g': network}
-    content = {'params': weights, DESCRIPTION: describe_network(options, 'net_g')}
+    content: dict[str, Any] = {'params': weights, DESCRIPTION: describe_network(options, 'net_g')}
+    if 'path' in network:  # known by its weights alone, and programs that want these names take nothing beside them
+        content, network = weights, {**network, 'path': str(args.target)}
     make_folder(args.target.parent)
     write_atomic(args.target, checkpoint_bytes(content))
     count = sum(value.numel() for value in weights.values())

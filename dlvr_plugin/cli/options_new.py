@@ -54,6 +54,7 @@ def add_parser(commands: Any) -> None:
     )
     parser.add_argument(
         '--finetune',
+        '--model',
         type=input_path,
         metavar='FILE',
         help='checkpoint of a network to train on in the discriminative space, instead of a new one',

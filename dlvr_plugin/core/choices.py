@@ -30,4 +30,5 @@ NanPolicy = Literal['error', 'leave-out']  # where a value is not a number; its 
 Codec = Literal['raw', 'png']  # how an LMDB holds frames
 GeneratorType = Literal['image', 'sliding_window', 'recurrent']  # of a frame, a window for its middle, a whole clip
 ImageFormat = Literal['png', 'jpg', 'webp']  # of the pictures of a report
-Original = Literal['TecoGAN-PyTorch', 'TecoGAN-TensorFlow', 'STFAN', 'EDVR', 'RRN']  # whose weights are converted
+# Whose weights are converted.
+Original = Literal['TecoGAN-PyTorch', 'TecoGAN-TensorFlow', 'STFAN', 'EDVR', 'RRN', 'ESRGAN', 'RRDBNet']

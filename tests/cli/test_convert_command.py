@@ -3,6 +3,8 @@
 import pytest
 import torch
 import yaml
+from basicsr.archs.rrdbnet_arch import RRDBNet
+from spandrel.architectures.ESRGAN import ESRGAN
 
 from dlvr_plugin.archs import FRNet
 from dlvr_plugin.cli.main import main
@@ -77,3 +79,22 @@ def test_the_folder_of_the_target_is_made_for_what_can_be_converted(tmp_path):
     torch.save(FRNet().state_dict(), path)
     assert main(['convert', 'TecoGAN-PyTorch', str(path), str(target)]) == 0
     assert target.is_file()
+
+
+@torch.no_grad()
+@pytest.mark.parametrize('scale', [1, 2, 4])
+def test_names_of_esrgan_both_ways(tmp_path, scale):
+    net, frame = RRDBNet(3, 3, scale, num_feat=8, num_block=2), torch.rand(1, 3, 8, 12)
+    new, old, again = (tmp_path / f'{name}.pth' for name in ('new', 'old', 'again'))
+    torch.save({'params_ema': net.state_dict()}, new)
+    assert main(['convert', 'RRDBNet', str(new), str(old)]) == 0
+    assert {'model.0.weight', 'model.1.sub.1.RDB3.conv5.0.bias', 'model.10.bias'} < torch.load(old).keys()
+    torch.testing.assert_close(load_generator(old).net(frame), net(frame))
+    assert main(['convert', 'ESRGAN', str(old), str(again)]) == 0
+    torch.testing.assert_close(load_generator(again).net.state_dict(), net.state_dict(), rtol=0, atol=0)
+
+
+def test_an_esrgan_that_is_no_rrdbnet(tmp_path, host_log):
+    torch.save(ESRGAN(num_filters=8, num_blocks=1, scale=8).state_dict(), tmp_path / 'x8.pth')
+    assert main(['convert', 'ESRGAN', str(tmp_path / 'x8.pth'), str(tmp_path / 'new.pth')]) == 1
+    assert 'SpandrelNet' in host_log[-1]
