@@ -7,6 +7,7 @@ from dlvr_plugin.losses.huber_loss import HuberLoss, huber, huber_loss
 from dlvr_plugin.losses.lpips_loss import LPIPSLoss
 from dlvr_plugin.losses.random_shift import shift_at_random
 from dlvr_plugin.losses.sequence_loss import SequenceLoss, add_up, sequence_loss
+from dlvr_plugin.losses.warping_loss import WarpingLoss
 
 __all__ = [
     'DiscriminativeSpaceLoss',
@@ -15,6 +16,7 @@ __all__ = [
     'HuberLoss',
     'LPIPSLoss',
     'SequenceLoss',
+    'WarpingLoss',
     'add_up',
     'content_matching',
     'discriminator_lead',

@@ -9,11 +9,12 @@ from basicsr.utils.registry import ARCH_REGISTRY, DATASET_REGISTRY, LOSS_REGISTR
 from torch.optim import Adam, AdamW
 
 from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, OnResume, Range, Refused
+from dlvr_plugin.core.muon import Muon
 from dlvr_plugin.core.typed_values import one_of
 from dlvr_plugin.options.declare import BUILT, section_of
 from dlvr_plugin.options.sections import Option, Section, Variants, section
 
-OPTIMIZERS = {'Adam': Adam, 'AdamW': AdamW}
+OPTIMIZERS = {'Adam': Adam, 'AdamW': AdamW, 'Muon': Muon}
 
 IMAGE_ARGUMENTS = ('img', 'img2', 'previous_img', 'previous_img2')
 """What the functions of metrics are called with beside their options."""
@@ -48,6 +49,7 @@ _BETA = Annotated[float, Range(minimum=0, below=1)]
 _OPTIMIZER_TYPES: dict[str, tuple[Any, str]] = {
     'lr': (_RATE, 'learning rate'),
     'betas': (tuple[_BETA, _BETA], 'decay of the means of gradient and squared gradient'),
+    'momentum': (_BETA, 'decay of the mean of gradients'),
     'eps': (_RATE, 'added to the denominator'),
     'weight_decay': (_RATE, 'of AdamW decoupled from the gradient'),
     'amsgrad': (bool, 'whether to use the largest squared gradient so far'),
@@ -126,6 +128,7 @@ def optimizers() -> Variants:
                 on_resume=_OTHER_STATE if key == 'amsgrad' else None,
             )
             for key, (value_type, doc) in _OPTIMIZER_TYPES.items()
+            if key == 'lr' or key in defaults
         }
         sections[name] = Section(options)
     return Variants('optimizer', sections, 'class of the optimizer', on_resume=_OTHER_STATE)

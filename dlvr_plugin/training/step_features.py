@@ -4,6 +4,7 @@ These are no repairs: the numbers are the framework's, up to rounding. Training 
 """
 
 import functools
+import inspect
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
@@ -21,14 +22,14 @@ from dlvr_plugin.options.registered import OPTIMIZERS
 
 
 def get_optimizer(self: BaseModel, optim_type: str, params: Iterable[Any], lr: float, **kwargs: Any) -> Optimizer:
-    """Build an Adam or AdamW, fused into one kernel unless the options say otherwise.
+    """Build an optimizer, fused into one kernel where it can be, unless the options say otherwise.
 
     Raises:
         InvalidValueError: Another type.
     """
     if optim_type not in OPTIMIZERS:
         raise InvalidValueError(f'The type of an optimizer must be one of {", ".join(OPTIMIZERS)}, got {optim_type!r}.')
-    if not kwargs.get('foreach'):
+    if 'fused' in inspect.signature(OPTIMIZERS[optim_type]).parameters and not kwargs.get('foreach'):
         kwargs.setdefault('fused', True)
     return OPTIMIZERS[optim_type](params, lr=lr, **kwargs)
 

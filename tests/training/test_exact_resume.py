@@ -68,7 +68,13 @@ def adversarial(opt):
     opt['train'].update(ema_decay=0.9, accum_iter=2, grad_clip_t=0.1)
 
 
-CASES = [validated, degraded, accumulated, in_bf16, in_fp16, stock, adversarial]
+def recurrent(opt):
+    """RRN learns by Muon, with the warping loss beside those of T."""
+    opt.update(host_model='VideoRecurrentModel', network_g={'type': 'RRN', 'num_feat': 4, 'num_block': 1})
+    opt['train'].update(optim_g={'type': 'Muon', 'lr': 1e-3}, perceptual_opt={'type': 'WarpingLoss'})
+
+
+CASES = [validated, degraded, accumulated, in_bf16, in_fp16, stock, adversarial, recurrent]
 
 
 def run(opt, tmp_path, *flags):
