@@ -13,7 +13,7 @@ from torch import Tensor, nn
 from dlvr_plugin.archs.frame_checks import check_frames, check_state
 from dlvr_plugin.archs.recurrence import restore_by_steps
 from dlvr_plugin.archs.spec import ArchSpec
-from dlvr_plugin.core.declarations import BLOCKS, CHANNELS, check_arguments
+from dlvr_plugin.core.declarations import BLOCKS, CHANNELS, NOT_NEGATIVE, check_arguments
 from dlvr_plugin.core.lucas_kanade import estimate_flow
 from dlvr_plugin.core.warping import warp
 
@@ -57,6 +57,8 @@ class SteadyNet(nn.Module):
     Args:
         num_feat: Channels of the features.
         num_block: Residual blocks.
+        burn_in: In training, all samples of a batch but the first begin with the state that so many frames leave, their
+            own played back and forth without a gradient. It keeps detail from piling up in long scenes.
 
     Raises:
         InvalidValueError: A value out of range. InvalidTypeError: of the wrong type.
@@ -66,9 +68,16 @@ class SteadyNet(nn.Module):
 
     spec = ArchSpec(takes='clip', gives='clip', scale=4, is_recurrent=True, step='step', first_state='first_state')
 
-    def __init__(self, *, num_feat: Annotated[int, CHANNELS] = 32, num_block: Annotated[int, BLOCKS] = 5) -> None:
+    def __init__(
+        self,
+        *,
+        num_feat: Annotated[int, CHANNELS] = 32,
+        num_block: Annotated[int, BLOCKS] = 5,
+        burn_in: Annotated[int, NOT_NEGATIVE] = 0,
+    ) -> None:
         check_arguments(SteadyNet, locals())
         super().__init__()
+        self.burn_in = burn_in
         self.conv_first = nn.Conv2d(2 * 3 + sum(_FOLDED), num_feat, 3, 1, 1, bias=False)
         self.blocks = nn.Sequential(*(_ResidualBlock(num_feat) for _ in range(num_block)))
         self.conv_last = nn.Conv2d(num_feat, 1 + sum(_FOLDED), 3, 1, 1, bias=False)
@@ -119,7 +128,17 @@ class SteadyNet(nn.Module):
     def forward(self, clip: Tensor) -> Tensor:
         """Restore a clip step by step: (B, T, 3, h, w) -> (B, T, 3, 4h, 4w); see ``step``."""
         check_frames('SteadyNet', clip, dims=5, channels=3)
-        return restore_by_steps(self.step, clip.unbind(1))
+        state = self._burnt_in(clip) if self.training and self.burn_in and len(clip) > 1 else None
+        return restore_by_steps(self.step, clip.unbind(1), state)
+
+    @torch.no_grad()
+    def _burnt_in(self, clip: Tensor) -> SteadyState:
+        there_and_back = [*range(clip.shape[1]), *range(clip.shape[1] - 2, 0, -1)]
+        state = None
+        for time in range(-self.burn_in, 0):
+            _, state = self.step(clip[1:, there_and_back[time % len(there_and_back)]], state)
+        assert state is not None
+        return SteadyState(*map(torch.cat, zip(self.first_state(clip[:1, 0]), state, strict=True)))
 
 
 def _enlarge(planes: Tensor, factor: int) -> Tensor:

@@ -104,6 +104,13 @@ def test_gradients_against_finite_differences(name):
 
 
 @torch.no_grad()
+def test_a_burn_in_is_a_longer_clip_in_training_alone():
+    net, clips = build('SteadyNet', burn_in=5).net, torch.rand(2, 1, 3, 9, 9) + 0.1 * torch.rand(2, 3, 3, 9, 9)
+    expected = net(clips[:1]), net(clips[:, [1, 0, 1, 2, 1, 0, 1, 2]])[1:, 5:]
+    torch.testing.assert_close(net.train()(clips), torch.cat(expected))
+
+
+@torch.no_grad()
 @pytest.mark.parametrize('name', GENERATORS)
 def test_specs_say_what_networks_take(name):
     net, spec, arch = build(name)

@@ -1,0 +1,39 @@
+# yaml-language-server: $schema=../../schema.json
+# Test the small SteadyNet (x4) of options/train/small on Vid4, or on any folder of clips; its low-quality frames are made of the ground truth.
+name: test_SteadyNet_small
+model_type: VideoRecurrentModel
+scale: 4
+num_gpu: auto
+manual_seed: 0
+
+datasets:
+  test:
+    name: clips
+    type: ClipTestDataset
+    dataroot_gt: datasets/Vid4/GT
+    degradation: BI
+    num_frame: -1  # whole clips
+
+network_g:
+  type: SteadyNet
+
+path:
+  pretrain_network_g: experiments/train_SteadyNet_small_DiscriminativeSpace/models/net_g_latest.pth
+  param_key_g: params_ema
+  strict_load_g: true
+
+val:
+  save_img: true
+  suffix: ~
+  skip_frames: 2
+  metrics:
+    psnr:
+      type: calculate_psnr_fast
+      crop_border: 8
+      test_y_channel: false
+    ssim:
+      type: calculate_ssim_fast
+      crop_border: 8
+      test_y_channel: false
+    tof:
+      type: calculate_tof
