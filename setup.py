@@ -61,6 +61,7 @@ setup(
     ],
     packages=find_packages(include=['dlvr_plugin', 'dlvr_plugin.*']),
     package_data={
+        'dlvr_plugin.losses': ['*.safetensors'],
         'dlvr_plugin.training': ['templates/*'],
         'dlvr_plugin.report': ['page/*'],
         'dlvr_plugin.restoration': ['bundled/*.safetensors', 'templates/*'],

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
+from pathlib import Path
 from typing import Annotated, Any
 
 from basicsr.utils import get_root_logger
@@ -10,18 +11,23 @@ from torch import Tensor, nn
 
 from dlvr_plugin.core.checkpoints import load_weights
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, FieldsOf, check_arguments
+from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.losses.feature_matching import FeatureMatching, total_loss
 from dlvr_plugin.losses.random_shift import shift_at_random
+
+_BUNDLED_T = Path(__file__).with_name('bundled_t.safetensors')
+_BUNDLED_NETWORK = {'type': 'LossNetT', 'num_feat_classifier': 64}
 
 
 @LOSS_REGISTRY.register()
 class DiscriminativeSpaceLoss(nn.Module):
-    """Content and relation matching for ``perceptual_opt`` of any model, with a frozen T from a file.
+    """Content and relation matching for ``perceptual_opt`` of any model, with a frozen, trained T.
 
     T normalises by its running statistics and is never updated.
 
     Args:
-        path: Checkpoint of T (``net_t_*.pth``).
+        path: Checkpoint of T (``net_t_*.pth``); None for the one that comes with this package, which learned on
+            photographs, x4.
         param_key: Key of the weights in the file; None where the file is the state dict itself.
         random_shift: Rows and columns cut off what T looks at, at a place drawn for each call; 0 for none, 16 for each
             phase of T's strides as often.
@@ -29,8 +35,8 @@ class DiscriminativeSpaceLoss(nn.Module):
         matching: Weights, layers, delta, radius and relation distance, see ``FeatureMatching``.
 
     Raises:
-        InvalidValueError: A value out of range. InvalidTypeError: of the wrong type. CheckpointError: a file that holds
-            no such T.
+        InvalidValueError: A value out of range, or ``network_t`` without ``path``. InvalidTypeError: of the wrong type.
+            CheckpointError: a file that holds no such T.
 
     Source: Equation 6 of the paper, without the pixel term.
     """
@@ -38,7 +44,7 @@ class DiscriminativeSpaceLoss(nn.Module):
     def __init__(
         self,
         *,
-        path: str,
+        path: str | None = None,
         param_key: str | None = 'params',
         random_shift: Annotated[int, NOT_NEGATIVE] = 0,
         network_t: Annotated[Mapping[str, Any], Built('network')] | None = None,
@@ -46,9 +52,11 @@ class DiscriminativeSpaceLoss(nn.Module):
     ) -> None:
         check_arguments(DiscriminativeSpaceLoss, {'random_shift': random_shift})
         super().__init__()
-        arguments = dict(network_t or {'type': 'LossNetT'})
+        if path is None and network_t:
+            raise InvalidValueError('network_t describes the T of a file. Set path, too, or leave network_t out.')
+        arguments = dict(_BUNDLED_NETWORK if path is None else network_t or {'type': 'LossNetT'})
         self.net_t = ARCH_REGISTRY.get(arguments.pop('type'))(**arguments)
-        load_weights(self.net_t, path, param_key=param_key)
+        load_weights(self.net_t, _BUNDLED_T if path is None else path, param_key=param_key)
         self.net_t.requires_grad_(False).eval()
         self.matching = FeatureMatching(**matching, num_layers=self.net_t.num_layers)
         self.random_shift = random_shift

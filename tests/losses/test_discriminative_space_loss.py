@@ -1,8 +1,11 @@
 import pytest
 import torch
 from basicsr.losses import build_loss
+from skimage import data
+from torchvision.transforms.functional import gaussian_blur
 
 from dlvr_plugin.archs import LossNetT
+from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.losses import FeatureMatching
 
 
@@ -61,3 +64,13 @@ def test_the_shift_cuts_output_and_ground_truth_at_one_place(trained_t):
             expected.append(FeatureMatching(radius=0)(*features)[0])
     assert any(torch.allclose(value, each) for each in expected)
     assert not all(torch.allclose(value, each) for each in expected)
+
+
+def test_the_t_of_the_package_minds_blur_more_than_as_large_an_error_of_brightness():
+    loss = build_loss({'type': 'DiscriminativeSpaceLoss'})
+    gt = torch.from_numpy(data.stereo_motorcycle()[0][200:328, 300:428]).permute(2, 0, 1)[None] / 255
+    blurred = gaussian_blur(gt, 7, 1.5)
+    assert loss(gt, gt)[0] == 0
+    assert loss(blurred, gt)[0] > 2 * loss(gt + (blurred - gt).abs().mean(), gt)[0] > 0
+    with pytest.raises(InvalidValueError, match='Set path, too'):
+        build_loss({'type': 'DiscriminativeSpaceLoss', 'network_t': {'type': 'LossNetT'}})
