@@ -169,6 +169,7 @@ def _restore(args: argparse.Namespace, folder: Path) -> int:
     from dlvr_plugin.cli.named_network import find_network, load_named_classes
     from dlvr_plugin.cli.restore_jobs import make_jobs, preview, read_devices, read_frame_rate, read_options, read_share
     from dlvr_plugin.core.memory import keep_freed_memory
+    from dlvr_plugin.restoration.earlier_models import load_earlier, model_for
     from dlvr_plugin.restoration.find_sources import find_sources
     from dlvr_plugin.restoration.load_model import load_generator
     from dlvr_plugin.restoration.restore_video import restore_video
@@ -186,6 +187,7 @@ def _restore(args: argparse.Namespace, folder: Path) -> int:
         blended.write_bytes(blend(args.blend, model_file, options.engine.strength))
         model_file, options = blended, replace(options, engine=replace(options.engine, strength=1.0))
     model = Model(model_file, network, load_generator(model_file, network=network), imports)
+    earlier = load_earlier(args.model) if args.blend is None else None
     problems: list[Exception] = []
     sources = find_sources(
         args.inputs,
@@ -199,7 +201,7 @@ def _restore(args: argparse.Namespace, folder: Path) -> int:
     jobs = make_jobs(args, sources, options, model, is_one=is_one)
     if not is_one and jobs:
         jobs = without_results(jobs, model)
-        jobs = without_finished(jobs, model, problems.append) if args.preview is None else jobs
+        jobs = without_finished(jobs, model, problems.append, earlier) if args.preview is None else jobs
     if len(problems) == 1 and not jobs:
         raise problems[0]
     for problem in problems:
@@ -209,7 +211,7 @@ def _restore(args: argparse.Namespace, folder: Path) -> int:
             if args.preview is not None:
                 preview(job, model, device=devices[0], count=args.preview)
             else:
-                sys.stdout.write(restore_video(job, model, devices=devices, share=share))
+                sys.stdout.write(restore_video(job, model_for(job, model, earlier), devices=devices, share=share))
         except (UserError, FileExistsError) as problem:
             if len(jobs) == 1 and not problems:
                 raise

@@ -1,7 +1,7 @@
 """Work that was begun for a result of another name, and is gone on with: the frames are the same."""
 
 import shutil
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -14,23 +14,31 @@ from dlvr_plugin.restoration.restore_journal import ENDING, PLAN, RestoreJournal
 
 
 def take_over(journal: RestoreJournal, source: Path, parameters: Mapping[str, Any]) -> None:
-    """Look beside the source and the result for work with the same parameters that nobody is at, and move it here."""
+    """Look for work with the same parameters that nobody is at, and move it here."""
+    for found, known in find_work(journal, source):
+        place = found.resolve()
+        if place == journal.folder.resolve() or differing(known, parameters):
+            continue
+        if not _journal_in(place).is_finishing() and _is_idle(place):
+            get_root_logger().info(f'{journal.folder}: goes on with the work in {place}.')
+            _move(place, journal.folder)
+            remove(found)
+            return
+
+
+def find_work(journal: RestoreJournal, source: Path) -> Iterator[tuple[Path, Mapping[str, Any]]]:
+    """Yield the folders of work beside the source and the result, or links to them, each with its parameters."""
     for folder in dict.fromkeys((source.absolute().parent, journal.folder.absolute().parent)):
         for found in sorted(folder.glob(f'.*{ENDING}')):
-            place = found.resolve()  # of a link that was left beside the source
-            if place != journal.folder.resolve() and _is_same(place, parameters) and _is_idle(place):
-                get_root_logger().info(f'{journal.folder}: goes on with the work in {place}.')
-                _move(place, journal.folder)
-                remove(found)
-                return
+            try:
+                plan = _journal_in(found.resolve()).read_plan()
+            except UserError:  # nothing was begun there, or it cannot be used
+                continue
+            yield found, plan.parameters
 
 
-def _is_same(folder: Path, parameters: Mapping[str, Any]) -> bool:
-    journal = RestoreJournal(folder.with_name(folder.name[1 : -len(ENDING)]))
-    try:
-        return not journal.is_finishing() and not differing(journal.read_plan().parameters, parameters)
-    except UserError:  # nothing was begun there, or it cannot be used
-        return False
+def _journal_in(folder: Path) -> RestoreJournal:
+    return RestoreJournal(folder.with_name(folder.name[1 : -len(ENDING)]))
 
 
 def _is_idle(folder: Path) -> bool:

@@ -8,6 +8,8 @@ from dlvr_plugin.core.names import nearest
 _BUNDLED = Path(__file__).with_name('bundled')
 DEFAULT_MODEL = 'phone'
 """Name of the bundled model that is taken where none is named."""
+EARLIER_MODELS = {'phone': 'phone_edsr', 'photographs': 'photographs_edsr'}
+"""Names of bundled models, and what the networks are called that had them in version 0.2."""
 
 
 def bundled_models(folder: Path = _BUNDLED) -> dict[str, Path]:

@@ -140,13 +140,14 @@ def _begin(
     """Say what the whole video takes, and show a detail where a frame takes long; tell whether that was so."""
     size = shown.scan.size
     seconds = measure_seconds(engine, source, shown.scan)
-    is_long = seconds > _LONG_SECONDS and max(size) > _DETAIL_SIDE
+    wait = seconds * (shown.number + 1 if engine.way == 'steps' else 1)  # a state comes from the frames before
+    is_long = wait > _LONG_SECONDS and max(size) > _DETAIL_SIDE
     if is_long:
         pair = _before_and_after(engine, source, shown.middle(_DETAIL_SIDE), options)
         write_png(detail, _side_by_side(*pair), profile=source.color_profile(shown.frame.pts))
         get_root_logger().info(
             f'{detail} shows the middle of the first frame before and after. Whole frames follow, each in about '
-            f'{timedelta(seconds=math.ceil(seconds))}.'
+            f'{timedelta(seconds=math.ceil(wait))}.'
         )
     if num_frames > 1:  # else a picture, or a video that does not say its length
         tell_size_and_time(

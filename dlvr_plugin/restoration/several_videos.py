@@ -45,11 +45,15 @@ def without_results(jobs: Sequence[VideoRestoration], model: Model) -> list[Vide
 
 
 def without_finished(
-    jobs: Sequence[VideoRestoration], model: Model, on_problem: Callable[[DataError], None]
+    jobs: Sequence[VideoRestoration],
+    model: Model,
+    on_problem: Callable[[DataError], None],
+    earlier: Model | None = None,
 ) -> list[VideoRestoration]:
     """Leave out videos whose results are there; say which.
 
     One whose result would have the name of another file is left out, too, and ``on_problem`` gets the error.
+    Results of ``earlier``, the network that had the model's name before, are done unless they are to be replaced.
     """
     inputs, left, taken = {job.source.path.resolve() for job in jobs}, [], dict[Path, Path]()
     for job in jobs:
@@ -64,7 +68,7 @@ def without_finished(
             )
         elif not there or RestoreJournal(first).exists():
             left.append(job)
-        elif done := _why_done(job, model):
+        elif done := _why_done(job, model) or (earlier and not job.replaces and _why_done(job, earlier)):
             sys.stdout.write(f'{first}: {done}\n')
         elif job.replaces and inputs.isdisjoint(each.resolve() for each in there):
             left.append(job)

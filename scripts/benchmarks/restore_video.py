@@ -3,7 +3,7 @@
 All have the same reader, writer, network and encoding; the plain loops call the network as it is, in PyTorch and, where
 the packages ncnn and pnnx are installed, in ncnn, which other restorers run. Each run has a process of its own; rounds
 alternate between them. What is timed begins when the network is loaded. The peak memory of ``dlvr restore`` is measured
-on a short and on a long clip of small frames.
+on a short and on a long clip of small frames, with its default model.
 """
 
 import argparse
@@ -36,6 +36,7 @@ from dlvr_plugin.core.checkpoints import describe_network, write_checkpoint
 from dlvr_plugin.core.memory import keep_freed_memory
 from dlvr_plugin.restoration.engine import to_image, to_tensor
 from dlvr_plugin.restoration.load_model import load_generator
+from dlvr_plugin.restoration.model_choice import find_model
 
 PLAIN = 'plain loop'
 RESTORE = {'dlvr restore, PyTorch': 'torch'}
@@ -157,6 +158,7 @@ def main() -> None:
     if args.device != 'cpu':
         parser.error('--device: what is measured here is a CPU.')
     seconds: dict[str, list[float]] = {way: [] for way in WAYS}
+    peaks: dict[str, float] = {}
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder)
         checkpoint, clip = root / 'net_g.pth', root / 'clip.mp4'
@@ -167,10 +169,11 @@ def main() -> None:
                 target = root / ('restored.mp4' if way in RESTORE else 'plain.nut')
                 found = measure(way, clip, target, checkpoint, args.threads)
                 seconds[way].append(found['seconds'])
+                peaks[way] = found['memory']
         memory = {}
         for num_frames in () if args.no_memory else MEMORY_FRAMES:
             make_clip(clip, num_frames, MEMORY_SIZE)
-            memory[num_frames] = measure(WAYS[1], clip, root / 'long.mp4', checkpoint, args.threads)['memory']
+            memory[num_frames] = measure(WAYS[1], clip, root / 'long.mp4', find_model(), args.threads)['memory']
     fps = {way: args.frames / statistics.median(each) for way, each in seconds.items()}
     ratios = {
         way: [plain / own for plain, own in zip(seconds[PLAIN], each, strict=True)] for way, each in seconds.items()
@@ -180,7 +183,7 @@ def main() -> None:
     )
     for way, each in ratios.items():
         ratio = f'{statistics.median(each):.2f} (of a round: {min(each):.2f} to {max(each):.2f})'
-        print(f'{way:24} {fps[way]:6.2f} frames a second, {ratio} times the plain loop')
+        print(f'{way:24} {fps[way]:6.2f} frames a second, {ratio} times the plain loop, {peaks[way]:.0f} MiB')
     for num_frames, mib in memory.items():
         print(f'peak memory of {num_frames} frames of {MEMORY_SIZE[1]}x{MEMORY_SIZE[0]}: {mib:.0f} MiB')
     if args.json:

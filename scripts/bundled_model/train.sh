@@ -1,47 +1,46 @@
 #!/usr/bin/env bash
-# Train a small network for dlvr restore (EDSR, x4, under a megabyte), on photographs in the public domain: about an hour
-# on a core. Started again, it goes on where it was.
-# usage: train.sh clean|phone    for clean frames, or for compressed phone video, which goes on from the clean ones'
-#                                pretraining. The result: experiments/bundled_MODEL/bundled_MODEL.safetensors
+# Train a model of the package (SteadyNet, x4) on pictures that may be passed on: about an hour of a core. Started again,
+# it goes on where it was.
+# usage: train.sh phone|photographs    for compressed video, or for clean frames, whose T is the one of the package.
+#                                      The results: experiments/bundled_MODEL/*.safetensors
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+
+case ${1:-} in
+  phone) model=phone ;;
+  photographs | clean) model=photographs ;;
+  *) echo 'usage: train.sh phone|photographs' >&2; exit 2 ;;
+esac
 source scripts/setup_env.sh
+export OMP_NUM_THREADS=${OMP_NUM_THREADS:-1} # with more, sums have another order, and weights other bits
 
-model=${1:-}
-if [ "$model" != clean ] && [ "$model" != phone ]; then echo 'usage: train.sh clean|phone' >&2; exit 2; fi
+dlvr() { "$PYTHON" -m dlvr_plugin.cli "$@"; }
+train() { dlvr train -opt "options/train/small/$1.yml" --auto_resume --force_yml "${stores[@]}" "${@:2}"; }
+after() { echo "path:pretrain_network_g=experiments/bundled_$1/models/net_g_latest.pth"; }
 
-# The photographs have few saturated colours; without more of them, flat ones that are saturated get a grid.
-clips=(
-  datasets:train:color_jitter:saturation=0.9 datasets:train:color_jitter:hue=0.5
-  datasets:train:color_jitter:contrast=0.2 datasets:train:permute_channels=true
-)
-data=datasets/photographs
-if [ ! -d "$data" ]; then "$PYTHON" scripts/bundled_model/make_photo_clips.py "$data"; fi
-if [ ! -d "${data}_BIx4.lmdb" ]; then
-  "$PYTHON" -m dlvr_plugin.cli data prepare "$data" "$data.lmdb" --degradation BI
+data=datasets/bundled out=experiments/bundled_$model
+if [ ! -d $data ]; then "$PYTHON" scripts/bundled_model/make_photo_clips.py $data; fi
+dlvr data prepare $data ${data}_phone.lmdb --degradation realistic --preset phone --copies 3
+versions=$(seq -s , -f "${data}_phone_realisticx4_%g.lmdb" 0 2)
+stores=("datasets:train:dataroot_gt=${data}_phone.lmdb" "datasets:train:dataroot_lq=[$versions]")
+train pretrain_SteadyNet_small name=bundled_phone_pretrained
+
+if [ $model = phone ]; then
+  train train_SteadyNet_small_DiscriminativeSpace name=bundled_phone "$(after phone_pretrained)"
+  weights=(train:pixel_opt:loss_weight=3 train:perceptual_opt:loss_weight=9)
+else
+  dlvr data prepare $data $data.lmdb --degradation BI
+  stores=("datasets:train:dataroot_gt=$data.lmdb" "datasets:train:dataroot_lq=${data}_BIx4.lmdb")
+  train pretrain_SteadyNet_small name=bundled_photographs_pretrained "$(after phone_pretrained)" \
+    train:total_iter=1200 'train:scheduler:periods=[1200]'
+  train train_SteadyNet_small_DiscriminativeSpace name=bundled_photographs "$(after photographs_pretrained)" \
+    train:total_iter=1500 'train:scheduler:periods=[1000]'
+  weights=(train:pixel_opt:loss_weight=4)
 fi
-stores=("datasets:train:dataroot_gt=$data.lmdb" "datasets:train:dataroot_lq=${data}_BIx4.lmdb")
 
-train() {
-  "$PYTHON" -m dlvr_plugin.train -opt "options/train/small/$1.yml" --auto_resume \
-    --force_yml "${clips[@]}" "${stores[@]}" "${@:2}"
-}
-
-train pretrain_EDSR_small name=bundled_clean_pretrained
-if [ "$model" = phone ]; then
-  phone=${data}_phone
-  if [ ! -d "${phone}_realisticx4_7.lmdb" ]; then
-    "$PYTHON" -m dlvr_plugin.cli data prepare "$data" "$phone.lmdb" --degradation realistic --preset phone --copies 8
-  fi
-  versions=$(seq -s , -f "${phone}_realisticx4_%g.lmdb" 0 7)
-  stores=("datasets:train:dataroot_gt=$phone.lmdb" "datasets:train:dataroot_lq=[$versions]")
-  train pretrain_EDSR_small name=bundled_phone_pretrained train:total_iter=4000 'train:scheduler:periods=[4000]' \
-    path:pretrain_network_g=experiments/bundled_clean_pretrained/models/net_g_latest.pth
-fi
-train train_EDSR_small_DiscriminativeSpace "name=bundled_$model" \
-  "path:pretrain_network_g=experiments/bundled_${model}_pretrained/models/net_g_latest.pth" \
-  train:init_t_iters=750 train:total_iter=3550 'train:scheduler:periods=[2800]' train:pixel_opt:loss_weight=3
-"$PYTHON" -m dlvr_plugin.cli blend --force "experiments/bundled_${model}_pretrained/models/net_g_latest.pth" \
-  "experiments/bundled_$model/models/net_g_latest.pth" -o "experiments/bundled_$model/blended.pth"
-"$PYTHON" -m dlvr_plugin.cli export "experiments/bundled_$model/blended.pth" \
-  "experiments/bundled_$model/bundled_$model.safetensors" --force
+# Samples have six frames, scenes hundreds. The burn-in that bridges this is slow, so it comes last.
+train train_SteadyNet_small_DiscriminativeSpace name=bundled_${model}_long "$(after $model)" "${weights[@]}" \
+  path:pretrain_network_t=$out/models/net_t_latest.pth network_g:burn_in=40 datasets:train:batch_size_per_gpu=3 \
+  train:init_t_iters=0 train:total_iter=400 'train:scheduler:periods=[400]' train:optim_g:lr=0.0005
+dlvr export ${out}_long/models/net_g_latest.pth $out/$model.safetensors --force
+dlvr export ${out}_long/models/net_t_latest.pth $out/bundled_t.safetensors --half --force

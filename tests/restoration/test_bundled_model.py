@@ -12,12 +12,15 @@ import torch
 from basicsr.metrics import calculate_psnr
 from basicsr.utils.matlab_functions import imresize
 
+from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.lpips_network import load_lpips_network
+from dlvr_plugin.data.demo_clips import Motion, load_photograph, render_clip
 from dlvr_plugin.data.realistic import RealisticDegradation
 from dlvr_plugin.restoration.engine import Engine, to_image
 from dlvr_plugin.restoration.load_model import load_generator
 from dlvr_plugin.restoration.model_choice import bundled_models, find_model
+from tests.cli.test_restore_command import read_frames, write_frames
 from tests.helpers import REPOSITORY
 from tests.restoration.test_engine import restored
 
@@ -34,8 +37,9 @@ def engine_of(name):
     return Engine(load_generator(find_model(name)))
 
 
-def restore(name, image):
-    return to_image(restored(engine_of(name), [image])).astype(np.float32)
+def restore(name, *images):
+    """Return the last frame of a scene."""
+    return to_image(restored(engine_of(name), images)[-1:]).astype(np.float32)
 
 
 def read(clip, index):
@@ -60,7 +64,7 @@ def lpips():
 
 
 def test_names_and_sizes():
-    assert set(bundled_models()) == {'phone', 'photographs'}
+    assert set(bundled_models()) == {'phone', 'photographs', 'phone_edsr', 'photographs_edsr'}
     assert find_model() == bundled_models()['phone']
     assert all(path.stat().st_size <= 2**20 for path in bundled_models().values())
 
@@ -89,9 +93,9 @@ def test_flat_colours_stay_flat(name):
 def test_the_one_for_clean_frames_beats_bicubic_upsampling(lpips):
     gains, ratios = [], []
     for clip in ('calendar', 'city'):
-        truth = read(clip, 15)
-        low = np.clip(imresize(truth / 255, 0.25) * 255, 0, 255).round().astype(np.uint8)
-        bicubic, found = upsample(low), restore('photographs', low)
+        truths = [read(clip, index) for index in range(11, 16)]
+        lows = [np.clip(imresize(truth / 255, 0.25) * 255, 0, 255).round().astype(np.uint8) for truth in truths]
+        truth, bicubic, found = truths[-1], upsample(lows[-1]), restore('photographs', *lows)
         gains.append(calculate_psnr(found, truth, crop_border=8) - calculate_psnr(bicubic, truth, crop_border=8))
         ratios.append(lpips(found, truth) / lpips(bicubic, truth))
     assert np.mean(gains) >= 0.5
@@ -106,10 +110,57 @@ def test_the_one_for_phones_beats_both_on_compressed_clips(lpips):
     for seed, clip in enumerate(('calendar', 'city')):
         truths = np.stack([read(clip, index)[144:432, 176:528] for index in range(10, 17)])  # the middle of frames
         frames = torch.from_numpy(truths.transpose(0, 3, 1, 2).copy()) / 255
-        low = to_image(degradation.draw(random.Random(seed), num_frames=7)(frames)[5:6])
-        distances['bicubic'].append(lpips(upsample(low), truths[5]))
+        lows = [*map(to_image, degradation.draw(random.Random(seed), num_frames=7)(frames)[:6].split(1))]
+        distances['bicubic'].append(lpips(upsample(lows[5]), truths[5]))
         for name in ('photographs', 'phone'):
-            distances[name].append(lpips(restore(name, low), truths[5]))
+            distances[name].append(lpips(restore(name, *lows), truths[5]))
     means = {name: np.mean(each) for name, each in distances.items()}
     assert means['phone'] <= 0.75 * means['bicubic']
     assert means['phone'] <= 0.98 * means['photographs']
+
+
+def film(photograph, count, pan=(1.3, 0.6)):
+    frames = render_clip(load_photograph(photograph), Motion(pan=pan), num_frames=count, size=(128, 160))
+    return [cv2.resize(frame, (40, 32), interpolation=cv2.INTER_AREA) for frame in frames]
+
+
+@pytest.mark.parametrize('name', ['phone', 'photographs'])
+def test_no_ghost_after_a_cut(tmp_path, name):
+    """A cut that is found leaves nothing of the scene before; one that is missed next to nothing."""
+    before, after = film('motorcycle', 6), film('rocket', 2)
+    words = ['restore', write_frames(tmp_path / 'in', before + after), '--model', name, '-o']
+    assert main([*words, str(tmp_path / 'found')]) == 0
+    np.testing.assert_array_equal(read_frames(tmp_path / 'found')[6], restore(name, after[0]))
+    assert main([*words, str(tmp_path / 'missed'), '--scene-threshold', '0']) == 0
+    missed, alone = read_frames(tmp_path / 'missed'), restore(name, *after)
+    assert np.abs(missed[7] - alone).mean() < 0.05 * np.abs(missed[5] - alone).mean()
+
+
+@pytest.mark.parametrize('name', ['phone', 'photographs'])
+def test_a_long_still_scene_does_not_drift(name):
+    """The networks have learned on a few frames; what they add in each must not pile up."""
+    frames = restored(engine_of(name), film('motorcycle', 1) * 200).clamp(0, 1)
+    assert (frames[-1] - frames[50]).abs().mean() < 1 / 255
+
+
+def test_noise_flickers_less_than_in_single_frames():
+    noise = np.random.default_rng(0).normal(0, 3, (12, 32, 40, 1))
+    images = [*(film('motorcycle', 1)[0] + noise).clip(0, 255).astype(np.uint8)]
+    ours, single = (
+        restored(engine_of(name), images)[6:].diff(dim=0).square().mean() for name in ('phone', 'phone_edsr')
+    )
+    assert ours < 0.5 * single
+
+
+@pytest.mark.parametrize('name', ['phone', 'photographs'])
+def test_what_the_earlier_network_began_it_finishes(tmp_path, name):
+    """Of three clips it has finished one and begun one; the third is left to today's."""
+    images = film('motorcycle', 4)
+    done, begun, _ = (write_frames(tmp_path / 'in' / clip, images[index:]) for index, clip in enumerate('abc'))
+    earlier = ['--segment', '1', '--model', f'{name}_edsr', '-o']
+    assert main(['restore', done, *earlier, str(tmp_path / 'out/a')]) == 0
+    assert main(['restore', begun, *earlier, str(tmp_path / 'out/b'), '--share', '1/2']) == 0
+    assert not (tmp_path / 'out/b').exists()
+    assert main(['restore', str(tmp_path / 'in'), '--segment', '1', '--model', name, '-o', str(tmp_path / 'out')]) == 0
+    for clip, model in zip('abc', (f'{name}_edsr', f'{name}_edsr', name), strict=True):
+        np.testing.assert_array_equal(read_frames(tmp_path / 'out' / clip)[-1], restore(model, *images[2:]))

@@ -1,0 +1,25 @@
+#!/usr/bin/env bash
+# Compare the models of the package on clips that are degraded as by a phone, the same with VP9, and only downsampled.
+# usage: evaluate.sh CLIPS [flags of dlvr evaluate]    The results: results/bundled/*/evaluation
+set -euo pipefail
+clips=$(realpath "${1:?usage: evaluate.sh CLIPS [flags of dlvr evaluate]}")
+flags=("${@:2}")
+cd "$(dirname "$0")/../.."
+source scripts/setup_env.sh
+
+dlvr() { "$PYTHON" -m dlvr_plugin.cli "$@"; }
+
+compare() {
+  local out=results/bundled/$1 results=() model
+  dlvr data prepare "$clips" results/bundled/gt --lq-target "$out/input" "${@:3}"
+  for model in "$2" "$2_edsr"; do
+    dlvr restore "$out"/input/*/ --model "$model" -o "$out/$model" --force
+    results+=("$model=$out/$model")
+  done
+  dlvr evaluate --gt results/bundled/gt --input "$out/input" --bicubic --results "${results[@]}" \
+    --metrics lpips psnr tof flicker --out "$out/evaluation" "${flags[@]}"
+}
+
+compare phone phone --degradation realistic --preset phone --seed 7
+compare vp9 phone --degradation realistic --degradation-options scripts/bundled_model/vp9.yml --seed 8
+compare clean photographs --degradation BI

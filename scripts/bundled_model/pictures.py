@@ -1,0 +1,83 @@
+"""Pictures that may be passed on: photographs, and collages that are drawn of them. All are (h, w, 3), RGB, uint8."""
+
+import string
+from collections.abc import Sequence
+from pathlib import Path
+
+import cv2
+import matplotlib as mpl
+import numpy as np
+from PIL import Image, ImageDraw, ImageFont
+
+from dlvr_plugin.data.demo_clips import load_photograph
+
+# In the public domain, CC0, or with no known restrictions, as the docstrings of skimage.data say. Those with people
+# count twice.
+PHOTOGRAPHS = (
+    'astronaut', 'astronaut', 'brick', 'camera', 'camera', 'chelsea', 'coffee', 'coins', 'grass', 'gravel',
+    'immunohistochemistry', 'rocket', 'text',
+)  # fmt: skip
+PORTRAIT = Path(mpl.get_data_path()) / 'sample_data/grace_hopper.jpg'  # of the US Navy, in the public domain
+FONTS = sorted(path for path in Path(mpl.get_data_path()).glob('fonts/ttf/DejaVu*') if 'Display' not in path.name)
+SIDE = 384  # of a picture
+_CANVAS = 2 * SIDE  # drawn larger and reduced, edges are as smooth as a lens makes them
+
+
+def load_photographs(files: Sequence[Path]) -> list[np.ndarray]:
+    """Return the photographs of scikit-image and matplotlib, and those of files."""
+    named = [np.asarray(Image.open(path).convert('RGB')) for path in (PORTRAIT, *files)]
+    return [*map(load_photograph, PHOTOGRAPHS), *named]
+
+
+def cut_photograph(photos: Sequence[np.ndarray], random: np.random.Generator, side: int = SIDE) -> np.ndarray:
+    """Return a square of a photograph at 0.4 to 1 times its size, mirrored where that is too small."""
+    factor = random.uniform(0.4, 1)
+    photo = cv2.resize(photos[random.integers(len(photos))], None, fx=factor, fy=factor, interpolation=cv2.INTER_AREA)
+    rows, columns = (max(side - length, 0) for length in photo.shape[:2])
+    photo = cv2.copyMakeBorder(photo, rows, rows, columns, columns, cv2.BORDER_REFLECT_101)
+    top, left = (random.integers(length - side + 1) for length in photo.shape[:2])
+    return photo[top : top + side, left : left + side]
+
+
+def draw_collage(photos: Sequence[np.ndarray], random: np.random.Generator) -> np.ndarray:
+    """Return shapes, letters and lattices that hide one another, many small and few large, as things in a scene do."""
+    textures = [cv2.resize(cut_photograph(photos, random), (_CANVAS,) * 2, interpolation=cv2.INTER_CUBIC) for _ in 'ab']
+    canvas = Image.fromarray(textures[0])
+    kinds = ('ellipse', 'polygon', 'box', 'text', 'lines', 'lattice')
+    shares, saturation = random.dirichlet([0.7] * len(kinds)), random.uniform(3, 40)
+    sides = 1 / random.uniform(1 / 500, 1 / 30, random.integers(30, 400))
+    for side in sorted(sides.astype(int).tolist(), reverse=True):
+        mask = draw_shape(random.choice(kinds, p=shares), side, random)
+        top, left = random.integers(_CANVAS - side, size=2)
+        texture = textures[random.integers(2)][top : top + side, left : left + side].astype(np.float32)
+        color = random.uniform(10, 245) + random.normal(0, saturation, 3)
+        fill = color + random.choice([0, 0.2, 0.5, 1]) * (texture - texture.mean((0, 1)))
+        place = tuple((random.integers(_CANVAS, size=2) - side // 2).tolist())
+        canvas.paste(Image.fromarray(fill.clip(0, 255).astype(np.uint8)), place, mask)
+    blurred = cv2.GaussianBlur(np.asarray(canvas), (0, 0), random.uniform(0.4, 1.1))
+    return cv2.resize(blurred, (SIDE, SIDE), interpolation=cv2.INTER_AREA)
+
+
+def draw_shape(kind: str, side: int, random: np.random.Generator) -> Image.Image:
+    """Return a square mask, 255 within the shape."""
+    mask = Image.new('L', (side, side))
+    draw = ImageDraw.Draw(mask)
+    inset = random.uniform(0, 0.4) * side
+    if kind == 'ellipse':
+        draw.ellipse((0, inset, side - 1, side - inset), fill=255)
+        return mask.rotate(random.uniform(0, 180), Image.Resampling.BILINEAR)
+    if kind == 'polygon':
+        draw.polygon(random.uniform(0, side, 2 * random.integers(3, 6)).tolist(), fill=255)
+    elif kind == 'box':
+        draw.rectangle((inset, 0, side - inset, side), fill=255)
+    elif kind == 'text':
+        font = ImageFont.truetype(FONTS[random.integers(len(FONTS))], int(random.integers(20, 25 + side // 3)))
+        letters = random.choice([*string.ascii_letters, *string.digits, *'    .,'], (random.integers(1, 6), 20))
+        draw.text((0, 0), '\n'.join(map(''.join, letters)), fill=255, font=font)
+    elif kind == 'lines':
+        draw.line(random.uniform(0, side, 6).tolist(), fill=255, width=int(random.integers(2, 9)))
+        draw.arc((0, inset, side, side - inset), *random.uniform(0, 360, 2), fill=255, width=int(random.integers(2, 9)))
+    else:  # windows of a house, or stripes where they touch
+        rows, columns = (np.arange(side) / random.uniform(9, 45) % 1 < random.uniform(0.3, most) for most in (0.8, 1.3))
+        return Image.fromarray(np.outer(rows, columns)).convert('L').rotate(random.normal(0, 8))
+    return mask
