@@ -63,6 +63,7 @@ class ArchSpec:
         parts: A network of windows in two parts; None where it has to see each window as a whole.
         channels_last: Whether an arch that takes frames may get those whose channels lie side by side in memory, of
             which a CPU convolves faster. Code that makes a ``view`` of its features may need them as they were.
+        prefers_torch: Whether OpenVINO is slower than PyTorch with this arch, and so runs it only on request.
 
     Raises:
         InvalidValueError: The parts contradict one another.
@@ -81,6 +82,7 @@ class ArchSpec:
     step_frames: int = 1
     parts: WindowParts | None = None
     channels_last: bool = False
+    prefers_torch: bool = False
 
     def __post_init__(self) -> None:
         if self.takes != 'clip' and self.gives == 'clip':
@@ -123,6 +125,7 @@ class ArchSpec:
             step_frames=self.step_frames,
             parts=self.parts,
             channels_last=self.channels_last,
+            prefers_torch=self.prefers_torch,
         )
 
 
@@ -145,6 +148,7 @@ class NetworkSpec:
         step_frames: Frames that a step takes.
         parts: The network in two parts; None where it has none.
         channels_last: Whether it may get frames whose channels lie side by side in memory.
+        prefers_torch: Whether OpenVINO runs it only on request.
     """
 
     arch: str
@@ -161,6 +165,7 @@ class NetworkSpec:
     step_frames: int
     parts: WindowParts | None
     channels_last: bool
+    prefers_torch: bool = False
 
     def padded(self, side: int) -> int:
         """Return the smallest side that the network takes and that is no smaller than this one."""

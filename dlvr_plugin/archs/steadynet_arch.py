@@ -66,7 +66,15 @@ class SteadyNet(nn.Module):
     Source: The recurrence is that of Sajjadi et al., Frame-Recurrent Video Super-Resolution.
     """
 
-    spec = ArchSpec(takes='clip', gives='clip', scale=4, is_recurrent=True, step='step', first_state='first_state')
+    spec = ArchSpec(
+        takes='clip',
+        gives='clip',
+        scale=4,
+        is_recurrent=True,
+        step='step',
+        first_state='first_state',
+        prefers_torch=True,
+    )
 
     def __init__(
         self,

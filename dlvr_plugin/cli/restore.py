@@ -98,7 +98,7 @@ def _add_network(group: argparse._ArgumentGroup) -> None:
         '--engine',
         choices=('auto', 'torch', 'openvino'),
         default='auto',
-        help='what runs the network; auto: OpenVINO where it is installed, on a CPU, else PyTorch (default: auto)',
+        help='what runs the network; auto: OpenVINO where installed and faster, on a CPU, else PyTorch (default: auto)',
     )
     group.add_argument(
         '--padding',

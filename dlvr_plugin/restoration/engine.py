@@ -87,7 +87,8 @@ class Engine:
     def _find_openvino(self, generator: LoadedGenerator) -> OpenVinoNetwork | None:
         options = self.options
         fits = self.way in ('frames', 'steps') and options.device == 'cpu' and not (options.bf16 or options.compiled)
-        if options.runtime == 'torch' or (options.runtime == 'auto' and not (fits and openvino_network.is_installed())):
+        gains = fits and not self.spec.prefers_torch and openvino_network.is_installed()
+        if options.runtime == 'torch' or (options.runtime == 'auto' and not gains):
             return None
         if not fits:
             raise InvalidValueError(

@@ -27,7 +27,7 @@ train pretrain_SteadyNet_small name=bundled_phone_pretrained
 
 if [ $model = phone ]; then
   train train_SteadyNet_small_DiscriminativeSpace name=bundled_phone "$(after phone_pretrained)"
-  weights=(train:pixel_opt:loss_weight=3 train:perceptual_opt:loss_weight=9)
+  weights=(train:pixel_opt:loss_weight=2.5 train:perceptual_opt:loss_weight=6 train:perceptual_opt:delta=1)
 else
   dlvr data prepare $data $data.lmdb --degradation BI
   stores=("datasets:train:dataroot_gt=$data.lmdb" "datasets:train:dataroot_lq=${data}_BIx4.lmdb")
@@ -42,5 +42,10 @@ fi
 train train_SteadyNet_small_DiscriminativeSpace name=bundled_${model}_long "$(after $model)" "${weights[@]}" \
   path:pretrain_network_t=$out/models/net_t_latest.pth network_g:burn_in=40 datasets:train:batch_size_per_gpu=3 \
   train:init_t_iters=0 train:total_iter=400 'train:scheduler:periods=[400]' train:optim_g:lr=0.0005
-dlvr export ${out}_long/models/net_g_latest.pth $out/$model.safetensors --force
+result=${out}_long/models/net_g_latest.pth
+if [ $model = phone ]; then # the training before is the sharper, the last one the steadier
+  dlvr blend $out/models/net_g_latest.pth $result --share 0.7 -o $out/blended.pth --force
+  result=$out/blended.pth
+fi
+dlvr export $result $out/$model.safetensors --force
 dlvr export ${out}_long/models/net_t_latest.pth $out/bundled_t.safetensors --half --force

@@ -74,6 +74,14 @@ def test_what_it_cannot_run_is_left_to_pytorch_unless_it_is_asked_for():
         Engine(tiny_generator('EDVR'), EngineOptions(runtime='openvino'))
 
 
+def test_what_it_would_slow_down_is_left_to_pytorch(monkeypatch):
+    made = []
+    monkeypatch.setattr(openvino_network, 'make', lambda generator: made.append(generator.spec.arch))
+    for name, runtime in (('SteadyNet', 'auto'), ('RRN', 'auto'), ('SteadyNet', 'openvino')):
+        Engine(tiny_generator(name), EngineOptions(runtime=runtime))
+    assert made == ['RRN', 'SteadyNet']
+
+
 def test_a_signal_after_another_thread_has_freed_it_is_survived():
     code = """
 import signal, subprocess, threading
