@@ -49,7 +49,7 @@ class MDFLoss(nn.Module):
         self.loss_weight, self.random_shift = loss_weight, random_shift
         self.discriminators = nn.ModuleList(map(_Discriminator, _NUM_FEAT))
         load_weights(self.discriminators, path, param_key=None)
-        self.requires_grad_(False).eval()
+        self.requires_grad_(False).eval().to(memory_format=torch.channels_last)  # in which CPUs convolve faster
 
     def train(self, mode: bool = True) -> 'MDFLoss':
         """Keep the running statistics, by which the discriminators normalise."""

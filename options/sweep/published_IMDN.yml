@@ -1,6 +1,7 @@
 # What a published network gains in the discriminative space, beside training by other losses.
-# The weights: experiments/pretrained_models/imdn_x4.pth. The stores: dlvr data prepare CLIPS datasets/small.lmdb
-# --degradation BI. The losses have LPIPS of another trunk, SqueezeNet, than the one that measures, AlexNet.
+# The weights: experiments/pretrained_models/imdn_x4.pth, and mdf_sisr.pth beside it.
+# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI.
+# The losses have LPIPS of another trunk, SqueezeNet, than the one that measures, AlexNet.
 name: published_IMDN
 base: options/published/train_IMDN_DiscriminativeSpace.yml
 seeds: [0, 1, 2]
@@ -38,11 +39,21 @@ cases:
     options:
       imports: [options/published/imdn.py, options/published/mdf.py]
       train.perceptual_opt: {type: MDFLoss, path: experiments/pretrained_models/mdf_sisr.pth}
+  By VGG:
+    base: options/published/train_IMDN_LPIPS.yml
+    options:
+      train.perceptual_opt: &vgg {type: PerceptualLoss, vgg_type: vgg16, layer_weights: {conv5_3: 1}}
   By LPIPS:
     base: options/published/train_IMDN_LPIPS.yml
+  By the frozen T of the package:
+    base: options/published/train_IMDN_LPIPS.yml
+    options: {train.perceptual_opt: {type: DiscriminativeSpaceLoss, random_shift: 16}}
   Against T, with LPIPS:
     base: options/published/train_IMDN_Adversarial.yml
     options: *after_init_T
+  Against T, with VGG:
+    base: options/published/train_IMDN_Adversarial.yml
+    options: {<<: *after_init_T, train.perceptual_opt: *vgg}
 
 measure:
   test: options/published/test_IMDN.yml

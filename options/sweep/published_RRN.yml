@@ -26,6 +26,19 @@ cases:
       train.total_iter: 700
   The same, from all frames:
     options: {<<: *after_init_T, train.discriminative_opt.edge_frames: true}
+  From the T of the package:
+    options:
+      path.pretrain_network_t: dlvr_plugin/losses/bundled_t.safetensors
+      network_t.num_feat_classifier: 64
+      train.init_t_iters: 0
+      train.optim_t.lr: !!float 2e-4
+      train.optim_g: {type: Muon, lr: !!float 3e-4}
+      train.pixel_opt: {type: MSELoss, loss_weight: 4.0}
+      train.discriminative_opt: {layers: [3, 4], relation_weight: 100.0, edge_frames: true}
+      train.total_iter: 300
+      train.scheduler.periods: [300]
+      train.ema_decay: 0.9
+      datasets.train: {num_frame: 6, batch_size_per_gpu: 2}
 
 measure:
   test: options/published/test_RRN.yml
