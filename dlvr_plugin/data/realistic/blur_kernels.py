@@ -86,7 +86,7 @@ def _trimmed(kernel: np.ndarray) -> np.ndarray:
     offsets = np.abs(np.arange(len(kernel)) - len(kernel) // 2)
     rings = np.maximum(offsets[:, None], offsets)
     weights = np.bincount(rings.ravel(), np.abs(kernel).ravel())
-    dropped = int((weights[::-1].cumsum() < _NEGLIGIBLE).sum())  # of the outermost ring, the two outermost, ...
+    dropped = int((weights[::-1].cumsum(axis=0) < _NEGLIGIBLE).sum())  # of the outermost ring, the two outermost, ...
     return np.ascontiguousarray(kernel[dropped : len(kernel) - dropped, dropped : len(kernel) - dropped])
 
 
