@@ -16,7 +16,10 @@ from tests.restoration.videos import NETWORKS, moving_images, tiny_generator
 def test_a_preview_shows_what_will_be(tmp_path, name):
     images = moving_images(9)
     model, source = write_model(tmp_path / 'net_g.pth', name), write_frames(tmp_path / 'in', images)
-    assert main(['restore', source, '--model', model, '-o', str(tmp_path / 'out'), '--preview', '1']) == 0
+    assert (
+        main(['restore', source, '--model', model, '-o', str(tmp_path / 'out'), '--preview', '1', '--engine', 'torch'])
+        == 0
+    )
     expected = to_image(restored(Engine(tiny_generator(name)), images)[4:5])
     assert np.array_equal(cv2.imread(str(tmp_path / 'out_preview' / 'after_1.png'))[..., ::-1], expected)
 
