@@ -29,7 +29,7 @@ def test_optimizers_are_fused_and_equal_the_plain_ones(model, name):
     assert [fused for _, fused in results] == [True, None]
     torch.testing.assert_close(results[0][0], results[1][0], rtol=1e-6, atol=1e-7)
     assert model.get_optimizer(name, [parameter], 1e-2, fused=False).param_groups[0]['fused'] is False
-    with pytest.raises(ValueError, match="must be one of Adam, AdamW, got 'SGD'"):
+    with pytest.raises(ValueError, match="must be one of Adam, AdamW, Muon, got 'SGD'"):
         model.get_optimizer('SGD', [parameter], 1e-2)
 
 
