@@ -130,7 +130,7 @@ class _Loader(yaml.SafeLoader):
     def error(self, node: yaml.Node | yaml.Event, message: str) -> OptionsError:
         return OptionsError(f'{self.place(node)}: {message}')
 
-    def compose_node(self, parent: yaml.Node | None, index: Any) -> yaml.Node | None:
+    def compose_node(self, parent: yaml.Node | None, index: Any) -> yaml.Node:
         """Make a node, and count what it holds with all aliases written out."""
         event = self.peek_event()
         self.num_nodes, self.depth = self.num_nodes + 1, self.depth + 1
