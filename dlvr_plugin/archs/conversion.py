@@ -201,7 +201,7 @@ def _check(found: Weights, wanted: Weights, path: Path, network: Network) -> Non
 
 def _convert_rrn(path: Path) -> Converted:
     is_keras = path.suffix != '.pth' and path.with_suffix('.index').is_file()
-    weights = _read_keras_rrn(path) if is_keras else weights_in(read_checkpoint(path), path, None)
+    weights = _read_keras_rrn(path) if is_keras else weights_in(read_checkpoint(path), path)
     network = {
         'type': 'RRN',
         'num_feat': _side(weights, 'conv_hidden.weight', 0, default=64),

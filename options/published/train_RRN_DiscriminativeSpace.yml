@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 # Train the small RRN, a published recurrent network (x4), on in the discriminative space, from the weights of its authors.
-# The weights: dlvr convert RRN FILE experiments/pretrained_models/rrn_x4.pth
+# The weights: python scripts/fetch_published.py rrn
 # The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
 name: train_RRN_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel

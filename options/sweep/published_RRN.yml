@@ -1,5 +1,5 @@
 # What a recurrent network that is trained out gains in the discriminative space, and what learning on all frames of a
-# sample changes. The weights: dlvr convert RRN FILE experiments/pretrained_models/rrn_x4.pth. The stores:
+# sample changes. The weights: python scripts/fetch_published.py rrn. The stores:
 # dlvr data prepare CLIPS datasets/small.lmdb --degradation BI.
 name: published_RRN
 base: options/published/train_RRN_DiscriminativeSpace.yml

@@ -1,0 +1,109 @@
+"""Fetch the weights of a published generator for the files in options/published, and check their SHA-256.
+
+The hash is that of the tensors, so a copy in another container or with other names passes, too. Nothing in a file is
+executed.
+"""
+
+import argparse
+import hashlib
+import socket
+import sys
+import tempfile
+from collections.abc import Callable, Mapping
+from http.client import HTTPException
+from pathlib import Path
+from typing import NamedTuple
+
+import torch
+from torch import Tensor
+
+from dlvr_plugin.archs.conversion import convert
+from dlvr_plugin.core.checkpoints import checkpoint_bytes, read_weights
+from dlvr_plugin.core.errors import CheckpointError, DataError, UserError
+from dlvr_plugin.core.files import make_folder, write_atomic
+
+
+class Published(NamedTuple):
+    """Where weights are, what reads the first of their files, and their ``digest``."""
+
+    urls: list[str]
+    read: Callable[[Path], dict[str, Tensor]]
+    sha256: str
+
+
+def read_imdn(path: Path) -> dict[str, Tensor]:
+    """Read IMDN, whose layers are numbered as published, or named."""
+    numbered = {'head': 'model.0', 'blocks': 'model.1.sub', 'tail': 'model.1.sub.8', 'up': 'model.2'}
+    weights = {}
+    for name, value in read_weights(path).items():
+        layer, _, rest = name.partition('.')
+        weights[f'{numbered.get(layer, layer)}.{rest}'] = value
+    return weights
+
+
+_RRN = 'https://github.com/MediaTek-NeuroPilot/mai22-real-time-video-sr/raw/HEAD/snapshot/mobile_rrn_64/ckpt-150'
+PUBLISHED = {
+    'imdn': Published(
+        ['https://github.com/ofsoundof/NTIRE2022_ESR/raw/HEAD/model_zoo/imdn_baseline.pth'],
+        read_imdn,
+        'c4a2a86cf50ea65a62ef8ab3f9804f9a45a45d07e7dbf75f3035ac91a546ac67',
+    ),
+    'rrn': Published(
+        [f'{_RRN}.index', f'{_RRN}.data-00000-of-00001'],
+        lambda path: convert('RRN', path).weights,
+        '5f52fa5c7ca07053c3df7e5c1f1ceb892f3deb8d7a728c670bab56102a1cf3ff',
+    ),
+}
+
+
+def digest(weights: Mapping[str, Tensor]) -> str:
+    """Return the SHA-256 of names and float32 values, in the order of the names."""
+    parts = (name.encode() + weights[name].detach().float().numpy().tobytes() for name in sorted(weights))
+    return hashlib.sha256(b''.join(parts)).hexdigest()
+
+
+def download(urls: list[str], folder: Path) -> Path:
+    """Download files, and return the first."""
+    for url in urls:
+        try:
+            torch.hub.download_url_to_file(url, str(folder / Path(url).name))
+        except (OSError, HTTPException) as error:
+            raise DataError(
+                f'The download failed ({error}). Fetch {" and ".join(urls)} elsewhere, and name the file by --file.'
+            ) from error
+    return folder / Path(urls[0]).name
+
+
+def fetch(published: Published, target: Path, file: Path | None = None) -> None:
+    """Write the weights to ``target``, unless it holds them; other weights there are never replaced."""
+    with tempfile.TemporaryDirectory() as folder:
+        source = target if target.exists() else file
+        weights = published.read(source or download(published.urls, Path(folder)))
+    if (found := digest(weights)) != published.sha256:
+        remedy = 'Move it away.' if source == target else 'Name a copy of them by --file.'
+        raise CheckpointError(
+            f'{source or published.urls[0]} does not hold the published weights: their SHA-256 is {published.sha256}, '
+            f'not {found}. {remedy}'
+        )
+    if source != target:
+        make_folder(target.parent)
+        write_atomic(target, checkpoint_bytes({'params': weights}))
+
+
+def main() -> None:
+    """Fetch what the command line names."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument('network', type=str.lower, choices=PUBLISHED)
+    parser.add_argument('--file', type=Path, help='a copy to read instead; of a TensorFlow checkpoint its .index file')
+    args = parser.parse_args()
+    socket.setdefaulttimeout(30)  # torch.hub would wait forever
+    target = Path(f'experiments/pretrained_models/{args.network}_x4.pth')
+    try:
+        fetch(PUBLISHED[args.network], target, args.file)
+    except UserError as error:
+        sys.exit(f'error: {error}')
+    print(f'{target} holds the published weights.')
+
+
+if __name__ == '__main__':
+    main()
