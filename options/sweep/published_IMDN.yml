@@ -1,5 +1,5 @@
 # What a published network gains in the discriminative space, beside training by other losses.
-# The weights: experiments/pretrained_models/imdn_x4.pth, and mdf_sisr.pth beside it.
+# The weights: python scripts/fetch_published.py imdn; for those of MDF see options/published/mdf.py.
 # The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI.
 # The losses have LPIPS of another trunk, SqueezeNet, than the one that measures, AlexNet.
 name: published_IMDN
@@ -27,6 +27,15 @@ cases:
     options: &after_init_T
       path.pretrain_network_t: '{init_T}/models/net_t_750.pth'
       train.init_t_iters: 0
+  From the T of the package:
+    options:
+      path.pretrain_network_t: dlvr_plugin/losses/bundled_t.safetensors
+      network_t.num_feat_classifier: 64
+      train.init_t_iters: 0
+      train.optim_t.lr: !!float 2e-4
+      train.optim_g: &muon {type: Muon, lr: !!float 3e-4}
+      train.pixel_opt: {type: MSELoss, loss_weight: 1.2}
+      train.discriminative_opt.layers: [3, 4]
   In both spaces:  # with so light a loss by LPIPS that the gradients of both are alike
     options:
       <<: *after_init_T
@@ -43,8 +52,19 @@ cases:
     base: options/published/train_IMDN_LPIPS.yml
     options:
       train.perceptual_opt: &vgg {type: PerceptualLoss, vgg_type: vgg16, layer_weights: {conv5_3: 1}}
+  By VGG, shifted:
+    base: options/published/train_IMDN_LPIPS.yml
+    options: &shifted_vgg
+      imports: [options/published/imdn.py, options/published/shifted_vgg.py]
+      train.perceptual_opt: {<<: *vgg, type: ShiftedPerceptualLoss}
   By LPIPS:
     base: options/published/train_IMDN_LPIPS.yml
+  By LPIPS, shifted:
+    base: options/published/train_IMDN_LPIPS.yml
+    options: {train.perceptual_opt.random_shift: 16}
+  By LPIPS, with Muon:
+    base: options/published/train_IMDN_LPIPS.yml
+    options: {train.optim_g: *muon}
   By the frozen T of the package:
     base: options/published/train_IMDN_LPIPS.yml
     options: {train.perceptual_opt: {type: DiscriminativeSpaceLoss, random_shift: 16}}
@@ -53,7 +73,7 @@ cases:
     options: *after_init_T
   Against T, with VGG:
     base: options/published/train_IMDN_Adversarial.yml
-    options: {<<: *after_init_T, train.perceptual_opt: *vgg}
+    options: {<<: [*after_init_T, *shifted_vgg]}
 
 measure:
   test: options/published/test_IMDN.yml
