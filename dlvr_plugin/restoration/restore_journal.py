@@ -123,7 +123,8 @@ class RestoreJournal:
         """Demand that a command goes on with what was begun; if not, it is an InvalidValueError."""
         known = plan.parameters
         for name in differing(known, parameters):
-            values = f' ({known.get(name)} then, {parameters.get(name)} now)' if name not in _NOT_TOLD else ''
+            then, now = ('the default' if each.get(name) is None else each[name] for each in (known, parameters))
+            values = f' ({then} then, {now} now)' if name not in _NOT_TOLD else ''
             raise InvalidValueError(
                 f'{self.folder} holds the work of another command, with another value of '
                 f'{_NAMES.get(name, "--" + name.replace("_", "-"))}{values}. Give the same command to go on, or '
