@@ -1,8 +1,10 @@
 """Registers the archs, datasets, losses, metrics and models of the plugin with BasicSR."""
 
 from dlvr_plugin import host
+from dlvr_plugin.core.program import garbage_collection_paused
 
 
+@garbage_collection_paused()
 def register() -> None:
     """Make ``basicsr`` importable, and register the plugin's classes; a second call changes nothing."""
     host.repair_imports()  # before anything imports basicsr

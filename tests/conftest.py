@@ -1,5 +1,6 @@
 """Fixtures and helpers that several test files share."""
 
+import gc
 import logging
 import random
 from collections import Counter
@@ -27,6 +28,10 @@ _REMEDIES = {
 
 host.apply()  # as the commands do
 step_features.install()
+
+
+def pytest_collection_finish():
+    gc.freeze()  # or each check of options, which collects garbage, searches all modules and tests
 
 
 def pytest_terminal_summary(terminalreporter):

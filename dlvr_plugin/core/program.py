@@ -1,7 +1,10 @@
 """Which program this process was started as."""
 
+import gc
 import os
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 _NAMES = ('dlvr', 'dlvr.exe')
@@ -23,8 +26,30 @@ def let_threads_sleep() -> None:
     others wait for, and a training step takes many times as long. It counts only before PyTorch is loaded; what the
     user has set stays, and so do programs that import the package.
     """
-    if is_dlvr_command() or _started().partition('.')[0] == _PACKAGE:
+    if _is_own_command():
         os.environ.setdefault('OMP_WAIT_POLICY', 'PASSIVE')
+
+
+@contextmanager
+def garbage_collection_paused() -> Iterator[None]:
+    """Pause the garbage collector while modules load: it would search their many objects again and again, in vain.
+
+    A command of this package leaves them out of later collections, too, such as those at its exit. Programs that import
+    the package get their collector back as it was.
+    """
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if _is_own_command():
+            gc.freeze()
+        if was_enabled:
+            gc.enable()
+
+
+def _is_own_command() -> bool:
+    return is_dlvr_command() or _started().partition('.')[0] == _PACKAGE
 
 
 def _started() -> str:
