@@ -27,7 +27,7 @@ cases:
   The same, from all frames:
     options: {<<: *after_init_T, train.discriminative_opt.edge_frames: true}
   From the T of the package:
-    options:
+    options: &from_package
       path.pretrain_network_t: dlvr_plugin/losses/bundled_t.safetensors
       network_t.num_feat_classifier: 64
       train.init_t_iters: 0
@@ -39,6 +39,20 @@ cases:
       train.scheduler.periods: [300]
       train.ema_decay: 0.9
       datasets.train: {num_frame: 6, batch_size_per_gpu: 2}
+  The same, longer and sharper:
+    options: &longer
+      <<: *from_package
+      train.optim_g: {type: Muon, lr: !!float 5e-4}
+      train.pixel_opt: {type: MSELoss, loss_weight: 2.0}
+      train.total_iter: 700
+      train.scheduler.periods: [700]
+      train.ema_decay: 0.99
+  By the pixel loss:  # T, which does not count here, is small to save time
+    options:
+      <<: *longer
+      path.pretrain_network_t: ~
+      network_t.num_feat: [4, 4, 4, 4]
+      train.discriminative_opt: {content_weight: 0.0, relation_weight: 0.0}
 
 measure:
   test: options/published/test_RRN.yml
