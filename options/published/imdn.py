@@ -2,7 +2,7 @@
 
 Source: Hui et al., Lightweight Image Super-Resolution with Information Multi-distillation Network, in the form of the
 AIM 2019 challenge: eight blocks, each of which keeps a quarter of the features of three convolutions and refines the
-rest. Its weights have the names of https://github.com/cszn/KAIR/releases/download/v1.0/imdn_x4.pth.
+rest. Its weights have their published names: python scripts/fetch_published.py imdn.
 """
 
 import torch

@@ -1,6 +1,11 @@
 """MDF, a published loss by frozen discriminators, as an example of a loss of one's own: option files name this file.
 
-Source: Mustafa et al., Training a Task-Specific Image Reconstruction Loss, with its published weights.
+Source: Mustafa et al., Training a Task-Specific Image Reconstruction Loss, with its published weights. These are pickled
+modules, which the plugin does not execute. In a checkout of https://github.com/gfxdisp/mdf, save their tensors, then
+move the file to experiments/pretrained_models:
+
+    modules = torch.load('weights/Ds_SISR.pth', map_location='cpu', weights_only=False)
+    torch.save(torch.nn.ModuleList(modules).state_dict(), 'mdf_sisr.pth')
 """
 
 from collections import OrderedDict
