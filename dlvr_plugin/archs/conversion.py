@@ -47,6 +47,8 @@ def convert(original: Original, path: Path) -> Converted:
     Raises:
         CheckpointError: It cannot be read, or holds another network; names the first tensor that differs.
     """
+    if path.is_dir() and not Path(f'{path}.index').exists():
+        raise CheckpointError(f'{path} is a folder. Name the file of the weights; for TensorFlow the .index file.')
     return _CONVERSIONS[original](path)
 
 

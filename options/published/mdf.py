@@ -1,6 +1,6 @@
 """MDF, a published loss by frozen discriminators, as an example of a loss of one's own: option files name this file.
 
-Source: Mustafa et al., Training a Task-Specific Image Reconstruction Loss, with its published weights. These are pickled
+Source: Mustafa et al., Training a Task-Specific Image Reconstruction Loss, whose published weights are pickled
 modules, which the plugin does not execute. In a checkout of https://github.com/gfxdisp/mdf, save their tensors, then
 move the file to experiments/pretrained_models:
 

@@ -1,6 +1,7 @@
 """RRN is the network of its published weights, here computed once more from their layer table."""
 
 import re
+from pathlib import Path
 
 import numpy as np
 import pytest
@@ -45,6 +46,8 @@ def test_published_weights_are_converted(tmp_path):
 
 def test_weights_of_another_network_are_refused(tmp_path):
     torch.save({'conv_hidden.weight': torch.zeros(8, 8, 3, 3)}, tmp_path / 'other.pth')
+    with pytest.raises(CheckpointError, match='is a folder'):
+        convert('RRN', Path())
     with pytest.raises(CheckpointError, match=r'other\.pth'):
         convert('RRN', tmp_path / 'other.pth')
 
