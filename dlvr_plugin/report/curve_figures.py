@@ -152,7 +152,7 @@ def _label(checkpoint: Checkpoint, is_last: bool) -> str:
     """Return the label of a point: the run's name at its last one, iterations at all checkpoints."""
     if checkpoint.iteration is None:
         return checkpoint.run
-    iteration = EngFormatter(sep='')(checkpoint.iteration)
+    iteration = EngFormatter(sep='')(checkpoint.iteration) if checkpoint.iteration >= 1 else f'{checkpoint.iteration:g}'
     return f'{checkpoint.run} {iteration}' if is_last else iteration
 
 

@@ -61,6 +61,7 @@ def test_every_tag_gets_a_panel(num_tags):
 
 def test_names_of_checkpoints():
     assert parse_checkpoint('ours@5000') == ('ours', 5000)
+    assert parse_checkpoint('ours@0.005') == parse_checkpoint('ours@5e-3') == ('ours', 0.005)
     assert parse_checkpoint('ours') == ('ours', None)
     assert parse_checkpoint('me@home') == ('me@home', None)
 

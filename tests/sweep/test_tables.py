@@ -178,12 +178,12 @@ def test_infinite_values_are_shown(tmp_path):
 
 
 def test_series_are_compared_at_an_equal_value(tmp_path):
-    sweep = make_sweep(tmp_path, ['Ours@1', 'Ours@3', 'Adv@1', 'Adv@3', 'late@1', 'late@2', 'other'])
+    sweep = make_sweep(tmp_path, ['Ours@1', 'Ours@3', 'Adv@1', 'Adv@0.3', 'late@1', 'late@2', 'other'])
     for case, psnr, lpips in (
         ('Ours@1', 27, 0.25),
         ('Ours@3', 28, 0.3),
         ('Adv@1', 25, 0.2),
-        ('Adv@3', 27, 0.3),
+        ('Adv@0.3', 27, 0.3),
         ('late@1', 30, 0.1),
         ('other', 20, 0.1),
     ):
