@@ -65,9 +65,11 @@ cases:
   By LPIPS, with Muon:
     base: options/published/train_IMDN_LPIPS.yml
     options: {train.optim_g: *muon}
-  By the frozen T of the package:
+  By the T of the package, frozen:
     base: options/published/train_IMDN_LPIPS.yml
-    options: {train.perceptual_opt: {type: DiscriminativeSpaceLoss, random_shift: 16}}
+    options:
+      train.perceptual_opt: {type: DiscriminativeSpaceLoss, random_shift: 16}
+      train.pixel_opt.loss_weight: 10.0  # with 1, colours drift
   Against T, with LPIPS:
     base: options/published/train_IMDN_Adversarial.yml
     options: *after_init_T
