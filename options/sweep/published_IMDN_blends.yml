@@ -7,7 +7,7 @@ base: options/published/train_IMDN_DiscriminativeSpace.yml
 seeds: [0]
 
 # One step at a learning rate of 0.
-options: {train.total_iter: 1, train.init_t_iters: 0, train.optim_g.lr: 0, train.ema_decay: 0}
+options: {train.total_iter: 1, train.init_t_iters: 0, train.optim_g.lr: 0, train.ema_decay: 0, logger.print_freq: 1}
 
 cases:
   In the discriminative space@0.9:
