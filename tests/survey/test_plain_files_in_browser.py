@@ -31,8 +31,10 @@ def test_plain_files(copy_study, visit, tmp_path, way):
     visitor.agree()
     visitor.go_on(0)
     visitor.wait_for(1)
-    visitor.page.reload()
     other = visit(running, context=visitor.page.context, address=visitor.page.url)
+    other.wait_for(1)
+    visitor.page.reload()
+    visitor.wait_for(1)  # one tab loads at a time: they share their storage
     other.go_on(1, 'b')
     other.wait_for(2)
     visitor.wait_for(1)
