@@ -74,18 +74,30 @@ def download(urls: list[str], folder: Path) -> Path:
     return folder / Path(urls[0]).name
 
 
-def fetch(published: Published, target: Path, file: Path | None = None) -> None:
-    """Write the weights to ``target``, unless it holds them; other weights there are never replaced."""
-    with tempfile.TemporaryDirectory() as folder:
-        source = target if target.exists() else file
-        weights = published.read(source or download(published.urls, Path(folder)))
+def read_checked(published: Published, path: Path, remedy: str) -> dict[str, Tensor]:
+    """Read weights; if they are not the published ones, it is a CheckpointError that ends with the remedy."""
+    weights = published.read(path)
     if (found := digest(weights)) != published.sha256:
-        remedy = 'Move it away.' if source == target else 'Name a copy of them by --file.'
         raise CheckpointError(
-            f'{source or published.urls[0]} does not hold the published weights: their SHA-256 is {published.sha256}, '
-            f'not {found}. {remedy}'
+            f'{path} does not hold the published weights: their SHA-256 is {published.sha256}, not {found}. {remedy}'
         )
-    if source != target:
+    return weights
+
+
+def fetch(published: Published, target: Path, file: Path | None = None) -> None:
+    """Write the weights to ``target``, unless it holds them; a target that exists is never replaced.
+
+    Raises:
+        CheckpointError: Target, file or download hold other weights, or none. DataError: The download fails.
+    """
+    if target.exists():
+        read_checked(published, target, 'Move it away.')
+        if file is None:
+            return
+    with tempfile.TemporaryDirectory() as folder:
+        source = file or download(published.urls, Path(folder))
+        weights = read_checked(published, source, 'Name a copy of them by --file.')
+    if not target.exists():
         make_folder(target.parent)
         write_atomic(target, checkpoint_bytes({'params': weights}))
 

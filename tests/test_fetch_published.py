@@ -34,6 +34,8 @@ def test_other_weights_are_neither_taken_nor_replaced(published, tmp_path):
     with pytest.raises(UserError, match=r'other\.pth does not hold the published weights'):
         fetch(published, tmp_path / 'a.pth', other)
     assert not (tmp_path / 'a.pth').exists()
+    with pytest.raises(UserError, match=r'other\.pth does not hold'):
+        fetch(published, tmp_path / 'theirs.pth', other)
     with pytest.raises(UserError, match='Move it away'):
         fetch(published, other)
     assert torch.load(other)['model.0.bias'].tolist() == [1, 3]
