@@ -14,6 +14,13 @@ expect = playwright.expect
 
 pytestmark = pytest.mark.slow
 
+# What Chromium does now and then, made certain: until the browser has answered the page, its storage is empty.
+LATE_STORAGE = """if (isSecureContext) {
+  const [getItem, query] = [Storage.prototype.getItem, navigator.locks.query.bind(navigator.locks)];
+  Storage.prototype.getItem = () => null;
+  navigator.locks.query = () => query().finally(() => { Storage.prototype.getItem = getItem; });
+}"""
+
 
 @pytest.mark.parametrize('way', ['http', 'file'])
 def test_plain_files(copy_study, visit, tmp_path, way):
@@ -31,10 +38,10 @@ def test_plain_files(copy_study, visit, tmp_path, way):
     visitor.agree()
     visitor.go_on(0)
     visitor.wait_for(1)
-    other = visit(running, context=visitor.page.context, address=visitor.page.url)
-    other.wait_for(1)
+    visitor.page.context.add_init_script(LATE_STORAGE)
     visitor.page.reload()
-    visitor.wait_for(1)  # one tab loads at a time: they share their storage
+    visitor.wait_for(1)
+    other = visit(running, context=visitor.page.context, address=visitor.page.url)
     other.go_on(1, 'b')
     other.wait_for(2)
     visitor.wait_for(1)

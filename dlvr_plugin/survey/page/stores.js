@@ -57,6 +57,14 @@ function progressOf(stored) {
   return {consented: stored.language !== null, answered: stored.answers.length};
 }
 
+/**
+ * A page from disk may run before Chromium has noted its address. If it touches localStorage then, it gets an empty one
+ * for good, which is never saved. A question about locks is answered only after that; the answer does not matter.
+ */
+async function untilStorageIsReady() {
+  await navigator.locks?.query().catch(() => {});
+}
+
 function readStored() {
   try {
     return JSON.parse(localStorage.getItem(STORED)) ?? {language: null, answers: []};

@@ -170,6 +170,7 @@ async function showEnd() {
 
 async function begin() {
   if (data.key && !crypto.subtle) return notify('insecure');
+  await untilStorageIsReady();
   try {
     const {consented, answered} = await untilDone(() => store.load());
     if (!consented) return showPart('welcome');
