@@ -164,7 +164,7 @@ class _Planner:
         folders = {name: f'experiments/{each.runs[seed].name}' for name, each in before.items()}
         key = ('before' if test is None else 'cases', case, 'base')
         training = ChangedOptions(
-            self._base(base, key if self._at(key) else ('base',)), f'{document.name}, {case!r}', folders
+            self._base(base, key if self._at(key) else ('base',)), f'{document.name}, {case!r}', folders, seed
         )
         for into, at in changes:
             value = self._at(at)

@@ -19,16 +19,17 @@ class ChangedOptions:
         base: Options as they were read; they stay as they are.
         name: What errors call the result.
         folders: Folders of experiments of the runs before, by name, for ``{NAME}`` in values.
+        seed: What ``{seed}`` in values stands for, unless a run before has that name.
 
     Attributes:
         document: The options, with the place of each key in the file that has said it last.
         awaited: Keys of values with folders of runs before, and the names of these runs.
     """
 
-    def __init__(self, base: Document, name: str, folders: Mapping[str, str]) -> None:
+    def __init__(self, base: Document, name: str, folders: Mapping[str, str], seed: int | None = None) -> None:
         self.document = Document(name, copy.deepcopy(base.value), dict(base.places))
         self.awaited: list[tuple[KeyPath, str]] = []
-        self._folders = folders
+        self._folders, self._seed = folders, seed
 
     @property
     def needs(self) -> list[str]:
@@ -88,6 +89,8 @@ class ChangedOptions:
         def folder_of(match: re.Match[str]) -> str:
             name = match[1]
             if name not in self._folders:
+                if name == 'seed' and self._seed is not None:
+                    return str(self._seed)
                 known = f' The runs before that it may name: {", ".join(self._folders) or "none"}.'
                 hint = nearest(name, self._folders) or known
                 raise OptionsError(f'{source.place(at)}: {dotted(at)}: there is no run before {match[0]}.{hint}')

@@ -1,25 +1,25 @@
-# Three losses at one LPIPS: seed 0 of published_IMDN.yml, each mixed with the published weights. Make each file by
-#   dlvr blend experiments/pretrained_models/imdn_x4.pth experiments/published_IMDN_CASE_seed0/models/net_g_latest.pth \
-#     --share SHARE -o experiments/blends/CASE_SHARE.pth
+# Three losses at one LPIPS: runs of published_IMDN.yml, each mixed with the published weights. Make each file by
+#   dlvr blend experiments/pretrained_models/imdn_x4.pth experiments/published_IMDN_CASE_seedN/models/net_g_latest.pth \
+#     --share SHARE -o experiments/blends/CASE_SHARE_N.pth
 # and after the run: dlvr sweep table published_IMDN_blends --at-equal lpips
 name: published_IMDN_blends
 base: options/published/train_IMDN_DiscriminativeSpace.yml
-seeds: [0]
+seeds: [0, 1, 2]
 
 # One step at a learning rate of 0.
 options: {train.total_iter: 1, train.init_t_iters: 0, train.optim_g.lr: 0, train.ema_decay: 0, logger.print_freq: 1}
 
 cases:
   In the discriminative space@0.9:
-    options: {path.pretrain_network_g: experiments/blends/In-the-discriminative-space_0.9.pth}
+    options: {path.pretrain_network_g: 'experiments/blends/In-the-discriminative-space_0.9_{seed}.pth'}
   By LPIPS@0.8:
-    options: {path.pretrain_network_g: experiments/blends/By-LPIPS_0.8.pth}
+    options: {path.pretrain_network_g: 'experiments/blends/By-LPIPS_0.8_{seed}.pth'}
   By LPIPS@0.9:
-    options: {path.pretrain_network_g: experiments/blends/By-LPIPS_0.9.pth}
+    options: {path.pretrain_network_g: 'experiments/blends/By-LPIPS_0.9_{seed}.pth'}
   Against T, with LPIPS@0.7:
-    options: {path.pretrain_network_g: experiments/blends/Against-T-with-LPIPS_0.7.pth}
+    options: {path.pretrain_network_g: 'experiments/blends/Against-T-with-LPIPS_0.7_{seed}.pth'}
   Against T, with LPIPS@0.8:
-    options: {path.pretrain_network_g: experiments/blends/Against-T-with-LPIPS_0.8.pth}
+    options: {path.pretrain_network_g: 'experiments/blends/Against-T-with-LPIPS_0.8_{seed}.pth'}
 
 measure:
   test: options/published/test_IMDN.yml

@@ -52,6 +52,13 @@ def test_runs_before_of_each_seed_are_those_of_that_seed(clip_root):
     assert [run.name for run in sweep.cases[0].runs.values()] == ['tiny_Pretrained_seed0', 'tiny_Pretrained_seed1']
 
 
+@pytest.mark.parametrize(('before', 'folder'), [('pretrain', '7'), ('seed', 'experiments/tiny_seed_seed7')])
+def test_a_path_names_its_seed_unless_a_run_before_is_called_so(clip_root, before, folder):
+    changes = {'before': {before: {'base': str(clip_root / 'pretrain.yml')}}, 'cases': {'Ours': {}}, 'seeds': [3, 7]}
+    sweep = plan_of(clip_root, options={'path.pretrain_network_g': '{seed}/g.pth'}, **changes).sweep
+    assert sweep.cases[0].runs[7].options['path']['pretrain_network_g'] == f'{folder}/g.pth'
+
+
 def test_axes_make_all_combinations(clip_root):
     axes = {
         'train.discriminative_opt.layers': [[1], [1, 2]],
