@@ -21,6 +21,7 @@ _PLANES = (1, 2)  # channels of luma and of chroma
 _FACTORS = (4, 2)  # by which these are enlarged: 4:2:0, so that the finest detail has no colour fringes
 _FOLDED = (16, 8)  # their channels at the size of the low-quality frame
 _GAIN = 10  # brings differences between pixels to about 1
+_MOST_DETAIL = 3  # times the contrast; less adds flicker
 _GREY = 1  # chroma of grey; with 0, black would leave a state of zeros, which in a graph begins a scene
 _RED, _GREEN, _BLUE = 0.299, 0.587, 0.114  # shares of luma, BT.601
 
@@ -120,6 +121,8 @@ class SteadyNet(nn.Module):
             for before, now, factor in zip(state[1:], plain[1:], _FACTORS, strict=True)
         ]
         edges = plain.frame - F.avg_pool2d(plain.frame, 3, 1, 1, count_include_pad=False)
+        if not self.training:  # in training the gate is to learn from all ghosts
+            moved = list(map(_clamp_history, moved, edges.split(_PLANES, dim=1)))
         mismatch = (plain.frame - warp(state.frame, flow, mode='bicubic')).abs()
         inputs = torch.cat((2 * edges, 2 * mismatch, *moved), dim=1).contiguous(memory_format=torch.channels_last)
         outputs = self.conv_last(self.blocks(self.conv_first(_GAIN * inputs))).to(frame.dtype).contiguous()
@@ -147,6 +150,12 @@ class SteadyNet(nn.Module):
             _, state = self.step(clip[1:, there_and_back[time % len(there_and_back)]], state)
         assert state is not None
         return SteadyState(*map(torch.cat, zip(self.first_state(clip[:1, 0]), state, strict=True)))
+
+
+def _clamp_history(detail: Tensor, edges: Tensor) -> Tensor:
+    """Limit old detail by the contrast of the new frame nearby: where the flow errs, smooth areas get no ghosts."""
+    limit = _MOST_DETAIL * F.max_pool2d(edges.abs().amax(1, keepdim=True), 3, 1, 1)
+    return detail.minimum(limit).maximum(-limit)
 
 
 def _enlarge(planes: Tensor, factor: int) -> Tensor:

@@ -137,6 +137,13 @@ def test_no_ghost_after_a_cut(tmp_path, name):
 
 
 @pytest.mark.parametrize('name', ['phone', 'photographs'])
+def test_a_caption_that_goes_leaves_nothing_on_a_flat_colour(name):
+    flat = np.full((32, 64, 3), (60, 160, 140), np.uint8)
+    captioned = cv2.putText(flat.copy(), 'End', (4, 24), cv2.FONT_HERSHEY_SIMPLEX, 0.9, (255, 255, 255), 2)
+    assert np.abs(restore(name, captioned, captioned, flat, flat) - flat[0, 0]).max() <= 1
+
+
+@pytest.mark.parametrize('name', ['phone', 'photographs'])
 def test_a_long_still_scene_does_not_drift(name):
     """The networks have learned on a few frames; what they add in each must not pile up."""
     frames = restored(engine_of(name), film('motorcycle', 1) * 200).clamp(0, 1)
