@@ -235,6 +235,8 @@ def test_what_a_refused_command_has_left_binds_no_other(clip_root):
     (partial / '.prepare.json').write_text('{"codec": "raw"}')
     (partial / '.journal.jsonl').touch()
     make_lmdb(clip_root / 'GT', clip_root / 'GT.lmdb', 'png')
+    assert not partial.exists()
+    assert b'\x89PNG' in (clip_root / 'GT.lmdb/data.mdb').read_bytes()
 
 
 def test_frames_that_would_lose_something_are_refused(clip_root):
