@@ -153,7 +153,10 @@ class SteadyNet(nn.Module):
 
 
 def _clamp_history(detail: Tensor, edges: Tensor) -> Tensor:
-    """Limit old detail by the contrast of the new frame nearby: where the flow errs, smooth areas get no ghosts."""
+    """Limit old detail by the contrast of the new frame nearby: where the flow errs, smooth areas get no ghosts.
+
+    The detail (B, C, h, w) keeps its shape; the edges (B, 1 or 2, h, w) are those of its planes.
+    """
     limit = _MOST_DETAIL * F.max_pool2d(edges.abs().amax(1, keepdim=True), 3, 1, 1)
     return detail.minimum(limit).maximum(-limit)
 
