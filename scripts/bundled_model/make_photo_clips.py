@@ -1,6 +1,6 @@
 """Make training clips out of pictures that may be passed on: a camera moves over one, and things move in front of it.
 
-Half of the pictures are photographs, of scikit-image, matplotlib and files that are named; the others are drawn.
+Some of the pictures are photographs, of scikit-image, matplotlib and files that are named; the others are drawn.
 """
 
 import argparse
@@ -10,7 +10,7 @@ from pathlib import Path
 
 import cv2
 import numpy as np
-from pictures import SIDE, cut_photograph, draw_collage, draw_shape, load_photographs
+from pictures import SIDE, cut_photograph, draw_far, draw_near, draw_plain, draw_shape, load_photographs
 from tqdm import tqdm
 
 from dlvr_plugin.core.command import exit_code_of
@@ -18,6 +18,7 @@ from dlvr_plugin.core.files import atomic_folder
 from dlvr_plugin.data.prepare import write_clip
 
 SIZE = (192, 256)  # height, width of a frame
+SCENES = {'near': draw_near, 'far': draw_far, 'plain': draw_plain}
 Camera = Callable[[np.ndarray, float], np.ndarray]  # gives what is seen of a picture at a time, in frames
 
 
@@ -29,25 +30,31 @@ def main() -> None:
     parser.add_argument('--clips', type=int, default=480, help='how many (default: %(default)s)')
     parser.add_argument('--frames', type=int, default=14, help='of a clip (default: %(default)s)')
     parser.add_argument('--seed', type=int, default=0, help='of pictures and motions (default: %(default)s)')
+    parser.add_argument('--scenes', choices=SCENES, nargs='+', default=['near'], help='taken in turn (default: near)')
     args = parser.parse_args()
     options = {'photos': args.photos, 'num_clips': args.clips, 'num_frames': args.frames, 'seed': args.seed}
-    sys.exit(exit_code_of(lambda: make_clips(args.target, **options)))
+    sys.exit(exit_code_of(lambda: make_clips(args.target, scenes=args.scenes, **options)))
 
 
-def make_clips(target: Path, *, photos: list[Path], num_clips: int, num_frames: int, seed: int) -> None:
+def make_clips(
+    target: Path, *, photos: list[Path], num_clips: int, num_frames: int, seed: int, scenes: Sequence[str] = ('near',)
+) -> None:
     """Write a folder of frames for each clip; one in twelve has a cut, as those that a restoration misses."""
     photographs = load_photographs(photos)
     with atomic_folder(target) as partial:
         for number in tqdm(range(num_clips), desc='Clips', unit='clip', disable=None):
             random = np.random.default_rng([seed, number])
             lengths = [num_frames] if number % 12 else [num_frames // 2, num_frames - num_frames // 2]
-            frames = (frame for length in lengths for frame in _film(photographs, random, length))
+            scene = scenes[number % len(scenes)]
+            frames = (frame for length in lengths for frame in _film(scene, photographs, random, length))
             write_clip(partial / f'{number:04d}', (cv2.cvtColor(frame, cv2.COLOR_RGB2BGR) for frame in frames))
 
 
-def _film(photos: Sequence[np.ndarray], random: np.random.Generator, num_frames: int) -> Iterator[np.ndarray]:
+def _film(
+    scene: str, photos: Sequence[np.ndarray], random: np.random.Generator, num_frames: int
+) -> Iterator[np.ndarray]:
     """Yield the frames of a scene. Some have a slow shutter, a background out of focus, or light that changes."""
-    ground = (cut_photograph if random.random() < 0.5 else draw_collage)(photos, random)
+    ground = SCENES[scene](photos, random)
     if random.random() < 0.08:
         ground = cv2.GaussianBlur(ground, (0, 0), random.uniform(2, 6))
     camera = _move(random, speed=random.choice([0, 0.5, 1, 1.5, 2.5, 5]))
@@ -55,7 +62,8 @@ def _film(photos: Sequence[np.ndarray], random: np.random.Generator, num_frames:
     for _ in range(random.choice([0, 0, 1, 1, 2])):
         mask = draw_shape(random.choice(['ellipse', 'polygon']), SIDE // 3, random)
         alpha = np.roll(np.pad(np.asarray(mask), SIDE // 3), random.integers(-70, 70, 2), (0, 1))
-        thing = np.dstack((cut_photograph(photos, random), cv2.GaussianBlur(alpha, (0, 0), 0.6)))
+        surface = (draw_plain if scene == 'plain' else cut_photograph)(photos, random)
+        thing = np.dstack((surface, cv2.GaussianBlur(alpha, (0, 0), 0.6)))
         things.append((thing, _move(random, speed=random.choice([1, 3, 8]))))
     shutter = (-0.15, 0, 0.15) if random.random() < 0.15 else (0,)
     fading = random.normal(0, 0.015) * (random.random() < 0.15)

@@ -2,6 +2,7 @@
 
 import string
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 
 import cv2
@@ -21,6 +22,7 @@ PORTRAIT = Path(mpl.get_data_path()) / 'sample_data/grace_hopper.jpg'  # of the 
 FONTS = sorted(path for path in Path(mpl.get_data_path()).glob('fonts/ttf/DejaVu*') if 'Display' not in path.name)
 SIDE = 384  # of a picture
 _CANVAS = 2 * SIDE  # drawn larger and reduced, edges are as smooth as a lens makes them
+_SHAPES = ('ellipse', 'polygon', 'box', 'text', 'lines', 'lattice')
 
 
 def load_photographs(files: Sequence[Path]) -> list[np.ndarray]:
@@ -39,15 +41,42 @@ def cut_photograph(photos: Sequence[np.ndarray], random: np.random.Generator, si
     return photo[top : top + side, left : left + side]
 
 
-def draw_collage(photos: Sequence[np.ndarray], random: np.random.Generator) -> np.ndarray:
+def draw_near(photos: Sequence[np.ndarray], random: np.random.Generator) -> np.ndarray:
+    """Return a photograph or a collage: things that can still be told in a small frame."""
+    return (cut_photograph if random.random() < 0.5 else draw_collage)(photos, random)
+
+
+def draw_far(photos: Sequence[np.ndarray], random: np.random.Generator) -> np.ndarray:
+    """Return four pictures at half their size, in haze: fine, faint detail, of which compression leaves blots."""
+    draw = cut_photograph if random.random() < 0.35 else partial(draw_collage, num_shapes=(300, 1200))
+    whole = Image.fromarray(np.vstack([np.hstack([draw(photos, random) for _ in 'ab']) for _ in 'ab']))
+    picture = np.asarray(whole.resize((SIDE, SIDE), Image.Resampling.LANCZOS))
+    contrast = random.uniform(0.3, 0.9)
+    haze = random.uniform(30, 200) + random.normal(0, 15, 3)
+    return (contrast * picture + (1 - contrast) * haze).round().clip(0, 255).astype(np.uint8)
+
+
+def draw_plain(_photos: Sequence[np.ndarray], random: np.random.Generator) -> np.ndarray:
+    """Return a few flat shapes on a gradient, in strong colours, as in titles and cartoons: no detail is missing."""
+    corners = random.uniform(-60, 315, (2, 2, 3)).clip(0, 255).astype(np.uint8)
+    canvas = Image.fromarray(corners).resize((_CANVAS, _CANVAS), Image.Resampling.BICUBIC)
+    for side in random.integers(60, 300, random.integers(4, 24)).tolist():
+        color = tuple(random.integers(-60, 315, 3).clip(0, 255).tolist())
+        place = tuple(random.integers(_CANVAS - side, size=2).tolist())
+        canvas.paste(color, place, draw_shape(random.choice(_SHAPES[:-1]), side, random))
+    return np.asarray(canvas.reduce(2))
+
+
+def draw_collage(
+    photos: Sequence[np.ndarray], random: np.random.Generator, num_shapes: tuple[int, int] = (30, 400)
+) -> np.ndarray:
     """Return shapes, letters and lattices that hide one another, many small and few large, as things in a scene do."""
     textures = [cv2.resize(cut_photograph(photos, random), (_CANVAS,) * 2, interpolation=cv2.INTER_CUBIC) for _ in 'ab']
     canvas = Image.fromarray(textures[0])
-    kinds = ('ellipse', 'polygon', 'box', 'text', 'lines', 'lattice')
-    shares, saturation = random.dirichlet([0.7] * len(kinds)), random.uniform(3, 40)
-    sides = 1 / random.uniform(1 / 500, 1 / 30, random.integers(30, 400))
+    shares, saturation = random.dirichlet([0.7] * len(_SHAPES)), random.uniform(3, 40)
+    sides = 1 / random.uniform(1 / 500, 1 / 30, random.integers(*num_shapes))
     for side in sorted(sides.astype(int).tolist(), reverse=True):
-        mask = draw_shape(random.choice(kinds, p=shares), side, random)
+        mask = draw_shape(random.choice(_SHAPES, p=shares), side, random)
         top, left = random.integers(_CANVAS - side, size=2)
         texture = textures[random.integers(2)][top : top + side, left : left + side].astype(np.float32)
         color = random.uniform(10, 245) + random.normal(0, saturation, 3)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Train a model of the package (SteadyNet, x4) on pictures that may be passed on: about an hour of a core. Started again,
+# Train a model of the package (SteadyNet, x4) on pictures that may be passed on: 1 to 2 hours of a core. Started again,
 # it goes on where it was.
 # usage: train.sh phone|photographs    for compressed video, or for clean frames, whose T is the one of the package.
 #                                      The results: experiments/bundled_MODEL/*.safetensors
@@ -16,18 +16,30 @@ export OMP_NUM_THREADS=${OMP_NUM_THREADS:-1} # with more, sums have another orde
 
 dlvr() { "$PYTHON" -m dlvr_plugin.cli "$@"; }
 train() { dlvr train -opt "options/train/small/$1.yml" --auto_resume --force_yml "${stores[@]}" "${@:2}"; }
-after() { echo "path:pretrain_network_g=experiments/bundled_$1/models/net_g_latest.pth"; }
+after() { echo "path:pretrain_network_${2:-g}=experiments/bundled_$1/models/net_${2:-g}_latest.pth"; }
+film() { if [ ! -d "$1" ]; then "$PYTHON" scripts/bundled_model/make_photo_clips.py "$@"; fi; }
+compress() { # CLIPS STORE: what the trainings after it learn on
+  dlvr data prepare "$1" "$2.lmdb" --degradation realistic --preset phone --copies 3
+  stores=("datasets:train:dataroot_gt=$2.lmdb" "datasets:train:dataroot_lq=[$(seq -s , -f "$2_realisticx4_%g.lmdb" 0 2)]")
+}
+fine_tune() { # FROM NAME ITERATIONS [OPTIONS]: goes on with G and T
+  train train_SteadyNet_small_DiscriminativeSpace "name=bundled_$2" "$(after "$1")" "$(after "$1" t)" \
+    train:init_t_iters=0 "train:total_iter=$3" "train:scheduler:periods=[$3]" "${@:4}"
+}
 
 data=datasets/bundled out=experiments/bundled_$model
-if [ ! -d $data ]; then "$PYTHON" scripts/bundled_model/make_photo_clips.py $data; fi
-dlvr data prepare $data ${data}_phone.lmdb --degradation realistic --preset phone --copies 3
-versions=$(seq -s , -f "${data}_phone_realisticx4_%g.lmdb" 0 2)
-stores=("datasets:train:dataroot_gt=${data}_phone.lmdb" "datasets:train:dataroot_lq=[$versions]")
+film $data
+compress $data ${data}_phone
 train pretrain_SteadyNet_small name=bundled_phone_pretrained
 
 if [ $model = phone ]; then
   train train_SteadyNet_small_DiscriminativeSpace name=bundled_phone "$(after phone_pretrained)"
-  weights=(train:pixel_opt:loss_weight=2.5 train:perceptual_opt:loss_weight=6 train:perceptual_opt:delta=1)
+  # Far scenes teach where texture is missing, plain ones where none is.
+  film ${data}_mixed --clips 400 --seed 1 --scenes far near far plain far
+  compress ${data}_mixed ${data}_mixed
+  last=phone_mixed weights=(train:perceptual_opt:loss_weight=6 train:perceptual_opt:delta=1)
+  fine_tune phone $last 2000 "${weights[@]}" datasets:train:gt_size=128 datasets:train:num_frame=4 \
+    network_g:burn_in=6 train:optim_g:lr=0.0015
 else
   dlvr data prepare $data $data.lmdb --degradation BI
   stores=("datasets:train:dataroot_gt=$data.lmdb" "datasets:train:dataroot_lq=${data}_BIx4.lmdb")
@@ -35,17 +47,11 @@ else
     train:total_iter=1200 'train:scheduler:periods=[1200]'
   train train_SteadyNet_small_DiscriminativeSpace name=bundled_photographs "$(after photographs_pretrained)" \
     train:total_iter=1500 'train:scheduler:periods=[1000]'
-  weights=(train:pixel_opt:loss_weight=4)
+  last=photographs weights=(train:pixel_opt:loss_weight=4)
 fi
 
 # Samples have six frames, scenes hundreds. The burn-in that bridges this is slow, so it comes last.
-train train_SteadyNet_small_DiscriminativeSpace name=bundled_${model}_long "$(after $model)" "${weights[@]}" \
-  path:pretrain_network_t=$out/models/net_t_latest.pth network_g:burn_in=40 datasets:train:batch_size_per_gpu=3 \
-  train:init_t_iters=0 train:total_iter=400 'train:scheduler:periods=[400]' train:optim_g:lr=0.0005
-result=${out}_long/models/net_g_latest.pth
-if [ $model = phone ]; then # the training before is the sharper, the last one the steadier
-  dlvr blend $out/models/net_g_latest.pth $result --share 0.7 -o $out/blended.pth --force
-  result=$out/blended.pth
-fi
-dlvr export $result $out/$model.safetensors --force
-dlvr export ${out}_long/models/net_t_latest.pth $out/bundled_t.safetensors --half --force
+fine_tune $last ${last}_long 400 "${weights[@]}" network_g:burn_in=40 datasets:train:batch_size_per_gpu=3 \
+  train:optim_g:lr=0.0005
+dlvr export experiments/bundled_${last}_long/models/net_g_latest.pth $out/$model.safetensors --force
+dlvr export experiments/bundled_${last}_long/models/net_t_latest.pth $out/bundled_t.safetensors --half --force
