@@ -1,6 +1,7 @@
 """Losses: pure functions, and the registered classes over them."""
 
 from dlvr_plugin.losses.adversarial_loss import GanType, discriminator_lead, discriminator_loss, generator_loss
+from dlvr_plugin.losses.amplitude_loss import AmplitudeLoss
 from dlvr_plugin.losses.discriminative_space_loss import DiscriminativeSpaceLoss
 from dlvr_plugin.losses.feature_matching import FeatureMatching, content_matching, relation_matching, total_loss
 from dlvr_plugin.losses.huber_loss import HuberLoss, huber, huber_loss
@@ -10,6 +11,7 @@ from dlvr_plugin.losses.sequence_loss import SequenceLoss, add_up, sequence_loss
 from dlvr_plugin.losses.warping_loss import WarpingLoss
 
 __all__ = [
+    'AmplitudeLoss',
     'DiscriminativeSpaceLoss',
     'FeatureMatching',
     'GanType',
