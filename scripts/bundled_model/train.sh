@@ -37,9 +37,11 @@ if [ $model = phone ]; then
   # Far scenes teach where texture is missing, plain ones where none is.
   film ${data}_mixed --clips 400 --seed 1 --scenes far near far plain far
   compress ${data}_mixed ${data}_mixed
-  last=phone_mixed weights=(train:perceptual_opt:loss_weight=6 train:perceptual_opt:delta=1)
-  fine_tune phone $last 2000 "${weights[@]}" datasets:train:gt_size=128 datasets:train:num_frame=4 \
-    network_g:burn_in=6 train:optim_g:lr=0.0015
+  fine_tune phone phone_mixed 2000 train:optim_g:lr=0.0015 train:perceptual_opt:{loss_weight=6,delta=1} \
+    datasets:train:{gt_size=128,num_frame=4} network_g:burn_in=6
+  last=phone_mixed
+  settings=(train:optim_g:lr=0.001 train:perceptual_opt:{loss_weight=13,delta=1}
+    'train:pixel_opt={type: AmplitudeLoss, loss_weight: 3.0, amplitude_weight: 1.5}')
 else
   dlvr data prepare $data $data.lmdb --degradation BI
   stores=("datasets:train:dataroot_gt=$data.lmdb" "datasets:train:dataroot_lq=${data}_BIx4.lmdb")
@@ -47,11 +49,11 @@ else
     train:total_iter=1200 'train:scheduler:periods=[1200]'
   train train_SteadyNet_small_DiscriminativeSpace name=bundled_photographs "$(after photographs_pretrained)" \
     train:total_iter=1500 'train:scheduler:periods=[1000]'
-  last=photographs weights=(train:pixel_opt:loss_weight=4)
+  last=photographs
+  settings=(train:optim_g:lr=0.0005 train:pixel_opt:loss_weight=4)
 fi
 
 # Samples have six frames, scenes hundreds. The burn-in that bridges this is slow, so it comes last.
-fine_tune $last ${last}_long 400 "${weights[@]}" network_g:burn_in=40 datasets:train:batch_size_per_gpu=3 \
-  train:optim_g:lr=0.0005
+fine_tune $last ${last}_long 400 "${settings[@]}" network_g:burn_in=40 datasets:train:batch_size_per_gpu=3
 dlvr export experiments/bundled_${last}_long/models/net_g_latest.pth $out/$model.safetensors --force
 dlvr export experiments/bundled_${last}_long/models/net_t_latest.pth $out/bundled_t.safetensors --half --force
