@@ -68,7 +68,7 @@ def run(args: argparse.Namespace) -> None:
         read_checkpoint,
         weights_in,
     )
-    from dlvr_plugin.core.files import write_atomic
+    from dlvr_plugin.core.files import make_folder, write_atomic
 
     if sum(each is not None for each in (args.target, args.safetensors, args.onnx)) > 1:
         raise InvalidValueError('Give one file to write: --onnx FILE or --safetensors FILE.')
@@ -97,6 +97,7 @@ def run(args: argparse.Namespace) -> None:
     metadata = {'format': 'pt', 'source': args.checkpoint.name, 'param_key': key or ''}
     if description := description_in(content, args.checkpoint):
         metadata[DESCRIPTION] = json.dumps(description)
+    make_folder(target.parent)
     write_atomic(target, save(weights, metadata))
     count = sum(value.numel() for value in weights.values())
     sys.stdout.write(f'{target}: {len(weights)} tensors, {count:,d} values{of_key}.\n')

@@ -8,7 +8,7 @@ from dlvr_plugin import host
 from dlvr_plugin.cli.named_network import find_network, load_named_classes
 from dlvr_plugin.cli.shared_arguments import check_new
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.files import write_atomic
+from dlvr_plugin.core.files import make_folder, write_atomic
 from dlvr_plugin.restoration.load_model import load_generator
 from dlvr_plugin.restoration.onnx_check import check_graph, import_onnx, with_metadata
 from dlvr_plugin.restoration.onnx_graph import OnnxStep, build_graph, check_size, find_layouts, metadata_of
@@ -34,6 +34,7 @@ def run(args: argparse.Namespace) -> None:
     facts = {**metadata_of(step, loaded, layouts), 'source': args.checkpoint.name}
     content = with_metadata(build_graph(step, args.size), facts)
     difference = check_graph(step, content, sizes)
+    make_folder(args.onnx.parent)
     write_atomic(args.onnx, content)
     write_atomic(script, (files('dlvr_plugin.restoration') / 'templates' / 'restore.vpy').read_bytes())
     size = f'{args.size[0]}x{args.size[1]}' if args.size else 'any size'

@@ -26,10 +26,10 @@ def test_export(checkpoint, tmp_path, capsys):
     exported = load_file(tmp_path / 'net_g_10.safetensors')
     assert exported.keys() == average.keys()
     assert all(torch.equal(exported[name], average[name]) for name in average)
-    assert main(['export', str(path), str(tmp_path / 'x.safetensors'), '--param-key', 'params', '--half']) == 0
-    half = load_file(tmp_path / 'x.safetensors')
+    assert main(['export', str(path), str(tmp_path / 'new/x.safetensors'), '--param-key', 'params', '--half']) == 0
+    half = load_file(tmp_path / 'new/x.safetensors')
     assert all(torch.equal(half[name], weights[name].half()) for name in weights)
-    with safe_open(tmp_path / 'x.safetensors', 'pt') as file:
+    with safe_open(tmp_path / 'new/x.safetensors', 'pt') as file:
         assert file.metadata()['param_key'] == 'params'
 
 

@@ -219,9 +219,9 @@ def test_a_checkpoint_that_does_not_say_its_network(tmp_path):
     net = save(tmp_path / 'net.pth', COMPACT)
     torch.save({'params': net.state_dict()}, tmp_path / 'net.pth')
     write_options({'network_g': COMPACT}, tmp_path / 'training.yml')
-    words = ['--onnx', str(tmp_path / 'net.onnx'), '--opt', str(tmp_path / 'training.yml')]
+    words = ['--onnx', str(tmp_path / 'new/net.onnx'), '--opt', str(tmp_path / 'training.yml')]
     assert main(['export', str(tmp_path / 'net.pth'), *words]) == 0
-    assert_gives(tmp_path / 'net.onnx', net)
+    assert_gives(tmp_path / 'new/net.onnx', net)
 
 
 @pytest.mark.parametrize('name', ['EDSR', 'DBN', 'STFAN', 'FRNet'])
