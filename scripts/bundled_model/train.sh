@@ -15,45 +15,50 @@ source scripts/setup_env.sh
 export OMP_NUM_THREADS=${OMP_NUM_THREADS:-1} # with more, sums have another order, and weights other bits
 
 dlvr() { "$PYTHON" -m dlvr_plugin.cli "$@"; }
-train() { dlvr train -opt "options/train/small/$1.yml" --auto_resume --force_yml "${stores[@]}" "${@:2}"; }
-after() { echo "path:pretrain_network_${2:-g}=experiments/bundled_$1/models/net_${2:-g}_latest.pth"; }
 film() { if [ ! -d "$1" ]; then "$PYTHON" scripts/bundled_model/make_photo_clips.py "$@"; fi; }
-compress() { # CLIPS STORE: what the trainings after it learn on
-  dlvr data prepare "$1" "$2.lmdb" --degradation realistic --preset phone --copies 3
-  stores=("datasets:train:dataroot_gt=$2.lmdb" "datasets:train:dataroot_lq=[$(seq -s , -f "$2_realisticx4_%g.lmdb" 0 2)]")
+learn_on() { stores=("datasets:train:dataroot_gt=$1" "datasets:train:dataroot_lq=[$2]"); } # for the trainings after it
+after() { echo "path:pretrain_network_${2:-g}=experiments/bundled_$1/models/net_${2:-g}_latest.pth"; }
+train() { # OPTION_FILE NAME ITERATIONS_OF_G [OPTIONS]
+  dlvr train -opt "options/train/small/$1.yml" --auto_resume --force_yml "${stores[@]}" "name=bundled_$2" \
+    "train:scheduler:periods=[$3]" "${@:4}"
 }
-fine_tune() { # FROM NAME ITERATIONS [OPTIONS]: goes on with G and T
-  train train_SteadyNet_small_DiscriminativeSpace "name=bundled_$2" "$(after "$1")" "$(after "$1" t)" \
-    train:init_t_iters=0 "train:total_iter=$3" "train:scheduler:periods=[$3]" "${@:4}"
+without_t() { train pretrain_SteadyNet_small "$@" "train:total_iter=$2"; } # NAME ITERATIONS [OPTIONS]
+with_t() { # NAME ITERATIONS_OF_T_ALONE ITERATIONS_OF_BOTH [OPTIONS]
+  train train_SteadyNet_small_DiscriminativeSpace "$1" "${@:3}" "train:init_t_iters=$2" "train:total_iter=$(($2 + $3))"
 }
 
 data=datasets/bundled out=experiments/bundled_$model
 film $data
-compress $data ${data}_phone
-train pretrain_SteadyNet_small name=bundled_phone_pretrained
+dlvr data prepare $data ${data}_phone.lmdb --degradation realistic --preset phone --copies 3
+learn_on ${data}_phone.lmdb "$(seq -s , -f "${data}_phone_realisticx4_%g.lmdb" 0 2)"
+without_t phone_pretrained 4500
 
 if [ $model = phone ]; then
-  train train_SteadyNet_small_DiscriminativeSpace name=bundled_phone "$(after phone_pretrained)"
   # Far scenes teach where texture is missing, plain ones where none is.
-  film ${data}_mixed --clips 400 --seed 1 --scenes far near far plain far
-  compress ${data}_mixed ${data}_mixed
-  fine_tune phone phone_mixed 2000 train:optim_g:lr=0.0015 train:perceptual_opt:{loss_weight=6,delta=1} \
-    datasets:train:{gt_size=128,num_frame=4} network_g:burn_in=6
-  last=phone_mixed
-  settings=(train:optim_g:lr=0.001 train:perceptual_opt:{loss_weight=13,delta=1}
-    'train:pixel_opt={type: AmplitudeLoss, loss_weight: 3.0, amplitude_weight: 1.5}')
+  data=${data}_mixed
+  film $data --clips 400 --seed 1 --scenes far near far plain far
+  dlvr data prepare $data $data.lmdb --degradation realistic --preset phone --copies 2
+  dlvr data prepare $data $data.lmdb --degradation realistic --degradation-options scripts/bundled_model/mild.yml \
+    --seed 5 --lq-target ${data}_mild.lmdb
+  learn_on $data.lmdb ${data}_realisticx4_0.lmdb,${data}_realisticx4_1.lmdb,${data}_mild.lmdb
+  settings=('train:pixel_opt={type: AmplitudeLoss, loss_weight: 3.0, amplitude_weight: 1.5}'
+    'train:perceptual_opt={type: WarpingLoss, loss_weight: 13.0, delta: 1.0}')
+  # T takes most of the time of an iteration, so G first learns what it can without it.
+  without_t phone_textured 4000 "$(after phone_pretrained)" "${settings[@]}" train:optim_g:lr=0.003 \
+    network_g:burn_in=6 datasets:train:{num_frame=5,batch_size_per_gpu=3,'interval_list=[1,2]'}
+  settings+=(datasets:train:num_frame=4)
+  with_t phone 100 1500 "$(after phone_textured)" path:pretrain_network_t=dlvr_plugin/losses/bundled_t.safetensors \
+    "${settings[@]}" network_g:burn_in=12
 else
   dlvr data prepare $data $data.lmdb --degradation BI
-  stores=("datasets:train:dataroot_gt=$data.lmdb" "datasets:train:dataroot_lq=${data}_BIx4.lmdb")
-  train pretrain_SteadyNet_small name=bundled_photographs_pretrained "$(after phone_pretrained)" \
-    train:total_iter=1200 'train:scheduler:periods=[1200]'
-  train train_SteadyNet_small_DiscriminativeSpace name=bundled_photographs "$(after photographs_pretrained)" \
-    train:total_iter=1500 'train:scheduler:periods=[1000]'
-  last=photographs
-  settings=(train:optim_g:lr=0.0005 train:pixel_opt:loss_weight=4)
+  learn_on $data.lmdb ${data}_BIx4.lmdb
+  without_t photographs_pretrained 1200 "$(after phone_pretrained)"
+  with_t photographs 500 1000 "$(after photographs_pretrained)"
+  settings=(train:pixel_opt:loss_weight=4)
 fi
 
-# Samples have six frames, scenes hundreds. The burn-in that bridges this is slow, so it comes last.
-fine_tune $last ${last}_long 400 "${settings[@]}" network_g:burn_in=40 datasets:train:batch_size_per_gpu=3
-dlvr export experiments/bundled_${last}_long/models/net_g_latest.pth $out/$model.safetensors --force
-dlvr export experiments/bundled_${last}_long/models/net_t_latest.pth $out/bundled_t.safetensors --half --force
+# Samples have a few frames, scenes hundreds. The burn-in that bridges this is slow, so it comes last.
+with_t ${model}_long 0 400 "$(after $model)" "$(after $model t)" "${settings[@]}" train:optim_g:lr=0.0005 \
+  network_g:burn_in=40 datasets:train:batch_size_per_gpu=3
+dlvr export ${out}_long/models/net_g_latest.pth $out/$model.safetensors --force
+dlvr export ${out}_long/models/net_t_latest.pth $out/bundled_t.safetensors --half --force

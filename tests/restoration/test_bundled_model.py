@@ -104,19 +104,20 @@ def test_the_one_for_clean_frames_beats_bicubic_upsampling(lpips):
 
 @needs_vid4
 @needs_lpips
-def test_the_one_for_phones_beats_both_on_compressed_clips(lpips):
+def test_the_one_for_phones_beats_the_others_on_compressed_clips(lpips):
     degradation = RealisticDegradation.from_options({'preset': 'phone'}, scale=4)
-    distances = {'bicubic': [], 'photographs': [], 'phone': []}
+    distances = {'bicubic': [], 'photographs': [], 'phone_edsr': [], 'phone': []}
     for seed, clip in enumerate(('calendar', 'city')):
         truths = np.stack([read(clip, index)[144:432, 176:528] for index in range(10, 17)])  # the middle of frames
         frames = torch.from_numpy(truths.transpose(0, 3, 1, 2).copy()) / 255
         lows = [*map(to_image, degradation.draw(random.Random(seed), num_frames=7)(frames)[:6].split(1))]
         distances['bicubic'].append(lpips(upsample(lows[5]), truths[5]))
-        for name in ('photographs', 'phone'):
+        for name in ('photographs', 'phone_edsr', 'phone'):
             distances[name].append(lpips(restore(name, *lows), truths[5]))
     means = {name: np.mean(each) for name, each in distances.items()}
     assert means['phone'] <= 0.75 * means['bicubic']
     assert means['phone'] <= 0.98 * means['photographs']
+    assert means['phone'] <= 0.95 * means['phone_edsr']
 
 
 def film(photograph, count, pan=(1.3, 0.6)):
@@ -148,6 +149,15 @@ def test_a_long_still_scene_does_not_drift(name):
     """The networks have learned on a few frames; what they add in each must not pile up."""
     frames = restored(engine_of(name), film('motorcycle', 1) * 200).clamp(0, 1)
     assert (frames[-1] - frames[50]).abs().mean() < 1 / 255
+
+
+def test_a_moving_disc_of_a_strong_colour_has_less_of_a_halo_than_in_single_frames():
+    ground = np.full((512, 768, 3), (40, 150, 160), np.uint8)
+    drawn = [cv2.circle(ground.copy(), (200 + 22 * time, 256), 120, (230, 40, 30), -1) for time in range(10)]
+    lows = [cv2.resize(frame, (48, 32), interpolation=cv2.INTER_AREA) for frame in drawn]
+    truth = cv2.resize(drawn[-1], (192, 128), interpolation=cv2.INTER_AREA)
+    ours, single = (calculate_psnr(restore(name, *lows), truth, crop_border=0) for name in ('phone', 'phone_edsr'))
+    assert ours > single
 
 
 def test_noise_flickers_less_than_in_single_frames():
