@@ -11,9 +11,8 @@ assert VERSION is not None
 
 # Each lower bound is the version that brought what the code needs, or the oldest one that the tests have passed with.
 REQUIREMENTS = [
-    # 17 reformats frames by their own range and place of chroma, and is the last for Python 3.10. 19 opens files
-    # with other arguments.
-    'av>=17,<19',
+    # 17.1 adds set_display_matrix and is the last release for Python 3.10. 19 removes metadata_errors.
+    'av>=17.1,<19',
     'basicsr>=1.4.2',  # the last one, whose functions the repairs recognise; a fork has a higher number, and stays
     'lmdb>=3',  # lmdb.verify
     'lpips==0.1.4',  # the version of the metric that numbers are compared by
@@ -75,7 +74,9 @@ setup(
         'cluster': ['submitit>=1.5'],  # sweeps on SLURM
         'mmcv': ['mmcv-lite'],  # colours of optical flow as papers have them
         'onnx': ['onnx', 'onnxruntime'],  # dlvr export --onnx
-        'openvino': ['openvino'],  # dlvr restore on CPUs, faster
+        # Faster dlvr restore on CPUs. PyTorch needs onnx to export the graph, and older versions of the telemetry
+        # package ignore the opt-out variable.
+        'openvino': ['onnx', 'openvino', 'openvino-telemetry>=2026.5'],
         'survey': ['starlette', 'uvicorn'],  # blind comparison by people
         'vmaf': ['imageio-ffmpeg'],  # an ffmpeg with libvmaf
         'wandb': ['wandb'],  # curves at Weights & Biases
@@ -83,6 +84,7 @@ setup(
             'DISTS-pytorch',
             'choix',
             'httpx',
+            'hypothesis',
             'imageio-ffmpeg',
             'jsonschema',
             'mmcv-lite',
@@ -90,6 +92,7 @@ setup(
             'onnx',
             'onnxruntime',
             'openvino',
+            'openvino-telemetry>=2026.5',
             'playwright',
             'pytest',
             'pytest-xdist',

@@ -5,7 +5,6 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from dlvr_plugin.cli.shared_arguments import check_new
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.input_arguments import input_path
 
@@ -24,21 +23,24 @@ def add_parser(groups: Any) -> None:
         '--share', type=float, default=0.65, metavar='S', help='share of the second checkpoint (default: 0.65)'
     )
     parser.add_argument('-o', '--out', type=Path, required=True, metavar='FILE', help='checkpoint to write (.pth)')
-    parser.add_argument('--force', action='store_true', help='replace a file that exists')
+    parser.add_argument('--force', action='store_true', help='overwrite the earlier output of this command')
 
 
 def run(args: argparse.Namespace) -> None:
     """Write the checkpoint."""
+    from dlvr_plugin.core.checkpoints import is_own_weight_file
     from dlvr_plugin.core.files import make_folder, write_atomic
+    from dlvr_plugin.core.outputs import check_output
+    from dlvr_plugin.core.stamps import stamp
 
     if not 0 <= args.share <= 1:
         raise InvalidValueError(f'--share must be between 0 and 1, got {args.share}.')
     if args.out.suffix != '.pth':
         raise InvalidValueError(f'{args.out} must end in .pth.')
-    check_new(args, args.out)
+    check_output(args.out, is_own_weight_file, force=args.force, inputs=[args.first, args.second])
     content = blend(args.first, args.second, args.share)
     make_folder(args.out.parent)
-    write_atomic(args.out, content)
+    write_atomic(args.out, stamp(content, '.pth'))
     sys.stdout.write(f'{args.out}: {args.share:g} of {args.second}, the rest of {args.first}.\n')
 
 
@@ -62,11 +64,11 @@ def blend(first_path: Path, second_path: Path, share: float) -> bytes:
         weights_in,
     )
 
-    contents = {path: read_checkpoint(path) for path in (first_path, second_path)}
-    first, second = (weights_in(each, path, key_to_restore_with(each, path)) for path, each in contents.items())
+    contents = [(path, read_checkpoint(path)) for path in (first_path, second_path)]
+    first, second = (weights_in(each, path, key_to_restore_with(each, path)) for path, each in contents)
     check_weights(second, first, where=str(second_path), network=f'that of {first_path}')
     blended = {
         name: torch.lerp(first[name], own, share) if own.is_floating_point() else own for name, own in second.items()
     }
-    descriptions = [found for path, each in contents.items() if (found := description_in(each, path))]
+    descriptions = [found for path, each in contents if (found := description_in(each, path))]
     return checkpoint_bytes({'params': blended, **({DESCRIPTION: descriptions[-1]} if descriptions else {})})

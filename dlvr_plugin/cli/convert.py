@@ -7,7 +7,6 @@ from typing import Any, get_args
 
 import yaml
 
-from dlvr_plugin.cli.shared_arguments import check_new
 from dlvr_plugin.core.choices import Original
 from dlvr_plugin.core.errors import InvalidValueError
 
@@ -29,21 +28,23 @@ def add_parser(groups: Any) -> None:
         'file', type=Path, help='file with the weights; for TensorFlow the .index file, with its .data file beside it'
     )
     parser.add_argument('target', type=Path, help='checkpoint to write (.pth)')
-    parser.add_argument('--force', action='store_true', help='replace a file that exists')
+    parser.add_argument('--force', action='store_true', help='overwrite the earlier output of this command')
 
 
 def run(args: argparse.Namespace) -> None:
     """Write the checkpoint, and say which network it holds."""
     from dlvr_plugin.archs import spec_of
     from dlvr_plugin.archs.conversion import convert
-    from dlvr_plugin.core.checkpoints import DESCRIPTION, checkpoint_bytes, describe_network
+    from dlvr_plugin.core.checkpoints import DESCRIPTION, checkpoint_bytes, describe_network, is_own_weight_file
     from dlvr_plugin.core.files import make_folder, write_atomic
+    from dlvr_plugin.core.outputs import check_output
+    from dlvr_plugin.core.stamps import stamp
 
     if args.target.suffix != '.pth':
         raise InvalidValueError(
             f'{args.target} must end in .pth. For a safetensors file, run dlvr export on what this command writes.'
         )
-    check_new(args, args.target)
+    check_output(args.target, is_own_weight_file, force=args.force, inputs=[args.file])
     network, weights = convert(args.original, args.file)
     spec = spec_of(network)
     options = {'name': args.original, 'scale': spec.scale if spec else 1, 'network_g': network}
@@ -51,7 +52,7 @@ def run(args: argparse.Namespace) -> None:
     if 'path' in network:  # known by its weights alone, and programs that want these names take nothing beside them
         content, network = weights, {**network, 'path': str(args.target)}
     make_folder(args.target.parent)
-    write_atomic(args.target, checkpoint_bytes(content))
+    write_atomic(args.target, stamp(checkpoint_bytes(content), '.pth'))
     count = sum(value.numel() for value in weights.values())
     section = yaml.safe_dump({'network_g': network}, sort_keys=False)
     sys.stdout.write(f'{args.target}: {len(weights)} tensors, {count:,d} values. In option files:\n\n{section}')

@@ -1,6 +1,7 @@
 """``dlvr data check``: find what would break a training run, before it does."""
 
 import argparse
+import os
 import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -45,7 +46,7 @@ def run(args: argparse.Namespace) -> int:
     from dlvr_plugin.cli.set_checks import SetChecks, check_use
     from dlvr_plugin.data.clip_dataset_options import list_roots
 
-    if args.fix and args.fix.exists():
+    if args.fix and os.path.lexists(args.fix):
         raise FileExistsError(f'--fix: {args.fix} exists already. Choose another name.')
     check_least(args, 1, 'scale')
     if not args.source.exists():

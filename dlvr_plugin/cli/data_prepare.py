@@ -58,7 +58,7 @@ def add_parser(commands: Any) -> None:
     parser.add_argument('--exclude-clips', nargs='+', default=[], metavar='NAME', help='leave these out')
     parser.add_argument('--lossy', action='store_true', help='convert 16-bit and transparent images to 8-bit RGB')
     add_jobs(parser)
-    parser.add_argument('--force', action='store_true', help='replace what exists')
+    parser.add_argument('--force', action='store_true', help='overwrite datasets that this command wrote earlier')
     videos = parser.add_argument_group('videos')
     videos.add_argument(
         '--scene-threshold',
@@ -112,17 +112,23 @@ def add_parser(commands: Any) -> None:
 
 def run(args: argparse.Namespace) -> None:
     """Make the stores."""
-    from dlvr_plugin.clips.store_writer import StoreWriter
+    from dlvr_plugin.clips.store_writer import StoreWriter, check_replaceable
+    from dlvr_plugin.core.outputs import check_not_input
     from dlvr_plugin.data.prepare import describe_store, prepare_store
 
     check_least(args, 1, 'downscale', 'jobs', 'min_frames', 'scale')
     jobs = [_gt_job(args), *_lq_jobs(args)]
     if any(target.resolve() == args.target.resolve() for _, target, *_ in jobs[1:]):
         raise InvalidValueError(f'{args.target} would be the target of both. Choose another --lq-target.')
+    for _, target, *_ in jobs:
+        check_not_input(target, [args.source, args.lq_source])
     finished = [] if args.force else [job for job in jobs if job[1].exists()]
     for root, target, processing, selection in finished:
         if not StoreWriter.made_by(target, describe_store(root, target, processing, **selection)):
-            raise FileExistsError(f'{target} exists already, made otherwise. --force replaces it.')
+            check_replaceable(target)  # --force is suggested only if it would help
+            raise FileExistsError(
+                f'{target} already exists and was created with different settings. Use --force to overwrite it.'
+            )
         LOG.info(f'{target} is complete already. --force makes it anew.')
     try:
         for root, target, processing, selection in [job for job in jobs if job not in finished]:

@@ -46,7 +46,8 @@ def add_parser(commands: Any) -> None:
 def run(args: argparse.Namespace) -> None:
     """Write the contact sheet."""
     from dlvr_plugin.clips.store_writer import read_warnings
-    from dlvr_plugin.core.images import write_image
+    from dlvr_plugin.core.images import image_bytes
+    from dlvr_plugin.core.outputs import check_outside, write_outputs
     from dlvr_plugin.data.clip_dataset_options import list_roots
     from dlvr_plugin.report.contact_sheet import draw_contact_sheet
 
@@ -55,14 +56,16 @@ def run(args: argparse.Namespace) -> None:
         raise InvalidValueError('--preset belongs to --degradation realistic.')
     dataset: Any = _build_from_file(args.source, args.imports) if args.source.is_file() else _build_from_store(args)
     options = dataset.opt
-    for root in list_roots(options.get('dataroot_gt')) + list_roots(options.get('dataroot_lq')):
+    roots = list_roots(options.get('dataroot_gt')) + list_roots(options.get('dataroot_lq'))
+    for root in roots:
         for warning in read_warnings(root):
             LOG.warning(f'{root}: {warning}.')
     random.seed(args.seed)
     indices = random.sample(range(len(dataset)), min(args.samples, len(dataset)))
     sheet = draw_contact_sheet([dataset[index] for index in indices])
     out = args.out or Path(f'{args.source.stem}_samples.png')
-    write_image(out, sheet)
+    check_outside(out, roots)
+    write_outputs({out: image_bytes(out, sheet)})
     LOG.info(f'{out}: {len(indices)} of {len(dataset)} samples of {args.source}.')
 
 

@@ -14,7 +14,7 @@ from dlvr_plugin.cli.log import LOG
 from dlvr_plugin.cli.shared_arguments import add_jobs, check_least, options_of
 from dlvr_plugin.core.choices import Match, MissingPolicy, WeightedNetwork
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.files import write_atomic
+from dlvr_plugin.core.files import append_line
 from dlvr_plugin.core.input_arguments import input_path, input_text
 from dlvr_plugin.evaluation.protocol import Protocol
 
@@ -22,7 +22,6 @@ if TYPE_CHECKING:
     import torch
 
     from dlvr_plugin.clips.clip_reader import ClipReader
-    from dlvr_plugin.evaluation.evaluation_file import Evaluation
     from dlvr_plugin.metrics.spec import MetricSpec
     from dlvr_plugin.metrics.weights import MetricNetwork
 
@@ -126,6 +125,7 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.evaluation.evaluation_run import EvaluationRun
     from dlvr_plugin.metrics import METRICS
     from dlvr_plugin.metrics.spec import check_metrics, check_references, metrics_without_truth
+    from dlvr_plugin.report.evaluation_folder import check_folder, write_evaluation
     from dlvr_plugin.report.evaluation_tables import format_terminal
 
     check_least(args, 1, 'jobs')
@@ -144,6 +144,8 @@ def run(args: argparse.Namespace) -> None:
     measured = [spec for spec in specs if spec.name not in missing]
     advice = 'Wait until it ends, or choose another folder with --out.'
     with FolderLock(lock_inside(args.out), args.out, advice) if args.out else nullcontext():
+        if args.out:
+            check_folder(args.out)
         if args.bicubic:
             results = {**_make_bicubic(args, gt or next(iter(results.values())), lq, results), **results}
         run = EvaluationRun(
@@ -161,11 +163,12 @@ def run(args: argparse.Namespace) -> None:
             match=args.match,
         )
         if args.out:
-            (args.out / _JOURNAL).touch()  # what cannot be written is found before the work, not after it
+            append_line(args.out / _JOURNAL, '')  # what cannot be written is found before the work, not after it
         evaluation = run.run()
         sys.stdout.write(format_terminal(evaluation, styled=sys.stdout.isatty()))
         if args.out:
-            _write(args.out, evaluation)
+            write_evaluation(args.out, evaluation)
+            LOG.info(f'{args.out}: metrics.json, metrics.csv, table.md, table.tex. Next: dlvr report {args.out}')
 
 
 def _make_bicubic(
@@ -173,6 +176,7 @@ def _make_bicubic(
 ) -> 'dict[str, ClipReader]':
     """Write the baseline below the folder of the evaluation, and return it by its name."""
     from dlvr_plugin.clips.clip_reader import ClipReader
+    from dlvr_plugin.core.outputs import check_not_input
     from dlvr_plugin.evaluation.bicubic import enlarge_clips, find_scale
 
     if lq is None or args.out is None:
@@ -180,6 +184,7 @@ def _make_bicubic(
     if _BICUBIC in results:
         raise InvalidValueError(f'--bicubic: --results has the name {_BICUBIC}, too. Leave out one of them.')
     folder = args.out / _BICUBIC
+    check_not_input(folder, [each.root for each in (larger, *results.values())])
     enlarge_clips(lq, folder, scale=find_scale(lq, larger), clips=args.clips)
     return {_BICUBIC: ClipReader(folder)}
 
@@ -224,17 +229,3 @@ def _find_device(name: str | None) -> 'torch.device | None':
     if name == 'cuda' and not torch.cuda.is_available():
         raise InvalidValueError('--device cuda: no GPU can be used here. Leave it out for the CPU.')
     return torch.device('cuda') if name != 'cpu' and torch.cuda.is_available() else None
-
-
-def _write(folder: Path, evaluation: 'Evaluation') -> None:
-    from dlvr_plugin.evaluation.evaluation_file import FILE_NAME, format_json
-    from dlvr_plugin.report.evaluation_tables import format_csv, format_latex, format_markdown
-
-    for name, text in (
-        ('metrics.csv', format_csv(evaluation)),
-        ('table.md', format_markdown(evaluation)),
-        ('table.tex', format_latex(evaluation)),
-        (FILE_NAME, format_json(evaluation)),
-    ):
-        write_atomic(folder / name, text.encode())
-    LOG.info(f'{folder}: {FILE_NAME}, metrics.csv, table.md, table.tex. Next: dlvr report {folder}')

@@ -8,7 +8,6 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from dlvr_plugin.cli.shared_arguments import check_new
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
 from dlvr_plugin.core.input_arguments import input_path
 from dlvr_plugin.core.user_modules import add_import_flag
@@ -46,7 +45,7 @@ def add_parser(groups: Any) -> None:
     add_import_flag(parser)
     parser.add_argument('--param-key', help='weights to take (default: params_ema where there are, else params)')
     parser.add_argument('--half', action='store_true', help='safetensors: store float32 as float16')
-    parser.add_argument('--force', action='store_true', help='replace a file that exists')
+    parser.add_argument('--force', action='store_true', help='overwrite the earlier output of this command')
 
 
 def _size(text: str) -> tuple[int, int]:
@@ -69,6 +68,7 @@ def run(args: argparse.Namespace) -> None:
         weights_in,
     )
     from dlvr_plugin.core.files import make_folder, write_atomic
+    from dlvr_plugin.core.outputs import check_output
 
     if sum(each is not None for each in (args.target, args.safetensors, args.onnx)) > 1:
         raise InvalidValueError('Give one file to write: --onnx FILE or --safetensors FILE.')
@@ -81,7 +81,7 @@ def run(args: argparse.Namespace) -> None:
         if value is not None:
             raise InvalidValueError(f'{flag} goes with --onnx: a safetensors file holds weights alone.')
     target = args.target or args.safetensors or args.checkpoint.with_suffix('.safetensors')
-    check_new(args, target)
+    check_output(target, _is_export, force=args.force, inputs=[args.checkpoint])
     content = read_checkpoint(args.checkpoint)
     key = args.param_key or key_to_restore_with(content, args.checkpoint)
     if key is not None and key not in content:  # what the framework would take instead is not what was asked for
@@ -101,6 +101,17 @@ def run(args: argparse.Namespace) -> None:
     write_atomic(target, save(weights, metadata))
     count = sum(value.numel() for value in weights.values())
     sys.stdout.write(f'{target}: {len(weights)} tensors, {count:,d} values{of_key}.\n')
+
+
+def _is_export(path: Path) -> bool:
+    """Return True for a safetensors file with the metadata that this command writes."""
+    from safetensors import SafetensorError, safe_open
+
+    try:
+        with safe_open(path, 'pt') as file:
+            return {'source', 'param_key'} <= set(file.metadata() or ())
+    except SafetensorError:
+        return False
 
 
 def _check_sizes(weights: 'Mapping[str, Tensor]', path: Path) -> None:

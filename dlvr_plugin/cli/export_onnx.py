@@ -1,17 +1,22 @@
 """``dlvr export --onnx``: a network as an ONNX file, and a script for VapourSynth beside it."""
 
 import argparse
+import hashlib
 import sys
 from importlib.resources import files
+from pathlib import Path
 
 from dlvr_plugin import host
 from dlvr_plugin.cli.named_network import find_network, load_named_classes
-from dlvr_plugin.cli.shared_arguments import check_new
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.files import make_folder, write_atomic
+from dlvr_plugin.core.outputs import check_output
 from dlvr_plugin.restoration.load_model import load_generator
 from dlvr_plugin.restoration.onnx_check import check_graph, import_onnx, with_metadata
 from dlvr_plugin.restoration.onnx_graph import OnnxStep, build_graph, check_size, find_layouts, metadata_of
+
+_SCRIPT = files('dlvr_plugin.restoration') / 'templates' / 'restore.vpy'
+_OLDER_SCRIPTS = ('05490aed79e584fec841f4065bbdc324c77c6c2128cebf796520c6cb88101e5b',)  # SHA-256
 
 
 def run(args: argparse.Namespace) -> None:
@@ -21,8 +26,9 @@ def run(args: argparse.Namespace) -> None:
     if args.half:
         raise InvalidValueError('--half goes with a safetensors file. Tools that run ONNX files convert them.')
     script = args.onnx.with_suffix('.vpy')
-    check_new(args, args.onnx, script)
     import_onnx()
+    for path, proof in ((args.onnx, _is_export), (script, _is_unedited_script)):
+        check_output(path, proof, force=args.force, inputs=[args.checkpoint, args.opt])
     host.apply()  # deformable convolutions by operators that ONNX has
     load_named_classes(args.imports, args.opt)
     loaded = load_generator(args.checkpoint, network=find_network(args.checkpoint, args.opt), param_key=args.param_key)
@@ -36,10 +42,27 @@ def run(args: argparse.Namespace) -> None:
     difference = check_graph(step, content, sizes)
     make_folder(args.onnx.parent)
     write_atomic(args.onnx, content)
-    write_atomic(script, (files('dlvr_plugin.restoration') / 'templates' / 'restore.vpy').read_bytes())
+    write_atomic(script, _SCRIPT.read_bytes())
     size = f'{args.size[0]}x{args.size[1]}' if args.size else 'any size'
     sys.stdout.write(
         f'{args.onnx}: {step.spec.arch} for frames of {size}, {", ".join(step.input_names)} -> '
         f'{", ".join(step.output_names)}. Largest difference from torch {difference:.1e}.\n'
         f'{script}: restores a video with it in VapourSynth.\n'
     )
+
+
+def _is_export(path: Path) -> bool:
+    """Return True for an ONNX file with the metadata that this command writes."""
+    from google.protobuf.message import DecodeError
+
+    onnx, _ = import_onnx()
+    try:
+        model = onnx.load_model_from_string(path.read_bytes())
+    except DecodeError:
+        return False
+    return {'network', 'source', 'multiple', 'smallest'} <= {each.key for each in model.metadata_props}
+
+
+def _is_unedited_script(path: Path) -> bool:
+    content = path.read_bytes()
+    return content == _SCRIPT.read_bytes() or hashlib.sha256(content).hexdigest() in _OLDER_SCRIPTS

@@ -71,9 +71,9 @@ def run(args: argparse.Namespace) -> None:
 
     from dlvr_plugin import host
     from dlvr_plugin.clips.clip_store import ClipStore
-    from dlvr_plugin.core.files import write_atomic
+    from dlvr_plugin.core.outputs import check_output
     from dlvr_plugin.core.project_root import project_root
-    from dlvr_plugin.options.write import format_json_schema
+    from dlvr_plugin.options.write import is_json_schema, write_json_schema
     from dlvr_plugin.training import step_features
     from dlvr_plugin.training.fit_hours import fit_hours
     from dlvr_plugin.training.new_files import Clips, check_new, make_texts, write_texts
@@ -83,6 +83,8 @@ def run(args: argparse.Namespace) -> None:
     for flag, is_given in (('--opt', args.opt), ('--import', args.imports)):
         if is_given and args.finetune is None:
             raise InvalidValueError(f'{flag} goes with --finetune, the network that it is for.')
+    schema = args.folder / 'schema.json'  # the option files point editors to it
+    check_output(schema, is_json_schema)
     name = args.name or args.folder.resolve().name
     if args.hours is not None:
         host.apply()
@@ -97,7 +99,7 @@ def run(args: argparse.Namespace) -> None:
     if len(ClipStore(args.gt).clips) == 1:
         get_root_logger().warning(f'{args.gt} has one clip: validation measures what training sees. Add another.')
     paths = write_texts(texts)
-    write_atomic(args.folder / 'schema.json', format_json_schema().encode())  # which their first lines name to editors
+    write_json_schema(schema)
     commands = ['dlvr options check', *['dlvr train -opt'] * (len(paths) - 1), 'dlvr test -opt']
     steps = [f'{command} {path}' for command, path in zip(commands, [paths[0], *paths], strict=True)]
     sys.stdout.write('\n'.join([f'{len(paths)} option files are in {args.folder}. One after the other:', *steps, '']))

@@ -33,13 +33,13 @@ _STANDARD_OUTPUT = '-'
 def run(args: argparse.Namespace) -> None:
     """Write or print the schema."""
     from dlvr_plugin.core.user_modules import load_user_classes
-    from dlvr_plugin.options.write import format_json_schema
+    from dlvr_plugin.options.write import format_json_schema, write_json_schema
 
     load_user_classes(args.imports)
     if args.out == _STANDARD_OUTPUT or (args.out == DEFAULT_FILE and not sys.stdout.isatty()):
         sys.stdout.write(format_json_schema())  # in the latter case for > FILE and | PROGRAM, beside the file
     if args.out == _STANDARD_OUTPUT:
         return
-    Path(args.out).write_text(format_json_schema(), encoding='utf-8')
+    write_json_schema(Path(args.out))
     LOG.info(f'{args.out} is written. The first line of an option file names it to editors:')
     LOG.info(f'# yaml-language-server: $schema={args.out}')

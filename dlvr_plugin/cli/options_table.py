@@ -18,9 +18,9 @@ def add_parser(commands: Any) -> None:
 
 def run(args: argparse.Namespace) -> None:
     """Print or write the tables."""
-    from dlvr_plugin.options.write import format_reference
+    from dlvr_plugin.options.write import format_reference, write_reference
 
     if args.out is None:
         sys.stdout.write(format_reference())
     else:
-        args.out.write_text(format_reference(), encoding='utf-8')
+        write_reference(args.out)

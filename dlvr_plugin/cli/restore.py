@@ -31,8 +31,8 @@ def add_parser(commands: Any) -> None:
         '--out',
         type=Path,
         metavar='OUT',
-        help='a video (NAME.mp4, .mkv, .mov) or a folder for frames; of several inputs, the folder for all results '
-        '(default: INPUT_x4 beside each input, or what the factor is; INPUT_restored where sizes stay)',
+        help='a video (NAME.mp4, .mkv, .mov), a new folder for frames, or an existing folder to write into '
+        '(default: INPUT_x4 next to each input for a 4x model; INPUT_restored if the size does not change)',
     )
     parser.add_argument(
         '--model',
@@ -59,7 +59,9 @@ def add_parser(commands: Any) -> None:
         choices=('video', 'frames', 'both'),
         help='what to write (default: by the name of OUT, else like the input)',
     )
-    parser.add_argument('--force', action='store_true', help='replace existing results, and start again')
+    parser.add_argument(
+        '--force', action='store_true', help='overwrite earlier results of this command; other files are never replaced'
+    )
     _add_choice(parser.add_argument_group('what is restored'))
     _add_network(parser.add_argument_group('how the network is run'))
     _add_output(parser.add_argument_group('how results are written'))

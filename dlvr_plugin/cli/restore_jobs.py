@@ -3,13 +3,13 @@
 import argparse
 import math
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from fractions import Fraction
 from functools import partial
-from pathlib import Path
 
 import torch
 
+from dlvr_plugin.cli.restore_paths import OutputPaths
 from dlvr_plugin.cli.shared_arguments import check_least
 from dlvr_plugin.clips.stream_kinds import KINDS, Kind
 from dlvr_plugin.clips.video_files import VIDEO_SUFFIXES
@@ -22,8 +22,7 @@ from dlvr_plugin.restoration.planning import parse_position
 from dlvr_plugin.restoration.preview import PAGE, write_preview
 from dlvr_plugin.restoration.restore_journal import RestoreJournal
 from dlvr_plugin.restoration.restore_video import RestoreOptions, VideoRestoration
-from dlvr_plugin.restoration.results import Targets
-from dlvr_plugin.restoration.video_segments import WRITABLE, VideoOptions, choose_container
+from dlvr_plugin.restoration.video_segments import VideoOptions, choose_container
 from dlvr_plugin.restoration.workers import Model
 
 
@@ -39,12 +38,15 @@ def make_jobs(
     ending = '_restored' if factor == 1 else f'_x{factor:g}'
     without = _kinds(args.without)
     name_video = partial(choose_container, options=options.video, without=without)
-    if args.out is not None and len(sources) == 1:
+    if args.out is not None and args.out.name not in ('', '..') and len(sources) == 1:
         is_one = is_one or args.out.suffix.lower() in VIDEO_SUFFIXES or RestoreJournal(args.out).exists()
+    paths = OutputPaths(
+        out=args.out, write=args.write, force=args.force, ending=ending, is_one=is_one, name_video=name_video
+    )
     return [
         VideoRestoration(
             source=source,
-            targets=_targets(source, args.out, args.write, ending, is_one=is_one, name_video=name_video),
+            targets=paths.targets(source),
             options=options,
             replaces=args.force,
             without=without,
@@ -150,48 +152,3 @@ def read_frame_rate(text: str) -> Fraction:
     if not 0 < rate <= 1000:
         raise InvalidValueError(f'--fps must be above 0 and at most 1000, got {text}.')
     return rate
-
-
-def _targets(
-    source: FrameSource,
-    out: Path | None,
-    write: str | None,
-    ending: str,
-    *,
-    is_one: bool,
-    name_video: Callable[[FrameSource, Path], Path],
-) -> Targets:
-    """Return where the results of an input go; without ``out`` beside it, under its name with an ending."""
-    suffix = out.suffix.lower() if out is not None and is_one else ''
-    if source.is_picture:
-        return _picture_target(source, out, write, ending, suffix)
-    if out is not None and not is_one and out.suffix.lower() in VIDEO_SUFFIXES:
-        raise InvalidValueError(f'{out}: of several inputs, -o names the folder of all results, not a video.')
-    if suffix and suffix in VIDEO_SUFFIXES and suffix not in WRITABLE:
-        raise InvalidValueError(f'{out}: videos are written as {", ".join(WRITABLE)}.')
-    names_video = suffix in WRITABLE
-    if out is None:
-        base = source.path.with_name(f'{source.path.stem if source.info else source.name}{ending}')
-    elif is_one:
-        base = out.with_suffix('') if names_video else out
-    else:
-        base = out / source.name
-    if write is None:
-        is_video = names_video or (source.info is not None and (out is None or not is_one))
-        write = 'video' if is_video else 'frames'
-    video: Path | None = None
-    if write in ('video', 'both'):
-        video = base.with_name(base.name + suffix) if names_video else name_video(source, base)
-    return Targets(video, base if write in ('frames', 'both') else None)
-
-
-def _picture_target(source: FrameSource, out: Path | None, write: str | None, ending: str, suffix: str) -> Targets:
-    """Return where a restored picture goes; ``out`` is a folder, or a file by its suffix."""
-    if write in ('video', 'both'):
-        raise InvalidValueError(f'{source.path} is a picture, and becomes one. Leave out --write {write}.')
-    if suffix not in ('', '.png'):
-        raise InvalidValueError(f'{out}: pictures are written as .png.')
-    folder = source.path.parent if out is None else out
-    return Targets(
-        None, out if out is not None and suffix else folder / f'{source.name}{ending if out is None else ""}.png'
-    )

@@ -4,7 +4,6 @@ import argparse
 import inspect
 import os
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any, TypeVar
 
 from dlvr_plugin.core.errors import InvalidValueError
@@ -45,13 +44,6 @@ def check_least(args: argparse.Namespace, least: int, *names: str) -> None:
         value = getattr(args, name)
         if value is not None and value < least:
             raise InvalidValueError(f'--{name.replace("_", "-")} must be at least {least}, got {value}.')
-
-
-def check_new(args: argparse.Namespace, *paths: Path) -> None:
-    """Raise FileExistsError where a file is there that ``--force`` does not let the command replace."""
-    for path in paths:
-        if path.exists() and not args.force:
-            raise FileExistsError(f'{path} exists already. Choose another name, or replace it with --force.')
 
 
 def options_of(args: argparse.Namespace, kind: Callable[..., _Options], **others: Any) -> _Options:

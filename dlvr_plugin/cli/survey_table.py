@@ -6,7 +6,6 @@ from pathlib import Path
 from typing import Any
 
 from dlvr_plugin.cli.log import LOG
-from dlvr_plugin.core.files import write_atomic
 from dlvr_plugin.core.input_arguments import input_path
 
 
@@ -23,6 +22,7 @@ def add_parser(commands: Any) -> None:
 
 def run(args: argparse.Namespace) -> None:
     """Print the tables, and write them."""
+    from dlvr_plugin.core.outputs import has_manifest, write_outputs
     from dlvr_plugin.report.figure_style import save_figure
     from dlvr_plugin.survey.answers import AnswerStore
     from dlvr_plugin.survey.preference_figure import draw_preferences
@@ -36,8 +36,12 @@ def run(args: argparse.Namespace) -> None:
     sys.stdout.write(format_text(store.study, tally))
     out = args.out or args.study / 'table'
     out.mkdir(parents=True, exist_ok=True)
-    write_atomic(out / 'table.md', format_markdown(store.study, tally).encode())
-    write_atomic(out / 'table.tex', format_latex(store.study, tally).encode())
-    write_atomic(out / 'answers.csv', format_csv(store.study, answers).encode())
-    save_figure(draw_preferences(tally), out / 'preferences')
+    texts = {
+        'table.md': format_markdown(store.study, tally),
+        'table.tex': format_latex(store.study, tally),
+        'answers.csv': format_csv(store.study, answers),
+    }
+    is_older = args.out is None and not has_manifest(out)
+    write_outputs({out / name: text.encode() for name, text in texts.items()}, keep_aside=is_older)
+    save_figure(draw_preferences(tally), out / 'preferences', keep_aside=is_older)
     LOG.info(f'{out}: table.md, table.tex, answers.csv, preferences.png and .pdf are written.')

@@ -55,7 +55,7 @@ def run(args: argparse.Namespace) -> None:
     out = args.out or sweep.folder / 'figures'
     make_folder(out)
     for name, figure in figures.items():
-        for path in save_figure(figure, out / name, args.dpi):
+        for path in save_figure(figure, out / name, args.dpi, keep_aside=args.out is None):
             LOG.info(f'{path} is written.')
 
 

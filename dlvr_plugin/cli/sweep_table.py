@@ -8,7 +8,7 @@ from typing import Any
 from dlvr_plugin.cli.log import LOG
 from dlvr_plugin.cli.shared_arguments import add_sweep
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.files import make_folder, write_atomic
+from dlvr_plugin.core.files import make_folder
 
 
 def add_parser(commands: Any) -> None:
@@ -41,6 +41,7 @@ def add_parser(commands: Any) -> None:
 def run(args: argparse.Namespace) -> None:
     """Print the table in a format, or write it to files."""
     from dlvr_plugin.cli.named_sweep import check_case, find_sweep
+    from dlvr_plugin.core.outputs import write_outputs
     from dlvr_plugin.sweep.results import different_versions, read_results
     from dlvr_plugin.sweep.tables import FORMATS, collect_table, format_terminal
 
@@ -62,6 +63,7 @@ def run(args: argparse.Namespace) -> None:
     if args.out:
         make_folder(args.out)
         names = list(FORMATS) if args.format == 'all' else [args.format]
-        for file, form in (FORMATS[name] for name in names):
-            write_atomic(args.out / file, form(content).encode())
-            LOG.info(f'{args.out / file} is written.')
+        contents = {args.out / file: form(content).encode() for file, form in (FORMATS[name] for name in names)}
+        write_outputs(contents)
+        for path in contents:
+            LOG.info(f'{path} is written.')

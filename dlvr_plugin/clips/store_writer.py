@@ -4,9 +4,9 @@ A store in the making is a hidden folder beside its target, with a journal of th
 its name when it is complete.
 """
 
+import hashlib
 import json
 import os
-import shutil
 import zlib
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -18,19 +18,25 @@ from typing import Any, get_args
 import cv2
 import lmdb
 import numpy as np
+from basicsr.utils import get_root_logger
 
 from dlvr_plugin.clips.clip_store import Record, by_number, format_meta_line
 from dlvr_plugin.clips.raw_records import encode_raw
 from dlvr_plugin.core.choices import Codec
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.files import naming, partial_path, remove, write_atomic
+from dlvr_plugin.core.files import free_name, naming, partial_path, write_atomic
 from dlvr_plugin.core.folder_lock import FolderLock, lock_beside
 from dlvr_plugin.core.regular_files import read_json, read_regular
+from dlvr_plugin.core.removal import Proof, foreign_files, is_plain_file, remove_own
+from dlvr_plugin.core.stamps import has_stamp
+from dlvr_plugin.core.stamps import stamp as with_stamp
 
 CODECS: tuple[Codec, ...] = get_args(Codec)
 
 _COMMIT_BYTES = 2**26  # of frames that are written at once, and lost at a kill
-_WARNINGS, _ANY_SCRIPT = 'warnings', 'any_script'  # keys of a description that do not say how the store is made
+# Keys of a description that do not specify how the dataset is made.
+_WARNINGS, _ANY_SCRIPT, _STAMPED = 'warnings', 'any_script', 'stamped'
+_META_FILES = ('meta_info.txt', 'meta_info_clips.txt')
 _JOURNAL, _DESCRIPTION = '.journal.jsonl', '.prepare.json'
 
 
@@ -65,7 +71,7 @@ class _LmdbSink:
                 self.env = lmdb.open(str(folder), map_size=2**30, lock=False, max_readers=1)
         except OSError:
             if is_new:  # a part of its head, with which nobody could go on
-                remove(folder / 'data.mdb')
+                remove_own(folder / 'data.mdb')
             raise
         self.page_size = self.env.stat()['psize']
 
@@ -117,7 +123,7 @@ class _FolderSink:
         for frame in frames:
             path = self._path(frame.key, frame.suffix)
             path.parent.mkdir(parents=True, exist_ok=True)
-            write_atomic(path, frame.content)
+            write_atomic(path, with_stamp(frame.content, path.suffix))
 
     def has(self, record: Record) -> bool:
         return self._path(record.key, record.suffix).is_file()
@@ -127,9 +133,9 @@ class _FolderSink:
             clip = Path(folder).relative_to(self.folder).as_posix()
             for name in files if clip != '.' else ():
                 if name.startswith('.') or f'{clip}/{Path(name).stem}' not in keys:
-                    (Path(folder) / name).unlink()
+                    remove_own(Path(folder) / name)
             if not os.listdir(folder):
-                os.rmdir(folder)
+                remove_own(Path(folder))
 
     def close(self) -> None:
         pass
@@ -166,13 +172,11 @@ class StoreWriter:
 
     def _begin(self, force: bool) -> None:
         target, description = self.target, self.description
-        if target.exists():
-            if not force:
-                raise FileExistsError(f'{target} exists already. --force replaces it.')
-            if not (target / _DESCRIPTION).is_file() and not (target / 'data.mdb').is_file():
-                raise DataError(f'{target} is no store, and is not replaced. Remove it, or choose another name.')
+        check_replaceable(target)
+        if target.exists() and not force:
+            raise FileExistsError(f'{target} exists already. --force replaces it.')
         if self.folder.is_symlink():  # not what a run has left: it may lead anywhere
-            self.folder.unlink()
+            remove_own(self.folder)
         self.folder.mkdir(exist_ok=True)
         self.records: dict[str, tuple[Record, str]] = {}
         self.ended: dict[str, int] = {}
@@ -188,7 +192,7 @@ class StoreWriter:
             )
         if begun != dict(description):
             self._clear()
-            self._describe({**description, _ANY_SCRIPT: True})
+            self._describe({**description, _ANY_SCRIPT: True, _STAMPED: True})
         self._sink = _LmdbSink(self.folder) if target.suffix == '.lmdb' else _FolderSink(self.folder)
         self._read_journal()
         self._journal = (self.folder / _JOURNAL).open('a', encoding='utf-8')
@@ -201,7 +205,7 @@ class StoreWriter:
         path = folder / _DESCRIPTION
         if not path.exists():
             return None
-        return {key: value for key, value in read_json(path).items() if key not in (_WARNINGS, _ANY_SCRIPT)}
+        return {key: value for key, value in read_json(path).items() if key not in (_WARNINGS, _ANY_SCRIPT, _STAMPED)}
 
     @classmethod
     def made_by(cls, target: Path, description: Mapping[str, Any]) -> bool:
@@ -221,7 +225,7 @@ class StoreWriter:
 
     def _clear(self) -> None:
         for path in self.folder.iterdir():
-            remove(path)
+            remove_own(path)
 
     def _read_journal(self) -> None:
         path = self.folder / _JOURNAL
@@ -303,7 +307,7 @@ class StoreWriter:
                 self._journal.close()
                 self._sink.close()
                 if not self.records and not self.ended:
-                    remove(self.folder)
+                    remove_own(self.folder)
         finally:
             self._lock.release()
 
@@ -322,25 +326,72 @@ class StoreWriter:
             records = [self.records[key][0] for key in sorted(keys, key=by_number)]
             write_atomic(self.folder / 'meta_info_clips.txt', ''.join(_clip_lines(records)).encode())
             write_atomic(self.folder / 'meta_info.txt', ''.join(f'{record}\n' for record in records).encode())
+            digests = {name: _digest(self.folder / name) for name in _META_FILES}  # users edit these files
+            self._describe({**read_json(self.folder / _DESCRIPTION), _STAMPED: digests})
         if self.warnings:
             self._describe({**read_json(self.folder / _DESCRIPTION), _WARNINGS: list(self.warnings.values())})
         self._journal.close()
         self._sink.close()
-        old = self.target.with_name(f'.{self.target.stem}.old{self.target.suffix}')
-        remove(old)
+        self._replace_target()
+
+    def _replace_target(self) -> None:
+        """Swap in the new dataset, then delete the files of the old one. Unproven files are kept next to it."""
+        old = free_name(self.target, '_kept')
         if self.target.exists():
             self.target.rename(old)
         self.folder.rename(self.target)
-        (self.target / _JOURNAL).unlink(missing_ok=True)
-        shutil.rmtree(old, ignore_errors=True)
+        remove_own(self.target / _JOURNAL, is_plain_file)
+        proof = _files_of_dataset(old)
+        if next(foreign_files(old, proof), None) is None:
+            remove_own(old, proof)
+        else:
+            get_root_logger().warning(
+                f'The previous {self.target} has files that cannot be proven to be output of this program. It is kept '
+                f'as {old}; delete it when you no longer need it.'
+            )
+
+
+def check_replaceable(target: Path) -> None:
+    """Raise DataError if a path is taken by anything but a dataset that this program wrote, with no other files."""
+    if not os.path.lexists(target):
+        return
+    if target.is_symlink() or not is_plain_file(target / _DESCRIPTION):
+        raise DataError(
+            f'{target} already exists and is not a dataset written by dlvr data prepare, so it is never replaced. '
+            'Choose a different target, or move it away.'
+        )
+    if target.suffix != '.lmdb' and _STAMPED not in read_json(target / _DESCRIPTION):
+        return  # frames of versions up to 0.3 have no stamp, so the whole folder is kept under another name
+    if foreign := next(foreign_files(target, _files_of_dataset(target)), None):
+        raise DataError(
+            f'{target} is not replaced, because {foreign} was added or edited after the dataset was written. Move that '
+            'file away, or choose a different target.'
+        )
+
+
+def _files_of_dataset(root: Path) -> Proof:
+    """Return a proof for the files that ``StoreWriter`` wrote into a dataset."""
+    names = (_DESCRIPTION, _JOURNAL, *(('data.mdb', 'lock.mdb', *_META_FILES) if root.suffix == '.lmdb' else ()))
+    digests = read_json(root / _DESCRIPTION).get(_STAMPED) if (root / _DESCRIPTION).is_file() else None
+
+    def is_own(path: Path) -> bool:
+        if path.parent != root or path.name not in names or not is_plain_file(path):
+            return has_stamp(path)
+        return not isinstance(digests, dict) or path.name not in digests or digests[path.name] == _digest(path)
+
+    return is_own
+
+
+def _digest(path: Path) -> str:
+    return hashlib.sha256(path.read_bytes()).hexdigest()
 
 
 def adopt_begun(target: Path) -> None:
     """Let a store go on that version 0.1 has begun: until it was complete it had another name, and a lock inside."""
     partial, former = partial_path(target), target.with_name(f'.{target.stem}.partial{target.suffix}')
-    if former.is_dir() and not partial.exists():
+    if (former / _DESCRIPTION).is_file() and not partial.exists():
         former.rename(partial)
-    (partial / '.lock').unlink(missing_ok=True)
+    remove_own(partial / '.lock')
 
 
 def has_ascii_names(root: Path) -> bool:

@@ -17,6 +17,7 @@ from dlvr_plugin.clips.video_info import VideoInfo, error_text, open_video
 from dlvr_plugin.clips.video_writer import SEGMENT_SUFFIX, Encoding, VideoWriter
 from dlvr_plugin.core.errors import DataError, InvalidValueError, UserError
 from dlvr_plugin.core.files import naming, partial_path
+from dlvr_plugin.core.removal import remove_own
 
 _WITHOUT_ASPECT = ('.mkv', '.webm')  # PyAV cannot tell it; x264 and x265 say it in what they encode
 _SAMPLE_FRAMES = 2
@@ -56,7 +57,7 @@ def join_segments(
     try:
         for is_sample in (True, False):  # what the first packets do not show is found with all of them
             kept = _find_kept(contents, out, without, is_sample=is_sample)
-            partial.unlink(missing_ok=True)
+            remove_own(partial)
             problem = _try(partial, out, contents, kept.ways)
             if not problem:
                 partial.replace(out)
@@ -66,7 +67,7 @@ def join_segments(
             '-o, such as .mkv, or leave out streams by --without.'
         )
     except BaseException:
-        partial.unlink(missing_ok=True)
+        remove_own(partial)
         raise
 
 

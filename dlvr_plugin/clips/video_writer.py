@@ -18,6 +18,7 @@ from dlvr_plugin.clips.frame_planes import FrameEncoder
 from dlvr_plugin.clips.video_info import VideoInfo, error_text
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.files import naming, partial_path
+from dlvr_plugin.core.removal import remove_own
 
 VideoCodec = Literal['x264', 'x265', 'av1', 'ffv1']
 Quality = float | Literal['lossless']
@@ -163,7 +164,7 @@ class VideoWriter:
             chroma_location=info.chroma_location,
         )
         self._last: int | None = None
-        partial_path(path).unlink(missing_ok=True)
+        remove_own(partial_path(path))
         with naming(path):
             self._container: OutputContainer = av.open(
                 f'file:{partial_path(path)}', 'w', format='nut', container_options={'avoid_negative_ts': 'disabled'}
@@ -216,7 +217,7 @@ class VideoWriter:
         """Remove the segment, as far as it was written."""
         with suppress(av.FFmpegError, OSError):
             self._container.close()
-        partial_path(self.path).unlink(missing_ok=True)
+        remove_own(partial_path(self.path))
 
     def _add_stream(self) -> VideoStream:
         encoder = _ENCODERS[self.encoding.codec]

@@ -25,6 +25,7 @@ from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.files import write_atomic
 from dlvr_plugin.core.names import shorten
 from dlvr_plugin.core.regular_files import check_regular, hash_open, open_regular
+from dlvr_plugin.core.stamps import has_stamp
 from dlvr_plugin.core.typed_values import plain
 from dlvr_plugin.core.version import __version__
 
@@ -76,6 +77,21 @@ def read_checkpoint(path: str | Path) -> dict[str, Any]:
             return _read_safetensors(path)
     with open_regular(path, error=CheckpointError) as file:
         return _read_open(file, path)
+
+
+def is_own_weight_file(path: Path) -> bool:
+    """Return True for a checkpoint that ``dlvr blend`` or ``dlvr convert`` could have written.
+
+    Versions up to 0.3 wrote no stamp. Their files are recognized by the description, which contains the version.
+    """
+    if has_stamp(path):
+        return True
+    try:
+        content = read_checkpoint(path)
+        description = description_in(content, path) or {}
+    except CheckpointError:
+        return False
+    return set(content) == {'params', DESCRIPTION} and {'version', 'run'} <= set(description)
 
 
 def read_hashed_checkpoint(path: str | Path, *, expected: str | None = None) -> tuple[dict[str, Any], str]:

@@ -2,13 +2,13 @@
 
 import contextlib
 import os
-import shutil
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import BinaryIO
 
 from dlvr_plugin.core.names import nearest_beside
+from dlvr_plugin.core.removal import remove_own
 
 
 def partial_path(target: Path) -> Path:
@@ -31,12 +31,23 @@ def what_is_wrong_with(path: Path, *, wanted: str) -> str:
     return f'is not {wanted}.' if path.exists() else f'does not exist.{nearest_beside(path)}'
 
 
-def remove(path: Path) -> None:
-    """Remove a file, or a folder and all that is in it, where there is one; of a link the link alone."""
-    if path.is_dir() and not path.is_symlink():
-        shutil.rmtree(path)
-    else:
-        path.unlink(missing_ok=True)
+def free_name(path: Path, addition: str) -> Path:
+    """Return an unused path that has ``addition``, and if necessary a number, after the stem of ``path``."""
+    found, number = path.with_stem(path.stem + addition), 1
+    while os.path.lexists(found):
+        number += 1
+        found = path.with_stem(f'{path.stem}{addition}_{number}')
+    return found
+
+
+def append_line(path: Path, line: str) -> None:
+    """Append a line to a file, creating it if necessary. Links are not followed.
+
+    The line starts with a line break, in case a killed process left an incomplete line.
+    """
+    flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND | getattr(os, 'O_NOFOLLOW', 0)
+    with naming(path), os.fdopen(os.open(path, flags, 0o666), 'w', encoding='utf-8') as file:
+        file.write(f'\n{line}\n' if line else '')
 
 
 def make_folder(path: Path) -> list[Path]:
@@ -89,7 +100,7 @@ def _open_partial(target: Path) -> BinaryIO:
     What a killed process has left is removed. A link is never followed, and nothing that exists is written through.
     """
     partial = partial_path(target)
-    partial.unlink(missing_ok=True)
+    remove_own(partial)
     flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | getattr(os, 'O_NOFOLLOW', 0) | getattr(os, 'O_BINARY', 0)
     return os.fdopen(os.open(partial, flags, 0o666), 'wb')
 
@@ -118,7 +129,7 @@ def write_atomic(path: Path, content: bytes, *, sync: bool = True) -> None:
                     os.fsync(file.fileno())
             partial.replace(path)
         except BaseException:
-            partial.unlink(missing_ok=True)
+            remove_own(partial)
             raise
     if sync:
         _sync_names(path.parent)
@@ -148,6 +159,6 @@ def atomic_folder(target: Path) -> Iterator[Path]:
 def make_partial_folder(target: Path) -> Path:
     """Make the partial folder of a target, an empty one always; a link in its place is removed, not followed."""
     partial = partial_path(target)
-    remove(partial)
+    remove_own(partial)
     partial.mkdir(parents=True)
     return partial

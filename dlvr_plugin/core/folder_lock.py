@@ -7,6 +7,7 @@ Processes that the holder forks do not inherit it: a worker that outlives a kill
 import contextlib
 import errno
 import os
+import re
 import socket
 import time
 from pathlib import Path
@@ -15,6 +16,7 @@ from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import InUseError
 from dlvr_plugin.core.files import make_folder, remove_made
+from dlvr_plugin.core.removal import remove_own
 
 try:
     import fcntl
@@ -23,6 +25,7 @@ except ImportError:  # not a POSIX system
 
 _GRACE_SECONDS = 0.5  # a process that was just killed is not gone at once
 _NOT_OFFERED = {errno.ENOLCK, errno.ENOSYS, errno.ENOTSUP, errno.EOPNOTSUPP}
+_HOLDER = re.compile(rb'(process \d+ on .*\n)?')
 _held: set[int] = set()  # descriptors
 
 
@@ -104,7 +107,8 @@ class FolderLock:
             if not is_mine:
                 time.sleep(_GRACE_SECONDS / 10)
         _held.add(self._descriptor)
-        _write_holder(self._descriptor)
+        if _is_lock_file(self.file):  # a file of another program with this name is locked, but not changed
+            _write_holder(self._descriptor)
 
     def release(self) -> None:
         """Free the lock; without one, nothing happens."""
@@ -113,7 +117,7 @@ class FolderLock:
             return
         with contextlib.suppress(OSError):
             if self._is_in_place(descriptor):
-                self.file.unlink()
+                remove_own(self.file, _is_lock_file)
         _held.remove(descriptor)
         os.close(descriptor)
         remove_made(self._made)
@@ -149,6 +153,12 @@ class FolderLock:
             return os.path.samestat(os.fstat(descriptor), os.lstat(self.file))
         except FileNotFoundError:
             return False
+
+
+def _is_lock_file(path: Path) -> bool:
+    """Return True if a file is empty or contains only what ``_write_holder`` writes."""
+    with path.open('rb') as file:
+        return _HOLDER.fullmatch(file.read(1000)) is not None
 
 
 def _write_holder(descriptor: int) -> None:

@@ -16,6 +16,7 @@ from PIL.TiffImagePlugin import TiffImageFile
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.files import write_atomic
 from dlvr_plugin.core.regular_files import open_regular
+from dlvr_plugin.core.stamps import stamp
 
 DecodeFlag = Literal['color', 'grayscale', 'unchanged', 'any_depth']
 
@@ -203,16 +204,22 @@ def _find_late_exif(file: BinaryIO) -> bytes:
     return end[place + 4 : last] if zlib.crc32(end[place:last]) == int.from_bytes(end[last : last + 4], 'big') else b''
 
 
-def write_image(path: Path, image: np.ndarray) -> None:
-    """Write an image (h, w, 3), BGR, uint8, in the format of the file's extension; OSError where there is none."""
+def image_bytes(path: Path, image: np.ndarray) -> bytes:
+    """Encode an image (h, w, 3), BGR, uint8, in the format of a file's extension; OSError if that is not possible."""
     try:
         is_done, content = cv2.imencode(path.suffix, image)
     except cv2.error as error:
         raise OSError(f'{path} cannot be written: {path.suffix or "a file without extension"} is no format.') from error
     if not is_done:
         raise OSError(f'{path} cannot be written: the picture {image.shape} does not fit its format.')
+    return content.tobytes()
+
+
+def write_image(path: Path, image: np.ndarray) -> None:
+    """Write an image into one of the program's own folders; see ``image_bytes``. A PNG file is stamped."""
+    content = stamp(image_bytes(path, image), path.suffix)
     try:
-        write_atomic(path, content.tobytes(), sync=False)
+        write_atomic(path, content, sync=False)
     except OSError as error:
         raise OSError(f'{path} cannot be written: {error.strerror}.') from error
 

@@ -11,8 +11,9 @@ from typing import Any
 import torch.distributed as dist
 from basicsr.utils import get_root_logger, get_time_str
 
-from dlvr_plugin.core.files import make_folder, make_partial_folder, remove, remove_made
+from dlvr_plugin.core.files import make_folder, make_partial_folder, remove_made
 from dlvr_plugin.core.folder_lock import FolderLock, lock_beside
+from dlvr_plugin.core.removal import remove_own
 
 _SUBFOLDERS = ('models', 'training_states', 'visualization')
 _ADVICE = 'Wait until it ends, stop it, or give this run another name.'
@@ -110,7 +111,7 @@ def _replace_folders(folders: Mapping[Path, Sequence[str]]) -> None:
         for path, target in reversed(moved):
             target.rename(path)
         for partial in partials:
-            remove(partial)
+            remove_own(partial)
         remove_made(made)
         raise
 

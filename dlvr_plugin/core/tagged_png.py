@@ -1,7 +1,6 @@
 """Pictures with a colour profile: read, written into PNGs beside a word on their origin, or converted to sRGB."""
 
 import io
-import struct
 import zlib
 from functools import lru_cache
 from pathlib import Path
@@ -10,9 +9,9 @@ import cv2
 import numpy as np
 from PIL import Image, ImageCms
 
-from dlvr_plugin.core.files import naming, write_atomic
+from dlvr_plugin.core.files import write_atomic
+from dlvr_plugin.core.stamps import PNG_HEADER_END, png_chunk, stamp
 
-_HEADER_END = 33  # of a PNG: its signature and the chunk IHDR
 _SPACE = slice(16, 20)  # of an ICC profile: what colours it is for
 _SOFTWARE = 'Software'
 _ROUNDING = 1  # grey levels by which a profile of sRGB differs from another
@@ -41,15 +40,11 @@ def read_software(path: Path) -> str | None:
 def write_png(path: Path, image: np.ndarray, *, profile: bytes | None = None, software: str = '') -> None:
     """Write an image (h, w, 3), BGR, uint8 or uint16, with an ICC profile and the name of the program that made it."""
     content = cv2.imencode('.png', image)[1].tobytes()
-    chunks = _chunk(b'iCCP', b'ICC profile\0\0' + zlib.compress(profile)) if profile else b''
+    chunks = png_chunk(b'iCCP', b'ICC profile\0\0' + zlib.compress(profile)) if profile else b''
     if software:
-        chunks += _chunk(b'tEXt', f'{_SOFTWARE}\0{software}'.encode('latin-1'))
-    with naming(path):
-        write_atomic(path, content[:_HEADER_END] + chunks + content[_HEADER_END:], sync=False)
-
-
-def _chunk(kind: bytes, content: bytes) -> bytes:
-    return struct.pack('>I', len(content)) + kind + content + struct.pack('>I', zlib.crc32(kind + content))
+        chunks += png_chunk(b'tEXt', f'{_SOFTWARE}\0{software}'.encode('latin-1'))
+    content = content[:PNG_HEADER_END] + chunks + content[PNG_HEADER_END:]
+    write_atomic(path, stamp(content, '.png'), sync=False)
 
 
 def to_srgb(image: np.ndarray, profile: bytes | None) -> np.ndarray:

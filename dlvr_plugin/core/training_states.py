@@ -10,6 +10,7 @@ from basicsr.utils import check_resume
 from dlvr_plugin.core.checkpoints import read_checkpoint, write_checkpoint
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.regular_files import hash_open, open_regular
+from dlvr_plugin.core.removal import is_plain_file, remove_own
 
 
 def states_in(folder: Path) -> list[Path]:
@@ -25,12 +26,18 @@ def remove_old_states(opt: dict[str, Any], keep_last: int) -> None:
     """
     states = states_in(Path(opt['path']['training_states']))
     for path in states[keep_last:]:
-        path.unlink()
+        remove_own(path, is_plain_file)
     oldest = min((int(path.stem) for path in states[:keep_last]), default=0)
+    _remove_networks(opt, lambda iteration: iteration < oldest)
+
+
+def _remove_networks(opt: dict[str, Any], is_selected: Callable[[int], bool]) -> None:
+    """Delete numbered checkpoints of a run. Copies under other names, such as ``net_g_good_500.pth``, are preserved."""
+    labels = {key.removeprefix('network_') for key in opt if key.startswith('network_')} | {'g', 't', 'd'}
     for network in Path(opt['path']['models']).glob('net_*.pth'):
-        numbered = re.fullmatch(r'net_\w+_([0-9]+)', network.stem)
-        if numbered and int(numbered[1]) < oldest:
-            network.unlink()
+        numbered = re.fullmatch(r'net_(\w+)_(0|[1-9][0-9]*)', network.stem)
+        if numbered and numbered[1] in labels and is_selected(int(numbered[2])):
+            remove_own(network, is_plain_file)
 
 
 def best_metrics_of(model: Any) -> dict[str, dict[str, dict[str, Any]]]:
@@ -50,9 +57,8 @@ def add_validation(opt: dict[str, Any], model: Any, iteration: int) -> None:
 
 def remove_state(opt: dict[str, Any], iteration: int) -> None:
     """Remove the checkpoint of an iteration: the state first, so that none is ever without its networks."""
-    (Path(opt['path']['training_states']) / f'{iteration}.state').unlink(missing_ok=True)
-    for network in Path(opt['path']['models']).glob(f'net_*_{iteration}.pth'):
-        network.unlink()
+    remove_own(Path(opt['path']['training_states']) / f'{iteration}.state', is_plain_file)
+    _remove_networks(opt, lambda each: each == iteration)
 
 
 def advise_new_run(file: Path, iteration: int) -> str:

@@ -18,6 +18,7 @@ from dlvr_plugin.clips.store_writer import StoreWriter, adopt_begun, has_ascii_n
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.files import atomic_folder, partial_path, write_atomic
 from dlvr_plugin.core.images import write_image
+from dlvr_plugin.core.outputs import check_not_input
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.workers import load_items
 from dlvr_plugin.data.degradations import Degradation
@@ -61,6 +62,7 @@ def prepare_store(
     processing = processing or Processing(codec='raw' if target.suffix == '.lmdb' else 'png')
     if processing.codec == 'raw' and target.suffix != '.lmdb':
         raise InvalidValueError(f'{target}: raw records need an LMDB, a target named NAME.lmdb.')
+    check_not_input(target, [root])
     description = describe_store(root, target, processing, **selection)
     adopt_begun(target)
     if StoreWriter.goes_on(target, description):
@@ -202,7 +204,7 @@ def make_meta_info(root: Path, target: Path) -> None:
         DataError: A frame cannot be read. FileExistsError: The target exists.
     """
     store = ClipStore(root, is_lmdb=False)
-    if target.exists():
+    if os.path.lexists(target):
         raise FileExistsError(f'{target} exists already. Remove it, or choose another name.')
     lines = [format_meta_line(name, len(clip.frames), store.read(clip, 0).shape) for name, clip in store.clips.items()]
     write_atomic(target, ''.join(lines).encode())

@@ -9,7 +9,8 @@ from basicsr.utils.matlab_functions import imresize
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.files import make_folder
-from dlvr_plugin.core.images import write_image
+from dlvr_plugin.core.images import image_bytes
+from dlvr_plugin.core.outputs import check_not_input, write_outputs
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.metrics.consistency import scale_between
 
@@ -18,16 +19,19 @@ def enlarge_clips(source: ClipReader, target: Path, *, scale: int = 4, clips: Se
     """Write a PNG for each frame, in a folder for each clip, enlarged as MATLAB does it; an older one is replaced.
 
     Raises:
-        DataError: A frame cannot be read. OSError: One cannot be written.
+        DataError: A frame cannot be read. OSError: One cannot be written, or its path is taken by a foreign file.
+        InvalidValueError: The target contains the source.
     """
+    check_not_input(target, [source.root])
     for clip in clips or source.names:
         folder = target / clip
         make_folder(folder)
         names = source.frame_names(clip) or [f'{index:08d}' for index in range(source.num_frames(clip))]
         frames = progress_bar(source.read_frames(clip), desc=f'Bicubic {clip}', total=len(names), unit='frame')
         for name, frame in zip(names, frames, strict=True):
-            larger = imresize(frame / 255.0, scale)
-            write_image(folder / f'{name}.png', (larger.clip(0, 1) * 255).round().astype(np.uint8))
+            larger = (imresize(frame / 255.0, scale).clip(0, 1) * 255).round().astype(np.uint8)
+            path = folder / f'{name}.png'
+            write_outputs({path: image_bytes(path, larger)}, sync=False)
 
 
 def find_scale(source: ClipReader, larger: ClipReader) -> int:

@@ -10,6 +10,7 @@ from typing import Any
 
 import cv2
 
+from dlvr_plugin.core.files import append_line
 from dlvr_plugin.core.regular_files import read_regular
 from dlvr_plugin.metrics import MetricSpec
 
@@ -43,9 +44,7 @@ class Journal:
         self._values.update(values)
         if self.path:
             try:
-                with self.path.open('a') as file:
-                    # On a line of its own, whatever a killed run has left before it.
-                    file.write('\n' + json.dumps(dict(values)) + '\n')
+                append_line(self.path, json.dumps(dict(values)))
             except OSError as error:
                 raise OSError(f'{self.path} cannot be written: {error.strerror}.') from error
 

@@ -3,10 +3,13 @@
 import json
 import re
 from collections.abc import Callable, Iterator, Mapping
+from functools import partial
+from pathlib import Path
 from typing import Any
 
 from basicsr.utils.registry import ARCH_REGISTRY, DATASET_REGISTRY, LOSS_REGISTRY, METRIC_REGISTRY, MODEL_REGISTRY
 
+from dlvr_plugin.core.outputs import write_outputs
 from dlvr_plugin.core.typed_values import as_yaml, words_for
 from dlvr_plugin.options.basicsr_models import declared_of
 from dlvr_plugin.options.declare import declared_by, section_of
@@ -22,6 +25,7 @@ What the plugin reads, beside the options of BasicSR. `dlvr options check FILE` 
 file with all of this, and with what BasicSR's classes read. This page is written by
 `dlvr options table --out docs/options.md`, from the declarations in the code.
 """
+_TITLE = 'Options of a training run or a test'
 _OF_THE_TOP = ('imports', 'generator_type', 'deterministic')
 
 Table = tuple[str, Mapping[str, Option]]  # title and rows
@@ -39,7 +43,7 @@ def options_json_schema() -> JsonSchema:
 
     return {
         '$schema': 'https://json-schema.org/draft/2020-12/schema',
-        'title': 'Options of a training run or a test',
+        'title': _TITLE,
         'if': {'required': ['train']},
         'then': run_options(True).json_schema(define),
         'else': run_options(False).json_schema(define),
@@ -62,6 +66,28 @@ def format_reference() -> str:
     for title, options in _tables():
         written.setdefault(_format_table(options), title)
     return _INTRODUCTION + ''.join(f'\n## {title}\n\n{table}' for table, title in written.items())
+
+
+def write_json_schema(path: Path) -> None:
+    """Write the schema file; FileExistsError if the path is taken by any other file."""
+    write_outputs({path: format_json_schema().encode()}, proof=is_json_schema, listed=False)
+
+
+def is_json_schema(path: Path) -> bool:
+    """Return True for a schema file that this program generated."""
+    return _starts_with(path, f'"title": "{_TITLE}"')
+
+
+def write_reference(path: Path) -> None:
+    """Write the option reference; FileExistsError if the path is taken by any other file."""
+    proof = partial(_starts_with, text='`dlvr options table --out docs/options.md`, from the declarations')
+    write_outputs({path: format_reference().encode()}, proof=proof, listed=False)
+
+
+def _starts_with(path: Path, text: str) -> bool:
+    """Return True if a text occurs in the header of a file."""
+    with path.open('rb') as file:
+        return text.encode() in file.read(400)
 
 
 def _tables() -> Iterator[Table]:

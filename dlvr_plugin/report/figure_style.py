@@ -14,7 +14,7 @@ from matplotlib.figure import Figure
 from matplotlib.text import Text
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.files import write_atomic
+from dlvr_plugin.core.outputs import write_outputs
 
 WIDTH = 7.0
 """Width of a figure in inches: both columns of a paper."""
@@ -137,23 +137,24 @@ def check_suffix(path: Path) -> list[Path]:
     return [path]
 
 
-def save_figure(figure: Figure, path: Path, dpi: int = 300) -> list[Path]:
+def save_figure(figure: Figure, path: Path, dpi: int = 300, *, keep_aside: bool = False) -> list[Path]:
     """Write a figure as PNG or PDF by its extension, as both without one, and return the files.
 
     The same figure gives the same bytes. ``dpi`` are the pixels an inch of the images in a PDF, too.
 
+    For ``keep_aside``, see ``write_outputs``.
+
     Raises:
-        InvalidValueError: Another extension. OSError: A file cannot be written.
+        InvalidValueError: Another extension. FileExistsError: The path is taken by a file that is not an earlier
+            figure. OSError: A file cannot be written.
     """
-    paths = check_suffix(path)
-    for target in paths:
+    contents = {}
+    for target in check_suffix(path):
         suffix = target.suffix.lower()
         content = io.BytesIO()
         with figure_style():
             metadata = {'CreationDate': None} if suffix == '.pdf' else None
             figure.savefig(content, format=suffix[1:], dpi=dpi, metadata=metadata)  # type: ignore[arg-type]
-        try:
-            write_atomic(target, content.getvalue())
-        except OSError as error:
-            raise OSError(f'{target} cannot be written: {error.strerror}.') from error
-    return paths
+        contents[target] = content.getvalue()
+    write_outputs(contents, keep_aside=keep_aside)
+    return list(contents)

@@ -13,9 +13,11 @@ import numpy as np
 
 from dlvr_plugin.core.choices import ImageFormat
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.files import make_partial_folder, naming, partial_path, remove, write_atomic
+from dlvr_plugin.core.files import make_partial_folder, partial_path, write_atomic
 from dlvr_plugin.core.folder_lock import FolderLock, lock_inside
+from dlvr_plugin.core.outputs import MANIFEST, foreign_file_error, is_own_output, write_outputs
 from dlvr_plugin.core.progress_bar import progress_bar
+from dlvr_plugin.core.removal import Proof, foreign_files, is_plain_file, remove_own
 from dlvr_plugin.evaluation.evaluated_clips import EvaluatedClips, choose_clips, open_all
 from dlvr_plugin.evaluation.evaluation_file import Evaluation, read_evaluation
 from dlvr_plugin.report.page_template import MARK, build_page, collect_data, describe_frames
@@ -93,6 +95,9 @@ def _write(source: Path | Evaluation, out: Path, options: ReportOptions) -> Repo
     pairs = [parse_pair(pair, evaluation) for pair in options.pairs]
     methods = open_all(evaluation)
     _check_folder(out)
+    is_own_frame = _frames_of_report(out)
+    if not options.embed and (foreign := next(foreign_files(out / _FRAMES, is_own_frame), None)):
+        raise foreign_file_error(foreign)
     frames, partial = out / _FRAMES, make_partial_folder(out / _FRAMES)
     urls: dict[str, list[list[str]]] = {clip: [[] for _ in methods] for clip in clips}
     num_frames = len(methods) * sum(len(evaluation['clips'][clip]['frames']) for clip in clips)
@@ -112,12 +117,12 @@ def _write(source: Path | Evaluation, out: Path, options: ReportOptions) -> Repo
         num_frames, num_bytes, options.image_format, options.quality, is_input_enlarged=is_enlarged
     )
     page = build_page(title, evaluation, data, footer, pairs).encode()
-    remove(frames)  # of an earlier report
+    remove_own(frames, is_own_frame)
+    write_atomic(out / _PAGE, page)  # first, because the page identifies the folder as a report
     if options.embed:
-        remove(partial)
+        remove_own(partial)
     else:
         partial.rename(frames)
-    write_atomic(out / _PAGE, page)
     return Report(out / _PAGE, num_frames, len(page) + (0 if options.embed else num_bytes))
 
 
@@ -138,8 +143,18 @@ def _check_folder(out: Path) -> None:
         )
 
 
+def _frames_of_report(out: Path) -> Proof:
+    """Return a proof for the frame files of the existing report in a folder."""
+    files = list(foreign_files(out / _FRAMES, lambda _: False))
+    own = {path for path in files if is_own_output(path) or (path.name == MANIFEST and is_plain_file(path))}
+    if not own and _is_report(out / _PAGE):  # versions up to 0.3 recorded their frames only in the page
+        urls = re.findall(rf'"({_FRAMES}/[\w./-]+)"'.encode(), (out / _PAGE).read_bytes())
+        own = {path for url in urls if is_plain_file(path := out / url.decode())}
+    return own.__contains__
+
+
 def _is_report(page: Path) -> bool:
-    if not page.is_file():
+    if not is_plain_file(page):
         return False
     with page.open('rb') as file:
         return MARK.encode() in file.read(1000)  # the mark is at the top; the rest may be large
@@ -198,6 +213,5 @@ def _save(folder: Path, path: str, content: bytes) -> str:
     """Write a frame and return its address as seen from the page."""
     target = folder / path
     target.parent.mkdir(parents=True, exist_ok=True)
-    with naming(target):
-        target.write_bytes(content)
+    write_outputs({target: content}, sync=False)
     return quote(f'{_FRAMES}/{path}')

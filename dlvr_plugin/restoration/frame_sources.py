@@ -1,6 +1,7 @@
 """What is restored: a video file, a folder of frames, or a clip of an LMDB, read from any frame on."""
 
 import hashlib
+import re
 from collections.abc import Iterator
 from dataclasses import replace
 from fractions import Fraction
@@ -56,6 +57,15 @@ class FrameSource:
     def frame_name(self, index: int, pts: int) -> str:
         """Return how the file of a restored frame is to be called, without its suffix."""
         return f'{index:08d}'
+
+    def has_frame_name(self, stem: str) -> bool:
+        """Return True if ``frame_name`` can return a name, ignoring case as some file systems do."""
+        return re.fullmatch('[0-9]{8}', stem) is not None
+
+    @property
+    def files(self) -> list[Path]:
+        """The files that are read."""
+        return [self.path]
 
     def upright(self, image: np.ndarray) -> np.ndarray:
         """Turn a frame (h, w, c), as it is read or restored, as it is to be shown."""
@@ -153,6 +163,7 @@ class ImageSource(FrameSource):
             if self.is_picture:
                 _check_still(path)
         self.announced = len(self._names)
+        self._folded_names = {name.casefold() for name in self._names}
 
     def read(self, start: int | None = None, *, nearby: bool = False) -> Iterator[TimedImage]:
         """Read frames from a timestamp on."""
@@ -185,6 +196,15 @@ class ImageSource(FrameSource):
     def frame_name(self, index: int, pts: int) -> str:
         """Return the name that the frame has."""
         return self._names[pts]
+
+    def has_frame_name(self, stem: str) -> bool:
+        """Return True if a frame has a name, ignoring case."""
+        return stem.casefold() in self._folded_names
+
+    @property
+    def files(self) -> list[Path]:
+        """The image files, or the LMDB."""
+        return self._files or [self.path]
 
     def color_profile(self, pts: int) -> bytes | None:
         """Return the ICC profile of the frame's file."""

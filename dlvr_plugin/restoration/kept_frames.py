@@ -7,9 +7,10 @@ import cv2
 import numpy as np
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.files import make_folder, remove, write_atomic
+from dlvr_plugin.core.files import make_folder, write_atomic
 from dlvr_plugin.core.images import decode_image
 from dlvr_plugin.core.regular_files import read_regular
+from dlvr_plugin.core.removal import remove_own
 from dlvr_plugin.restoration.restore_journal import RestoreJournal, read_state, write_state
 from dlvr_plugin.restoration.scene_cuts import parts_of
 from dlvr_plugin.restoration.scene_parts import SavedState, SceneRestorer
@@ -40,7 +41,7 @@ class KeptFrames:
         older = self._states(segment)
         write_state(self._folder(segment) / f'{index:08d}{_STATE}', state)
         for path in older:
-            path.unlink()
+            remove_own(path)
 
     def _states(self, segment: Segment) -> list[Path]:
         return sorted(self._folder(segment).glob(f'*{_STATE}'))
@@ -73,4 +74,4 @@ class KeptFrames:
 
     def drop(self, segment: Segment) -> None:
         """Remove what is kept of a segment."""
-        remove(self._folder(segment))
+        remove_own(self._folder(segment))

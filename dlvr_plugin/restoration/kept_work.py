@@ -8,8 +8,9 @@ from typing import Any
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import InUseError, UserError
-from dlvr_plugin.core.files import make_folder, remove
+from dlvr_plugin.core.files import make_folder
 from dlvr_plugin.core.folder_lock import FolderLock, lock_beside
+from dlvr_plugin.core.removal import remove_own
 from dlvr_plugin.restoration.restore_journal import ENDING, PLAN, RestoreJournal, differing
 
 
@@ -22,7 +23,7 @@ def take_over(journal: RestoreJournal, source: Path, parameters: Mapping[str, An
         if not _journal_in(place).is_finishing() and _is_idle(place):
             get_root_logger().info(f'{journal.folder}: goes on with the work in {place}.')
             _move(place, journal.folder)
-            remove(found)
+            remove_own(found, Path.is_symlink)
             return
 
 
@@ -30,6 +31,8 @@ def find_work(journal: RestoreJournal, source: Path) -> Iterator[tuple[Path, Map
     """Yield the folders of work beside the source and the result, or links to them, each with its parameters."""
     for folder in dict.fromkeys((source.absolute().parent, journal.folder.absolute().parent)):
         for found in sorted(folder.glob(f'.*{ENDING}')):
+            if not found.resolve().name.endswith(ENDING):  # a link to any other folder
+                continue
             try:
                 plan = _journal_in(found.resolve()).read_plan()
             except UserError:  # nothing was begun there, or it cannot be used
@@ -60,4 +63,4 @@ def _move(folder: Path, new: Path) -> None:
         target = new / path.relative_to(folder)
         make_folder(target.parent)
         shutil.move(path, target)
-    remove(folder)
+    _journal_in(folder).remove()

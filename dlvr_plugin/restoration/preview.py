@@ -17,6 +17,9 @@ from basicsr.utils import get_root_logger
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.files import make_folder
 from dlvr_plugin.core.images import LABEL_HEIGHT, draw_label, line_up
+from dlvr_plugin.core.outputs import check_not_input
+from dlvr_plugin.core.removal import Proof, foreign_files, is_plain_file, is_temporary, remove_own
+from dlvr_plugin.core.stamps import has_stamp
 from dlvr_plugin.core.tagged_png import write_png
 from dlvr_plugin.restoration.engine import Engine, resize, to_image, to_tensor
 from dlvr_plugin.restoration.frame_progress import frame_progress, tell_size_and_time
@@ -95,7 +98,7 @@ def write_preview(
     folder = targets.first.with_name(
         f'{targets.first.stem if targets.video or source.is_picture else targets.first.name}_preview'
     )
-    _check_folder(folder)
+    is_own = _check_folder(folder, source)
     part = _part(source, options)
     engine = Engine(model.generator, replace(options.engine, device=device))
     previews: list[PreviewFrame] = []
@@ -115,7 +118,7 @@ def write_preview(
             before, after = _before_and_after(engine, source, shown, options)
             if number == 0:  # till now, a preview that was there is whole
                 for path in older:
-                    path.unlink(missing_ok=True)
+                    remove_own(path, is_own)
             preview = PreviewFrame(
                 seconds=float((shown.frame.pts - (source.info.start if source.info else 0)) * source.time_base),
                 size=(before.shape[0], before.shape[1]),
@@ -178,12 +181,22 @@ def is_preview(folder: Path) -> bool:
     return page.is_file() and MARK in page.read_text(encoding='utf-8', errors='replace')[:1000]
 
 
-def _check_folder(folder: Path) -> None:
-    is_own = not (folder / PAGE).exists() or is_preview(folder)
-    if folder.exists() and not (is_own and all(_OWN_NAME.fullmatch(path.name) for path in folder.iterdir())):
+def _check_folder(folder: Path, source: FrameSource) -> Proof:
+    """Check that a folder is missing or contains only a preview, and return the proof for its files."""
+    page = folder / PAGE
+    # Versions up to 0.3 did not stamp the images, but they wrote the page after them.
+    written = page.stat().st_mtime if is_preview(folder) else -math.inf
+
+    def is_own(path: Path) -> bool:
+        is_named = _OWN_NAME.fullmatch(path.name) is not None and is_plain_file(path)
+        return is_temporary(path) or (is_named and (has_stamp(path) or path.stat().st_mtime <= written))
+
+    check_not_input(folder, [source.path])
+    if next(foreign_files(folder, is_own), None) is not None:
         raise FileExistsError(
             f'{folder} holds something else than a preview, and is not replaced. Choose another name with -o.'
         )
+    return is_own
 
 
 def _part(source: FrameSource, options: RestoreOptions) -> tuple[int, int]:

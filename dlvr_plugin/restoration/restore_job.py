@@ -10,6 +10,7 @@ import numpy as np
 from torch import Tensor
 
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.removal import remove_own
 from dlvr_plugin.restoration.background import done_behind, made_ahead
 from dlvr_plugin.restoration.engine import Engine, resize, to_image
 from dlvr_plugin.restoration.frame_sources import FrameSource, TimedImage
@@ -164,5 +165,5 @@ class _Writer:
         journal.mark_done(segment)
         self._kept.drop(segment)
         if self._results.plan.goes_on(segment.number):
-            journal.state_after(segment.number - 1).unlink(missing_ok=True)
+            remove_own(journal.state_after(segment.number - 1))
         self._begin_segment()

@@ -5,7 +5,7 @@ import io
 import json
 import os
 import pickle
-import shutil
+import re
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass
@@ -18,6 +18,7 @@ from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.files import make_folder, write_atomic
 from dlvr_plugin.core.folder_lock import FolderLock
 from dlvr_plugin.core.regular_files import read_json, read_regular
+from dlvr_plugin.core.removal import is_temporary, remove_own
 from dlvr_plugin.restoration.planning import PartOfScan, Scan
 from dlvr_plugin.restoration.scene_parts import SavedState
 from dlvr_plugin.restoration.segments import Segment
@@ -37,6 +38,7 @@ _NAMES = {  # what people call parameters that are no flags of their own name
     'chunk_frames': '--chunk',
     'compiled': '--compile',
 }
+_WORK_FILE = re.compile(r'\d{6,}\.\w+|(plan|scan)\.(json|lock)|finishing|frames|joined\.\w+|\..+\.partial')
 _NOT_TOLD = ('model', 'network', 'input', 'video', 'start', 'end')  # hashes, and values of several parts
 
 
@@ -174,10 +176,19 @@ class RestoreJournal:
 
     def remove(self) -> None:
         """Remove all that was kept."""
-        if self.folder.is_dir():
-            shutil.rmtree(self.folder)
+        remove_own(self.folder, self._is_work_file)
         if self._link is not None:
-            self._link.unlink(missing_ok=True)
+            remove_own(self._link, Path.is_symlink)
+
+    def clear(self) -> None:
+        """Discard the saved progress, but not the locks, which are held."""
+        for path in self.folder.iterdir():
+            if path.suffix != '.lock':
+                remove_own(path, self._is_work_file)
+
+    def _is_work_file(self, path: Path) -> bool:
+        top, *_ = path.relative_to(self.folder).parts or ('',)
+        return is_temporary(path) and _WORK_FILE.fullmatch(top) is not None
 
 
 def differing(known: Mapping[str, Any], wanted: Mapping[str, Any]) -> list[str]:

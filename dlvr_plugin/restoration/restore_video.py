@@ -15,17 +15,18 @@ from basicsr.utils import get_root_logger
 from dlvr_plugin.clips.clip_reader import hash_file
 from dlvr_plugin.clips.stream_kinds import Kind
 from dlvr_plugin.core.errors import InUseError, UserError
-from dlvr_plugin.core.files import make_folder, remove
+from dlvr_plugin.core.files import make_folder
 from dlvr_plugin.core.folder_lock import FolderLock, lock_beside
 from dlvr_plugin.restoration.engine import Engine, EngineOptions
 from dlvr_plugin.restoration.frame_progress import frame_progress, memory_taken, tell_size_and_time
 from dlvr_plugin.restoration.frame_sources import FrameSource, VideoSource
 from dlvr_plugin.restoration.kept_work import take_over
 from dlvr_plugin.restoration.measured_limits import choose_tiles, measure_chunks, measure_seconds
+from dlvr_plugin.restoration.output_checks import check_targets
 from dlvr_plugin.restoration.planning import Position, scan_video
 from dlvr_plugin.restoration.restore_job import count_kept
 from dlvr_plugin.restoration.restore_journal import Plan, RestoreJournal
-from dlvr_plugin.restoration.results import Results, Targets, check_targets
+from dlvr_plugin.restoration.results import Results, Targets
 from dlvr_plugin.restoration.segments import plan_segments
 from dlvr_plugin.restoration.video_segments import VideoOptions, VideoSegments
 from dlvr_plugin.restoration.workers import Model, work_here, work_in_processes
@@ -164,7 +165,7 @@ def _plan(job: VideoRestoration, model: Model, engine: Engine, journal: RestoreJ
                 if (known := _known_plan(job, journal, parameters)) is not None:
                     return known
                 plan = _make_plan(job, engine, parameters, journal)
-                _empty(journal)
+                journal.clear()
                 journal.write_plan(plan)
                 return plan
         except InUseError:
@@ -183,13 +184,6 @@ def _known_plan(job: VideoRestoration, journal: RestoreJournal, parameters: dict
             raise
         return None
     return plan
-
-
-def _empty(journal: RestoreJournal) -> None:
-    """Throw away what was begun, but not the lock that is held."""
-    for path in journal.folder.iterdir():
-        if path.suffix != '.lock':
-            remove(path)
 
 
 def _make_plan(job: VideoRestoration, engine: Engine, parameters: dict[str, Any], journal: RestoreJournal) -> Plan:

@@ -52,7 +52,7 @@ def read_mark(path: Path) -> Mark | None:
     if path.is_dir():
         text = next((read_software(each) for each in sorted(path.glob('[!.]*.png'))), None)
     else:
-        text = read_software(path) if path.suffix == '.png' else _encoder_of(path)
+        text = read_software(path) if path.suffix.lower() == '.png' else _encoder_of(path)
     match = _MARK.fullmatch(text or '')
     return Mark(*match.groups()) if match else None
 

@@ -1,5 +1,6 @@
 """What a restoration writes: segments of a video, frames, or both; they get their names when all is whole."""
 
+import errno
 from collections.abc import Iterable
 from pathlib import Path
 from types import TracebackType
@@ -10,10 +11,11 @@ import numpy as np
 
 from dlvr_plugin.clips.video_joining import Cut
 from dlvr_plugin.clips.video_writer import SEGMENT_SUFFIX
-from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.files import make_folder, partial_path, remove
+from dlvr_plugin.core.files import make_folder, partial_path, write_atomic
+from dlvr_plugin.core.removal import remove_own
 from dlvr_plugin.core.tagged_png import to_srgb, write_png
 from dlvr_plugin.restoration.frame_sources import FrameSource
+from dlvr_plugin.restoration.output_checks import check_targets, earlier_frames, is_result
 from dlvr_plugin.restoration.restore_journal import Plan, RestoreJournal
 from dlvr_plugin.restoration.result_marks import mark_of
 from dlvr_plugin.restoration.segments import Segment
@@ -93,7 +95,7 @@ class Results:
         """Remove what a process that was ended has left of segments that are not whole."""
         if self._video is not None:
             for segment in segments:
-                partial_path(self._part(segment)).unlink(missing_ok=True)
+                remove_own(partial_path(self._part(segment)))
 
     def __enter__(self) -> 'Results':
         return self
@@ -112,27 +114,22 @@ class Results:
         """
         joined, frames = None, self._frames
         if self.source.is_picture:
-            frames = next(self._frames.glob('*.png'), frames)
+            frames = next(self._frames.glob('*.png'), self._frames / 'moved.png')
         if self._video is not None and self.targets.video is not None:
             joined = self.journal.folder / f'joined{self.targets.video.suffix}'
             if not self.journal.is_finishing():
-                joined.unlink(missing_ok=True)
+                remove_own(joined)
                 parts = [self._part(each) for each in self.plan.segments]
                 last = self._duration(self.plan.num_frames - 1)
                 self._video.join(parts, joined, self._cut(), last_duration=last, mark=self._mark)
-        made = [
-            (here, target)
-            for here, target in ((frames, self.targets.frames), (joined, self.targets.video))
-            if here is not None and target is not None and here.exists()
-        ]
-        for _, target in made:
-            if target.exists() and not replaces:
-                raise FileExistsError(f'{target} exists already. Choose another name, or replace it with --force.')
+        check_targets(self.targets, self.journal, self.source, replaces=replaces)  # files may have appeared since
+        if not self.journal.is_finishing() and self.targets.frames is not None and frames.is_dir():
+            for path in earlier_frames(self.targets.frames, self.source):
+                remove_own(path, is_result)
         self.journal.begin_finishing()
-        for here, target in made:
-            if here.is_dir() or target.is_dir():
-                remove(target)
-            here.replace(target)
+        for here, target in ((frames, self.targets.frames), (joined, self.targets.video)):
+            if here is not None and target is not None and here.exists():
+                _move_into_place(here, target)
         self.journal.remove()
 
     @property
@@ -149,16 +146,16 @@ class Results:
         return Cut(begin, end)
 
 
-def check_targets(targets: Targets, journal: RestoreJournal, source: FrameSource, *, replaces: bool) -> None:
-    """Refuse results that exist, or that would replace what is restored, before any work.
-
-    Raises:
-        FileExistsError: One exists. DataError: It is the input.
-    """
-    for target in targets:
-        if target is None:
-            continue
-        if target.resolve() == source.path.resolve() or source.path.resolve() in target.resolve().parents:
-            raise DataError(f'{target} is where the frames come from. Choose another place with -o.')
-        if target.exists() and not replaces and not journal.is_finishing():
-            raise FileExistsError(f'{target} exists already. Choose another name, or replace it with --force.')
+def _move_into_place(here: Path, target: Path) -> None:
+    """Rename a finished result. Frames are moved individually if their folder exists, to preserve its other files."""
+    if not (here.is_dir() and target.is_dir()):
+        here.replace(target)
+        return
+    for frame in sorted(here.glob('*.png')):
+        try:
+            frame.replace(target / frame.name)
+        except OSError as error:
+            if error.errno != errno.EXDEV:  # the folder is a mount point, or a link to another disk
+                raise
+            write_atomic(target / frame.name, frame.read_bytes())
+            remove_own(frame)

@@ -5,8 +5,9 @@ from collections.abc import Callable, Sequence
 from fractions import Fraction
 from pathlib import Path
 
-from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.restoration.frame_sources import FrameSource, ImageSource, VideoSource
+from dlvr_plugin.restoration.output_checks import check_targets
 from dlvr_plugin.restoration.restore_journal import RestoreJournal
 from dlvr_plugin.restoration.restore_video import VideoRestoration, parameters_of
 from dlvr_plugin.restoration.result_marks import Mark, mark_of, read_mark
@@ -66,22 +67,31 @@ def without_finished(
                     'command of its own, with another name by -o.'
                 )
             )
-        elif not there or RestoreJournal(first).exists():
+        elif not there or (RestoreJournal(first).exists() and inputs.isdisjoint(each.resolve() for each in there)):
             left.append(job)
         elif done := _why_done(job, model) or (earlier and not job.replaces and _why_done(job, earlier)):
             sys.stdout.write(f'{first}: {done}\n')
-        elif job.replaces and inputs.isdisjoint(each.resolve() for each in there):
+        elif (replaceable := _is_replaceable(job, there, inputs)) and job.replaces:
             left.append(job)
         else:
             on_problem(
                 DataError(
                     f'{there[0]} exists already, and is not what this command makes of {source} as it is now. It '
                     'stays, and the input is not restored. Choose another place with -o'
-                    + ('.' if job.replaces else ', or replace it with --force.')
+                    + (', or replace it with --force.' if replaceable else ', or move it away.')
                 )
             )
         taken.setdefault(first, source)
     return left
+
+
+def _is_replaceable(job: VideoRestoration, existing: Sequence[Path], inputs: set[Path]) -> bool:
+    """Return True if ``--force`` would replace the existing results of a job."""
+    try:
+        check_targets(job.targets, RestoreJournal(job.targets.first), job.source, replaces=True)
+    except (DataError, FileExistsError, InvalidValueError):
+        return False
+    return inputs.isdisjoint(each.resolve() for each in existing)
 
 
 def _mark_of(job: VideoRestoration, model: Model) -> Mark:
@@ -95,7 +105,7 @@ def _why_done(job: VideoRestoration, model: Model) -> str:
     if marks == {_mark_of(job, model)}:
         return 'done already.'
     if marks == {None} and not job.replaces and all(_looks_restored(result, job, model) for result in results):
-        return 'taken for done by an older version, by its size and its number of frames. --force restores it again.'
+        return 'taken for done by an older version, by its size and length. Move it away to restore it again.'
     return ''
 
 

@@ -1,6 +1,7 @@
 """Restore the test set with the checkpoints of a run, and measure the frames by the core of ``dlvr evaluate``."""
 
 import copy
+import re
 from collections.abc import Callable
 from pathlib import Path
 
@@ -9,8 +10,10 @@ from basicsr.utils import get_root_logger
 
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.files import remove, write_atomic
+from dlvr_plugin.core.files import write_atomic
 from dlvr_plugin.core.folder_lock import FolderLock, lock_inside
+from dlvr_plugin.core.removal import is_temporary, remove_own
+from dlvr_plugin.core.stamps import has_stamp
 from dlvr_plugin.evaluation.evaluation_file import Evaluation, format_json
 from dlvr_plugin.evaluation.evaluation_run import EvaluationRun
 from dlvr_plugin.evaluation.protocol import Protocol
@@ -55,7 +58,7 @@ def _restore(sweep: Sweep, case: Case, run: Run, iteration: int | None, restore:
         return
     frames = results_folder(sweep, run, iteration)
     if has_stage(sweep, case, run, iteration, 'restoring'):  # what is there was cut off; else it is kept as archive
-        remove(frames)
+        _remove_results(frames)
     options = test_options(sweep, run, iteration)
     if not sweep.measure.averaged:
         options['path'] = {'param_key_g': 'params', **options['path']}
@@ -76,7 +79,13 @@ def _measure(sweep: Sweep, case: Case, run: Run, iteration: int | None) -> None:
     values = ', '.join(f'{METRICS[name].label} {value:.{METRICS[name].decimals}f}' for name, value in means.items())
     get_root_logger().info(f'{target}: {values}')
     if iteration is not None:
-        remove(results_folder(sweep, run, iteration))
+        _remove_results(results_folder(sweep, run, iteration))
+
+
+def _remove_results(folder: Path) -> None:
+    """Delete the frames and logs that a test wrote. Any other file in the folder is preserved."""
+    log = re.compile(rf'test_{re.escape(folder.name)}_\d{{8}}_\d{{6}}\.log')
+    remove_own(folder, lambda path: has_stamp(path) or is_temporary(path) or log.fullmatch(path.name) is not None)
 
 
 def _evaluate(sweep: Sweep, case: Case, run: Run, iteration: int | None) -> Evaluation:

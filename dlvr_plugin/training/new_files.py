@@ -1,6 +1,7 @@
 """Option files to start from: pretraining, the discriminative space and a test, for clips of one's own."""
 
 import json
+import os
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -190,7 +191,7 @@ def check_new(texts: Mapping[Path, str]) -> None:
         FileExistsError: One of them is.
     """
     for path in texts:
-        if path.exists():
+        if os.path.lexists(path):
             raise FileExistsError(f'{path} exists already. Choose another folder.')
 
 

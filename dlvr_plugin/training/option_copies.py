@@ -5,7 +5,7 @@ import sys
 import time
 from pathlib import Path
 
-from dlvr_plugin.core.files import write_atomic
+from dlvr_plugin.core.files import free_name, write_atomic
 
 # As the framework heads its copies, once for each start.
 _HEADS = re.compile(rb'\A(# GENERATE TIME: .*\n# CMD:\n# .*\n\n)*')
@@ -33,13 +33,5 @@ def keep_option_file(content: bytes, target: Path, last_iter: int) -> None:
         if _HEADS.sub(b'', old) == text:
             text = old
         else:
-            target.rename(_free_name(target, f'_until_{last_iter}'))
+            target.rename(free_name(target, f'_until_{last_iter}'))
     write_atomic(target, head + text)
-
-
-def _free_name(target: Path, addition: str) -> Path:
-    path, number = target.with_stem(target.stem + addition), 1
-    while path.exists():
-        number += 1
-        path = target.with_stem(f'{target.stem}{addition}_{number}')
-    return path

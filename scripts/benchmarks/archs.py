@@ -9,7 +9,6 @@ The memory is by how much a first step raises the peak of a process of its own, 
 
 import argparse
 import contextlib
-import json
 import statistics
 import subprocess
 import sys
@@ -19,7 +18,7 @@ from unittest import mock
 
 import torch
 import torch.nn.functional as F
-from arguments import add_measurement, positive
+from arguments import add_measurement, positive, write_json
 from stock_step import hardware, peak_memory
 from torch import Tensor, nn
 
@@ -152,7 +151,7 @@ def main() -> None:
     print(f'{machine}; medians of {args.rounds} rounds, restored frames of {size}, clips of {args.frames} frames')
     if args.json:
         figures = {'rows': rows, 'hardware': machine, 'size': list(args.size), 'frames': args.frames}
-        args.json.write_text(json.dumps(figures, indent=2) + '\n')
+        write_json(args.json, figures)
 
 
 if __name__ == '__main__':

@@ -1,12 +1,11 @@
 """Processor seconds that the networks ``phone`` and ``phone_edsr`` take for a frame, without decoding and encoding."""
 
 import argparse
-import json
 import statistics
 import time
 
 import torch
-from arguments import add_measurement
+from arguments import add_measurement, write_json
 from stock_step import hardware
 
 from dlvr_plugin.core.memory import keep_freed_memory
@@ -45,7 +44,7 @@ def main() -> None:
     for name, each in seconds.items():
         print(f'{name:22} {statistics.median(each):.3f} s')
     if args.json:
-        args.json.write_text(json.dumps(seconds, indent=2) + '\n')
+        write_json(args.json, seconds)
 
 
 if __name__ == '__main__':

@@ -4,7 +4,6 @@ The memory of each way is by how much its first step raises the peak of a proces
 """
 
 import argparse
-import json
 import statistics
 import subprocess
 import sys
@@ -12,7 +11,7 @@ import time
 from collections.abc import Callable
 
 import torch
-from arguments import add_measurement
+from arguments import add_measurement, write_json
 from stock_step import hardware, peak_memory
 from torch import Tensor
 
@@ -111,7 +110,7 @@ def main() -> None:
     machine = f'{hardware(args.device)}, {args.threads} threads, torch {torch.__version__}'
     print(f'{machine}; medians of {args.rounds} rounds, 64 channels, 8 groups, kernel 3x3, forward and backward')
     if args.json:
-        args.json.write_text(json.dumps({'rows': rows, 'hardware': machine}, indent=2) + '\n')
+        write_json(args.json, {'rows': rows, 'hardware': machine})
 
 
 if __name__ == '__main__':

@@ -1,17 +1,16 @@
 """Bicubic downsampling of 720p frames, the framework's ``imresize`` against ours; realistic degradations by preset."""
 
 import argparse
-import json
 import random
 import statistics
 import time
 from collections import defaultdict
 from collections.abc import Callable, Mapping
-from pathlib import Path
 
 import cv2
 import torch
 import torch.nn.functional as F
+from arguments import output_file, write_json
 
 import dlvr_plugin  # noqa: F401  makes the framework importable
 
@@ -80,7 +79,7 @@ def main() -> None:
     parser.add_argument('--rounds', type=int, default=30)
     parser.add_argument('--samples', type=int, default=200, help='of each preset of realistic degradations')
     parser.add_argument('--threads', type=int, default=torch.get_num_threads())
-    parser.add_argument('--json', type=Path, help='file to write the figures to')
+    parser.add_argument('--json', type=output_file, help='file to write the figures to')
     args = parser.parse_args()
     torch.manual_seed(0)
     torch.set_num_threads(args.threads)
@@ -105,7 +104,7 @@ def main() -> None:
     if args.json:
         figures = {'ratio': reference / medians['bicubic_downsample'], 'difference': difference}
         figures['samples_per_second'] = {preset: 1 / sum(times.values()) for preset, times in taken.items()}
-        args.json.write_text(json.dumps({**figures, 'threads': args.threads, 'seconds': medians}, indent=2) + '\n')
+        write_json(args.json, {**figures, 'threads': args.threads, 'seconds': medians})
 
 
 if __name__ == '__main__':

@@ -5,7 +5,6 @@ machine does meets both. Times are of the processor, in this process, beside tho
 """
 
 import argparse
-import json
 import statistics
 import subprocess
 import sys
@@ -15,6 +14,7 @@ from pathlib import Path
 
 import cv2
 import numpy as np
+from arguments import output_file, write_json
 
 import dlvr_plugin  # noqa: F401  makes the framework importable
 
@@ -65,7 +65,7 @@ def main() -> None:
     parser.add_argument('--rounds', type=int, default=3)
     parser.add_argument('--side', type=int, default=32, help='of a frame (default: 32)')
     parser.add_argument('--skip-8k', action='store_true', help='leave the memory of 8K frames out')
-    parser.add_argument('--json', type=Path, help='file to write the figures to')
+    parser.add_argument('--json', type=output_file, help='file to write the figures to')
     args = parser.parse_args()
     lengths = (args.frames, 2 * args.frames)
     seconds: dict[tuple[int, str], list[tuple[float, float]]] = {}
@@ -91,7 +91,7 @@ def main() -> None:
         figures['tof_8k_peak_mib'] = float(printed.split()[-1])
     print('\n'.join(f'{name:32}{value:10.2f}' for name, value in figures.items()))
     if args.json:
-        args.json.write_text(json.dumps(figures, indent=2) + '\n')
+        write_json(args.json, figures)
 
 
 if __name__ == '__main__':

@@ -16,6 +16,8 @@ import time
 from pathlib import Path
 from typing import Any
 
+from arguments import output_file, write_json
+
 NUM_FRAME, GT_SIZE, SCALE, CLIP_LENGTH = 7, 128, 4, 100
 READERS = {
     'framework, PNG': ('REDSRecurrentDataset', 'png'),
@@ -205,7 +207,7 @@ def main() -> None:
     parser.add_argument('--workers', type=int, nargs='+', default=[0, 1, 2])
     parser.add_argument('--rounds', type=int, default=3)
     parser.add_argument('--seconds', type=float, default=8.0, help='for one measurement')
-    parser.add_argument('--json', type=Path, help='file to write the figures to')
+    parser.add_argument('--json', type=output_file, help='file to write the figures to')
     parser.add_argument('--reader', choices=READERS, help=argparse.SUPPRESS)
     parser.add_argument('--max_samples', type=float, default=float('inf'), help=argparse.SUPPRESS)
     parser.add_argument('--seed', type=int, default=0, help=argparse.SUPPRESS)
@@ -226,7 +228,7 @@ def main() -> None:
     print(f'a raw sample copies {result["bytes_copied_raw"] / 1e3:.0f} kB')
     print(f'best over equal workers: raw {result["ratio_raw"]:.1f}, PNG {result["ratio_png"]:.2f} times the framework')
     if args.json:
-        args.json.write_text(json.dumps(result, indent=2) + '\n')
+        write_json(args.json, result)
 
 
 if __name__ == '__main__':

@@ -5,7 +5,6 @@ The first side reads frame after frame, calls the framework's metrics and OpenCV
 """
 
 import argparse
-import json
 import os
 import statistics
 import tempfile
@@ -16,6 +15,7 @@ from pathlib import Path
 
 import cv2
 import numpy as np
+from arguments import output_file, write_json
 
 import dlvr_plugin  # noqa: F401  makes the framework importable
 
@@ -109,7 +109,7 @@ def main() -> None:
     parser.add_argument('--results', type=Path, help='restored clips of the same names (default: blurred copies)')
     parser.add_argument('--rounds', type=int, default=3)
     parser.add_argument('--jobs', type=int, default=os.cpu_count() or 1)
-    parser.add_argument('--json', type=Path, help='file to write the figures to')
+    parser.add_argument('--json', type=output_file, help='file to write the figures to')
     args = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder:
         results = args.results or Path(folder)
@@ -142,7 +142,7 @@ def main() -> None:
     print(f'ratio {ratio:.2f}, {args.jobs} processes, {args.rounds} rounds; largest difference {difference}')
     if args.json:
         figures = {'ratio': ratio, 'seconds': medians, 'peak_memory_mib': memory, 'difference': difference}
-        args.json.write_text(json.dumps({**figures, 'jobs': args.jobs}, indent=2) + '\n')
+        write_json(args.json, {**figures, 'jobs': args.jobs})
 
 
 if __name__ == '__main__':

@@ -5,15 +5,16 @@ Frames are made by enlarging real clips. Memory is the sum over all processes of
 """
 
 import argparse
-import json
-import shutil
 import statistics
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
+
+from arguments import output_file, write_json
 
 
 def make_frames(folder: Path, source: Path, num_frames: int) -> None:
@@ -76,7 +77,7 @@ def main() -> None:
     parser.add_argument('--source', type=Path, default=root.parent / 'shared/data/mini/GT', help='folder of real clips')
     parser.add_argument('--data', type=Path, default=root / 'datasets/benchmark_prepare', help='where frames are kept')
     parser.add_argument('--rounds', type=int, default=3)
-    parser.add_argument('--json', type=Path, help='file to write the figures to')
+    parser.add_argument('--json', type=output_file, help='file to write the figures to')
     args = parser.parse_args()
     if not args.source.is_dir():
         parser.error(f'{args.source} is not here; --source takes a folder of clips.')
@@ -92,11 +93,10 @@ def main() -> None:
     ]:
         runs = []
         for _ in range(args.rounds):
-            for target in args.data.glob('target*'):
-                shutil.rmtree(target)
-            runs.append(
-                run([str(args.data / str(num_frames)), str(args.data / 'target.lmdb'), '--jobs', str(jobs), *flags])
-            )
+            with tempfile.TemporaryDirectory(dir=args.data) as folder:
+                runs.append(
+                    run([str(args.data / str(num_frames)), f'{folder}/target.lmdb', '--jobs', str(jobs), *flags])
+                )
         row = {key: statistics.median(result[key] for result in runs) for key in runs[0]}
         rows.append({'frames': num_frames, 'processes': jobs, 'flags': ' '.join(flags), **row})
     print(f'{"frames":>6} {"processes":>9} {"flags":32} {"seconds":>8} {"memory, MB":>11} {"files in memory, MB":>20}')
@@ -107,12 +107,8 @@ def main() -> None:
         )
     growth = rows[2]['memory'] / rows[1]['memory']
     print(f'memory with 1000 frames against 200: {growth:.2f}')
-    for target in args.data.glob('target*'):
-        shutil.rmtree(target)
     if args.json:
-        args.json.write_text(
-            json.dumps({'memory_growth': growth, 'rounds': args.rounds, 'rows': rows}, indent=2) + '\n'
-        )
+        write_json(args.json, {'memory_growth': growth, 'rounds': args.rounds, 'rows': rows})
 
 
 if __name__ == '__main__':

@@ -5,7 +5,6 @@ from folders, restore them and save pictures. The memory of ours is measured on 
 """
 
 import argparse
-import json
 import statistics
 import subprocess
 import sys
@@ -17,7 +16,7 @@ from typing import Any
 import cv2
 import numpy as np
 import torch
-from arguments import add_measurement, positive
+from arguments import add_measurement, positive, write_json
 from stock_step import NETWORK_G, hardware, make_framework_importable, options, peak_memory
 
 STOCK, OURS = 'framework', 'ours'
@@ -177,7 +176,7 @@ def report(
     if args.json:
         figures = {'ratio': ratio, 'frames_per_second': speeds, 'peak_memory_mib': memory, 'difference': difference}
         figures |= {'memory_by_frames_mib': long_memory, 'hardware': machine, 'size': list(args.size)}
-        args.json.write_text(json.dumps(figures, indent=2) + '\n')
+        write_json(args.json, figures)
 
 
 def main() -> None:

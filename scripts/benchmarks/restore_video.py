@@ -24,7 +24,7 @@ import av
 import cv2
 import numpy as np
 import torch
-from arguments import add_measurement, positive
+from arguments import add_measurement, positive, write_json
 from stock_step import hardware, peak_memory
 
 from dlvr_plugin.cli import restore as command
@@ -189,7 +189,7 @@ def main() -> None:
     if args.json:
         figures: dict[str, Any] = {'ratios': ratios, 'fps': fps}
         figures.update({f'peak_mib_{num_frames}': mib for num_frames, mib in memory.items()})
-        args.json.write_text(json.dumps(figures, indent=2) + '\n')
+        write_json(args.json, figures)
 
 
 if __name__ == '__main__':

@@ -14,7 +14,6 @@ All but s run in one process, in turn, s in between; the memory of each is measu
 import argparse
 import contextlib
 import inspect
-import json
 import statistics
 import subprocess
 import sys
@@ -25,7 +24,7 @@ from typing import Any
 
 import torch
 import torch.nn.functional as F
-from arguments import add_measurement, positive
+from arguments import add_measurement, positive, write_json
 from stock_step import NETWORK_G, OPTIMIZER, hardware, options, peak_memory, random_batch
 from torch import Tensor, nn
 
@@ -355,7 +354,7 @@ def main() -> None:
     print(f'{machine}; batch {args.batch}, {args.rounds} rounds; random VGG19; c = b to {difference:.0e}')
     if args.json:
         content = {**figures, 'seconds': seconds, 'peak_memory_mib': memory, 'hardware': machine, 'batch': args.batch}
-        args.json.write_text(json.dumps(content, indent=2) + '\n')
+        write_json(args.json, content)
 
 
 if __name__ == '__main__':

@@ -7,7 +7,6 @@ rounds alternate between them. Times are taken from the log, between its lines.
 
 import argparse
 import itertools
-import json
 import os
 import re
 import statistics
@@ -18,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 import yaml
-from arguments import output_file, positive
+from arguments import output_file, positive, write_json
 from loader import make_data
 from stock_step import NETWORK_G, OPTIMIZER, hardware, make_framework_importable
 
@@ -164,7 +163,7 @@ def main() -> None:
     figures |= {'workers': args.workers, 'hardware': hardware(args.device)}
     print(f'{figures["hardware"]}; batch {args.batch}, {args.workers} data workers, {args.rounds} rounds')
     if args.json:
-        args.json.write_text(json.dumps(figures, indent=2) + '\n')
+        write_json(args.json, figures)
 
 
 if __name__ == '__main__':

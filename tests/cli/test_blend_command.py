@@ -21,7 +21,7 @@ def test_weights_lie_between_the_two(tmp_path, host_log):
     for name, value in load_generator(tmp_path / 'c.pth').net.state_dict().items():
         torch.testing.assert_close(value, 0.75 * nets[0][name] + 0.25 * nets[1][name])
     for changed, message in (
-        (words, 'c.pth exists already'),
+        (words, 'c.pth already exists'),
         ([*words, '--force', '--share', '2'], '--share must be between 0 and 1'),
         (['blend', words[1], str(tmp_path / 'other.pth'), '-o', str(tmp_path / 'd.pth')], 'holds another network than'),
     ):

@@ -39,13 +39,14 @@ def test_a_converted_network_restores(published, tmp_path, capsys):
 def test_nothing_is_replaced_unasked(published, tmp_path, host_log):
     path, _ = published
     target = tmp_path / 'frnet.pth'
-    target.write_bytes(b'kept')
+    assert main(['convert', 'TecoGAN-PyTorch', str(path), str(target)]) == 0
+    before = target.read_bytes()
     assert main(['convert', 'TecoGAN-PyTorch', str(path), str(target)]) == 1
-    assert 'exists already' in host_log[-1]
+    assert 'already exists' in host_log[-1]
     assert '--force' in host_log[-1]
     assert main(['convert', 'STFAN', str(path), str(target), '--force']) == 1
     assert 'deblurnet_state_dict' in host_log[-1]
-    assert target.read_bytes() == b'kept'
+    assert target.read_bytes() == before
     assert main(['convert', 'TecoGAN-PyTorch', str(path), str(target), '--force']) == 0
     assert load_generator(target)
 

@@ -64,7 +64,8 @@ def test_the_same_command_again_changes_nothing_and_makes_what_is_missing(clip_r
     assert len(ClipStore(clip_root / 'gt_BIx4.lmdb').clips) == 3
     assert any('gt.lmdb is complete already' in line for line in errors)
     assert prepare(clip_root / 'GT', clip_root / 'gt.lmdb', '--codec', 'png') == 1
-    assert 'gt.lmdb exists already, made otherwise. --force replaces it' in errors[-1]
+    assert 'gt.lmdb already exists' in errors[-1]
+    assert '--force' in errors[-1]
     assert prepare(clip_root / 'GT', clip_root / 'gt.lmdb', '--codec', 'png', '--force') == 0
     assert json.loads((clip_root / 'gt.lmdb/.prepare.json').read_text())['codec'] == 'png'
 

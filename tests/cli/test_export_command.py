@@ -35,16 +35,16 @@ def test_export(checkpoint, tmp_path, capsys):
 
 def test_bad_input(checkpoint, tmp_path, host_log):
     path = checkpoint[0]
-    (tmp_path / 'net_g_10.safetensors').write_bytes(b'kept')
+    assert main(['export', str(path)]) == 0
+    before = (tmp_path / 'net_g_10.safetensors').read_bytes()
     assert main(['export', str(path)]) == 1
-    assert 'exists already' in host_log[-1]
-    assert (tmp_path / 'net_g_10.safetensors').read_bytes() == b'kept'
+    assert 'already exists' in host_log[-1]
     assert main(['export', str(path), '--force', '--param-key', 'weights']) == 1
     assert "has no key 'weights', only params, params_ema" in host_log[-1]
     path.write_bytes(path.read_bytes()[:500])
     assert main(['export', str(path), '--force']) == 1
     assert 'damaged or cut off' in host_log[-1]
-    assert (tmp_path / 'net_g_10.safetensors').read_bytes() == b'kept'
+    assert (tmp_path / 'net_g_10.safetensors').read_bytes() == before
 
 
 def test_a_description_that_is_none_is_named(tmp_path, host_log):

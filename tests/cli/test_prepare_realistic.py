@@ -49,7 +49,7 @@ def test_more_copies_are_added_to_those_that_are_there(clip_root, host_log):
     assert (clip_root / 'bad_1.lmdb/data.mdb').stat().st_mtime_ns == before
     assert [told(clip_root / f'bad_{copy}.lmdb')['copy'] for copy in range(3)] == [0, 1, 2]
     assert prepare(*arguments, '--copies', 3, '--seed', 1) == 1
-    assert 'bad_0.lmdb exists already, made otherwise. --force replaces it' in host_log[-1]
+    assert 'bad_0.lmdb already exists' in host_log[-1]
     assert told(clip_root / 'bad_0.lmdb')['seed'] == 0
 
 

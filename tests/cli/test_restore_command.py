@@ -233,12 +233,12 @@ def test_results_are_replaced_only_by_force(tmp_path, host_log):
     assert main(words) == 0
     (out / 'notes.txt').write_text('mine')
     assert main(words) == 1
-    assert any('exists already' in line for line in host_log)
+    assert any('already exists' in line for line in host_log)
     assert (out / 'notes.txt').exists()
     assert main([*words, '--force']) == 0
-    assert sorted(path.name for path in out.iterdir()) == ['f0.png', 'f1.png']
+    assert sorted(path.name for path in out.iterdir()) == ['f0.png', 'f1.png', 'notes.txt']
     assert main([*words[:-1], source, '--force']) == 1
-    assert any('is where the frames come from' in line for line in host_log)
+    assert any('is the input' in line for line in host_log)
 
 
 def test_shares_make_what_one_run_makes(tmp_path, capsys):

@@ -63,8 +63,8 @@ def test_results_of_older_versions_are_known_by_size_and_length(album, capsys):
     assert 'b_x4: taken for done by an older version' in capsys.readouterr().out
     assert contents(folder / 'b_x4') == before
     assert set(contents(folder)) == {'a.mp4', 'b', 'a_x4.mp4', 'b_x4'}
-    assert main([*words, '--force']) == 0
-    assert contents(folder / 'b_x4') != before
+    assert main([*words, '--force']) == 1  # size and length do not prove who wrote the frames
+    assert contents(folder / 'b_x4') == before
     assert set(contents(folder)) == {'a.mp4', 'b', 'a_x4.mp4', 'b_x4'}
 
 

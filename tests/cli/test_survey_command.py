@@ -30,7 +30,7 @@ def test_from_make_to_table(evaluation, tmp_path, capsys, host_log):
     assert '120 answers (± 9.3 %, enough) in all, 60 answers (± 13.2 %, too few) a clip' in '\n'.join(host_log)
     assert main(['survey', 'table', str(study)]) == 0
     assert '30 participants were invited, 0 answered' in capsys.readouterr().out
-    written = {path.name for path in (study / 'table').iterdir()}
+    written = {path.name for path in (study / 'table').glob('[!.]*')}
     assert written == {'table.md', 'table.tex', 'answers.csv', 'preferences.png', 'preferences.pdf'}
 
 

@@ -30,7 +30,7 @@ def sweep(tmp_path, monkeypatch):
 
 
 def files_of(folder):
-    return sorted(path.name for path in folder.iterdir())
+    return sorted(path.name for path in folder.glob('[!.]*'))
 
 
 def test_a_sweep_is_found_by_folder_file_and_name(sweep, tmp_path, capsys):

@@ -4,7 +4,7 @@ import signal
 
 import pytest
 
-from dlvr_plugin.core.files import atomic_folder, partial_path, remove, write_atomic
+from dlvr_plugin.core.files import atomic_folder, partial_path, write_atomic
 
 
 @pytest.mark.parametrize('sync', [True, False])
@@ -68,17 +68,6 @@ def test_a_link_in_place_of_a_partial_folder_is_not_followed(tmp_path):
         (partial / 'a').touch()
     assert [path.name for path in (tmp_path / 'precious').iterdir()] == ['file']
     assert [path.name for path in (tmp_path / 'clips').iterdir()] == ['a']
-
-
-def test_of_a_link_the_link_alone_is_removed(tmp_path):
-    (tmp_path / 'folder').mkdir()
-    (tmp_path / 'link').symlink_to(tmp_path / 'folder')
-    (tmp_path / 'dangling').symlink_to(tmp_path / 'nothing')
-    for name in ('link', 'dangling', 'missing'):
-        remove(tmp_path / name)
-    assert [path.name for path in tmp_path.iterdir()] == ['folder']
-    remove(tmp_path / 'folder')
-    assert not list(tmp_path.iterdir())
 
 
 def test_a_full_disk_is_told_with_the_name_of_the_file(tmp_path):

@@ -1,4 +1,5 @@
 import io
+import json
 import os
 import resource
 import shutil
@@ -101,9 +102,27 @@ def test_what_exists_is_kept_unless_forced(clip_root):
 
 def test_force_replaces_stores_only(clip_root):
     (clip_root / 'X4/.prepare.json').unlink()
-    with pytest.raises(DataError, match='X4 is no store, and is not replaced'):
+    with pytest.raises(DataError, match='X4 already exists and is not a dataset'):
         prepare_store(clip_root / 'GT', clip_root / 'X4', force=True)
     assert len(list(clip_root.glob('X4/*/*.png'))) == 21
+
+
+def test_force_does_not_replace_an_lmdb_of_another_program(clip_root):
+    make_lmdb(clip_root / 'GT', clip_root / 'GT.lmdb')
+    (clip_root / 'GT.lmdb/.prepare.json').unlink()
+    with pytest.raises(DataError, match='GT.lmdb'):
+        prepare_store(clip_root / 'X4', clip_root / 'GT.lmdb', force=True)
+    assert ClipStore(clip_root / 'GT.lmdb').clips['000'].size == (64, 80)
+
+
+def test_force_keeps_a_frame_folder_of_an_older_version_under_another_name(clip_root):
+    description = json.loads((clip_root / 'X4/.prepare.json').read_text())
+    del description['stamped']
+    (clip_root / 'X4/.prepare.json').write_text(json.dumps(description))
+    (clip_root / 'X4/000/00000000.png').write_bytes(b'no stamp')
+    prepare_store(clip_root / 'GT', clip_root / 'X4', force=True)
+    assert ClipStore(clip_root / 'X4').read(ClipStore(clip_root / 'X4').clips['000'], 0).shape == (64, 80, 3)
+    assert (clip_root / 'X4_kept/000/00000000.png').read_bytes() == b'no stamp'
 
 
 def test_a_store_that_is_read_is_not_written_to(clip_root):
@@ -208,9 +227,7 @@ def test_links_in_place_of_what_is_begun_or_replaced_are_not_followed(clip_root,
     precious.mkdir()
     (precious / 'file').touch()
     prepare_store(clip_root / 'GT', clip_root / target)
-    stem, suffix = target.partition('.')[::2]
-    for name in (f'.{target}.partial', f'.{stem}.old' + (f'.{suffix}' if suffix else '')):
-        (clip_root / name).symlink_to(precious)
+    (clip_root / f'.{target}.partial').symlink_to(precious)
     prepare_store(clip_root / 'GT', clip_root / target, force=True)
     assert [path.name for path in precious.iterdir()] == ['file']
     assert len(ClipStore(clip_root / target).clips) == 3

@@ -139,6 +139,9 @@ def test_links_in_place_of_frames_are_not_followed(evaluation_folder, tmp_path):
     shutil.rmtree(out / 'frames')
     for name in ('frames', '.frames.partial'):
         (out / name).symlink_to(precious)
+    with pytest.raises(FileExistsError, match='frames'):
+        write_report(evaluation_folder, out)
+    (out / 'frames').unlink()
     num_frames = write_report(evaluation_folder, out).num_frames
     assert [path.name for path in precious.iterdir()] == ['file']
     assert len(list((out / 'frames').rglob('*.png'))) == num_frames > 0

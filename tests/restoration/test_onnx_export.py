@@ -193,7 +193,7 @@ def test_arguments_that_do_not_go_together(tmp_path, host_log):
     for name in ('net.onnx', 'net.vpy'):  # either file
         (tmp_path / name).write_bytes(b'kept')
         assert export(tmp_path, COMPACT)[1] == 1
-        assert f'{name} exists already' in host_log[-1]
+        assert f'{name} already exists' in host_log[-1]
         assert (tmp_path / name).read_bytes() == b'kept'
         (tmp_path / name).unlink()
 

@@ -1,0 +1,75 @@
+"""The only function that deletes files, and the reserved names of temporary files."""
+
+import contextlib
+import os
+import re
+from collections.abc import Callable, Iterable, Iterator
+from pathlib import Path
+
+Proof = Callable[[Path], bool]
+"""Returns True if this program wrote the given file."""
+
+_TEMPORARY = re.compile(r'\..+\.(partial|restoring)', re.DOTALL)
+_JUNCTION = 0xA0000003  # IO_REPARSE_TAG_MOUNT_POINT
+
+
+def is_temporary(path: Path) -> bool:
+    """Return True if a path is, or is inside, ``.NAME.partial`` or ``.NAME.restoring``.
+
+    These names are reserved for work in progress. Links in the parent folders are resolved first, so a link with a
+    reserved name does not make the folder that it points to temporary.
+
+    >>> is_temporary(Path('.clips.partial/a/0.png')), is_temporary(Path('clips/a/0.png'))
+    (True, False)
+    """
+    return any(_TEMPORARY.fullmatch(name) for name in (*Path(os.path.realpath(path.parent)).parts, path.name))
+
+
+def remove_own(path: Path, proof: Proof = is_temporary) -> None:
+    """Delete a file, or the files in a folder, if ``proof`` shows that this program wrote them.
+
+    All other files are preserved, together with the folders that contain them. Links are never followed. A missing
+    path is ignored.
+
+    Raises:
+        OSError: A file cannot be deleted.
+    """
+    if _is_folder(path):
+        with contextlib.suppress(FileNotFoundError):  # another process that shares the job has just removed it
+            for child in list(path.iterdir()):
+                remove_own(child, proof)
+        with contextlib.suppress(OSError):  # it still contains other files
+            path.rmdir()
+    elif os.path.lexists(path) and proof(path):
+        path.unlink(missing_ok=True)
+
+
+def foreign_files(path: Path, proof: Proof) -> Iterator[Path]:
+    """Yield the files and links that ``remove_own`` would preserve."""
+    if _is_folder(path):
+        for child in sorted(path.iterdir()):
+            yield from foreign_files(child, proof)
+    elif os.path.lexists(path) and not proof(path):
+        yield path
+
+
+def input_within(path: Path, inputs: Iterable[Path | None]) -> Path | None:
+    """Return the first input that is ``path`` or is inside it, under any spelling or link; None if there is none."""
+    if not path.exists():
+        return None
+    for each in inputs:
+        if each is not None and each.exists():
+            real = each.resolve()
+            if any(path.samefile(place) for place in (real, *real.parents)):
+                return each
+    return None
+
+
+def is_plain_file(path: Path) -> bool:
+    """Return True for a regular file that is not a link. This program never writes its outputs as links."""
+    return path.is_file() and not path.is_symlink()
+
+
+def _is_folder(path: Path) -> bool:
+    """Return True for a folder that is neither a symbolic link nor a Windows junction."""
+    return path.is_dir() and not path.is_symlink() and getattr(path.lstat(), 'st_reparse_tag', 0) != _JUNCTION

@@ -1,0 +1,45 @@
+"""The output folder of ``dlvr evaluate``: ``metrics.json`` and the tables derived from it."""
+
+from pathlib import Path
+
+from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.outputs import check_output, has_manifest, write_outputs
+from dlvr_plugin.evaluation.evaluation_file import FILE_NAME, Evaluation, format_json, read_evaluation
+from dlvr_plugin.report.evaluation_tables import format_csv, format_latex, format_markdown
+
+_FORMATS = {'metrics.csv': format_csv, 'table.md': format_markdown, 'table.tex': format_latex, FILE_NAME: format_json}
+
+
+def check_folder(folder: Path) -> None:
+    """Raise FileExistsError if writing an evaluation would replace a foreign or edited file."""
+    if not _unlisted_files(folder):
+        for name in _FORMATS:
+            check_output(folder / name)
+
+
+def write_evaluation(folder: Path, evaluation: Evaluation) -> None:
+    """Write the evaluation and its tables, replacing an earlier evaluation.
+
+    Raises:
+        FileExistsError: As for ``check_folder``. OSError: A file cannot be written.
+    """
+    older = _unlisted_files(folder)
+    write_outputs(
+        _contents(folder, evaluation),
+        proof=lambda path: path.read_bytes() == older.get(path),
+        keep_aside=bool(older),
+    )
+
+
+def _contents(folder: Path, evaluation: Evaluation) -> dict[Path, bytes]:
+    return {folder / name: form(evaluation).encode() for name, form in _FORMATS.items()}
+
+
+def _unlisted_files(folder: Path) -> dict[Path, bytes]:
+    """Regenerate the files of an evaluation that has no manifest, such as one from version 0.3."""
+    if has_manifest(folder) or not (folder / FILE_NAME).is_file():
+        return {}
+    try:
+        return _contents(folder, read_evaluation(folder))
+    except DataError:
+        return {}

@@ -1,0 +1,72 @@
+"""Decides which existing files a restoration may replace: its own earlier results, and nothing else."""
+
+import os
+from collections import Counter
+from collections.abc import Iterable
+from pathlib import Path
+
+from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.outputs import check_output, earlier_output_error, foreign_file_error
+from dlvr_plugin.core.removal import is_plain_file
+from dlvr_plugin.restoration.frame_sources import FrameSource
+from dlvr_plugin.restoration.restore_journal import RestoreJournal
+from dlvr_plugin.restoration.result_marks import read_mark
+
+
+def is_result(path: Path) -> bool:
+    """Return True for a video or an image that ``dlvr restore`` wrote."""
+    return is_plain_file(path) and read_mark(path) is not None
+
+
+def earlier_frames(folder: Path, source: FrameSource) -> list[Path]:
+    """Return the restored frames in a folder. Results of single images, which share no mark, are not frames."""
+    marks = {path: read_mark(path) for path in sorted(folder.glob('*.png')) if is_plain_file(path)}
+    counts = Counter(marks.values())
+    return [path for path, mark in marks.items() if mark and (counts[mark] > 1 or source.has_frame_name(path.stem))]
+
+
+def check_targets(
+    targets: Iterable[Path | None], journal: RestoreJournal, source: FrameSource, *, replaces: bool
+) -> None:
+    """Check that the results of a job can be written without destroying an input or a foreign file.
+
+    Args:
+        targets: The video and the frame folder (or the image), each of which can be None.
+        journal: The saved progress of the job.
+        source: The input.
+        replaces: Allow replacing earlier results.
+
+    Raises:
+        DataError: A result would replace the input or be inside it.
+        FileExistsError: A path is taken by a foreign file, or by an earlier result and ``replaces`` is False.
+    """
+    if journal.folder.is_symlink():
+        raise foreign_file_error(journal.folder)
+    video, frames = targets
+    for target in filter(None, (video, frames)):
+        if source.path.resolve() in (target.resolve(), *target.resolve().parents):
+            raise DataError(f'The output path {target} is the input or is inside it. Choose a different path with -o.')
+    # A job that was interrupted while it moved its results into place finds some of them there.
+    force = replaces or journal.is_finishing()
+    if frames is not None and not source.is_picture:
+        _check_frame_folder(frames, source)
+    files = [path for path in (video, frames if source.is_picture else None) if path is not None]
+    for path in files:
+        check_output(path, is_result, force=force, inputs=[source.path])
+    if not force and frames is not None and earlier_frames(frames, source):
+        raise earlier_output_error(frames)
+
+
+def _check_frame_folder(folder: Path, source: FrameSource) -> None:
+    """Check that no frame would get the name of a foreign file, or of a file that the input links to."""
+    if not folder.is_dir():
+        if os.path.lexists(folder):
+            raise foreign_file_error(folder)
+        return
+    for path in sorted(folder.iterdir()):
+        if path.suffix.lower() == '.png' and source.has_frame_name(path.stem) and not is_result(path):
+            raise foreign_file_error(path)
+    real = folder.resolve()
+    inside = (each for each in source.files if each.resolve().parent == real and each.resolve().suffix == '.png')
+    if linked := next(inside, None):
+        raise DataError(f'The output folder {folder} contains the input {linked}. Choose a different path with -o.')

@@ -1,0 +1,81 @@
+"""Output paths of ``dlvr restore``, in particular ``-o`` with an existing folder."""
+
+from pathlib import Path
+
+import pytest
+
+from dlvr_plugin.cli.main import main
+from tests.cli.test_restore_command import write_frames, write_model, write_video
+from tests.restoration.videos import moving_images
+
+VIDEO_FRAMES = ['00000000.png', '00000001.png']
+
+
+@pytest.fixture
+def restore(tmp_path, monkeypatch):
+    """Run the command in a folder with a video, a folder of frames and an empty folder."""
+    monkeypatch.chdir(tmp_path)
+    write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact')
+    write_frames(tmp_path / 'Videos/clip', moving_images(2))
+    write_video(tmp_path / 'Videos/holiday.mp4', (2,))
+    Path('Videos/notes.txt').write_text('mine')
+    Path('empty').mkdir()
+    return lambda words: main(['restore', '--model', 'net_g.pth', *words.split()])
+
+
+def files():
+    return {path.as_posix(): path.read_bytes() for path in Path().rglob('*') if path.is_file()}
+
+
+@pytest.mark.parametrize(
+    ('words', 'written'),
+    [
+        ('Videos/holiday.mp4 -o Videos', ['Videos/holiday_x4.mp4']),
+        ('Videos/holiday.mp4 -o Videos --force', ['Videos/holiday_x4.mp4']),
+        ('Videos/holiday.mp4 -o .', ['holiday_x4.mp4']),
+        ('Videos/holiday.mp4 -o empty/..', ['holiday_x4.mp4']),
+        ('Videos/holiday.mp4 -o empty', ['empty/holiday_x4.mp4']),
+        ('Videos/holiday.mp4 -o empty/ --write video', ['empty/holiday_x4.mp4']),
+        ('Videos/holiday.mp4 -o empty --write frames', [f'empty/{name}' for name in VIDEO_FRAMES]),
+        ('Videos/holiday.mp4 -o empty --force', [f'empty/{name}' for name in VIDEO_FRAMES]),
+        ('Videos/holiday.mp4 -o Videos.mp4 --write both', ['Videos.mp4', *(f'Videos/{n}' for n in VIDEO_FRAMES)]),
+        ('Videos/clip -o Videos --force', ['Videos/clip_x4/f0.png', 'Videos/clip_x4/f1.png']),
+        ('Videos/clip -o empty', ['empty/f0.png', 'empty/f1.png']),
+        ('Videos/clip/f0.png -o Videos/clip', ['Videos/clip/f0_x4.png']),
+    ],
+)
+def test_existing_folder_is_written_into(restore, words, written):
+    before = files()
+    for extra in ('', ' --force'):  # the second run replaces the first result instead of adding one
+        assert restore(words + extra) == 0
+        after = files()
+        assert sorted(after.keys() - before.keys()) == written
+        assert before.items() <= after.items()
+
+
+@pytest.mark.parametrize('out', ['-', 't.jpg', 't.png', 't.gif', 't.TIF'])
+def test_unsupported_output_is_rejected(restore, host_log, out):
+    assert restore(f'Videos/holiday.mp4 -o {out}') == 1
+    assert out in host_log[-1]
+    assert not Path(out).exists()
+
+
+def test_force_is_not_suggested_for_a_foreign_file(restore, host_log):
+    Path('Videos/holiday_x4.mp4').write_bytes(Path('Videos/holiday.mp4').read_bytes())
+    assert restore('Videos/holiday.mp4') == 1
+    assert 'holiday_x4.mp4' in host_log[-1]
+    assert '--force' not in host_log[-1]
+
+
+def test_force_removes_stale_frames_of_the_earlier_result(restore):
+    assert restore('Videos/clip -o out') == 0
+    Path('out/notes.txt').write_text('mine')
+    assert restore('Videos/clip -o out --end 1 --force') == 0
+    assert sorted(path.name for path in Path('out').iterdir()) == ['f0.png', 'notes.txt']
+
+
+def test_link_in_place_of_the_work_folder_is_not_followed(restore):
+    Path('.out.mp4.restoring').symlink_to('Videos')
+    before = files()
+    assert restore('Videos/holiday.mp4 -o out.mp4 --force') == 1
+    assert files() == before
