@@ -10,9 +10,11 @@ That takes seconds, most of them torch's, so the command ``dlvr`` has it done wh
 import dlvr_plugin.core.old_names  # noqa: F401  first: it concerns what is imported after it
 from dlvr_plugin import host
 from dlvr_plugin.core.program import is_dlvr_command, let_threads_sleep
+from dlvr_plugin.core.telemetry import disable_telemetry
 from dlvr_plugin.core.version import __version__
 from dlvr_plugin.registration import register
 
+disable_telemetry()
 let_threads_sleep()
 if not is_dlvr_command():
     register()

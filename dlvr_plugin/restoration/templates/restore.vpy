@@ -8,7 +8,10 @@ A recurrent network goes through the clip from its first frame on; after a jump 
 """
 
 import json
+import os
 from pathlib import Path
+
+os.environ.setdefault('ORT_DISABLE_TELEMETRY', '1')  # ONNX Runtime reads this when it is imported
 
 import numpy as np
 import onnxruntime
