@@ -5,6 +5,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
+import torch.nn.functional as F
 from basicsr.utils.registry import ARCH_REGISTRY
 from torch import Tensor, nn
 
@@ -13,6 +14,7 @@ from dlvr_plugin.core.checkpoints import key_to_restore_with, read_checkpoint, w
 from dlvr_plugin.core.errors import CheckpointError
 
 _EXAMPLE = 'network_g:\n  type: EDVR\n  num_feat: 64'
+_LUMA = (0.299, 0.587, 0.114)  # BT.601
 _SHARED = ('_parameters', '_buffers', '_modules', '_non_persistent_buffers_set')
 
 
@@ -35,6 +37,8 @@ class SpandrelNet(nn.Module):
     Its weights have the names that they have in the file's own program, so that programs that read the one read what is
     trained of it, too.
 
+    A one-channel network restores the luma of RGB frames. Their chroma is upscaled with bicubic interpolation.
+
     Args:
         path: Any file with weights of the network (.pth, .safetensors), from which it starts.
 
@@ -50,6 +54,7 @@ class SpandrelNet(nn.Module):
         smallest=_of_file('smallest'),
     )
     network_spec: NetworkSpec
+    _takes_luma: bool
     _inner: nn.Module
     _call: Callable[[nn.Module, Tensor], Tensor]
 
@@ -71,6 +76,7 @@ class SpandrelNet(nn.Module):
             self.__dict__[name] = inner.__dict__[name]
         self.__dict__['_inner'] = inner
         self.__dict__['_call'] = found._call_fn  # what is public does not learn
+        self.__dict__['_takes_luma'] = found.input_channels == 1
         self.__dict__['network_spec'] = _spec_of(found)
 
     def train(self, mode: bool = True) -> 'SpandrelNet':
@@ -80,7 +86,21 @@ class SpandrelNet(nn.Module):
 
     def forward(self, frame: Tensor) -> Tensor:
         """Restore frames (B, 3, h, w), RGB in [0, 1]; returns (B, 3, H, W)."""
-        return self._call(self._inner, frame)
+        network = self._network()
+        if not (self._takes_luma and frame.shape[1] == 3):
+            return self._call(network, frame)
+        luma = (frame * frame.new_tensor(_LUMA).view(3, 1, 1)).sum(1, keepdim=True)
+        chroma = F.interpolate(frame - luma, scale_factor=float(self.network_spec.scale or 1), mode='bicubic')
+        return self._call(network, luma) + chroma
+
+    def _network(self) -> nn.Module:
+        """Return the wrapped network. In a ``DataParallel`` replica, it is rebuilt around the replica's weights."""
+        if not getattr(self, '_is_replica', False):
+            return self._inner
+        replica = self._inner._replicate_for_data_parallel()
+        replica.__dict__.update({name: self.__dict__[name] for name in _SHARED})
+        replica.__dict__.update(self.__dict__.get('_former_parameters', {}))  # replicas store these as attributes
+        return replica
 
 
 def _read(path: Path) -> dict[str, Tensor]:
@@ -104,8 +124,8 @@ def _find(weights: Mapping[str, Tensor], path: Path) -> Any:
     name, takes = found.architecture.name, ''
     if not isinstance(found, spandrel.ImageModelDescriptor):
         takes = 'a mask beside the image'
-    elif (found.input_channels, found.output_channels) != (3, 3):
-        takes = f'{found.input_channels} channels and gives {found.output_channels}, not RGB'
+    elif (found.input_channels, found.output_channels) not in ((3, 3), (1, 1)):
+        takes = f'{found.input_channels} channel(s) and returns {found.output_channels}, not RGB or grayscale'
     elif found.size_requirements.square:
         takes = 'square images alone'
     if takes:

@@ -71,7 +71,7 @@ def read_checkpoint(path: str | Path) -> dict[str, Any]:
             unpacked, or holds other things than tensors and plain values.
     """
     path = Path(path)
-    if path.suffix == _SAFETENSORS:
+    if path.suffix.lower() == _SAFETENSORS:
         check_regular(path, error=CheckpointError)  # the library opens it by its name
         with _telling_damage(path):
             return _read_safetensors(path)
@@ -132,7 +132,7 @@ def _telling_damage(path: Path) -> Iterator[None]:
 def _read_open(file: BinaryIO, path: Path) -> dict[str, Any]:
     with _telling_damage(path):
         if zipfile.is_zipfile(file):
-            check_archive(file, path)
+            file = check_archive(file, path)
         file.seek(0)
         content = torch.load(file, map_location='cpu', weights_only=True)
     if not isinstance(content, dict):
@@ -172,6 +172,8 @@ def key_to_restore_with(content: Mapping[str, Any], path: str | Path) -> str | N
     keys = [key for key in _KEYS_OF_WEIGHTS if isinstance(content.get(key), Mapping)]
     if keys[:2] == ['params_ema', 'params']:
         get_root_logger().info(f'{path}: the averaged weights, params_ema, are taken, not params, the last ones.')
+    if len(content) == 1 and all(isinstance(value, Mapping) for value in content.values()):
+        keys = list(content)  # the only key, whatever its name, such as 'generator'
     is_plain = all(isinstance(value, Tensor) for value in content.values())
     return keys[0] if keys else None if is_plain else 'params'
 
@@ -183,7 +185,7 @@ def weights_in(content: Mapping[str, Any], path: str | Path, param_key: str | No
         CheckpointError: There is no such key, or it holds no weights: other things than plain tensors by name.
     """
     path, found = Path(path), content
-    if path.suffix == _SAFETENSORS:
+    if path.suffix.lower() == _SAFETENSORS:
         found = content['params']
     elif param_key is not None:
         if param_key not in content and 'params' in content:
@@ -199,7 +201,7 @@ def weights_in(content: Mapping[str, Any], path: str | Path, param_key: str | No
                 f'{path} has no key {param_key!r}, only {known}{", ..." if len(content) > 3 else ""}. Set param_key_* '
                 'to one of them.'
             )
-    where = str(path) if param_key is None or path.suffix == _SAFETENSORS else f'{path}, key {param_key},'
+    where = str(path) if param_key is None or path.suffix.lower() == _SAFETENSORS else f'{path}, key {param_key},'
     if not isinstance(found, Mapping):
         raise CheckpointError(f'{where} holds no tensors by name, and so no weights: it is {_name_kind(found)}.')
     for name, value in found.items():

@@ -2,6 +2,7 @@
 
 import inspect
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -68,6 +69,9 @@ def load_generator(
     section = description['network']
     if section.get('type') == 'SpandrelNet':
         return _find_by_weights(weights, path, description)
+    if section.get('num_in_ch') == 1:  # SpandrelNet applies a one-channel network to the luma of RGB frames
+        with suppress(CheckpointError):
+            return _find_by_weights(weights, path, description)
     net = _build(section, path)
     check_weights(weights, net.state_dict(), where=str(path), network=section['type'])
     net.load_state_dict(weights)

@@ -47,9 +47,9 @@ def test_frames_are_those_of_spandrel(tmp_path, name, key):
 
 
 def test_what_restores_no_frames_is_refused_by_name(tmp_path):
-    write(tmp_path / 'grey.pth', 'SPAN', num_in_ch=1, num_out_ch=1)
-    with pytest.raises(CheckpointError, match='grey.pth holds SPAN, which takes 1 channels'):
-        load_generator(tmp_path / 'grey.pth')
+    write(tmp_path / 'rgba.pth', 'SPAN', num_in_ch=4, num_out_ch=4)
+    with pytest.raises(CheckpointError, match='rgba.pth .*SPAN.* 4 channel'):
+        load_generator(tmp_path / 'rgba.pth')
     torch.save({'cond_stage_model.transformer.weight': torch.zeros(3, 3)}, tmp_path / 'diffusion.ckpt')
     with pytest.raises(CheckpointError, match=r'knows none .*: cond_stage_model.transformer.weight \(3, 3\). .*--opt'):
         load_generator(tmp_path / 'diffusion.ckpt')

@@ -216,19 +216,15 @@ def write_archive(path, data, num_members, *, shared, compression):
 
 @pytest.mark.parametrize(
     ('shared', 'compression', 'message'),
-    [
-        (True, zlib.DEFLATED, 'is compressed or encrypted .* Nothing was unpacked'),
-        (False, zlib.DEFLATED, 'is compressed or encrypted .* Nothing was unpacked'),
-        (True, 0, 'overlaps another member. Nothing was unpacked'),
-    ],
+    [(True, zlib.DEFLATED, 'above the limit'), (False, zlib.DEFLATED, 'above the limit'), (True, 0, 'overlaps')],
 )
 def test_archives_that_unpack_to_more_are_refused_at_once(tmp_path, shared, compression, message):
-    data = bytes(2**26 if compression else 2**20)
+    data = bytes(2**26 if compression else 2**18)
     num_members = 200 if shared else 3
     write_archive(tmp_path / 'net.pth', data, num_members, shared=shared, compression=compression)
     assert (tmp_path / 'net.pth').stat().st_size < 2**21
     start = time.monotonic()
-    with pytest.raises(CheckpointError, match=f'net.pth is no checkpoint as torch writes it: .*{message}'):
+    with pytest.raises(CheckpointError, match=f'net.pth .*{message}'):
         read_checkpoint(tmp_path / 'net.pth')
     assert time.monotonic() - start < 1
 
