@@ -167,7 +167,9 @@ def test_foreign_files_survive(command, inputs, tmp_path, host_log):
                 main([*words, *force])
             assert not [line for line in host_log if 'defect' in line]
             if command in ARCHIVING:
-                assert set(foreign.values()) <= set(snapshot(files_in(folder)).values())
+                assert set(foreign.values()) <= set(
+                    snapshot([*files_in(folder), *filter(Path.is_file, foreign)]).values()
+                )
             else:
                 assert snapshot(foreign) == foreign
         now = snapshot(given_inputs)

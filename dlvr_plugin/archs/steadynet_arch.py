@@ -22,6 +22,7 @@ _FACTORS = (4, 2)  # by which these are enlarged: 4:2:0, so that the finest deta
 _FOLDED = (16, 8)  # their channels at the size of the low-quality frame
 _GAIN = 10  # brings differences between pixels to about 1
 _MOST_DETAIL = 3  # times the contrast; less adds flicker
+_UNCHANGED, _CHANGED = 0.06, 0.12  # local mismatch at which old detail starts to fade, and at which it is gone
 _GREY = 1  # chroma of grey; with 0, black would leave a state of zeros, which in a graph begins a scene
 _RED, _GREEN, _BLUE = 0.299, 0.587, 0.114  # shares of luma, BT.601
 
@@ -121,9 +122,11 @@ class SteadyNet(nn.Module):
             for before, now, factor in zip(state[1:], plain[1:], _FACTORS, strict=True)
         ]
         edges = plain.frame - F.avg_pool2d(plain.frame, 3, 1, 1, count_include_pad=False)
-        if not self.training:  # in training the gate is to learn from all ghosts
-            moved = list(map(_clamp_history, moved, edges.split(_PLANES, dim=1)))
         mismatch = (plain.frame - warp(state.frame, flow, mode='bicubic')).abs()
+        if not self.training:  # in training the gate is to learn from all ghosts
+            trust = _trust_in_history(mismatch)
+            moved = [trust * each for each in map(_clamp_history, moved, edges.split(_PLANES, dim=1))]
+            mismatch = trust * mismatch  # without trust, the network gets the same input as for a first frame
         inputs = torch.cat((2 * edges, 2 * mismatch, *moved), dim=1).contiguous(memory_format=torch.channels_last)
         outputs = self.conv_last(self.blocks(self.conv_first(_GAIN * inputs))).to(frame.dtype).contiguous()
         gate, *added = outputs.split((1, *_FOLDED), dim=1)
@@ -159,6 +162,15 @@ def _clamp_history(detail: Tensor, edges: Tensor) -> Tensor:
     """
     limit = _MOST_DETAIL * F.max_pool2d(edges.abs().amax(1, keepdim=True), 3, 1, 1)
     return detail.minimum(limit).maximum(-limit)
+
+
+def _trust_in_history(mismatch: Tensor) -> Tensor:
+    """Return a weight (B, 1, h, w) in [0, 1] that drops old detail where the content changed, as subtitles do.
+
+    The contrast limit of ``_clamp_history`` does not help there, because the new letters also have high contrast.
+    """
+    local = F.avg_pool2d(mismatch.amax(1, keepdim=True), 3, 1, 1, count_include_pad=False)
+    return ((_CHANGED - F.max_pool2d(local, 5, 1, 2)) / (_CHANGED - _UNCHANGED)).clamp(0, 1)
 
 
 def _enlarge(planes: Tensor, factor: int) -> Tensor:

@@ -8,6 +8,15 @@ from typing import Any, NoReturn
 from dlvr_plugin.core.names import nearest
 
 
+class RecordValues(argparse.Action):
+    """Stores a flag's value as usual, and also lists all values that were passed in ``args.given[name]``."""
+
+    def __call__(self, parser: Any, namespace: argparse.Namespace, values: Any, option_string: Any = None) -> None:
+        """Store and record a value."""
+        setattr(namespace, self.dest, values)
+        namespace.given = {**namespace.given, self.dest: [*namespace.given.get(self.dest, ()), values]}
+
+
 class CommandParser(argparse.ArgumentParser):
     """Parses commands and their subcommands, whose parsers are of this class, too."""
 

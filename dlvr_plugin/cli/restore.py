@@ -7,6 +7,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
+from dlvr_plugin.cli.command_parser import RecordValues
 from dlvr_plugin.cli.log import LOG
 from dlvr_plugin.clips.stream_kinds import KINDS
 from dlvr_plugin.core.errors import UserError
@@ -23,6 +24,7 @@ def add_parser(commands: Any) -> None:
         description='Restore videos, folders of frames and LMDBs, of any length. Work is kept while it goes on: after '
         'a stop of any kind, the same command goes on where it was.',
     )
+    parser.set_defaults(given={})
     parser.add_argument(
         'inputs', type=input_text, nargs='+', metavar='INPUT', help='video, folder of frames, LMDB, or folder of these'
     )
@@ -36,6 +38,7 @@ def add_parser(commands: Any) -> None:
     )
     parser.add_argument(
         '--model',
+        action=RecordValues,
         metavar='FILE|NAME',
         default=DEFAULT_MODEL,
         help='checkpoint of a generator, or the name of one that comes with this package: '
@@ -43,12 +46,14 @@ def add_parser(commands: Any) -> None:
     )
     parser.add_argument(
         '--opt',
+        action=RecordValues,
         type=input_path,
         metavar='YML',
         help='option file with network_g, if the checkpoint does not say which network it holds',
     )
     parser.add_argument(
         '--blend',
+        action=RecordValues,
         type=input_path,
         metavar='FILE',
         help='another checkpoint of the same network, which --strength mixes with, instead of with the input',
@@ -71,8 +76,21 @@ def add_parser(commands: Any) -> None:
 def _add_choice(group: argparse._ArgumentGroup) -> None:
     group.add_argument('--start', metavar='POS', help='first frame: its number (from 0), or a time (90s, 1:30)')
     group.add_argument('--end', metavar='POS', help='frame after the last one: its number, or a time')
-    group.add_argument('--fps', default='24', metavar='N', help='frames a second of folders and LMDBs (default: 24)')
-    group.add_argument('--deinterlace', action='store_true', help='deinterlace interlaced video')
+    group.add_argument(
+        '--fps',
+        action=RecordValues,
+        default='24',
+        metavar='N',
+        help='frame rate of a video made from a folder or an LMDB (default: 24)',
+    )
+    group.add_argument(
+        '--deinterlace', action='store_true', help='deinterlace interlaced video, even if it is not flagged'
+    )
+    group.add_argument(
+        '--field-order',
+        choices=('tff', 'bff'),
+        help='top or bottom field first, for --deinterlace (default: detect it)',
+    )
     group.add_argument('--tonemap', action='store_true', help='convert HDR video (HLG, PQ) to BT.709')
     group.add_argument('--allow-cut-videos', action='store_true', help='restore the readable part of damaged videos')
     group.add_argument(
@@ -119,6 +137,7 @@ def _add_network(group: argparse._ArgumentGroup) -> None:
 def _add_output(group: argparse._ArgumentGroup) -> None:
     group.add_argument(
         '--strength',
+        action=RecordValues,
         type=float,
         default=1.0,
         metavar='S',
@@ -169,7 +188,16 @@ def run(args: argparse.Namespace) -> int:
 def _restore(args: argparse.Namespace, folder: Path) -> int:
     from dlvr_plugin.cli.blend import blend
     from dlvr_plugin.cli.named_network import find_network, load_named_classes
-    from dlvr_plugin.cli.restore_jobs import make_jobs, preview, read_devices, read_frame_rate, read_options, read_share
+    from dlvr_plugin.cli.restore_flags import check_arguments, check_effects
+    from dlvr_plugin.cli.restore_jobs import (
+        explaining_failures,
+        make_jobs,
+        preview,
+        read_devices,
+        read_frame_rate,
+        read_options,
+        read_share,
+    )
     from dlvr_plugin.core.memory import keep_freed_memory
     from dlvr_plugin.restoration.earlier_models import load_earlier, model_for
     from dlvr_plugin.restoration.find_sources import find_sources
@@ -181,6 +209,7 @@ def _restore(args: argparse.Namespace, folder: Path) -> int:
     keep_freed_memory()
     options, devices, share = read_options(args), read_devices(args.devices), read_share(args.share)
     frame_rate = read_frame_rate(args.fps)
+    check_arguments(args)
     model_file = find_model(args.model)
     imports = load_named_classes(args.imports, args.opt)
     network = find_network(model_file, args.opt)
@@ -197,10 +226,13 @@ def _restore(args: argparse.Namespace, folder: Path) -> int:
         deinterlace=args.deinterlace,
         allow_cut=args.allow_cut_videos,
         tonemap=args.tonemap,
+        field_order=args.field_order,
         on_problem=problems.append,
     )
     is_one = len(args.inputs) == 1 and [each.path for each in sources] == [Path(args.inputs[0]).absolute()]
     jobs = make_jobs(args, sources, options, model, is_one=is_one)
+    # An input that could not be opened may be the one that a flag is for.
+    check_effects(args, [] if problems else jobs, model.generator.spec, frame_rate)
     if not is_one and jobs:
         jobs = without_results(jobs, model)
         jobs = without_finished(jobs, model, problems.append, earlier) if args.preview is None else jobs
@@ -210,11 +242,12 @@ def _restore(args: argparse.Namespace, folder: Path) -> int:
         LOG.error(str(problem))
     for job in jobs:
         try:
-            if args.preview is not None:
-                preview(job, model, device=devices[0], count=args.preview)
-            else:
-                sys.stdout.write(restore_video(job, model_for(job, model, earlier), devices=devices, share=share))
-        except (UserError, FileExistsError) as problem:
+            with explaining_failures(job, args):
+                if args.preview is not None:
+                    preview(job, model, device=devices[0], count=args.preview)
+                else:
+                    sys.stdout.write(restore_video(job, model_for(job, model, earlier), devices=devices, share=share))
+        except (UserError, FileExistsError, PermissionError) as problem:
             if len(jobs) == 1 and not problems:
                 raise
             LOG.error(f'{job.source.path} is not restored: {problem}')

@@ -1,9 +1,11 @@
 """What the arguments of ``dlvr restore`` mean, and where its results go."""
 
 import argparse
+import errno
 import math
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from fractions import Fraction
 from functools import partial
 
@@ -14,11 +16,12 @@ from dlvr_plugin.cli.shared_arguments import check_least
 from dlvr_plugin.clips.stream_kinds import KINDS, Kind
 from dlvr_plugin.clips.video_files import VIDEO_SUFFIXES
 from dlvr_plugin.clips.video_writer import Quality
-from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.devices import is_out_of_memory
+from dlvr_plugin.core.errors import DataError, InvalidValueError, NonFiniteOutputError
 from dlvr_plugin.report.preview_page import write_preview_page
 from dlvr_plugin.restoration.engine import EngineOptions
 from dlvr_plugin.restoration.frame_sources import FrameSource
-from dlvr_plugin.restoration.planning import parse_position
+from dlvr_plugin.restoration.planning import Position, parse_position
 from dlvr_plugin.restoration.preview import PAGE, write_preview
 from dlvr_plugin.restoration.restore_journal import RestoreJournal
 from dlvr_plugin.restoration.restore_video import RestoreOptions, VideoRestoration
@@ -43,16 +46,48 @@ def make_jobs(
     paths = OutputPaths(
         out=args.out, write=args.write, force=args.force, ending=ending, is_one=is_one, name_video=name_video
     )
-    return [
-        VideoRestoration(
-            source=source,
-            targets=paths.targets(source),
-            options=options,
-            replaces=args.force,
-            without=without,
-        )
-        for source in sources
-    ]
+    with suggesting_another_folder():  # containers are tried in the output folder
+        return [
+            VideoRestoration(
+                source=source, targets=paths.targets(source), options=options, replaces=args.force, without=without
+            )
+            for source in sources
+        ]
+
+
+@contextmanager
+def explaining_failures(job: VideoRestoration, args: argparse.Namespace) -> Iterator[None]:
+    """Add the flags that help to errors from the network, the memory and the output folder."""
+    try:
+        with suggesting_another_folder():
+            yield
+    except NonFiniteOutputError as error:
+        start, (number,) = job.options.start or Position(frame=0), error.args
+        frame = f'frame {start.frame + number}' if start.frame is not None else f'frame {number} after --start'
+        advice = 'Run again without --bf16 and with --force' if args.bf16 else 'Try another model, with --force'
+        raise DataError(
+            f'{job.source.path}: the model {args.model} returned NaN or infinity for '
+            + ('a preview frame. ' if args.preview else f'{frame}. The finished segments are saved. ')
+            + f'{advice} to start again.'
+        ) from error
+    except Exception as error:
+        if not is_out_of_memory(error):
+            raise
+        raise InvalidValueError(
+            f'{job.source.path}: out of memory. Close other programs and run the same command to resume. Or use a '
+            'smaller --tile or, for whole-clip models, a smaller --chunk, together with --force to start again.'
+        ) from error
+
+
+@contextmanager
+def suggesting_another_folder() -> Iterator[None]:
+    """Add the advice to use ``-o`` to the error of a folder that is not writable."""
+    try:
+        yield
+    except OSError as error:
+        if isinstance(error, PermissionError) or error.errno == errno.EROFS:
+            raise PermissionError(f'{str(error).rstrip(".")}. Choose a writable output folder with -o.') from error
+        raise
 
 
 def preview(job: VideoRestoration, model: Model, *, device: str, count: int) -> None:

@@ -46,6 +46,13 @@ def check_least(args: argparse.Namespace, least: int, *names: str) -> None:
             raise InvalidValueError(f'--{name.replace("_", "-")} must be at least {least}, got {value}.')
 
 
+def reject_unused(args: argparse.Namespace, names: str, reason: str) -> None:
+    """Raise InvalidValueError if one of the space-separated arguments differs from its default but has no effect."""
+    for name in names.split():
+        if getattr(args, name) != args.parser.get_default(name):
+            raise InvalidValueError(f'--{name.replace("_", "-")} has no effect, because {reason}. Remove the flag.')
+
+
 def options_of(args: argparse.Namespace, kind: Callable[..., _Options], **others: Any) -> _Options:
     """Make options of the arguments that have the names of their fields, and of ``others``."""
     names = inspect.signature(kind).parameters.keys() - others.keys()

@@ -92,6 +92,8 @@ def write_file(
         source, source_video = stack.enter_context(open_video(info.path))
         # A clock of the container in whole milliseconds would move the beginning of a stream.
         options = {'movie_timescale': '90000'} if MUXERS[suffix] in ('mp4', 'mov') else {}
+        if options and isinstance(file, Path):  # FFmpeg reopens the file by name to move the index to the front
+            options['movflags'] = '+faststart'
         name = f'file:{file}' if isinstance(file, Path) else file
         target = stack.enter_context(av.open(name, 'w', format=MUXERS[suffix], container_options=options))
         template = stack.enter_context(av.open(f'file:{contents.segments[0]}'))

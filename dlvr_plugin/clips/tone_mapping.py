@@ -5,7 +5,7 @@ import numpy as np
 from dlvr_plugin.core.errors import InvalidValueError
 
 _WHITE = 100.0  # cd/m2 that become 1.0
-_PEAK = 1000.0  # cd/m2 that become white, as ffmpeg has it whatever the file says, and of displays of HLG
+_PEAK = 1000.0  # cd/m2 that become white if the file specifies no higher peak; also the peak of HLG displays
 _TO_BT709 = np.array(  # linear light, from the primaries of BT.2020
     [[1.660491, -0.587641, -0.072850], [-0.124550, 1.132900, -0.008349], [-0.018151, -0.100579, 1.118730]], np.float32
 )
@@ -15,12 +15,15 @@ _DISPLAY_GAMMA = 2.4
 class ToneMapper:
     """Makes frames of BT.709 out of those of BT.2100, as ffmpeg's filters zscale and tonemap=hable:desat=0 do.
 
-    The transfer is 'smpte2084' (PQ) or 'arib-std-b67' (HLG); another one is an InvalidValueError.
+    The transfer is 'smpte2084' (PQ) or 'arib-std-b67' (HLG); another one is an InvalidValueError. For PQ, ``peak``
+    is the luminance in cd/m2 that becomes white. Values below 1000 are raised to 1000, which clips nothing.
 
     Source: ITU-R BT.2100-2 for both transfers; Hable, Filmic Tonemapping Operators.
     """
 
-    def __init__(self, transfer: str) -> None:
+    def __init__(self, transfer: str, *, peak: float = 0) -> None:
+        self.transfer = transfer
+        self._peak = max(peak, _PEAK) if transfer == 'smpte2084' else _PEAK
         codes = np.arange(65536) / 65535
         if transfer not in _LIGHT:
             raise InvalidValueError(f'transfer {transfer} is of no high dynamic range; expected {", ".join(_LIGHT)}.')
@@ -30,7 +33,7 @@ class ToneMapper:
         """Return frames (h, w, 3), uint16, of frames of the same shape and type."""
         light = self._light[rgb] @ _TO_BT709.T
         strongest = np.maximum(light.max(axis=-1, keepdims=True), 1e-6)
-        light *= _hable(strongest) / _hable(np.float32(_PEAK / _WHITE)) / strongest
+        light *= _hable(strongest) / _hable(np.float32(self._peak / _WHITE)) / strongest
         return np.round(light.clip(0, 1) ** (1 / _DISPLAY_GAMMA) * 65535).astype(np.uint16)
 
 

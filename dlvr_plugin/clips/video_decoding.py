@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Generator, Iterator
 from pathlib import Path
+from typing import Literal
 
 import av
 from av.container import InputContainer
@@ -16,6 +17,7 @@ from dlvr_plugin.clips.video_info import no_frame, open_video
 from dlvr_plugin.core.errors import DataError
 
 OnCut = Callable[[str], None]
+FieldOrder = Literal['tff', 'bff']  # top or bottom field first
 
 _RUN_UPS = (1, 10)  # seconds before the wanted time at which to begin, so that what depends on earlier frames is past
 ALLOW_CUT = (
@@ -31,6 +33,8 @@ def decode_video(
     on_cut: OnCut | None = None,
     nearby: bool = False,
     old_times: bool = False,
+    field_order: FieldOrder | None = None,
+    keep_fields: bool = False,
 ) -> Generator[tuple[VideoFrame, int], None, None]:
     """Decode a video file.
 
@@ -41,6 +45,8 @@ def decode_video(
         on_cut: Takes in words what lacks or is damaged, once, after the last frame; None makes that an error.
         nearby: Whether frames near ``start`` do as well, where those from it on would take reading from the beginning.
         old_times: Whether frames are to have the times that older versions found, to go on with what these began.
+        field_order: With ``deinterlace``, deinterlace all frames in this order instead of following their flags.
+        keep_fields: Yield interlaced frames unchanged.
 
     Yields:
         Frames, with the duration that they are shown for, and their timestamps, each of which is larger than the one
@@ -52,7 +58,10 @@ def decode_video(
     with open_video(path) as (container, stream):
         done = Progress()
         decoded = _decode_from(path, container, stream, start, done, nearby=nearby, old_times=old_times)
-        whole = _whole_frames(path, stream, decoded, deinterlace=deinterlace)
+        if deinterlace:
+            whole = _deinterlace(stream, decoded, field_order)
+        else:
+            whole = decoded if keep_fields else _progressive(path, stream, decoded)
         frames = _wanted_frames(path, container, stream, whole, start, done, on_cut)
         last: tuple[VideoFrame, int] | None = None
         try:
@@ -159,13 +168,10 @@ def _decode(packets: Iterator[Packet], times: FrameTimes, done: Progress) -> Ite
             yield frame, done.last
 
 
-def _whole_frames(
-    path: Path, stream: VideoStream, frames: Iterator[tuple[VideoFrame, int]], *, deinterlace: bool
+def _progressive(
+    path: Path, stream: VideoStream, frames: Iterator[tuple[VideoFrame, int]]
 ) -> Iterator[tuple[VideoFrame, int]]:
-    """Refuse interlaced frames, or make whole ones of them."""
-    if deinterlace:
-        yield from _deinterlace(stream, frames)
-        return
+    """Yield the frames, and raise DataError at the first interlaced one."""
     for frame, pts in frames:
         if frame.interlaced_frame:
             raise DataError(
@@ -176,9 +182,12 @@ def _whole_frames(
         yield frame, pts
 
 
-def _deinterlace(stream: VideoStream, frames: Iterator[tuple[VideoFrame, int]]) -> Iterator[tuple[VideoFrame, int]]:
+def _deinterlace(
+    stream: VideoStream, frames: Iterator[tuple[VideoFrame, int]], order: FieldOrder | None
+) -> Iterator[tuple[VideoFrame, int]]:
     """Interpolate the lines of the later field of each interlaced frame, which keeps its time."""
     graph: Graph | None = None
+    selection = 'deint=interlaced' if order is None else f'deint=all:parity={order}'
     tick = stream.time_base
     assert tick is not None
 
@@ -200,7 +209,7 @@ def _deinterlace(stream: VideoStream, frames: Iterator[tuple[VideoFrame, int]]) 
             graph = Graph()
             graph.threads = 1
             graph.link_nodes(
-                graph.add_buffer(template=stream), graph.add('bwdif', 'mode=send_frame:deint=interlaced'),
+                graph.add_buffer(template=stream), graph.add('bwdif', f'mode=send_frame:{selection}'),
                 graph.add('buffersink'),
             ).configure()  # fmt: skip
         graph.vpush(frame)

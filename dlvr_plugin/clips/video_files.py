@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 from pathlib import Path
+from typing import NamedTuple
 
 import cv2
 import numpy as np
@@ -21,6 +22,14 @@ VIDEO_SUFFIXES = (
 
 _VIEW_SIZE = (160, 90)  # width, height at which scenes are compared
 _SUDDEN = 1.5  # a cut changes the picture by this factor more than the motion before it
+_MONOCHROME = 3.0  # code values of chroma that luma does not explain; 27 color clips measured 4.5 to 25
+
+
+class _View(NamedTuple):
+    """A downscaled frame (90, 160, 3) in two color spaces, as signed integers."""
+
+    hsv: np.ndarray
+    ycrcb: np.ndarray
 
 
 def count_frames(path: Path) -> tuple[int, tuple[int, int]]:
@@ -73,7 +82,8 @@ def split_scenes(
         frames: Frames (h, w, 3), BGR, uint8.
         threshold: A scene ends where hue, saturation and value of a pixel change by more than this from one frame to
             the next, in the mean over pixels and the three, in units of OpenCV's 8-bit HSV, and by half more than
-            before, so that fast motion is no cut. 0 never splits.
+            before, so that fast motion is no cut. Between monochrome frames, whose hue and saturation show no cut, the
+            change in luma is also compared with the threshold. 0 never splits.
         min_frames: Shorter scenes are left out.
         every: Another scene begins after so many frames each time, too; 0 for never.
 
@@ -84,16 +94,19 @@ def split_scenes(
     """
     scene, num_frames = 0, 0
     held: list[np.ndarray] = []  # the first frames of a scene, as long as it is too short
-    view: np.ndarray | None = None
-    last_change = float('inf')
+    view: _View | None = None
+    last_change = last_luma_change = float('inf')
     for number, frame in enumerate(frames):
         is_cut = bool(every) and number % every == 0
         if threshold:
             last_view, view = view, _small_view(frame)
             if last_view is not None:
-                change = float(np.abs(view - last_view).mean())
+                change = float(np.abs(view.hsv - last_view.hsv).mean())
+                luma_change = float(np.abs(view.ycrcb[..., 0] - last_view.ycrcb[..., 0]).mean())
                 is_cut |= change > max(threshold, _SUDDEN * last_change)
-                last_change = change
+                if not is_cut and luma_change > max(threshold, _SUDDEN * last_luma_change):
+                    is_cut = _is_monochrome(view) and _is_monochrome(last_view)
+                last_change, last_luma_change = change, luma_change
         if is_cut:
             scene += int(num_frames >= min_frames)
             num_frames, held = 0, []
@@ -105,7 +118,13 @@ def split_scenes(
             held = []
 
 
-def _small_view(frame: np.ndarray) -> np.ndarray:
-    """Return hue, saturation and value (90, 160, 3), signed, for comparison."""
+def _small_view(frame: np.ndarray) -> _View:
     small = cv2.resize(frame, _VIEW_SIZE, interpolation=cv2.INTER_AREA)
-    return cv2.cvtColor(small, cv2.COLOR_BGR2HSV).astype(np.int16)
+    return _View(*(cv2.cvtColor(small, code).astype(np.int16) for code in (cv2.COLOR_BGR2HSV, cv2.COLOR_BGR2YCrCb)))
+
+
+def _is_monochrome(view: _View) -> bool:
+    """Return True if chroma is a function of luma, as in black-and-white, sepia or tinted film."""
+    pixels = view.ycrcb.reshape(-1, 3).astype(np.float64)
+    powers, chroma = np.vander(pixels[:, 0] / 255, 3), pixels[:, 1:]
+    return float((chroma - powers @ np.linalg.lstsq(powers, chroma, rcond=None)[0]).std()) < _MONOCHROME

@@ -1,5 +1,6 @@
 """What a video file says of its frames: size, clock, colours, and how they are to be shown."""
 
+import struct
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -51,6 +52,7 @@ _LIMITED_RANGE, _FULL_RANGE = 1, 2
 _INTERLACED_ORDERS = (2, 3, 4, 5)
 _IDENTITY = (65536, 0, 0, 0, 65536, 0, 0, 0, 1 << 30)
 _DEEPEST = 16
+_PQ_PEAK = 10_000  # cd/m2
 
 # Lists that name other files, or addresses, are no video files, whatever their name ends in.
 _FORMATS = (
@@ -84,6 +86,7 @@ class VideoInfo:
     assumed: frozenset[str]  # which of 'matrix', 'range' and 'chroma_location' the file does not say
     has_alpha: bool = False  # whether it has an alpha channel, which is not read
     can_seek: bool = True  # whether reading may begin anywhere; other files are read from their beginning each time
+    peak_luminance: float = 0  # cd/m2 according to the HDR10 metadata, 0 if there is none
 
     @property
     def is_hdr(self) -> bool:
@@ -221,6 +224,7 @@ def _describe(
         or getattr(stream.codec_context, 'field_order', None) in _INTERLACED_ORDERS,
         assumed=frozenset(assumed),
         has_alpha=has_alpha,
+        peak_luminance=_peak_luminance(frame),
     )
     _tell_assumed(info)
     return info
@@ -292,6 +296,21 @@ def _display_matrix(frame: VideoFrame) -> tuple[int, ...] | None:
         return None
     matrix = tuple(int(number) for number in np.frombuffer(bytes(side_data), np.int32))
     return None if matrix == _IDENTITY else matrix
+
+
+def _peak_luminance(frame: VideoFrame) -> float:
+    """Return MaxCLL, or else the peak of the mastering display, or else 0.
+
+    Source: ``ff_determine_signal_peak`` in libavfilter; the layouts are in libavutil/mastering_display_metadata.h.
+    """
+    side_data: Any = frame.side_data
+    peak = 0.0
+    if (light := side_data.get(SideDataType.CONTENT_LIGHT_LEVEL)) is not None:
+        peak = struct.unpack_from('I', bytes(light))[0]
+    if not peak and (display := side_data.get(SideDataType.MASTERING_DISPLAY_METADATA)) is not None:
+        numerator, denominator, _, has_luminance = struct.unpack_from('4i', bytes(display), offset=72)
+        peak = numerator / denominator if has_luminance and denominator else 0
+    return min(peak, _PQ_PEAK)
 
 
 def _tell_assumed(info: VideoInfo) -> None:

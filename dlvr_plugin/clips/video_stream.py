@@ -10,7 +10,7 @@ from typing import Literal
 import numpy as np
 
 from dlvr_plugin.clips.frame_planes import FrameDecoder
-from dlvr_plugin.clips.video_decoding import OnCut, decode_video
+from dlvr_plugin.clips.video_decoding import FieldOrder, OnCut, decode_video
 from dlvr_plugin.clips.video_info import Untagged, VideoInfo, probe_video
 from dlvr_plugin.core.errors import DataError
 
@@ -36,6 +36,7 @@ def read_frames(
     on_cut: OnCut | None = None,
     nearby: bool = False,
     old_times: bool = False,
+    field_order: FieldOrder | None = None,
 ) -> Iterator[DecodedFrame]:
     """Decode a video file, from the frame at ``start`` to the one before ``end``, timestamps in ticks.
 
@@ -56,7 +57,13 @@ def read_frames(
         num_bits=num_bits or (8 if info.bit_depth <= 8 else 16),
     )
     decoded = decode_video(
-        info.path, start=start, deinterlace=deinterlace, on_cut=on_cut, nearby=nearby, old_times=old_times
+        info.path,
+        start=start,
+        deinterlace=deinterlace,
+        on_cut=on_cut,
+        nearby=nearby,
+        old_times=old_times,
+        field_order=field_order,
     )
     with closing(decoded) as frames:
         for frame, pts in frames:

@@ -129,8 +129,7 @@ def _check_quality(quality: Quality | None, chosen: VideoCodec, encoder: _Encode
 
 def _nearest_format(info: VideoInfo, possible: Mapping[str, _Format]) -> str | None:
     """Return the format that keeps chroma and depth of the source, or else the next one above, or else below."""
-    source = av.VideoFormat(info.pixel_format)
-    wanted = 2 if info.matrix == 'gbr' else _chroma_of(source.chroma_width(64), source.chroma_height(64))
+    wanted = chroma_of_source(info)
 
     def loss(name: str) -> tuple[bool, bool, int, int]:
         chroma, depth = possible[name].chroma - wanted, possible[name].depth - info.bit_depth
@@ -139,8 +138,19 @@ def _nearest_format(info: VideoInfo, possible: Mapping[str, _Format]) -> str | N
     return min(possible, key=loss, default=None)
 
 
-def _chroma_of(width_of_64: int, height_of_64: int) -> int:
-    return 2 if width_of_64 == 64 else 1 if height_of_64 == 64 else 0
+def chroma_of_source(info: VideoInfo) -> int:
+    """Return the chroma subsampling that preserves a source: 0 for 4:2:0, 1 for 4:2:2, 2 for 4:4:4."""
+    source = av.VideoFormat(info.pixel_format)
+    if source.name.startswith(('gray', 'ya', 'mono')):  # there is no chroma to preserve
+        return 0
+    if info.matrix == 'gbr' or source.chroma_width(64) == 64:
+        return 2
+    return 1 if source.chroma_height(64) == 64 else 0
+
+
+def chroma_of_encoding(encoding: Encoding) -> int:
+    """Return the chroma subsampling of an encoding, as ``chroma_of_source`` does."""
+    return _FORMATS[encoding.pixel_format].chroma
 
 
 class VideoWriter:

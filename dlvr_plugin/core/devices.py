@@ -1,10 +1,25 @@
-"""What the device that computes is called."""
+"""The compute device: its name for the log, and its out-of-memory errors."""
 
+import re
 from pathlib import Path
 
 import torch
 
+LESS_MEMORY = 'Lower batch_size_per_gpu or gt_size for training, or use shorter clips or smaller frames for testing.'
+
 _DRIVER = Path('/proc/driver/nvidia/version')
+_OUT_OF_MEMORY = re.compile(r"out of memory|can't allocate memory|not enough memory|STATUS_ALLOC_FAILED")
+
+
+def is_out_of_memory(error: BaseException | None) -> bool:
+    """Return True if an error, or one of its causes, is a failed allocation on a GPU or the CPU."""
+    while error is not None:
+        # PyTorch's CPU allocator, cuDNN and cuBLAS raise a plain RuntimeError.
+        is_plain = isinstance(error, RuntimeError) and _OUT_OF_MEMORY.search(str(error)) is not None
+        if is_plain or isinstance(error, (torch.OutOfMemoryError, MemoryError)):
+            return True
+        error = error.__cause__
+    return False
 
 
 def name_device(device: torch.device) -> str:

@@ -35,6 +35,13 @@ class DivergenceError(UserError, ArithmeticError):
     """The numbers of a training step cannot be used; no step was taken with them."""
 
 
+class NonFiniteOutputError(UserError, ArithmeticError):
+    """A network returned NaN or infinity for the frame whose number is the only argument."""
+
+    def __str__(self) -> str:
+        return f'The network returned NaN or infinity for frame {self.args[0]}.'
+
+
 class StopRequested(BaseException):
     """The run was asked to end by a signal, and has saved what it had; the exit code is 128 and the signal's number."""
 

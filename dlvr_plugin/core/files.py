@@ -45,7 +45,7 @@ def append_line(path: Path, line: str) -> None:
 
     The line starts with a line break, in case a killed process left an incomplete line.
     """
-    flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND | getattr(os, 'O_NOFOLLOW', 0)
+    flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND | getattr(os, 'O_NOFOLLOW', 0) | getattr(os, 'O_NONBLOCK', 0)
     with naming(path), os.fdopen(os.open(path, flags, 0o666), 'w', encoding='utf-8') as file:
         file.write(f'\n{line}\n' if line else '')
 

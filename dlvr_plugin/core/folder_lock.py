@@ -157,6 +157,8 @@ class FolderLock:
 
 def _is_lock_file(path: Path) -> bool:
     """Return True if a file is empty or contains only what ``_write_holder`` writes."""
+    if not path.is_file():
+        return False
     with path.open('rb') as file:
         return _HOLDER.fullmatch(file.read(1000)) is not None
 

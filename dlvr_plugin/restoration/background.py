@@ -2,7 +2,7 @@
 
 from collections import deque
 from collections.abc import Callable, Generator, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from typing import Any, TypeVar
 
@@ -35,7 +35,8 @@ def done_behind(size: int) -> Iterator[Callable[..., None]]:
 
     Yields:
         What takes a function and its arguments; the error of an earlier call is raised there, or at the end, which
-        waits for all of them. After an error, what waits is left.
+        waits for all of them. If the caller fails, the waiting calls are still done, so that finished
+        work is saved. After Ctrl-C, they are cancelled.
     """
     pool, waiting = ThreadPoolExecutor(1), deque[Future[None]]()
 
@@ -54,5 +55,8 @@ def done_behind(size: int) -> Iterator[Callable[..., None]]:
         yield put
         for each in waiting:
             each.result()
+    except Exception:
+        wait(waiting)
+        raise
     finally:
         pool.shutdown(cancel_futures=True)

@@ -21,7 +21,7 @@ from dlvr_plugin.archs import NetworkSpec
 from dlvr_plugin.archs.memory_format import in_fast_format
 from dlvr_plugin.archs.spec import WindowParts
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, POSITIVE, Range, check_arguments
-from dlvr_plugin.core.errors import InvalidValueError, UserError
+from dlvr_plugin.core.errors import InvalidValueError, NonFiniteOutputError, UserError
 from dlvr_plugin.core.nested_tensors import for_each_tensor
 from dlvr_plugin.restoration import openvino_network
 from dlvr_plugin.restoration.fit_frames import crop_result, pad_frames
@@ -110,7 +110,7 @@ class Engine:
         if not tiles:
             return self._plain_restorer()
         size = self.spec.padded(size[0]), self.spec.padded(size[1])
-        return Tiled(self._plain_restorer, tiles, size=size, overlap=overlap, scale=self.scale)
+        return Tiled(partial(self._plain_restorer, is_tile=True), tiles, size=size, overlap=overlap, scale=self.scale)
 
     def tiles(self, size: tuple[int, int], side: int, overlap: int) -> list[Tile]:
         """Return the tiles of frames of size (h, w), none where they are restored as a whole; see ``EngineOptions``.
@@ -133,6 +133,7 @@ class Engine:
 
         Raises:
             InvalidValueError: They have another size than the arch says.
+            NonFiniteOutputError: A frame contains NaN or infinity.
         """
         strength, kept = self.options.strength, deque[np.ndarray]()
         size = (0, 0)
@@ -145,7 +146,9 @@ class Engine:
             return self.prepare(image)
 
         numbers = itertools.count(restorer.needed(part).start)
-        for restored in restorer.restore(map(prepare, numbers, images), part):
+        for number, restored in enumerate(restorer.restore(map(prepare, numbers, images), part), part.start):
+            if not restored.sum().isfinite():  # which would be written as a black frame
+                raise NonFiniteOutputError(number)
             height, width = size
             padded = self.spec.padded(height), self.spec.padded(width)
             expected = tuple(side * self.scale for side in padded)
@@ -165,7 +168,7 @@ class Engine:
         """Return an image (h, w, 3), RGB, as the network takes it: (1, 3, h, w), on the device, padded."""
         return pad_frames(to_tensor(image, self.options.device), self.spec)
 
-    def _plain_restorer(self) -> SceneRestorer:
+    def _plain_restorer(self, *, is_tile: bool = False) -> SceneRestorer:
         spec, options = self.spec, self.options
         if self.way == 'frames':
             return SlidingWindow(self._forward)
@@ -177,11 +180,14 @@ class Engine:
         if self.way == 'steps':
             assert self._step is not None
             return StepByStep(self._step, num_frame=spec.step_frames)
-        return self.chunks(options.chunk_frames, options.chunk_overlap)
+        # All tiles hold a restored chunk at the same time, which would fill a GPU however small the tiles are.
+        return self.chunks(options.chunk_frames, options.chunk_overlap, hold_on_cpu=is_tile)
 
-    def chunks(self, length: int, overlap: int) -> OverlappingChunks:
+    def chunks(self, length: int, overlap: int, *, hold_on_cpu: bool = False) -> OverlappingChunks:
         """Return what restores a video in chunks of a length."""
-        return OverlappingChunks(self._forward, length=length, overlap=overlap, min_frames=self.spec.min_frames)
+        return OverlappingChunks(
+            self._forward, length=length, overlap=overlap, min_frames=self.spec.min_frames, hold_on_cpu=hold_on_cpu
+        )
 
     def _prepared(self, function: Callable[..., Any]) -> Callable[..., Any]:
         return self._guarded(torch.compile(function) if self.options.compiled else function)
@@ -207,6 +213,12 @@ def _known_spec(generator: LoadedGenerator) -> NetworkSpec:
     if spec is None:
         raise InvalidValueError(
             f'{name} does not say what it takes: give it an ArchSpec, as docs/own_code.md describes.'
+        )
+    channels = (generator.description.get('network') or {}).get('num_in_ch', 3)
+    if channels == 1:
+        raise InvalidValueError(
+            f'{name} takes 1 channel. One-channel networks are supported only if spandrel recognizes their '
+            'architecture. Use an RGB model, or evaluate this one with dlvr test.'
         )
     if spec.takes == 'clip' and spec.gives != 'clip':
         raise InvalidValueError(f'{name} takes clips and gives single frames of them, which no video can be made of.')

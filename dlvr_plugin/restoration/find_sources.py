@@ -10,6 +10,7 @@ from basicsr.utils import get_root_logger
 
 from dlvr_plugin.clips.clip_folders import IMAGE_SUFFIXES, by_number
 from dlvr_plugin.clips.clip_reader import ClipReader
+from dlvr_plugin.clips.video_decoding import FieldOrder
 from dlvr_plugin.clips.video_files import VIDEO_SUFFIXES
 from dlvr_plugin.clips.video_info import open_video
 from dlvr_plugin.core.errors import DataError
@@ -26,6 +27,7 @@ def find_sources(
     deinterlace: bool = False,
     allow_cut: bool = False,
     tonemap: bool = False,
+    field_order: FieldOrder | None = None,
     on_problem: Callable[[DataError], None] | None = None,
 ) -> list[FrameSource]:
     """Return what is to be restored, in order; the log says what of folders and patterns is not.
@@ -36,12 +38,13 @@ def find_sources(
         deinterlace: Make frames of the fields of interlaced videos.
         allow_cut: Take videos that are cut off or damaged as they are.
         tonemap: Convert videos of high dynamic range to standard range.
+        field_order: The order of the fields for ``deinterlace``, or None to detect it.
         on_problem: Takes the error of an input that cannot be restored, and the others are returned; None raises it.
 
     Raises:
         DataError: A path does not exist, is named twice, or holds nothing that can be restored.
     """
-    video = partial(VideoSource, deinterlace=deinterlace, allow_cut=allow_cut, tonemap=tonemap)
+    video = partial(VideoSource, deinterlace=deinterlace, allow_cut=allow_cut, tonemap=tonemap, field_order=field_order)
     images = partial(ImageSource, frame_rate=frame_rate)
     found: dict[tuple[Path, str], FrameSource] = {}
     for path in _expand(words):

@@ -5,6 +5,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 from fractions import Fraction
+from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
@@ -15,7 +16,9 @@ from PIL import Image
 
 from dlvr_plugin.clips.clip_folders import list_frames
 from dlvr_plugin.clips.clip_reader import ClipReader, hash_file
+from dlvr_plugin.clips.field_order import find_interlacing
 from dlvr_plugin.clips.tone_mapping import ToneMapper
+from dlvr_plugin.clips.video_decoding import FieldOrder
 from dlvr_plugin.clips.video_info import VideoInfo, probe_video
 from dlvr_plugin.clips.video_stream import read_frames, upright
 from dlvr_plugin.core.errors import DataError
@@ -81,6 +84,7 @@ class VideoSource(FrameSource):
 
     Args:
         deinterlace: Make frames of the fields of interlaced video.
+        field_order: The order of the fields, or None to detect it.
         allow_cut: Take what can be read of a damaged file.
         tonemap: Make frames of standard range, BT.709, of those of high dynamic range, instead of refusing them.
 
@@ -89,10 +93,17 @@ class VideoSource(FrameSource):
     """
 
     def __init__(
-        self, path: Path, *, deinterlace: bool = False, allow_cut: bool = False, tonemap: bool = False
+        self,
+        path: Path,
+        *,
+        deinterlace: bool = False,
+        allow_cut: bool = False,
+        tonemap: bool = False,
+        field_order: FieldOrder | None = None,
     ) -> None:
         self.path, self.name = path, path.stem
         self._deinterlace, self._allow_cut = deinterlace, allow_cut
+        self._given_order = field_order
         info, self._map = probe_video(path), None
         if info.is_hdr and not tonemap:
             raise DataError(
@@ -100,7 +111,7 @@ class VideoSource(FrameSource):
                 '--tonemap to convert it (SDR, BT.709).'
             )
         if info.is_hdr:
-            self._map = ToneMapper(info.transfer)
+            self._map = ToneMapper(info.transfer, peak=info.peak_luminance)
             info = replace(info, matrix='bt709', transfer='bt709', primaries='bt709')
         self.info = info
         self.time_base, self.announced = info.time_base, info.num_frames
@@ -112,6 +123,36 @@ class VideoSource(FrameSource):
         self.info = probe_video(self.path, old_times=True)
         return self.info != known
 
+    def take_old_tone_mapping(self) -> None:
+        """Ignore the peak luminance of the file, so that a job started by version 0.3 keeps its brightness."""
+        if self._map is not None:
+            self._map = ToneMapper(self._map.transfer)
+
+    @cached_property
+    def field_order(self) -> FieldOrder | None:
+        """The order in which all frames are deinterlaced, or None if frames are deinterlaced only when flagged."""
+        if not self._deinterlace or self._given_order is not None:
+            return self._given_order
+        assert self.info is not None
+        evidence, order = find_interlacing(self.info)
+        if evidence == 'frame flags':
+            return None
+        reason = {'container': 'as the container specifies', 'combing': 'as detected', None: 'which is a guess'}
+        get_root_logger().warning(
+            f'{self.path} has no frames that are flagged as interlaced. All frames are deinterlaced with the '
+            f'{"top" if order == "tff" else "bottom"} field first ({order}), {reason[evidence]}. Use --field-order to '
+            f'change the order{"" if evidence else ", or remove --deinterlace if the video is progressive"}.'
+        )
+        return order
+
+    def warn_of_combing(self) -> None:
+        """Log a warning if the video is not deinterlaced, although it looks interlaced."""
+        assert self.info is not None
+        if not self._deinterlace and find_interlacing(self.info).evidence in ('container', 'combing'):
+            get_root_logger().warning(
+                f'{self.path} appears to be interlaced, and restoring it sharpens the combing. Add --deinterlace.'
+            )
+
     def read(self, start: int | None = None, *, nearby: bool = False) -> Iterator[TimedImage]:
         """Read frames from a timestamp on."""
         frames = read_frames(
@@ -122,6 +163,7 @@ class VideoSource(FrameSource):
             num_bits=None if self._map is None else 16,
             nearby=nearby,
             old_times=self._old_times,
+            field_order=self.field_order,
         )
         for frame in frames:
             rgb = frame.rgb if self._map is None else self._map(frame.rgb)

@@ -4,13 +4,16 @@ import ctypes
 import math
 import sys
 import time
-from itertools import islice
+from collections import deque
+from contextlib import suppress
+from itertools import islice, pairwise, repeat
 from pathlib import Path
 
 import numpy as np
 import torch
 from basicsr.utils import get_root_logger
 
+from dlvr_plugin.core.errors import NonFiniteOutputError
 from dlvr_plugin.restoration.engine import Engine
 from dlvr_plugin.restoration.frame_sources import FrameSource
 from dlvr_plugin.restoration.overlapping_chunks import difference_of_chunks
@@ -106,19 +109,44 @@ def _side_that_fits(engine: Engine, source: FrameSource, scan: Scan) -> int:
     free = _free_bytes(engine.options.device)
     if height * width <= _ALWAYS_WHOLE or free is None:
         return 0
-    images = _first_images(engine, source, scan)
-    bytes_a_pixel = _bytes_a_pixel(engine, images)
+    part = _largest_part(engine, scan)
+    bytes_a_pixel = _bytes_a_pixel(engine, next(source.read(scan.times[0])).image[:_PROBE, :_PROBE], part)
     if bytes_a_pixel is None:
         return 0
     pixels = _USED_PART * free / bytes_a_pixel
     if pixels >= height * width:
         return 0
+    if engine.way == 'chunks' and torch.device(engine.options.device).type == 'cpu':
+        # The restored chunk of every tile waits in the same memory: three float32 channels per pixel.
+        waiting = (part.stop - part.start) * height * width * engine.scale**2 * 12
+        if waiting > free:
+            get_root_logger().warning(
+                f'{source.name}: one restored chunk needs {waiting / 2**30:.1f} GiB, but {free / 2**30:.1f} GiB are '
+                'free. Use a smaller --chunk.'
+            )
+        pixels = max(pixels - waiting / bytes_a_pixel, 0)
     return max(int(math.sqrt(pixels)) // ALIGNMENT * ALIGNMENT, 2 * _LARGEST_OVERLAP + 4 * ALIGNMENT)
 
 
-def _bytes_a_pixel(engine: Engine, images: list[np.ndarray]) -> float | None:
-    """Return how much memory the network takes for a pixel of the frame, None where the system does not tell."""
-    crops = [image[:_PROBE, :_PROBE] for image in images]
+def _largest_part(engine: Engine, scan: Scan) -> ScenePart:
+    """Return frames whose restoration reaches the peak memory of the job: the largest chunk, or three frames."""
+    begin, end = max(pairwise(scan.scenes), key=lambda scene: scene[1] - scene[0])
+    if engine.way != 'chunks':
+        return ScenePart(begin, end, begin, min(begin + 3, end))
+    restorer = engine.restorer(scan.size)
+    chunks = (ScenePart(begin, end, *each) for each in pairwise([*restorer.starts(range(begin, end)), end]))
+    return max(chunks, key=lambda chunk: len(restorer.needed(chunk)))
+
+
+def _restore_repeated(engine: Engine, image: np.ndarray, part: ScenePart) -> None:
+    """Restore a part whose frames are all the same image. Time and memory do not depend on the content."""
+    restorer = engine.restorer(image.shape[:2])
+    with suppress(NonFiniteOutputError):  # the job reports it with the number of a real frame
+        deque(engine.restore(restorer, repeat(image, len(restorer.needed(part))), part), maxlen=0)
+
+
+def _bytes_a_pixel(engine: Engine, crop: np.ndarray, part: ScenePart) -> float | None:
+    """Return the peak memory per input pixel while a part is restored, or None if the system does not report it."""
     is_gpu = torch.device(engine.options.device).type == 'cuda'
     if is_gpu:
         before = torch.cuda.memory_allocated(engine.options.device)
@@ -128,9 +156,9 @@ def _bytes_a_pixel(engine: Engine, images: list[np.ndarray]) -> float | None:
         before = _status_bytes('VmRSS')
         if not _reset_peak():
             return None
-    _restore(engine, crops)
+    _restore_repeated(engine, crop, part)
     peak = torch.cuda.max_memory_allocated(engine.options.device) if is_gpu else _status_bytes('VmHWM')
-    return max(peak - before, 1) / (crops[0].shape[0] * crops[0].shape[1])
+    return max(peak - before, 1) / (crop.shape[0] * crop.shape[1])
 
 
 def _free_bytes(device: str) -> int | None:
@@ -164,12 +192,24 @@ def _trim() -> None:
 
 
 def measure_seconds(engine: Engine, source: FrameSource, plan: Scan) -> float:
-    """Return about how long the network takes for a frame, by a part of the first ones."""
-    images = [image[:_PROBE, :_PROBE] for image in _first_images(engine, source, plan)]
-    _restore(engine, images)  # what is done but once
-    began = time.perf_counter()
-    restored = _restore(engine, images)
-    seconds = (time.perf_counter() - began) / len(restored)
+    """Estimate the seconds that the network takes per frame.
+
+    A CPU is timed on a crop, because its time grows with the area. A GPU is timed on whole frames, in the tiles of the
+    engine, because kernel launches dominate the time of a crop.
+    """
+    device = torch.device(engine.options.device)
+    is_gpu = device.type == 'cuda'
+    images = [image if is_gpu else image[:_PROBE, :_PROBE] for image in _first_images(engine, source, plan)]
+    seconds = 0.0
+    for _ in range(2):  # the first pass includes one-time set-up
+        began = time.perf_counter()
+        count = len(_restore(engine, images))
+        if is_gpu:
+            torch.cuda.synchronize(device)
+        seconds = (time.perf_counter() - began) / count
+    if engine.way == 'chunks':  # the probe and the real chunks differ in how many extra frames they restore
+        part = _largest_part(engine, plan)
+        seconds *= count / len(images) * len(engine.restorer(plan.size).needed(part)) / (part.stop - part.start)
     return seconds * math.prod(plan.size) / math.prod(images[0].shape[:2])
 
 

@@ -14,8 +14,8 @@ from dlvr_plugin.restoration.onnx_graph import OnnxStep, Size, build_graph
 
 
 def is_installed() -> bool:
-    """Tell whether OpenVINO is there, without loading it."""
-    return importlib.util.find_spec('openvino') is not None
+    """Return True if OpenVINO and onnx, which PyTorch needs to export the graph, are installed. Loads neither."""
+    return all(importlib.util.find_spec(name) is not None for name in ('openvino', 'onnx'))
 
 
 @functools.cache
@@ -83,6 +83,8 @@ def make(generator: LoadedGenerator) -> OpenVinoNetwork:
     Raises:
         UserError: It cannot be run there; the message says why.
     """
+    if not is_installed():
+        raise UserError('--engine openvino requires the packages openvino and onnx. Run pip install openvino onnx.')
     try:
         return OpenVinoNetwork(generator)
     except UserError:

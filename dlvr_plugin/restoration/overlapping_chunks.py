@@ -1,5 +1,6 @@
 """Restoring videos by networks that see a clip as a whole, in chunks that overlap."""
 
+from collections import deque
 from collections.abc import Callable, Iterator
 from itertools import islice, pairwise
 
@@ -21,12 +22,20 @@ class OverlappingChunks(SceneRestorer):
         length: Frames of a chunk.
         overlap: Frames on each side of it.
         min_frames: The shortest clip that the network takes; shorter scenes are continued by their last frame.
+        hold_on_cpu: Move restored frames to the CPU while they wait to be yielded.
     """
 
     def __init__(
-        self, run: Callable[[Tensor], Tensor], *, length: int = 30, overlap: int = 10, min_frames: int = 1
+        self,
+        run: Callable[[Tensor], Tensor],
+        *,
+        length: int = 30,
+        overlap: int = 10,
+        min_frames: int = 1,
+        hold_on_cpu: bool = False,
     ) -> None:
         self._run, self._length, self._overlap, self._min_frames = run, length, overlap, min_frames
+        self._hold_on_cpu = hold_on_cpu
 
     def starts(self, scene: range) -> range:
         """Return the frames at which a part of a scene may begin: those at which chunks do."""
@@ -50,8 +59,12 @@ class OverlappingChunks(SceneRestorer):
             kept += islice(frames, wanted.stop - first - len(kept))
             clip = [*kept, *kept[-1:] * (self._min_frames - len(kept))]
             restored = self._run(torch.stack(clip, dim=1))
-            for index in range(start - first, stop - first):
-                yield restored[:, index]
+            device = 'cpu' if self._hold_on_cpu else restored.device
+            # Copies, because one view would keep the whole chunk alive while the next one is restored.
+            own = deque(each.to(device, copy=True) for each in restored[:, start - first : stop - first].unbind(1))
+            del restored
+            while own:
+                yield own.popleft()
 
 
 def difference_of_chunks(chunks: OverlappingChunks, whole: OverlappingChunks, clip: Tensor) -> float:

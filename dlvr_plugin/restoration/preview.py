@@ -23,7 +23,7 @@ from dlvr_plugin.core.stamps import has_stamp
 from dlvr_plugin.core.tagged_png import write_png
 from dlvr_plugin.restoration.engine import Engine, resize, to_image, to_tensor
 from dlvr_plugin.restoration.frame_progress import frame_progress, tell_size_and_time
-from dlvr_plugin.restoration.frame_sources import FrameSource, TimedImage
+from dlvr_plugin.restoration.frame_sources import FrameSource, TimedImage, VideoSource
 from dlvr_plugin.restoration.measured_limits import choose_tiles, measure_seconds
 from dlvr_plugin.restoration.planning import Position, Scan
 from dlvr_plugin.restoration.restore_video import RestoreOptions, result_size
@@ -99,6 +99,8 @@ def write_preview(
         f'{targets.first.stem if targets.video or source.is_picture else targets.first.name}_preview'
     )
     is_own = _check_folder(folder, source)
+    if isinstance(source, VideoSource):
+        source.warn_of_combing()
     part = _part(source, options)
     engine = Engine(model.generator, replace(options.engine, device=device))
     previews: list[PreviewFrame] = []
@@ -109,12 +111,12 @@ def write_preview(
             if number == 0:
                 make_folder(folder)
                 older = {path for path in folder.iterdir() if path.name != _DETAIL}
+                if device != 'cpu':  # a GPU is timed on whole frames, which must fit
+                    engine = _with_tiles(engine, model, source, shown, options)
                 if not _begin(folder / _DETAIL, source, engine, shown, options, part[1] - part[0]):
                     older.add(folder / _DETAIL)
-                tile, overlap = choose_tiles(
-                    engine, source, shown.scan, tile=options.tile, overlap=options.tile_overlap
-                )
-                engine = Engine(model.generator, replace(engine.options, tile=tile, tile_overlap=overlap))
+                if device == 'cpu':  # after the detail, because choosing tiles takes a while on a CPU
+                    engine = _with_tiles(engine, model, source, shown, options)
             before, after = _before_and_after(engine, source, shown, options)
             if number == 0:  # till now, a preview that was there is whole
                 for path in older:
@@ -135,6 +137,11 @@ def write_preview(
             on_frame(previews)
             on_count(1)
     return previews
+
+
+def _with_tiles(engine: Engine, model: Model, source: FrameSource, shown: _Shown, options: RestoreOptions) -> Engine:
+    tile, overlap = choose_tiles(engine, source, shown.scan, tile=options.tile, overlap=options.tile_overlap)
+    return Engine(model.generator, replace(engine.options, tile=tile, tile_overlap=overlap))
 
 
 def _begin(

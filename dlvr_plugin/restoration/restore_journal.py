@@ -37,6 +37,7 @@ _NAMES = {  # what people call parameters that are no flags of their own name
     'segment_frames': '--segment',
     'chunk_frames': '--chunk',
     'compiled': '--compile',
+    'deinterlace': '--deinterlace or --field-order',
 }
 _WORK_FILE = re.compile(r'\d{6,}\.\w+|(plan|scan)\.(json|lock)|finishing|frames|joined\.\w+|\..+\.partial')
 _NOT_TOLD = ('model', 'network', 'input', 'video', 'start', 'end')  # hashes, and values of several parts
@@ -51,6 +52,8 @@ class Plan(Scan):
     tile: int  # side of a tile in low-quality pixels, 0 for none
     tile_overlap: int
     has_old_times: bool = True  # whether ``times`` are those that older versions found, whose plans do not say it
+    # Plans up to version 0.3 keep odd --outscale sizes and a fixed HDR peak, so that all their segments match.
+    has_old_output: bool = True
 
     @property
     def num_frames(self) -> int:

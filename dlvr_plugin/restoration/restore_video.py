@@ -1,5 +1,6 @@
 """Restore one video as a command asks for it: plan or go on, do the work, make the result, and sum up."""
 
+import gc
 import hashlib
 import json
 import math
@@ -10,10 +11,12 @@ from datetime import timedelta
 from functools import partial
 from typing import Any, Literal
 
+import torch
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.clips.clip_reader import hash_file
 from dlvr_plugin.clips.stream_kinds import Kind
+from dlvr_plugin.core.devices import is_out_of_memory
 from dlvr_plugin.core.errors import InUseError, UserError
 from dlvr_plugin.core.files import make_folder
 from dlvr_plugin.core.folder_lock import FolderLock, lock_beside
@@ -28,7 +31,8 @@ from dlvr_plugin.restoration.restore_job import count_kept
 from dlvr_plugin.restoration.restore_journal import Plan, RestoreJournal
 from dlvr_plugin.restoration.results import Results, Targets
 from dlvr_plugin.restoration.segments import plan_segments
-from dlvr_plugin.restoration.video_segments import VideoOptions, VideoSegments
+from dlvr_plugin.restoration.smaller_tiles import with_smaller_tiles
+from dlvr_plugin.restoration.video_segments import VideoOptions, VideoSegments, size_multiples
 from dlvr_plugin.restoration.workers import Model, work_here, work_in_processes
 
 _WAIT_SECONDS = 1.0
@@ -76,28 +80,27 @@ def restore_video(job: VideoRestoration, model: Model, *, devices: Sequence[str]
     check_targets(job.targets, journal, job.source, replaces=job.replaces)
     if job.source.info is not None and job.source.info.has_alpha:
         get_root_logger().warning(f'{job.source.path} has an alpha channel, which is lost: the result is opaque.')
+    if isinstance(job.source, VideoSource):
+        job.source.warn_of_combing()
     for target in job.targets:
         if target is not None:
             make_folder(target.parent)
     engine = Engine(model.generator, replace(options.engine, device=devices[0], runtime='torch'))
-    size = result_size(next(job.source.read()).image.shape[:2], engine, options)
+    given_size = next(job.source.read()).image.shape[:2]
+    size = result_size(given_size, engine, options, job.source if job.targets.video else None)
     video = _video(job, size)
     plan = _plan(job, model, engine, journal)
-    if plan.has_old_times and isinstance(job.source, VideoSource) and job.source.take_old_times():
+    if plan.has_old_output and isinstance(job.source, VideoSource):
+        job.source.take_old_tone_mapping()
+    has_old_times = plan.has_old_times and isinstance(job.source, VideoSource) and job.source.take_old_times()
+    if has_old_times or (plan.has_old_output and size != result_size(given_size, engine, options)):
+        size = result_size(given_size, engine, options)
         video = _video(job, size)
-    tiles = replace(options.engine, device=devices[0], tile=plan.tile, tile_overlap=plan.tile_overlap)
-    if tiles.runtime == 'auto' and plan.num_frames * math.prod(plan.size) < _PIXELS_OF_GRAPH:
-        tiles = replace(tiles, runtime='torch')
-    _tell_size_and_time(job, plan, Engine(model.generator, tiles), size, devices)
     results = Results(job.targets, job.source, plan, journal, size=size, frame_bits=options.frame_bits, video=video)
     try:
-        with frame_progress(plan.num_frames, f'Restoring {job.source.name}', devices[0]) as on_frame:
-            if len(devices) == 1:
-                work_here(results, tiles, model, device=devices[0], share=share, on_frame=on_frame)
-            else:
-                work_in_processes(results, tiles, model, devices=devices, share=share, on_frame=on_frame)
+        _work(job, model, results, devices=devices, share=share)
     except KeyboardInterrupt:
-        count = count_kept(plan, plan.segments, engine.restorer(plan.size), journal)
+        count = count_kept(results.plan, results.plan.segments, engine.restorer(plan.size), journal)
         get_root_logger().warning(
             f'{job.targets.first}: {count} of {plan.num_frames} frames are kept. Give the same command again to go on.'
         )
@@ -105,6 +108,35 @@ def restore_video(job: VideoRestoration, model: Model, *, devices: Sequence[str]
     if remaining := _finish(job, plan, journal, results):
         return f'{job.targets.first}: this share is done; {remaining} of {len(plan.segments)} segments remain.\n'
     return _summary(job, plan, size, time.perf_counter() - began, devices) + _told(results.changes)
+
+
+def _work(
+    job: VideoRestoration, model: Model, results: Results, *, devices: Sequence[str], share: tuple[int, int]
+) -> None:
+    """Restore the unfinished segments. After an out-of-memory error, retry with smaller tiles if ``tile`` is auto."""
+    while True:
+        plan = results.plan
+        tiles = replace(job.options.engine, device=devices[0], tile=plan.tile, tile_overlap=plan.tile_overlap)
+        if tiles.runtime == 'auto' and plan.num_frames * math.prod(plan.size) < _PIXELS_OF_GRAPH:
+            tiles = replace(tiles, runtime='torch')
+        try:
+            _tell_size_and_time(job, plan, Engine(model.generator, tiles), results.size, devices)
+            with frame_progress(plan.num_frames, f'Restoring {job.source.name}', devices[0]) as on_frame:
+                if len(devices) == 1:
+                    work_here(results, tiles, model, device=devices[0], share=share, on_frame=on_frame)
+                else:
+                    work_in_processes(results, tiles, model, devices=devices, share=share, on_frame=on_frame)
+            return
+        except Exception as error:
+            # With --share, other machines are working from the same plan, so it must not change.
+            may_retry = is_out_of_memory(error) and job.options.tile is None and share[1] == 1
+            smaller = with_smaller_tiles(plan, results.journal, overlap=job.options.tile_overlap) if may_retry else None
+            if smaller is None:
+                raise
+        results.plan = smaller
+        get_root_logger().warning(f'{job.source.name}: out of memory. Continuing with tiles of {smaller.tile} pixels.')
+        gc.collect()  # the traceback held the tensors of the failed pass
+        torch.cuda.empty_cache()
 
 
 def _tell_size_and_time(
@@ -132,6 +164,11 @@ def _video(job: VideoRestoration, size: tuple[int, int]) -> VideoSegments | None
     )
     if video.changes:
         get_root_logger().warning(f'{job.targets.video}: {_told(video.changes)}'.rstrip())
+    if video.has_widened_chroma:
+        get_root_logger().warning(
+            f'{job.targets.video}: the odd size {size[1]}x{size[0]} requires {video.pixel_format}, which many players '
+            'do not support. An even --outscale, such as --outscale 2, gives 4:2:0.'
+        )
     return video
 
 
@@ -208,7 +245,13 @@ def _make_plan(job: VideoRestoration, engine: Engine, parameters: dict[str, Any]
     if engine.way == 'chunks':
         measure_chunks(engine, source, scan)
     return Plan(
-        **vars(scan), parameters=parameters, segments=segments, tile=tile, tile_overlap=overlap, has_old_times=False
+        **vars(scan),
+        parameters=parameters,
+        segments=segments,
+        tile=tile,
+        tile_overlap=overlap,
+        has_old_times=False,
+        has_old_output=False,
     )
 
 
@@ -235,16 +278,28 @@ def parameters_of(job: VideoRestoration, model: Model) -> dict[str, Any]:
         'video_result': job.targets.video,
         'frames_result': job.targets.frames,
     }
+    if isinstance(job.source, VideoSource) and job.source.field_order is not None:
+        values['deinterlace'] = job.source.field_order  # only if it applies, so that older jobs still match
     plain: dict[str, Any] = json.loads(json.dumps(values, default=str))
     return plain
 
 
-def result_size(given: tuple[int, ...], engine: Engine, options: RestoreOptions) -> tuple[int, int]:
-    """Return the size (H, W) of a result, by that of the input."""
+def result_size(
+    given: tuple[int, ...], engine: Engine, options: RestoreOptions, encoded: FrameSource | None = None
+) -> tuple[int, int]:
+    """Return the size (H, W) of a result for an input size.
+
+    ``encoded`` is the source if the result is a video. A size that needs resampling anyway is then rounded to what the
+    video's chroma subsampling requires.
+    """
     height, width = given
-    if options.outscale is None:
+    if options.outscale in (None, engine.scale):
         return height * engine.scale, width * engine.scale
-    return max(1, round(height * options.outscale)), max(1, round(width * options.outscale))
+    assert options.outscale is not None
+    rows, columns = (1, 1) if encoded is None else size_multiples(encoded, options.video)
+    return rows * max(1, round(height * options.outscale / rows)), columns * max(
+        1, round(width * options.outscale / columns)
+    )
 
 
 def _summary(job: VideoRestoration, plan: Plan, size: tuple[int, int], seconds: float, devices: Sequence[str]) -> str:

@@ -8,12 +8,12 @@ from typing import Any
 
 import numpy as np
 from basicsr.models.sr_model import SRModel
-from basicsr.utils import tensor2img
+from basicsr.utils import get_root_logger, tensor2img
 from torch import Tensor
 from torch.utils.data import Dataset, default_collate
 
 from dlvr_plugin.archs import spec_of
-from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
 from dlvr_plugin.restoration.fit_frames import crop_result, fit_frames
 from dlvr_plugin.restoration.window_cache import cached_windows
 
@@ -109,6 +109,11 @@ def _restore(
         name = f'{first + offset:08d}'
         if len(names) == len(results) or (names and len(results) == 1):
             name = Path(names[offset] if len(names) == len(results) else names[len(names) // 2]).stem
+        if not result.sum().isfinite():
+            problem = f'network_g returned NaN or infinity for frame {name}{f" of clip {clip}" if clip else ""}.'
+            if not model.opt['is_train']:
+                raise CheckpointError(f'{problem} Check the weights of path.pretrain_network_g and the input range.')
+            get_root_logger().warning(f'{problem} The metrics of this validation are not meaningful.')
         truth = None if truths is None else tensor2img(truths[offset])
         number, count = (first + offset, num_frames) if clip else (index, num_frames)
         yield RestoredFrame(clip, number, count, name, tensor2img(result), truth, tensor2img(lq), is_needed)

@@ -10,7 +10,15 @@ import numpy as np
 from dlvr_plugin.clips.stream_kinds import Kind
 from dlvr_plugin.clips.video_info import VideoInfo
 from dlvr_plugin.clips.video_joining import Cut, check_container, join_segments
-from dlvr_plugin.clips.video_writer import Encoding, Quality, VideoCodec, VideoWriter, choose_encoding
+from dlvr_plugin.clips.video_writer import (
+    Encoding,
+    Quality,
+    VideoCodec,
+    VideoWriter,
+    choose_encoding,
+    chroma_of_encoding,
+    chroma_of_source,
+)
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.restoration.frame_sources import FrameSource
 
@@ -51,6 +59,11 @@ class VideoSegments:
         kept = check_container(self._info, target, self._encoding, size=size, without=self.without)
         self.changes = kept.changes
         """What of the source is left out or encoded, in words."""
+        self.has_widened_chroma = not options.pixel_format and chroma_of_encoding(self._encoding) > chroma_of_source(
+            self._info
+        )
+        """Whether an odd size forces less chroma subsampling than the source has."""
+        self.pixel_format = self._encoding.pixel_format
         self.needs_16_bits = self._encoding.pixel_format.endswith('le')
         self._writer: VideoWriter | None = None
 
@@ -92,7 +105,8 @@ def choose_container(source: FrameSource, base: Path, *, options: VideoOptions, 
         InvalidValueError: No kind holds such video.
     """
     own = source.path.suffix.lower()
-    suffixes = dict.fromkeys([own if source.info is not None and own in WRITABLE else WRITABLE[0], *WRITABLE])
+    first = own if source.info is not None and own in WRITABLE else WRITABLE[0]
+    suffixes = dict.fromkeys(['.mkv' if options.codec == 'ffv1' else first, *WRITABLE])
     names = [base.with_name(base.name + suffix) for suffix in suffixes]
     if source.info is None:
         return names[0]
@@ -105,12 +119,18 @@ def choose_container(source: FrameSource, base: Path, *, options: VideoOptions, 
         except InvalidValueError as error:
             problems.append(error)
             continue
-        if not kept.changes:
+        if not kept.changes or options.codec == 'ffv1':  # few players read FFV1 from other containers than Matroska
             return name
         changes[name] = len(kept.changes)
     if not changes:
         raise problems[0]
     return min(changes, key=lambda name: changes[name])
+
+
+def size_multiples(source: FrameSource, options: VideoOptions) -> tuple[int, int]:
+    """Return what the height and width must be multiples of for the preferred pixel format."""
+    chroma = chroma_of_encoding(_encoding(source.info or _info_of_frames(source), _ANY_SIZE, options))
+    return 2 if chroma == 0 else 1, 2 if chroma < 2 else 1
 
 
 def _encoding(info: VideoInfo, size: tuple[int, int], options: VideoOptions) -> Encoding:

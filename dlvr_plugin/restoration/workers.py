@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from dlvr_plugin.core.devices import is_out_of_memory
 from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.user_modules import load_user_classes
 from dlvr_plugin.core.workers import end_with_parent, ignore_stop_signals
@@ -113,5 +114,9 @@ def _work(
         work_here(results, options, model, device=device, share=share, on_frame=messages.put)
     except (UserError, OSError) as error:
         messages.put(error)
+    except Exception as error:
+        if not is_out_of_memory(error):
+            raise
+        messages.put(MemoryError(str(error)))
     else:
         messages.put(None)

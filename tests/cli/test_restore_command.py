@@ -195,7 +195,7 @@ def test_arguments_that_do_not_go(tmp_path, monkeypatch, host_log, words, messag
     monkeypatch.chdir(tmp_path)
     model = write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact')
     source = write_frames(tmp_path / 'in', moving_images(2))
-    assert main(['restore', source, '--model', model, *words]) == 1
+    assert main(['restore', source, *([] if '--model' in words else ['--model', model]), *words]) == 1
     assert any(message in line for line in host_log)
     assert sorted(path.name for path in tmp_path.iterdir()) == ['in', 'net_g.pth']
 

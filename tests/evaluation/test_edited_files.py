@@ -142,7 +142,7 @@ def test_what_is_no_file_is_named_at_once(tmp_path, evaluated, host_log):
     os.mkfifo(tmp_path / 'metrics.json')
     with pytest.raises(DataError, match='metrics.json is a FIFO, not a file'):
         read_evaluation(tmp_path)
-    os.mkfifo(tmp_path / '.measured.jsonl')
+    (tmp_path / 'metrics.json').rename(tmp_path / '.measured.jsonl')
     assert evaluate(evaluated.parent, tmp_path) == 1
     assert '.measured.jsonl is a FIFO, not a file' in host_log[-1]
 

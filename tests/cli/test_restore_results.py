@@ -1,0 +1,217 @@
+"""``dlvr restore`` gives no silently wrong result, and its videos play in common players."""
+
+import importlib.util
+import json
+from pathlib import Path
+
+import av
+import cv2
+import numpy as np
+import pytest
+import torch
+
+from dlvr_plugin.cli.main import main
+from dlvr_plugin.clips.field_order import find_interlacing
+from dlvr_plugin.clips.video_info import probe_video
+from dlvr_plugin.restoration import restore_video
+from dlvr_plugin.restoration.engine import Engine, to_image, to_tensor
+from dlvr_plugin.restoration.frame_sources import VideoSource
+from dlvr_plugin.restoration.load_model import load_generator
+from dlvr_plugin.restoration.model_choice import find_model
+from dlvr_plugin.restoration.scene_cuts import find_scenes
+from tests.cli.test_restore_command import write_frames, write_model, write_video
+from tests.clips.ffmpeg_videos import ffmpeg, make_video, pictures
+from tests.restoration.videos import moving_images
+
+
+@pytest.fixture
+def restore(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact')
+    write_video(tmp_path / 'film.mp4', (2,), size=(30, 54))
+    write_frames(tmp_path / 'frames', moving_images(2))
+    return lambda words: main(['restore', '--model', 'net_g.pth', *words.split()])
+
+
+def write_capture(path, order, *codec):
+    """Write an interlaced video of a moving box without interlace flags, and return the frames of its first fields."""
+    fields = np.full((12, 48, 96, 3), 40, np.uint8)
+    for index, field in enumerate(fields):
+        field[8:40, 8 + 4 * index : 32 + 4 * index] = 220
+    woven, later = fields[::2].copy(), slice(order == 'tff', None, 2)
+    woven[:, later] = fields[1::2, later]
+    make_video(path, woven, pixel_format='yuv422p', **({'codec': codec} if codec else {}))
+    return fields[::2]
+
+
+@pytest.mark.parametrize('order', ['tff', 'bff'])
+@pytest.mark.parametrize(('name', 'codec'), [('tape.mp4', ()), ('tape.avi', ('-c:v', 'huffyuv'))])
+def test_deinterlace_detects_the_field_order_without_flags(tmp_path, host_log, name, codec, order):
+    expected = write_capture(tmp_path / name, order, *codec)
+    frames = np.stack([frame.image for frame in VideoSource(tmp_path / name, deinterlace=True).read()])
+    assert np.abs(frames.astype(int) - expected).mean() < 1  # the combed frames differ by 5
+    assert any(f'({order})' in line for line in host_log)
+
+
+def test_field_order_can_be_given_and_is_part_of_the_job(restore, host_log):
+    write_capture(Path('tape.mp4'), 'tff')
+    assert restore('tape.mp4 -o plain') == 0
+    assert any('--deinterlace' in line for line in host_log)
+    for order in ('tff', 'bff'):
+        assert restore(f'tape.mp4 -o {order} --deinterlace --field-order {order}') == 0
+    assert not np.array_equal(*(cv2.imread(f'{order}/00000002.png') for order in ('tff', 'bff')))
+    assert restore('tape.mp4 -o half --share 1/2 --segment 2') == 0
+    assert restore('tape.mp4 -o half --segment 2 --deinterlace') == 1  # half of the frames would stay combed
+
+
+def test_progressive_video_is_not_reported_as_interlaced(tmp_path):
+    assert find_interlacing(probe_video(make_video(tmp_path / 'a.mp4', pictures()))).evidence is None
+
+
+@pytest.mark.parametrize('value', [float('nan'), float('inf')])
+def test_non_finite_output_stops_the_job_and_keeps_finished_segments(restore, monkeypatch, host_log, value):
+    images = moving_images(9)
+    images[7] = np.full_like(images[7], 255)
+    write_frames(Path('long'), images)
+    prepare = Engine.prepare
+    with monkeypatch.context() as patch:
+        patch.setattr(
+            Engine, 'prepare', lambda self, image: prepare(self, image) * (value if image.min() == 255 else 1)
+        )
+        assert restore('long -o out --start 1 --segment 2 --scene-threshold 0 --bf16') == 1
+    assert all(part in host_log[-1] for part in ('frame 7', 'net_g.pth', '--bf16'))
+    assert not Path('out').exists()
+    assert len(list(Path('.out.restoring').glob('*.done'))) == 3
+
+
+@pytest.mark.parametrize('tint', [(1, 1, 1), (1, 0.85, 0.6)], ids=['gray', 'sepia'])
+def test_cut_in_monochrome_film_is_found(tint):
+    scenes = [moving_images(4, (90, 160), seed) for seed in (0, 1)]
+    gray = [cv2.normalize(image[..., 0], None, 0, 255, cv2.NORM_MINMAX) for scene in scenes for image in scene]
+    frames = [(image[..., None] * np.array(tint)).astype(np.uint8) for image in gray]
+    assert find_scenes(frames, threshold=27) == [0, 4, 8]
+
+
+@torch.no_grad()
+@pytest.mark.parametrize('name', ['phone', 'photographs'])
+def test_changed_subtitle_does_not_inherit_old_letters(name):
+    net = load_generator(find_model(name)).net
+
+    def frame(text):
+        large = np.full((96, 400, 3), 60, np.uint8)
+        cv2.putText(large, text, (10, 60), cv2.FONT_HERSHEY_SIMPLEX, 1.3, (255, 255, 255), 3, cv2.LINE_AA)
+        return to_tensor(cv2.resize(large, None, fx=0.25, fy=0.25, interpolation=cv2.INTER_AREA))
+
+    new = frame('Turn left here.')
+    after_change = net(torch.stack([*[frame('Where are we now?')] * 4, new], dim=1))[:, -1]
+    difference = np.abs(to_image(after_change).astype(int) - to_image(net(new[:, None])[:, 0]))
+    assert difference.mean() < 1
+
+
+@pytest.mark.parametrize(
+    ('words', 'size', 'pixel_format'),
+    [
+        ('--outscale 1.5', (44, 80), 'yuv420p'),
+        ('--outscale 1.5 --pixel-format yuv444p', (45, 81), 'yuv444p'),
+        ('--outscale 1.5 --pixel-format yuv422p', (45, 80), 'yuv422p'),
+    ],
+)
+def test_outscale_rounds_to_what_the_pixel_format_requires(restore, words, size, pixel_format):
+    assert restore(f'film.mp4 -o out.mp4 {words}') == 0
+    info = probe_video('out.mp4')
+    assert (info.size, info.pixel_format) == (size, pixel_format)
+
+
+def test_job_of_version_0_3_resumes_with_its_odd_size(restore, monkeypatch, host_log):
+    words = 'film.mp4 -o out.mp4 --outscale 1.5 --segment 1'
+    with monkeypatch.context() as patch:
+        patch.setattr(restore_video, 'size_multiples', lambda *_: (1, 1))
+        assert restore(f'{words} --share 1/2') == 0
+    plan = json.loads(Path('.out.mp4.restoring/plan.json').read_text())
+    del plan['has_old_output']
+    Path('.out.mp4.restoring/plan.json').write_text(json.dumps(plan))
+    host_log.clear()
+    assert restore(words) == 0
+    with av.open('out.mp4') as container:
+        assert [(frame.height, frame.width) for frame in container.decode(video=0)] == [(45, 81)] * 2
+    assert any('yuv444p' in line for line in host_log)
+
+
+def test_gray_source_becomes_420(restore):
+    ffmpeg('-i', 'film.mp4', '-pix_fmt', 'gray', '-c:v', 'ffv1', 'gray.mkv')
+    assert restore('gray.mkv -o out.mp4') == 0
+    assert probe_video('out.mp4').pixel_format == 'yuv420p'
+
+
+@pytest.mark.parametrize('name', ['out.mp4', 'out.mov'])
+def test_index_precedes_the_media_data(restore, name):
+    assert restore(f'film.mp4 -o {name}') == 0
+    content = Path(name).read_bytes()
+    assert content.index(b'moov') < content.index(b'mdat')
+
+
+@pytest.mark.parametrize(('source', 'result'), [('film.mp4', 'film_x4.mkv'), ('frames --write video', 'frames_x4.mkv')])
+def test_ffv1_defaults_to_matroska(restore, source, result):
+    assert restore(f'{source} --codec ffv1') == 0
+    assert probe_video(result).codec == 'ffv1'
+
+
+@pytest.mark.parametrize('metadata', ['max-cll=4000,400', 'master-display=G(1,1)B(1,1)R(1,1)WP(1,1)L(40000000,1)'])
+def test_tonemap_preserves_highlights_up_to_the_peak_of_the_file(tmp_path, metadata):
+    codes = np.array([0.76, 0.83, 0.9])  # PQ of about 1080, 2050 and 3900 cd/m2
+    steps = np.broadcast_to(np.repeat(np.round(255 * codes), 32).astype(np.uint8)[:, None], (2, 32, 96, 3))
+    parameters = f'log-level=error:lossless=1:transfer=smpte2084:colorprim=bt2020:{metadata}'
+    tags = ('-bsf:v', 'hevc_metadata=transfer_characteristics=16')
+    codec = ('-c:v', 'libx265', '-x265-params', parameters)
+    path = make_video(tmp_path / 'hdr.hevc', steps.copy(), pixel_format='yuv420p10le', codec=codec, more=tags)
+    low, middle, high = next(VideoSource(path, tonemap=True).read()).image[16, 16::32, 1] / 257
+    assert low + 5 < middle < high - 3 < 255
+
+
+@pytest.mark.parametrize(
+    ('words', 'flag'),
+    [
+        ('film.mp4 --model phone', '--model'),
+        ('film.mp4 --fps 50', '--fps'),
+        ('film.mp4 --fps 24', '--fps'),
+        ('frames --fps 50', '--fps'),
+        ('film.mp4 --field-order tff', '--field-order'),
+        ('frames --deinterlace', '--deinterlace'),
+        ('frames/f0.png --tonemap', '--tonemap'),
+        ('frames --codec x265', '--codec'),
+        ('film.mp4 -o out --quality 20', '--quality'),
+        ('film.mp4 --bits 16', '--bits'),
+        ('film.mp4 --chunk 5', '--chunk'),
+        ('film.mp4 --padding circle', '--padding'),
+        ('film.mp4 --tile 0 --tile-overlap 8', '--tile-overlap'),
+        ('film.mp4 --blend net_g.pth', '--blend'),
+    ],
+)
+def test_flag_without_effect_is_rejected(restore, host_log, words, flag):
+    before = sorted(Path().rglob('*'))
+    assert restore(words) == 1
+    assert flag in host_log[-1]
+    assert sorted(Path().rglob('*')) == before
+
+
+@pytest.mark.parametrize('words', ['film.mp4 --fps 25 --chunk 30 --bits 8', 'film.mp4 frames --fps 50 --write video'])
+def test_flag_that_holds_for_one_input_is_accepted(restore, words):
+    assert restore(words) == 0
+
+
+def test_unwritable_folder_suggests_another_output(restore, monkeypatch, host_log):
+    def deny(*_, **__):
+        raise PermissionError(13, 'Permission denied')
+
+    monkeypatch.setattr('dlvr_plugin.clips.video_joining.TemporaryFile', deny)
+    assert restore('film.mp4') == 1
+    assert 'with -o' in host_log[-1]
+
+
+def test_openvino_without_onnx_names_the_package(restore, monkeypatch, host_log):
+    find_spec = importlib.util.find_spec
+    monkeypatch.setattr(
+        importlib.util, 'find_spec', lambda name, *more: None if name == 'onnx' else find_spec(name, *more)
+    )
+    assert restore('film.mp4 --engine openvino') == 1
+    assert 'pip install openvino onnx' in host_log[-1]
