@@ -1,10 +1,14 @@
 """The package as it is installed, and the script that sets up its environment."""
 
 import os
+import runpy
 import subprocess
 import sys
 
 import pytest
+import setuptools
+import yaml
+from packaging.requirements import Requirement
 
 from dlvr_plugin.core.version import __version__
 from tests.helpers import REPOSITORY
@@ -59,3 +63,21 @@ def test_environment_is_set_up_anew_where_the_package_changes(checkout):
         path.write_text(path.read_text() + '\n')
         assert set_up(checkout) == installed, name
         assert set_up(checkout) == []
+
+
+def test_requirements_cover_what_the_code_calls(monkeypatch):
+    arguments = {}
+    monkeypatch.setattr(setuptools, 'setup', arguments.update)
+    runpy.run_path(str(REPOSITORY / 'setup.py'))
+    (av,) = (each for each in map(Requirement, arguments['install_requires']) if each.name == 'av')
+    assert list(av.specifier.filter(['17.0.1', '17.1.0'])) == ['17.1.0']  # 17.1 added set_display_matrix
+    assert {'onnx', 'openvino-telemetry'} <= {
+        Requirement(each).name for each in arguments['extras_require']['openvino']
+    }
+
+
+def test_workflow_creates_the_environment_with_the_matrix_python():
+    steps = yaml.safe_load((REPOSITORY / '.github/workflows/test.yml').read_text())['jobs']['test']['steps']
+    commands = '\n'.join(step.get('run', '') for step in steps)
+    assert commands.index('python -m venv .venv') < commands.index('scripts/test.sh')
+    assert 'chromium --version' in commands

@@ -17,7 +17,13 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: ${{ matrix.python }}
-      - name: Install Chromium, in which pages are tested
-        run: sudo apt-get update && sudo apt-get install --yes chromium-browser
+      # The runner includes Chromium. Without it, the browser tests would be skipped.
+      - name: Check that Chromium is installed
+        run: chromium --version
+      # The set-up script keeps an existing environment. Otherwise, it would prefer the runner's own Python 3.12.
+      - name: Create the environment with the Python of the matrix
+        run: |
+          python -m venv .venv
+          .venv/bin/python --version | grep -F 'Python ${{ matrix.python }}.'
       - name: Set up, check and test
         run: bash scripts/test.sh

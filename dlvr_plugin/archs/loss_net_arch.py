@@ -175,7 +175,8 @@ class LossNetT(nn.Module):
         channels, height, width = clip.shape[2:]
         if channels != self.num_in_ch:
             raise InvalidValueError(
-                f'LossNetT takes frames of {self.num_in_ch} channels, got {channels}: {tuple(clip.shape)}.'
+                f'LossNetT takes frames of {self.num_in_ch} channels, got {channels}: {tuple(clip.shape)}. Set '
+                f'network_t.num_in_ch to {channels}.'
             )
         smallest = 2**self.num_layers
         if min(height, width) < smallest:

@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from dlvr_plugin.cli.shared_arguments import add_jobs, check_least
+from dlvr_plugin.cli.shared_arguments import add_jobs, check_least, reject_unused
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.files import write_atomic
 from dlvr_plugin.core.input_arguments import input_path
@@ -43,6 +43,7 @@ def add_parser(commands: Any) -> None:
 
 def run(args: argparse.Namespace) -> int:
     """Check, print one table, and return 1 where there are errors."""
+    from dlvr_plugin import host
     from dlvr_plugin.cli.set_checks import SetChecks, check_use
     from dlvr_plugin.data.clip_dataset_options import list_roots
 
@@ -55,19 +56,21 @@ def run(args: argparse.Namespace) -> int:
         raise InvalidValueError('--fix takes a store or a folder, not an option file; give --num-frame as it has it.')
     checks = SetChecks(args.jobs if args.jobs > 1 else 0)
     if args.source.is_file():
+        reject_unused(args, 'lq scale meta_info num_frame', 'the option file specifies the datasets')
+        host.apply()  # BasicSR's datasets then name the files that they cannot decode
         checks.check_options(args.source, args.imports)
     else:
         checks.check_set(args.source, list_roots(args.lq), args.scale, args.meta_info)
         use = {'type': 'a sample', 'num_frame': args.num_frame}
         checks.findings += check_use(str(args.source), use, checks.check_once(args.source).store)
-    _print_findings(checks.findings, list(checks.reports.values()))
+    _print_findings(checks.findings, list(checks.reports.values()), checks.image_sets)
     if args.fix:
         _write_usable(args.fix, checks.check_once(args.source), checks.findings)
     return int(any(finding.level == 'error' for finding in checks.findings))
 
 
-def _print_findings(findings: 'list[Finding]', reports: 'list[StoreReport]') -> None:
-    rows = []
+def _print_findings(findings: 'list[Finding]', reports: 'list[StoreReport]', image_sets: dict[str, int]) -> None:
+    rows = [('checked', where, f'{count} samples') for where, count in image_sets.items() if count]
     for report in reports:
         if report.store is not None:
             num_clips = len(report.store.clips)

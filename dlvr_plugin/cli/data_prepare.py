@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeAlias, get_args
 
 from dlvr_plugin.cli.log import LOG
-from dlvr_plugin.cli.shared_arguments import add_jobs, check_least
+from dlvr_plugin.cli.shared_arguments import add_jobs, check_least, reject_unused
 from dlvr_plugin.core.choices import AnyDegradationType, Codec, RealisticPreset
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.input_arguments import input_path
@@ -172,12 +172,19 @@ def _gt_job(args: argparse.Namespace) -> _Job:
     return args.source, args.target, _processing(args, args.target, downscale=args.downscale), selection
 
 
-def _lq_jobs(args: argparse.Namespace) -> list[_Job]:
-    from dlvr_plugin.data.degradations import Degradation
-
+def _check_degradation_flags(args: argparse.Namespace) -> None:
     for name in _ONLY_REALISTIC:
         if getattr(args, name) is not None and args.degradation != 'realistic':
             raise InvalidValueError(f'--{name.replace("_", "-")} belongs to --degradation realistic.')
+    for names, kind in (('sigma', 'BD'), ('blur_frames linear_light', 'motion_blur')):
+        if args.degradation != kind:
+            reject_unused(args, names, f'it applies only to --degradation {kind}')
+
+
+def _lq_jobs(args: argparse.Namespace) -> list[_Job]:
+    from dlvr_plugin.data.degradations import Degradation
+
+    _check_degradation_flags(args)
     if args.lq_source and args.degradation:
         raise InvalidValueError(
             '--lq-source gives the low-quality frames that --degradation would make. Use one of both.'

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, get_args
 
 from dlvr_plugin.cli.log import LOG
-from dlvr_plugin.cli.shared_arguments import check_least
+from dlvr_plugin.cli.shared_arguments import check_least, reject_unused
 from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.input_arguments import input_path
@@ -54,6 +54,8 @@ def run(args: argparse.Namespace) -> None:
     check_least(args, 1, 'samples')
     if args.preset and args.degradation != 'realistic':
         raise InvalidValueError('--preset belongs to --degradation realistic.')
+    if args.source.is_file():
+        reject_unused(args, 'lq num_frame gt_size scale degradation', 'the option file specifies the samples')
     dataset: Any = _build_from_file(args.source, args.imports) if args.source.is_file() else _build_from_store(args)
     options = dataset.opt
     roots = list_roots(options.get('dataroot_gt')) + list_roots(options.get('dataroot_lq'))

@@ -37,9 +37,9 @@ def add_parser(commands: Any) -> None:
     parser.add_argument(
         '--scale',
         type=int,
-        choices=(4, 1),
         default=4,
-        help='1 for deblurring (default: 4; a network of --finetune has its own)',
+        metavar='N',
+        help='4, or 1 for deblurring; with --finetune, the scale of the model is used (default: 4)',
     )
     parser.add_argument('--name', help='first part of the names of the runs (default: name of DIR)')
     parser.add_argument(
@@ -83,6 +83,11 @@ def run(args: argparse.Namespace) -> None:
     for flag, is_given in (('--opt', args.opt), ('--import', args.imports)):
         if is_given and args.finetune is None:
             raise InvalidValueError(f'{flag} goes with --finetune, the network that it is for.')
+    if args.finetune is None and args.scale not in (1, 4):
+        raise InvalidValueError(
+            f'--scale {args.scale}: new networks are EDVR, which supports only the scales 4 and 1. For another scale, '
+            'pass a pretrained model of that scale with --finetune FILE.'
+        )
     schema = args.folder / 'schema.json'  # the option files point editors to it
     check_output(schema, is_json_schema)
     name = args.name or args.folder.resolve().name
@@ -115,7 +120,7 @@ def _finetune(args: argparse.Namespace, clips: 'Clips') -> dict[Path, str]:
 
     imports = load_named_classes(args.imports, args.opt)
     generator = load_generator(args.finetune, network=find_network(args.finetune, args.opt))
-    if args.scale == 1 and generator.spec is not None and generator.spec.scale != 1:
+    if args.scale != 4 and generator.spec is not None and generator.spec.scale != args.scale:
         raise InvalidValueError(f'--scale {args.scale}: {args.finetune} has the scale {generator.spec.scale}.')
     make = partial(make_finetuning, clips, args.finetune, generator, imports=imports)
     check_new(texts := make())

@@ -9,6 +9,7 @@ from dlvr_plugin.clips.clip_store import ClipStore, read_meta_info
 from dlvr_plugin.core.errors import DataError, UserError
 from dlvr_plugin.data import ClipTestDataset
 from dlvr_plugin.data.clip_dataset_options import list_roots
+from dlvr_plugin.data.image_set_checks import IMAGE_DATASETS, check_image_set
 from dlvr_plugin.data.store_integrity import Finding, StoreReport, check_meta_info, check_pairs, check_store
 from dlvr_plugin.options.datasets_of_files import read_datasets
 
@@ -20,6 +21,7 @@ class SetChecks:
         self.num_workers = num_workers
         self.reports: dict[Path, StoreReport] = {}
         self.findings: list[Finding] = []
+        self.image_sets: dict[str, int] = {}  # number of samples, by section
 
     def check_once(self, root: Path) -> StoreReport:
         """Check a store, unless that is done."""
@@ -51,6 +53,11 @@ class SetChecks:
             for key, root in missing:
                 self.findings.append(Finding('error', f'datasets.{phase}.{key}', f'{root} does not exist'))
             gt_roots, lq_roots = roots.values()
+            if not missing and str(dataset.get('type')).removesuffix('_basicsr') in IMAGE_DATASETS:
+                where, options = f'datasets.{phase}', {**dataset, 'phase': phase.split('_')[0], 'scale': scale}
+                self.image_sets[where], findings = check_image_set(where, options, num_workers=self.num_workers)
+                self.findings += findings
+                continue
             if not missing and dataset.get('type') == ClipTestDataset.__name__:
                 self._check_test_set(phase, scale, dataset, gt_roots + lq_roots)
             if missing or not gt_roots or dataset.get('type') == ClipTestDataset.__name__:

@@ -10,7 +10,9 @@ from pathlib import Path
 
 from basicsr.utils import get_root_logger
 
+from dlvr_plugin.core.devices import LESS_MEMORY, is_out_of_memory
 from dlvr_plugin.core.errors import StopRequested, UserError
+from dlvr_plugin.core.names import shorten
 from dlvr_plugin.core.project_root import AROUND_PACKAGE
 
 _INTERRUPTED = 130  # as shells have it for Ctrl-C
@@ -59,6 +61,8 @@ def exit_code_of(action: Callable[[], int | None]) -> int:
                 f'A process that reads data has died: {error} Most often the memory is short: lower num_worker_per_gpu '
                 'or batch_size_per_gpu. Training goes on with --auto_resume.'
             )
+        elif is_out_of_memory(error):
+            get_root_logger().error(f'Out of memory ({shorten(str(error), 200)}). {LESS_MEMORY}')
         else:
             get_root_logger().critical('This is a defect, not a mistake of yours:', exc_info=True)
     return 1

@@ -10,7 +10,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Protocol
 
-from dlvr_plugin.core.errors import DivergenceError, InUseError, UserError
+from dlvr_plugin.core.devices import LESS_MEMORY, is_out_of_memory
+from dlvr_plugin.core.errors import DivergenceError, InUseError, InvalidValueError, UserError
 from dlvr_plugin.core.names import shorten
 
 _PACKAGE = Path(__file__).resolve().parents[1]
@@ -41,6 +42,8 @@ def naming_sections(given: Refuses, *key: str) -> Iterator[None]:
     except Exception as error:
         if hasattr(error, 'problems'):  # it names its section already
             raise
+        if is_out_of_memory(error) and not isinstance(error, UserError):
+            raise InvalidValueError(f'Out of memory. {LESS_MEMORY}') from error
         found, made = _find_section(error, given.values)
         if isinstance(error, UserError):
             raise (given.refusal(key or found, _said_by(error)) or error) from error

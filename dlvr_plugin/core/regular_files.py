@@ -91,9 +91,9 @@ def read_lines(path: str | Path) -> list[str]:
 
 
 def read_list(path: str | Path) -> dict[int, str]:
-    """Return the lines of a list of clips or frames by their numbers, without empty ones, and shapes without blanks."""
+    """Return the non-empty lines of a meta file by number, with one space between columns and none in shapes."""
     lines = enumerate(read_lines(path), start=1)
-    return {number: _IN_SHAPE.sub(',', line.strip()) for number, line in lines if line.strip()}
+    return {number: _IN_SHAPE.sub(',', ' '.join(line.split())) for number, line in lines if line.strip()}
 
 
 def read_json(path: str | Path) -> Any:

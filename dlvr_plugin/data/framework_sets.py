@@ -10,6 +10,7 @@ from typing import Any
 
 from basicsr.data import build_dataset
 from basicsr.data.data_util import generate_frame_indices
+from basicsr.utils import scandir
 
 from dlvr_plugin.clips.clip_store import ClipStore, check_pair, read_meta_info
 from dlvr_plugin.core.errors import DataError, InvalidValueError
@@ -92,6 +93,23 @@ def _check_test_clips(options: Mapping[str, Any]) -> None:
             )
 
 
+def _check_pair_names(options: Mapping[str, Any]) -> None:
+    """Name the images without a partner. BasicSR reports only that the folders differ in their number of files."""
+    if options['io_backend']['type'] != 'disk' or options.get('meta_info_file') or options.get('meta_info'):
+        return
+    gt_root, lq_root = Path(options['dataroot_gt']), Path(options['dataroot_lq'])
+    template = options.get('filename_tmpl') or '{}'
+    partners = {template.format(Path(name).stem) + Path(name).suffix: name for name in scandir(str(gt_root))}
+    lq_names = set(scandir(str(lq_root)))
+    alone = [gt_root / partners[name] for name in partners.keys() - lq_names]
+    alone += [lq_root / name for name in lq_names - partners.keys()]
+    if alone:
+        raise DataError(
+            f'{len(alone)} file(s) have no partner in the other folder: {", ".join(map(str, sorted(alone)[:10]))}'
+            f'{", ..." * (len(alone) > 10)}. Remove them, or set filename_tmpl if the LQ names have a suffix.'
+        )
+
+
 def _pads_beyond(length: int, num_frame: int, padding: str) -> bool:
     """Tell whether a window at an end of a clip has frames that the clip has not."""
     ends = {*range(min(length, num_frame)), *range(max(length - num_frame, 0), length)}
@@ -100,6 +118,8 @@ def _pads_beyond(length: int, num_frame: int, padding: str) -> bool:
 
 
 _CHECKS: dict[str, Callable[[Mapping[str, Any]], None]] = {
+    'PairedImageDataset': _check_pair_names,
+    'RealESRGANPairedDataset': _check_pair_names,
     'REDSDataset': _check_reds,
     'REDSRecurrentDataset': _check_reds,
     'VideoTestDataset': _check_test_clips,

@@ -70,7 +70,8 @@ class DiscriminativeSpaceLoss(nn.Module):
         """Compute the weighted losses, in the form of the framework's perceptual losses.
 
         Args:
-            output: Generated frames (B, C, H, W), or clips (B, T, C, H, W), in [0, 1].
+            output: Generated frames (B, C, H, W), or clips (B, T, C, H, W), in [0, 1]. A T for RGB also accepts
+                one channel.
             gt: Their ground truth, the same shape. Single frames, and clips shorter than 2N + 1, have no window, and
                 so no relation loss.
 
@@ -79,6 +80,8 @@ class DiscriminativeSpaceLoss(nn.Module):
         """
         if gt.dim() == 4:  # (B, C, H, W) -> (B, 1, C, H, W)
             output, gt = output.unsqueeze(1), gt.unsqueeze(1)
+        if gt.shape[2] == 1 and getattr(self.net_t, 'num_in_ch', None) == 3:  # grayscale as three equal channels
+            output, gt = output.expand(-1, -1, 3, -1, -1), gt.expand(-1, -1, 3, -1, -1)
         matching = self.matching
         if gt.shape[1] < 2 * matching.radius + 1:
             self._say_no_window(gt.shape[1])

@@ -11,6 +11,7 @@ import torch
 import torch.distributed as dist
 from basicsr.utils import dist_util, set_random_seed
 
+from dlvr_plugin.core.errors import StopRequested
 from dlvr_plugin.options.arguments import DEBUG_FREQ, add_run_arguments
 from dlvr_plugin.options.find_problems import check_options, find_warnings
 from dlvr_plugin.options.given_options import GivenOptions
@@ -83,11 +84,21 @@ def complete_options(
 
 @contextmanager
 def process_group() -> Iterator[None]:
-    """Leave the group of processes that ``parse_options`` joined, however the run ends."""
+    """Destroy the process group that ``parse_options`` joined, unless that could deadlock.
+
+    Destroying an NCCL group waits for the other processes. After an error in only one process, they are waiting in a
+    collective, so the error would not be printed before the timeout. The process exits instead, and the launcher stops
+    the others.
+    """
+    is_agreed = False
     try:
         yield
+        is_agreed = True
+    except StopRequested:
+        is_agreed = True
+        raise
     finally:
-        if dist.is_initialized():
+        if dist.is_initialized() and (is_agreed or 'nccl' not in dist.get_backend()):
             dist.destroy_process_group()
 
 

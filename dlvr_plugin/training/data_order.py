@@ -14,6 +14,7 @@ from torch.utils.data import Dataset, Sampler
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.random_state import cpu_states_kept, mix_seeds, seed_cpu
+from dlvr_plugin.data.sample_errors import read_sample
 
 Place = tuple[int, int]  # epoch, place in the enlarged data set
 
@@ -155,4 +156,4 @@ class SeededDataset(Dataset):
         epoch, index = place
         with cpu_states_kept():  # what a dataset draws, it draws on the CPU
             seed_cpu(self.order.seed, self.order.variant, epoch, index)
-            return self.dataset[index % self.order.num_samples]
+            return read_sample(self.dataset, index % self.order.num_samples)

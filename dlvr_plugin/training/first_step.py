@@ -57,7 +57,7 @@ def take_first_step(model: BaseModel, batch: Mapping[str, Any], updates: Guarded
         except UserError:
             raise
         except Exception as error:
-            if problem := _explain_results(results) or _explain_shapes(model) or _explain_input(model, str(error)):
+            if problem := _explain_results(results) or _explain_shapes(model) or _explain_error(model, str(error)):
                 raise InvalidValueError(problem) from error
             raise
         if problem := _explain_shapes(model):  # whose difference PyTorch may compute all the same
@@ -94,14 +94,24 @@ def _explain_results(results: Mapping[str, Any]) -> str | None:
                 f'train.{name} must give two numbers, a perceptual and a style loss, as PerceptualLoss and '
                 'DiscriminativeSpaceLoss do. Losses that give one belong to pixel_opt.'
             )
+        if name != 'perceptual_opt' and isinstance(result, tuple):
+            return (
+                f'train.{name} must return one number, but this loss returns a perceptual and a style loss. Move it to '
+                'train.perceptual_opt.'
+            )
         values = result if isinstance(result, tuple) else (result,)
         if any(torch.is_tensor(value) and value.numel() != 1 for value in values):
             return f'train.{name} must give one number. Look at its type and its reduction.'
     return None
 
 
-def _explain_input(model: BaseModel, error: str) -> str | None:
-    """Say of a network of single frames that gets several at once how to get one; of those alone that have no spec."""
+def _explain_error(model: BaseModel, error: str) -> str | None:
+    """Return the option to change for PyTorch errors that name none, or None for other errors."""
+    if 'Expected more than 1 value per channel' in error:
+        return (
+            'datasets.train.batch_size_per_gpu must be at least 2, because a batch norm layer gets only one value per '
+            'sample. To save memory, lower gt_size instead.'
+        )
     lq = vars(model).get('lq')
     if not (torch.is_tensor(lq) and lq.dim() == 5 and 'conv2d' in error):
         return None

@@ -1,5 +1,6 @@
 """Choose networks, batches and iterations of new option files for the hours that a machine has."""
 
+import gc
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -8,8 +9,8 @@ from typing import Any
 import torch
 from basicsr.utils import get_root_logger
 
-from dlvr_plugin.core.devices import name_device
-from dlvr_plugin.core.errors import UserError
+from dlvr_plugin.core.devices import is_out_of_memory, name_device
+from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.options.yaml_reader import read_text
 from dlvr_plugin.training.finetune_files import Length
 from dlvr_plugin.training.new_files import Size
@@ -53,13 +54,21 @@ def fit_hours(make_texts: Texts, hours: float, root: Path) -> Size:
     """
     device = name_device(torch.device('cuda' if torch.cuda.is_available() else 'cpu'))
     precision = '  amp: bf16  # faster, and takes less memory\n' if _has_bf16() else ''
+    # amp does not work with DataParallel, which num_gpu: auto would use on a machine with several GPUs.
+    machine: dict[str, Any] = {'precision': precision, 'num_gpu': '1' if torch.cuda.is_available() else 'auto'}
     found: Size | None = None
     for size in _SIZES:
         get_root_logger().info(f'Measuring EDVR with {size.num_feat} features on {device}.')
-        found = _measured(make_texts, replace(size, precision=precision), hours, root)
+        found = _measured(make_texts, replace(size, **machine), hours, root) or found
         if found is not None and found.pretrain_iters >= _FEWEST_ITERS:
             break
-    assert found is not None  # the smallest one fits or says why not
+    for batch_size in (2, 1):
+        found = found or _measured(make_texts, replace(_SIZES[-1], batch_size=batch_size, **machine), hours, root)
+    if found is None:
+        raise InvalidValueError(
+            f'--hours: even the smallest EDVR with a batch size of 1 runs out of memory on {device}. Close other '
+            'programs that use it, or omit --hours and lower gt_size in the option files.'
+        )
     while found.pretrain_iters >= 2 * Size().pretrain_iters and found.batch_size < _LARGEST_BATCH:
         larger = _measured(make_texts, replace(found, batch_size=2 * found.batch_size), hours, root)
         if larger is None or larger.pretrain_iters < Size().pretrain_iters:
@@ -74,11 +83,14 @@ def _measured(make_texts: Texts, size: Size, hours: float, root: Path) -> Size |
     for path, text in list(make_texts(size).items())[:2]:
         try:
             seconds.append(_measure(path, text, root))
-        except UserError as error:
-            is_too_large = isinstance(error.__cause__, torch.cuda.OutOfMemoryError)
-            if not is_too_large or size.num_feat == _SIZES[-1].num_feat:
+        except Exception as error:
+            if not is_out_of_memory(error):
                 raise
-            return None
+            break
+    if len(seconds) < 2:
+        gc.collect()  # the traceback held the tensors of the failed step
+        torch.cuda.empty_cache()
+        return None
     iters = _count(hours, seconds[0] + seconds[1] / 2)  # half as many follow in the discriminative space
     faster: dict[str, Any] = _FOR_LITTLE_TIME if iters < _FEWEST_ITERS else {}
     longer = 'longer than ' if iters == _LEAST_ITERS else ''
@@ -118,4 +130,4 @@ def _say(hours: float) -> str:
 
 
 def _has_bf16() -> bool:
-    return torch.cuda.is_available() and torch.cuda.is_bf16_supported()
+    return torch.cuda.is_available() and torch.cuda.is_bf16_supported(including_emulation=False)

@@ -9,6 +9,7 @@ from basicsr.data.prefetch_dataloader import CPUPrefetcher, CUDAPrefetcher
 from basicsr.utils import get_root_logger
 from torch.utils.data import DataLoader
 
+from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.failed_sections import naming_sections
 from dlvr_plugin.core.workers import ignore_stop_signals
 from dlvr_plugin.data.framework_sets import build_checked_dataset
@@ -77,6 +78,17 @@ def prefetch(
     prefetcher = CUDAPrefetcher(loader, opt) if on_gpu else CPUPrefetcher(loader)
     first = prefetcher.next()
     return first, _batches(prefetcher, first)
+
+
+def describe_loader_error(error: Exception) -> str:
+    """Return the message of a data loader's error, without the traceback that a worker process adds to it."""
+    name = type(error).__name__
+    text = str(error).rsplit(f'{name}: ', 1)[-1].strip()
+    if isinstance(error, UserError):
+        return text
+    if 'DataLoader worker' in text:
+        return f'{text.rstrip(".")}. It was probably out of memory: lower num_worker_per_gpu or batch_size_per_gpu.'
+    return f'The data loader failed ({name}: {text.rstrip(".")}). Run dlvr data check on the option file.'
 
 
 def _batches(

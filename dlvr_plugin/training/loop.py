@@ -13,7 +13,7 @@ from basicsr.utils import get_root_logger, get_time_str
 from torch.utils.tensorboard import SummaryWriter
 
 from dlvr_plugin.core.devices import name_device
-from dlvr_plugin.core.errors import DivergenceError, InvalidValueError, StopRequested
+from dlvr_plugin.core.errors import DataError, DivergenceError, InvalidValueError, StopRequested
 from dlvr_plugin.core.failed_sections import naming_sections
 from dlvr_plugin.core.log import log_start, set_up_log
 from dlvr_plugin.core.random_state import seed_everything, shared_draws
@@ -26,9 +26,10 @@ from dlvr_plugin.options.run_options import RunOptions
 from dlvr_plugin.training.determinism import OperatorWatch, chosen_algorithms
 from dlvr_plugin.training.divergence import BalanceMonitor
 from dlvr_plugin.training.first_step import take_first_step
-from dlvr_plugin.training.loaders import build_train_loader, build_val_loaders, prefetch
+from dlvr_plugin.training.loaders import build_train_loader, build_val_loaders, describe_loader_error, prefetch
 from dlvr_plugin.training.option_copies import keep_option_file
 from dlvr_plugin.training.precision import Precision
+from dlvr_plugin.training.processes import any_process, check_same_start, gather
 from dlvr_plugin.training.progress import Progress
 from dlvr_plugin.training.protocols import GivenOptions, HasPhases, networks_of
 from dlvr_plugin.training.resumed_random_state import check_random_state, compare_divisions
@@ -224,6 +225,7 @@ class Training:
         """Build the data and the model, to train from a state, or from the start."""
         self.is_resumed = state is not None
         start_iter = self.current_iter = state['iter'] if state else 0
+        check_same_start(start_iter, self.opt['path']['experiments_root'])
         self.rollbacks = state.get('rollbacks', 0) if state else 0
         self.seed = self.opt['manual_seed']
         if state and self.given.values.get('manual_seed') is None:  # drawn once for a run, not for each part of it
@@ -289,19 +291,39 @@ class Training:
 
     def _iterate(self, batches: Iterator[dict[str, Any]]) -> None:
         """Take the batches of an iteration, and a step."""
+        self.progress.start_iteration()
+        own_batches = self._read_batches(batches)
         self.current_iter += 1
         self._say_phase()
-        self.progress.start_iteration()
         self.model.update_learning_rate(self.current_iter, warmup_iter=self.opt['train'].get('warmup_iter', -1))
         names: list[str] = []
-        for index in range(self.options.accum_iter):
-            with self.progress.waiting_for_data():
-                batch = next(batches)
+        for index, batch in enumerate(own_batches):
             names += batch.get('key') or batch.get('lq_path') or []
             self.sample_names = ', '.join(map(str, names))
             with self._random_numbers_of(index), self.naming_operators():
                 self._step(index, batch)
         self.progress.end_iteration()
+
+    def _read_batches(self, batches: Iterator[dict[str, Any]]) -> list[dict[str, Any]]:
+        """Read all batches of the next iteration before it changes anything, so that a failure can save the run.
+
+        Raises:
+            DataError: The loader failed in one of the processes. The finished iterations are saved.
+        """
+        own_batches, failure = [], None
+        try:
+            with self.progress.waiting_for_data():
+                own_batches = [next(batches) for _ in range(self.options.accum_iter)]
+        except Exception as error:
+            failure = error
+        if not any_process(failure is not None, self.model.device):
+            return own_batches
+        if self.current_iter > 0 and self.last_saved != self.current_iter:
+            self._save()
+        # After saving, because a launcher kills all processes when the first one exits.
+        problem = next(filter(None, gather(failure and describe_loader_error(failure))))
+        saved = f' Iteration {self.current_iter} is saved. Resume with --auto_resume.' if self.current_iter else ''
+        raise DataError(f'{problem}{saved}') from failure
 
     def _step(self, index: int, batch: dict[str, Any]) -> None:
         with self.updates.batch(index):

@@ -51,6 +51,7 @@ class Size:
         ema_decay: Of its average.
         space_lr: Of both networks in the discriminative space.
         validations: How often it validates while it is pretrained.
+        num_gpu: The value of ``num_gpu`` in the training files.
     """
 
     network: str = 'EDVR-M'
@@ -65,6 +66,7 @@ class Size:
     ema_decay: str = '0.999'
     space_lr: str = '1e-5'
     validations: int = 20
+    num_gpu: str = 'auto'
 
     def values(self) -> dict[str, str]:
         """Return the values of the templates."""

@@ -31,6 +31,19 @@ class _ScaleGradient(torch.autograd.Function):
         return gradient * factor, None
 
 
+def _match_optimizer_layout(model: BaseModel) -> None:
+    """Give resumed optimizer moments the memory format of their weights.
+
+    Fused optimizers pair elements by their position in memory. With another format, they raise an error on CUDA and
+    silently update the wrong elements on the CPU.
+    """
+    for optimizer in getattr(model, 'optimizers', ()):
+        for weight, state in optimizer.state.items():
+            for name, value in state.items():
+                if torch.is_tensor(value) and value.shape == weight.shape and value.stride() != weight.stride():
+                    state[name] = torch.empty_like(weight, dtype=value.dtype).copy_(value)
+
+
 class Precision:
     """How the networks of a model compute in training; validation computes in float32, not compiled.
 
@@ -62,6 +75,7 @@ class Precision:
             )
         if channels_last:
             model.net_g.to(memory_format=torch.channels_last)
+        _match_optimizer_layout(model)
         for letter, net in networks_of(model, 'gt').items():
             if not (amp or f'net_{letter}' in compiled):
                 continue

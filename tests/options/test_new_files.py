@@ -189,3 +189,38 @@ def test_an_installed_package_has_the_templates(tmp_path):
     subprocess.run(command, cwd=REPOSITORY, check=True, capture_output=True, timeout=100)
     made = {path.name for path in (tmp_path / 'dlvr_plugin/training/templates').iterdir()}
     assert made == {*FILES, 'finetune.yml'}
+
+
+@pytest.mark.parametrize('has_hardware', [True, False])
+def test_hours_uses_one_gpu_and_only_native_bfloat16(here, monkeypatch, has_hardware):
+    measured = []
+    monkeypatch.setattr(torch.cuda, 'is_available', lambda: True)
+    monkeypatch.setattr(torch.cuda, 'get_device_name', lambda device: 'one of two')
+    monkeypatch.setattr(
+        torch.cuda, 'is_bf16_supported', lambda including_emulation=True: including_emulation or has_hardware
+    )
+    monkeypatch.setattr(fit_hours, 'measure_step', lambda document, root: measured.append(document.value) or 0.1)
+    assert main(['options', 'new', 'mine', '--gt', 'GT', '--hours', '1']) == 0
+    for opt in (*measured, *(read_options(here / 'mine' / file) for file in FILES[:2])):
+        assert (opt['num_gpu'], opt['train'].get('amp')) == (1, 'bf16' if has_hardware else None)
+
+
+@pytest.mark.parametrize(('memory', 'chosen'), [(64 * 8, (64, 8)), (16 * 4, (16, 4)), (16, (16, 1)), (1, None)])
+def test_hours_keeps_the_largest_size_that_fits(here, monkeypatch, host_log, memory, chosen):
+    def measure(document, root):
+        if document.value['network_g']['num_feat'] * document.value['datasets']['train']['batch_size_per_gpu'] > memory:
+            raise torch.OutOfMemoryError('CUDA out of memory.')
+        return 0.001
+
+    monkeypatch.setattr(fit_hours, 'measure_step', measure)
+    assert main(['options', 'new', 'mine', '--gt', 'GT', '--hours', '100']) == (0 if chosen else 1)
+    if chosen:
+        opt = read_options(here / 'mine' / FILES[0])
+        assert (opt['network_g']['num_feat'], opt['datasets']['train']['batch_size_per_gpu']) == chosen
+    else:
+        assert 'out of memory' in host_log[-1]
+
+
+def test_unsupported_scale_points_to_finetune(here, host_log):
+    assert main(['options', 'new', 'mine', '--gt', 'GT', '--scale', '2']) == 1
+    assert '--finetune' in host_log[-1]

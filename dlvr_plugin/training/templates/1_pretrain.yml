@@ -4,7 +4,7 @@
 name: ${name}_1_pretrain
 model_type: EDVRModel
 scale: $scale  # factor between the sizes of ground truth and low quality
-num_gpu: auto  # 0 for the CPU
+num_gpu: $num_gpu  # 0 for the CPU
 manual_seed: 0  # the same seed, data and options give the same run
 
 datasets:

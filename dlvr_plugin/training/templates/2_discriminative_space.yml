@@ -5,7 +5,7 @@ name: ${name}_2_discriminative_space
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel
 scale: $scale  # factor between the sizes of ground truth and low quality
-num_gpu: auto  # 0 for the CPU
+num_gpu: $num_gpu  # 0 for the CPU
 manual_seed: 0  # the same seed, data and options give the same run
 
 datasets:

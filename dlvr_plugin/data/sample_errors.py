@@ -1,0 +1,39 @@
+"""Turns the errors of a dataset's samples into errors that name the files."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from dlvr_plugin.core.errors import DataError, UserError
+from dlvr_plugin.core.names import shorten
+
+_LONGEST_MESSAGE = 300
+
+
+def read_sample(dataset: Any, index: int) -> Any:
+    """Return a sample of any dataset.
+
+    Raises:
+        DataError: The sample cannot be read or cropped. The message names its files, if the dataset lists them.
+    """
+    try:
+        return dataset[index]
+    except UserError:
+        raise
+    except Exception as error:
+        # BasicSR raises ValueError with a tuple of sentence parts.
+        has_parts = error.args and all(isinstance(part, str) for part in error.args)
+        text = shorten(' '.join((' '.join(error.args) if has_parts else str(error)).split()), _LONGEST_MESSAGE)
+        raise DataError(
+            f'{name_sample(dataset, index)} cannot be used ({type(error).__name__}: {text.rstrip(".")}). Fix or remove '
+            'the sample. dlvr data check OPTION_FILE lists all unusable samples.'
+        ) from error
+
+
+def name_sample(dataset: Any, index: int) -> str:
+    """Return the files or the key of a sample, as BasicSR's datasets list them, or else its index."""
+    for attribute in ('paths', 'keys'):
+        entries = getattr(dataset, attribute, None)
+        if isinstance(entries, Sequence) and len(entries) == len(dataset):
+            entry = entries[index]
+            return ' with '.join(dict.fromkeys(map(str, entry.values()))) if isinstance(entry, Mapping) else str(entry)
+    return f'Sample {index} of {type(dataset).__name__}'

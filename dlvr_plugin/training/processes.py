@@ -1,0 +1,40 @@
+"""Agreement between the processes of a distributed run. All processes must call these functions together."""
+
+from typing import Any
+
+import torch
+import torch.distributed as dist
+
+from dlvr_plugin.core.errors import CheckpointError
+
+
+def gather(value: Any) -> list[Any]:
+    """Return the value of every process, ordered by rank."""
+    if not dist.is_initialized():
+        return [value]
+    values = [None] * dist.get_world_size()
+    dist.all_gather_object(values, value)
+    return values
+
+
+def any_process(condition: bool, device: torch.device) -> bool:
+    """Return True if a condition holds in at least one process."""
+    if not dist.is_initialized():
+        return condition
+    flag = torch.tensor(int(condition), device=device)
+    dist.all_reduce(flag, dist.ReduceOp.MAX)
+    return bool(flag)
+
+
+def check_same_start(start_iter: int, folder: str) -> None:
+    """Raise CheckpointError unless all processes start from the same iteration.
+
+    DDP copies the weights from rank 0, but not the iteration or the optimizer state, so the networks would diverge.
+    """
+    starts = gather(start_iter)
+    if len(set(starts)) > 1:
+        found = ', '.join(f'rank {starts.index(start)} from iteration {start}' for start in dict.fromkeys(starts))
+        raise CheckpointError(
+            f'The processes would resume from different iterations: {found}. Put {folder} on a disk that all machines '
+            'share, or copy the folder from the machine of rank 0 to the others.'
+        )

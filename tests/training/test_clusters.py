@@ -1,0 +1,61 @@
+"""Runs on several GPUs or machines, with the documented behaviour of NCCL injected where it is needed."""
+
+import os
+import signal
+import subprocess
+import sys
+from contextlib import suppress
+
+import pytest
+import torch.distributed as dist
+
+from dlvr_plugin.core.errors import DataError, StopRequested
+from dlvr_plugin.options.parse import process_group
+from tests.helpers import REPOSITORY, tiny_options, write_options
+from tests.training.runs import TIMEOUT, finish, start_together, wait_for_text
+
+
+@pytest.mark.parametrize(
+    ('backend', 'error', 'is_destroyed'),
+    [
+        ('nccl', DataError('in this process only'), False),  # destroying would wait for the others
+        ('nccl', StopRequested(signal.SIGTERM), True),
+        ('nccl', None, True),
+        ('gloo', DataError('in this process only'), True),
+    ],
+)
+def test_nccl_group_is_destroyed_only_if_all_processes_end(monkeypatch, backend, error, is_destroyed):
+    calls = []
+    monkeypatch.setattr(dist, 'is_initialized', lambda: True)
+    monkeypatch.setattr(dist, 'get_backend', lambda: backend)
+    monkeypatch.setattr(dist, 'destroy_process_group', lambda: calls.append('destroy'))
+    with suppress(DataError, StopRequested), process_group():
+        if error is not None:
+            raise error
+    assert bool(calls) is is_destroyed
+
+
+@pytest.mark.slow
+def test_machines_without_a_shared_disk_do_not_resume(clip_root, tmp_path):
+    opt, roots = tiny_options(clip_root), str(tmp_path / 'machine{rank}')
+    assert [finish(each) for each in start_together(opt, tmp_path, number=2, DLVR_ROOT=roots)] == [0, 0]
+    opt['train']['total_iter'] = 4
+    assert [finish(each) for each in start_together(opt, tmp_path, '--auto_resume', number=2, DLVR_ROOT=roots)] == [
+        1,
+        1,
+    ]
+    assert 'rank 0 from iteration 2, rank 1 from iteration 0' in (tmp_path / '0.log').read_text()
+
+
+@pytest.mark.slow
+def test_sigusr1_to_the_launcher_saves_the_run(clip_root, tmp_path):
+    path = write_options(tiny_options(clip_root, total_iter=500), tmp_path / 'tiny.yml')
+    environment = {**os.environ, 'PYTHON': sys.executable, 'DLVR_ROOT': str(tmp_path)}
+    with (tmp_path / 'run.log').open('w') as log:
+        command = ['bash', 'scripts/dist_train.sh', '2', str(path)]
+        launcher = subprocess.Popen(command, cwd=REPOSITORY, env=environment, stdout=log, stderr=log)
+    wait_for_text(tmp_path, r'iter: +2,')
+    launcher.send_signal(signal.SIGUSR1)
+    launcher.wait(TIMEOUT)
+    (state,) = (tmp_path / 'experiments/tiny/training_states').glob('*.state')
+    assert 2 <= int(state.stem) < 500
