@@ -108,7 +108,7 @@ def _write(source: Path | Evaluation, out: Path, options: ReportOptions) -> Repo
         path = f'{picture.path}.{options.image_format}'
         url = _embed(content, options) if options.embed else _save(partial, path, content)
         urls[picture.clip][picture.method].append(url)
-        num_bytes += len(content)
+        num_bytes += len(content) if options.embed else (partial / path).stat().st_size  # saving adds a stamp
 
     title = options.title or _title_of(source)
     data = collect_data(evaluation, [method.label for method in methods], urls, options.frame_rate, pairs)
