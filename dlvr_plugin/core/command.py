@@ -14,9 +14,9 @@ from dlvr_plugin.core.devices import LESS_MEMORY, is_out_of_memory
 from dlvr_plugin.core.errors import StopRequested, UserError
 from dlvr_plugin.core.names import shorten
 from dlvr_plugin.core.project_root import AROUND_PACKAGE
+from dlvr_plugin.core.workers import describe_dead_worker
 
 _INTERRUPTED = 130  # as shells have it for Ctrl-C
-_WORKER_DIED = 'DataLoader worker'
 _INSTALLED = ('site-packages', 'dist-packages')  # where pip installs; in Python's own path, behind its library
 
 
@@ -49,18 +49,15 @@ def exit_code_of(action: Callable[[], int | None]) -> int:
     try:
         return action() or 0
     except (UserError, OSError) as error:
-        _report(error)
+        report_error(error)
     except StopRequested as stop:
         return stop.exit_code
     except KeyboardInterrupt:
         get_root_logger().warning('Interrupted.')
         return _INTERRUPTED
     except Exception as error:
-        if isinstance(error, RuntimeError) and _WORKER_DIED in str(error):  # raised wherever the command is then
-            get_root_logger().error(
-                f'A process that reads data has died: {error} Most often the memory is short: lower num_worker_per_gpu '
-                'or batch_size_per_gpu. Training goes on with --auto_resume.'
-            )
+        if message := describe_dead_worker(error):  # PyTorch raises this error at any point of a command
+            get_root_logger().error(f'{message} Resume with --auto_resume.')
         elif is_out_of_memory(error):
             get_root_logger().error(f'Out of memory ({shorten(str(error), 200)}). {LESS_MEMORY}')
         else:
@@ -68,7 +65,7 @@ def exit_code_of(action: Callable[[], int | None]) -> int:
     return 1
 
 
-def _report(error: Exception) -> None:
+def report_error(error: Exception) -> None:
     """Log an error on one screen; with ``DLVR_TRACEBACK=1`` with where it was raised."""
     name = type(error).__name__
     # An error of a worker process carries the worker's traceback as text; its last part is the message.

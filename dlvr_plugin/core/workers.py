@@ -74,3 +74,13 @@ def _end_at_parents_signal(parent: int) -> None:
     while signal.sigwaitinfo({signal.SIGTERM}).si_pid != parent:
         pass
     os._exit(0)
+
+
+def describe_dead_worker(error: BaseException) -> str | None:
+    """Return a message with advice if an error reports the death of a data loader's worker, else None."""
+    if not isinstance(error, RuntimeError) or not str(error).startswith('DataLoader worker'):
+        return None
+    return (
+        f'A process that reads data has died: {str(error).strip().rstrip(".")}. It was probably out of memory: lower '
+        'num_worker_per_gpu or batch_size_per_gpu.'
+    )

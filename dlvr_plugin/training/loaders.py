@@ -11,7 +11,7 @@ from torch.utils.data import DataLoader
 
 from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.failed_sections import naming_sections
-from dlvr_plugin.core.workers import ignore_stop_signals
+from dlvr_plugin.core.workers import describe_dead_worker, ignore_stop_signals
 from dlvr_plugin.data.framework_sets import build_checked_dataset
 from dlvr_plugin.training.data_order import DataOrder, ResumableSampler, SeededDataset
 from dlvr_plugin.training.protocols import GivenOptions
@@ -60,7 +60,7 @@ def build_train_loader(
         world_size=opt['world_size'],
     )
     sampler = ResumableSampler(order, start_iter, total_iter)
-    loader = _build_loader(opt, SeededDataset(dataset, order), options, sampler)
+    loader = _build_loader(opt, SeededDataset(dataset, order), without_racing_thread(options), sampler)
     loader.worker_init_fn = partial(_start_worker, loader.worker_init_fn)
     get_root_logger().info(
         f'Training statistics:\n\tSamples: {len(dataset)}, {order.enlarge_ratio} times an epoch'
@@ -68,6 +68,15 @@ def build_train_loader(
         f'\n\tIterations: {order.iters_per_epoch} an epoch, {total_iter} in all, {start_iter} done'
     )
     return loader, order
+
+
+def without_racing_thread(options: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the options of a training set without ``prefetch_mode: cpu`` if the set has no workers.
+
+    The prefetching thread would read the samples itself, and reseed the random generators in the middle of a step.
+    """
+    is_racing = options.get('prefetch_mode') == 'cpu' and not options.get('num_worker_per_gpu')
+    return {**options, 'prefetch_mode': None} if is_racing else options
 
 
 def prefetch(
@@ -86,8 +95,8 @@ def describe_loader_error(error: Exception) -> str:
     text = str(error).rsplit(f'{name}: ', 1)[-1].strip()
     if isinstance(error, UserError):
         return text
-    if 'DataLoader worker' in text:
-        return f'{text.rstrip(".")}. It was probably out of memory: lower num_worker_per_gpu or batch_size_per_gpu.'
+    if message := describe_dead_worker(error):
+        return message
     return f'The data loader failed ({name}: {text.rstrip(".")}). Run dlvr data check on the option file.'
 
 

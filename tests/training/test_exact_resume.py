@@ -2,6 +2,7 @@
 
 import os
 import signal
+import threading
 from copy import deepcopy
 from pathlib import Path
 
@@ -10,6 +11,7 @@ import pytest
 from dlvr_plugin import train as train_command
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.evaluation import validation
+from dlvr_plugin.training import data_order
 from tests.conftest import make_clip, make_clips
 from tests.helpers import as_adversarial, as_host_model, tiny_options, video_test_set, write_options
 from tests.training.runs import assert_equal, everything, go_back_to
@@ -167,3 +169,14 @@ def test_recurrent_with_frozen_flow(tmp_path, monkeypatch, host_log, host_model)
         opt['train'].update(fix_flow=3, flow_lr_mul=0.5)
     opt['datasets']['train'].update(dataroot_lq=None, gt_size=144, batch_size_per_gpu=1)
     compare(opt, (2,), tmp_path, monkeypatch, total=5)
+
+
+def test_samples_are_not_seeded_in_a_thread_beside_the_step(clip_root, tmp_path, monkeypatch):
+    """Threads share the random generators, so a prefetching thread without workers would race with the step."""
+    monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
+    threads, seed_cpu = set(), data_order.seed_cpu
+    monkeypatch.setattr(data_order, 'seed_cpu', lambda *seed: (threads.add(threading.get_ident()), seed_cpu(*seed)))
+    opt = tiny_options(clip_root)
+    opt['datasets']['train'].update(prefetch_mode='cpu', num_worker_per_gpu=0)
+    run(opt, tmp_path)
+    assert threads == {threading.get_ident()}
