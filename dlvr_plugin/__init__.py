@@ -1,10 +1,10 @@
 """BasicSR plugin for learning the loss functions in a discriminative space.
 
 Importing it, before or after torch, makes ``basicsr`` importable and registers the plugin's archs, datasets, losses,
-metrics and models. It reads no file, downloads nothing and touches no device, and leaves the rest of BasicSR as it is:
-``host.apply()`` repairs that, and the plugin's commands call it.
+metrics and models. BasicSR's bugs are patched only when one of its scripts or a ``dlvr`` command starts a run, or when
+a program calls ``host.apply()``.
 
-That takes seconds, most of them torch's, so the command ``dlvr`` has it done when it has read its arguments.
+Registering takes seconds, mostly to import PyTorch, so the ``dlvr`` command parses its arguments first.
 """
 
 import dlvr_plugin.core.old_names  # noqa: F401  first: it concerns what is imported after it
@@ -12,11 +12,11 @@ from dlvr_plugin import host
 from dlvr_plugin.core.program import is_dlvr_command, let_threads_sleep
 from dlvr_plugin.core.telemetry import disable_telemetry
 from dlvr_plugin.core.version import __version__
-from dlvr_plugin.registration import register
+from dlvr_plugin.registration import is_basicsr_loading, register
 
 disable_telemetry()
 let_threads_sleep()
-if not is_dlvr_command():
+if not is_dlvr_command() and not is_basicsr_loading():
     register()
 
 __all__ = ['__version__', 'host', 'register']

@@ -16,7 +16,7 @@ find_python() {
 
 setup_env() {
   local stamp=.venv/installed wanted
-  wanted=$(cat setup.py dlvr_plugin/core/version.py | cksum)
+  wanted=$(cat setup.py dlvr_plugin/core/version.py dlvr_plugin/basicsr_scripts/import_hook.py | cksum)
   PYTHON=$PWD/.venv/bin/python
   if [ "$(cat "$stamp" 2>/dev/null)" = "$wanted" ]; then return; fi
   local python=$PYTHON
@@ -27,6 +27,8 @@ setup_env() {
   "$PYTHON" -m pip install --quiet --upgrade pip wheel
   "$PYTHON" scripts/install_basicsr.py
   "$PYTHON" -m pip install --quiet --editable '.[test]'
+  # BasicSR's own train.py and test.py then load the plugin.
+  "$PYTHON" -m dlvr_plugin.cli register
   echo "$wanted" >"$stamp"
 }
 

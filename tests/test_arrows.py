@@ -9,11 +9,11 @@ PACKAGE = Path(__file__).resolve().parents[1] / 'dlvr_plugin'
 # From the bottom up; a package imports itself and what stands in front of it.
 LAYERS = [
     'core', 'options', 'host', 'clips', 'archs', 'data', 'losses', 'metrics', 'models', 'restoration', 'evaluation',
-    'training', 'report', 'survey', 'sweep', 'registration', 'cli', 'train', 'test', '__init__',
+    'training', 'report', 'survey', 'sweep', 'basicsr_scripts', 'registration', 'cli', 'train', 'test', '__init__',
 ]  # fmt: skip
 BESIDE = [
-    {'options', 'host', 'clips'}, {'archs', 'data', 'losses', 'metrics'}, {'models', 'restoration'},
-    {'training', 'report'}, {'training', 'survey'}, {'survey', 'sweep'},
+    {'options', 'host', 'clips'}, {'archs', 'data', 'metrics'}, {'data', 'losses', 'metrics'},
+    {'models', 'restoration'}, {'training', 'report'}, {'training', 'survey'}, {'survey', 'sweep'},
 ]  # fmt: skip
 
 
@@ -34,7 +34,7 @@ def wrong_imports(package: Path) -> list[str]:
                 upwards = LAYERS.index(target) >= LAYERS.index(own)
                 beside = any({own, target} <= group for group in BESIDE)
                 repair = target == 'host' and (
-                    len(parts) > 2 or own not in ('registration', 'train', 'test', 'cli', '__init__')
+                    len(parts) > 2 or own not in ('basicsr_scripts', 'registration', 'train', 'test', 'cli', '__init__')
                 )
                 if upwards or beside or repair:
                     found.append(f'{path.relative_to(package.parent)}:{node.lineno} imports {module}')

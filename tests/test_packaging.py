@@ -29,7 +29,12 @@ def test_version_has_one_source():
 @pytest.fixture
 def checkout(tmp_path):
     """A checkout with an environment in the making."""
-    for name in ('setup.py', 'dlvr_plugin/core/version.py', 'scripts/setup_env.sh'):
+    for name in (
+        'setup.py',
+        'dlvr_plugin/core/version.py',
+        'dlvr_plugin/basicsr_scripts/import_hook.py',
+        'scripts/setup_env.sh',
+    ):
         target = tmp_path / name
         target.parent.mkdir(parents=True, exist_ok=True)
         target.write_text((REPOSITORY / name).read_text())
@@ -55,6 +60,7 @@ def test_environment_is_set_up_anew_where_the_package_changes(checkout):
         '-m pip install --quiet --upgrade pip wheel',
         'scripts/install_basicsr.py',
         '-m pip install --quiet --editable .[test]',
+        '-m dlvr_plugin.cli register',
     ]
     assert set_up(checkout) == installed
     assert set_up(checkout) == []

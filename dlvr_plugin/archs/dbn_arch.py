@@ -7,12 +7,12 @@ from typing import Annotated
 
 import torch
 import torch.nn.functional as F
-from basicsr.utils.registry import ARCH_REGISTRY
 from torch import Tensor, nn
 
 from dlvr_plugin.archs.frame_checks import check_frames, pad_sides
 from dlvr_plugin.archs.spec import ArchSpec
 from dlvr_plugin.core.declarations import CHANNELS, Range, check_arguments
+from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
 
 _NUM_FRAME = 5
 _MULTIPLE = 8  # features are halved three times
@@ -31,7 +31,7 @@ _BODY = (
 _ACROSS = {'U1': 'F2_3', 'U2': 'F1_2', 'U3': 'F0'}
 
 
-@ARCH_REGISTRY.register()
+@register_in(ARCH_REGISTRY)
 class DBN(nn.Module):
     """Deep video deblurring network, 15,305,291 parameters with its defaults.
 

@@ -9,18 +9,22 @@ N frames, B * T for whole windows               H, W size of the result
 Features have three levels, (N, C, h, w), (N, C, h / 2, w / 2) and (N, C, h / 4, w / 4).
 """
 
+from typing import TYPE_CHECKING
+
 import torch
 import torch.nn.functional as F
-from basicsr.archs.edvr_arch import EDVR
 from torch import Tensor
 
 from dlvr_plugin.archs.memory_format import in_fast_format
 from dlvr_plugin.archs.spec import WindowParts
 
+if TYPE_CHECKING:
+    from basicsr.archs.edvr_arch import EDVR
+
 _MOST_PIXELS = 2**16  # of features that are aligned at once where no gradient is computed, which then bounds the memory
 
 
-def extract_features(net: EDVR, frames: Tensor) -> tuple[Tensor, ...]:
+def extract_features(net: 'EDVR', frames: Tensor) -> tuple[Tensor, ...]:
     """Return the three levels of features of frames (N, C, h, w); with ``hr_in`` of their quarter size."""
     frames = in_fast_format(frames)
     level_1 = net.conv_1x1(net.predeblur(frames)) if net.with_predeblur else net.lrelu(net.conv_first(frames))
@@ -30,7 +34,7 @@ def extract_features(net: EDVR, frames: Tensor) -> tuple[Tensor, ...]:
     return level_1, level_2, level_3
 
 
-def restore_from_features(net: EDVR, features: tuple[Tensor, ...], windows: Tensor) -> Tensor:
+def restore_from_features(net: 'EDVR', features: tuple[Tensor, ...], windows: Tensor) -> Tensor:
     """Return the restored middle frames (B, 3, H, W).
 
     Args:
@@ -50,7 +54,7 @@ def restore_from_features(net: EDVR, features: tuple[Tensor, ...], windows: Tens
     return out + (base if net.hr_in else F.interpolate(base, scale_factor=4, mode='bilinear', align_corners=False))
 
 
-def _align(net: EDVR, features: tuple[Tensor, ...], num_frame: int) -> Tensor:
+def _align(net: 'EDVR', features: tuple[Tensor, ...], num_frame: int) -> Tensor:
     """Return the first level of features, each frame aligned with the middle one of its window."""
     num_frames = len(features[0])
     frames = torch.arange(num_frames, device=features[0].device).view(-1, num_frame)  # by window
@@ -67,7 +71,7 @@ def _align(net: EDVR, features: tuple[Tensor, ...], num_frame: int) -> Tensor:
     return torch.cat(parts) if len(parts) > 1 else parts[0]
 
 
-def forward(net: EDVR, windows: Tensor) -> Tensor:
+def forward(net: 'EDVR', windows: Tensor) -> Tensor:
     """Return what ``EDVR.forward`` does, (B, 3, H, W), for windows (B, T, 3, h, w), up to rounding.
 
     Raises:
@@ -78,4 +82,4 @@ def forward(net: EDVR, windows: Tensor) -> Tensor:
     return restore_from_features(net, extract_features(net, windows.flatten(0, 1)), windows)
 
 
-EDVR_PARTS = WindowParts(extract=extract_features, restore=restore_from_features)
+EDVR_PARTS = WindowParts(extract=extract_features, restore=restore_from_features, source='08608269a5ab6dc1')

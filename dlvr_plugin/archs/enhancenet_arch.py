@@ -7,20 +7,22 @@ from typing import Annotated
 
 import torch
 import torch.nn.functional as F
-from basicsr.archs.arch_util import ResidualBlockNoBN
-from basicsr.utils.registry import ARCH_REGISTRY
 from torch import Tensor, nn
 
 from dlvr_plugin.archs.frame_checks import check_frames
 from dlvr_plugin.archs.memory_format import in_fast_format
 from dlvr_plugin.archs.spec import ArchSpec
 from dlvr_plugin.archs.upsampling import TopLeftBicubic
+from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.declarations import BLOCKS, CHANNELS, check_arguments
+from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
+
+ResidualBlockNoBN = from_basicsr('archs.arch_util', 'ResidualBlockNoBN')
 
 _MEANS = (0.47614917, 0.45001204, 0.40904046)  # of the three channels of RGB, in the authors' program
 
 
-@ARCH_REGISTRY.register()
+@register_in(ARCH_REGISTRY)
 class EnhanceNet(nn.Module):
     """Feed-forward network of EnhanceNet, 852,867 parameters with its defaults.
 

@@ -8,7 +8,6 @@ from typing import Annotated, Literal, NamedTuple
 
 import torch
 import torch.nn.functional as F
-from basicsr.utils.registry import ARCH_REGISTRY
 from torch import Tensor, nn
 
 from dlvr_plugin.archs.frame_checks import check_frames, check_state
@@ -18,6 +17,7 @@ from dlvr_plugin.archs.spec import ArchSpec
 from dlvr_plugin.archs.upsampling import TopLeftBicubic, top_left_bilinear
 from dlvr_plugin.core.declarations import BLOCKS, CHANNELS, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
 from dlvr_plugin.core.warping import warp
 
 _SMALLEST = 8  # FNet halves frames three times
@@ -148,7 +148,7 @@ def _frame_upsampling(upscale: int, degradation: str) -> nn.Module:
     return nn.Upsample(scale_factor=upscale, mode='bilinear')
 
 
-@ARCH_REGISTRY.register()
+@register_in(ARCH_REGISTRY)
 class FRNet(nn.Module):
     """Generator of FRVSR and TecoGAN, 2,589,093 parameters with its defaults, 3,032,229 with 16 blocks.
 

@@ -8,7 +8,6 @@ from typing import Annotated, Literal, NamedTuple
 
 import torch
 import torch.nn.functional as F
-from basicsr.utils.registry import ARCH_REGISTRY
 from torch import Tensor, nn
 
 from dlvr_plugin.archs.frame_checks import check_frames, check_state
@@ -16,6 +15,7 @@ from dlvr_plugin.archs.memory_format import in_fast_format
 from dlvr_plugin.archs.recurrence import restore_by_steps
 from dlvr_plugin.archs.spec import ArchSpec
 from dlvr_plugin.core.declarations import BLOCKS, CHANNELS, check_arguments
+from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
 
 
 class RRNState(NamedTuple):
@@ -40,7 +40,7 @@ class _ResidualBlock(nn.Module):
         return features + self.conv2(F.relu(self.conv1(features)))
 
 
-@ARCH_REGISTRY.register()
+@register_in(ARCH_REGISTRY)
 class RRN(nn.Module):
     """Recurrent residual network without the restored frame before, 474,288 parameters with its defaults.
 

@@ -6,12 +6,12 @@ from pathlib import Path
 from typing import Any
 
 import torch.nn.functional as F
-from basicsr.utils.registry import ARCH_REGISTRY
 from torch import Tensor, nn
 
 from dlvr_plugin.archs.spec import ArchSpec, NetworkSpec
 from dlvr_plugin.core.checkpoints import key_to_restore_with, read_checkpoint, weights_in
 from dlvr_plugin.core.errors import CheckpointError
+from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
 
 _EXAMPLE = 'network_g:\n  type: EDVR\n  num_feat: 64'
 _LUMA = (0.299, 0.587, 0.114)  # BT.601
@@ -30,7 +30,7 @@ def _of_file(name: str) -> Callable[[Mapping[str, Any]], int]:
     return find
 
 
-@ARCH_REGISTRY.register()
+@register_in(ARCH_REGISTRY)
 class SpandrelNet(nn.Module):
     """A network of single images that spandrel finds by a file of weights: SPAN, DAT, ESRGAN and others.
 

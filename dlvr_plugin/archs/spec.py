@@ -11,13 +11,14 @@ For a class that belongs to somebody else, ``register_spec`` says it from outsid
 
 import inspect
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Literal, NamedTuple, TypeVar
 
-from basicsr.utils.registry import ARCH_REGISTRY
 from torch import Tensor, nn
 
+from dlvr_plugin.core.basicsr_api import hash_source
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
+from dlvr_plugin.core.registries import ARCH_REGISTRY
 
 Takes = Literal['frame', 'window', 'clip']
 Gives = Literal['frame', 'clip']
@@ -34,10 +35,12 @@ class WindowParts(NamedTuple):
         extract: Takes the network and frames (N, C, h, w), and returns their features, tensors (N, ...).
         restore: Takes the network, the features of the frames of windows, tensors (B * T, ...), and the windows
             (B, T, C, h, w), and returns what the network gives for them, (B, C, H, W).
+        source: Hash of the ``forward`` that the parts reproduce, if the network is defined in another package.
     """
 
     extract: Callable[[Any, Tensor], tuple[Tensor, ...]]
     restore: Callable[[Any, tuple[Tensor, ...], Tensor], Tensor]
+    source: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -217,6 +220,15 @@ class NetworkSpec:
 
 
 _SPECS: dict[type[nn.Module], ArchSpec] = {}
+SPECS_BY_NAME: dict[str, ArchSpec] = {}
+"""Specs of BasicSR's archs, by module and class name."""
+
+
+def _registered_spec(arch: type[nn.Module]) -> ArchSpec | None:
+    spec = _SPECS.get(arch) or SPECS_BY_NAME.get(f'{arch.__module__}.{arch.__name__}')
+    if spec is not None and spec.parts is not None and spec.parts.source not in (None, hash_source(arch.forward)):
+        return replace(spec, parts=None)  # a fork has changed the computation that the parts reproduce
+    return spec
 
 
 def register_spec(spec: ArchSpec) -> Callable[[_Arch], _Arch]:
@@ -227,7 +239,7 @@ def register_spec(spec: ArchSpec) -> Callable[[_Arch], _Arch]:
     """
 
     def register(arch: _Arch) -> _Arch:
-        if arch in _SPECS:
+        if _registered_spec(arch) is not None:
             raise InvalidValueError(f'{arch.__name__} has an ArchSpec already.')
         _SPECS[arch] = spec
         return arch
@@ -254,7 +266,7 @@ def spec_of(network: Mapping[str, Any] | None) -> NetworkSpec | None:
     arch = find_arch((network or {}).get('type'))
     if network is None or arch is None:
         return None
-    spec = _SPECS.get(arch, getattr(arch, 'spec', None))
+    spec = _registered_spec(arch) or getattr(arch, 'spec', None)
     if spec is None:
         return None
     if not isinstance(spec, ArchSpec):

@@ -7,7 +7,6 @@ from typing import Annotated, NamedTuple
 
 import torch
 import torch.nn.functional as F
-from basicsr.utils.registry import ARCH_REGISTRY
 from torch import Tensor, nn
 
 from dlvr_plugin.archs.frame_checks import check_frames, check_state
@@ -15,6 +14,7 @@ from dlvr_plugin.archs.recurrence import restore_by_steps
 from dlvr_plugin.archs.spec import ArchSpec
 from dlvr_plugin.core.declarations import BLOCKS, CHANNELS, NOT_NEGATIVE, check_arguments
 from dlvr_plugin.core.lucas_kanade import estimate_flow
+from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
 from dlvr_plugin.core.warping import warp
 
 _PLANES = (1, 2)  # channels of luma and of chroma
@@ -48,7 +48,7 @@ class _ResidualBlock(nn.Module):
         return features + self.conv2(F.relu_(self.conv1(features)) - F.relu(self.conv1.bias).view(-1, 1, 1))
 
 
-@ARCH_REGISTRY.register()
+@register_in(ARCH_REGISTRY)
 class SteadyNet(nn.Module):
     """Small recurrent generator (x4) for RGB frames of any size; that of the models in the package.
 

@@ -6,7 +6,6 @@ Shape legend: B batch, T frames of a clip, C channels, H, W size of a frame, h =
 from typing import Annotated, NamedTuple
 
 import torch
-from basicsr.utils.registry import ARCH_REGISTRY
 from torch import Tensor, nn
 
 from dlvr_plugin.archs.filter_adaptive_conv import filter_adaptive_conv
@@ -14,6 +13,7 @@ from dlvr_plugin.archs.frame_checks import check_frames, check_state, pad_sides
 from dlvr_plugin.archs.recurrence import restore_by_steps
 from dlvr_plugin.archs.spec import ArchSpec
 from dlvr_plugin.core.declarations import CHANNELS, check_arguments
+from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
 
 _MULTIPLE = 4  # features are halved twice
 _FILTER_SIZE = 5
@@ -65,7 +65,7 @@ def _kernel_prediction(num_in_ch: int, num_feat: int) -> nn.Sequential:
     )
 
 
-@ARCH_REGISTRY.register()
+@register_in(ARCH_REGISTRY)
 class STFAN(nn.Module):
     """Spatio-temporal filter adaptive network for video deblurring, 5,372,547 parameters with its defaults.
 

@@ -7,7 +7,6 @@ from typing import Annotated, Literal, NamedTuple
 
 import torch
 import torch.nn.functional as F
-from basicsr.utils.registry import ARCH_REGISTRY
 from torch import Tensor, nn
 
 from dlvr_plugin.archs.frame_checks import check_frames, check_state, pad_sides
@@ -16,6 +15,7 @@ from dlvr_plugin.archs.recurrence import restore_by_steps
 from dlvr_plugin.archs.spec import ArchSpec
 from dlvr_plugin.core.declarations import BLOCKS, CHANNELS, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
 
 _RADIUS = 2  # frames on each side of the one to restore
 _NUM_FRAME = 2 * _RADIUS + 1
@@ -107,7 +107,7 @@ class _Decoder(nn.Module):
         return self.m2(features), self.f(features)
 
 
-@ARCH_REGISTRY.register()
+@register_in(ARCH_REGISTRY)
 class STRCNN(nn.Module):
     """Spatio-temporal recurrent network with dynamic temporal blending (OVD), 926,084 parameters with its defaults.
 

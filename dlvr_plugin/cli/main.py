@@ -76,7 +76,7 @@ def parse(argv: Sequence[str] | None = None) -> argparse.Namespace:
     for group, (what, names) in _GROUPS.items():
         in_group = commands.add_parser(group, help=what).add_subparsers(metavar='COMMAND')
         _add_commands(in_group, names, f'{group}_')
-    _add_commands(commands, 'convert blend export')
+    _add_commands(commands, 'convert blend export register')
     words = sys.argv[1:] if argv is None else list(argv)
     args = parser.parse_command(words)
     args.words = words[1:]
@@ -92,9 +92,19 @@ def _add_commands(commands: Any, names: str, group: str = '') -> None:
 
 
 def _run(args: argparse.Namespace) -> int:
+    if not getattr(args, 'needs_basicsr', True):
+        return int(importlib.import_module(args.module).run(args))
     from dlvr_plugin.registration import register
 
     register()
+    from dlvr_plugin.core.registries import HAS_REGISTRIES
+
+    if not HAS_REGISTRIES:
+        sys.stderr.write(
+            'ERROR: dlvr requires a BasicSR with registries, but basicsr.utils.registry cannot be imported. Install '
+            'basicsr==1.4.2. Forks without registries can import the losses from dlvr_plugin.losses.\n'
+        )
+        return 1
     from basicsr.utils import get_root_logger
 
     from dlvr_plugin.core.command import exit_code_of

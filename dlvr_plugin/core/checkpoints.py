@@ -16,10 +16,10 @@ from pathlib import Path
 from typing import Any, BinaryIO
 
 import torch
-from basicsr.utils import get_root_logger
 from safetensors import SafetensorError, safe_open
 from torch import Tensor, nn
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.checkpoint_archive import check_archive
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.files import write_atomic
@@ -171,7 +171,7 @@ def key_to_restore_with(content: Mapping[str, Any], path: str | Path) -> str | N
     """
     keys = [key for key in _KEYS_OF_WEIGHTS if isinstance(content.get(key), Mapping)]
     if keys[:2] == ['params_ema', 'params']:
-        get_root_logger().info(f'{path}: the averaged weights, params_ema, are taken, not params, the last ones.')
+        get_logger().info(f'{path}: the averaged weights, params_ema, are taken, not params, the last ones.')
     if len(content) == 1 and all(isinstance(value, Mapping) for value in content.values()):
         keys = list(content)  # the only key, whatever its name, such as 'generator'
     is_plain = all(isinstance(value, Tensor) for value in content.values())
@@ -189,7 +189,7 @@ def weights_in(content: Mapping[str, Any], path: str | Path, param_key: str | No
         found = content['params']
     elif param_key is not None:
         if param_key not in content and 'params' in content:
-            get_root_logger().info(f'Loading: {param_key} does not exist in {path}, use params.')
+            get_logger().info(f'Loading: {param_key} does not exist in {path}, use params.')
             param_key = 'params'
         if param_key in content:
             found = content[param_key]

@@ -13,8 +13,8 @@ import torchvision
 from basicsr.utils import get_root_logger
 from basicsr.utils.dist_util import get_dist_info
 from basicsr.utils.options import dict2str
-from basicsr.version import __version__ as basicsr_version
 
+from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.version import __version__
 
 
@@ -27,6 +27,7 @@ def log_start(opt: Mapping[str, Any]) -> None:
     if get_dist_info()[0] == 0:
         logger.setLevel(logging.DEBUG)
         logger.addHandler(_Kept())
+    basicsr_version = getattr(from_basicsr('version'), '__version__', 'of unknown version')
     logger.info(
         f'{opt["name"]}: dlvr_plugin {__version__}, BasicSR {basicsr_version}, PyTorch {torch.__version__}, '
         f'torchvision {torchvision.__version__}, Python {sys.version.split()[0]}'

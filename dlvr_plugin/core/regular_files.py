@@ -93,7 +93,9 @@ def read_lines(path: str | Path) -> list[str]:
 def read_list(path: str | Path) -> dict[int, str]:
     """Return the non-empty lines of a meta file by number, with one space between columns and none in shapes."""
     lines = enumerate(read_lines(path), start=1)
-    return {number: _IN_SHAPE.sub(',', ' '.join(line.split())) for number, line in lines if line.strip()}
+    # Only lines that contain a shape have columns. Other lines can be file names with spaces.
+    tidy = ((number, ' '.join(line.split()) if _IN_SHAPE.search(line) else line.strip()) for number, line in lines)
+    return {number: _IN_SHAPE.sub(',', line) for number, line in tidy if line}
 
 
 def read_json(path: str | Path) -> Any:

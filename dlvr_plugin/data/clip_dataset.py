@@ -10,13 +10,13 @@ from typing import Any, ClassVar
 
 import numpy as np
 import torch
-from basicsr.utils.registry import DATASET_REGISTRY
 from torch import Tensor
 from torch.utils.data import Dataset
 
 from dlvr_plugin.clips.clip_store import Clip, ClipStore, check_pair, missing_frames, read_meta_info
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.names import nearest
+from dlvr_plugin.core.registries import DATASET_REGISTRY, register_in
 from dlvr_plugin.data.any_degradation import AnyDegradation, read_degradation
 from dlvr_plugin.data.augmentation import draw_walk, flip_and_transpose, permute_channels
 from dlvr_plugin.data.clip_dataset_options import ClipDatasetOptions
@@ -25,7 +25,7 @@ from dlvr_plugin.data.degradations import Degradation
 from dlvr_plugin.data.realistic import RealisticDegradation
 
 
-@DATASET_REGISTRY.register()
+@register_in(DATASET_REGISTRY)
 class ClipDataset(Dataset):
     """Samples ``lq`` (T, 3, h, w), ``gt`` (T, 3, H, W) and ``key``, RGB in [0, 1], for any training model.
 

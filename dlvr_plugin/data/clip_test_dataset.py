@@ -8,9 +8,7 @@ from dataclasses import dataclass, fields
 from typing import Annotated, Any, ClassVar, Literal
 
 import numpy as np
-from basicsr.data.data_util import generate_frame_indices
 from basicsr.utils import get_root_logger
-from basicsr.utils.registry import DATASET_REGISTRY
 from torch import Tensor
 from torch.utils.data import Dataset
 
@@ -18,7 +16,9 @@ from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.clips.recent_frames import RecentFrames
 from dlvr_plugin.core.declarations import Range, check_arguments
 from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.core.frame_windows import window_indices
 from dlvr_plugin.core.names import nearest
+from dlvr_plugin.core.registries import DATASET_REGISTRY, register_in
 from dlvr_plugin.data.crops import check_scale, crop_frames, to_float
 from dlvr_plugin.data.degradations import ComputedType, Degradation, degrade_images
 
@@ -82,7 +82,7 @@ class ClipTestOptions:
         return options
 
 
-@DATASET_REGISTRY.register()
+@register_in(DATASET_REGISTRY)
 class ClipTestDataset(Dataset):
     """Clips to restore and measure: a window around each frame in turn, or whole clips.
 
@@ -225,7 +225,7 @@ class ClipTestDataset(Dataset):
         return {**tensors, **sample}
 
     def _window(self, frame: int, length: int) -> list[int]:
-        return generate_frame_indices(frame, length, self.num_frame, padding=self.options.padding)
+        return window_indices(frame, length, self.num_frame, padding=self.options.padding)
 
     def _read(self, clip: str, lq_frames: list[int], gt_frames: list[int]) -> dict[str, Tensor]:
         """Read low-quality frames (T, 3, h, w) and, where there is any, ground truth (K, 3, H, W)."""

@@ -10,16 +10,25 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-from basicsr.data import reds_dataset
-from basicsr.utils import img_util
-from basicsr.utils.file_client import LmdbBackend
 
 from dlvr_plugin.clips.raw_records import RawRecord, is_raw
+from dlvr_plugin.core.basicsr_api import from_basicsr, is_missing
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.lmdb_file import RecordMap, prefetch
 from dlvr_plugin.core.regular_files import read_list
 from dlvr_plugin.core.replacing import replace_everywhere
 
+reds_dataset, img_util = from_basicsr('data.reds_dataset'), from_basicsr('utils.img_util')
+LmdbBackend = from_basicsr('utils.file_client', 'LmdbBackend')
+
+# Modules that a fork has added may read other kinds of text files.
+_READING_LISTS = (
+    'data_util',
+    *(
+        f'{name}_dataset'
+        for name in ('realesrgan', 'realesrgan_paired', 'reds', 'single_image', 'video_test', 'vimeo90k')
+    ),
+)
 _installed = False
 
 
@@ -28,9 +37,11 @@ def install() -> None:
     global _installed
     if not _installed:
         _installed = True
-        _read_where_records_lie()
-        _decode_raw_records()
-        _convert_crops_alone()
+        if not is_missing(LmdbBackend) and hasattr(img_util, 'imfrombytes'):
+            _read_where_records_lie()
+            _decode_raw_records()
+        if hasattr(reds_dataset, 'paired_random_crop'):
+            _convert_crops_alone()
         _read_edited_lists()
 
 
@@ -38,12 +49,12 @@ def _read_where_records_lie() -> None:
     host_init, host_get = LmdbBackend.__init__, LmdbBackend.get
 
     @functools.wraps(host_init)
-    def init(self: LmdbBackend, *args: Any, **kwargs: Any) -> None:
+    def init(self: Any, *args: Any, **kwargs: Any) -> None:
         host_init(self, *args, **kwargs)
         self.record_maps = {name: RecordMap(Path(env.path()) / 'data.mdb') for name, env in self._client.items()}
 
     @functools.wraps(host_get)
-    def get(self: LmdbBackend, filepath: Any, client_key: str) -> Any:
+    def get(self: Any, filepath: Any, client_key: str) -> Any:
         content = self.record_maps[client_key].get(str(filepath).encode())
         if content is None:
             content = host_get(self, filepath, client_key)
@@ -100,9 +111,9 @@ def _read_edited_lists() -> None:
             return open(path, mode, **kwargs)
         return io.StringIO(''.join(f'{line}\n' for line in read_list(path).values()))
 
-    for name in list(sys.modules):
-        if name.startswith('basicsr.data.'):
-            vars(sys.modules[name])['open'] = open_list
+    for name in _READING_LISTS:
+        if (module := sys.modules.get(f'basicsr.data.{name}')) is not None:
+            vars(module)['open'] = open_list
 
 
 def _as_list(images: Any) -> list[np.ndarray]:

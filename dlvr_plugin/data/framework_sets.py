@@ -9,11 +9,11 @@ from pathlib import Path
 from typing import Any
 
 from basicsr.data import build_dataset
-from basicsr.data.data_util import generate_frame_indices
 from basicsr.utils import scandir
 
 from dlvr_plugin.clips.clip_store import ClipStore, check_pair, read_meta_info
 from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.core.frame_windows import Padding, window_indices
 from dlvr_plugin.core.regular_files import check_regular
 
 _REDS_LENGTH = 100
@@ -110,10 +110,10 @@ def _check_pair_names(options: Mapping[str, Any]) -> None:
         )
 
 
-def _pads_beyond(length: int, num_frame: int, padding: str) -> bool:
+def _pads_beyond(length: int, num_frame: int, padding: Padding) -> bool:
     """Tell whether a window at an end of a clip has frames that the clip has not."""
     ends = {*range(min(length, num_frame)), *range(max(length - num_frame, 0), length)}
-    reached = {index for end in ends for index in generate_frame_indices(end, length, num_frame, padding)}
+    reached = {index for end in ends for index in window_indices(end, length, num_frame, padding)}
     return bool(reached) and (min(reached) < 0 or max(reached) >= length)
 
 

@@ -4,15 +4,17 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import numpy as np
-from basicsr.utils.matlab_functions import imresize
 
 from dlvr_plugin.clips.clip_reader import ClipReader
+from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.files import make_folder
 from dlvr_plugin.core.images import image_bytes
 from dlvr_plugin.core.outputs import check_not_input, write_outputs
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.metrics.consistency import scale_between
+
+imresize = from_basicsr('utils.matlab_functions', 'imresize')
 
 
 def enlarge_clips(source: ClipReader, target: Path, *, scale: int = 4, clips: Sequence[str] | None = None) -> None:

@@ -11,11 +11,6 @@ from typing import Any, NamedTuple
 
 import torch.distributed as dist
 from basicsr.models.base_model import BaseModel
-from basicsr.models.realesrgan_model import RealESRGANModel
-from basicsr.models.realesrnet_model import RealESRNetModel
-from basicsr.models.sr_model import SRModel
-from basicsr.models.video_base_model import VideoBaseModel
-from basicsr.models.video_recurrent_model import VideoRecurrentModel
 from basicsr.utils.dist_util import get_dist_info
 from torch import nn
 from torch.utils.data import DataLoader
@@ -27,6 +22,7 @@ from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.random_state import random_states_kept
 from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.evaluation.measuring import exact_convolutions, measure_clip, measure_frame
+from dlvr_plugin.evaluation.own_loops import has_stock_loop, keeps_own_loop, restore_with_own_loop
 from dlvr_plugin.evaluation.validation_metrics import check_clip_lengths, load_metrics
 from dlvr_plugin.evaluation.validation_pictures import ClipPictures
 from dlvr_plugin.evaluation.validation_results import Values, log_results
@@ -40,15 +36,12 @@ from dlvr_plugin.restoration.restored_frames import (
     share_samples,
 )
 
-# The loops of Real-ESRGAN are those of SRModel, without its degradations of the training.
-_FRAMEWORK_MODELS = (SRModel, VideoBaseModel, VideoRecurrentModel, RealESRGANModel, RealESRNetModel)
-_LOOPS = ('dist_validation', 'nondist_validation')
 _NUM_THREADS = min(4, os.cpu_count() or 1)
 _FEW_FRAMES = 2  # of a whole clip: one that counts, and the one before it
 
 
 def validate(
-    model: SRModel,
+    model: BaseModel,
     dataloader: DataLoader,
     current_iter: int | str,
     tb_logger: Any,
@@ -67,8 +60,9 @@ def validate(
     if isinstance(current_iter, int) and model.opt['is_train']:
         last = int(model.opt['train'].get('total_iter', current_iter))
         current_iter = min(current_iter, last)  # the framework numbers the validation after the last one higher
-    if not has_framework_loop(type(model)):
-        model.validation(dataloader, current_iter, tb_logger, save_img)
+    if keeps_own_loop(model, dataloader.dataset):
+        model.opt['val'].setdefault('suffix', None)  # optional in the plugin's files, but such loops index it
+        type(model).validation(model, dataloader, current_iter, tb_logger, save_img)
         return
     with _training_unchanged(model):
         run = _Run(model, dataloader.dataset, current_iter, save_img, stop_request or StopRequest())
@@ -79,28 +73,22 @@ def validate(
                 pictures.log(tb_logger, current_iter)
 
 
-def try_validation(model: SRModel, dataloader: DataLoader) -> None:
+def try_validation(model: BaseModel, dataloader: DataLoader) -> None:
     """Restore and measure one frame of a set as ``validate`` does; nothing is logged or kept.
 
-    Of whole clips the first frames are restored. Metrics of whole clips, and models with a loop of their own, are left
+    Of whole clips the first frames are restored. Metrics of whole clips, and models that keep their own loop, are left
     to the validation.
 
     Raises:
         DataError: As ``validate``.
     """
-    if has_framework_loop(type(model)):
+    if not keeps_own_loop(model, dataloader.dataset):
         with _training_unchanged(model):
             _Run(model, dataloader.dataset, 0, save_img=False, stop_request=StopRequest()).measure_one()
 
 
-def has_framework_loop(model: type[BaseModel]) -> bool:
-    """Tell whether models of a class validate by a loop of the framework that this module stands in for."""
-    known = {getattr(each, loop) for each in _FRAMEWORK_MODELS for loop in _LOOPS}
-    return all(getattr(model, loop) in known for loop in _LOOPS)
-
-
 @contextmanager
-def _training_unchanged(model: SRModel) -> Iterator[None]:
+def _training_unchanged(model: BaseModel) -> Iterator[None]:
     """Give the random generators and the modes of the model and its networks back as they were.
 
     Inside, G is without its wrap: that of DDP would wait for processes that have fewer samples.
@@ -130,13 +118,14 @@ class _Run:
     """One validation of one set."""
 
     def __init__(
-        self, model: SRModel, dataset: Any, current_iter: int | str, save_img: bool, stop_request: StopRequest
+        self, model: BaseModel, dataset: Any, current_iter: int | str, save_img: bool, stop_request: StopRequest
     ) -> None:
         self.model, self.dataset, self.current_iter, self.save_img = model, dataset, current_iter, save_img
         self.stop_request = stop_request
         self.opt, self.set_name = model.opt, dataset.opt['name']
         self.options = ValidationOptions.from_section(self.opt['val'])
         self.samples = list_frames(dataset)
+        self._run_sample = None if has_stock_loop(type(model)) else partial(restore_with_own_loop, model, dataset)
         self.lengths = {clip: length for clip, _, length in self.samples}
         check_clip_lengths(self.lengths, self.set_name, self.opt['val'])
         self.measurements = load_metrics(self.opt['val'])
@@ -198,7 +187,7 @@ class _Run:
         last: _Pair | None = None
         with ThreadPoolExecutor(1) as pool:
             for frame in restore_frames(
-                self.model, clips, [first, first + 1][: len(clips) - first], with_previous=False
+                self.model, clips, [first, first + 1][: len(clips) - first], with_previous=False, run=self._run_sample
             ):
                 last = self._pair(frame, last)
                 if last is not None and (last.restored.previous is not None or not self._is_temporal):
@@ -207,7 +196,9 @@ class _Run:
 
     def _restore(self, indices: list[int]) -> Iterator[RestoredFrame]:
         """Yield the frames of samples, until the run is asked to stop."""
-        for frame in restore_frames(self.model, self.dataset, indices, with_previous=self._is_temporal):
+        for frame in restore_frames(
+            self.model, self.dataset, indices, with_previous=self._is_temporal, run=self._run_sample
+        ):
             yield frame
             if self.stop_request.is_seen:
                 return

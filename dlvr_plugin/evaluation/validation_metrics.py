@@ -12,9 +12,9 @@ from functools import partial
 from typing import Any
 
 import numpy as np
-from basicsr.utils.registry import METRIC_REGISTRY
 
 from dlvr_plugin.core.errors import DataError, UserError
+from dlvr_plugin.core.registries import METRIC_REGISTRY
 from dlvr_plugin.evaluation.measuring import Measurement
 from dlvr_plugin.evaluation.protocol import Protocol, format_protocol
 from dlvr_plugin.metrics import METRICS, MetricSpec

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import torch
-from basicsr.models.sr_model import SRModel
+from basicsr.models.base_model import BaseModel
 from basicsr.utils import get_root_logger
 from torch import nn
 
@@ -26,7 +26,7 @@ _BEST = 'best'  # in the file name, where another checkpoint has its iteration
 
 
 def log_results(
-    model: SRModel,
+    model: BaseModel,
     set_name: str,
     lengths: Mapping[str, int],
     measurements: Mapping[str, Measurement],
@@ -98,7 +98,7 @@ def _say_left_out(set_name: str, values: Values, means: Mapping[str, float]) -> 
         )
 
 
-def _update_best(model: SRModel, set_name: str, means: Mapping[str, float], current_iter: int | str) -> None:
+def _update_best(model: BaseModel, set_name: str, means: Mapping[str, float], current_iter: int | str) -> None:
     if not hasattr(model, 'best_metric_results'):
         model.best_metric_results = {}
     record = model.best_metric_results.setdefault(set_name, {})
@@ -106,7 +106,9 @@ def _update_best(model: SRModel, set_name: str, means: Mapping[str, float], curr
         if name not in record or math.isinf(record[name]['val']):  # 0.2.0 took one equal frame for the best of all
             better = direction_of(model.opt['val']['metrics'][name])
             record[name] = {'better': better, 'val': -math.inf if better == 'higher' else math.inf, 'iter': -1}
-        model._update_best_metric_result(set_name, name, mean, current_iter)
+        best = record[name]
+        if mean >= best['val'] if best['better'] == 'higher' else mean <= best['val']:
+            best.update(val=mean, iter=current_iter)
 
 
 def _format_means(
@@ -126,7 +128,9 @@ def _format_means(
     return text
 
 
-def _keep_best(model: SRModel, set_name: str, means: Mapping[str, float], wanted: str, current_iter: int | str) -> None:
+def _keep_best(
+    model: BaseModel, set_name: str, means: Mapping[str, float], wanted: str, current_iter: int | str
+) -> None:
     """Save G where the metric of ``keep_best`` is better than ever, over all runs of the experiment."""
     wanted_set, _, name = wanted.rpartition('/')
     first_set = next(each['name'] for phase, each in model.opt['datasets'].items() if phase.startswith('val'))

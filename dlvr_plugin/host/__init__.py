@@ -1,13 +1,8 @@
-"""Repairs of BasicSR 1.4.2, one defect each, and nothing else.
+"""Patches for BasicSR 1.4.2, one per bug.
 
-``repair_imports`` makes BasicSR importable; ``import dlvr_plugin`` does that alone. ``apply`` makes it right on CPUs,
-in several processes, on damaged files and after a stop; the plugin's commands call it, and so do BasicSR's own training
-and test.
+``repair_imports`` makes BasicSR importable, and runs when the plugin is imported. ``apply`` fixes bugs that affect
+CPUs, distributed runs, corrupt files and resuming. It runs when a ``dlvr`` command or a BasicSR script starts.
 """
-
-import functools
-from collections.abc import Callable
-from typing import Any
 
 from dlvr_plugin.host import imports
 from dlvr_plugin.host.repair import Repair
@@ -16,6 +11,11 @@ from dlvr_plugin.host.repair import Repair
 def repair_imports() -> None:
     """Make ``import basicsr`` work, if it does not."""
     imports.provide_moved_module()
+
+
+def restore_moved_names() -> None:
+    """Make projects that were written for BasicSR 1.3 importable. This imports BasicSR."""
+    imports.provide_moved_functions()
 
 
 def repairs() -> tuple[Repair, ...]:
@@ -36,23 +36,4 @@ def apply() -> list[Repair]:
     return [repair for repair in repairs() if repair.apply()]
 
 
-def repair_in_pipelines() -> None:
-    """Let BasicSR's own training and test call ``apply`` when they begin; a second call changes nothing."""
-    from basicsr import test, train
-
-    for module, name in ((train, 'train_pipeline'), (test, 'test_pipeline')):
-        pipeline = getattr(module, name)
-        if not hasattr(pipeline, '__wrapped__'):
-            setattr(module, name, _repaired_first(pipeline))
-
-
-def _repaired_first(pipeline: Callable[..., None]) -> Callable[..., None]:
-    @functools.wraps(pipeline)
-    def run(*args: Any, **kwargs: Any) -> None:
-        apply()
-        pipeline(*args, **kwargs)
-
-    return run
-
-
-__all__ = ['Repair', 'apply', 'repair_imports', 'repair_in_pipelines', 'repairs']
+__all__ = ['Repair', 'apply', 'repair_imports', 'repairs', 'restore_moved_names']

@@ -7,17 +7,19 @@ import cv2
 import lmdb
 import numpy as np
 import torch
-from basicsr.data import data_util, reds_dataset
-from basicsr.data.prefetch_dataloader import PrefetchGenerator
-from basicsr.utils import FileClient, img_util
-from basicsr.utils.file_client import LmdbBackend
 
+from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.images import decode_image
 from dlvr_plugin.core.lmdb_file import find_cut
 from dlvr_plugin.core.regular_files import check_regular
 from dlvr_plugin.core.replacing import replace_everywhere
 from dlvr_plugin.host.repair import Function, mends
+
+data_util, reds_dataset = from_basicsr('data.data_util'), from_basicsr('data.reds_dataset')
+PrefetchGenerator = from_basicsr('data.prefetch_dataloader', 'PrefetchGenerator')
+FileClient, LmdbBackend = (from_basicsr('utils.file_client', name) for name in ('FileClient', 'LmdbBackend'))
+img_util = from_basicsr('utils.img_util')
 
 
 class SourcedBytes(bytes):
@@ -30,7 +32,7 @@ class SourcedBytes(bytes):
     'a missing LMDB key or an empty file becomes None or no bytes, without a name',
     (FileClient, 'get', '699abf60eca3d966'),
 )
-def _name_source(host_get: Function, self: FileClient, filepath: Any, client_key: str = 'default') -> Any:
+def _name_source(host_get: Function, self: Any, filepath: Any, client_key: str = 'default') -> Any:
     source = str(filepath)
     if self.backend == 'lmdb':
         folder = dict(zip(self.client._client, self.client.db_paths, strict=True))[client_key]
@@ -53,7 +55,7 @@ def _name_source(host_get: Function, self: FileClient, filepath: Any, client_key
 
 
 @mends('reading an LMDB that was cut off kills the process', (LmdbBackend, '__init__', 'f6528f3e83539f88'))
-def _refuse_cut_off(host_init: Function, self: LmdbBackend, *args: Any, **kwargs: Any) -> None:
+def _refuse_cut_off(host_init: Function, self: Any, *args: Any, **kwargs: Any) -> None:
     paths = args[0] if args else kwargs['db_paths']
     for root in paths if isinstance(paths, list) else [paths]:
         check_regular(Path(root) / 'data.mdb')
@@ -127,7 +129,7 @@ def _check_all_sizes(
     'with prefetch_mode cpu the reading thread dies of an error and training waits for ever',
     (PrefetchGenerator, 'run', 'faae2c8597aa922a'),
 )
-def _hand_error_over(host_run: Function, self: PrefetchGenerator) -> None:
+def _hand_error_over(host_run: Function, self: Any) -> None:
     self.error = None
     try:
         host_run(self)
@@ -140,7 +142,7 @@ def _hand_error_over(host_run: Function, self: PrefetchGenerator) -> None:
     'with prefetch_mode cpu the error of the reading thread is lost',
     (PrefetchGenerator, '__next__', 'aca1781714747df5'),
 )
-def _raise_error(host_next: Function, self: PrefetchGenerator) -> Any:
+def _raise_error(host_next: Function, self: Any) -> Any:
     try:
         return host_next(self)
     except StopIteration:

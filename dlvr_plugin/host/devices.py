@@ -7,15 +7,17 @@ from typing import Any
 import torch
 import torch.distributed as dist
 from basicsr.models.base_model import BaseModel
-from basicsr.models.video_base_model import VideoBaseModel
-from basicsr.models.video_recurrent_model import VideoRecurrentModel
 from basicsr.utils import dist_util
 from torch import nn
 from torch.nn.parallel import DistributedDataParallel
 from torch.utils.data import DataLoader
 
+from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.host.repair import Function, Repair, mends
+
+VideoBaseModel = from_basicsr('models.video_base_model', 'VideoBaseModel')
+VideoRecurrentModel = from_basicsr('models.video_recurrent_model', 'VideoRecurrentModel')
 
 
 def init_dist_pytorch(backend: str = 'nccl', **kwargs: Any) -> None:

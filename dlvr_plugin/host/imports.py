@@ -1,4 +1,4 @@
-"""Make ``import basicsr`` work with the installed torchvision.
+"""Provides names that have moved, so that BasicSR and the projects built on it still import.
 
 ``basicsr.data.degradations`` imports a module that torchvision 0.17 removed.
 """
@@ -7,15 +7,31 @@ import importlib.util
 import sys
 from types import ModuleType
 
+from dlvr_plugin.core.basicsr_api import from_basicsr, is_missing
+
+_COLOR_FUNCTIONS = ('bgr2ycbcr', 'rgb2ycbcr', 'ycbcr2bgr', 'ycbcr2rgb')
 _MOVED_MODULE = 'torchvision.transforms.functional_tensor'
 
 
 def provide_moved_module() -> None:
     """Provide the module that is gone, with the one function that BasicSR takes from it."""
-    if _MOVED_MODULE in sys.modules or importlib.util.find_spec(_MOVED_MODULE) is not None:
+    if _MOVED_MODULE in sys.modules or importlib.util.find_spec('torchvision') is None:
+        return
+    if importlib.util.find_spec(_MOVED_MODULE) is not None:
         return
     from torchvision.transforms.functional import rgb_to_grayscale
 
     module = ModuleType(_MOVED_MODULE, 'Stands in for the module that torchvision 0.17 removed.')
     module.rgb_to_grayscale = rgb_to_grayscale  # type: ignore[attr-defined]
     sys.modules[_MOVED_MODULE] = module
+
+
+def provide_moved_functions() -> None:
+    """Provide the color conversions in ``matlab_functions``, from which BasicSR 1.4 moved them.
+
+    HAT and other projects written for BasicSR 1.3 import them from there, and installing the plugin upgrades BasicSR.
+    """
+    old, new = from_basicsr('utils.matlab_functions'), from_basicsr('utils.color_util')
+    for name in _COLOR_FUNCTIONS:
+        if not is_missing(old) and not hasattr(old, name) and hasattr(new, name):
+            setattr(old, name, getattr(new, name))

@@ -1,15 +1,19 @@
 """Numbers that BasicSR gets wrong: moving averages without buffers, deformable convolutions that crash."""
 
+from typing import Any
+
 import torch
-from basicsr.archs.arch_util import DCNv2Pack
 from basicsr.models.base_model import BaseModel
 from torch import Tensor
 
+from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.deformable_conv import modulated_deform_conv
 from dlvr_plugin.host.repair import Function, Repair, mends
 
+DCNv2Pack = from_basicsr('archs.arch_util', 'DCNv2Pack')
 
-def forward_dcn(self: DCNv2Pack, x: Tensor, feat: Tensor) -> Tensor:
+
+def forward_dcn(self: Any, x: Tensor, feat: Tensor) -> Tensor:
     """Align features (B, C, H, W) with offsets from others of that shape.
 
     In training, a buffer ``largest_offset``, where somebody has set one, keeps the largest mean of absolute offsets,

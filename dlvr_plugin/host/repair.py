@@ -1,12 +1,13 @@
 """One repair of one defect of BasicSR."""
 
 import functools
-import hashlib
 import inspect
 import warnings
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
+
+from dlvr_plugin.core.basicsr_api import hash_source, is_missing
 
 Function = Callable[..., Any]
 
@@ -29,7 +30,9 @@ class Repair:
 
         Warns where it is another one: then nobody knows whether it has the defect.
         """
-        function = getattr(self.owner, self.name)
+        function = getattr(self.owner, self.name, None)
+        if function is None or is_missing(self.owner):  # a fork has deleted it
+            return False
         if self.defect in getattr(function, _MARK, ()):
             return False
         if hash_source(function) != self.source:
@@ -71,15 +74,3 @@ def mends(
         return tuple(Repair(defect, *place, build, install) for place in places)
 
     return repairs_by
-
-
-def hash_source(function: Function) -> str:
-    """Return the first 16 digits of the SHA-256 of a function's source, empty where it has none.
-
-    Of a function that is wrapped, the source is that of the innermost one.
-    """
-    try:
-        source = inspect.getsource(function)
-    except (OSError, TypeError):
-        return ''
-    return hashlib.sha256(source.encode()).hexdigest()[:16]

@@ -3,13 +3,14 @@
 from collections.abc import Callable
 from typing import Any
 
-from basicsr import train
-from basicsr.models.edvr_model import EDVRModel
-from basicsr.models.video_recurrent_gan_model import VideoRecurrentGANModel
-from basicsr.models.video_recurrent_model import VideoRecurrentModel
-
+from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.training_states import load_resume_state
 from dlvr_plugin.host.repair import Repair
+
+train = from_basicsr('train')
+EDVRModel = from_basicsr('models.edvr_model', 'EDVRModel')
+VideoRecurrentGANModel = from_basicsr('models.video_recurrent_gan_model', 'VideoRecurrentGANModel')
+VideoRecurrentModel = from_basicsr('models.video_recurrent_model', 'VideoRecurrentModel')
 
 
 def _keep_frozen(last_iter: str, is_frozen: Callable[[str], bool]) -> Callable[[Callable[..., Any]], Any]:

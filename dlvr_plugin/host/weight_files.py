@@ -8,18 +8,21 @@ from types import SimpleNamespace
 from typing import Any
 
 import torchvision
-from basicsr.archs import vgg_arch
-from basicsr.archs.basicvsr_arch import EDVRFeatureExtractor
-from basicsr.archs.dfdnet_arch import DFDNet
-from basicsr.archs.spynet_arch import SpyNet
-from basicsr.archs.tof_arch import SPyNetTOF
-from basicsr.archs.vgg_arch import VGGFeatureExtractor
 from basicsr.utils import get_root_logger
 from torch import nn
 
+from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.checkpoints import check_weights, read_checkpoint, read_weights
 from dlvr_plugin.core.published_weights import NamedWeights, load_weights, read_file, read_published
 from dlvr_plugin.host.repair import Function, mends
+
+EDVRFeatureExtractor = from_basicsr('archs.basicvsr_arch', 'EDVRFeatureExtractor')
+DFDNet = from_basicsr('archs.dfdnet_arch', 'DFDNet')
+SpyNet = from_basicsr('archs.spynet_arch', 'SpyNet')
+SPyNetTOF = from_basicsr('archs.tof_arch', 'SPyNetTOF')
+VGGFeatureExtractor = from_basicsr('archs.vgg_arch', 'VGGFeatureExtractor')
+
+vgg_arch = from_basicsr('archs.vgg_arch')
 
 _SET_AFTER_LOADING = ('mean', 'std')  # buffers of SpyNet
 
@@ -51,7 +54,7 @@ def _look_at_dictionary(host_init: Function, self: nn.Module, *args: Any, **kwar
     'the VGG of the perceptual loss loads whatever lies in the cache, and runs it',
     (VGGFeatureExtractor, '__init__', 'f6afd3078e613de9'),
 )
-def _load_vgg_by_reader(host_init: Function, self: VGGFeatureExtractor, *args: Any, **kwargs: Any) -> None:
+def _load_vgg_by_reader(host_init: Function, self: nn.Module, *args: Any, **kwargs: Any) -> None:
     bound = inspect.signature(host_init).bind(self, *args, **kwargs)
     bound.apply_defaults()
     with _vgg_from_reader(bound.arguments['vgg_type']):

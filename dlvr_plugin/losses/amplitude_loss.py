@@ -4,16 +4,16 @@ from typing import Annotated
 
 import torch
 import torch.nn.functional as F
-from basicsr.utils.registry import LOSS_REGISTRY
 from torch import Tensor, nn
 
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.registries import LOSS_REGISTRY, register_in
 
 _PATCH = 32  # pixels of a side; patches overlap by half
 
 
-@LOSS_REGISTRY.register()
+@register_in(LOSS_REGISTRY)
 class AmplitudeLoss(nn.Module):
     """For ``pixel_opt``: the mean squared error of pixels, plus that of the Fourier amplitudes of grey 32x32 patches.
 

@@ -5,13 +5,13 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Any
 
-from basicsr.utils import get_root_logger
-from basicsr.utils.registry import ARCH_REGISTRY, LOSS_REGISTRY
 from torch import Tensor, nn
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.checkpoints import load_weights
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, FieldsOf, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.registries import ARCH_REGISTRY, LOSS_REGISTRY, register_in
 from dlvr_plugin.losses.feature_matching import FeatureMatching, total_loss
 from dlvr_plugin.losses.random_shift import shift_at_random
 
@@ -19,7 +19,7 @@ _BUNDLED_T = Path(__file__).with_name('bundled_t.safetensors')
 _BUNDLED_NETWORK = {'type': 'LossNetT', 'num_feat_classifier': 64}
 
 
-@LOSS_REGISTRY.register()
+@register_in(LOSS_REGISTRY)
 class DiscriminativeSpaceLoss(nn.Module):
     """Content and relation matching for ``perceptual_opt`` of any model, with a frozen, trained T.
 
@@ -55,6 +55,8 @@ class DiscriminativeSpaceLoss(nn.Module):
         if path is None and network_t:
             raise InvalidValueError('network_t describes the T of a file. Set path, too, or leave network_t out.')
         arguments = dict(_BUNDLED_NETWORK if path is None else network_t or {'type': 'LossNetT'})
+        import dlvr_plugin.archs  # noqa: F401  registers LossNetT where the plugin as a whole is not registered
+
         self.net_t = ARCH_REGISTRY.get(arguments.pop('type'))(**arguments)
         load_weights(self.net_t, _BUNDLED_T if path is None else path, param_key=param_key)
         self.net_t.requires_grad_(False).eval()
@@ -91,7 +93,7 @@ class DiscriminativeSpaceLoss(nn.Module):
 
     def _say_no_window(self, num_frame: int) -> None:
         if not self.said_no_window:
-            get_root_logger().info(
+            get_logger().info(
                 f'DiscriminativeSpaceLoss: no relation loss, because the model compares {num_frame} frame(s) at once '
                 f'and a window has {2 * self.matching.radius + 1}.'
             )

@@ -3,11 +3,11 @@
 from typing import Annotated, Any, Literal
 
 import torch.nn.functional as F
-from basicsr.losses.loss_util import weight_reduce_loss
-from basicsr.utils.registry import LOSS_REGISTRY
 from torch import Tensor, nn
 
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, Range, check_arguments
+from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.registries import LOSS_REGISTRY, register_in
 
 Reduction = Literal['none', 'mean', 'sum']
 Weight = Annotated[float, NOT_NEGATIVE]
@@ -51,10 +51,17 @@ def huber_loss(
     """
     if weight is None:
         return F.huber_loss(pred, target, reduction=reduction, delta=delta)
-    return weight_reduce_loss(huber(pred, target, delta), weight, reduction)
+    if weight.dim() != pred.dim() or weight.shape[1] not in (1, pred.shape[1]):
+        raise InvalidValueError(
+            f'weight must have the rank of pred {tuple(pred.shape)} and 1 or all channels, got {tuple(weight.shape)}.'
+        )
+    loss = huber(pred, target, delta) * weight
+    if reduction == 'none':
+        return loss
+    return loss.sum() if reduction == 'sum' else loss.sum() / (weight.sum() * (pred.shape[1] // weight.shape[1]))
 
 
-@LOSS_REGISTRY.register()
+@register_in(LOSS_REGISTRY)
 class HuberLoss(nn.Module):
     """Huber loss for ``pixel_opt`` of any model.
 

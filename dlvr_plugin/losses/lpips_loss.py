@@ -2,16 +2,16 @@
 
 from typing import Annotated, Any
 
-from basicsr.utils import get_root_logger
-from basicsr.utils.registry import LOSS_REGISTRY
 from torch import Tensor, nn
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import LpipsNet
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, check_arguments
+from dlvr_plugin.core.registries import LOSS_REGISTRY, register_in
 from dlvr_plugin.losses.random_shift import shift_at_random
 
 
-@LOSS_REGISTRY.register()
+@register_in(LOSS_REGISTRY)
 class LPIPSLoss(nn.Module):
     """LPIPS version 0.1 for ``perceptual_opt`` of any model.
 
@@ -46,7 +46,7 @@ class LPIPSLoss(nn.Module):
         super().__init__()
         network = load_lpips_network(net, weights=weights, random_weights=random_weights)
         if not network.is_published:
-            get_root_logger().warning(f'LPIPSLoss has weights that are not the published ones: {network.origin}.')
+            get_logger().warning(f'LPIPSLoss has weights that are not the published ones: {network.origin}.')
         self.loss_weight, self.model, self.random_shift = loss_weight, network.model, random_shift
 
     def train(self, mode: bool = True) -> 'LPIPSLoss':

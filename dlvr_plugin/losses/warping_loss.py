@@ -4,19 +4,19 @@ from typing import Annotated
 
 import torch
 import torch.nn.functional as F
-from basicsr.utils.registry import LOSS_REGISTRY
 from torch import Tensor, nn
 
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.lucas_kanade import estimate_flow
+from dlvr_plugin.core.registries import LOSS_REGISTRY, register_in
 from dlvr_plugin.core.warping import warp
 from dlvr_plugin.losses.huber_loss import Delta, huber
 
 _OCCLUSION = 50  # how fast the weight of a pixel falls with its squared warping error in the ground truth
 
 
-@LOSS_REGISTRY.register()
+@register_in(LOSS_REGISTRY)
 class WarpingLoss(nn.Module):
     """For ``perceptual_opt``: along the motion of the ground truth, restored frames change as the true ones do.
 

@@ -4,10 +4,12 @@ from collections.abc import Mapping
 from typing import Any, Literal
 
 import numpy as np
-from basicsr.metrics import calculate_niqe
 
+from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.metrics.frames import Frame, check_images
 from dlvr_plugin.metrics.spec import How, MetricSpec, NoValueError, register
+
+calculate_niqe = from_basicsr('metrics', 'calculate_niqe')
 
 _BLOCK = 96  # pixels of the side of what is compared
 

@@ -11,9 +11,9 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Literal, TypeVar, cast
 
 import torch
-from basicsr.utils.registry import METRIC_REGISTRY
 
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.registries import METRIC_REGISTRY, register_in
 from dlvr_plugin.metrics.weights import WeightsSpec
 
 Direction = Literal['higher', 'lower']
@@ -135,7 +135,7 @@ def for_framework(
     if options_of is not None:
         measure.__annotations__ = {**options_of.__annotations__, **function.__annotations__}
         measure.__doc__ = f'{inspect.getdoc(function)}\n\n{inspect.getdoc(options_of)}'
-    METRIC_REGISTRY.register()(measure)
+    register_in(METRIC_REGISTRY)(measure)
     return cast(_Function, measure)
 
 

@@ -1,17 +1,17 @@
 """A model that trains a generator G against T as a discriminator of sequences, over any model of the host."""
 
 import torch.distributed as dist
-from basicsr.utils.registry import MODEL_REGISTRY
 from torch import Tensor
 
 from dlvr_plugin.archs import JointPass
+from dlvr_plugin.core.registries import MODEL_REGISTRY, register_in
 from dlvr_plugin.losses import SequenceLoss, discriminator_lead, discriminator_loss, generator_loss
 from dlvr_plugin.models.adversarial_options import AdversarialOptions, AdversarialTrainOptions
 from dlvr_plugin.models.host_contract import HasDiscriminator
 from dlvr_plugin.models.loss_network_model import LossNetworkModel
 
 
-@MODEL_REGISTRY.register()
+@register_in(MODEL_REGISTRY)
 class AdversarialModel(LossNetworkModel):
     """Trains G by pixel, perceptual and adversarial loss, with T as the discriminator: the paper's baseline.
 

@@ -2,16 +2,16 @@
 
 from dataclasses import replace
 
-from basicsr.utils.registry import MODEL_REGISTRY
 from torch import Tensor
 
 from dlvr_plugin.archs import JointPass
+from dlvr_plugin.core.registries import MODEL_REGISTRY, register_in
 from dlvr_plugin.losses import SequenceLoss, sequence_loss
 from dlvr_plugin.models.discriminative_space_options import DiscriminativeSpaceOptions, DiscriminativeSpaceTrainOptions
 from dlvr_plugin.models.loss_network_model import LossNetworkModel
 
 
-@MODEL_REGISTRY.register()
+@register_in(MODEL_REGISTRY)
 class DiscriminativeSpaceModel(LossNetworkModel):
     """Trains G by content and relation matching in T's space; T learns to tell real from fake sequences.
 

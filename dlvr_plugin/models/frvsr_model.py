@@ -11,13 +11,15 @@ from typing import Annotated, Any, ClassVar
 
 import torch
 from basicsr.losses import build_loss
-from basicsr.models.video_recurrent_model import VideoRecurrentModel
-from basicsr.utils.registry import MODEL_REGISTRY
 from torch import Tensor, nn
 
+from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.declarations import Built
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.registries import MODEL_REGISTRY, register_in
 from dlvr_plugin.core.warping import warp
+
+VideoRecurrentModel = from_basicsr('models.video_recurrent_model', 'VideoRecurrentModel')
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -34,8 +36,8 @@ class FRVSROptions:
     pingpong_opt: Annotated[Mapping[str, Any], Built('loss')] | None = None
 
 
-@MODEL_REGISTRY.register()
-class FRVSRModel(VideoRecurrentModel):
+@register_in(MODEL_REGISTRY)
+class FRVSRModel(VideoRecurrentModel):  # type: ignore[misc, valid-type]
     """Trains a generator that estimates flow, such as FRNet: with a loss of its flow, and with the ping-pong loss.
 
     Both are added to the pixel loss, and logged apart from it, ``l_warp`` and ``l_pingpong``. The step is the host's.

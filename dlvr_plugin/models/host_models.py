@@ -3,20 +3,21 @@
 from collections.abc import Mapping
 from typing import Any
 
-from basicsr.models.hifacegan_model import HiFaceGANModel
-from basicsr.models.realesrgan_model import RealESRGANModel
-from basicsr.models.realesrnet_model import RealESRNetModel
-from basicsr.models.sr_model import SRModel
-from basicsr.models.video_base_model import VideoBaseModel
-from basicsr.models.video_recurrent_gan_model import VideoRecurrentGANModel
-from basicsr.models.video_recurrent_model import VideoRecurrentModel
-from basicsr.utils.registry import MODEL_REGISTRY
-
 from dlvr_plugin.archs import spec_of
+from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.choices import GeneratorType
 from dlvr_plugin.core.declarations import check_value
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.names import nearest
+from dlvr_plugin.core.registries import MODEL_REGISTRY
+
+HiFaceGANModel = from_basicsr('models.hifacegan_model', 'HiFaceGANModel')
+RealESRGANModel = from_basicsr('models.realesrgan_model', 'RealESRGANModel')
+RealESRNetModel = from_basicsr('models.realesrnet_model', 'RealESRNetModel')
+SRModel = from_basicsr('models.sr_model', 'SRModel')
+VideoBaseModel = from_basicsr('models.video_base_model', 'VideoBaseModel')
+VideoRecurrentGANModel = from_basicsr('models.video_recurrent_gan_model', 'VideoRecurrentGANModel')
+VideoRecurrentModel = from_basicsr('models.video_recurrent_model', 'VideoRecurrentModel')
 
 PLAIN_HOSTS: dict[GeneratorType, str] = {
     'image': 'SRModel',
@@ -25,14 +26,14 @@ PLAIN_HOSTS: dict[GeneratorType, str] = {
 }
 """The simplest host model for each kind of generator."""
 
-_NO_HOSTS: tuple[tuple[type[SRModel], str], ...] = (
+_NO_HOSTS: tuple[tuple[type[Any], str], ...] = (
     (HiFaceGANModel, 'restores in training mode alone, in validation, too'),
     (RealESRGANModel, 'makes its low-quality images itself, of single images'),
     (RealESRNetModel, 'makes its low-quality images itself, of single images'),
 )
 
 
-def host_models() -> tuple[dict[str, type[SRModel]], dict[str, str]]:
+def host_models() -> tuple[dict[str, type[Any]], dict[str, str]]:
     """Return which registered models may be the host model.
 
     Returns:
@@ -50,7 +51,7 @@ def host_models() -> tuple[dict[str, type[SRModel]], dict[str, str]]:
     return hosts, refused
 
 
-def find_host_model(opt: Mapping[str, Any]) -> type[SRModel]:
+def find_host_model(opt: Mapping[str, Any]) -> type[Any]:
     """Return the class of the host's model registry that ``host_model`` names.
 
     Raises:
@@ -64,7 +65,7 @@ def find_host_model(opt: Mapping[str, Any]) -> type[SRModel]:
     return hosts[name]
 
 
-def find_generator_type(opt: Mapping[str, Any], host_model: type[SRModel]) -> GeneratorType:
+def find_generator_type(opt: Mapping[str, Any], host_model: type[Any]) -> GeneratorType:
     """Tell what the generator takes and gives: frame to frame, clip to middle frame, or clip to clip.
 
     The spec of its arch says so. Of an arch without a spec, the option ``generator_type`` does, and last the class of

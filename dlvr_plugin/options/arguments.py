@@ -1,11 +1,22 @@
 """Flags of training and tests, those of the framework's scripts; importing it costs nothing."""
 
 import argparse
+import os
 
+from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.input_arguments import input_text
 from dlvr_plugin.core.user_modules import add_import_flag
 
 DEBUG_FREQ = 8  # iterations between validations, and between checkpoints, with ``--debug``
+
+
+def check_launcher(*, is_distributed: bool) -> None:
+    """Raise InvalidValueError if torchrun started several processes, but each would run on its own."""
+    if not is_distributed and 'LOCAL_RANK' in os.environ and os.environ.get('WORLD_SIZE', '1') != '1':
+        raise InvalidValueError(
+            f'A launcher started {os.environ["WORLD_SIZE"]} processes, but --launcher is missing. Add --launcher '
+            'pytorch after the option file.'
+        )
 
 
 def add_run_arguments(parser: argparse.ArgumentParser) -> None:
@@ -18,7 +29,9 @@ def add_run_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         '--debug', action='store_true', help=f'validate and save every {DEBUG_FREQ} iterations, no TensorBoard'
     )
-    parser.add_argument('--local_rank', type=int, default=0, help='set by older launchers; not used')
+    parser.add_argument(
+        '--local_rank', '--local-rank', type=int, default=0, help='passed by torch.distributed.launch; not used'
+    )
     parser.add_argument(
         '--force_yml',
         nargs='+',

@@ -8,9 +8,8 @@ from dataclasses import replace
 from functools import partial
 from typing import Annotated, Literal
 
-from basicsr.utils.registry import DATASET_REGISTRY
-
 from dlvr_plugin.core.declarations import ANOTHER_ORDER, FREE, NOT_EMPTY, NOT_NEGATIVE, POSITIVE, FolderName, Range
+from dlvr_plugin.core.registries import DATASET_REGISTRY
 from dlvr_plugin.options.declare import BUILT, TEXT, declared_by, section_of
 from dlvr_plugin.options.registered import is_of_host, once_a_registry
 from dlvr_plugin.options.sections import Option, Section, Variants, section

@@ -7,25 +7,27 @@ that ``host_model`` may name, and why others may not. Of a class without a base 
 """
 
 import dataclasses
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Annotated, Any
 
-from basicsr.models.edvr_model import EDVRModel
-from basicsr.models.esrgan_model import ESRGANModel
-from basicsr.models.sr_model import SRModel
-from basicsr.models.srgan_model import SRGANModel
-from basicsr.models.swinir_model import SwinIRModel
-from basicsr.models.video_base_model import VideoBaseModel
-from basicsr.models.video_gan_model import VideoGANModel
-from basicsr.models.video_recurrent_gan_model import VideoRecurrentGANModel
-from basicsr.models.video_recurrent_model import VideoRecurrentModel
-from basicsr.utils.registry import MODEL_REGISTRY
-
+from dlvr_plugin.core.basicsr_api import from_basicsr, source_of
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, POSITIVE, Range
+from dlvr_plugin.core.registries import MODEL_REGISTRY
 from dlvr_plugin.options.declare import declared_by, section_of
 from dlvr_plugin.options.registered import losses, once_a_registry, optimizers, schedulers
 from dlvr_plugin.options.sections import Option, section
+
+EDVRModel = from_basicsr('models.edvr_model', 'EDVRModel')
+ESRGANModel = from_basicsr('models.esrgan_model', 'ESRGANModel')
+SRModel = from_basicsr('models.sr_model', 'SRModel')
+SRGANModel = from_basicsr('models.srgan_model', 'SRGANModel')
+SwinIRModel = from_basicsr('models.swinir_model', 'SwinIRModel')
+VideoBaseModel = from_basicsr('models.video_base_model', 'VideoBaseModel')
+VideoGANModel = from_basicsr('models.video_gan_model', 'VideoGANModel')
+VideoRecurrentGANModel = from_basicsr('models.video_recurrent_gan_model', 'VideoRecurrentGANModel')
+VideoRecurrentModel = from_basicsr('models.video_recurrent_model', 'VideoRecurrentModel')
 
 _COUNT, _COUNT_OR_0 = Annotated[int, POSITIVE], Annotated[int, NOT_NEGATIVE]
 _FACTOR = Annotated[float, NOT_NEGATIVE]
@@ -93,7 +95,7 @@ def options_of(name: str) -> ModelOptions:
     """Return what a class of the model registry reads; see the top of this file."""
     model = MODEL_REGISTRY.get(name)
     if model in (described := models()):
-        return described[model]
+        return _with_keys_of_fork(model, described[model])
     base = _nearest_described(model)
     letters, own = declared_of(model, base)
     if base is None:
@@ -106,6 +108,13 @@ def options_of(name: str) -> ModelOptions:
         is_known=bool(letters) or own is not None,
         note='' if is_ours else f'(Keys that {name} reads itself are declared in its TrainOptions.)',
     )
+
+
+def _with_keys_of_fork(model: Any, known: ModelOptions) -> ModelOptions:
+    """Add the keys of ``train`` that a fork's version of a BasicSR class reads, such as SAFMN's ``fft_opt``."""
+    keys = re.findall(r"train_opt(?:\.get\(|\[)['\"](\w+)['\"]", source_of(model))
+    added = {key: Option(doc='read by this fork') for key in keys if key not in known.train}
+    return dataclasses.replace(known, train={**known.train, **added}) if added else known
 
 
 def declared_of(model: Any, base: type[Any] | None = None) -> tuple[tuple[str, ...], dict[str, Option] | None]:

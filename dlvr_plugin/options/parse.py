@@ -12,7 +12,7 @@ import torch.distributed as dist
 from basicsr.utils import dist_util, set_random_seed
 
 from dlvr_plugin.core.errors import StopRequested
-from dlvr_plugin.options.arguments import DEBUG_FREQ, add_run_arguments
+from dlvr_plugin.options.arguments import DEBUG_FREQ, add_run_arguments, check_launcher
 from dlvr_plugin.options.find_problems import check_options, find_warnings
 from dlvr_plugin.options.given_options import GivenOptions
 from dlvr_plugin.options.output_paths import resolve_output_paths
@@ -40,6 +40,7 @@ def parse_options(
     parser = argparse.ArgumentParser()
     add_run_arguments(parser)
     args = parser.parse_args(argv)
+    check_launcher(is_distributed=args.launcher != 'none')
     document = read_file(args.opt)
     force(document, args.force_yml or [])
     load_classes_of(document, args.imports)
@@ -123,11 +124,15 @@ def _seed(opt: dict[str, Any]) -> None:
 
 
 def _set_folders(opt: dict[str, Any], root: Path, is_train: bool) -> None:
+    def parent(name: str) -> Path:
+        given = opt['path'].get(f'{name}_root')
+        return Path(given).expanduser().absolute() if given else root / name
+
     if not is_train:
-        results = root / 'results' / opt['name']
+        results = parent('results') / opt['name']
         folders = {'results_root': results, 'log': results, 'visualization': results / 'visualization'}
     else:
-        run = root / 'experiments' / opt['name']
+        run = parent('experiments') / opt['name']
         folders = {'experiments_root': run, 'models': run / 'models', 'training_states': run / 'training_states'}
         folders.update({'log': run, 'visualization': run / 'visualization'})
         if 'debug' in opt['name']:

@@ -5,11 +5,11 @@ from collections.abc import Callable
 from typing import Annotated, Any, Literal, TypeVar
 
 from basicsr.models.lr_scheduler import CosineAnnealingRestartLR, MultiStepRestartLR
-from basicsr.utils.registry import ARCH_REGISTRY, DATASET_REGISTRY, LOSS_REGISTRY, METRIC_REGISTRY, MODEL_REGISTRY
 from torch.optim import Adam, AdamW
 
 from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, OnResume, Range, Refused
 from dlvr_plugin.core.muon import Muon
+from dlvr_plugin.core.registries import ARCH_REGISTRY, DATASET_REGISTRY, LOSS_REGISTRY, METRIC_REGISTRY, MODEL_REGISTRY
 from dlvr_plugin.core.typed_values import one_of
 from dlvr_plugin.options.declare import BUILT, section_of
 from dlvr_plugin.options.sections import Option, Section, Variants, section

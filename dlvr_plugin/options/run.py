@@ -4,10 +4,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Annotated, Any, Literal
 
-from basicsr.utils.registry import MODEL_REGISTRY
-
 from dlvr_plugin.core.choices import GeneratorType
 from dlvr_plugin.core.declarations import ANOTHER_ORDER, FREE, NOT_NEGATIVE, POSITIVE, FolderName, OnResume, Range
+from dlvr_plugin.core.registries import MODEL_REGISTRY
 from dlvr_plugin.options.basicsr_datasets import datasets
 from dlvr_plugin.options.basicsr_models import ModelOptions, declared_of, models, options_of
 from dlvr_plugin.options.declare import TEXT, section_of
@@ -137,6 +136,8 @@ def _path(name: str, model: ModelOptions) -> Section:
     """Return the section ``path``; the host makes a folder of every other key."""
     options = {
         'resume_state': Option(TEXT | None, 'training state to go on from'),
+        'experiments_root': Option(TEXT | None, 'folder that contains the folders of training runs'),
+        'results_root': Option(TEXT | None, 'folder that contains the folders of tests'),
         'ignore_resume_networks': Option(list[TEXT] | None, 'networks that resuming does not load'),
     }
     of_a_network = {

@@ -1,15 +1,12 @@
 """Restoring videos by networks that take windows of neighbouring frames, or single ones."""
 
 from collections.abc import Callable, Iterator
-from typing import Literal
 
 import torch
-from basicsr.data.data_util import generate_frame_indices
 from torch import Tensor
 
+from dlvr_plugin.core.frame_windows import Padding, window_indices
 from dlvr_plugin.restoration.scene_parts import ScenePart, SceneRestorer
-
-Padding = Literal['replicate', 'reflection', 'reflection_circle', 'circle']
 
 
 class SlidingWindow(SceneRestorer):
@@ -54,7 +51,7 @@ def windows(frames: Iterator[Tensor], part: ScenePart, num_frame: int, padding: 
     length, position = part.scene_stop - part.scene_start, window_frames(part, num_frame, padding).start
     kept: dict[int, Tensor] = {}
     for middle in range(part.start, part.stop):
-        found = generate_frame_indices(middle - part.scene_start, length, num_frame, padding=padding)
+        found = window_indices(middle - part.scene_start, length, num_frame, padding=padding)
         indices = [part.scene_start + min(max(index, 0), length - 1) for index in found]
         while position <= max(indices):
             kept[position] = next(frames)

@@ -7,7 +7,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from basicsr.utils.registry import ARCH_REGISTRY
 from torch import Tensor, nn
 
 from dlvr_plugin.archs import LossNetT, NetworkSpec, SpandrelNet, spec_of
@@ -21,6 +20,7 @@ from dlvr_plugin.core.checkpoints import (
 )
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.names import nearest
+from dlvr_plugin.core.registries import ARCH_REGISTRY
 from dlvr_plugin.restoration.unnamed_networks import check_kind, section_of
 
 

@@ -1,13 +1,13 @@
 """Restore the frames of a validation or test set, whatever its kind, in parts for several processes."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import groupby
 from pathlib import Path
 from typing import Any
 
 import numpy as np
-from basicsr.models.sr_model import SRModel
+from basicsr.models.base_model import BaseModel
 from basicsr.utils import get_root_logger, tensor2img
 from torch import Tensor
 from torch.utils.data import Dataset, default_collate
@@ -16,6 +16,9 @@ from dlvr_plugin.archs import spec_of
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
 from dlvr_plugin.restoration.fit_frames import crop_result, fit_frames
 from dlvr_plugin.restoration.window_cache import cached_windows
+
+RunSample = Callable[[dict[str, Any]], dict[str, Tensor]]
+"""Restores a batch of one sample, and returns what ``get_current_visuals`` returns."""
 
 
 @dataclass(frozen=True)
@@ -75,28 +78,35 @@ def share_samples(samples: list[tuple[str, int, int]], rank: int, world_size: in
 
 
 def restore_frames(
-    model: SRModel, dataset: Dataset[Any], indices: list[int], *, with_previous: bool
+    model: BaseModel, dataset: Dataset[Any], indices: list[int], *, with_previous: bool, run: RunSample | None = None
 ) -> Iterator[RestoredFrame]:
     """Restore samples of a set by any of the host's models that restore frames or clips, in the order of time.
 
-    With ``with_previous``, also restore the frame in front of one that does not follow the last.
+    With ``with_previous``, also restore the frame in front of one that does not follow the last. ``run`` replaces the
+    model's ``feed_data``, ``test`` and ``get_current_visuals``.
     """
     samples, last = list_frames(dataset), None
     with cached_windows(model, spec_of(model.opt.get('network_g'))):
         for index in indices:
             clip, number, _ = samples[index]
             if with_previous and clip and number > 0 and last != index - 1:
-                yield from _restore(model, dataset, index - 1, samples[index - 1], is_needed=False)
-            yield from _restore(model, dataset, index, samples[index], is_needed=True)
+                yield from _restore(model, dataset, index - 1, samples[index - 1], run, is_needed=False)
+            yield from _restore(model, dataset, index, samples[index], run, is_needed=True)
             last = index
 
 
 def _restore(
-    model: SRModel, dataset: Dataset[Any], index: int, place: tuple[str, int, int], *, is_needed: bool
+    model: BaseModel,
+    dataset: Dataset[Any],
+    index: int,
+    place: tuple[str, int, int],
+    run: RunSample | None,
+    *,
+    is_needed: bool,
 ) -> Iterator[RestoredFrame]:
     clip, first, num_frames = place
     batch = default_collate([dataset[index]])
-    results, truths, inputs = _run_model(model, batch, where=f'Clip {clip}' if clip else f'Image {index}')
+    results, truths, inputs = _run_model(model, batch, run, where=f'Clip {clip}' if clip else f'Image {index}')
     if truths is not None and len(truths) != len(results):
         raise InvalidValueError(
             f'num_frame does not go with network_g, which restores {len(results)} frames of a sample, and '
@@ -120,7 +130,7 @@ def _restore(
 
 
 def _run_model(
-    model: SRModel, batch: dict[str, Any], *, where: str
+    model: BaseModel, batch: dict[str, Any], run: RunSample | None, *, where: str
 ) -> tuple[list[Tensor], list[Tensor] | None, list[Tensor]]:
     """Restore a sample; return the frames of the result, of the ground truth and of the input."""
     original = batch['lq'].shape[-2:]
@@ -129,9 +139,10 @@ def _run_model(
         spec.check_frames(batch['lq'].shape)
         batch = {**batch, 'lq': fit_frames(batch['lq'], spec, where=where)}
     padded = batch['lq'].shape[-2:]
-    model.feed_data(batch)
-    model.test()
-    visuals = model.get_current_visuals()
+    if run is None:
+        model.feed_data(batch)
+        model.test()
+    visuals = model.get_current_visuals() if run is None else run(batch)
     for name in ('lq', 'output', 'gt'):  # what a step of training may find must be of its own
         if hasattr(model, name):
             delattr(model, name)

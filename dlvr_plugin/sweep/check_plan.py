@@ -17,7 +17,7 @@ from dlvr_plugin.metrics.spec import MetricSpec
 from dlvr_plugin.metrics.weights import MetricNetwork
 from dlvr_plugin.options.find_problems import check_options, refuse
 from dlvr_plugin.options.output_paths import resolve_output_paths
-from dlvr_plugin.options.problems import KeyPath, OptionsError, Problem, dotted
+from dlvr_plugin.options.problems import KeyPath, OptionsError, Problem, dotted, value_at
 from dlvr_plugin.options.user_classes import load_classes_of
 from dlvr_plugin.options.yaml_reader import Document
 from dlvr_plugin.sweep.cases import Plan, PlannedRun
@@ -59,6 +59,8 @@ def _check_options(plan: Plan, options: ChangedOptions, *, is_train: bool, is_tr
     source = options.document
     document = Document(source.name, copy.deepcopy(source.value), source.places)
     load_classes_of(document)
+    roots = [key for key in ('experiments_root', 'results_root') if value_at(document.value, ('path', key))]
+    refuse(document, [Problem(('path', key), 'is not supported in a sweep. Set DLVR_ROOT instead.') for key in roots])
     resolve_output_paths(document.value, plan.sweep.root)
     awaited = dict(_awaited_files(document.value, options))
     for key, path in awaited.items():

@@ -5,6 +5,7 @@ on where a run was resumed.
 """
 
 from collections.abc import Iterator
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import Any
 
@@ -13,11 +14,12 @@ import torch
 from torch.utils.data import Dataset, Sampler
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.random_state import cpu_states_kept, mix_seeds, seed_cpu
+from dlvr_plugin.core.random_state import cpu_states_kept, mix_seeds, seed_cpu, seed_everything, shared_draws
 from dlvr_plugin.data.sample_errors import read_sample
 
 Place = tuple[int, int]  # epoch, place in the enlarged data set
 
+_ITERATION = 1  # distinguishes the seeds of iterations from the seeds of samples
 _MOST_SAMPLES = 10**8  # of an epoch, whose order takes 8 bytes for each
 
 
@@ -106,6 +108,17 @@ class DataOrder:
     def division(self) -> dict[str, int]:
         """Return how an iteration's samples are divided, for a training state."""
         return {'world_size': self.world_size, 'accum_iter': self.accum_iter, 'batch_size': self.batch_size}
+
+
+def random_numbers_of(order: DataOrder, current_iter: int, index: int) -> AbstractContextManager[None]:
+    """Seed the step for a batch by its place in the iteration, whichever process takes it.
+
+    Returns:
+        A context in which ``shared_generator`` is the same for all batches of the iteration.
+    """
+    numbers = order.seed, order.variant, current_iter
+    seed_everything(*numbers, order.batch_in_iteration(index), _ITERATION)
+    return shared_draws(*numbers, 0, _ITERATION)
 
 
 class ResumableSampler(Sampler[Place]):

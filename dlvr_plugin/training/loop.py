@@ -3,7 +3,7 @@
 import gc
 import warnings
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, closing, nullcontext
+from contextlib import closing, nullcontext
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -16,13 +16,13 @@ from dlvr_plugin.core.devices import name_device
 from dlvr_plugin.core.errors import DataError, DivergenceError, InvalidValueError, StopRequested
 from dlvr_plugin.core.failed_sections import naming_sections
 from dlvr_plugin.core.log import log_start, set_up_log
-from dlvr_plugin.core.random_state import seed_everything, shared_draws
 from dlvr_plugin.core.run_folder import RunFolder
 from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.core.training_states import add_validation, load_resume_state, remove_old_states, remove_state
 from dlvr_plugin.evaluation.validation import try_validation, validate
 from dlvr_plugin.evaluation.validation_metrics import load_metrics
 from dlvr_plugin.options.run_options import RunOptions
+from dlvr_plugin.training.data_order import random_numbers_of
 from dlvr_plugin.training.determinism import OperatorWatch, chosen_algorithms
 from dlvr_plugin.training.divergence import BalanceMonitor
 from dlvr_plugin.training.first_step import take_first_step
@@ -36,8 +36,6 @@ from dlvr_plugin.training.resumed_random_state import check_random_state, compar
 from dlvr_plugin.training.resumed_state import with_new_options
 from dlvr_plugin.training.updates import GuardedUpdates
 from dlvr_plugin.training.wandb_logger import init_wandb_logger
-
-_ITERATION = 1  # tells the seeds of iterations from those of samples
 
 
 def train(opt: dict[str, Any], opt_file: str, given: GivenOptions) -> None:
@@ -300,7 +298,7 @@ class Training:
         for index, batch in enumerate(own_batches):
             names += batch.get('key') or batch.get('lq_path') or []
             self.sample_names = ', '.join(map(str, names))
-            with self._random_numbers_of(index), self.naming_operators():
+            with random_numbers_of(self.order, self.current_iter, index), self.naming_operators():
                 self._step(index, batch)
         self.progress.end_iteration()
 
@@ -329,12 +327,6 @@ class Training:
         with self.updates.batch(index):
             self.model.feed_data(batch)
             self.model.optimize_parameters(self.current_iter)
-
-    def _random_numbers_of(self, index: int) -> AbstractContextManager[None]:
-        """Seed what is drawn for a batch by its place in the iteration, whichever process takes it."""
-        numbers = self.seed, self.rollbacks, self.current_iter
-        seed_everything(*numbers, self.order.batch_in_iteration(index), _ITERATION)
-        return shared_draws(*numbers, 0, _ITERATION)
 
     def _say_phase(self) -> None:
         """Log what is trained, where that changes."""

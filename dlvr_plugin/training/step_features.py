@@ -6,28 +6,37 @@ These are no repairs: the numbers are the framework's, up to rounding. Training 
 import functools
 import inspect
 from collections import OrderedDict
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from typing import Any
 
 import torch
 import torch.distributed as dist
-from basicsr.archs.edvr_arch import EDVR
 from basicsr.models.base_model import BaseModel
 from torch import Tensor
 from torch.optim import Optimizer
 
 from dlvr_plugin.archs import edvr_parts
+from dlvr_plugin.core.basicsr_api import from_basicsr, hash_source
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.options.registered import OPTIMIZERS
+
+EDVR = from_basicsr('archs.edvr_arch', 'EDVR')
+
+
+_BASICSR_GET_OPTIMIZER = getattr(BaseModel, 'get_optimizer', None)
 
 
 def get_optimizer(self: BaseModel, optim_type: str, params: Iterable[Any], lr: float, **kwargs: Any) -> Optimizer:
     """Build an optimizer, fused into one kernel where it can be, unless the options say otherwise.
 
     Raises:
-        InvalidValueError: Another type.
+        InvalidValueError: Neither the plugin nor this BasicSR has the type.
     """
     if optim_type not in OPTIMIZERS:
+        with suppress(NotImplementedError):
+            if _BASICSR_GET_OPTIMIZER is not None:
+                return _BASICSR_GET_OPTIMIZER(self, optim_type, params, lr, **kwargs)
         raise InvalidValueError(f'The type of an optimizer must be one of {", ".join(OPTIMIZERS)}, got {optim_type!r}.')
     if 'fused' in inspect.signature(OPTIMIZERS[optim_type]).parameters and not kwargs.get('foreach'):
         kwargs.setdefault('fused', True)
@@ -50,12 +59,21 @@ def get_current_log(self: BaseModel) -> dict[str, float]:
     return OrderedDict(zip(self.log_dict, losses.tolist(), strict=True))
 
 
+# With the source hashes of the methods that they replace, which only work as a pair.
+_OF_LOSSES: dict[Any, str] = {reduce_loss_dict: 'b14c18fe64b64077', get_current_log: '5ccd722ebb827b0b'}
+
+
+def add_optimizers() -> None:
+    """Let BasicSR's models build the plugin's optimizers in addition to their own."""
+    BaseModel.get_optimizer = get_optimizer
+
+
+@functools.cache
 def install() -> None:
-    """Let BasicSR's models use these; a second call changes nothing."""
-    functions: list[tuple[type, Callable[..., Any]]] = [
-        (BaseModel, function) for function in (get_optimizer, reduce_loss_dict, get_current_log)
-    ]
-    for owner, function in (*functions, (EDVR, edvr_parts.forward)):
-        host_function = getattr(owner, function.__name__)
-        if getattr(host_function, '__wrapped__', None) is None:
-            setattr(owner, function.__name__, functools.wraps(host_function)(function))
+    """Let BasicSR's models use these functions, except where a fork has changed the originals."""
+    add_optimizers()
+    if [hash_source(getattr(BaseModel, each.__name__, None)) for each in _OF_LOSSES] == list(_OF_LOSSES.values()):
+        for function in _OF_LOSSES:
+            setattr(BaseModel, function.__name__, functools.wraps(getattr(BaseModel, function.__name__))(function))
+    if hash_source(getattr(EDVR, 'forward', None)) == edvr_parts.EDVR_PARTS.source:
+        EDVR.forward = functools.wraps(EDVR.forward)(edvr_parts.forward)

@@ -7,15 +7,17 @@ from typing import Any
 
 import torch
 import torch.distributed as dist
-from basicsr.archs.arch_util import DCNv2Pack
 from basicsr.models.base_model import BaseModel
 from torch import Tensor, nn
 from torch.amp import GradScaler
 from torch.nn.parallel import DistributedDataParallel
 from torch.optim import Optimizer
 
+from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.errors import DivergenceError
 from dlvr_plugin.training.protocols import HasAverage, HasOwnLosses, WatchesOffsets, optimizers_of
+
+DCNv2Pack = from_basicsr('archs.arch_util', 'DCNv2Pack')
 
 
 class GuardedUpdates:

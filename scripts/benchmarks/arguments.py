@@ -5,6 +5,9 @@ import json
 import os
 from pathlib import Path
 
+# The baselines must run BasicSR without the plugin, even after dlvr register. Explicit imports are not affected.
+os.environ['DLVR_REGISTER'] = '0'
+
 
 def positive(text: str) -> int:
     """Read a whole number of at least 1.

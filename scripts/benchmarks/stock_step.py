@@ -5,6 +5,7 @@ answers with the seconds that it took; at the end it prints the peak memory in M
 """
 
 import argparse
+import os
 import platform
 import sys
 import time
@@ -25,6 +26,7 @@ def make_framework_importable() -> None:
     """Provide the module that torchvision has no longer, for one function that is not used here."""
     import torchvision.transforms.functional as functional
 
+    os.environ['DLVR_REGISTER'] = '0'  # after dlvr register, importing BasicSR would load the plugin
     sys.modules.setdefault('torchvision.transforms.functional_tensor', functional)
 
 

@@ -191,11 +191,3 @@ def test_the_commands_that_read_option_files_take_the_flag(opt, own_classes, tmp
     assert main(['data', 'check', path, '--jobs', '1', *flag]) == 0
     assert main(['options', 'check', path, '--import', 'nowhere.py']) == 1
     assert 'nowhere.py does not exist' in host_log[-1]
-
-
-def test_a_fork_that_is_not_used_is_named(opt, tmp_path, monkeypatch, host_log):
-    (tmp_path / 'basicsr').mkdir()
-    (tmp_path / 'basicsr/__init__.py').touch()
-    monkeypatch.chdir(tmp_path)
-    assert main(['options', 'check', str(write_options(opt, tmp_path / 'mine.yml'))]) == 1  # MyNet is not loaded
-    assert any(f'{tmp_path / "basicsr"} is not used, but the installed' in line for line in host_log)

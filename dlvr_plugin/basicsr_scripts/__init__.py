@@ -1,0 +1,52 @@
+"""Makes BasicSR's unmodified ``train.py`` and ``test.py`` run the plugin's option files.
+
+The scripts keep their own loop. They enter the plugin when they call ``parse_options``, which ``install`` wraps, so
+programs that only import BasicSR are not affected. ``script_run`` then adapts that one run.
+"""
+
+import functools
+import sys
+from collections.abc import Callable
+from typing import Any
+
+from dlvr_plugin.core.basicsr_api import from_basicsr, is_missing
+from dlvr_plugin.core.replacing import replace_everywhere
+
+
+@functools.cache
+def install() -> None:
+    """Wrap the function through which a BasicSR script starts a run. A second call changes nothing."""
+    parse_options = from_basicsr('utils.options', 'parse_options')
+    build_model = from_basicsr('models', 'build_model')
+    if not is_missing(parse_options):
+        _replace(parse_options, _starting_run(parse_options))
+    elif not is_missing(build_model):  # before BasicSR 1.3.4, each script parsed its options itself
+        _replace(build_model, _adapting_model(build_model))
+
+
+def _replace(old: Callable[..., Any], new: Callable[..., Any]) -> None:
+    replace_everywhere(old, functools.wraps(old)(new))
+    # A script may have imported the function before it imported the plugin.
+    if getattr(sys.modules['__main__'], old.__name__, None) is old:
+        setattr(sys.modules['__main__'], old.__name__, new)
+
+
+def _starting_run(parse_options: Callable[..., Any]) -> Callable[..., Any]:
+    def start(root_path: Any, *args: Any, **kwargs: Any) -> Any:
+        from dlvr_plugin.basicsr_scripts.script_run import start_run
+
+        return start_run(lambda root: parse_options(root, *args, **kwargs), root_path, sys._getframe(1))
+
+    return start
+
+
+def _adapting_model(build_model: Callable[..., Any]) -> Callable[..., Any]:
+    def build(opt: dict[str, Any]) -> Any:
+        caller = sys._getframe(1)
+        if caller.f_globals['__name__'].startswith('dlvr_plugin.'):
+            return build_model(opt)
+        from dlvr_plugin.basicsr_scripts.script_run import build_without_start
+
+        return build_without_start(build_model, opt, caller)
+
+    return build

@@ -1,0 +1,73 @@
+"""Finds what an option file takes from the plugin, and rejects what only ``dlvr train`` can honour."""
+
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import fields
+from typing import Any
+
+from dlvr_plugin.core import registries
+from dlvr_plugin.core.basicsr_api import source_of
+from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.options.validation_options import ValidationOptions
+
+# The options of the plugin's own training loop, with the values that ask for nothing.
+_LOOP_OPTIONS: dict[tuple[str, str], tuple[Any, ...]] = {
+    ('', 'deterministic'): (None, False),
+    ('train', 'amp'): (None,),
+    ('train', 'channels_last'): (None, False),
+    ('train', 'compile'): (None, False, []),
+    ('train', 'accum_iter'): (None, 1),
+    ('train', 'grad_clip_g'): (None,),
+    ('train', 'grad_clip_t'): (None,),
+    ('train', 'divergence'): (None, {}),
+}
+_VALIDATION_KEYS = {each.name for each in fields(ValidationOptions)} - {'pbar'}  # BasicSR also reads pbar
+
+
+def uses_plugin(opt: Mapping[str, Any]) -> bool:
+    """Return True if the options name a class of the plugin, or set an option that BasicSR does not have."""
+    all_registries = (value for name, value in vars(registries).items() if name.endswith('_REGISTRY'))
+    own = {name for each in all_registries for name, value in each if registries.is_of_plugin(value)} | {'Muon'}
+    return bool(
+        own.intersection([opt.get('model_type'), *types_in(opt)])
+        or _VALIDATION_KEYS.intersection(opt.get('val') or ())
+        or opt.get('imports')
+        or (opt.get('logger') or {}).get('keep_last')
+    )
+
+
+def types_in(section: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the values of all ``type`` keys, at any depth."""
+    for key, value in section.items():
+        if isinstance(value, Mapping):
+            yield from types_in(value)
+        elif key == 'type' and isinstance(value, str):
+            yield value
+
+
+def reject_loop_options(opt: Mapping[str, Any], script_source: str) -> None:
+    """Raise InvalidValueError for options that BasicSR's training loop would ignore.
+
+    An option is accepted if the script or the model of a fork has a key of the same name.
+    """
+    if not opt['is_train']:
+        return
+    found = [
+        (section, key)
+        for (section, key), neutral in _LOOP_OPTIONS.items()
+        if (opt.get(section) or {} if section else opt).get(key) not in neutral
+    ]
+    source = script_source + _source_of_model(opt) if found else ''
+    ignored = [f'{section}.{key}'.lstrip('.') for section, key in found if not re.search(f'[\'"]{key}[\'"]', source)]
+    if ignored:
+        raise InvalidValueError(
+            f"BasicSR's training loop does not support {', '.join(ignored)}. Run this option file with dlvr train "
+            '-opt FILE, or remove the option.'
+        )
+
+
+def _source_of_model(opt: Mapping[str, Any]) -> str:
+    names = [opt.get(key) for key in ('model_type', 'host_model')]
+    models = [registries.MODEL_REGISTRY.get(name) for name in names if name in registries.MODEL_REGISTRY]
+    classes = {base for model in models for base in getattr(model, '__mro__', ())}
+    return ''.join(source_of(each) for each in classes if not registries.is_of_plugin(each))

@@ -1,0 +1,70 @@
+"""The input and output folders of a run under BasicSR's scripts."""
+
+import os
+import sys
+from collections import OrderedDict
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+from dlvr_plugin.core.errors import UserError
+from dlvr_plugin.options.yaml_reader import force, read_file
+
+
+class PinnedOptions(OrderedDict[str, Any]):
+    """Options whose ``root_path`` cannot be reassigned. The training script would reset it to its own location."""
+
+    def __setitem__(self, key: str, value: Any) -> None:
+        if key != 'root_path' or key not in self:
+            super().__setitem__(key, value)
+
+
+@contextmanager
+def accepting_lists_of_roots() -> Iterator[None]:
+    """Let BasicSR's parser pass on a list in ``dataroot_lq``. It calls ``osp.expanduser`` on the value."""
+    options = sys.modules['basicsr.utils.options']
+    if getattr(options, 'osp', None) is not os.path:
+        yield
+        return
+
+    def expanduser(value: Any) -> Any:
+        return [expanduser(each) for each in value] if isinstance(value, list) else os.path.expanduser(value)
+
+    vars(options)['osp'] = SimpleNamespace(**{**vars(os.path), 'expanduser': expanduser})
+    try:
+        yield
+    finally:
+        vars(options)['osp'] = os.path
+
+
+def choose_root(script_root: str | Path) -> Path:
+    """Return the folder that contains ``experiments``, ``results`` and ``tb_logger``.
+
+    BasicSR's scripts use the parent of their package. ``DLVR_ROOT`` overrides that folder, and the current folder
+    replaces it if it is site-packages. Any other root was chosen by the calling program and is kept.
+    """
+    root = Path(script_root)
+    is_installed = root.name in ('site-packages', 'dist-packages')
+    script = Path(getattr(sys.modules['__main__'], '__file__', None) or '.').resolve()
+    if os.environ.get('DLVR_ROOT') and (is_installed or root.resolve() == script.parent.parent):
+        return Path(os.environ['DLVR_ROOT']).resolve()
+    return Path.cwd() if is_installed else root
+
+
+def apply_given_root(opt: dict[str, Any], file: str, forced: list[str]) -> None:
+    """Honour ``path.experiments_root`` and ``path.results_root``, which BasicSR up to 1.4.2 overwrites."""
+    key, given = 'experiments_root' if opt['is_train'] else 'results_root', None
+    with suppress(UserError):  # a fork's file may use YAML features that only the fork's loader accepts
+        document = read_file(file)
+        force(document, forced)
+        given = (document.value.get('path') or {}).get(key)
+    if not isinstance(given, str):
+        return
+    old, new = Path(opt['path'][key]), Path(given).expanduser() / opt['name']
+    for name in (key, 'models', 'training_states', 'log', 'visualization'):
+        if name in opt['path'] and Path(opt['path'][name]).is_relative_to(old):
+            opt['path'][name] = str(new / Path(opt['path'][name]).relative_to(old))
+    # BasicSR creates a folder for every entry of the section.
+    opt['path'].pop('results_root' if opt['is_train'] else 'experiments_root', None)

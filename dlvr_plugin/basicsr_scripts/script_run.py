@@ -1,0 +1,177 @@
+"""Adapts one run of a BasicSR script: its arguments and folders, and, for plugin option files, its data and model."""
+
+import sys
+import warnings
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from types import FrameType, TracebackType
+from typing import Any
+
+from dlvr_plugin import host
+from dlvr_plugin.basicsr_scripts.plugin_options import reject_loop_options, types_in, uses_plugin
+from dlvr_plugin.basicsr_scripts.run_folders import (
+    PinnedOptions,
+    accepting_lists_of_roots,
+    apply_given_root,
+    choose_root,
+)
+from dlvr_plugin.basicsr_scripts.seeded_training import SeededTraining
+from dlvr_plugin.core.basicsr_api import hash_source, source_of
+from dlvr_plugin.core.command import report_error
+from dlvr_plugin.core.errors import UserError
+from dlvr_plugin.core.training_states import remove_old_states
+from dlvr_plugin.core.user_modules import load_user_classes
+from dlvr_plugin.evaluation.validation import try_validation, validate
+from dlvr_plugin.evaluation.validation_metrics import load_metrics
+from dlvr_plugin.options.arguments import check_launcher
+from dlvr_plugin.options.output_paths import resolve_output_paths
+from dlvr_plugin.training import step_features
+from dlvr_plugin.training.loaders import without_racing_thread
+from dlvr_plugin.training.wandb_logger import init_wandb_logger
+
+_STOCK_TRAINING_LOOP = 'daf6515cece632b4'  # train_pipeline in BasicSR 1.4.2 and master
+_ADAPTED = ('build_dataloader', 'build_model', 'init_wandb_logger')
+
+
+def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: FrameType) -> Any:
+    """Parse the options with the script's own parser, and prepare the run.
+
+    Args:
+        parse: BasicSR's ``parse_options``, taking the root folder.
+        script_root: The root folder that the script chose.
+        pipeline: The frame of the function that called ``parse_options``.
+
+    Returns:
+        What ``parse`` returns: the options and the arguments, or in older versions only the options.
+
+    Raises:
+        InvalidValueError: ``--launcher`` is missing under a launcher, or an option requires ``dlvr train``.
+    """
+    _shorten_user_errors()
+    # Launchers have passed --local-rank since PyTorch 2.0, but BasicSR accepts only --local_rank.
+    sys.argv[1:] = [
+        word.replace('-rank', '_rank', 1) if word.startswith('--local-rank') else word for word in sys.argv[1:]
+    ]
+    script = pipeline.f_globals
+    _patch_basicsr(script)
+    root = choose_root(script_root)
+    with accepting_lists_of_roots():
+        parsed = parse(str(root))
+    opt, *rest = parsed if isinstance(parsed, tuple) else (parsed,)
+    check_launcher(is_distributed=opt['dist'])
+    if root != Path(script_root):
+        opt = PinnedOptions({**opt, 'root_path': str(root)})
+    if rest:
+        apply_given_root(opt, rest[0].opt, getattr(rest[0], 'force_yml', None) or [])
+    load_user_classes(opt.get('imports') or ())
+    reject_loop_options(opt, source_of(sys.modules.get(script['__name__'])))
+    restore_functions(script)
+    if uses_plugin(opt):
+        resolve_output_paths(opt, root)
+        _ScriptRun(opt, is_stock_loop=hash_source(pipeline.f_code) == _STOCK_TRAINING_LOOP).adapt(script)
+    elif not opt['is_train'] and getattr(sys.modules.get('_dlvr_plugin_hook'), 'has_loaded', False):
+        # The patched loader prefers EMA weights. Registering the plugin must not change the results of other tests.
+        opt['path'].setdefault('param_key_g', 'params')
+    return (opt, *rest) if isinstance(parsed, tuple) else opt
+
+
+def build_without_start(build_model: Callable[..., Any], opt: dict[str, Any], pipeline: FrameType) -> Any:
+    """Build the model for a script that parses its options without ``parse_options``."""
+    if not uses_plugin(opt):
+        return build_model(opt)
+    _shorten_user_errors()
+    _patch_basicsr(pipeline.f_globals)
+    load_user_classes(opt.get('imports') or ())
+    reject_loop_options(opt, source_of(sys.modules.get(pipeline.f_globals['__name__'])))
+    return _ScriptRun(opt, is_stock_loop=False).build_model(build_model, opt)
+
+
+class _ScriptRun:
+    """Wraps the functions with which a script builds its loaders and its model.
+
+    Args:
+        opt: The parsed options.
+        is_stock_loop: The script runs BasicSR's unmodified training loop. A fork's loop keeps its own data order.
+    """
+
+    def __init__(self, opt: dict[str, Any], *, is_stock_loop: bool) -> None:
+        self._opt, self._is_stock_loop = opt, is_stock_loop
+        self._val_loaders: list[Any] = []
+        self._training: SeededTraining | None = None
+
+    def adapt(self, script: dict[str, Any]) -> None:
+        """Replace the functions in the global namespace of the script."""
+        for name in filter(script.__contains__, _ADAPTED):
+            script[name] = _Adapter(getattr(self, name), script[name])
+
+    def build_dataloader(self, build: Callable[..., Any], dataset: Any, options: Any, *args: Any, **kwargs: Any) -> Any:
+        if options['phase'] != 'train':
+            self._val_loaders.append(build(dataset, options, *args, **kwargs))
+            return self._val_loaders[-1]
+        if self._is_stock_loop:
+            self._training = SeededTraining(self._opt, dataset, kwargs['sampler'])
+            dataset, kwargs['sampler'] = self._training.dataset, self._training
+            options = without_racing_thread(options)
+        return build(dataset, options, *args, **kwargs)
+
+    def init_wandb_logger(self, _: Callable[..., Any], opt: dict[str, Any]) -> None:
+        init_wandb_logger(opt)
+
+    def build_model(self, build: Callable[..., Any], opt: dict[str, Any]) -> Any:
+        """Build the model with the plugin's validation, and try each validation set before the first iteration."""
+        if self._is_stock_loop:
+            step_features.install()
+        elif {'AdamW', 'Muon'}.intersection(types_in(opt)):  # otherwise, a fork keeps its own optimizers
+            step_features.add_optimizers()
+        load_metrics(opt.get('val'))
+        model = build(opt)
+        model.validation = partial(validate, model)
+        if self._training is not None:
+            self._training.attach(model)
+        if opt['is_train'] and not opt.get('rank') and (keep_last := (opt.get('logger') or {}).get('keep_last')):
+            model.save = partial(_save_and_prune, model.save, opt, int(keep_last))
+        for loader in self._val_loaders if opt.get('val') is not None else ():
+            try_validation(model, loader)
+        return model
+
+
+class _Adapter(partial[Any]):
+    """A method of ``_ScriptRun``, bound to the function of the script that it replaces."""
+
+
+def restore_functions(script: dict[str, Any]) -> None:
+    """Undo the adaptation for an earlier run, in programs that call a pipeline several times."""
+    for name in _ADAPTED:
+        if isinstance(script.get(name), _Adapter):
+            script[name] = script[name].args[0]
+
+
+def _save_and_prune(save: Callable[..., None], opt: dict[str, Any], keep: int, epoch: int, current_iter: int) -> None:
+    save(epoch, current_iter)
+    remove_old_states(opt, keep)
+
+
+def _patch_basicsr(script: dict[str, Any]) -> None:
+    """Apply the bug fixes for BasicSR 1.4.2. Functions that a fork has changed are left alone."""
+    with warnings.catch_warnings():
+        warnings.simplefilter('ignore', RuntimeWarning)  # in a fork, changed functions are expected
+        host.apply()
+        # A script that runs as __main__ has its own copy of the functions in basicsr.train.
+        for repair in host.repairs():
+            if getattr(repair.owner, '__name__', '') == 'basicsr.train' and script['__name__'] in sys.modules:
+                replace(repair, owner=sys.modules[script['__name__']]).apply()
+
+
+def _shorten_user_errors() -> None:
+    """Print an uncaught ``UserError`` as the ``dlvr`` command does, without a traceback."""
+
+    def hook(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:
+        if isinstance(error, UserError):
+            report_error(error)
+        else:
+            sys.__excepthook__(kind, error, trace)
+
+    if sys.excepthook is sys.__excepthook__:
+        sys.excepthook = hook

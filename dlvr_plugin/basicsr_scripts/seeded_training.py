@@ -1,0 +1,68 @@
+"""Gives BasicSR's stock training loop the samples and random numbers of ``dlvr train``, so both train identically."""
+
+import math
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack
+from typing import Any
+
+from torch.utils.data import Sampler
+
+from dlvr_plugin.training.data_order import DataOrder, Place, ResumableSampler, SeededDataset, random_numbers_of
+from dlvr_plugin.training.processes import gather
+
+
+class SeededTraining(Sampler[Place]):
+    """A sampler that cuts the sample stream of ``dlvr train`` into the epochs that BasicSR's loop counts.
+
+    Args:
+        opt: The parsed options.
+        dataset: The training set.
+        epoch_sampler: BasicSR's sampler, on which the loop sets the epoch.
+
+    Attributes:
+        dataset: The training set, seeded per sample.
+    """
+
+    def __init__(self, opt: Mapping[str, Any], dataset: Any, epoch_sampler: Any) -> None:
+        options = opt['datasets']['train']
+        ratio, batch_size = options.get('dataset_enlarge_ratio', 1), options['batch_size_per_gpu']
+        self._order = DataOrder(
+            num_samples=len(dataset),
+            enlarge_ratio=ratio,
+            batch_size=batch_size * (1 if opt['dist'] else max(opt['num_gpu'], 1)),
+            seed=gather(opt['manual_seed'])[0],  # without a seed in the file, each process has drawn its own
+            rank=opt['rank'],
+            world_size=opt['world_size'],
+        )
+        self.dataset = SeededDataset(dataset, self._order)
+        self._epoch_sampler, self._total_iter, self._start_iter = epoch_sampler, int(opt['train']['total_iter']), 0
+        # As the loop computes it. Shorter epochs would end the run before total_iter.
+        self._iters_per_epoch = math.ceil(len(dataset) * ratio / (batch_size * opt['world_size']))
+        self._random_numbers = ExitStack()
+
+    def __len__(self) -> int:
+        return self._iters_per_epoch * self._order.samples_per_iter
+
+    def __iter__(self) -> Iterator[Place]:
+        first = self._epoch_sampler.epoch * self._iters_per_epoch
+        stop = min(first + self._iters_per_epoch, self._total_iter)
+        return iter(ResumableSampler(self._order, max(first, self._start_iter), stop))
+
+    def attach(self, model: Any) -> None:
+        """Seed each training step of a model, and continue the stream where a resumed run stopped."""
+        resume, update, optimize = model.resume_training, model.update_learning_rate, model.optimize_parameters
+
+        def resume_training(state: dict[str, Any]) -> None:
+            resume(state)
+            self._start_iter, state['epoch'] = state['iter'], state['iter'] // self._iters_per_epoch
+
+        def update_learning_rate(current_iter: int, warmup_iter: int = -1) -> None:
+            update(current_iter, warmup_iter=warmup_iter)
+            self._random_numbers.enter_context(random_numbers_of(self._order, current_iter, 0))
+
+        def optimize_parameters(current_iter: int) -> None:
+            with self._random_numbers:
+                optimize(current_iter)
+
+        model.resume_training, model.update_learning_rate = resume_training, update_learning_rate
+        model.optimize_parameters = optimize_parameters

@@ -1,0 +1,45 @@
+"""``dlvr register``: load the plugin automatically whenever a program in this environment imports BasicSR."""
+
+import argparse
+import sys
+import sysconfig
+from pathlib import Path
+from typing import Any
+
+
+def add_parser(commands: Any) -> None:
+    """Add the command to ``dlvr``."""
+    parser = commands.add_parser(
+        'register',
+        help="make BasicSR's unmodified train.py and test.py load the plugin",
+        description='Install an import hook in this Python environment that loads the plugin whenever a program '
+        'imports BasicSR. Other programs are not affected. Set DLVR_REGISTER=0 to disable it for one command.',
+    )
+    parser.set_defaults(needs_basicsr=False)  # removing the hook must work even if BasicSR is broken
+    action = parser.add_mutually_exclusive_group()
+    action.add_argument('--remove', action='store_true', help='remove the hook')
+    action.add_argument('--status', action='store_true', help='print whether the hook is installed; change nothing')
+
+
+def run(args: argparse.Namespace) -> int:
+    """Install or remove the hook, and print its state."""
+    from dlvr_plugin.basicsr_scripts.hook_files import hook_state, install_hook, remove_hook
+
+    folder = Path(sysconfig.get_path('purelib'))
+    try:
+        if args.remove:
+            remove_hook(folder)
+        elif not args.status:
+            install_hook(folder)
+    except OSError as error:
+        advice = '' if isinstance(error, FileExistsError) else ' Use a virtual environment that you can write to.'
+        sys.stderr.write(f'ERROR: {str(error).rstrip(".")}.{advice}\n')
+        return 1
+    state = hook_state(folder)
+    meaning = {
+        'registered': 'Programs that import BasicSR now load the plugin. Undo this with dlvr register --remove.',
+        'outdated': 'The hook is from another version. Run dlvr register to update it.',
+        'not registered': "Run dlvr register, or add import dlvr_plugin at the top of BasicSR's scripts.",
+    }[state]
+    sys.stdout.write(f'dlvr_plugin is {state} in {folder}. {meaning}\n')
+    return 0

@@ -1,0 +1,90 @@
+"""Access to the parts of BasicSR that forks delete or change.
+
+Modules that must import in any fork use these functions instead of importing BasicSR's classes directly.
+"""
+
+import functools
+import hashlib
+import importlib
+import inspect
+import logging
+from types import CodeType
+from typing import Any, ClassVar, NoReturn
+
+from dlvr_plugin.core.errors import UserError
+
+
+class MissingInBasicSRError(UserError, ImportError):
+    """A feature needs a class or function that the imported BasicSR does not have."""
+
+
+class Missing:
+    """Base of the placeholders for missing names. Calling one, or a subclass of one, raises an error with the name."""
+
+    missing_name: ClassVar[str]
+
+    def __new__(cls, *args: Any, **kwargs: Any) -> NoReturn:  # noqa: D102
+        user = 'This feature' if Missing in cls.__bases__ else cls.__name__
+        raise MissingInBasicSRError(
+            f'{user} requires {cls.missing_name}, which this BasicSR does not have. Copy it from BasicSR 1.4.2 into '
+            'your fork, or install basicsr==1.4.2.'
+        )
+
+
+@functools.cache
+def from_basicsr(module: str, name: str = '') -> Any:
+    """Return a module of BasicSR or a name in it, or a ``Missing`` placeholder if the fork does not have it.
+
+    >>> from_basicsr('archs.edvr_arch', 'EDVR').__name__
+    'EDVR'
+    >>> is_missing(from_basicsr('archs.edvr_arch', 'Other'))
+    True
+    """
+    path = f'basicsr.{module}'
+    try:
+        found = importlib.import_module(path)
+    except ModuleNotFoundError as error:
+        if (error.name or '').partition('.')[0] != 'basicsr':  # BasicSR is there, but a dependency is not
+            raise
+    else:
+        if not name or hasattr(found, name):
+            return getattr(found, name) if name else found
+    return type(name or module, (Missing,), {'missing_name': f'{path}.{name}'.rstrip('.')})
+
+
+def is_missing(value: Any) -> bool:
+    """Return True for a placeholder of ``from_basicsr``."""
+    return isinstance(value, type) and issubclass(value, Missing)
+
+
+def get_logger() -> logging.Logger:
+    """Return BasicSR's root logger, or the plain logger of that name if there is no BasicSR."""
+    get_root_logger = from_basicsr('utils', 'get_root_logger')
+    logger: logging.Logger = logging.getLogger('basicsr') if is_missing(get_root_logger) else get_root_logger()
+    return logger
+
+
+def hash_source(function: Any) -> str:
+    """Return the first 16 digits of the SHA-256 of a function's source, or an empty string if it has no source.
+
+    For a wrapped function, the source of the innermost function is used.
+    """
+    code = function if isinstance(function, CodeType) else getattr(inspect.unwrap(function), '__code__', None)
+    return '' if code is None else _hash_code(code, code.co_filename)
+
+
+@functools.cache
+def _hash_code(code: CodeType, file: str) -> str:
+    try:
+        return hashlib.sha256(inspect.getsource(code).encode()).hexdigest()[:16]
+    except OSError:
+        return ''
+
+
+@functools.cache
+def source_of(definition: Any) -> str:
+    """Return the source of a class or module, or an empty string if it is not available."""
+    try:
+        return inspect.getsource(definition)
+    except (OSError, TypeError):
+        return ''

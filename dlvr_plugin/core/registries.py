@@ -1,0 +1,84 @@
+"""BasicSR's registries, and registration that leaves a fork's own names to the fork.
+
+Some forks, such as NAFNet and Restormer, have no registries. Private ones take their place there, so that the losses
+and networks still import as plain modules.
+"""
+
+import logging
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from dlvr_plugin.core.basicsr_api import from_basicsr, is_missing
+
+_Registered = TypeVar('_Registered')
+
+
+class _PrivateRegistry:
+    """The part of BasicSR's ``Registry`` that the losses and networks use."""
+
+    def __init__(self) -> None:
+        self._obj_map: dict[str, Any] = {}
+
+    def _do_register(self, name: str, obj: Any) -> None:
+        self._obj_map[name] = obj
+
+    def get(self, name: str) -> Any:
+        return self._obj_map[name]
+
+    def __contains__(self, name: str) -> bool:
+        return name in self._obj_map
+
+
+def is_of_plugin(definition: Any) -> bool:
+    """Return True for a class or function that this package defines."""
+    return str(getattr(definition, '__module__', '')).startswith('dlvr_plugin.')
+
+
+def register_in(registry: Any) -> Callable[[_Registered], _Registered]:
+    """Return a decorator that registers a class or function of the plugin, unless the fork has taken its name."""
+
+    def register(definition: Any) -> Any:
+        name = definition.__name__
+        if name in registry and not is_of_plugin(taken := registry.get(name)) and is_of_plugin(definition):
+            _log_name_of_fork(name, taken)
+        else:
+            registry._do_register(name, definition)
+        return definition
+
+    return register
+
+
+def _find(name: str) -> Any:
+    """Return a registry, changed so that a later registration replaces the plugin's entry of the same name.
+
+    Projects that extend BasicSR, such as HAT, register their classes after the plugin has been loaded.
+    """
+    registry = from_basicsr('utils.registry', name)
+    if is_missing(registry):
+        return _PrivateRegistry()
+    do_register = registry._do_register
+
+    def replace_or_register(name: str, obj: Any, *suffix: Any, **options: Any) -> None:
+        has_suffix = any((*suffix, *options.values()))
+        if not has_suffix and is_of_plugin(registry._obj_map.get(name)) and not is_of_plugin(obj):
+            del registry._obj_map[name]
+            _log_name_of_fork(name, obj)
+        do_register(name, obj, *suffix, **options)
+
+    registry._do_register = replace_or_register
+    return registry
+
+
+def _log_name_of_fork(name: str, definition: Any) -> None:
+    # Not get_root_logger: its first call decides whether the run gets a log file.
+    logging.getLogger('basicsr').warning(
+        f'dlvr_plugin: {name} refers to the class in {definition.__module__}, not to the one in the plugin.'
+    )
+
+
+ARCH_REGISTRY = _find('ARCH_REGISTRY')
+DATASET_REGISTRY = _find('DATASET_REGISTRY')
+LOSS_REGISTRY = _find('LOSS_REGISTRY')
+METRIC_REGISTRY = _find('METRIC_REGISTRY')
+MODEL_REGISTRY = _find('MODEL_REGISTRY')
+HAS_REGISTRIES = not isinstance(MODEL_REGISTRY, _PrivateRegistry)

@@ -1,0 +1,106 @@
+"""Models that validate with a loop of their own, such as HAT's, which pads and tiles its input.
+
+Such a loop computes no temporal metrics and saves the frames of all clips under the same names. If an option file needs
+more than that, the loop is run on one sample at a time to obtain the restored image, and the plugin does the rest.
+"""
+
+from collections.abc import Iterator
+from typing import Any
+
+from torch import Tensor
+
+from dlvr_plugin.core.basicsr_api import from_basicsr, hash_source
+from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.registries import is_of_plugin
+from dlvr_plugin.evaluation.validation_metrics import find_spec
+from dlvr_plugin.options.validation_options import ValidationOptions
+
+_METHODS = ('validation', 'dist_validation', 'nondist_validation')
+# Source hashes of these methods in BasicSR 1.4.2 and master: BaseModel, SRModel, VideoBaseModel, VideoRecurrentModel,
+# and the two Real-ESRGAN models, whose loops only switch off the training degradations.
+_STOCK = (
+    '0b8825204831cbc5',
+    '74e82b09b470ddbd',
+    '0f3b36907976340b',
+    'ef63d84273095373',
+    '143245f1737ce112',
+    '6c9e45bfd391fb50',
+    '091f278743506982',
+    '0b24ac6b9ef42a96',
+)
+
+
+def has_stock_loop(model: type[Any]) -> bool:
+    """Return True if a model class validates with an unmodified BasicSR loop, which the plugin's loop replaces."""
+    methods = [vars(base)[name] for base in model.__mro__ for name in _METHODS if name in vars(base)]
+    is_restoring = issubclass(model, from_basicsr('models.sr_model', 'SRModel'))
+    return is_restoring and all(is_of_plugin(each) or hash_source(each) in _STOCK for each in methods)
+
+
+def keeps_own_loop(model: Any, dataset: Any) -> bool:
+    """Return True if a model's own loop is sufficient for the options and a dataset, so it runs unchanged.
+
+    Raises:
+        InvalidValueError: The loop is not sufficient, and it cannot be run on single samples.
+    """
+    if has_stock_loop(type(model)):
+        return False
+    val = model.opt['val']
+    options, defaults = vars(ValidationOptions.from_section(val)), vars(ValidationOptions())
+    needs = [f'val.{name}' for name in options if name != 'pbar' and options[name] != defaults[name]]
+    metrics = (val.get('metrics') or {}).items()
+    needs += [f'val.metrics.{name}' for name, metric in metrics if find_spec(metric).looks_at != 'frame']
+    takes_clips = isinstance(model, from_basicsr('models.video_base_model', 'VideoBaseModel'))
+    if takes_clips or not isinstance(model, from_basicsr('models.sr_model', 'SRModel')):
+        if needs:
+            raise InvalidValueError(
+                f'{", ".join(needs)}: not supported, because {_name(model)} has its own validation loop. Remove the '
+                'option, and evaluate the saved frames with dlvr evaluate.'
+            )
+        return True
+    return not needs and not getattr(dataset, 'data_info', None)
+
+
+class _OneSample:
+    """A data loader that yields one batch."""
+
+    def __init__(self, dataset: Any, batch: dict[str, Any]) -> None:
+        self.dataset, self._batch = dataset, batch
+
+    def __len__(self) -> int:
+        return 1
+
+    def __iter__(self) -> Iterator[dict[str, Any]]:
+        yield self._batch
+
+
+def restore_with_own_loop(model: Any, dataset: Any, batch: dict[str, Any]) -> dict[str, Tensor]:
+    """Run a model's own loop on one batch, without metrics or saving, and return its ``get_current_visuals``.
+
+    Raises:
+        InvalidValueError: The loop does not call ``get_current_visuals`` exactly once.
+    """
+    opt, get_visuals, found = model.opt, model.get_current_visuals, []
+
+    def record() -> dict[str, Tensor]:
+        found.append(get_visuals())
+        return {name: value.clone() for name, value in found[-1].items()}  # tensor2img clamps in place
+
+    model.opt = {**opt, 'dist': False, 'val': {'suffix': None, **opt['val'], 'metrics': None, 'pbar': False}}
+    model.get_current_visuals = record
+    try:
+        type(model).validation(model, _OneSample(dataset, batch), 0, None, False)
+    finally:
+        model.opt = opt
+        del model.get_current_visuals
+    if len(found) != 1 or 'result' not in found[0]:
+        raise InvalidValueError(
+            f'The model {_name(model)} has its own validation loop, which does not return its result through '
+            'get_current_visuals. Clip datasets, temporal metrics and val.skip_frames are not supported with it. Use '
+            'PairedImageDataset with per-frame metrics, or override test() instead of the loop.'
+        )
+    return {**{name: batch[name] for name in ('lq', 'gt') if name in batch}, **found[0]}
+
+
+def _name(model: Any) -> str:
+    return str(model.opt.get('host_model') or type(model).__name__)

@@ -1,0 +1,51 @@
+"""Runs BasicSR's unmodified scripts in a subprocess with the import hook, or in this process."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import basicsr
+import pytest
+
+from dlvr_plugin.basicsr_scripts import script_run
+from dlvr_plugin.basicsr_scripts.hook_files import install_hook
+from tests.helpers import REPOSITORY, write_options
+
+INSTALLED = Path(basicsr.__file__).parent
+
+
+@pytest.fixture
+def python(tmp_path):
+    """Run Python in ``tmp_path``, with the hook's .pth file in a site folder of its own."""
+    site = tmp_path / 'site'
+    site.mkdir()
+    install_hook(site)
+    (site / 'sitecustomize.py').write_text(f'import site; site.addsitedir({str(site)!r})')
+
+    def run(*words, path=(), code=0, **variables):
+        environment = {name: value for name, value in os.environ.items() if not name.startswith('DLVR_')}
+        folders = os.pathsep.join(map(str, (*path, site, REPOSITORY)))
+        environment.update(PYTHONPATH=folders, OMP_NUM_THREADS='1', **variables)
+        command = [sys.executable, *map(str, words)]
+        done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=300)
+        assert done.returncode == code, (done.stdout + done.stderr)[-4000:]
+        return done.stdout + done.stderr
+
+    return run
+
+
+@pytest.fixture
+def pipeline(tmp_path, monkeypatch):
+    """Call BasicSR's ``train_pipeline`` or ``test_pipeline`` here, which saves the seconds of starting Python."""
+    monkeypatch.setattr(sys, 'excepthook', sys.excepthook)
+
+    def run(opt, *flags, root=tmp_path):
+        module = sys.modules['basicsr.train' if 'train' in opt else 'basicsr.test']
+        monkeypatch.setattr(sys, 'argv', ['script.py', '-opt', str(write_options(opt, tmp_path / 'run.yml')), *flags])
+        try:
+            (module.train_pipeline if 'train' in opt else module.test_pipeline)(str(root))
+        finally:
+            script_run.restore_functions(vars(module))
+
+    return run
