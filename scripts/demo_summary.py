@@ -52,7 +52,7 @@ def main(pair: str) -> int:
         '  Next:',
         '    docs/train.md                   what an hour or two gain on a CPU',
         '    tensorboard --logdir tb_logger              the curves',
-        '    README.md, "Train on REDS"                  the settings of the paper',
+        '    README.md, "Train and test with BasicSR"    the settings of the paper',
         '    README.md, "Another generator"              BasicVSR, EDSR, SwinIR and others',
         '    README.md, "Your own clips"                 your own clips and videos',
         '',

@@ -19,6 +19,7 @@ from tests.helpers import REPOSITORY
 # Programs of others that pages name; they are never run.
 _OTHERS = ('pip', 'source', 'tensorboard', 'curl', 'playwright', 'vspipe')
 _RUNS = {'dlvr_plugin.train': train_command, 'dlvr_plugin.test': test_command}
+_BASICSR_SCRIPTS = ('basicsr.train', 'basicsr.test')
 
 
 def _root_parser() -> argparse.ArgumentParser:
@@ -54,8 +55,10 @@ def accept(words: list[str]) -> str:
     program, *rest = words
     if program == 'dlvr':
         return _parse(lambda: cli.parse(rest))
+    if program == 'torchrun':
+        return accept(['python', *rest[rest.index('-m') :]])
     if program == 'python' and rest[:1] == ['-m']:
-        if rest[1] in _RUNS:
+        if rest[1] in (*_RUNS, *_BASICSR_SCRIPTS):
             parser = argparse.ArgumentParser()
             add_run_arguments(parser)
             return _parse(lambda: parser.parse_args(rest[2:]))
