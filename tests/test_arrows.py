@@ -50,7 +50,7 @@ def test_imports_go_one_way():
     [
         ('clips/clip_store.py', 'from dlvr_plugin.evaluation.protocol import Protocol\n'),
         ('core/files.py', 'def f():\n    import dlvr_plugin.cli.main\n'),
-        ('losses/huber_loss.py', 'if True:\n    from dlvr_plugin.archs import LossNetT\n'),
+        ('losses/huber_loss.py', 'if True:\n    from dlvr_plugin.data import ClipDataset\n'),
         ('training/loop.py', 'from dlvr_plugin import host\n'),
         ('cli/main.py', 'from dlvr_plugin.host.saving import save_network\n'),
         ('core/errors.py', 'from dlvr_plugin import train\n'),

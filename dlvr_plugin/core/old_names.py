@@ -84,7 +84,6 @@ NAMES = {  # what has another name, or has left a module that is still there
     'models.discriminative_space_options.find_generator_type': 'models.host_models.find_generator_type',
     'models.discriminative_space_options.find_host_model': 'models.host_models.find_host_model',
     'options.problems.nearest': 'core.names.nearest',
-    'training.data_order.seed_everything': 'core.random_state.seed_everything',
     'training.loop.train_pipeline': 'train.train_pipeline',
     'training.stop_request.ignore_stop_signals': 'core.workers.ignore_stop_signals',
 }

@@ -152,7 +152,8 @@ def _name_taken(error: Exception) -> str | None:
     known = getattr(registry, '_obj_map', {})
     if name not in known:
         return None
-    asking = [frame.f_code.co_filename != frames[-1].f_code.co_filename for frame in frames]
+    inside = frames[-1].f_globals['__name__'], 'dlvr_plugin.core.registries'  # the latter wraps BasicSR's method
+    asking = [frame.f_globals.get('__name__') not in inside for frame in frames]
     last = max(index for index, is_outside in enumerate(asking) if is_outside)
     return (
         f'the name {name} is registered already, by {_place(known[name])}; '

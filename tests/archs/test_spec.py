@@ -87,10 +87,10 @@ def test_specs_of_the_framework(network, scale, multiple, smallest):
 
 def test_every_arch_of_the_framework_that_restores_frames_has_a_spec():
     tested = {find_arch(network['type']) for network, *_ in NETWORKS}
-    assert tested == set(_SPECS)
+    assert {f'{arch.__module__.rpartition(".")[2]}.{arch.__name__}' for arch in tested} == set(_SPECS)
     others = {arch.__name__ for _, arch in ARCH_REGISTRY if arch.__module__.startswith('basicsr')}
     # Discriminators, features, flow, and networks of faces that give pictures of one size.
-    assert others - {arch.__name__ for arch in _SPECS} == {
+    assert others - {arch.__name__ for arch in tested} == {
         'DFDNet', 'VGGStyleDiscriminator', 'UNetDiscriminatorSN', 'HiFaceGAN', 'HiFaceGANDiscriminator', 'SpyNet',
         'StyleGAN2Generator', 'StyleGAN2Discriminator', 'VGGFeatureExtractor',
     }  # fmt: skip
