@@ -16,7 +16,6 @@ from pathlib import Path
 from typing import Any, BinaryIO
 
 import torch
-from safetensors import SafetensorError, safe_open
 from torch import Tensor, nn
 
 from dlvr_plugin.core.basicsr_api import get_logger
@@ -141,6 +140,8 @@ def _read_open(file: BinaryIO, path: Path) -> dict[str, Any]:
 
 
 def _read_safetensors(path: Path) -> dict[str, Any]:
+    from safetensors import SafetensorError, safe_open  # the losses are importable with only PyTorch
+
     with safe_open(path, 'pt') as file:
         metadata = file.metadata() or {}
         content: dict[str, Any] = {'params': {name: file.get_tensor(name) for name in file.keys()}}  # noqa: SIM118

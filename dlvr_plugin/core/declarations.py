@@ -10,17 +10,25 @@ import functools
 import types
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from importlib.util import find_spec
 from typing import Annotated, Any, ClassVar, Literal, get_args, get_origin, get_type_hints
-
-from annotated_types import Ge, GroupedMetadata, Gt, Le, Lt, MinLen, Predicate
 
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.core.names import LONGEST_NAME, why_not_a_folder
 from dlvr_plugin.core.typed_values import MismatchError, check_type
 
+# The losses also run in environments that have only PyTorch. There, they make only their own checks.
+_HAS_PYDANTIC = find_spec('pydantic') is not None
+
+
+class _GroupedMetadata:
+    """Implements the protocol ``annotated_types.GroupedMetadata`` without importing that package."""
+
+    __is_annotated_types_grouped_metadata__ = True
+
 
 @dataclass(frozen=True)
-class Range(GroupedMetadata):
+class Range(_GroupedMetadata):
     """Which numbers an argument takes."""
 
     minimum: float | None = None
@@ -30,6 +38,8 @@ class Range(GroupedMetadata):
 
     def __iter__(self) -> Iterator[Any]:
         """Yield the limits as pydantic knows them."""
+        from annotated_types import Ge, Gt, Le, Lt
+
         limits = ((Ge, self.minimum), (Gt, self.above), (Le, self.maximum), (Lt, self.below))
         return (constraint(limit) for constraint, limit in limits if limit is not None)
 
@@ -47,13 +57,15 @@ BLOCKS = Range(minimum=0, maximum=1000)  # of the blocks of a network that follo
 
 
 @dataclass(frozen=True)
-class Length(GroupedMetadata):
+class Length(_GroupedMetadata):
     """How many entries a list takes, or characters a text."""
 
     minimum: int
 
     def __iter__(self) -> Iterator[Any]:
         """Yield the limit as pydantic knows it."""
+        from annotated_types import MinLen
+
         if self.minimum:
             yield MinLen(self.minimum)
 
@@ -79,13 +91,14 @@ class Refused:
 
 
 @dataclass(frozen=True)
-class FolderNameOnly(GroupedMetadata):
+class FolderNameOnly(_GroupedMetadata):
     """Marks text that becomes the name of a folder, or a part of a file's name."""
 
     expected: ClassVar[str] = f'a plain name of at most {LONGEST_NAME} characters'
 
     def __iter__(self) -> Iterator[Any]:
         """Yield the check, and its pattern for editors."""
+        from annotated_types import Predicate
         from pydantic import WithJsonSchema
 
         yield Predicate(lambda value: not why_not_a_folder(value))
@@ -208,6 +221,8 @@ def markers_of(annotation: Any) -> tuple[Any, ...]:
 
 def check_value(name: str, value: Any, annotation: Any) -> None:
     """Check one value by its annotation, as ``typed_values.check_type`` takes it; errors as ``check_arguments``."""
+    if not _HAS_PYDANTIC:
+        return
     try:
         check_type(value, annotation, is_converted=False)
     except MismatchError as mismatch:

@@ -44,6 +44,7 @@ MODULES = {  # where all that a module had is now; several where it was divided
     'metrics.protocol': 'evaluation.protocol',
     'metrics.registry': 'metrics.psnr_ssim metrics.tof metrics.lpips_metric metrics.tlp metrics.vmaf '
     'evaluation.validation_metrics',
+    'models.known_gradient': 'losses.joint_step',
     'models.validation': 'evaluation.validation',
     'models.validation_frames': 'restoration.restored_frames',
     'models.validation_metrics': 'evaluation.validation_metrics',
@@ -65,6 +66,7 @@ NAMES = {  # what has another name, or has left a module that is still there
     'archs.load_loss_net': 'core.checkpoints.load_weights',
     'archs.loss_net_arch.load_loss_net': 'core.checkpoints.load_weights',
     'checks.check_layers': 'losses.feature_matching.check_layers',
+    'core.random_state.shared_generator': 'core.shared_generator.shared_generator',
     'core.command.project_root': 'core.project_root.project_root',
     'data.clip_dataset.GTFrames': 'data.clip_dataset_options.GTFrames',
     'data.degradations.bicubic_kernel': 'core.resampling.bicubic_kernel',

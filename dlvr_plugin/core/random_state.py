@@ -2,10 +2,12 @@
 
 import random
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 
 import numpy as np
 import torch
+
+from dlvr_plugin.core.shared_generator import sharing
 
 
 def mix_seeds(*numbers: int) -> int:
@@ -26,26 +28,9 @@ def seed_cpu(*numbers: int) -> int:
     return seed
 
 
-_shared: list[torch.Generator] = []
-
-
-@contextmanager
-def shared_draws(*numbers: int) -> Iterator[None]:
-    """Give ``shared_generator`` a generator of its own, seeded from some whole numbers, at least 0."""
-    _shared.append(torch.Generator().manual_seed(mix_seeds(*numbers)))
-    try:
-        yield
-    finally:
-        _shared.pop()
-
-
-def shared_generator() -> torch.Generator | None:
-    """Return the generator for what counts for a whole global batch, however many batches and processes divide it.
-
-    Within ``shared_draws`` all that share its numbers draw the same from it. Elsewhere it is None, for torch's global
-    generator.
-    """
-    return _shared[-1] if _shared else None
+def shared_draws(*numbers: int) -> AbstractContextManager[None]:
+    """Return a context in which ``shared_generator`` is seeded from some non-negative integers."""
+    return sharing(torch.Generator().manual_seed(mix_seeds(*numbers)))
 
 
 def seed_everything(*numbers: int) -> None:

@@ -171,3 +171,8 @@ def _newest_complete(opt: dict[str, Any]) -> dict[str, Any] | None:
             'anew without --auto_resume; the folder is then kept under another name.'
         )
     return None
+
+
+def learned_losses_of(model: Any) -> dict[str, Any]:
+    """Return the losses of a model that train themselves, by attribute name. Their state is needed for resuming."""
+    return {name: each for name, each in vars(model).items() if getattr(type(each), 'trains_itself', False)}

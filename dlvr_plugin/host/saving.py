@@ -17,7 +17,7 @@ from dlvr_plugin.core.checkpoints import (
     weights_in,
     write_checkpoint,
 )
-from dlvr_plugin.core.training_states import best_metrics_of
+from dlvr_plugin.core.training_states import best_metrics_of, learned_losses_of
 from dlvr_plugin.host.repair import Function, Repair, mends
 
 
@@ -66,6 +66,8 @@ def save_training_state(self: BaseModel, epoch: int, current_iter: int) -> None:
         'best_metric_results': best_metrics_of(self),
         **getattr(self, 'run_state', dict)(),
     }
+    if losses := learned_losses_of(self):
+        state['losses'] = {name: loss.state_dict() for name, loss in losses.items()}
     write_checkpoint(Path(self.opt['path']['training_states']) / f'{current_iter}.state', state)
 
 
@@ -96,11 +98,16 @@ def load_network(
     net.load_state_dict(weights, strict=strict)
 
 
-@mends('the best metrics are forgotten on resuming', (BaseModel, 'resume_training', 'bfbdea3b99ef63d7'))
+@mends(
+    'the best metrics and the state of losses are lost on resuming', (BaseModel, 'resume_training', 'bfbdea3b99ef63d7')
+)
 def _remember_best_metrics(host_resume_training: Function, self: BaseModel, resume_state: dict[str, Any]) -> None:
     host_resume_training(self, resume_state)
     if resume_state.get('best_metric_results'):
         self.best_metric_results = resume_state['best_metric_results']
+    for name, loss in learned_losses_of(self).items():
+        if name in resume_state.get('losses', {}):  # absent if the loss was added to the options when resuming
+            loss.load_state_dict(resume_state['losses'][name])
 
 
 _PARTS = 'a stop while saving leaves a part of a file, and a failed write lets training go on without it'

@@ -2,21 +2,21 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
-from pathlib import Path
 from typing import Annotated, Any
 
 from torch import Tensor, nn
 
+import dlvr_plugin.archs  # noqa: F401  registers LossNetT
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.checkpoints import load_weights
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, FieldsOf, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.registries import ARCH_REGISTRY, LOSS_REGISTRY, register_in
+from dlvr_plugin.losses.bundled_t import BUNDLED_T, CLASSIFIER_CHANNELS
 from dlvr_plugin.losses.feature_matching import FeatureMatching, total_loss
 from dlvr_plugin.losses.random_shift import shift_at_random
 
-_BUNDLED_T = Path(__file__).with_name('bundled_t.safetensors')
-_BUNDLED_NETWORK = {'type': 'LossNetT', 'num_feat_classifier': 64}
+_BUNDLED_NETWORK = {'type': 'LossNetT', 'num_feat_classifier': CLASSIFIER_CHANNELS}
 
 
 @register_in(LOSS_REGISTRY)
@@ -55,10 +55,8 @@ class DiscriminativeSpaceLoss(nn.Module):
         if path is None and network_t:
             raise InvalidValueError('network_t describes the T of a file. Set path, too, or leave network_t out.')
         arguments = dict(_BUNDLED_NETWORK if path is None else network_t or {'type': 'LossNetT'})
-        import dlvr_plugin.archs  # noqa: F401  registers LossNetT where the plugin as a whole is not registered
-
         self.net_t = ARCH_REGISTRY.get(arguments.pop('type'))(**arguments)
-        load_weights(self.net_t, _BUNDLED_T if path is None else path, param_key=param_key)
+        load_weights(self.net_t, BUNDLED_T if path is None else path, param_key=param_key)
         self.net_t.requires_grad_(False).eval()
         self.matching = FeatureMatching(**matching, num_layers=self.net_t.num_layers)
         self.random_shift = random_shift

@@ -173,3 +173,10 @@ class FeatureMatching:
         content = self.content_weight * torch.stack(contents).mean()
         relation = self.relation_weight * torch.stack(relations).mean() if relations else None
         return content, relation
+
+    def by_name(
+        self, gen_features: Sequence[Tensor], gt_features: Sequence[Tensor], *, edge_frames: bool
+    ) -> dict[str, Tensor]:
+        """Return the losses under their names in the training log. Without a window, there is no relation loss."""
+        content, relation = self(gen_features, gt_features, edge_frames=edge_frames)
+        return {'l_g_content': content} | ({} if relation is None else {'l_g_relation': relation})

@@ -32,8 +32,7 @@ class DiscriminativeSpaceModel(LossNetworkModel):
         matching = self.options.matching
         if self.radius != matching.radius:
             matching = replace(matching, radius=self.radius)
-        content, relation = matching(joint.gen_features, joint.gt_features, edge_frames=self.options.edge_frames)
-        return {'l_g_content': content} | ({} if relation is None else {'l_g_relation': relation})
+        return matching.by_name(joint.gen_features, joint.gt_features, edge_frames=self.options.edge_frames)
 
     def frames_for_t(self, frames: Tensor) -> Tensor:
         """Return the restored frames that get a gradient from T: all of a clip with ``edge_frames``."""

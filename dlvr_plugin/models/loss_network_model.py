@@ -6,6 +6,7 @@ Shape legend: B batch, T frames of a clip, N temporal radius, C channels, H, W s
 from collections import OrderedDict
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar
 
 import torch
@@ -19,11 +20,11 @@ from dlvr_plugin.archs.spec import find_num_frame
 from dlvr_plugin.core.checkpoints import load_weights
 from dlvr_plugin.core.errors import InvalidValueError, UserError
 from dlvr_plugin.losses import SequenceLoss, add_up, shift_at_random
+from dlvr_plugin.losses.joint_step import joint_step
 from dlvr_plugin.models.generator_output import describe, explain, find_frames
 from dlvr_plugin.models.ground_truth_changes import follow
 from dlvr_plugin.models.host_contract import PerceptualCalls, PicksOutput
 from dlvr_plugin.models.host_models import find_generator_type, find_host_model, host_models
-from dlvr_plugin.models.known_gradient import with_gradient
 from dlvr_plugin.models.loss_network_options import LossNetworkOptions, LossNetworkTrainOptions, check_norm
 from dlvr_plugin.models.windows import Window, take_window
 
@@ -261,15 +262,9 @@ class LossNetworkModel(HostModel):
         self._follow_ground_truth(gt)
         frames = self._frames_of(output, self.window.restored.shape)
         restored = self.frames_for_t(frames)
-        leaf = restored.detach().requires_grad_()
-        joint = self._run_t(leaf, frames)
-        losses = self.losses_of_g(joint)
-        loss = torch.stack([*losses.values()]).sum()
-        # Only the gradient of G's output is computed here; the graph stays alive for T's own loss.
-        (gradient,) = torch.autograd.grad(loss, leaf, retain_graph=True)
-        self._add_gradients_of_t(joint)
+        run_t = partial(self._run_t, frames=frames)
+        loss, losses = joint_step(restored, run_t, self.losses_of_g, self._add_gradients_of_t)
         self.keep_for_log(losses)
-        loss = with_gradient(restored, loss.detach(), gradient)
         if self.perceptual_loss is None:
             return loss, None
         perceptual, style = self.perceptual_loss(output, gt)

@@ -21,6 +21,8 @@ from dlvr_plugin.core.errors import DivergenceError, InvalidValueError, UserErro
 from dlvr_plugin.core.log import muted
 from dlvr_plugin.core.nested_tensors import for_each_tensor
 from dlvr_plugin.core.random_state import random_states_kept
+from dlvr_plugin.core.training_states import learned_losses_of
+from dlvr_plugin.losses.learned_perceptual_loss import ScalarLoss
 from dlvr_plugin.training.updates import GuardedUpdates
 
 _LOSSES = {
@@ -89,6 +91,8 @@ def _results_seen(model: BaseModel, results: dict[str, Any]) -> Iterator[None]:
 def _explain_results(results: Mapping[str, Any]) -> str | None:
     """Say which loss does not give what the framework's step takes, None for none."""
     for name, result in results.items():
+        if isinstance(result, ScalarLoss):  # suits both options
+            continue
         if name == 'perceptual_opt' and not (isinstance(result, tuple) and len(result) == 2):
             return (
                 f'train.{name} must give two numbers, a perceptual and a style loss, as PerceptualLoss and '
@@ -138,6 +142,7 @@ def _left_as_it_was(model: BaseModel, scalers: Iterable[GradScaler]) -> Iterator
     """Give a model its attributes, weights, optimizers and random numbers back; the copies do not lie on a GPU."""
     parts = [value for value in vars(model).values() if hasattr(value, '__dict__')]
     networks = [value for value in parts if isinstance(value, nn.Module)]
+    networks += [loss.learner for loss in learned_losses_of(model).values()]
     optimizers: list[Optimizer] = vars(model).get('optimizers', [])
     others = [each for each in (model, *parts) if not isinstance(each, (nn.Module, Optimizer))]
     modules = [module for net in networks for module in net.modules()]

@@ -36,6 +36,14 @@ cases:
       train.optim_g: &muon {type: Muon, lr: !!float 3e-4}
       train.pixel_opt: {type: MSELoss, loss_weight: 1.2}
       train.discriminative_opt.layers: [3, 4]
+  Learned loss:
+    base: &learned options/published/train_IMDN_LearnedLoss.yml
+  Learned loss, bundled start:
+    base: *learned
+    options: {train.perceptual_opt.start: bundled, train.perceptual_opt.lr: !!float 1e-4}
+  Learned loss, no grid penalty:
+    base: *learned
+    options: {train.perceptual_opt.grid_weight: 0}
   In both spaces:  # with so light a loss by LPIPS that the gradients of both are alike
     options:
       <<: *after_init_T

@@ -11,8 +11,8 @@ from dlvr_plugin.core.random_state import (
     seed_cpu,
     seed_everything,
     shared_draws,
-    shared_generator,
 )
+from dlvr_plugin.core.shared_generator import shared_generator
 from dlvr_plugin.training.data_order import DataOrder, SeededDataset
 
 

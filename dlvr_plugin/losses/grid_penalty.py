@@ -1,0 +1,26 @@
+"""A penalty on the grid artifacts that upsampling layers produce when they are asked for texture."""
+
+import torch.nn.functional as F
+from torch import Tensor
+
+
+def grid_penalty(output: Tensor, target: Tensor, period: int = 4) -> Tensor:
+    """Return the amplitude of the part of the error that repeats every ``period`` pixels across a whole frame.
+
+    The error is averaged per sub-pixel phase. Texture averages out, but a grid remains. A uniform shift of brightness
+    or color is not penalized.
+
+    Args:
+        output: Restored frames (..., H, W).
+        target: Ground-truth frames of the same shape.
+        period: Period of the grid in pixels. Grids whose period divides it are also penalized.
+
+    >>> import torch
+    >>> stripes = torch.tensor([0.1, -0.1]).repeat(1, 8, 4)
+    >>> grid_penalty(stripes, torch.zeros(1, 8, 8)), grid_penalty(torch.ones(1, 8, 8), torch.zeros(1, 8, 8))
+    (tensor(0.1000), tensor(0.))
+    """
+    height, width = (side - side % period for side in output.shape[-2:])
+    error = (output - target)[..., :height, :width].reshape(-1, 1, height, width)
+    means = F.pixel_unshuffle(error, period).mean((2, 3))
+    return (means - means.mean(1, keepdim=True)).abs().mean()

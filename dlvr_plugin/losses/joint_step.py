@@ -1,0 +1,66 @@
+"""The step of the method: one pass of the loss network T serves both the generator G and T."""
+
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+import torch
+from torch import Tensor
+
+_Pass = TypeVar('_Pass')
+
+
+def joint_step(
+    output: Tensor,
+    run_t: Callable[[Tensor], _Pass],
+    losses_of_g: Callable[[_Pass], dict[str, Tensor]],
+    train_t: Callable[[_Pass], None],
+) -> tuple[Tensor, dict[str, Tensor]]:
+    """Run T once on a detached copy of G's output, and derive the gradients of both networks from that pass.
+
+    G's backward pass does not need T's graph afterwards. T can therefore be updated at once, and its memory is freed.
+
+    Args:
+        output: The output of G.
+        run_t: Runs T on the copy.
+        losses_of_g: Returns G's weighted losses by name.
+        train_t: Backpropagates T's own loss.
+
+    Returns:
+        The sum of G's losses, which backpropagates through ``output``, and the individual losses.
+    """
+    leaf = output.detach().requires_grad_()
+    joint = run_t(leaf)
+    losses = losses_of_g(joint)
+    loss = torch.stack([*losses.values()]).sum()
+    (gradient,) = torch.autograd.grad(loss, leaf, retain_graph=True)
+    train_t(joint)
+    return with_gradient(output, loss.detach(), gradient), losses
+
+
+class _KnownGradient(torch.autograd.Function):
+    @staticmethod
+    def forward(ctx: Any, output: Tensor, loss: Tensor, gradient: Tensor) -> Tensor:
+        ctx.save_for_backward(gradient)
+        return loss.clone()
+
+    @staticmethod
+    def backward(ctx: Any, grad_output: Tensor) -> tuple[Tensor, None, None]:
+        (gradient,) = ctx.saved_tensors
+        return grad_output * gradient, None, None
+
+
+def with_gradient(output: Tensor, loss: Tensor, gradient: Tensor) -> Tensor:
+    """Return a loss from which ``backward`` goes on through an output with a gradient that was computed before.
+
+    Args:
+        output: Output of a network, any shape.
+        loss: Scalar without a graph.
+        gradient: Of the loss with respect to the output, in its shape.
+
+    >>> weight = torch.ones(2, requires_grad=True)
+    >>> with_gradient(3 * weight, torch.tensor(7.0), torch.tensor([1.0, 2.0])).backward()
+    >>> weight.grad
+    tensor([3., 6.])
+    """
+    loss_with_graph: Tensor = _KnownGradient.apply(output, loss, gradient)
+    return loss_with_graph

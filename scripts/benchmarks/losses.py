@@ -1,0 +1,110 @@
+"""Time and peak memory of one call of a perceptual loss, including the backward pass and the update of its network.
+
+All networks have random weights, which does not affect the cost. The losses are timed in turn in one process. Memory
+is the peak of PyTorch's tensors, including the weights and the optimizer state of the loss.
+"""
+
+import argparse
+import statistics
+import time
+from collections.abc import Callable
+from itertools import accumulate
+
+import torch
+import torch.nn.functional as F
+from arguments import add_measurement, positive, write_json
+from step import PERCEPTUAL, random_vgg
+from stock_step import hardware
+from torch import Tensor, nn
+
+from dlvr_plugin.losses import LearnedPerceptualLoss, LPIPSLoss
+
+# isort: split
+from basicsr.archs import build_network
+from basicsr.losses import build_loss
+
+
+class UNetGAN(nn.Module):
+    """Real-ESRGAN's adversarial loss: one pass for the generator, and one update of the discriminator."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.net_d = build_network({'type': 'UNetDiscriminatorSN', 'num_in_ch': 3, 'num_feat': 64})
+        self.optimizer = torch.optim.Adam(self.net_d.parameters(), 1e-4, fused=True)
+
+    def forward(self, output: Tensor, target: Tensor) -> tuple[Tensor, None]:
+        """Update the discriminator, and return the generator's loss."""
+        self.net_d.requires_grad_(True)
+        F.softplus(-self.net_d(target)).mean().backward()
+        F.softplus(self.net_d(output.detach())).mean().backward()
+        self.optimizer.step()
+        self.optimizer.zero_grad()
+        return F.softplus(-self.net_d.requires_grad_(False)(output)).mean(), None
+
+
+def vgg19() -> nn.Module:
+    """Return BasicSR's perceptual loss up to conv5_4."""
+    with random_vgg():
+        return build_loss(dict(PERCEPTUAL))
+
+
+LOSSES: dict[str, Callable[[], nn.Module]] = {
+    'LearnedPerceptualLoss': LearnedPerceptualLoss,
+    'VGG19': vgg19,
+    'LPIPS, AlexNet': lambda: LPIPSLoss(net='alex', random_weights=True),
+    'LPIPS, VGG16': lambda: LPIPSLoss(net='vgg', random_weights=True),
+    'U-Net GAN': UNetGAN,
+}
+
+
+def call(loss: nn.Module, frames: Tensor) -> float:
+    """Run the forward and the backward pass, and return the seconds."""
+    start = time.perf_counter()
+    value, _ = loss(frames[0].clone().requires_grad_(), frames[1])
+    value.backward()
+    if frames.is_cuda:
+        torch.cuda.synchronize()
+    return time.perf_counter() - start
+
+
+def peak_memory(loss: nn.Module, frames: Tensor) -> float:
+    """Return the MiB of the loss's own tensors, plus the peak that a call allocates."""
+    states = loss.optimizer.state.values() if isinstance(loss, UNetGAN) else ()
+    moments = [each for state in states for each in state.values()]
+    own = sum({each.data_ptr(): each.nbytes for each in (*loss.state_dict().values(), *moments)}.values())
+    if frames.is_cuda:
+        before = torch.cuda.memory_allocated()
+        torch.cuda.reset_peak_memory_stats()
+        call(loss, frames)
+        return (own + torch.cuda.max_memory_allocated() - before) / 2**20
+    with torch.autograd.profiler.profile(profile_memory=True, use_kineto=True) as profile:
+        call(loss, frames)
+    events = [each for each in profile.kineto_results.events() if each.name() == '[memory]']
+    return (own + max(accumulate(each.nbytes() for each in sorted(events, key=lambda each: each.start_ns())))) / 2**20
+
+
+def main() -> None:
+    """Measure all losses, and print a table."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    add_measurement(parser, rounds=5)
+    parser.add_argument('--batch', type=positive, default=4, help='images (default: 4)')
+    parser.add_argument('--size', type=positive, default=128, help='height and width (default: 128)')
+    args = parser.parse_args()
+    torch.set_num_threads(args.threads)
+    frames = torch.rand(2, args.batch, 3, args.size, args.size, device=args.device)
+    losses = {name: build().to(args.device) for name, build in LOSSES.items()}
+    rounds = [{name: call(loss, frames) for name, loss in losses.items()} for _ in range(args.rounds + 1)][1:]
+    results = {
+        name: {'seconds': statistics.median(each[name] for each in rounds), 'mib': peak_memory(loss, frames)}
+        for name, loss in losses.items()
+    }
+    print(f'{"":24}{"seconds":>10}{"MiB":>8}')
+    for name, result in results.items():
+        print(f'{name:24}{result["seconds"]:10.3f}{result["mib"]:8.0f}')
+    print(f'{hardware(args.device)}, {args.threads} threads, torch {torch.__version__}, {tuple(frames.shape[1:])}')
+    if args.json:
+        write_json(args.json, results)
+
+
+if __name__ == '__main__':
+    main()

@@ -1,0 +1,106 @@
+"""``LearnedPerceptualLoss`` in BasicSR's stock models, by option file alone."""
+
+from copy import deepcopy
+from functools import partial
+
+import pytest
+import torch
+from basicsr.models import build_model
+
+from dlvr_plugin.cli.main import main
+from dlvr_plugin.core.random_state import shared_draws
+from dlvr_plugin.losses.learned_perceptual_loss import MATCHING_SCALE, RANDOM_T_CHANNELS
+from tests.helpers import as_host_model, tiny_options, write_options
+from tests.restoration.videos import NETWORKS
+from tests.training.runs import assert_equal, go_back_to
+
+LOSS = {'type': 'LearnedPerceptualLoss'}
+
+
+def stock_options(clip_root, model, slot):
+    opt = as_host_model(tiny_options(clip_root, total_iter=4))
+    opt.update(model_type=model)
+    opt['train'][slot] = dict(LOSS)
+    opt['logger']['save_checkpoint_freq'] = 2
+    opt['datasets']['train']['gt_size'] = 48
+    if model == 'VideoRecurrentModel':
+        opt['network_g'] = NETWORKS['RRN']
+    else:
+        opt['datasets']['train']['gt_frames'] = 'middle'
+    if model == 'SRModel':
+        opt['network_g'], opt['datasets']['train']['num_frame'] = NETWORKS['SRVGGNetCompact'], 1
+    return opt
+
+
+@pytest.mark.parametrize(
+    ('model', 'slot'),
+    [('SRModel', 'perceptual_opt'), ('EDVRModel', 'pixel_opt'), ('VideoRecurrentModel', 'perceptual_opt')],
+)
+def test_both_entry_points_train_and_resume_identically(clip_root, tmp_path, monkeypatch, pipeline, model, slot):
+    opt, roots = stock_options(clip_root, model, slot), (tmp_path / 'script', tmp_path / 'command')
+
+    def run_both():
+        pipeline(opt, '--auto_resume', root=roots[0])
+        with monkeypatch.context() as patch:
+            patch.setenv('DLVR_ROOT', str(roots[1]))
+            assert main(['train', '-opt', str(write_options(opt, tmp_path / 'a.yml')), '--auto_resume']) == 0
+        folders = [root / 'experiments/tiny' for root in roots]
+        load = partial(torch.load, weights_only=True)
+        return [
+            (load(each / 'models/net_g_4.pth')['params'], load(each / 'training_states/4.state')['losses'])
+            for each in folders
+        ]
+
+    script, command = run_both()
+    assert [state['steps'] for state in command[1].values()] == [4]  # the trial step of dlvr train is undone
+    assert_equal(script, command)
+    for root in roots:
+        go_back_to(root, 'tiny', 2)
+    assert_equal(run_both(), [script, command])
+
+
+def as_built(opt):
+    return {**deepcopy(opt), 'is_train': True, 'dist': False, 'rank': 0, 'world_size': 1, 'num_gpu': 0}
+
+
+@pytest.mark.parametrize(('model', 'frames'), [('SRModel', ()), ('VideoRecurrentModel', (4,))])
+def test_weights_match_discriminative_space_model(clip_root, model, frames):
+    adam = {'type': 'Adam', 'lr': 1e-4, 'betas': [0.9, 0.99], 'fused': True}
+    opt = stock_options(clip_root, model, 'perceptual_opt')
+    opt['train']['perceptual_opt'].update(loss_weight=1 / MATCHING_SCALE, layers=[1, 2, 3, 4], lr=1e-4, grid_weight=0)
+    method = as_built(opt) | {'model_type': 'DiscriminativeSpaceModel', 'host_model': model}
+    method['network_t'] = {'type': 'LossNetT', 'num_feat': RANDOM_T_CHANNELS, 'num_feat_classifier': 64}
+    del method['train']['perceptual_opt']
+    matching = {'random_shift': 16, **({'edge_frames': True, 'fake': 'mixed'} if frames else {})}
+    method['train'].update(init_t_iters=0, optim_t=adam, discriminative_opt=matching)
+    torch.manual_seed(0)
+    with_loss, with_model = build_model(as_built(opt)), build_model(method)
+    net_t = with_loss.cri_perceptual.learner.net_t
+    with_model.net_g.load_state_dict(with_loss.net_g.state_dict())
+    with_model.net_t.load_state_dict(net_t.state_dict(), strict=False)
+    start = torch.nn.utils.parameters_to_vector([*with_loss.net_g.parameters(), *net_t.parameters()])
+    for iteration in (1, 2, 3):
+        batch = {'lq': torch.rand(2, *frames, 3, 12, 12), 'gt': torch.rand(2, *frames, 3, 48, 48)}
+        for each in (with_loss, with_model):
+            with shared_draws(iteration):
+                each.feed_data(batch)
+                each.optimize_parameters(iteration)
+    pairs = (with_loss.net_g, net_t), (with_model.net_g, with_model.net_t)
+    found, expected = (torch.nn.utils.parameters_to_vector([*g.parameters(), *t.parameters()]) for g, t in pairs)
+    assert (expected - start).abs().mean() > 1e-5
+    torch.testing.assert_close(found, expected, rtol=0, atol=1e-6)
+
+
+@pytest.mark.parametrize('slot', ['pixel_opt', 'perceptual_opt'])
+def test_real_esrgan_model(clip_root, monkeypatch, slot):
+    monkeypatch.setattr(torch.nn.Module, 'cuda', lambda self: self)  # the model calls it unconditionally
+    opt = as_built(stock_options(clip_root, 'SRModel', slot))
+    opt.update(model_type='RealESRGANModel', network_d={'type': 'UNetDiscriminatorSN', 'num_in_ch': 3, 'num_feat': 4})
+    opt.update(high_order_degradation=False, l1_gt_usm=True, percep_gt_usm=True, gan_gt_usm=False)
+    opt['train'].update(optim_d={'type': 'Adam', 'lr': 1e-4}, gan_opt={'type': 'GANLoss', 'gan_type': 'vanilla'})
+    model = build_model(opt)
+    model.feed_data({'lq': torch.rand(1, 3, 16, 16), 'gt': torch.rand(1, 3, 64, 64)})
+    model.optimize_parameters(1)
+    criterion, key = (model.cri_pix, 'l_g_pix') if slot == 'pixel_opt' else (model.cri_perceptual, 'l_g_percep')
+    assert criterion.state_dict()['steps'] == 1
+    assert model.get_current_log()[key] > 0
