@@ -26,7 +26,7 @@ def add_parser(commands: Any) -> None:
         help='check stores, folders of clips, or the data of an option file',
         description='Check every frame of stores or folders of clips. The exit code is 1 where there are errors.',
     )
-    parser.add_argument('source', type=input_path, help='LMDB, folder of clip folders, or option file (.yml)')
+    parser.add_argument('source', type=input_path, help='LMDB, folder of clip folders or images, or option file (.yml)')
     parser.add_argument('--lq', type=input_path, help='low-quality clips that belong to SOURCE')
     parser.add_argument('--scale', type=int, help='factor between the two (default: by their sizes)')
     parser.add_argument('--meta-info', type=Path, help='meta file of SOURCE (default: that of an LMDB)')
@@ -75,7 +75,9 @@ def _print_findings(findings: 'list[Finding]', reports: 'list[StoreReport]', ima
         if report.store is not None:
             num_clips = len(report.store.clips)
             num_frames = sum(len(clip.frames) for clip in report.store.clips.values())
-            rows.append(('checked', str(report.root), f'{num_clips} clip{"s" * (num_clips > 1)}, {num_frames} frames'))
+            clips = f'{num_clips} clip{"s" * (num_clips > 1)}, {num_frames} frames'
+            images = f'{num_frames} single image{"s" * (num_frames > 1)}'
+            rows.append(('checked', str(report.root), images if report.store.has_single_images else clips))
     for finding in sorted(findings, key=lambda finding: _LEVELS.index(finding.level)):
         rows.append((finding.level, finding.where, finding.what))
     counts = [sum(finding.level == level for finding in findings) for level in _LEVELS]

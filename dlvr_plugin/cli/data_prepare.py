@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias, get_args
 from dlvr_plugin.cli.log import LOG
 from dlvr_plugin.cli.shared_arguments import add_jobs, check_least, reject_unused
 from dlvr_plugin.core.choices import AnyDegradationType, Codec, RealisticPreset
-from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.input_arguments import input_path
 from dlvr_plugin.options.yaml_reader import read_file
 
@@ -39,7 +39,9 @@ def add_parser(commands: Any) -> None:
         epilog=_EPILOG,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    parser.add_argument('source', type=input_path, help='folder of clip folders, of videos, an LMDB, or a video file')
+    parser.add_argument(
+        'source', type=input_path, help='folder of clip folders, videos or images, an LMDB, or a video file'
+    )
     parser.add_argument('target', type=Path, help='NAME.lmdb, or a folder to make')
     parser.add_argument(
         '--codec',
@@ -117,6 +119,10 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.data.prepare import describe_store, prepare_store
 
     check_least(args, 1, 'downscale', 'jobs', 'min_frames', 'scale')
+    if _has_single_images(args):
+        if args.degradation == 'motion_blur':
+            raise InvalidValueError(f'--degradation motion_blur averages frames, but {args.source} has single images.')
+        LOG.info(f'{args.source} contains single images. If they are the frames of one clip, use the folder above.')
     jobs = [_gt_job(args), *_lq_jobs(args)]
     if any(target.resolve() == args.target.resolve() for _, target, *_ in jobs[1:]):
         raise InvalidValueError(f'{args.target} would be the target of both. Choose another --lq-target.')
@@ -218,6 +224,15 @@ def _lq_jobs(args: argparse.Namespace) -> list[_Job]:
     return []
 
 
+def _has_single_images(args: argparse.Namespace) -> bool:
+    from dlvr_plugin.clips.clip_store import ClipStore
+
+    try:
+        return ClipStore(args.source, subfolder=args.subfolder).has_single_images
+    except DataError:  # videos, or a problem that is reported later
+        return False
+
+
 def _realistic_jobs(args: argparse.Namespace) -> list[_Job]:
     """Return the jobs that make copies, each of the store that was just made."""
     from dlvr_plugin.data.realistic.stored_copies import StoredCopy
@@ -259,6 +274,7 @@ def _check_pairs(args: argparse.Namespace, lq_subfolder: str) -> None:
 
     gt_store = ClipStore(args.source, subfolder=args.subfolder)
     lq_store = ClipStore(args.lq_source, subfolder=lq_subfolder)
+    lq_store.name_images_like(gt_store.clips)
     for name in args.clips or {**gt_store.clips, **lq_store.clips}:
         if name not in args.exclude_clips:
             check_pair(gt_store, lq_store, name)

@@ -89,14 +89,15 @@ def _build_from_store(args: argparse.Namespace) -> 'ClipDataset':
     from dlvr_plugin.clips.clip_store import ClipStore
     from dlvr_plugin.data import ClipDataset
 
+    store = ClipStore(args.source)
     return ClipDataset(
         {
             'name': args.source.name,
             'dataroot_gt': args.source,
             'dataroot_lq': args.lq,
-            'io_backend': {'type': 'lmdb' if ClipStore(args.source).is_lmdb else 'disk'},
+            'io_backend': {'type': 'lmdb' if store.is_lmdb else 'disk'},
             'degradation': {'type': args.degradation, 'preset': args.preset} if args.preset else args.degradation,
-            'num_frame': args.num_frame,
+            'num_frame': 1 if store.has_single_images else args.num_frame,
             'gt_size': args.gt_size,
             'scale': args.scale,
             'random_reverse': True,

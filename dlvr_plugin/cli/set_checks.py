@@ -74,7 +74,7 @@ class SetChecks:
             self.findings.append(Finding('error', f'datasets.{phase}', str(error)))
             return
         for root in roots:
-            if ClipReader(root).kind == 'frames':
+            if ClipReader(root, allow_images=True).kind == 'frames':
                 self.check_once(root)
 
 

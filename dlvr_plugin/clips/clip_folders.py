@@ -19,6 +19,10 @@ _SHOWN = 3  # names in an error
 _GOES_ON = re.compile(r'\d\d|[^\W\d_]{2}')  # two digits, or two letters: frame 1 is not the beginning of frame 10
 
 
+class FlatFolderError(DataError):
+    """A folder contains images directly, instead of one folder per clip."""
+
+
 def list_visible(folder: str | Path) -> list['os.DirEntry[str]']:
     """Return what a folder shows, in any order; nothing of one that may not be listed, with a warning.
 
@@ -116,8 +120,22 @@ def find_clip_folders(root: Path, subfolder: str = '') -> dict[str, list[str]]:
                 _check_further_down(root, list(clips))
             return clips
     if list_frames(root):
-        raise DataError(f'{root} holds frames; expected a folder for each clip. Give the folder above.')
+        raise FlatFolderError(f'{root} holds frames; expected a folder for each clip. Give the folder above.')
     return {}
+
+
+def find_images(root: Path) -> dict[str, str]:
+    """Return the file names of the images in a flat folder, by their names without the extension.
+
+    Raises:
+        DataError: Two images differ only in their extension, or a name is not UTF-8.
+    """
+    images: dict[str, str] = {}
+    for name in list_frames(root):
+        check_name(root / name)
+        if (other := images.setdefault(Path(name).stem, name)) != name:
+            raise DataError(f'{root} contains two images with one name: {other} and {name}. Rename one of them.')
+    return images
 
 
 def _check_further_down(root: Path, folders: list[str]) -> None:

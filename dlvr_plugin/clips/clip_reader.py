@@ -30,6 +30,7 @@ class ClipReader:
     Args:
         root: Folder of clip folders, LMDB, folder of video files, one a clip, or one video file.
         allow_cut_videos: Take a video that ends before the frames that its file announces as it is.
+        allow_images: Accept a flat folder of single images.
 
     Attributes:
         cut_videos: In words, what is missing of the videos that were found cut, by clip.
@@ -38,13 +39,13 @@ class ClipReader:
         DataError: The root does not exist, holds no clips, or both kinds.
     """
 
-    def __init__(self, root: str | Path, *, allow_cut_videos: bool = False) -> None:
+    def __init__(self, root: str | Path, *, allow_cut_videos: bool = False, allow_images: bool = False) -> None:
         self.root, self.allow_cut_videos = Path(root), allow_cut_videos
         self.cut_videos: dict[str, str] = {}
         self._videos = _list_videos(self.root)
         self._store: ClipStore | None = None
         if not self._videos:
-            self._store = _open_store(self.root)
+            self._store = _open_store(self.root, allow_images=allow_images)
         elif self.root.is_dir():
             check_one_kind(self.root)
         self._num_frames: dict[str, int] = {}
@@ -66,6 +67,11 @@ class ClipReader:
             self._videos = {name.removesuffix(suffix): path for name, path in self._videos.items()}
             if self._store:
                 self._store.clips = {name.removesuffix(suffix): clip for name, clip in self._store.clips.items()}
+
+    def name_images_like(self, known: Sequence[str]) -> None:
+        """Apply ``ClipStore.name_images_like``. Clips with several frames and videos keep their names."""
+        if self._store:
+            self._store.name_images_like(known)
 
     def num_frames(self, clip: str) -> int:
         """Return how many frames a clip has; of a video those that can be decoded, which takes a while.
@@ -211,9 +217,9 @@ def _list_videos(root: Path) -> dict[str, Path]:
     return videos
 
 
-def _open_store(root: Path) -> ClipStore:
+def _open_store(root: Path, *, allow_images: bool) -> ClipStore:
     try:
-        return ClipStore(root)
+        return ClipStore(root, allow_images=allow_images)
     except NoClipsError as error:
         if (root / 'data.mdb').exists() or root.suffix == '.lmdb':
             raise

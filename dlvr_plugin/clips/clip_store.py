@@ -11,8 +11,8 @@ from pathlib import Path
 import numpy as np
 
 from dlvr_plugin.clips.clip_folders import IMAGE_SUFFIXES as IMAGE_SUFFIXES
+from dlvr_plugin.clips.clip_folders import FlatFolderError, common_suffix, find_clip_folders, find_images
 from dlvr_plugin.clips.clip_folders import by_number as by_number
-from dlvr_plugin.clips.clip_folders import common_suffix, find_clip_folders
 from dlvr_plugin.clips.raw_records import RawRecord, is_raw
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.files import what_is_wrong_with
@@ -72,13 +72,16 @@ class ClipStore:
         root: Folder of clip folders, or an LMDB as the framework or ``dlvr data prepare`` makes it.
         is_lmdb: Whether the root is an LMDB; None looks.
         subfolder: Where the frames lie below a clip's folder.
+        allow_images: Accept a flat folder of images. Each image is then a clip of one frame.
 
     Raises:
         DataError: The root does not exist, holds no clips, or is an LMDB that is not finished or cut off.
     """
 
-    def __init__(self, root: str | Path, *, is_lmdb: bool | None = None, subfolder: str = '') -> None:
-        self.root, self.subfolder = Path(root), subfolder
+    def __init__(
+        self, root: str | Path, *, is_lmdb: bool | None = None, subfolder: str = '', allow_images: bool = True
+    ) -> None:
+        self.root, self.subfolder, self._allow_images = Path(root), subfolder, allow_images and not subfolder
         self.is_lmdb = _looks_like_lmdb(self.root) if is_lmdb is None else is_lmdb
         self._lmdb: LmdbFile | None = None  # opened at the first read
         if not self.root.is_dir():
@@ -90,6 +93,16 @@ class ClipStore:
         if not self.clips:
             raise NoClipsError(f'{self.root} holds no clips: no folder with images ({", ".join(IMAGE_SUFFIXES)}).')
 
+    @property
+    def has_single_images(self) -> bool:
+        """True if every clip has one frame."""
+        return all(len(clip.frames) == 1 for clip in self.clips.values())
+
+    def name_images_like(self, known: Iterable[str]) -> None:
+        """Remove a suffix that follows known names in the names of all single images, such as the ``x4`` of DIV2K."""
+        if self.has_single_images and (suffix := common_suffix(known, list(self.clips))):
+            self.clips = {name.removesuffix(suffix): clip for name, clip in self.clips.items()}
+
     def _check_kind(self) -> None:
         """Demand an LMDB, or folders, as was said."""
         if (self.root / 'data.mdb').exists() and not self.is_lmdb:
@@ -98,7 +111,14 @@ class ClipStore:
             raise DataError(f'{self.root} is a folder of clips, not an LMDB. Set io_backend.type: disk.')
 
     def _list_folders(self) -> Iterable[Clip]:
-        for name, frames in find_clip_folders(self.root, self.subfolder).items():
+        try:
+            folders = find_clip_folders(self.root, self.subfolder)
+        except FlatFolderError:
+            if not self._allow_images:
+                raise
+            yield from (Clip(name, (file,)) for name, file in find_images(self.root).items())
+            return
+        for name, frames in folders.items():
             below = (Path(name) / self.subfolder).as_posix()
             yield Clip(name, tuple(f'{below}/{frame}' for frame in frames))
 
@@ -326,7 +346,7 @@ def check_pair(gt_store: ClipStore, lq_store: ClipStore, name: str) -> None:
         if name not in store.clips:
             raise DataError(f'Clip {name} is missing in {store.root}.')
     gt_names, lq_names = ([Path(frame).stem for frame in store.clips[name].frames] for store in (gt_store, lq_store))
-    if gt_names == lq_names:
+    if gt_names == lq_names or len(gt_names) == len(lq_names) == 1:  # single images are paired by their clip names
         return
     suffix = common_suffix(gt_names, lq_names)
     plain = [frame.removesuffix(suffix) for frame in lq_names]

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidTypeError
 from dlvr_plugin.data.degradations import Degradation
 from dlvr_plugin.data.realistic import RealisticDegradation
@@ -22,3 +23,20 @@ def read_degradation(options: str | Mapping[str, Any], *, scale: int, name: str 
     if section.get('type') == 'realistic':
         return RealisticDegradation.from_options(section, scale=scale, name=name)
     return Degradation.from_options(section, scale=scale, name=name)
+
+
+def log_degradation(dataset: str, degradation: AnyDegradation, *, is_default: bool) -> None:
+    """Log the degradation with which a dataset generates its low-quality frames."""
+    if isinstance(degradation, RealisticDegradation):
+        kind = f'realistic, preset {degradation.options.preset}'
+    else:
+        details = {
+            'BI': 'bicubic',
+            'BD': f'sigma {degradation.sigma}',
+            'motion_blur': f'{degradation.num_frame} frames',
+        }
+        kind = f'{degradation.type} ({details[degradation.type]})'
+    default = ' This is the default. Set degradation to choose another.' if is_default else ''
+    get_logger().info(
+        f'{dataset}: low-quality frames are generated with the degradation {kind}, x{degradation.scale}.{default}'
+    )

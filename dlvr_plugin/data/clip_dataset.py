@@ -17,7 +17,7 @@ from dlvr_plugin.clips.clip_store import Clip, ClipStore, check_pair, missing_fr
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.registries import DATASET_REGISTRY, register_in
-from dlvr_plugin.data.any_degradation import AnyDegradation, read_degradation
+from dlvr_plugin.data.any_degradation import AnyDegradation, log_degradation, read_degradation
 from dlvr_plugin.data.augmentation import draw_walk, flip_and_transpose, permute_channels
 from dlvr_plugin.data.clip_dataset_options import ClipDatasetOptions
 from dlvr_plugin.data.crops import check_scale, crop_frames, degrade_clip_crop, degrade_crop, to_float
@@ -56,6 +56,8 @@ class ClipDataset(Dataset):
         is_lmdb = options.io_backend.get('type') == 'lmdb'
         self.gt_store = ClipStore(options.dataroot_gt, is_lmdb=is_lmdb)
         self.lq_stores = [ClipStore(root, is_lmdb=is_lmdb) for root in options.lq_roots]
+        for store in self.lq_stores:
+            store.name_images_like(self.gt_store.clips)
         self.degradation = self._read_degradation()
         self._check_motion()
         self.clips = self._choose_clips()
@@ -71,7 +73,9 @@ class ClipDataset(Dataset):
         options: Any = self.options.degradation
         if not self.lq_stores:
             default = 'motion_blur' if self.scale == 1 else 'BI'
-            return read_degradation(options or default, scale=self.scale, name=f'{self._name}.degradation')
+            degradation = read_degradation(options or default, scale=self.scale, name=f'{self._name}.degradation')
+            log_degradation(self._name, degradation, is_default=not options)
+            return degradation
         if options:
             raise InvalidValueError(
                 f'{self._name}.degradation makes the frames that dataroot_lq holds already. Set one of both.'
@@ -80,6 +84,11 @@ class ClipDataset(Dataset):
 
     def _check_motion(self) -> None:
         blurs = isinstance(self.degradation, Degradation) and self.degradation.radius
+        if blurs and self.gt_store.has_single_images:
+            raise InvalidValueError(
+                f'{self._name}.degradation: motion_blur averages consecutive frames, but {self.gt_store.root} contains '
+                'single images. Set another degradation, or dataroot_lq.'
+            )
         if self.options.moving_first_frame and blurs:
             raise InvalidValueError(
                 f'{self._name}.moving_first_frame: frames that stand still are not blurred by motion. Leave it out, or '
@@ -90,7 +99,7 @@ class ClipDataset(Dataset):
         """Return the ground-truth clips to use, their lengths and sizes checked."""
         available, meta_info_file = self.gt_store.clips, self.options.meta_info_file
         info = read_meta_info(meta_info_file) if meta_info_file else None
-        excluded = [str(name) for name in self.options.exclude_clips or ()]
+        excluded = dict.fromkeys(str(name) for name in self.options.exclude_clips or ())
         unknown = [name for name in excluded if name not in available]
         if unknown:
             hint = nearest(unknown[0], available)
@@ -124,6 +133,11 @@ class ClipDataset(Dataset):
     def _check_length(self, clip: Clip) -> None:
         interval = max(self.options.interval_list)
         needed = (self.num_frame - 1) * interval + 1
+        if len(clip.frames) < needed and self.gt_store.has_single_images:
+            raise DataError(
+                f'{self.gt_store.root} contains single images, but num_frame is {self.num_frame}. Set num_frame to 1. '
+                'If the images are the frames of one clip, use the folder above.'
+            )
         if len(clip.frames) < needed:
             raise DataError(
                 f'Clip {clip.name} of {self.gt_store.root} has {len(clip.frames)} frames, but num_frame '

@@ -19,6 +19,7 @@ from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.frame_windows import window_indices
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.registries import DATASET_REGISTRY, register_in
+from dlvr_plugin.data.any_degradation import log_degradation
 from dlvr_plugin.data.crops import check_scale, crop_frames, to_float
 from dlvr_plugin.data.degradations import ComputedType, Degradation, degrade_images
 
@@ -118,15 +119,18 @@ class ClipTestDataset(Dataset):
             default = 'motion_blur' if self.scale == 1 else 'BI'
             degradation: Any = options.degradation or default
             self.degradation = Degradation.from_options(degradation, scale=self.scale, name=f'{self.name}.degradation')
+            log_degradation(self.name, self.degradation, is_default=not options.degradation)
         radius = self.degradation.radius if self.degradation else 0
         num_kept = 2 * max(self.num_frame, 1) + 2 * radius + 1
         self._gt, self._lq = (
             None
             if root is None
-            else RecentFrames(ClipReader(root, allow_cut_videos=options.allow_cut_videos), num_kept)
+            else RecentFrames(ClipReader(root, allow_cut_videos=options.allow_cut_videos, allow_images=True), num_kept)
             for root in (options.dataroot_gt, options.dataroot_lq)
         )
         self._readers = [frames.reader for frames in (self._gt, self._lq) if frames is not None]
+        if self._gt is not None and self._lq is not None:
+            self._lq.reader.name_images_like(self._gt.reader.names)
         self._degraded: dict[tuple[str, int], np.ndarray] = {}
         self.folders = self._choose_clips()
         self._lengths = {clip: self._check_clip(clip) for clip in self.folders}

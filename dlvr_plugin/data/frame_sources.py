@@ -70,6 +70,8 @@ class ClipFrames(Dataset[list[Item]]):
 
     def _add_clip(self, clip: Clip, name: str) -> None:
         keys = [f'{name}/{clip.frame_name(index)}' for index in range(len(clip.frames))]
+        if '/' not in clip.frames[0]:  # the name of a photograph may contain spaces and dots
+            keys = [f'{name}/{name}']
         length = self.processing.run_length(len(keys), self._size(clip))
         if length > 1:
             clip = replace(clip, size=self._size(clip))  # so that reading demands it of the whole run

@@ -70,7 +70,9 @@ def _check_test_clips(options: Mapping[str, Any]) -> None:
                 f'{options[name]} is an LMDB, and {options["type"]} takes folders of frames alone. Take type: '
                 'ClipTestDataset.'
             )
-    gt_store, lq_store = (ClipStore(options[name], is_lmdb=False) for name in ('dataroot_gt', 'dataroot_lq'))
+    gt_store, lq_store = (
+        ClipStore(options[name], is_lmdb=False, allow_images=False) for name in ('dataroot_gt', 'dataroot_lq')
+    )
     meta_info_file, padding, num_frame = options.get('meta_info_file'), options.get('padding'), options['num_frame']
     clips = list(read_meta_info(meta_info_file) if meta_info_file else {**gt_store.clips, **lq_store.clips})
     if not meta_info_file and any('/' in clip for clip in clips):

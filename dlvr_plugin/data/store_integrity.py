@@ -16,6 +16,7 @@ from torch.utils.data import Dataset
 from dlvr_plugin.clips.clip_store import Clip, ClipStore, check_pair, missing_frames, read_records
 from dlvr_plugin.clips.raw_records import RawRecord
 from dlvr_plugin.clips.store_writer import read_warnings
+from dlvr_plugin.clips.unrelated_frames import describe_unrelated
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.regular_files import check_regular
@@ -69,6 +70,9 @@ def check_store(root: Path, *, num_workers: int = 0) -> StoreReport:
     _check_keys(report, store)
     _check_frames(report, store, num_workers)
     _check_repeated(report)
+    for clip in () if store.has_single_images else store.clips.values():
+        if unrelated := describe_unrelated(store, clip):
+            report.add('warning', unrelated, clip.name)
     _hint_at_cache(report, store)
     return report
 
@@ -227,6 +231,7 @@ def check_pairs(gt_store: ClipStore, lq_store: ClipStore, scale: int | None) -> 
 
     Without a scale, that of the first clip's sizes is taken.
     """
+    lq_store.name_images_like(gt_store.clips)
     for name in sorted({**gt_store.clips, **lq_store.clips}):
         where = f'{lq_store.root}: clip {name}'
         try:

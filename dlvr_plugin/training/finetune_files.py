@@ -9,10 +9,11 @@ from typing import NamedTuple
 import yaml
 
 from dlvr_plugin.archs import NetworkSpec
+from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.checkpoints import key_to_restore_with, read_checkpoint
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.restoration.load_model import LoadedGenerator
-from dlvr_plugin.training.new_files import Clips, fill_in, values_of_clips
+from dlvr_plugin.training.new_files import Clips, fill_in, fill_in_for_images, values_of_clips
 
 FILES = ('1_discriminative_space.yml', '2_test.yml')
 _FRAMES_OF_IMAGES, _FRAMES_OF_CLIPS = 3, 7  # of a sample: T sees the neighbours of a frame, too
@@ -59,6 +60,12 @@ def make_finetuning(
             f'{weights}: {type(generator.net).__name__} does not say what it takes. Give it an ArchSpec, as '
             'docs/own_code.md describes.'
         )
+    has_images = ClipStore(clips.gt).has_single_images
+    if has_images and spec.takes != 'frame':
+        raise InvalidValueError(
+            f'{clips.gt} contains single images, but {weights} is a video network. Use clips, or a single-image '
+            'network. If the images are the frames of one clip, use the folder above.'
+        )
     length, scale = length or Length(), spec.scale or 1
     step = math.lcm(16, scale * spec.multiple)
     smallest = max(32, scale * spec.padded(1))
@@ -79,8 +86,11 @@ def make_finetuning(
         'trained': f'{clips.name}_1_discriminative_space',
         'test': '2_test',
     }
+    if has_images:  # the loss needs no phase in which only T is trained
+        values['together'] = values['total']
+    first = fill_in_for_images(FILES[0], values) if has_images else fill_in('finetune.yml', values)
     return {
-        clips.folder / FILES[0]: fill_in('finetune.yml', values),
+        clips.folder / FILES[0]: first,
         clips.folder / FILES[1]: fill_in('3_test.yml', values),
     }
 

@@ -58,7 +58,7 @@ def fit_hours(make_texts: Texts, hours: float, root: Path) -> Size:
     machine: dict[str, Any] = {'precision': precision, 'num_gpu': '1' if torch.cuda.is_available() else 'auto'}
     found: Size | None = None
     for size in _SIZES:
-        get_root_logger().info(f'Measuring EDVR with {size.num_feat} features on {device}.')
+        get_root_logger().info(f'Measuring a network with {size.num_feat} features on {device}.')
         found = _measured(make_texts, replace(size, **machine), hours, root) or found
         if found is not None and found.pretrain_iters >= _FEWEST_ITERS:
             break
@@ -66,7 +66,7 @@ def fit_hours(make_texts: Texts, hours: float, root: Path) -> Size:
         found = found or _measured(make_texts, replace(_SIZES[-1], batch_size=batch_size, **machine), hours, root)
     if found is None:
         raise InvalidValueError(
-            f'--hours: even the smallest EDVR with a batch size of 1 runs out of memory on {device}. Close other '
+            f'--hours: even the smallest network with a batch size of 1 runs out of memory on {device}. Close other '
             'programs that use it, or omit --hours and lower gt_size in the option files.'
         )
     while found.pretrain_iters >= 2 * Size().pretrain_iters and found.batch_size < _LARGEST_BATCH:

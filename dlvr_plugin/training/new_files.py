@@ -1,8 +1,7 @@
 """Option files to start from: pretraining, the discriminative space and a test, for clips of one's own."""
 
-import json
+import math
 import os
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from importlib.resources import files
@@ -10,14 +9,13 @@ from pathlib import Path
 from string import Template
 
 from dlvr_plugin.clips.clip_store import ClipStore
-from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset
 from dlvr_plugin.core.files import write_atomic
-from dlvr_plugin.core.names import nearest
+from dlvr_plugin.training.new_data import Clips as Clips
+from dlvr_plugin.training.new_data import values_of_clips as values_of_clips
 
 _TEMPLATES = files('dlvr_plugin.training') / 'templates'
 FILES = ('1_pretrain.yml', '2_discriminative_space.yml', '3_test.yml')
-_LARGEST_CROP = 128  # the paper's
-_STEP = 16  # of sizes of ground truth that EDVR takes, with scale 4 as with scale 1
 _EDVR = Template("""\
 network_g:  # $network
   type: EDVR
@@ -31,6 +29,20 @@ network_g:  # $network
   hr_in: $hr_in  # true where the scale is 1
   with_predeblur: $hr_in
   with_tsa: false
+""")
+_RRN = Template("""\
+network_g:  # a recurrent network, because EDVR supports only the scales 1 and 4
+  type: RRN
+  num_feat: $num_feat
+  num_block: $num_reconstruct_block
+  upscale: $scale
+""")
+_COMPACT = Template("""\
+network_g:  # the compact single-image network of Real-ESRGAN
+  type: SRVGGNetCompact
+  num_feat: $num_feat
+  num_conv: $num_conv
+  upscale: $scale
 """)
 
 
@@ -72,6 +84,7 @@ class Size:
         """Return the values of the templates."""
         others = {
             'deformable_groups': self.num_feat // 8,
+            'num_conv': self.num_extract_block + self.num_reconstruct_block + 1,
             'space_iters': self.pretrain_iters // 2,
             'alone_iters': self.pretrain_iters // 5,
             'save_every': max(self.pretrain_iters // 20, 1),
@@ -79,26 +92,6 @@ class Size:
             'val_freq': max(self.pretrain_iters // self.validations, 1),
         }
         return {name: str(value) for name, value in {**vars(self), **others}.items()}
-
-
-@dataclass(frozen=True)
-class Clips:
-    """What option files are for.
-
-    Attributes:
-        folder: Where they are written; it is made.
-        name: What the names of their runs begin with.
-        gt: Ground truth, a folder of clip folders or an LMDB.
-        lq: Low-quality frames of the same names, stored likewise; None for what ``dlvr data prepare`` makes beside
-            ``gt`` or, where that is not there, for frames that are made while training.
-        val_clips: Clips kept for validation; by default the last one.
-    """
-
-    folder: Path
-    name: str
-    gt: Path
-    lq: Path | None = None
-    val_clips: Sequence[str] = ()
 
 
 def make_texts(
@@ -110,6 +103,8 @@ def make_texts(
     scale: int = 4,
     val_clips: Sequence[str] = (),
     size: Size = Size(),
+    degradation: AnyDegradationType | None = None,
+    preset: RealisticPreset = 'real_esrgan',
 ) -> dict[Path, str]:
     """Return a trio of commented option files.
 
@@ -118,9 +113,11 @@ def make_texts(
         gt: The same.
         lq: The same.
         name: The same.
-        scale: Factor between the two, 4, or 1 for deblurring.
+        scale: The upscaling factor, from 1 to 4.
         val_clips: As for ``Clips``.
         size: How large the generator is, and how long it learns.
+        degradation: As for ``Clips``.
+        preset: As for ``Clips``.
 
     Returns:
         The texts of the option files, in the order of the steps.
@@ -128,62 +125,48 @@ def make_texts(
     Raises:
         InvalidValueError: A name that cannot be one. DataError: clips that cannot be used, or clips that are not there.
     """
+    clips = Clips(folder, name, gt, lq, val_clips, degradation, preset)
+    has_images = ClipStore(gt).has_single_images
+    if has_images:
+        network, model, frames, test_frames = _COMPACT, 'SRModel', 1, 1
+    elif scale in (1, 4):
+        network, model, frames, test_frames = _EDVR, 'EDVRModel', 5, 5
+    else:
+        network, model, frames, test_frames = _RRN, 'VideoRecurrentModel', 7, -1
+    step = math.lcm(16, scale)
     values = {
-        **values_of_clips(Clips(folder, name, gt, lq, val_clips), scale),
+        **values_of_clips(clips, scale, step=step, smallest=max(step, 32)),
         **size.values(),
         'hr_in': str(scale == 1).lower(),
-        'host_model': 'EDVRModel',
-        'test_frames': '5',
-        'padding': 'replicate' if scale == 1 else 'reflection_circle',
+        'host_model': model,
+        'num_frame': str(frames),
+        'gt_frames': 'all' if network is _RRN else 'middle',
+        'test_frames': str(test_frames),
+        'padding': 'reflection_circle' if network is _EDVR and scale == 4 else 'replicate',
         'imports': '',
         'average': '',
         'trained': f'{name}_2_discriminative_space',
         'test': '3_test',
     }
-    values['network_g'] = _EDVR.substitute(values)
-    return {folder / file: fill_in(file, values) for file in FILES}
+    values['network_g'] = network.substitute(values)
+    texts = {folder / file: fill_in(file, values) for file in FILES if not has_images or file != FILES[1]}
+    if has_images:
+        pretrained = f'experiments/{name}_1_pretrain/models/net_g_latest.pth'
+        values |= {'weights': pretrained, 'param_key': 'params_ema', 'together': values['space_iters']}
+        texts[folder / FILES[1]] = fill_in_for_images(FILES[1], values)
+    return dict(sorted(texts.items()))
+
+
+def fill_in_for_images(file: str, values: Mapping[str, str]) -> str:
+    """Return the text of an option file that fine-tunes a network on single images."""
+    scale = int(values['scale'])
+    period = 4 if 4 % scale == 0 else scale
+    return fill_in('finetune_images.yml', {**values, 'step': Path(file).stem, 'grid_period': str(period)})
 
 
 def fill_in(template: str, values: Mapping[str, str]) -> str:
     """Return the text of a template."""
     return Template((_TEMPLATES / template).read_text('utf-8')).substitute(values)
-
-
-def values_of_clips(clips: Clips, scale: int, *, step: int = _STEP, smallest: int = 2 * _STEP) -> dict[str, str]:
-    """Return what templates say of the runs and their data.
-
-    Args:
-        clips: The data.
-        scale: Factor between the sizes.
-        step: What the side of a crop is a multiple of.
-        smallest: The smallest crop.
-
-    Raises:
-        InvalidValueError: A name that cannot be one. DataError: clips that cannot be used, or that are not there.
-    """
-    name, gt, folder = clips.name, clips.gt, clips.folder
-    if not re.fullmatch(r'\w[\w.-]*', name):
-        raise InvalidValueError(f'The name {name!r} is that of a folder: use letters, digits, dots, - and _.')
-    store, lq = ClipStore(gt), clips.lq or _find_lq(gt, scale)
-    if lq is not None and ClipStore(lq).is_lmdb != store.is_lmdb:
-        raise DataError(f'{gt} and {lq}: one is an LMDB, one a folder. Store both alike by dlvr data prepare.')
-    chosen = _choose(store, clips.val_clips)
-    shortest = min(min(store.read(clip, 0).shape[:2]) for clip in store.clips.values())
-    crop = min(shortest, max(_LARGEST_CROP, smallest)) // step * step
-    if crop < smallest:
-        raise DataError(f'Frames must have sides of {smallest} pixels and more, the smallest has {shortest}.')
-    return {
-        'folder': folder.as_posix(),
-        'name': name,
-        'scale': str(scale),
-        'gt': json.dumps(gt.as_posix()),  # in quotes, whatever is in it
-        'lq': '~' if lq is None else json.dumps(lq.as_posix()),
-        'io_backend': 'lmdb' if store.is_lmdb else 'disk',
-        'val_clips': json.dumps(chosen if len(store.clips) > len(chosen) else []),
-        'chosen': json.dumps(chosen),
-        'gt_size': str(crop),
-        'random_shift': str(max(min(crop - 2 * _STEP, 16), 0)),  # T needs 32 pixels
-    }
 
 
 def check_new(texts: Mapping[Path, str]) -> None:
@@ -208,18 +191,3 @@ def write_texts(texts: Mapping[Path, str]) -> list[Path]:
         path.parent.mkdir(parents=True, exist_ok=True)
         write_atomic(path, text.encode())
     return list(texts)
-
-
-def _find_lq(gt: Path, scale: int) -> Path | None:
-    kind = 'motion_blur' if scale == 1 else f'BIx{scale}'
-    lq = gt.with_name(f'{gt.stem}_{kind}{gt.suffix}')
-    return lq if lq.is_dir() else None
-
-
-def _choose(store: ClipStore, val_clips: Sequence[str]) -> list[str]:
-    unknown = [clip for clip in val_clips if clip not in store.clips]
-    if unknown:
-        known = list(store.clips)
-        shown = f'{", ".join(known[:20])}{" ..." * (len(known) > 20)}'
-        raise DataError(f'{store.root} has no clip {unknown[0]}. It has: {shown}.{nearest(unknown[0], known)}')
-    return list(val_clips) or list(store.clips)[-1:]

@@ -49,7 +49,11 @@ def test_shipped_file_is_built_by_the_script(prepare, reds, pipeline, tmp_path, 
 @pytest.mark.parametrize('finetunes', [False, True])
 def test_generated_files_run_in_order(clip_root, pipeline, monkeypatch, finetunes):
     monkeypatch.chdir(clip_root)
-    flags = ['--finetune', write_model(clip_root / 'net.pth', 'SRVGGNetCompact')] if finetunes else []
+    flags = (
+        ['--finetune', write_model(clip_root / 'net.pth', 'SRVGGNetCompact'), '--degradation', 'BI']
+        if finetunes
+        else []
+    )
     assert main(['options', 'new', 'mine', '--gt', 'GT', *flags]) == 0
     for file in sorted(Path('mine').glob('*.yml')):
         opt = read_options(file)

@@ -64,4 +64,4 @@ def test_clips_may_lie_one_folder_further_down(tmp_path, names, clips):
 def test_where_images_are_is_said_where_they_may_be_something_else_than_clips(tmp_path, names, message):
     touch(tmp_path, *names)
     with pytest.raises(DataError, match=message.replace('X', str(tmp_path))):
-        ClipStore(tmp_path)
+        ClipStore(tmp_path, allow_images=False)

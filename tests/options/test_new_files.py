@@ -188,7 +188,7 @@ def test_an_installed_package_has_the_templates(tmp_path):
     command = [sys.executable, 'setup.py', '-q', 'build_py', '--build-lib', str(tmp_path)]
     subprocess.run(command, cwd=REPOSITORY, check=True, capture_output=True, timeout=100)
     made = {path.name for path in (tmp_path / 'dlvr_plugin/training/templates').iterdir()}
-    assert made == {*FILES, 'finetune.yml'}
+    assert made == {*FILES, 'finetune.yml', 'finetune_images.yml'}
 
 
 @pytest.mark.parametrize('has_hardware', [True, False])
@@ -222,5 +222,5 @@ def test_hours_keeps_the_largest_size_that_fits(here, monkeypatch, host_log, mem
 
 
 def test_unsupported_scale_points_to_finetune(here, host_log):
-    assert main(['options', 'new', 'mine', '--gt', 'GT', '--scale', '2']) == 1
+    assert main(['options', 'new', 'mine', '--gt', 'GT', '--scale', '8']) == 1
     assert '--finetune' in host_log[-1]

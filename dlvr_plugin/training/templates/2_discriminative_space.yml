@@ -3,7 +3,7 @@
 # dlvr train -opt $folder/2_discriminative_space.yml --auto_resume
 name: ${name}_2_discriminative_space
 model_type: DiscriminativeSpaceModel
-host_model: EDVRModel
+host_model: $host_model
 scale: $scale  # factor between the sizes of ground truth and low quality
 num_gpu: $num_gpu  # 0 for the CPU
 manual_seed: 0  # the same seed, data and options give the same run
@@ -13,12 +13,13 @@ datasets:
     name: $name
     type: ClipDataset  # clips of any length and size
     dataroot_gt: $gt
-    dataroot_lq: $lq  # ~ makes low quality on the fly, see degradation in docs/options.md
-    exclude_clips: $val_clips  # kept for validation
+    dataroot_lq: $lq  # stored low-quality frames, or ~ to generate them
+    degradation: $degradation  # generates the low-quality frames: BI, BD, motion_blur or realistic
+    exclude_clips: $val_clips  # held out for validation, or smaller than gt_size
     io_backend:
       type: $io_backend  # lmdb for stores that `dlvr data prepare` made, which are read several times faster
 
-    num_frame: 5  # frames of a sample, network_g.num_frame
+    num_frame: $num_frame  # frames per sample
     gt_size: $gt_size  # side of the crops, at most that of the smallest clip
     interval_list: [1]
     random_reverse: true
@@ -32,10 +33,11 @@ datasets:
   val:
     name: $name
     type: ClipTestDataset  # whole clips, in folders, LMDBs or videos
-    dataroot_gt: $gt
-    dataroot_lq: $lq
+    dataroot_gt: $val_gt
+    dataroot_lq: $val_lq
+    degradation: $val_degradation
     clips: $chosen  # those kept for validation
-    num_frame: 5
+    num_frame: $test_frames
     padding: $padding
 
 $network_g
@@ -77,7 +79,7 @@ $precision  optim_g:
 val:
   val_freq: $val_freq
   save_img: false
-  skip_frames: 2  # at each end of a clip, as the paper measures
+  skip_frames: $skip_frames  # at each end of a clip, as the paper measures
   metrics:
     psnr:
       type: calculate_psnr_fast
@@ -87,9 +89,7 @@ val:
       type: calculate_ssim_fast
       crop_border: 8
       test_y_channel: false
-    tof:  # flicker and wrong motion; lower is better
-      type: calculate_tof
-
+$temporal_metrics
 logger:
   print_freq: $print_freq
   save_checkpoint_freq: $save_every

@@ -11,8 +11,9 @@ datasets:
   test:
     name: $name
     type: ClipTestDataset  # whole clips, in folders, LMDBs or videos
-    dataroot_gt: $gt
-    dataroot_lq: $lq
+    dataroot_gt: $val_gt
+    dataroot_lq: $val_lq
+    degradation: $val_degradation
     clips: $chosen  # those kept for validation
     num_frame: $test_frames
     padding: $padding
@@ -23,7 +24,7 @@ path:
 $average
 val:
   save_img: true  # to results/${name}_$test
-  skip_frames: 2  # at each end of a clip, as the paper measures
+  skip_frames: $skip_frames  # at each end of a clip, as the paper measures
   metrics:
     psnr:
       type: calculate_psnr_fast
@@ -33,5 +34,4 @@ val:
       type: calculate_ssim_fast
       crop_border: 8
       test_y_channel: false
-    tof:  # flicker and wrong motion; lower is better
-      type: calculate_tof
+$temporal_metrics

@@ -13,8 +13,9 @@ datasets:
     name: $name
     type: ClipDataset  # clips of any length and size
     dataroot_gt: $gt
-    dataroot_lq: $lq  # ~ makes low quality on the fly, see degradation in docs/options.md
-    exclude_clips: $val_clips  # kept for validation
+    dataroot_lq: $lq  # stored low-quality frames, or ~ to generate them
+    degradation: $degradation  # generates the low-quality frames: BI, BD, motion_blur or realistic
+    exclude_clips: $val_clips  # held out for validation, or smaller than gt_size
     io_backend:
       type: $io_backend  # lmdb for stores that `dlvr data prepare` made, which are read several times faster
 
@@ -32,8 +33,9 @@ datasets:
   val:
     name: $name
     type: ClipTestDataset  # whole clips, in folders, LMDBs or videos
-    dataroot_gt: $gt
-    dataroot_lq: $lq
+    dataroot_gt: $val_gt
+    dataroot_lq: $val_lq
+    degradation: $val_degradation
     clips: $chosen  # those kept for validation
     num_frame: $test_frames
     padding: $padding
@@ -83,7 +85,7 @@ train:
 val:
   val_freq: $save_every
   save_img: false
-  skip_frames: 2  # at each end of a clip, as the paper measures
+  skip_frames: $skip_frames  # at each end of a clip, as the paper measures
   metrics:
     psnr:
       type: calculate_psnr_fast
@@ -93,9 +95,7 @@ val:
       type: calculate_ssim_fast
       crop_border: 8
       test_y_channel: false
-    tof:  # flicker and wrong motion; lower is better
-      type: calculate_tof
-
+$temporal_metrics
 logger:
   print_freq: 100
   save_checkpoint_freq: $save_every

@@ -1,0 +1,83 @@
+# yaml-language-server: $$schema=schema.json
+# Fine-tune a single-image network with an L1 loss and the learned perceptual loss.
+# dlvr train -opt $folder/$step.yml --auto_resume
+${imports}name: ${name}_$step
+model_type: SRModel
+scale: $scale  # factor between the sizes of ground truth and low quality
+num_gpu: auto  # 0 for the CPU
+manual_seed: 0  # the same seed, data and options give the same run
+
+datasets:
+  train:
+    name: $name
+    type: ClipDataset  # also reads single images of any size
+    dataroot_gt: $gt
+    dataroot_lq: $lq  # stored low-quality frames, or ~ to generate them
+    degradation: $degradation  # generates the low-quality frames: BI, BD, motion_blur or realistic
+    exclude_clips: $val_clips  # held out for validation, or smaller than gt_size
+    io_backend:
+      type: $io_backend  # lmdb for stores that `dlvr data prepare` made, which are read several times faster
+
+    num_frame: 1
+    gt_frames: middle
+    gt_size: $gt_size  # crop size
+    use_hflip: true
+    use_rot: true
+
+    num_worker_per_gpu: 2  # processes that read; the number of cores at most
+    batch_size_per_gpu: 4  # lower it where memory is short
+    dataset_enlarge_ratio: 1
+
+  val:
+    name: $name
+    type: ClipTestDataset
+    dataroot_gt: $val_gt
+    dataroot_lq: $val_lq
+    degradation: $val_degradation
+    clips: $chosen  # those kept for validation
+    num_frame: 1
+
+$network_g
+path:
+  pretrain_network_g: $weights
+  param_key_g: $param_key
+  resume_state: ~
+
+train:
+  ema_decay: 0.99
+  optim_g:
+    type: Adam
+    lr: !!float 1e-4
+    betas: [0.9, 0.99]
+  scheduler:
+    type: CosineAnnealingRestartLR
+    periods: [$together]
+    restart_weights: [1]
+    eta_min: !!float 1e-6
+  total_iter: $together  # ${time}keep it equal to the period above
+  pixel_opt:
+    type: L1Loss
+    loss_weight: 1.0
+  perceptual_opt:
+    type: LearnedPerceptualLoss
+    loss_weight: 1.0  # lower values give a smoother result
+    grid_period: $grid_period
+
+val:
+  val_freq: $save_every
+  save_img: false
+  metrics:
+    psnr:
+      type: calculate_psnr_fast
+      crop_border: 8
+      test_y_channel: false
+    ssim:
+      type: calculate_ssim_fast
+      crop_border: 8
+      test_y_channel: false
+
+logger:
+  print_freq: 100
+  save_checkpoint_freq: $save_every
+  use_tb_logger: true  # tensorboard --logdir tb_logger
+  keep_last: 3  # checkpoints; ~ for all

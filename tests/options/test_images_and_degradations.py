@@ -1,0 +1,147 @@
+"""Folders of single images are datasets, and generated option files state their degradation."""
+
+from pathlib import Path
+
+import cv2
+import numpy as np
+import pytest
+
+from dlvr_plugin.cli.main import main
+from dlvr_plugin.clips.clip_store import ClipStore
+from dlvr_plugin.data import ClipDataset
+from tests.cli.test_restore_command import write_model
+from tests.helpers import read_options, write_options
+
+SIZES = {
+    'Mein Foto (1).v2.JPG': (67, 90),
+    'b.png': (64, 64),
+    'icon.png': (12, 12),
+    '0007.png': (101, 70),
+    'я.webp': (80, 80),
+}
+
+
+def photograph(size, seed):
+    return cv2.resize(np.random.default_rng(seed).integers(0, 256, (6, 6, 3), np.uint8), size[::-1])
+
+
+@pytest.fixture(autouse=True)
+def here(clip_root, monkeypatch):
+    monkeypatch.chdir(clip_root)
+    monkeypatch.setenv('DLVR_ROOT', str(clip_root))
+    for folder in ('photos', 'small'):
+        Path(folder).mkdir()
+    for seed, (name, size) in enumerate(SIZES.items()):
+        image = photograph(size, seed)
+        cv2.imwrite(f'photos/{name}', image)
+        image = image[: size[0] // 4 * 4, : size[1] // 4 * 4]
+        cv2.imwrite(
+            f'small/{Path(name).stem}x4.png', cv2.resize(image, None, fx=0.25, fy=0.25, interpolation=cv2.INTER_AREA)
+        )
+    Path('photos/Thumbs.db').touch()
+    Path('photos/._b.png').touch()
+
+
+def new(*flags):
+    return main(['options', 'new', 'mine', *flags])
+
+
+def run_all():
+    """Run the generated files in order, with a tiny network, and return their options."""
+    found = [read_options(file) for file in sorted(Path('mine').glob('*.yml'))]
+    for opt in found:
+        if len(found) == 3:
+            opt['network_g']['num_feat'] = 8
+        if 'train' in opt:
+            opt['datasets']['train'].update(batch_size_per_gpu=2, num_worker_per_gpu=0)
+            opt['train'].update(total_iter=2, **({'init_t_iters': 1} if 'init_t_iters' in opt['train'] else {}))
+            opt['logger']['use_tb_logger'] = False
+        assert main(['train' if 'train' in opt else 'test', '-opt', str(write_options(opt, Path('run.yml')))]) == 0
+    return found
+
+
+@pytest.mark.parametrize(
+    'flags',
+    [
+        ['--lq', 'small'],
+        ['--scale', '3'],
+        ['--scale', '2', '--degradation', 'BD'],
+        ['--scale', '1', '--degradation', 'realistic', '--preset', 'phone'],
+    ],
+    ids=' '.join,
+)
+def test_photographs_train_without_temporal_terms(flags):
+    assert new('--gt', 'photos', *flags) == 0
+    pretrain, finetune, test = run_all()
+    assert finetune['train']['perceptual_opt']['type'] == 'LearnedPerceptualLoss'
+    assert finetune['datasets']['train']['exclude_clips'] == ['я', 'icon']
+    assert all(set(opt['val']['metrics']) == {'psnr', 'ssim'} for opt in (pretrain, finetune, test))
+    assert len(list(Path('results').rglob('*.png'))) == 1
+
+
+@pytest.mark.parametrize('target', ['gt.lmdb', 'gt'])
+def test_prepare_and_check_pairs_of_folders(target, capsys):
+    lq = target.replace('gt', 'lq')
+    assert main(['data', 'check', 'photos', '--lq', 'small', '--jobs', '1']) == 0
+    assert '5 single images' in capsys.readouterr().out
+    assert main(['data', 'prepare', 'photos', target, '--lq-source', 'small', '--lq-target', lq, '--jobs', '1']) == 0
+    assert main(['data', 'check', target, '--lq', lq, '--jobs', '1']) == 0
+    store = ClipStore(target)
+    assert np.array_equal(store.read(store.clips['Mein_Foto_1_v2'], 0), cv2.imread('photos/Mein Foto (1).v2.JPG'))
+    assert new('--gt', target, '--lq', lq, '--finetune', write_model(Path('net.pth'), 'SRVGGNetCompact')) == 0
+    run_all()
+
+
+def test_check_names_a_corrupt_image_and_a_missing_partner(capsys):
+    Path('photos/b.png').write_bytes(Path('photos/b.png').read_bytes()[:100])
+    Path('small/0007x4.png').unlink()
+    assert main(['data', 'check', 'photos', '--lq', 'small', '--jobs', '1']) == 1
+    output = capsys.readouterr().out
+    assert 'b.png' in output
+    assert '0007 is missing' in output
+
+
+def test_unrelated_tiles_in_a_subfolder_get_a_warning(host_log, capsys):
+    Path('tiles/hr').mkdir(parents=True)
+    for seed in range(8):
+        cv2.imwrite(f'tiles/hr/{seed}.png', photograph((64, 64), seed))
+    assert new('--gt', 'tiles') == 0
+    assert any('unrelated images' in line for line in host_log)
+    for root, is_warned in (('tiles', True), ('GT', False)):
+        assert main(['data', 'check', root, '--jobs', '1']) == 0
+        assert ('unrelated images' in capsys.readouterr().out) == is_warned
+
+
+@pytest.mark.parametrize('scale', [2, 3])
+def test_clips_train_at_the_scales_that_edvr_does_not_have(scale, host_log):
+    assert new('--gt', 'GT', '--scale', str(scale)) == 0
+    for opt in run_all():
+        assert {each['degradation'] for each in opt['datasets'].values()} == {'BI'}
+    assert any(f'degradation BI (bicubic), x{scale}' in line for line in host_log)
+    assert cv2.imread(str(next(Path('results').rglob('*.png')))).shape[:2] == (64 // scale * scale, 80 // scale * scale)
+
+
+@pytest.mark.parametrize(
+    ('flags', 'named'),
+    [
+        (['--gt', 'GT', '--finetune', 'SRVGGNetCompact'], '--degradation or --lq'),
+        (['--gt', 'photos', '--finetune', 'RRN', '--degradation', 'BI'], 'video network'),
+        (['--gt', 'photos', '--scale', '1'], 'single images'),
+        (['--gt', 'GT', '--scale', '1', '--degradation', 'BI'], 'scale 1'),
+        (['--gt', 'GT', '--degradation', 'motion_blur'], 'scale 1'),
+        (['--gt', 'GT', '--lq', 'X4', '--degradation', 'BI'], '--lq'),
+        (['--gt', 'GT', '--preset', 'phone'], '--preset'),
+    ],
+)
+def test_unclear_or_impossible_degradation_is_rejected(host_log, flags, named):
+    assert (
+        new(*(write_model(Path('n.pth'), word) if word in ('SRVGGNetCompact', 'RRN') else word for word in flags)) == 1
+    )
+    assert named in host_log[-1]
+    assert not Path('mine').exists()
+
+
+def test_existing_files_keep_their_default_and_log_it(host_log):
+    options = {'dataroot_gt': 'GT', 'io_backend': {'type': 'disk'}, 'num_frame': 3, 'gt_size': 32, 'scale': 1}
+    assert ClipDataset(options).degradation.type == 'motion_blur'
+    assert 'motion_blur (7 frames), x1. This is the default' in host_log[-1]
