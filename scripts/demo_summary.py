@@ -53,7 +53,7 @@ def main(pair: str) -> int:
         '    docs/train.md                   what an hour or two gain on a CPU',
         '    tensorboard --logdir tb_logger              the curves',
         '    README.md, "Train and test with BasicSR"    the settings of the paper',
-        '    README.md, "Another generator"              BasicVSR, EDSR, SwinIR and others',
+        '    README.md, "One loss for any trainer"       the method in your own training loop',
         '    README.md, "Your own clips"                 your own clips and videos',
         '',
     ]

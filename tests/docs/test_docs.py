@@ -32,6 +32,7 @@ RUN_PAGES = sorted({block.page for block in RUN_BLOCKS} - {'docs/own_code.md'}) 
 NEEDS = {
     'network',  # downloads, or installs
     'minutes',
+    'another trainer',
     'a trained model',
     'several processes',
     'REDS',

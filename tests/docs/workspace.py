@@ -21,6 +21,7 @@ def make_workspace(root: Path) -> None:
     for index, (clip, length) in enumerate(CLIPS.items()):
         make_clip(root / 'my_clips' / clip, length, SIZE, seed=index)
     frames = [cv2.imread(str(path)) for path in sorted((root / 'my_clips/garden').iterdir())]
+    make_clip(root / 'photos', 3, SIZE)
     (root / 'my_videos').mkdir()
     write_video(root / 'my_videos/walk.avi', [*frames, *frames[::-1]])
     for method, sigma in (('bicubic', 2), ('pretrained', 1.2), ('ours', 0.8)):
