@@ -7,7 +7,7 @@ a program calls ``host.apply()``.
 Registering takes seconds, mostly to import PyTorch, so the ``dlvr`` command parses its arguments first.
 """
 
-import dlvr_plugin.core.old_names  # noqa: F401  first: it concerns what is imported after it
+import dlvr_plugin._compat.moved  # noqa: F401  first: it concerns what is imported after it
 from dlvr_plugin import host
 from dlvr_plugin.core.program import is_dlvr_command, let_threads_sleep
 from dlvr_plugin.core.telemetry import disable_telemetry

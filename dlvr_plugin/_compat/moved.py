@@ -15,9 +15,9 @@ from types import ModuleType
 from typing import Any
 
 MODULES = {  # where all that a module had is now; several where it was divided
-    'checks': 'core.old_checks core.checkpoints',
-    'errors': 'core.errors',
-    'files': 'core.files',
+    'checks': '_compat.checks core.checkpoints',
+    'core.old_checks': '_compat.checks',
+    'core.old_names': '_compat.moved',
     'data.clip_store': 'clips.clip_store',
     'data.item_loader': 'core.workers',
     'data.option_datasets': 'options.datasets_of_files',
@@ -25,6 +25,9 @@ MODULES = {  # where all that a module had is now; several where it was divided
     'data.store_check': 'data.store_integrity',
     'data.store_writer': 'clips.store_writer',
     'data.video_frames': 'clips.video_files',
+    'errors': 'core.errors',
+    'evaluation.validation_options': 'options.validation_options',
+    'files': 'core.files',
     'host.adaptation': 'host.repair',
     'host.checkpoints': 'core.checkpoints core.training_states host.saving',
     'host.distributed': 'host.devices',
@@ -51,7 +54,6 @@ MODULES = {  # where all that a module had is now; several where it was divided
     'options.check': 'options.find_problems',
     'options.checks': 'options.find_problems',
     'options.consistency': 'options.find_problems',
-    'evaluation.validation_options': 'options.validation_options',
     'options.json_schema': 'options.write',
     'options.signatures': 'options.declare',
     'report.validation_pictures': 'evaluation.validation_pictures',
@@ -61,13 +63,11 @@ MODULES = {  # where all that a module had is now; several where it was divided
 }
 
 NAMES = {  # what has another name, or has left a module that is still there
-    'training.divergence.DivergenceOptions': 'options.run_options.DivergenceOptions',
-    'training.divergence.Policy': 'options.run_options.Policy',
     'archs.load_loss_net': 'core.checkpoints.load_weights',
     'archs.loss_net_arch.load_loss_net': 'core.checkpoints.load_weights',
     'checks.check_layers': 'losses.feature_matching.check_layers',
-    'core.random_state.shared_generator': 'core.shared_generator.shared_generator',
     'core.command.project_root': 'core.project_root.project_root',
+    'core.random_state.shared_generator': 'core.shared_generator.shared_generator',
     'data.clip_dataset.GTFrames': 'data.clip_dataset_options.GTFrames',
     'data.degradations.bicubic_kernel': 'core.resampling.bicubic_kernel',
     'data.restored_clips.RestoredClips': 'clips.clip_reader.ClipReader',
@@ -75,10 +75,10 @@ NAMES = {  # what has another name, or has left a module that is still there
     'evaluation.validation.has_framework_loop': 'evaluation.own_loops.has_stock_loop',
     'files.write_whole': 'core.files.write_atomic',
     'host.Adaptation': 'host.Repair',
-    'host.repair_in_pipelines': 'basicsr_scripts.install',
     'host.adapt': 'host.apply',
     'host.adaptation.Adaptation': 'host.Repair',
     'host.checkpoints.remove_old_checkpoints': 'core.training_states.remove_old_states',
+    'host.repair_in_pipelines': 'basicsr_scripts.install',
     'metrics.catalogue.Metric': 'metrics.MetricSpec',
     'metrics.lpips_distance.LPIPS_NETS': 'core.lpips_network.LPIPS_NETS',
     'models.discriminative_space_options.Fake': 'archs.loss_net_arch.Fake',
@@ -86,6 +86,8 @@ NAMES = {  # what has another name, or has left a module that is still there
     'models.discriminative_space_options.find_generator_type': 'models.host_models.find_generator_type',
     'models.discriminative_space_options.find_host_model': 'models.host_models.find_host_model',
     'options.problems.nearest': 'core.names.nearest',
+    'training.divergence.DivergenceOptions': 'options.run_options.DivergenceOptions',
+    'training.divergence.Policy': 'options.run_options.Policy',
     'training.loop.train_pipeline': 'train.train_pipeline',
     'training.stop_request.ignore_stop_signals': 'core.workers.ignore_stop_signals',
 }
@@ -112,7 +114,8 @@ def _find_in(module: str) -> Callable[[str], Any]:
 
 def _warn(old: str, new: str) -> None:
     places = ' and '.join(_PACKAGE + each for each in new.split())
-    warnings.warn(f'{_PACKAGE}{old} is {places} now.', DeprecationWarning, stacklevel=3)
+    # Not DeprecationWarning, which Python hides unless __main__ triggers it.
+    warnings.warn(f'{_PACKAGE}{old} has moved. Use {places} instead.', FutureWarning, stacklevel=3)
 
 
 class _ModuleThatNamesLeft(SourceFileLoader):

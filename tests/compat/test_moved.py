@@ -7,7 +7,7 @@ import warnings
 import pytest
 
 import dlvr_plugin
-from dlvr_plugin.core.old_names import MODULES, NAMES
+from dlvr_plugin._compat.moved import MODULES, NAMES
 from tests.helpers import REPOSITORY
 
 
@@ -31,11 +31,11 @@ def test_what_earlier_versions_offered_is_there():
 
 
 def test_an_old_name_gives_the_new_one_in_a_warning(monkeypatch):
-    with pytest.warns(DeprecationWarning, match=r'^dlvr_plugin.host.adapt is dlvr_plugin.host.apply now.$') as warned:
+    with pytest.warns(FutureWarning, match=r'host.adapt .*host.apply') as warned:
         assert dlvr_plugin.host.adapt is dlvr_plugin.host.apply
     assert warned[0].filename == __file__
     monkeypatch.delitem(sys.modules, 'dlvr_plugin.files', raising=False)
-    with pytest.warns(DeprecationWarning, match=r'^dlvr_plugin.files is dlvr_plugin.core.files now.$') as warned:
+    with pytest.warns(FutureWarning, match=r'dlvr_plugin.files .*core.files') as warned:
         from dlvr_plugin.files import write_whole
     assert {each.filename for each in warned} == {__file__}
     assert write_whole is dlvr_plugin.core.files.write_atomic

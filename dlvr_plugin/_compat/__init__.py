@@ -1,0 +1,1 @@
+"""Backward compatibility: old import paths, and jobs that earlier versions started."""
