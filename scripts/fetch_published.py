@@ -18,9 +18,9 @@ import torch
 from torch import Tensor
 
 from dlvr_plugin.archs.conversion import convert
-from dlvr_plugin.core.checkpoints import checkpoint_bytes, read_weights
 from dlvr_plugin.core.errors import CheckpointError, DataError, UserError
 from dlvr_plugin.core.files import make_folder, write_atomic
+from dlvr_plugin.weights.checkpoint import checkpoint_bytes, read_weights
 
 
 class Published(NamedTuple):

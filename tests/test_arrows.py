@@ -6,15 +6,21 @@ from pathlib import Path
 import pytest
 
 PACKAGE = Path(__file__).resolve().parents[1] / 'dlvr_plugin'
-# From the bottom up; a package imports itself and what stands in front of it.
+# From the bottom up. A package may import itself and the rows before its own.
 LAYERS = [
-    'core', 'options', 'host', 'clips', 'archs', 'data', 'losses', 'metrics', 'models', 'restoration', 'evaluation',
-    'training', 'report', 'survey', 'sweep', 'basicsr_scripts', 'registration', 'cli', 'train', 'test', '__init__',
-]  # fmt: skip
-BESIDE = [
-    {'options', 'host', 'clips'}, {'archs', 'data', 'metrics'}, {'data', 'losses', 'metrics'},
-    {'models', 'restoration'}, {'training', 'report'}, {'training', 'survey'}, {'survey', 'sweep'},
-]  # fmt: skip
+    {'core'},
+    {'ops', 'weights', 'video', '_compat'},
+    {'method'},
+    {'archs', 'losses', 'metrics', 'options', 'clips'},
+    {'models', 'inference', 'data', 'host'},
+    {'evaluation', 'restoration'},
+    {'training', 'report'},
+    {'sweep', 'survey', 'basicsr_scripts'},
+    {'registration'},
+    {'cli', 'train', 'test'},
+    {'__init__'},
+]
+ROWS = {package: row for row, packages in enumerate(LAYERS) for package in packages}
 
 
 def wrong_imports(package: Path) -> list[str]:
@@ -30,13 +36,11 @@ def wrong_imports(package: Path) -> list[str]:
                 parts = module.split('.')
                 if parts[0] != 'dlvr_plugin' or parts[1] == own:
                     continue
-                target = parts[1] if parts[1] in LAYERS else '__init__'
-                upwards = LAYERS.index(target) >= LAYERS.index(own)
-                beside = any({own, target} <= group for group in BESIDE)
+                target = parts[1] if parts[1] in ROWS else '__init__'
                 repair = target == 'host' and (
                     len(parts) > 2 or own not in ('basicsr_scripts', 'registration', 'train', 'test', 'cli', '__init__')
                 )
-                if upwards or beside or repair:
+                if ROWS[target] >= ROWS[own] or repair:
                     found.append(f'{path.relative_to(package.parent)}:{node.lineno} imports {module}')
     return found
 

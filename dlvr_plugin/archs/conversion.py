@@ -13,11 +13,11 @@ from torch import Tensor
 
 from dlvr_plugin.archs.spandrel_net import SpandrelNet
 from dlvr_plugin.archs.spec import find_arch
-from dlvr_plugin.core.checkpoints import check_weights, read_checkpoint, weights_in
 from dlvr_plugin.core.choices import Original
 from dlvr_plugin.core.declarations import BLOCKS
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.core.tensorflow_checkpoint import read_tensorflow_checkpoint
+from dlvr_plugin.weights.checkpoint import check_weights, read_checkpoint, weights_in
+from dlvr_plugin.weights.tensorflow_reader import read_tensorflow_checkpoint
 
 Network = dict[str, Any]
 Weights = Mapping[str, Tensor]

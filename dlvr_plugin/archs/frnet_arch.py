@@ -18,7 +18,7 @@ from dlvr_plugin.archs.upsampling import TopLeftBicubic, top_left_bilinear
 from dlvr_plugin.core.declarations import BLOCKS, CHANNELS, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
-from dlvr_plugin.core.warping import warp
+from dlvr_plugin.ops.flow import warp
 
 _SMALLEST = 8  # FNet halves frames three times
 _MAX_VELOCITY = 24  # pixels of low-quality frames
@@ -42,7 +42,7 @@ class FRNetOutput(NamedTuple):
     Attributes:
         frames: (B, T, C, H, W).
         lr_flow: (B, T - 1, 2, h, w) in low-quality pixels, dx to the right and dy down; it leads from each frame but
-            the first to the one before, as ``core.warping.warp`` takes it.
+            the first to the one before, as ``ops.flow.warp`` takes it.
         hr_flow: The same enlarged, (B, T - 1, 2, H, W), in restored pixels.
     """
 

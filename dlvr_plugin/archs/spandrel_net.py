@@ -9,9 +9,9 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from dlvr_plugin.archs.spec import ArchSpec, NetworkSpec
-from dlvr_plugin.core.checkpoints import key_to_restore_with, read_checkpoint, weights_in
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
+from dlvr_plugin.weights.checkpoint import key_to_restore_with, read_checkpoint, weights_in
 
 _EXAMPLE = 'network_g:\n  type: EDVR\n  num_feat: 64'
 _LUMA = (0.299, 0.587, 0.114)  # BT.601

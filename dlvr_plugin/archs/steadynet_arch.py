@@ -13,9 +13,8 @@ from dlvr_plugin.archs.frame_checks import check_frames, check_state
 from dlvr_plugin.archs.recurrence import restore_by_steps
 from dlvr_plugin.archs.spec import ArchSpec
 from dlvr_plugin.core.declarations import BLOCKS, CHANNELS, NOT_NEGATIVE, check_arguments
-from dlvr_plugin.core.lucas_kanade import estimate_flow
 from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
-from dlvr_plugin.core.warping import warp
+from dlvr_plugin.ops.flow import estimate_flow, warp
 
 _PLANES = (1, 2)  # channels of luma and of chroma
 _FACTORS = (4, 2)  # by which these are enlarged: 4:2:0, so that the finest detail has no colour fringes

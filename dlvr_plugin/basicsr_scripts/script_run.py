@@ -21,7 +21,6 @@ from dlvr_plugin.basicsr_scripts.seeded_training import SeededTraining
 from dlvr_plugin.core.basicsr_api import hash_source, source_of
 from dlvr_plugin.core.command import report_error
 from dlvr_plugin.core.errors import UserError
-from dlvr_plugin.core.training_states import remove_old_states
 from dlvr_plugin.core.user_modules import load_user_classes
 from dlvr_plugin.evaluation.validation import try_validation, validate
 from dlvr_plugin.evaluation.validation_metrics import load_metrics
@@ -30,6 +29,7 @@ from dlvr_plugin.options.output_paths import resolve_output_paths
 from dlvr_plugin.training import step_features
 from dlvr_plugin.training.loaders import without_racing_thread
 from dlvr_plugin.training.wandb_logger import init_wandb_logger
+from dlvr_plugin.weights.training_state import remove_old_states
 
 _STOCK_TRAINING_LOOP = 'daf6515cece632b4'  # train_pipeline in BasicSR 1.4.2 and master
 _ADAPTED = ('build_dataloader', 'build_model', 'init_wandb_logger')

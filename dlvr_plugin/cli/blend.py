@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.input_arguments import input_path
+from dlvr_plugin.options.arguments import input_path
 
 
 def add_parser(groups: Any) -> None:
@@ -28,10 +28,10 @@ def add_parser(groups: Any) -> None:
 
 def run(args: argparse.Namespace) -> None:
     """Write the checkpoint."""
-    from dlvr_plugin.core.checkpoints import is_own_weight_file
     from dlvr_plugin.core.files import make_folder, write_atomic
     from dlvr_plugin.core.outputs import check_output
     from dlvr_plugin.core.stamps import stamp
+    from dlvr_plugin.weights.checkpoint import is_own_weight_file
 
     if not 0 <= args.share <= 1:
         raise InvalidValueError(f'--share must be between 0 and 1, got {args.share}.')
@@ -54,7 +54,7 @@ def blend(first_path: Path, second_path: Path, share: float) -> bytes:
     """
     import torch
 
-    from dlvr_plugin.core.checkpoints import (
+    from dlvr_plugin.weights.checkpoint import (
         DESCRIPTION,
         check_weights,
         checkpoint_bytes,

@@ -35,10 +35,10 @@ def run(args: argparse.Namespace) -> None:
     """Write the checkpoint, and say which network it holds."""
     from dlvr_plugin.archs import spec_of
     from dlvr_plugin.archs.conversion import convert
-    from dlvr_plugin.core.checkpoints import DESCRIPTION, checkpoint_bytes, describe_network, is_own_weight_file
     from dlvr_plugin.core.files import make_folder, write_atomic
     from dlvr_plugin.core.outputs import check_output
     from dlvr_plugin.core.stamps import stamp
+    from dlvr_plugin.weights.checkpoint import DESCRIPTION, checkpoint_bytes, describe_network, is_own_weight_file
 
     if args.target.suffix != '.pth':
         raise InvalidValueError(

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any
 from dlvr_plugin.cli.shared_arguments import add_jobs, check_least, reject_unused
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.files import write_atomic
-from dlvr_plugin.core.input_arguments import input_path
 from dlvr_plugin.core.user_modules import add_import_flag
+from dlvr_plugin.options.arguments import input_path
 from dlvr_plugin.report.text_table import format_table
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from dlvr_plugin.cli.log import LOG
 from dlvr_plugin.cli.shared_arguments import add_jobs, check_least, reject_unused
 from dlvr_plugin.core.choices import AnyDegradationType, Codec, RealisticPreset
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.input_arguments import input_path
+from dlvr_plugin.options.arguments import input_path
 from dlvr_plugin.options.yaml_reader import read_file
 
 if TYPE_CHECKING:

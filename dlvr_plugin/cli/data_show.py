@@ -10,8 +10,8 @@ from dlvr_plugin.cli.log import LOG
 from dlvr_plugin.cli.shared_arguments import check_least, reject_unused
 from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.input_arguments import input_path
 from dlvr_plugin.core.user_modules import add_import_flag
+from dlvr_plugin.options.arguments import input_path
 
 if TYPE_CHECKING:
     from dlvr_plugin.data import ClipDataset

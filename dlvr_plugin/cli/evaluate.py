@@ -15,8 +15,8 @@ from dlvr_plugin.cli.shared_arguments import add_jobs, check_least, options_of
 from dlvr_plugin.core.choices import Match, MissingPolicy, WeightedNetwork
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.files import append_line
-from dlvr_plugin.core.input_arguments import input_path, input_text
 from dlvr_plugin.evaluation.protocol import Protocol
+from dlvr_plugin.options.arguments import input_path, input_text
 
 if TYPE_CHECKING:
     import torch

@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
-from dlvr_plugin.core.input_arguments import input_path
 from dlvr_plugin.core.user_modules import add_import_flag
+from dlvr_plugin.options.arguments import input_path
 
 _MOST_REPEATED = 2**28  # bytes of a tensor that takes less in its file
 
@@ -60,15 +60,15 @@ def run(args: argparse.Namespace) -> None:
     import torch
     from safetensors.torch import save
 
-    from dlvr_plugin.core.checkpoints import (
+    from dlvr_plugin.core.files import make_folder, write_atomic
+    from dlvr_plugin.core.outputs import check_output
+    from dlvr_plugin.weights.checkpoint import (
         DESCRIPTION,
         description_in,
         key_to_restore_with,
         read_checkpoint,
         weights_in,
     )
-    from dlvr_plugin.core.files import make_folder, write_atomic
-    from dlvr_plugin.core.outputs import check_output
 
     if sum(each is not None for each in (args.target, args.safetensors, args.onnx)) > 1:
         raise InvalidValueError('Give one file to write: --onnx FILE or --safetensors FILE.')

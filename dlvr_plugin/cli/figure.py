@@ -7,7 +7,7 @@ from typing import Any
 
 from dlvr_plugin.cli.log import LOG
 from dlvr_plugin.cli.shared_arguments import add_smooth, check_least
-from dlvr_plugin.core.input_arguments import input_path, input_text
+from dlvr_plugin.options.arguments import input_path, input_text
 
 
 def add_parser(commands: Any) -> None:

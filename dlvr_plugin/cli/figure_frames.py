@@ -12,7 +12,6 @@ from dlvr_plugin.cli.log import LOG
 from dlvr_plugin.cli.named_folders import parse_results
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.resampling import enlarge_image
 from dlvr_plugin.evaluation.evaluation_file import (
     GROUND_TRUTH,
     Evaluation,
@@ -21,6 +20,7 @@ from dlvr_plugin.evaluation.evaluation_file import (
     read_evaluation,
 )
 from dlvr_plugin.metrics import METRICS
+from dlvr_plugin.ops.resize import enlarge_image
 from dlvr_plugin.report.frame_figures import Box, Line, draw_crops, draw_flow_maps, draw_profiles, temporal_profile
 
 

@@ -8,9 +8,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from dlvr_plugin.cli.command_parser import CommandParser
-from dlvr_plugin.core.input_arguments import missing_input
 from dlvr_plugin.core.version import __version__
-from dlvr_plugin.options.arguments import add_run_arguments
+from dlvr_plugin.options.arguments import add_run_arguments, missing_input
 
 _INTERRUPTED = 130  # as shells have it for Ctrl-C
 _EPILOG = """

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, get_args
 from dlvr_plugin.cli.log import LOG
 from dlvr_plugin.cli.shared_arguments import options_of
 from dlvr_plugin.core.choices import ImageFormat
-from dlvr_plugin.core.input_arguments import input_path
+from dlvr_plugin.options.arguments import input_path
 
 if TYPE_CHECKING:
     from dlvr_plugin.evaluation.evaluation_file import Evaluation

@@ -9,10 +9,10 @@ from typing import Any
 
 from dlvr_plugin.cli.command_parser import RecordValues
 from dlvr_plugin.cli.log import LOG
-from dlvr_plugin.clips.stream_kinds import KINDS
+from dlvr_plugin.core.choices import KINDS
 from dlvr_plugin.core.errors import UserError
-from dlvr_plugin.core.input_arguments import input_path, input_text
 from dlvr_plugin.core.user_modules import add_import_flag
+from dlvr_plugin.options.arguments import input_path, input_text
 from dlvr_plugin.restoration.model_choice import DEFAULT_MODEL, bundled_models, find_model
 
 
@@ -198,7 +198,7 @@ def _restore(args: argparse.Namespace, folder: Path) -> int:
         read_options,
         read_share,
     )
-    from dlvr_plugin.core.memory import keep_freed_memory
+    from dlvr_plugin.core.system import keep_freed_memory
     from dlvr_plugin.restoration.earlier_models import load_earlier, model_for
     from dlvr_plugin.restoration.find_sources import find_sources
     from dlvr_plugin.restoration.load_model import load_generator

@@ -13,11 +13,11 @@ import torch
 
 from dlvr_plugin.cli.restore_paths import OutputPaths
 from dlvr_plugin.cli.shared_arguments import check_least
-from dlvr_plugin.clips.stream_kinds import KINDS, Kind
 from dlvr_plugin.clips.video_files import VIDEO_SUFFIXES
 from dlvr_plugin.clips.video_writer import Quality
-from dlvr_plugin.core.devices import is_out_of_memory
+from dlvr_plugin.core.choices import KINDS, Kind
 from dlvr_plugin.core.errors import DataError, InvalidValueError, NonFiniteOutputError
+from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.report.preview_page import write_preview_page
 from dlvr_plugin.restoration.engine import EngineOptions
 from dlvr_plugin.restoration.frame_sources import FrameSource

@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Any
 
 from dlvr_plugin.cli.log import LOG
-from dlvr_plugin.core.input_arguments import input_path
+from dlvr_plugin.options.arguments import input_path
 
 
 def add_parser(commands: Any) -> None:

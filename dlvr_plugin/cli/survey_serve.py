@@ -7,7 +7,7 @@ from typing import Any
 
 from dlvr_plugin.cli.log import LOG
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.input_arguments import input_path
+from dlvr_plugin.options.arguments import input_path
 
 _SHOWN_LINKS = 3
 _GRACE_SECONDS = 5  # for requests that are being answered when the server is told to stop

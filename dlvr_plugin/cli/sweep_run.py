@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any
 from dlvr_plugin.cli.log import LOG
 from dlvr_plugin.cli.shared_arguments import check_least
 from dlvr_plugin.core.errors import InvalidValueError, StopRequested
-from dlvr_plugin.core.input_arguments import input_path
 from dlvr_plugin.core.names import nearest
+from dlvr_plugin.options.arguments import input_path
 
 if TYPE_CHECKING:
     from dlvr_plugin.sweep.cases import Plan

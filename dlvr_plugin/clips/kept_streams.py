@@ -11,7 +11,7 @@ from av.packet import Packet
 from av.stream import AttachmentStream, Disposition, Stream
 
 from dlvr_plugin.clips.encoded_streams import Codec, EncodedSound, EncodedText, add_encoded, name_layout
-from dlvr_plugin.clips.stream_kinds import Kind
+from dlvr_plugin.core.choices import Kind
 
 Way = Literal['copy'] | Codec
 """How a stream gets into a result: as it is, or by an encoder."""

@@ -12,9 +12,9 @@ import numpy as np
 from dlvr_plugin.clips.encoded_streams import find_encoder
 from dlvr_plugin.clips.joined_file import MUXERS, Contents, Cut, check_file, write_file
 from dlvr_plugin.clips.kept_streams import Way, describe_stream, is_empty, kind_of, streams_beside
-from dlvr_plugin.clips.stream_kinds import Kind
 from dlvr_plugin.clips.video_info import VideoInfo, error_text, open_video
 from dlvr_plugin.clips.video_writer import SEGMENT_SUFFIX, Encoding, VideoWriter
+from dlvr_plugin.core.choices import Kind
 from dlvr_plugin.core.errors import DataError, InvalidValueError, UserError
 from dlvr_plugin.core.files import naming, partial_path
 from dlvr_plugin.core.removal import remove_own

@@ -1,4 +1,4 @@
-"""What arguments and options choose from; importing it costs nothing, so that a help page may show it at once."""
+"""The allowed values of arguments and options. This module is cheap to import, so help pages can use it."""
 
 from typing import Literal
 
@@ -32,3 +32,6 @@ GeneratorType = Literal['image', 'sliding_window', 'recurrent']  # of a frame, a
 ImageFormat = Literal['png', 'jpg', 'webp']  # of the pictures of a report
 # Whose weights are converted.
 Original = Literal['TecoGAN-PyTorch', 'TecoGAN-TensorFlow', 'STFAN', 'EDVR', 'RRN', 'ESRGAN', 'RRDBNet']
+
+Kind = Literal['audio', 'subtitles', 'data', 'attachments', 'covers', 'videos']
+KINDS: tuple[Kind, ...] = ('audio', 'subtitles', 'data', 'attachments', 'covers', 'videos')

@@ -10,10 +10,10 @@ from pathlib import Path
 
 from basicsr.utils import get_root_logger
 
-from dlvr_plugin.core.devices import LESS_MEMORY, is_out_of_memory
 from dlvr_plugin.core.errors import StopRequested, UserError
 from dlvr_plugin.core.names import shorten
 from dlvr_plugin.core.project_root import AROUND_PACKAGE
+from dlvr_plugin.core.system import LESS_MEMORY, is_out_of_memory
 from dlvr_plugin.core.workers import describe_dead_worker
 
 _INTERRUPTED = 130  # as shells have it for Ctrl-C

@@ -10,7 +10,7 @@ from typing import Any
 import cv2
 from torch.utils.data import DataLoader, Dataset
 
-from dlvr_plugin.core.memory import keep_freed_memory
+from dlvr_plugin.core.system import keep_freed_memory
 
 STOP_SIGNALS = tuple(
     getattr(signal, name) for name in ('SIGINT', 'SIGTERM', 'SIGUSR1', 'SIGUSR2') if hasattr(signal, name)

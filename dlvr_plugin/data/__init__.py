@@ -1,9 +1,9 @@
 """Registered datasets, degradations, and the clips of the demo."""
 
-from dlvr_plugin.core.resampling import bicubic_downsample
 from dlvr_plugin.data.clip_dataset import ClipDataset
 from dlvr_plugin.data.clip_test_dataset import ClipTestDataset
 from dlvr_plugin.data.degradations import Degradation, gaussian_downsample, motion_blur
+from dlvr_plugin.ops.resize import bicubic_downsample
 
 __all__ = [
     'ClipDataset',

@@ -16,12 +16,12 @@ from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.clips.recent_frames import RecentFrames
 from dlvr_plugin.core.declarations import Range, check_arguments
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.frame_windows import window_indices
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.registries import DATASET_REGISTRY, register_in
 from dlvr_plugin.data.any_degradation import log_degradation
 from dlvr_plugin.data.crops import check_scale, crop_frames, to_float
 from dlvr_plugin.data.degradations import ComputedType, Degradation, degrade_images
+from dlvr_plugin.ops.frame_windows import window_indices
 
 Padding = Literal['replicate', 'reflection', 'reflection_circle', 'circle']
 

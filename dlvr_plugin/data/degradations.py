@@ -13,7 +13,7 @@ from torch import Tensor
 from dlvr_plugin.core.choices import DegradationType
 from dlvr_plugin.core.declarations import POSITIVE, NoOption, Range, Refused, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.resampling import (
+from dlvr_plugin.ops.resize import (
     BICUBIC_REACH,
     bicubic_downsample,
     check_sides,

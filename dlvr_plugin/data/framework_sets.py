@@ -13,8 +13,8 @@ from basicsr.utils import scandir
 
 from dlvr_plugin.clips.clip_store import ClipStore, check_pair, read_meta_info
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.frame_windows import Padding, window_indices
 from dlvr_plugin.core.regular_files import check_regular
+from dlvr_plugin.ops.frame_windows import Padding, window_indices
 
 _REDS_LENGTH = 100
 _TEST_SET_NAMES = ('vid4', 'reds4', 'redsofficial')

@@ -8,8 +8,8 @@ from basicsr.utils import get_root_logger
 
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.resampling import enlarge_image
 from dlvr_plugin.evaluation.evaluation_file import GROUND_TRUTH, INPUT, Evaluation, input_label
+from dlvr_plugin.ops.resize import enlarge_image
 
 
 class EvaluatedClips:

@@ -10,13 +10,13 @@ from basicsr.models import build_model
 from basicsr.utils import get_root_logger, get_time_str
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.failed_sections import Refuses, naming_sections
 from dlvr_plugin.core.log import log_start, set_up_log
 from dlvr_plugin.core.run_folder import RunFolder
 from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.data.framework_sets import build_checked_dataset
 from dlvr_plugin.evaluation.validation import try_validation, validate
 from dlvr_plugin.evaluation.validation_metrics import load_metrics
+from dlvr_plugin.options.error_context import Refuses, naming_sections
 
 
 def test(opt: dict[str, Any], given: Refuses) -> None:

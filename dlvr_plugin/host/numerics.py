@@ -7,8 +7,8 @@ from basicsr.models.base_model import BaseModel
 from torch import Tensor
 
 from dlvr_plugin.core.basicsr_api import from_basicsr
-from dlvr_plugin.core.deformable_conv import modulated_deform_conv
 from dlvr_plugin.host.repair import Function, Repair, mends
+from dlvr_plugin.ops.deform_conv import modulated_deform_conv
 
 DCNv2Pack = from_basicsr('archs.arch_util', 'DCNv2Pack')
 

@@ -4,8 +4,8 @@ from collections.abc import Callable
 from typing import Any
 
 from dlvr_plugin.core.basicsr_api import from_basicsr
-from dlvr_plugin.core.training_states import load_resume_state
 from dlvr_plugin.host.repair import Repair
+from dlvr_plugin.weights.training_state import load_resume_state
 
 train = from_basicsr('train')
 EDVRModel = from_basicsr('models.edvr_model', 'EDVRModel')

@@ -8,7 +8,8 @@ from basicsr.utils import get_root_logger
 from basicsr.utils.dist_util import master_only
 from torch import nn
 
-from dlvr_plugin.core.checkpoints import (
+from dlvr_plugin.host.repair import Function, Repair, mends
+from dlvr_plugin.weights.checkpoint import (
     DESCRIPTION,
     check_weights,
     describe_network,
@@ -17,8 +18,7 @@ from dlvr_plugin.core.checkpoints import (
     weights_in,
     write_checkpoint,
 )
-from dlvr_plugin.core.training_states import best_metrics_of, learned_losses_of
-from dlvr_plugin.host.repair import Function, Repair, mends
+from dlvr_plugin.weights.training_state import best_metrics_of, learned_losses_of
 
 
 @master_only

@@ -12,9 +12,9 @@ from basicsr.utils import get_root_logger
 from torch import nn
 
 from dlvr_plugin.core.basicsr_api import from_basicsr
-from dlvr_plugin.core.checkpoints import check_weights, read_checkpoint, read_weights
-from dlvr_plugin.core.published_weights import NamedWeights, load_weights, read_file, read_published
 from dlvr_plugin.host.repair import Function, mends
+from dlvr_plugin.weights.checkpoint import check_weights, read_checkpoint, read_weights
+from dlvr_plugin.weights.pretrained import NamedWeights, load_weights, read_file, read_published
 
 EDVRFeatureExtractor = from_basicsr('archs.basicvsr_arch', 'EDVRFeatureExtractor')
 DFDNet = from_basicsr('archs.dfdnet_arch', 'DFDNet')

@@ -8,13 +8,13 @@ from torch import Tensor, nn
 
 import dlvr_plugin.archs  # noqa: F401  registers LossNetT
 from dlvr_plugin.core.basicsr_api import get_logger
-from dlvr_plugin.core.checkpoints import load_weights
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, FieldsOf, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.registries import ARCH_REGISTRY, LOSS_REGISTRY, register_in
 from dlvr_plugin.losses.bundled_t import BUNDLED_T, CLASSIFIER_CHANNELS
 from dlvr_plugin.losses.feature_matching import FeatureMatching, total_loss
 from dlvr_plugin.losses.random_shift import shift_at_random
+from dlvr_plugin.weights.checkpoint import load_weights
 
 _BUNDLED_NETWORK = {'type': 'LossNetT', 'num_feat_classifier': CLASSIFIER_CHANNELS}
 

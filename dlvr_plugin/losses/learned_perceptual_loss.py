@@ -10,7 +10,6 @@ import torch
 from torch import Tensor, nn
 
 from dlvr_plugin.archs.loss_net_arch import JointPass, LossNetT
-from dlvr_plugin.core.checkpoints import load_weights
 from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, POSITIVE, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.registries import LOSS_REGISTRY, register_in
@@ -22,6 +21,7 @@ from dlvr_plugin.losses.joint_step import joint_step
 from dlvr_plugin.losses.random_shift import shift_at_random
 from dlvr_plugin.losses.self_training_t import SelfTrainingT
 from dlvr_plugin.losses.sequence_loss import sequence_loss
+from dlvr_plugin.weights.checkpoint import load_weights
 
 MIN_SIZE = 17
 """The smallest height and width of a frame. T halves frames five times."""

@@ -41,7 +41,7 @@ class LPIPSLoss(nn.Module):
     ) -> None:
         given = {'loss_weight': loss_weight, 'net': net, 'weights': weights, 'random_weights': random_weights}
         check_arguments(LPIPSLoss, {**given, 'random_shift': random_shift})
-        from dlvr_plugin.core.lpips_network import load_lpips_network  # the package takes a second to load
+        from dlvr_plugin.weights.lpips_network import load_lpips_network  # the package takes a second to load
 
         super().__init__()
         network = load_lpips_network(net, weights=weights, random_weights=random_weights)

@@ -11,9 +11,9 @@ import torch
 from torch import Tensor
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.resampling import bicubic_downsample, round_to_eight_bits
 from dlvr_plugin.metrics.frames import Frame, check_images
 from dlvr_plugin.metrics.spec import How, MetricSpec, register
+from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
 
 
 def consistency(img: np.ndarray, lq: np.ndarray) -> float:

@@ -10,18 +10,18 @@ import torchvision
 from torch import Tensor, nn
 from torchvision.transforms.functional import resize
 
-from dlvr_plugin.core.checkpoints import read_hashed_checkpoint
 from dlvr_plugin.core.choices import DistsSize
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.published_weights import (
+from dlvr_plugin.metrics.frames import check_size
+from dlvr_plugin.metrics.weights import WeightsSpec
+from dlvr_plugin.weights.checkpoint import read_hashed_checkpoint
+from dlvr_plugin.weights.pretrained import (
     load_weights,
     missing_published,
     published_digest,
     read_file_or_published,
     read_published,
 )
-from dlvr_plugin.metrics.frames import check_size
-from dlvr_plugin.metrics.weights import WeightsSpec
 
 _TRUNK_URL = torchvision.models.VGG16_Weights.IMAGENET1K_V1.url
 # The file of the package DISTS-pytorch, under a name that tells its SHA-256.

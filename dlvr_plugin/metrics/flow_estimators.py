@@ -11,9 +11,9 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 from torchvision.models.optical_flow import Raft_Large_Weights, raft_large
 
-from dlvr_plugin.core.published_weights import load_weights, missing_published, read_file_or_published
 from dlvr_plugin.metrics.frames import check_size, to_grey
 from dlvr_plugin.metrics.weights import WeightsSpec
+from dlvr_plugin.weights.pretrained import load_weights, missing_published, read_file_or_published
 
 _RAFT_URL = Raft_Large_Weights.C_T_SKHT_V2.url
 _RAFT_STRIDE, _RAFT_MIN_SIDE = 8, 128  # pixels; what its pyramid of correlations needs

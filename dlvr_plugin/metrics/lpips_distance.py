@@ -8,9 +8,9 @@ import torch
 from torch import Tensor
 
 from dlvr_plugin.core.choices import LpipsNet
-from dlvr_plugin.core.lpips_network import load_lpips_network, missing_lpips_weights
 from dlvr_plugin.metrics.frames import check_size
 from dlvr_plugin.metrics.weights import WeightsSpec
+from dlvr_plugin.weights.lpips_network import load_lpips_network, missing_lpips_weights
 
 Features = list[Tensor]
 

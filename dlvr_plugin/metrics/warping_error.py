@@ -10,10 +10,10 @@ from torch import Tensor
 from dlvr_plugin.core.choices import Crop, WarpingFlow, WarpingFrames, WarpingMask
 from dlvr_plugin.core.declarations import NOT_NEGATIVE
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.warping import warp
 from dlvr_plugin.metrics.flow_estimators import RAFT_WEIGHTS, dis_flow
 from dlvr_plugin.metrics.frames import Frame, check_images, crop_slices
 from dlvr_plugin.metrics.spec import How, MetricSpec, NoValueError, for_framework, register
+from dlvr_plugin.ops.flow import warp
 
 _SCALE = 1e3  # of a mean squared error of pixels in [0, 1]
 # A pixel is occluded where the squared sum of both flows exceeds the first part of their squared lengths by the second;

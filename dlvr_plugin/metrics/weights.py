@@ -11,7 +11,7 @@ import torch
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.choices import WeightedNetwork
-from dlvr_plugin.core.published_weights import check_one_source
+from dlvr_plugin.weights.pretrained import check_one_source
 
 
 class MetricNetwork(Protocol):

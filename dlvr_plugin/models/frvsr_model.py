@@ -17,7 +17,7 @@ from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.declarations import Built
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.registries import MODEL_REGISTRY, register_in
-from dlvr_plugin.core.warping import warp
+from dlvr_plugin.ops.flow import warp
 
 VideoRecurrentModel = from_basicsr('models.video_recurrent_model', 'VideoRecurrentModel')
 

@@ -17,7 +17,6 @@ from torch.utils.data import DataLoader
 
 from dlvr_plugin.archs import JointPass
 from dlvr_plugin.archs.spec import find_num_frame
-from dlvr_plugin.core.checkpoints import load_weights
 from dlvr_plugin.core.errors import InvalidValueError, UserError
 from dlvr_plugin.losses import SequenceLoss, add_up, shift_at_random
 from dlvr_plugin.losses.joint_step import joint_step
@@ -27,6 +26,7 @@ from dlvr_plugin.models.host_contract import PerceptualCalls, PicksOutput
 from dlvr_plugin.models.host_models import find_generator_type, find_host_model, host_models
 from dlvr_plugin.models.loss_network_options import LossNetworkOptions, LossNetworkTrainOptions, check_norm
 from dlvr_plugin.models.windows import Window, take_window
+from dlvr_plugin.weights.checkpoint import load_weights
 
 if TYPE_CHECKING:
     from basicsr.models.sr_model import SRModel as HostModel

@@ -1,10 +1,13 @@
-"""Flags of training and tests, those of the framework's scripts; importing it costs nothing."""
+"""Command-line arguments of runs, and input paths that are checked before PyTorch is loaded."""
 
 import argparse
 import os
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.input_arguments import input_text
+from dlvr_plugin.core.names import nearest_beside
 from dlvr_plugin.core.user_modules import add_import_flag
 
 DEBUG_FREQ = 8  # iterations between validations, and between checkpoints, with ``--debug``
@@ -39,3 +42,35 @@ def add_run_arguments(parser: argparse.ArgumentParser) -> None:
         help='set options, with values as in a file: train:total_iter=1000 datasets:train:interval_list=[1,2]',
     )
     add_import_flag(parser)
+
+
+def input_path(text: str) -> Path:
+    """Return the path of a file or a folder that is read; the type of such an argument."""
+    return Path(text)
+
+
+def input_text(text: str) -> str:
+    """Return a path or a pattern of files that are read, or ``NAME=PATH``; the type of such an argument."""
+    return text
+
+
+def missing_input(parser: argparse.ArgumentParser, args: argparse.Namespace) -> str | None:
+    """Return what is wrong where an argument of a parser names what does not exist, None where all is there."""
+    inputs = [getattr(args, action.dest) for action in parser._actions if action.type in (input_path, input_text)]
+    for path in _paths_in(inputs):
+        if not path.exists():
+            return f'{path} does not exist.{nearest_beside(path)}'
+    return None
+
+
+def _paths_in(value: Any) -> Iterator[Path]:
+    """Return all paths of inputs, without patterns."""
+    if isinstance(value, list):
+        for each in value:
+            yield from _paths_in(each)
+    elif value is not None:
+        text = str(value)
+        if isinstance(value, str) and not Path(text).exists():
+            text = text.partition('=')[2] or text
+        if not set(text).intersection('*?['):
+            yield Path(text)

@@ -8,9 +8,9 @@ from basicsr.models.lr_scheduler import CosineAnnealingRestartLR, MultiStepResta
 from torch.optim import Adam, AdamW
 
 from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, OnResume, Range, Refused
-from dlvr_plugin.core.muon import Muon
 from dlvr_plugin.core.registries import ARCH_REGISTRY, DATASET_REGISTRY, LOSS_REGISTRY, METRIC_REGISTRY, MODEL_REGISTRY
 from dlvr_plugin.core.typed_values import one_of
+from dlvr_plugin.ops.muon import Muon
 from dlvr_plugin.options.declare import BUILT, section_of
 from dlvr_plugin.options.sections import Option, Section, Variants, section
 

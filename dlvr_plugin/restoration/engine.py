@@ -22,7 +22,7 @@ from dlvr_plugin.archs.memory_format import in_fast_format
 from dlvr_plugin.archs.spec import WindowParts
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, POSITIVE, Range, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError, NonFiniteOutputError, UserError
-from dlvr_plugin.core.nested_tensors import for_each_tensor
+from dlvr_plugin.ops.nested_tensors import for_each_tensor
 from dlvr_plugin.restoration import openvino_network
 from dlvr_plugin.restoration.fit_frames import crop_result, pad_frames
 from dlvr_plugin.restoration.frame_by_frame import Padding, SlidingWindow

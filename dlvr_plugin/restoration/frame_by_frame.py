@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 import torch
 from torch import Tensor
 
-from dlvr_plugin.core.frame_windows import Padding, window_indices
+from dlvr_plugin.ops.frame_windows import Padding, window_indices
 from dlvr_plugin.restoration.scene_parts import ScenePart, SceneRestorer
 
 

@@ -11,17 +11,17 @@ from torch import Tensor, nn
 
 from dlvr_plugin.archs import LossNetT, NetworkSpec, SpandrelNet, spec_of
 from dlvr_plugin.archs.spec import find_arch
-from dlvr_plugin.core.checkpoints import (
+from dlvr_plugin.core.errors import CheckpointError
+from dlvr_plugin.core.names import nearest
+from dlvr_plugin.core.registries import ARCH_REGISTRY
+from dlvr_plugin.restoration.unnamed_networks import check_kind, section_of
+from dlvr_plugin.weights.checkpoint import (
     check_weights,
     description_in,
     key_to_restore_with,
     read_checkpoint,
     weights_in,
 )
-from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.core.names import nearest
-from dlvr_plugin.core.registries import ARCH_REGISTRY
-from dlvr_plugin.restoration.unnamed_networks import check_kind, section_of
 
 
 class LoadedGenerator(NamedTuple):

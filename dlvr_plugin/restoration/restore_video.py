@@ -15,11 +15,11 @@ import torch
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.clips.clip_reader import hash_file
-from dlvr_plugin.clips.stream_kinds import Kind
-from dlvr_plugin.core.devices import is_out_of_memory
+from dlvr_plugin.core.choices import Kind
 from dlvr_plugin.core.errors import InUseError, UserError
 from dlvr_plugin.core.files import make_folder
 from dlvr_plugin.core.folder_lock import FolderLock, lock_beside
+from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.restoration.engine import Engine, EngineOptions
 from dlvr_plugin.restoration.frame_progress import frame_progress, memory_taken, tell_size_and_time
 from dlvr_plugin.restoration.frame_sources import FrameSource, VideoSource

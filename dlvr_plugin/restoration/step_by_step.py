@@ -5,7 +5,7 @@ from typing import Any
 
 from torch import Tensor
 
-from dlvr_plugin.core.nested_tensors import for_each_tensor
+from dlvr_plugin.ops.nested_tensors import for_each_tensor
 from dlvr_plugin.restoration.frame_by_frame import window_frames, windows
 from dlvr_plugin.restoration.scene_parts import SavedState, ScenePart, SceneRestorer
 

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import numpy as np
 
-from dlvr_plugin.clips.stream_kinds import Kind
 from dlvr_plugin.clips.video_info import VideoInfo
 from dlvr_plugin.clips.video_joining import Cut, check_container, join_segments
 from dlvr_plugin.clips.video_writer import (
@@ -19,6 +18,7 @@ from dlvr_plugin.clips.video_writer import (
     chroma_of_encoding,
     chroma_of_source,
 )
+from dlvr_plugin.core.choices import Kind
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.restoration.frame_sources import FrameSource
 

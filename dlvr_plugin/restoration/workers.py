@@ -8,8 +8,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from dlvr_plugin.core.devices import is_out_of_memory
 from dlvr_plugin.core.errors import UserError
+from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.core.user_modules import load_user_classes
 from dlvr_plugin.core.workers import end_with_parent, ignore_stop_signals
 from dlvr_plugin.restoration.engine import Engine, EngineOptions

@@ -5,11 +5,11 @@ from dataclasses import replace
 from typing import Any
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.training_states import states_in
 from dlvr_plugin.core.typed_values import plain
 from dlvr_plugin.options.given_options import Difference, find_differences
 from dlvr_plugin.options.problems import format_report
 from dlvr_plugin.sweep.sweep_folder import FILE_NAME, Run, Sweep, read_sweep
+from dlvr_plugin.weights.training_state import states_in
 
 
 def join_recorded(sweep: Sweep) -> Sweep:

@@ -10,10 +10,10 @@ import yaml
 
 from dlvr_plugin.archs import NetworkSpec
 from dlvr_plugin.clips.clip_store import ClipStore
-from dlvr_plugin.core.checkpoints import key_to_restore_with, read_checkpoint
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.restoration.load_model import LoadedGenerator
 from dlvr_plugin.training.new_files import Clips, fill_in, fill_in_for_images, values_of_clips
+from dlvr_plugin.weights.checkpoint import key_to_restore_with, read_checkpoint
 
 FILES = ('1_discriminative_space.yml', '2_test.yml')
 _FRAMES_OF_IMAGES, _FRAMES_OF_CLIPS = 3, 7  # of a sample: T sees the neighbours of a frame, too

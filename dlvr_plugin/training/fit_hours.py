@@ -9,8 +9,8 @@ from typing import Any
 import torch
 from basicsr.utils import get_root_logger
 
-from dlvr_plugin.core.devices import is_out_of_memory, name_device
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.system import is_out_of_memory, name_device
 from dlvr_plugin.options.yaml_reader import read_text
 from dlvr_plugin.training.finetune_files import Length
 from dlvr_plugin.training.new_files import Size

@@ -10,9 +10,9 @@ from basicsr.utils import get_root_logger
 from torch.utils.data import DataLoader
 
 from dlvr_plugin.core.errors import UserError
-from dlvr_plugin.core.failed_sections import naming_sections
 from dlvr_plugin.core.workers import describe_dead_worker, ignore_stop_signals
 from dlvr_plugin.data.framework_sets import build_checked_dataset
+from dlvr_plugin.options.error_context import naming_sections
 from dlvr_plugin.training.data_order import DataOrder, ResumableSampler, SeededDataset
 from dlvr_plugin.training.protocols import GivenOptions
 

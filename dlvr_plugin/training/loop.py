@@ -12,15 +12,14 @@ from basicsr.models import build_model
 from basicsr.utils import get_root_logger, get_time_str
 from torch.utils.tensorboard import SummaryWriter
 
-from dlvr_plugin.core.devices import name_device
 from dlvr_plugin.core.errors import DataError, DivergenceError, InvalidValueError, StopRequested
-from dlvr_plugin.core.failed_sections import naming_sections
 from dlvr_plugin.core.log import log_start, set_up_log
 from dlvr_plugin.core.run_folder import RunFolder
 from dlvr_plugin.core.stop_request import StopRequest
-from dlvr_plugin.core.training_states import add_validation, load_resume_state, remove_old_states, remove_state
+from dlvr_plugin.core.system import name_device
 from dlvr_plugin.evaluation.validation import try_validation, validate
 from dlvr_plugin.evaluation.validation_metrics import load_metrics
+from dlvr_plugin.options.error_context import naming_sections
 from dlvr_plugin.options.run_options import RunOptions
 from dlvr_plugin.training.data_order import random_numbers_of
 from dlvr_plugin.training.determinism import OperatorWatch, chosen_algorithms
@@ -36,6 +35,7 @@ from dlvr_plugin.training.resumed_random_state import check_random_state, compar
 from dlvr_plugin.training.resumed_state import with_new_options
 from dlvr_plugin.training.updates import GuardedUpdates
 from dlvr_plugin.training.wandb_logger import init_wandb_logger
+from dlvr_plugin.weights.training_state import add_validation, load_resume_state, remove_old_states, remove_state
 
 
 def train(opt: dict[str, Any], opt_file: str, given: GivenOptions) -> None:

@@ -10,7 +10,7 @@ from torch import Tensor, nn
 from torch.amp import GradScaler
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.nested_tensors import for_each_tensor
+from dlvr_plugin.ops.nested_tensors import for_each_tensor
 from dlvr_plugin.options.run_options import Amp
 from dlvr_plugin.training.protocols import networks_of
 

@@ -14,7 +14,7 @@ from basicsr.utils import get_root_logger
 from tqdm import tqdm
 from tqdm.contrib.logging import logging_redirect_tqdm
 
-from dlvr_plugin.core.memory import peak_memory
+from dlvr_plugin.core.system import peak_memory
 
 _FIRST_SECONDS = 20.0  # after which the time left is told, whenever the first line of the log comes
 

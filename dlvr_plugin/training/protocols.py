@@ -7,7 +7,7 @@ from typing import Any, Protocol, runtime_checkable
 from torch import Tensor, nn
 from torch.optim import Optimizer
 
-from dlvr_plugin.core.failed_sections import Refuses
+from dlvr_plugin.options.error_context import Refuses
 
 LETTERS = ('g', 't', 'd')
 """Of networks and their optimizers: generator, loss network, discriminator."""

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.core.training_states import advise_new_run
+from dlvr_plugin.weights.training_state import advise_new_run
 
 _DIVISION = ('world_size', 'accum_iter', 'batch_size')
 

@@ -15,8 +15,8 @@ from basicsr.utils.registry import LOSS_REGISTRY
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from dlvr_plugin.core.checkpoints import load_weights
 from dlvr_plugin.losses import shift_at_random
+from dlvr_plugin.weights.checkpoint import load_weights
 
 _NUM_FEAT = (32, 32, 32, 32, 64, 64, 64, 64, 128)  # the loss leaves the last discriminator out
 

@@ -8,7 +8,7 @@ import torch
 from arguments import add_measurement, write_json
 from stock_step import hardware
 
-from dlvr_plugin.core.memory import keep_freed_memory
+from dlvr_plugin.core.system import keep_freed_memory
 from dlvr_plugin.data.demo_clips import Motion, load_photograph, render_clip
 from dlvr_plugin.restoration import openvino_network
 from dlvr_plugin.restoration.engine import Engine, EngineOptions

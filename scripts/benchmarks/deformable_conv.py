@@ -15,7 +15,7 @@ from arguments import add_measurement, write_json
 from stock_step import hardware, peak_memory
 from torch import Tensor
 
-from dlvr_plugin.core.deformable_conv import modulated_deform_conv
+from dlvr_plugin.ops.deform_conv import modulated_deform_conv
 
 WAYS = ('torchvision', 'sampled')
 # Batch, size and type of 64 channels in 8 groups: EDVR-M's three levels, a large batch, and a whole frame.

@@ -32,11 +32,11 @@ from dlvr_plugin.cli.main import parse
 from dlvr_plugin.clips.video_info import probe_video
 from dlvr_plugin.clips.video_stream import read_frames
 from dlvr_plugin.clips.video_writer import VideoWriter, choose_encoding
-from dlvr_plugin.core.checkpoints import describe_network, write_checkpoint
-from dlvr_plugin.core.memory import keep_freed_memory
+from dlvr_plugin.core.system import keep_freed_memory
 from dlvr_plugin.restoration.engine import to_image, to_tensor
 from dlvr_plugin.restoration.load_model import load_generator
 from dlvr_plugin.restoration.model_choice import find_model
+from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
 
 PLAIN = 'plain loop'
 RESTORE = {'dlvr restore, PyTorch': 'torch'}

@@ -7,7 +7,7 @@ import torch
 from basicsr.archs.edvr_arch import EDVR
 
 from dlvr_plugin.archs import edvr_parts
-from dlvr_plugin.core import deformable_conv
+from dlvr_plugin.ops import deform_conv
 
 SMALL = {'num_feat': 8, 'num_frame': 5, 'deformable_groups': 2, 'num_extract_block': 1, 'num_reconstruct_block': 1}
 NETWORKS = {
@@ -39,7 +39,7 @@ def test_equals_the_framework_s(arguments, monkeypatch):
     result = edvr_parts.forward(net, windows)
     monkeypatch.setattr(edvr_parts, '_MOST_PIXELS', 1)
     one_by_one = edvr_parts.forward(net, windows)
-    monkeypatch.setattr(deformable_conv, 'SAMPLED_ON', frozenset())
+    monkeypatch.setattr(deform_conv, 'SAMPLED_ON', frozenset())
     expected = host_forward(net, windows)
     torch.testing.assert_close(result, expected, rtol=0, atol=1e-5)
     torch.testing.assert_close(one_by_one, expected, rtol=0, atol=1e-5)
@@ -59,7 +59,7 @@ def train(forward):
 
 def test_a_short_training_ends_at_the_same_weights(monkeypatch):
     weights = train(edvr_parts.forward)
-    monkeypatch.setattr(deformable_conv, 'SAMPLED_ON', frozenset())
+    monkeypatch.setattr(deform_conv, 'SAMPLED_ON', frozenset())
     assert (weights - train(host_forward)).norm() / weights.norm() < 1e-4
 
 

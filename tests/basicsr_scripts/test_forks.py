@@ -5,7 +5,7 @@ import shutil
 import pytest
 from basicsr.data.data_util import generate_frame_indices
 
-from dlvr_plugin.core.frame_windows import window_indices
+from dlvr_plugin.ops.frame_windows import window_indices
 from tests.basicsr_scripts.conftest import INSTALLED
 from tests.conftest import make_clip
 from tests.helpers import write_options

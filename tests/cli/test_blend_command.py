@@ -5,8 +5,8 @@ import numpy as np
 import torch
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.core.checkpoints import describe_network, write_checkpoint
 from dlvr_plugin.restoration.load_model import load_generator
+from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
 from tests.restoration.videos import NETWORKS, moving_images, tiny_generator
 
 

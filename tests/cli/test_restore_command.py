@@ -18,9 +18,9 @@ from spandrel.architectures.SPAN import SPAN
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.clips.video_stream import read_frames as read_video_frames
-from dlvr_plugin.core.checkpoints import describe_network, write_checkpoint
 from dlvr_plugin.core.tagged_png import read_profile, to_srgb, write_png
 from dlvr_plugin.restoration.engine import Engine, to_image
+from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
 from tests.clips.ffmpeg_videos import ffmpeg
 from tests.clips.test_video_cuts import clicks, write_flashes
 from tests.core.test_tagged_png import SWAPPED

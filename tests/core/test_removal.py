@@ -11,12 +11,12 @@ import torch
 from matplotlib.figure import Figure
 from PIL import Image
 
-from dlvr_plugin.core.checkpoints import checkpoint_bytes
 from dlvr_plugin.core.folder_lock import FolderLock, lock_inside
 from dlvr_plugin.core.outputs import write_outputs
 from dlvr_plugin.core.removal import remove_own
 from dlvr_plugin.core.stamps import has_stamp, stamp
-from dlvr_plugin.core.training_states import remove_old_states
+from dlvr_plugin.weights.checkpoint import checkpoint_bytes
+from dlvr_plugin.weights.training_state import remove_old_states
 from tests.helpers import REPOSITORY
 
 IMAGE = np.random.default_rng(0).integers(0, 256, (8, 9, 3), np.uint8)

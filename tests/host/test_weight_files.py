@@ -10,8 +10,8 @@ from basicsr.archs.spynet_arch import SpyNet
 from basicsr.losses.basic_loss import PerceptualLoss
 from torchvision.models import vgg16
 
-from dlvr_plugin.core import published_weights
 from dlvr_plugin.core.errors import CheckpointError
+from dlvr_plugin.weights import pretrained
 from tests.helpers import Payload
 
 
@@ -80,7 +80,7 @@ def test_vgg_has_the_weights_of_the_cache(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     torch.manual_seed(0)
     weights = vgg16(weights=None).state_dict()
-    monkeypatch.setattr(published_weights, 'read_hashed_checkpoint', lambda path, expected: (weights, expected))
+    monkeypatch.setattr(pretrained, 'read_hashed_checkpoint', lambda path, expected: (weights, expected))
     (tmp_path / 'hub' / 'checkpoints').mkdir(parents=True)
     (tmp_path / 'hub' / 'checkpoints' / 'vgg16-397923af.pth').touch()
     net = vgg_arch.VGGFeatureExtractor(['relu1_2'], vgg_type='vgg16')

@@ -6,9 +6,9 @@ import torch
 from torchvision.models.vgg import cfgs, make_layers
 
 from dlvr_plugin.core.errors import CheckpointError, DataError
-from dlvr_plugin.core.published_weights import cached_path, published_digest
 from dlvr_plugin.metrics import dists_network
 from dlvr_plugin.metrics.dists_network import DISTS_WEIGHTS, DistsDistance, DistsNetwork
+from dlvr_plugin.weights.pretrained import cached_path, published_digest
 
 
 @pytest.fixture

@@ -78,7 +78,7 @@ def test_a_pair_of_8k_frames_takes_little_memory():
 import re, tracemalloc
 from pathlib import Path
 import cv2, numpy as np
-from dlvr_plugin.core.memory import peak_memory
+from dlvr_plugin.core.system import peak_memory
 from dlvr_plugin.metrics import optical_flow, tof
 optical_flow._ITERATIONS = 1  # each takes the memory of the one before
 small = np.random.default_rng(0).integers(0, 256, (560, 980, 3)).astype(np.uint8)

@@ -7,10 +7,10 @@ from basicsr.utils.registry import MODEL_REGISTRY
 
 from dlvr_plugin import train as train_command
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.core.checkpoints import describe_network, write_checkpoint
 from dlvr_plugin.core.user_modules import load_user_classes
 from dlvr_plugin.options.find_problems import find_problems
 from dlvr_plugin.options.problems import dotted
+from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
 from tests.cli.test_restore_command import read_frames, write_frames
 from tests.helpers import as_host_model, tiny_options, write_options
 from tests.own_classes import own_classes, use_own_classes  # noqa: F401

@@ -14,12 +14,12 @@ from basicsr.utils.matlab_functions import imresize
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.lpips_network import load_lpips_network
 from dlvr_plugin.data.demo_clips import Motion, load_photograph, render_clip
 from dlvr_plugin.data.realistic import RealisticDegradation
 from dlvr_plugin.restoration.engine import Engine, to_image
 from dlvr_plugin.restoration.load_model import load_generator
 from dlvr_plugin.restoration.model_choice import bundled_models, find_model
+from dlvr_plugin.weights.lpips_network import load_lpips_network
 from tests.cli.test_restore_command import read_frames, write_frames
 from tests.helpers import REPOSITORY
 from tests.restoration.test_engine import restored

@@ -6,9 +6,9 @@ from basicsr.archs import build_network
 from basicsr.models import build_model
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.core.checkpoints import DESCRIPTION, describe_network, read_checkpoint, write_checkpoint
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.restoration.load_model import load_generator
+from dlvr_plugin.weights.checkpoint import DESCRIPTION, describe_network, read_checkpoint, write_checkpoint
 from tests.archs.test_spec import EDVR
 from tests.models.conftest import model_options
 

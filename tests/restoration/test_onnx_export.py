@@ -13,8 +13,8 @@ from torch import nn
 from dlvr_plugin import host
 from dlvr_plugin.archs.spec import ArchSpec, spec_of
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.core.checkpoints import describe_network, write_checkpoint
 from dlvr_plugin.core.version import __version__
+from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
 from tests.archs.test_generators import GENERATORS
 from tests.archs.test_spec import EDVR, IMAGE, RRDB, SWINIR
 from tests.helpers import write_options

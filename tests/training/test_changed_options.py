@@ -6,9 +6,9 @@ import pytest
 import torch
 
 from dlvr_plugin import train as train_command
-from dlvr_plugin.core.checkpoints import read_checkpoint, read_weights
 from dlvr_plugin.training.loop import Training
 from dlvr_plugin.training.updates import GuardedUpdates
+from dlvr_plugin.weights.checkpoint import read_checkpoint, read_weights
 from tests.helpers import as_host_model, tiny_options, write_options
 from tests.training.runs import assert_equal, everything
 

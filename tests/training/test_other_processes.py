@@ -6,8 +6,8 @@ from copy import deepcopy
 import pytest
 import torch
 
-from dlvr_plugin.core.checkpoints import read_checkpoint
 from dlvr_plugin.training.resumed_random_state import compare_divisions
+from dlvr_plugin.weights.checkpoint import read_checkpoint
 from tests.helpers import as_host_model, tiny_options
 from tests.training.runs import everything, finish, go_back_to, start, start_together
 

@@ -6,9 +6,9 @@ import pytest
 import torch
 
 from dlvr_plugin import train as train_command
-from dlvr_plugin.core.checkpoints import read_checkpoint
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.training.resumed_random_state import check_random_state
+from dlvr_plugin.weights.checkpoint import read_checkpoint
 from tests.helpers import as_host_model, tiny_options, write_options
 
 FILE = Path('/runs/experiments/tiny/training_states/7.state')

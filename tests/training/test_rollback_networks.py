@@ -5,9 +5,9 @@ import math
 import torch
 
 from dlvr_plugin import train as train_command
-from dlvr_plugin.core.checkpoints import read_weights
 from dlvr_plugin.models import DiscriminativeSpaceModel
 from dlvr_plugin.training.updates import GuardedUpdates
+from dlvr_plugin.weights.checkpoint import read_weights
 from tests.helpers import tiny_options, write_options
 
 

@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 
 from dlvr_plugin.core import workers
-from dlvr_plugin.core.memory import peak_memory
+from dlvr_plugin.core.system import peak_memory
 
 
 @pytest.fixture
@@ -33,7 +33,7 @@ def test_this_process():
 @pytest.mark.skipif(sys.platform != 'linux', reason='other systems tell of processes that were started, too')
 def test_the_memory_of_the_process_that_started_it_is_not_counted():
     held = np.ones(2**30, dtype=np.uint8)
-    code = 'from dlvr_plugin.core.memory import peak_memory; print(peak_memory())'
+    code = 'from dlvr_plugin.core.system import peak_memory; print(peak_memory())'
     printed = subprocess.run([sys.executable, '-c', code], check=True, capture_output=True, text=True).stdout
     assert float(printed) < 1024 <= peak_memory()
     del held
@@ -44,7 +44,7 @@ def test_freed_memory_is_kept():
     code = """
 import resource
 import numpy as np
-from dlvr_plugin.core.memory import keep_freed_memory
+from dlvr_plugin.core.system import keep_freed_memory
 
 def page_faults():
     begin = resource.getrusage(resource.RUSAGE_SELF).ru_minflt

@@ -10,9 +10,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Protocol
 
-from dlvr_plugin.core.devices import LESS_MEMORY, is_out_of_memory
 from dlvr_plugin.core.errors import DivergenceError, InUseError, InvalidValueError, UserError
 from dlvr_plugin.core.names import shorten
+from dlvr_plugin.core.system import LESS_MEMORY, is_out_of_memory
 
 _PACKAGE = Path(__file__).resolve().parents[1]
 _LONGEST_MESSAGE = 300

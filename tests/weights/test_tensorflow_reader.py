@@ -7,7 +7,7 @@ import pytest
 import torch
 
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.core.tensorflow_checkpoint import read_tensorflow_checkpoint
+from dlvr_plugin.weights.tensorflow_reader import read_tensorflow_checkpoint
 from tests.core import tensorflow_writer as writer
 
 

@@ -7,10 +7,10 @@ from typing import Any
 
 from basicsr.utils import check_resume
 
-from dlvr_plugin.core.checkpoints import read_checkpoint, write_checkpoint
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.regular_files import hash_open, open_regular
 from dlvr_plugin.core.removal import is_plain_file, remove_own
+from dlvr_plugin.weights.checkpoint import read_checkpoint, write_checkpoint
 
 
 def states_in(folder: Path) -> list[Path]:

@@ -12,10 +12,10 @@ import torch
 import torchvision
 from torch import Tensor, nn
 
-from dlvr_plugin.core.checkpoints import read_hashed_checkpoint
 from dlvr_plugin.core.choices import LpipsNet
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.published_weights import (
+from dlvr_plugin.weights.checkpoint import read_hashed_checkpoint
+from dlvr_plugin.weights.pretrained import (
     NamedWeights,
     check_one_source,
     load_weights,

@@ -6,8 +6,8 @@ import torch
 import torchvision
 from torch import Tensor
 
-from dlvr_plugin.core import deformable_conv
-from dlvr_plugin.core.deformable_conv import modulated_deform_conv
+from dlvr_plugin.ops import deform_conv
+from dlvr_plugin.ops.deform_conv import modulated_deform_conv
 
 sampled_deform_conv = partial(modulated_deform_conv, sampled=True)
 
@@ -101,7 +101,7 @@ def test_offsets_of_every_size(scale):
 @pytest.mark.parametrize('device_types', [frozenset(), frozenset({'cpu'})], ids=['torchvision', 'sampled'])
 @pytest.mark.parametrize('bad', [math.nan, math.inf, -math.inf])
 def test_where_an_offset_is_no_number_nothing_is_sampled(bad, device_types, monkeypatch):
-    monkeypatch.setattr(deformable_conv, 'SAMPLED_ON', device_types)
+    monkeypatch.setattr(deform_conv, 'SAMPLED_ON', device_types)
     tensors = make_tensors((8, 9), padding=1, dtype=torch.float32)
     place = (1, 4, 3, 5)  # of group 0 position 2 down
     with torch.no_grad():
@@ -122,7 +122,7 @@ def test_chunks_give_the_same(monkeypatch):
     expected = run(sampled_deform_conv, tensors, padding=1)
     per_sample = 8 * 9 * 8 * 9
     for chunk in (1, 2 * per_sample):
-        monkeypatch.setattr(deformable_conv, '_CHUNK_ELEMENTS', chunk)
+        monkeypatch.setattr(deform_conv, '_CHUNK_ELEMENTS', chunk)
         for name, result in run(sampled_deform_conv, tensors, padding=1).items():
             torch.testing.assert_close(result, expected[name], rtol=1e-12, atol=1e-12, msg=name)
 

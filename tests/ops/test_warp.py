@@ -3,7 +3,7 @@
 import pytest
 import torch
 
-from dlvr_plugin.core.warping import warp
+from dlvr_plugin.ops.flow import warp
 
 
 def sampled(frame, flow):

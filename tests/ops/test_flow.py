@@ -6,7 +6,7 @@ import pytest
 import torch
 from skimage import data
 
-from dlvr_plugin.core.lucas_kanade import estimate_flow
+from dlvr_plugin.ops.flow import estimate_flow
 
 
 def view(right, down):

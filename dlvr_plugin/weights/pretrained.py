@@ -11,8 +11,8 @@ from urllib.parse import urlparse
 import torch
 from torch import Tensor, nn
 
-from dlvr_plugin.core.checkpoints import read_hashed_checkpoint, weights_in
 from dlvr_plugin.core.errors import CheckpointError, DataError, InvalidValueError, UserError
+from dlvr_plugin.weights.checkpoint import read_hashed_checkpoint, weights_in
 
 # SHA-256 of files of torchvision and of DISTS. Of others the eight digits in their names must do, which somebody with
 # time can forge; nothing in a file is executed all the same.

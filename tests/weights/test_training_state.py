@@ -5,8 +5,8 @@ import hashlib
 import pytest
 import torch
 
-from dlvr_plugin.core.checkpoints import write_checkpoint
-from dlvr_plugin.core.training_states import load_resume_state, remove_old_states, states_in
+from dlvr_plugin.weights.checkpoint import write_checkpoint
+from dlvr_plugin.weights.training_state import load_resume_state, remove_old_states, states_in
 
 
 def options(folder, **path):

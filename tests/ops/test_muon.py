@@ -3,7 +3,7 @@
 import pytest
 import torch
 
-from dlvr_plugin.core.muon import Muon
+from dlvr_plugin.ops.muon import Muon
 
 
 @pytest.mark.skipif(not hasattr(torch.optim, 'Muon'), reason='PyTorch has Muon from 2.9 on')

@@ -12,7 +12,9 @@ from basicsr.models.base_model import BaseModel
 from safetensors.torch import save_file
 from torch import nn
 
-from dlvr_plugin.core.checkpoints import (
+from dlvr_plugin.core.errors import CheckpointError
+from dlvr_plugin.core.version import __version__
+from dlvr_plugin.weights.checkpoint import (
     description_in,
     load_weights,
     read_checkpoint,
@@ -20,8 +22,6 @@ from dlvr_plugin.core.checkpoints import (
     read_weights,
     write_checkpoint,
 )
-from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.core.version import __version__
 from tests.helpers import Payload
 
 

@@ -2,7 +2,7 @@ import numpy as np
 import pytest
 from basicsr.utils.matlab_functions import imresize
 
-from dlvr_plugin.core.resampling import enlarge_image
+from dlvr_plugin.ops.resize import enlarge_image
 
 
 @pytest.mark.parametrize('scale', [2, 3, 4])

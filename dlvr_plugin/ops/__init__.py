@@ -1,0 +1,1 @@
+"""Tensor operators and an optimizer that several packages share."""

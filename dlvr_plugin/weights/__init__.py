@@ -1,0 +1,1 @@
+"""Reading and writing checkpoints, training states and pretrained weights."""
