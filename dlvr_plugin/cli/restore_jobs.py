@@ -13,8 +13,6 @@ import torch
 
 from dlvr_plugin.cli.restore_paths import OutputPaths
 from dlvr_plugin.cli.shared_arguments import check_least
-from dlvr_plugin.clips.video_files import VIDEO_SUFFIXES
-from dlvr_plugin.clips.video_writer import Quality
 from dlvr_plugin.core.choices import KINDS, Kind
 from dlvr_plugin.core.errors import DataError, InvalidValueError, NonFiniteOutputError
 from dlvr_plugin.core.system import is_out_of_memory
@@ -27,6 +25,8 @@ from dlvr_plugin.restoration.restore_journal import RestoreJournal
 from dlvr_plugin.restoration.restore_video import RestoreOptions, VideoRestoration
 from dlvr_plugin.restoration.video_segments import VideoOptions, choose_container
 from dlvr_plugin.restoration.workers import Model
+from dlvr_plugin.video.encoder import Quality
+from dlvr_plugin.video.reader import VIDEO_SUFFIXES
 
 
 def make_jobs(

@@ -6,13 +6,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from dlvr_plugin.clips.clip_folders import IMAGE_SUFFIXES
-from dlvr_plugin.clips.video_files import VIDEO_SUFFIXES
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.restoration.frame_sources import FrameSource
 from dlvr_plugin.restoration.output_checks import earlier_frames
 from dlvr_plugin.restoration.restore_journal import RestoreJournal
 from dlvr_plugin.restoration.results import Targets
 from dlvr_plugin.restoration.video_segments import WRITABLE
+from dlvr_plugin.video.reader import VIDEO_SUFFIXES
 
 _OTHER_FILES = ('.avif', '.heic', '.jxl', '.exr', '.dpx', '.pdf', '.zip', '.lmdb', '.yuv', '.mp3', '.wav')
 

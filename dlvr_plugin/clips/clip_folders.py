@@ -7,9 +7,9 @@ import re
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from dlvr_plugin.clips.video_files import VIDEO_SUFFIXES
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.regular_files import check_name
+from dlvr_plugin.video.reader import VIDEO_SUFFIXES
 
 IMAGE_SUFFIXES = ('.png', '.jpg', '.jpeg', '.bmp', '.tif', '.tiff', '.webp', '.ppm')
 

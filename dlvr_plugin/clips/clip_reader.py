@@ -12,11 +12,11 @@ import numpy as np
 
 from dlvr_plugin.clips.clip_folders import check_one_kind, common_suffix, list_videos
 from dlvr_plugin.clips.clip_store import IMAGE_SUFFIXES, ClipStore, NoClipsError, by_number, read_records
-from dlvr_plugin.clips.raw_records import RawRecord
-from dlvr_plugin.clips.video_files import VIDEO_SUFFIXES, OnCut, count_decodable_frames, read_frame_rate, read_video
+from dlvr_plugin.clips.lmdb_records import RawRecord
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.files import what_is_wrong_with
 from dlvr_plugin.core.regular_files import check_name, hash_open, open_regular
+from dlvr_plugin.video.reader import VIDEO_SUFFIXES, OnCut, count_decodable_frames, read_frame_rate, read_video
 
 ClipKind = Literal['frames', 'videos']
 

@@ -13,11 +13,10 @@ import numpy as np
 from dlvr_plugin.clips.clip_folders import IMAGE_SUFFIXES as IMAGE_SUFFIXES
 from dlvr_plugin.clips.clip_folders import FlatFolderError, common_suffix, find_clip_folders, find_images
 from dlvr_plugin.clips.clip_folders import by_number as by_number
-from dlvr_plugin.clips.raw_records import RawRecord, is_raw
+from dlvr_plugin.clips.images import Channels, DecodeFlag, decode_frame, decode_image, read_channels
+from dlvr_plugin.clips.lmdb_records import LmdbFile, RawRecord, find_lmdb_problem, is_raw, open_lmdb, prefetch
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.files import what_is_wrong_with
-from dlvr_plugin.core.images import Channels, DecodeFlag, decode_frame, decode_image, read_channels
-from dlvr_plugin.core.lmdb_file import LmdbFile, find_lmdb_problem, open_lmdb, prefetch
 from dlvr_plugin.core.regular_files import MOST_BYTES_OF_IMAGE, check_name, open_regular, read_list, read_regular
 
 _MOST_HEADERS, _MOST_DECODED = 10_000, 50  # frames that are looked at before a run

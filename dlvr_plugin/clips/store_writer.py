@@ -21,7 +21,7 @@ import numpy as np
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.clips.clip_store import Record, by_number, format_meta_line
-from dlvr_plugin.clips.raw_records import encode_raw
+from dlvr_plugin.clips.lmdb_records import encode_raw
 from dlvr_plugin.core.choices import Codec
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.files import free_name, naming, partial_path, write_atomic

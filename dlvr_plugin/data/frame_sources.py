@@ -11,10 +11,10 @@ from torch.utils.data import Dataset
 
 from dlvr_plugin.clips.clip_folders import check_one_kind, list_videos
 from dlvr_plugin.clips.clip_store import Clip, ClipStore, missing_frames
+from dlvr_plugin.clips.images import read_size
 from dlvr_plugin.clips.store_writer import encode_frame
 from dlvr_plugin.core.choices import Codec
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.images import read_size
 from dlvr_plugin.core.regular_files import check_name
 from dlvr_plugin.data.clip_names import safe_name, unique_names
 from dlvr_plugin.data.processing import Processing

@@ -11,10 +11,9 @@ from typing import Any
 
 import numpy as np
 
-from dlvr_plugin.clips.raw_records import RawRecord, is_raw
+from dlvr_plugin.clips.lmdb_records import RawRecord, RecordMap, is_raw, prefetch
 from dlvr_plugin.core.basicsr_api import from_basicsr, is_missing
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.lmdb_file import RecordMap, prefetch
 from dlvr_plugin.core.regular_files import read_list
 from dlvr_plugin.core.replacing import replace_everywhere
 

@@ -14,7 +14,7 @@ from lmdb.verify import VerifyError, verify
 from torch.utils.data import Dataset
 
 from dlvr_plugin.clips.clip_store import Clip, ClipStore, check_pair, missing_frames, read_records
-from dlvr_plugin.clips.raw_records import RawRecord
+from dlvr_plugin.clips.lmdb_records import RawRecord
 from dlvr_plugin.clips.store_writer import read_warnings
 from dlvr_plugin.clips.unrelated_frames import describe_unrelated
 from dlvr_plugin.core.errors import DataError

@@ -9,13 +9,13 @@ import numpy as np
 from torch.utils.data import IterableDataset, get_worker_info
 
 from dlvr_plugin.clips.store_writer import encode_frame
-from dlvr_plugin.clips.video_files import count_frames, read_frame_rate, read_video, split_scenes
 from dlvr_plugin.core.choices import Codec
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.data.clip_names import unique_names
 from dlvr_plugin.data.processing import Processing
 from dlvr_plugin.data.realistic.stored_copies import StoredCopy
 from dlvr_plugin.data.store_items import SAMPLED_FRAMES, Item, SourceEnd, estimate_bytes, file_stamp
+from dlvr_plugin.video.reader import count_frames, read_frame_rate, read_video, split_scenes
 
 
 @dataclass(frozen=True)

@@ -6,10 +6,10 @@ from pathlib import Path
 import numpy as np
 
 from dlvr_plugin.clips.clip_reader import ClipReader
+from dlvr_plugin.clips.images import image_bytes
 from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.files import make_folder
-from dlvr_plugin.core.images import image_bytes
 from dlvr_plugin.core.outputs import check_not_input, write_outputs
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.metrics.consistency import scale_between

@@ -16,8 +16,8 @@ from torch import nn
 from torch.utils.data import DataLoader
 
 from dlvr_plugin.archs import spec_of
+from dlvr_plugin.clips.images import write_image
 from dlvr_plugin.core.errors import DataError, StopRequested
-from dlvr_plugin.core.images import write_image
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.random_state import random_states_kept
 from dlvr_plugin.core.stop_request import StopRequest

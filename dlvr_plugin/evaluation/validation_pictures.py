@@ -7,7 +7,7 @@ from typing import Any
 import cv2
 import numpy as np
 
-from dlvr_plugin.core.images import line_up
+from dlvr_plugin.clips.images import line_up
 from dlvr_plugin.restoration.restored_frames import RestoredFrame
 
 

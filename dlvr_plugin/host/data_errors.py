@@ -8,10 +8,10 @@ import lmdb
 import numpy as np
 import torch
 
+from dlvr_plugin.clips.images import decode_image
+from dlvr_plugin.clips.lmdb_records import find_cut
 from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.images import decode_image
-from dlvr_plugin.core.lmdb_file import find_cut
 from dlvr_plugin.core.regular_files import check_regular
 from dlvr_plugin.core.replacing import replace_everywhere
 from dlvr_plugin.host.repair import Function, mends

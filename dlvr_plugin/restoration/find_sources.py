@@ -10,14 +10,14 @@ from basicsr.utils import get_root_logger
 
 from dlvr_plugin.clips.clip_folders import IMAGE_SUFFIXES, by_number
 from dlvr_plugin.clips.clip_reader import ClipReader
-from dlvr_plugin.clips.video_decoding import FieldOrder
-from dlvr_plugin.clips.video_files import VIDEO_SUFFIXES
-from dlvr_plugin.clips.video_info import open_video
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.names import nearest_beside
 from dlvr_plugin.core.regular_files import check_name
 from dlvr_plugin.restoration.folder_contents import look_into, missing_numbers, name_some
 from dlvr_plugin.restoration.frame_sources import FrameSource, ImageSource, VideoSource
+from dlvr_plugin.video.decoder import FieldOrder
+from dlvr_plugin.video.probe import open_video
+from dlvr_plugin.video.reader import VIDEO_SUFFIXES
 
 
 def find_sources(

@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from dlvr_plugin.clips.clip_folders import IMAGE_SUFFIXES, by_number, list_visible
-from dlvr_plugin.clips.video_files import VIDEO_SUFFIXES
 from dlvr_plugin.restoration.preview import is_preview
+from dlvr_plugin.video.reader import VIDEO_SUFFIXES
 
 _OF_SYSTEMS = ('$RECYCLE.BIN', '@eaDir', 'lost+found', 'System Volume Information')  # what their programs hide
 _BESIDE_VIDEOS = 24  # so many pictures in a row are frames, even where videos lie beside them

@@ -16,15 +16,15 @@ from PIL import Image
 
 from dlvr_plugin.clips.clip_folders import list_frames
 from dlvr_plugin.clips.clip_reader import ClipReader, hash_file
-from dlvr_plugin.clips.field_order import find_interlacing
-from dlvr_plugin.clips.tone_mapping import ToneMapper
-from dlvr_plugin.clips.video_decoding import FieldOrder
-from dlvr_plugin.clips.video_info import VideoInfo, probe_video
-from dlvr_plugin.clips.video_stream import read_frames, upright
+from dlvr_plugin.clips.images import decode_frame
+from dlvr_plugin.clips.png_metadata import read_profile
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.images import decode_frame
 from dlvr_plugin.core.regular_files import MOST_BYTES_OF_IMAGE, check_name, read_regular
-from dlvr_plugin.core.tagged_png import read_profile
+from dlvr_plugin.video.decoder import FieldOrder
+from dlvr_plugin.video.interlacing import find_interlacing
+from dlvr_plugin.video.probe import VideoInfo, probe_video
+from dlvr_plugin.video.reader import read_frames, upright
+from dlvr_plugin.video.tonemap import ToneMapper
 
 
 class TimedImage(NamedTuple):

@@ -6,9 +6,9 @@ from pathlib import Path
 import cv2
 import numpy as np
 
+from dlvr_plugin.clips.images import decode_image
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.files import make_folder, write_atomic
-from dlvr_plugin.core.images import decode_image
 from dlvr_plugin.core.regular_files import read_regular
 from dlvr_plugin.core.removal import remove_own
 from dlvr_plugin.restoration.restore_journal import RestoreJournal, read_state, write_state

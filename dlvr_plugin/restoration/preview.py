@@ -14,13 +14,13 @@ import cv2
 import numpy as np
 from basicsr.utils import get_root_logger
 
+from dlvr_plugin.clips.images import LABEL_HEIGHT, draw_label, line_up
+from dlvr_plugin.clips.png_metadata import write_png
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.files import make_folder
-from dlvr_plugin.core.images import LABEL_HEIGHT, draw_label, line_up
 from dlvr_plugin.core.outputs import check_not_input
 from dlvr_plugin.core.removal import Proof, foreign_files, is_plain_file, is_temporary, remove_own
 from dlvr_plugin.core.stamps import has_stamp
-from dlvr_plugin.core.tagged_png import write_png
 from dlvr_plugin.restoration.engine import Engine, resize, to_image, to_tensor
 from dlvr_plugin.restoration.frame_progress import frame_progress, tell_size_and_time
 from dlvr_plugin.restoration.frame_sources import FrameSource, TimedImage, VideoSource

@@ -11,9 +11,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from dlvr_plugin.clips.video_info import open_video
+from dlvr_plugin.clips.png_metadata import read_software
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.tagged_png import read_software
+from dlvr_plugin.video.probe import open_video
 
 _MARK = re.compile(r'dlvr ([0-9a-f]{12}) ([0-9a-f]{12})')  # MP4 takes 31 characters
 _OF_INPUT = ('input', 'time_base')

@@ -9,17 +9,17 @@ from typing import Literal, NamedTuple
 import cv2
 import numpy as np
 
-from dlvr_plugin.clips.video_joining import Cut
-from dlvr_plugin.clips.video_writer import SEGMENT_SUFFIX
+from dlvr_plugin.clips.png_metadata import to_srgb, write_png
 from dlvr_plugin.core.files import make_folder, partial_path, write_atomic
 from dlvr_plugin.core.removal import remove_own
-from dlvr_plugin.core.tagged_png import to_srgb, write_png
 from dlvr_plugin.restoration.frame_sources import FrameSource
 from dlvr_plugin.restoration.output_checks import check_targets, earlier_frames, is_result
 from dlvr_plugin.restoration.restore_journal import Plan, RestoreJournal
 from dlvr_plugin.restoration.result_marks import mark_of
 from dlvr_plugin.restoration.segments import Segment
 from dlvr_plugin.restoration.video_segments import VideoSegments
+from dlvr_plugin.video.concat import Cut
+from dlvr_plugin.video.encoder import SEGMENT_SUFFIX
 
 _FRAMES = 'frames'
 

@@ -5,8 +5,8 @@ from itertools import pairwise
 
 import numpy as np
 
-from dlvr_plugin.clips.video_files import split_scenes
 from dlvr_plugin.restoration.scene_parts import ScenePart
+from dlvr_plugin.video.reader import split_scenes
 
 
 def find_scenes(images: Iterable[np.ndarray], *, threshold: float) -> list[int]:

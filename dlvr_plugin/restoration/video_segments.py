@@ -7,9 +7,11 @@ from pathlib import Path
 
 import numpy as np
 
-from dlvr_plugin.clips.video_info import VideoInfo
-from dlvr_plugin.clips.video_joining import Cut, check_container, join_segments
-from dlvr_plugin.clips.video_writer import (
+from dlvr_plugin.core.choices import Kind
+from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.restoration.frame_sources import FrameSource
+from dlvr_plugin.video.concat import Cut, check_container, join_segments
+from dlvr_plugin.video.encoder import (
     Encoding,
     Quality,
     VideoCodec,
@@ -18,9 +20,7 @@ from dlvr_plugin.clips.video_writer import (
     chroma_of_encoding,
     chroma_of_source,
 )
-from dlvr_plugin.core.choices import Kind
-from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.restoration.frame_sources import FrameSource
+from dlvr_plugin.video.probe import VideoInfo
 
 WRITABLE = ('.mp4', '.mkv', '.mov')
 """Kinds of files that a video can be restored into."""

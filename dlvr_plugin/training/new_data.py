@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from dlvr_plugin.clips.clip_store import ClipStore
+from dlvr_plugin.clips.images import read_size
 from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.images import read_size
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.data.prepare import prepare_store
 from dlvr_plugin.data.processing import Processing

@@ -29,13 +29,13 @@ from stock_step import hardware, peak_memory
 
 from dlvr_plugin.cli import restore as command
 from dlvr_plugin.cli.main import parse
-from dlvr_plugin.clips.video_info import probe_video
-from dlvr_plugin.clips.video_stream import read_frames
-from dlvr_plugin.clips.video_writer import VideoWriter, choose_encoding
 from dlvr_plugin.core.system import keep_freed_memory
 from dlvr_plugin.restoration.engine import to_image, to_tensor
 from dlvr_plugin.restoration.load_model import load_generator
 from dlvr_plugin.restoration.model_choice import find_model
+from dlvr_plugin.video.encoder import VideoWriter, choose_encoding
+from dlvr_plugin.video.probe import probe_video
+from dlvr_plugin.video.reader import read_frames
 from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
 
 PLAIN = 'plain loop'

@@ -17,16 +17,16 @@ import torch
 from spandrel.architectures.SPAN import SPAN
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.clips.video_stream import read_frames as read_video_frames
-from dlvr_plugin.core.tagged_png import read_profile, to_srgb, write_png
+from dlvr_plugin.clips.png_metadata import read_profile, to_srgb, write_png
 from dlvr_plugin.restoration.engine import Engine, to_image
+from dlvr_plugin.video.reader import read_frames as read_video_frames
 from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
-from tests.clips.ffmpeg_videos import ffmpeg
-from tests.clips.test_video_cuts import clicks, write_flashes
-from tests.core.test_tagged_png import SWAPPED
+from tests.clips.test_png_metadata import SWAPPED
 from tests.helpers import write_options
 from tests.restoration.test_engine import restored
 from tests.restoration.videos import NETWORKS, moving_images, tiny_generator
+from tests.video.ffmpeg_videos import ffmpeg
+from tests.video.test_scene_cuts import clicks, write_flashes
 
 
 def write_model(path, name):

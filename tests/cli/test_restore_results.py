@@ -11,17 +11,17 @@ import pytest
 import torch
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.clips.field_order import find_interlacing
-from dlvr_plugin.clips.video_info import probe_video
 from dlvr_plugin.restoration import restore_video
 from dlvr_plugin.restoration.engine import Engine, to_image, to_tensor
 from dlvr_plugin.restoration.frame_sources import VideoSource
 from dlvr_plugin.restoration.load_model import load_generator
 from dlvr_plugin.restoration.model_choice import find_model
 from dlvr_plugin.restoration.scene_cuts import find_scenes
+from dlvr_plugin.video.interlacing import find_interlacing
+from dlvr_plugin.video.probe import probe_video
 from tests.cli.test_restore_command import write_frames, write_model, write_video
-from tests.clips.ffmpeg_videos import ffmpeg, make_video, pictures
 from tests.restoration.videos import moving_images
+from tests.video.ffmpeg_videos import ffmpeg, make_video, pictures
 
 
 @pytest.fixture
@@ -203,7 +203,7 @@ def test_unwritable_folder_suggests_another_output(restore, monkeypatch, host_lo
     def deny(*_, **__):
         raise PermissionError(13, 'Permission denied')
 
-    monkeypatch.setattr('dlvr_plugin.clips.video_joining.TemporaryFile', deny)
+    monkeypatch.setattr('dlvr_plugin.video.concat.TemporaryFile', deny)
     assert restore('film.mp4') == 1
     assert 'with -o' in host_log[-1]
 

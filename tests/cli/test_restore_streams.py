@@ -8,12 +8,12 @@ import av
 import pytest
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.clips import video_joining
 from dlvr_plugin.restoration import restore_job
 from dlvr_plugin.restoration.restore_journal import RestoreJournal
+from dlvr_plugin.video import concat
 from tests.cli.test_restore_command import write_frames, write_model
-from tests.clips.test_video_cuts import write_flashes
 from tests.restoration.videos import moving_images
+from tests.video.test_scene_cuts import write_flashes
 
 
 @pytest.fixture
@@ -54,10 +54,10 @@ def test_the_kind_of_file_is_one_that_holds_the_sound(films, capsys, host_log):
 def test_a_join_that_fails_keeps_the_work_for_another_result(films, tmp_path, monkeypatch, host_log, begun):
     _, words = films
     with monkeypatch.context() as patch:
-        check = video_joining.check_file
+        check = concat.check_file
         fail = Mock(side_effect=ValueError('it lacks audio'))
         patch.setattr(
-            video_joining,
+            concat,
             'check_file',
             lambda file, written: (fail if isinstance(file, Path) else check)(file, written),
         )

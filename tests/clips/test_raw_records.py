@@ -7,7 +7,7 @@ import torch
 from basicsr.data.reds_dataset import REDSDataset
 from basicsr.utils import imfrombytes
 
-from dlvr_plugin.clips.raw_records import RawRecord, decode_raw, encode_raw
+from dlvr_plugin.clips.lmdb_records import RawRecord, decode_raw, encode_raw
 from dlvr_plugin.core.errors import DataError
 from tests.conftest import make_clip
 from tests.helpers import make_lmdb, make_lq

@@ -19,7 +19,7 @@ import pytest
         "assert 'DiscriminativeSpaceModel' in MODEL_REGISTRY\n"
         'import numpy as np\n'
         'from basicsr.data.reds_dataset import imfrombytes\n'
-        'from dlvr_plugin.clips.raw_records import RawRecord, encode_raw\n'
+        'from dlvr_plugin.clips.lmdb_records import RawRecord, encode_raw\n'
         "assert imfrombytes(RawRecord(encode_raw(np.ones((2, 2, 3), np.uint8)), 'x')).shape == (2, 2, 3)",
     ],
 )

@@ -12,11 +12,11 @@ import torch
 from av.packet import Packet
 from torch import Tensor
 
-from dlvr_plugin.clips.frame_planes import FrameDecoder, FrameEncoder
-from dlvr_plugin.clips.video_writer import REPRODUCIBLE_X264
 from dlvr_plugin.core.choices import RealisticCodec
 from dlvr_plugin.core.declarations import Range, check_fields
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.video.color import FrameDecoder, FrameEncoder
+from dlvr_plugin.video.encoder import REPRODUCIBLE_X264
 
 FRAME_RATE = 25
 """Frames a second that encoders are told of; bit rates are counted by it."""

@@ -17,11 +17,10 @@ from av.video.frame import VideoFrame
 from av.video.stream import VideoStream
 from basicsr.utils import get_root_logger
 
-from dlvr_plugin.clips.frame_planes import find_chroma_location
-from dlvr_plugin.clips.frame_times import FrameTimes, can_seek, read_packets
-from dlvr_plugin.clips.video_colors import LUMA_WEIGHTS
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.regular_files import check_regular
+from dlvr_plugin.video.color import LUMA_WEIGHTS, find_chroma_location
+from dlvr_plugin.video.timestamps import FrameTimes, can_seek, read_packets
 
 Untagged = Literal['auto', 'bt601', 'bt709', 'bt2020']
 """What video that names no matrix is taken for; 'auto': BT.709 from 720 lines on, BT.601 below."""

@@ -14,11 +14,11 @@ from av.container import OutputContainer
 from av.video.frame import PictureType
 from av.video.stream import VideoStream
 
-from dlvr_plugin.clips.frame_planes import FrameEncoder
-from dlvr_plugin.clips.video_info import VideoInfo, error_text
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.files import naming, partial_path
 from dlvr_plugin.core.removal import remove_own
+from dlvr_plugin.video.color import FrameEncoder
+from dlvr_plugin.video.probe import VideoInfo, error_text
 
 VideoCodec = Literal['x264', 'x265', 'av1', 'ffv1']
 Quality = float | Literal['lossless']

@@ -4,7 +4,7 @@ import cv2
 import numpy as np
 from PIL import Image, ImageCms
 
-from dlvr_plugin.core.tagged_png import read_profile, read_software, to_srgb, write_png
+from dlvr_plugin.clips.png_metadata import read_profile, read_software, to_srgb, write_png
 
 SRGB = ImageCms.ImageCmsProfile(ImageCms.createProfile('sRGB')).tobytes()
 SWAPPED = SRGB.replace(b'rXYZ', b'....').replace(b'bXYZ', b'rXYZ').replace(b'....', b'bXYZ')

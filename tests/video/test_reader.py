@@ -3,10 +3,10 @@ import numpy as np
 import pytest
 
 from dlvr_plugin.clips.clip_store import ClipStore
-from dlvr_plugin.clips.video_files import read_video, split_scenes
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.data import video_source
 from dlvr_plugin.data.prepare import prepare_store
+from dlvr_plugin.video.reader import read_video, split_scenes
 from tests.helpers import write_video
 
 

@@ -4,9 +4,9 @@ import av
 import numpy as np
 import pytest
 
-from dlvr_plugin.clips.video_packets import demux
-from dlvr_plugin.clips.video_stream import read_frames
-from tests.clips.ffmpeg_videos import ffmpeg
+from dlvr_plugin.video.reader import read_frames
+from dlvr_plugin.video.timestamps import demux
+from tests.video.ffmpeg_videos import ffmpeg
 
 
 def times(path):

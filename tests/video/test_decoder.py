@@ -7,13 +7,12 @@ import av
 import numpy as np
 import pytest
 
-from dlvr_plugin.clips.video_colors import rgb_to_yuv, yuv_to_rgb
-from dlvr_plugin.clips.video_files import count_decodable_frames, count_frames, read_video
-from dlvr_plugin.clips.video_info import probe_video
-from dlvr_plugin.clips.video_stream import read_frames
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.restoration.frame_sources import VideoSource
-from tests.clips.ffmpeg_videos import MATRICES, SIZE, ffmpeg, make_video, pictures, read_by_ffmpeg
+from dlvr_plugin.video.color import rgb_to_yuv, yuv_to_rgb
+from dlvr_plugin.video.probe import probe_video
+from dlvr_plugin.video.reader import count_decodable_frames, count_frames, read_frames, read_video
+from tests.video.ffmpeg_videos import MATRICES, SIZE, ffmpeg, make_video, pictures, read_by_ffmpeg
 
 WEIGHTS = {'smpte170m': (0.299, 0.114), 'bt709': (0.2126, 0.0722), 'bt2020nc': (0.2627, 0.0593)}
 

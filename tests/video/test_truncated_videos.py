@@ -7,10 +7,8 @@ import numpy as np
 import pytest
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.clips import video_info
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.clips.store_writer import read_warnings
-from dlvr_plugin.clips.video_files import count_decodable_frames, count_frames, read_video
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data import ClipTestDataset
 from dlvr_plugin.data.prepare import prepare_store
@@ -18,8 +16,10 @@ from dlvr_plugin.data.processing import Processing
 from dlvr_plugin.data.store_integrity import check_store
 from dlvr_plugin.evaluation.evaluation_run import EvaluationRun
 from dlvr_plugin.restoration.frame_sources import VideoSource
-from tests.clips.ffmpeg_videos import ffmpeg
+from dlvr_plugin.video import probe
+from dlvr_plugin.video.reader import count_decodable_frames, count_frames, read_video
 from tests.helpers import write_video
+from tests.video.ffmpeg_videos import ffmpeg
 
 
 def frames(number=40):
@@ -187,6 +187,6 @@ def test_cut_videos_of_many_kinds_are_found(tmp_path, name, arguments, tail):
 def test_placeholders_for_a_number_are_no_announcement(tmp_path, monkeypatch):
     path = make(tmp_path / 'a.live', '-c:v', 'libx264')
     assert count_frames(path) == (0, (64, 96))
-    monkeypatch.setattr(video_info, '_MOST_FRAMES', 10)
+    monkeypatch.setattr(probe, '_MOST_FRAMES', 10)
     write_video(tmp_path / 'b.avi', frames())
     assert count_frames(tmp_path / 'b.avi')[0] == 0

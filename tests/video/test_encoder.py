@@ -7,12 +7,12 @@ import cv2
 import numpy as np
 import pytest
 
-from dlvr_plugin.clips.video_info import probe_video
-from dlvr_plugin.clips.video_joining import check_container, join_segments
-from dlvr_plugin.clips.video_stream import read_frames
-from dlvr_plugin.clips.video_writer import VideoWriter, choose_encoding
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from tests.clips.ffmpeg_videos import FLAGS, SIZE, ffmpeg, make_video, pictures, planes_by_ffmpeg
+from dlvr_plugin.video.concat import check_container, join_segments
+from dlvr_plugin.video.encoder import VideoWriter, choose_encoding
+from dlvr_plugin.video.probe import probe_video
+from dlvr_plugin.video.reader import read_frames
+from tests.video.ffmpeg_videos import FLAGS, SIZE, ffmpeg, make_video, pictures, planes_by_ffmpeg
 
 X264 = ('-c:v', 'libx264', '-qp', '0', '-bf', '2')
 KEPT = ('matrix', 'is_full_range', 'transfer', 'primaries', 'chroma_location', 'pixel_format', 'display_matrix')

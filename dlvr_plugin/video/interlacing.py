@@ -9,9 +9,9 @@ from typing import Literal, NamedTuple
 import numpy as np
 from av.video.frame import VideoFrame
 
-from dlvr_plugin.clips.video_decoding import FieldOrder, decode_video
-from dlvr_plugin.clips.video_info import VideoInfo, open_video
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.video.decoder import FieldOrder, decode_video
+from dlvr_plugin.video.probe import VideoInfo, open_video
 
 _PLACES, _FRAMES = (0.0, 0.3, 0.6), 10  # positions in the video that are sampled, and frames per position
 _MOST_COLUMNS = 480

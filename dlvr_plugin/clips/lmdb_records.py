@@ -1,14 +1,20 @@
-"""Reading records of LMDBs where they lie in the file, without touching the rest of them.
+"""Reads LMDB records in place, and encodes frames as uncompressed records.
 
 The library that reads LMDBs touches every page of a record that is asked for, so that a crop of a raw frame would bring
 the whole frame from disk. Here the tree of keys is read once, and tells where in the file each record lies.
+
+A raw record is the content of a ``.npy`` file: a header with type and shape, then rows (h, w, 3), BGR, uint8. The
+framework's datasets can take such records as they take PNG ones: see ``data.framework_datasets``.
 """
 
 import ctypes
+import functools
+import io
 import mmap
 import struct
 from collections.abc import Callable, Sequence
 from pathlib import Path
+from tokenize import TokenError
 from weakref import WeakValueDictionary
 
 import lmdb
@@ -23,9 +29,12 @@ _META = struct.Struct('<IIQQ')  # magic number, version, address, size of the ma
 _DATABASE = struct.Struct('<IHHQQQQQ')  # padding, flags, depth, pages of three kinds, entries, root
 _META_END = struct.Struct('<QQ')  # last page, transaction
 _NODE = struct.Struct('<HHHH')  # low and high half of the size or page, flags, length of the key
-_MAGIC, _VERSION = 0xBEEFC0DE, 1
+_LMDB_MAGIC, _VERSION = 0xBEEFC0DE, 1
 _BRANCH, _LEAF, _BIG = 1, 2, 1  # flags of pages, and of a node whose record has pages of its own
 _NO_ROOT = 2**64 - 1
+
+_MAGIC = b'\x93NUMPY\x01\x00'
+_LENGTH_END = len(_MAGIC) + 2  # the magic string is followed by the length of the rest of the header
 
 
 def find_lmdb_problem(root: str | Path) -> str | None:
@@ -152,7 +161,7 @@ class RecordMap:
         for number in range(2):
             start = number * page_size + _PAGE_HEADER.size
             magic, version, _, _ = _META.unpack_from(self._map, start)
-            if (magic, version) != (_MAGIC, _VERSION):
+            if (magic, version) != (_LMDB_MAGIC, _VERSION):
                 raise ValueError('another format')
             databases = start + _META.size  # that of free pages, whose padding is the size of a page; then the main one
             page_size = _DATABASE.unpack_from(self._map, databases)[0]
@@ -186,3 +195,69 @@ def _find_madvise() -> Callable[[int, int, int], int] | None:
 
 
 _madvise = _find_madvise()
+
+
+def encode_raw(image: np.ndarray) -> bytes:
+    """Return the raw record of an image (h, w, 3), BGR, uint8.
+
+    >>> image = np.arange(12, dtype=np.uint8).reshape(2, 2, 3)
+    >>> np.array_equal(decode_raw(encode_raw(image), 'the record'), image)
+    True
+    """
+    return _encode_header(image.shape) + image.tobytes()
+
+
+def is_raw(content: bytes | memoryview) -> bool:
+    """Tell whether the content of a record is a raw one."""
+    return content[: len(_MAGIC)] == _MAGIC
+
+
+def decode_raw(content: bytes | memoryview, source: str) -> np.ndarray:
+    """Return the image (h, w, 3), BGR, uint8, of a raw record, without copying it.
+
+    Raises:
+        DataError: It holds another type or shape, or is not as long as its header says; the message names ``source``.
+    """
+    length = _LENGTH_END + int.from_bytes(content[len(_MAGIC) : _LENGTH_END], 'little')
+    header = _decode_header(bytes(content[:length]))
+    if header is None or header[0] != np.uint8 or len(header[1]) != 3 or header[1][2] != 3:
+        found = 'a damaged header' if header is None else f'{header[0]} {header[1]}'
+        raise DataError(f'{source} holds {found}; expected a raw frame, uint8 (h, w, 3).')
+    height, width, channels = header[1]
+    if len(content) - length != height * width * channels:
+        raise DataError(
+            f'{source} is cut off or damaged: its header says uint8 {header[1]}, {height * width * channels} bytes, '
+            f'but {len(content) - length} follow.'
+        )
+    return np.frombuffer(content, np.uint8, offset=length).reshape(height, width, channels)
+
+
+class RawRecord:
+    """A raw record that still lies in the map of its LMDB; errors name ``source``."""
+
+    def __init__(self, content: memoryview | bytes, source: str) -> None:
+        self.content, self.source = content, source
+
+    def __len__(self) -> int:
+        return len(self.content)
+
+    def decode(self) -> np.ndarray:
+        """Return the image (h, w, 3), BGR, uint8, a view of the map; see ``decode_raw``."""
+        return decode_raw(self.content, self.source)
+
+
+@functools.lru_cache(maxsize=64)
+def _encode_header(shape: tuple[int, ...]) -> bytes:
+    header = io.BytesIO()
+    np.lib.format.write_array_header_1_0(header, {'descr': '|u1', 'fortran_order': False, 'shape': shape})
+    return header.getvalue()
+
+
+@functools.lru_cache(maxsize=64)
+def _decode_header(header: bytes) -> tuple[np.dtype, tuple[int, ...]] | None:
+    """Return type and shape, None where the header is damaged."""
+    try:
+        shape, fortran_order, dtype = np.lib.format.read_array_header_1_0(io.BytesIO(header[len(_MAGIC) :]))
+    except (ValueError, SyntaxError, TokenError):
+        return None
+    return None if fortran_order else (dtype, shape)

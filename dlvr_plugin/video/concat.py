@@ -9,15 +9,14 @@ from typing import BinaryIO, NamedTuple
 import av
 import numpy as np
 
-from dlvr_plugin.clips.encoded_streams import find_encoder
-from dlvr_plugin.clips.joined_file import MUXERS, Contents, Cut, check_file, write_file
-from dlvr_plugin.clips.kept_streams import Way, describe_stream, is_empty, kind_of, streams_beside
-from dlvr_plugin.clips.video_info import VideoInfo, error_text, open_video
-from dlvr_plugin.clips.video_writer import SEGMENT_SUFFIX, Encoding, VideoWriter
 from dlvr_plugin.core.choices import Kind
 from dlvr_plugin.core.errors import DataError, InvalidValueError, UserError
 from dlvr_plugin.core.files import naming, partial_path
 from dlvr_plugin.core.removal import remove_own
+from dlvr_plugin.video.encoder import SEGMENT_SUFFIX, Encoding, VideoWriter
+from dlvr_plugin.video.muxer import MUXERS, Contents, Cut, check_file, write_file
+from dlvr_plugin.video.probe import VideoInfo, error_text, open_video
+from dlvr_plugin.video.streams import Way, describe_stream, find_encoder, is_empty, kind_of, streams_beside
 
 _WITHOUT_ASPECT = ('.mkv', '.webm')  # PyAV cannot tell it; x264 and x265 say it in what they encode
 _SAMPLE_FRAMES = 2

@@ -5,10 +5,10 @@ from fractions import Fraction
 import av
 import pytest
 
-from dlvr_plugin.clips.video_stream import read_frames
-from tests.clips.ffmpeg_videos import ffmpeg
-from tests.clips.test_video_cuts import FLASHES, clicks, write_flashes
-from tests.clips.test_video_writer import packets, restore
+from dlvr_plugin.video.reader import read_frames
+from tests.video.ffmpeg_videos import ffmpeg
+from tests.video.test_encoder import packets, restore
+from tests.video.test_scene_cuts import FLASHES, clicks, write_flashes
 
 PICTURE = ('-f', 'lavfi', '-i', 'testsrc2=s=64x48:r=25:d=0.6')
 TONE = ('-f', 'lavfi', '-i', 'sine=d=0.6:r=48000')

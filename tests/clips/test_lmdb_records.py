@@ -6,8 +6,8 @@ import pytest
 from basicsr.utils import FileClient
 
 from dlvr_plugin.clips.clip_store import ClipStore
+from dlvr_plugin.clips.lmdb_records import RecordMap, find_lmdb_problem
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.lmdb_file import RecordMap, find_lmdb_problem
 from tests.helpers import make_lmdb
 
 

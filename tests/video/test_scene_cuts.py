@@ -6,11 +6,11 @@ import av
 import numpy as np
 import pytest
 
-from dlvr_plugin.clips.video_info import probe_video
-from dlvr_plugin.clips.video_joining import Cut, join_segments
-from dlvr_plugin.clips.video_stream import read_frames
-from dlvr_plugin.clips.video_writer import SEGMENT_SUFFIX, VideoWriter, choose_encoding
-from tests.clips.ffmpeg_videos import ffmpeg
+from dlvr_plugin.video.concat import Cut, join_segments
+from dlvr_plugin.video.encoder import SEGMENT_SUFFIX, VideoWriter, choose_encoding
+from dlvr_plugin.video.probe import probe_video
+from dlvr_plugin.video.reader import read_frames
+from tests.video.ffmpeg_videos import ffmpeg
 
 RATE, SOUND_RATE, SIZE = 25, 48000, (32, 48)
 FLASHES = (10, 40, 60)  # of 80 frames

@@ -8,8 +8,8 @@ import numpy as np
 import pytest
 from PIL import Image, ImageOps
 
+from dlvr_plugin.clips.images import decode_frame, decode_image, read_channels, read_size, write_image
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.images import decode_frame, decode_image, read_channels, read_size, write_image
 
 
 def image(height=6, width=10):

@@ -16,16 +16,16 @@ from av.packet import Packet
 from av.stream import Stream
 from av.video.stream import VideoStream
 
-from dlvr_plugin.clips.kept_streams import (
+from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.video.probe import VideoInfo, open_video
+from dlvr_plugin.video.streams import (
     KeptStream,
     Way,
     copy_metadata,
     copy_stream_facts,
     is_picture,
 )
-from dlvr_plugin.clips.video_info import VideoInfo, open_video
-from dlvr_plugin.clips.video_packets import demux
-from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.video.timestamps import demux
 
 if TYPE_CHECKING:
     from av.container.core import Chapter

@@ -1,0 +1,1 @@
+"""Probing, decoding, encoding and muxing video files."""
