@@ -63,7 +63,7 @@ setup(
         'dlvr_plugin.losses': ['*.safetensors'],
         'dlvr_plugin.training': ['templates/*'],
         'dlvr_plugin.report': ['page/*'],
-        'dlvr_plugin.restoration': ['bundled/*.safetensors', 'templates/*'],
+        'dlvr_plugin.inference': ['bundled/*.safetensors', 'templates/*'],
         'dlvr_plugin.survey': ['page/*', 'texts/*'],
     },
     python_requires='>=3.10,<3.15',

@@ -11,11 +11,19 @@ from dlvr_plugin.cli.named_network import find_network, load_named_classes
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.files import make_folder, write_atomic
 from dlvr_plugin.core.outputs import check_output
-from dlvr_plugin.restoration.load_model import load_generator
-from dlvr_plugin.restoration.onnx_check import check_graph, import_onnx, with_metadata
-from dlvr_plugin.restoration.onnx_graph import OnnxStep, build_graph, check_size, find_layouts, metadata_of
+from dlvr_plugin.inference.loading import load_generator
+from dlvr_plugin.inference.onnx_export import (
+    OnnxStep,
+    build_graph,
+    check_graph,
+    check_size,
+    find_layouts,
+    import_onnx,
+    metadata_of,
+    with_metadata,
+)
 
-_SCRIPT = files('dlvr_plugin.restoration') / 'templates' / 'restore.vpy'
+_SCRIPT = files('dlvr_plugin.inference') / 'templates' / 'restore.vpy'
 _OLDER_SCRIPTS = ('05490aed79e584fec841f4065bbdc324c77c6c2128cebf796520c6cb88101e5b',)  # SHA-256
 
 

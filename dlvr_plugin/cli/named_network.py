@@ -5,10 +5,10 @@ from pathlib import Path
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.user_modules import load_user_classes
+from dlvr_plugin.inference.loading import check_kind
 from dlvr_plugin.options.problems import OptionsError
 from dlvr_plugin.options.user_classes import load_classes_of
 from dlvr_plugin.options.yaml_reader import read_file
-from dlvr_plugin.restoration.unnamed_networks import check_kind
 from dlvr_plugin.weights.checkpoint import description_in, read_checkpoint
 
 

@@ -155,7 +155,7 @@ def _finetune(args: argparse.Namespace, clips: 'Clips') -> tuple[dict[Path, str]
     """Return the option files for fine-tuning, and the scale of the network."""
     from dlvr_plugin.cli.named_network import find_network, load_named_classes
     from dlvr_plugin.core.project_root import project_root
-    from dlvr_plugin.restoration.load_model import load_generator
+    from dlvr_plugin.inference.loading import load_generator
     from dlvr_plugin.training.finetune_files import make_finetuning
     from dlvr_plugin.training.fit_hours import fit_length
     from dlvr_plugin.training.new_files import check_new

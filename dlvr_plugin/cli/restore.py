@@ -12,8 +12,8 @@ from dlvr_plugin.cli.log import LOG
 from dlvr_plugin.core.choices import KINDS
 from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.user_modules import add_import_flag
+from dlvr_plugin.inference.bundled_models import DEFAULT_MODEL, bundled_models, find_model
 from dlvr_plugin.options.arguments import input_path, input_text
-from dlvr_plugin.restoration.model_choice import DEFAULT_MODEL, bundled_models, find_model
 
 
 def add_parser(commands: Any) -> None:
@@ -186,6 +186,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _restore(args: argparse.Namespace, folder: Path) -> int:
+    from dlvr_plugin._compat.old_jobs import load_earlier, model_for
     from dlvr_plugin.cli.blend import blend
     from dlvr_plugin.cli.named_network import find_network, load_named_classes
     from dlvr_plugin.cli.restore_flags import check_arguments, check_effects
@@ -199,11 +200,10 @@ def _restore(args: argparse.Namespace, folder: Path) -> int:
         read_share,
     )
     from dlvr_plugin.core.system import keep_freed_memory
-    from dlvr_plugin.restoration.earlier_models import load_earlier, model_for
-    from dlvr_plugin.restoration.find_sources import find_sources
-    from dlvr_plugin.restoration.load_model import load_generator
-    from dlvr_plugin.restoration.restore_video import restore_video
-    from dlvr_plugin.restoration.several_videos import without_finished, without_results
+    from dlvr_plugin.inference.loading import load_generator
+    from dlvr_plugin.restoration.batch import without_finished, without_results
+    from dlvr_plugin.restoration.discovery import find_sources
+    from dlvr_plugin.restoration.pipeline import restore_video
     from dlvr_plugin.restoration.workers import Model
 
     keep_freed_memory()

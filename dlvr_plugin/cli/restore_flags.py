@@ -7,7 +7,7 @@ from fractions import Fraction
 from dlvr_plugin.archs import NetworkSpec
 from dlvr_plugin.cli.shared_arguments import reject_unused
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.restoration.restore_video import VideoRestoration
+from dlvr_plugin.restoration.pipeline import VideoRestoration
 
 
 def check_arguments(args: argparse.Namespace) -> None:

@@ -11,19 +11,19 @@ from functools import partial
 
 import torch
 
-from dlvr_plugin.cli.restore_paths import OutputPaths
 from dlvr_plugin.cli.shared_arguments import check_least
 from dlvr_plugin.core.choices import KINDS, Kind
 from dlvr_plugin.core.errors import DataError, InvalidValueError, NonFiniteOutputError
 from dlvr_plugin.core.system import is_out_of_memory
+from dlvr_plugin.inference.engine import EngineOptions
 from dlvr_plugin.report.preview_page import write_preview_page
-from dlvr_plugin.restoration.engine import EngineOptions
-from dlvr_plugin.restoration.frame_sources import FrameSource
-from dlvr_plugin.restoration.planning import Position, parse_position
+from dlvr_plugin.restoration.journal import RestoreJournal
+from dlvr_plugin.restoration.output import VideoOptions, choose_container
+from dlvr_plugin.restoration.output_paths import OutputPaths
+from dlvr_plugin.restoration.pipeline import RestoreOptions, VideoRestoration
 from dlvr_plugin.restoration.preview import PAGE, write_preview
-from dlvr_plugin.restoration.restore_journal import RestoreJournal
-from dlvr_plugin.restoration.restore_video import RestoreOptions, VideoRestoration
-from dlvr_plugin.restoration.video_segments import VideoOptions, choose_container
+from dlvr_plugin.restoration.scan import Position, parse_position
+from dlvr_plugin.restoration.sources import FrameSource
 from dlvr_plugin.restoration.workers import Model
 from dlvr_plugin.video.encoder import Quality
 from dlvr_plugin.video.reader import VIDEO_SUFFIXES

@@ -23,18 +23,18 @@ from dlvr_plugin.core.random_state import random_states_kept
 from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.evaluation.measuring import exact_convolutions, measure_clip, measure_frame
 from dlvr_plugin.evaluation.own_loops import has_stock_loop, keeps_own_loop, restore_with_own_loop
-from dlvr_plugin.evaluation.validation_metrics import check_clip_lengths, load_metrics
-from dlvr_plugin.evaluation.validation_pictures import ClipPictures
-from dlvr_plugin.evaluation.validation_results import Values, log_results
-from dlvr_plugin.metrics.frames import Frame
-from dlvr_plugin.options.validation_options import ValidationOptions
-from dlvr_plugin.restoration.restored_frames import (
+from dlvr_plugin.evaluation.validation_frames import (
     RestoredFrame,
     ShortClips,
     list_frames,
     restore_frames,
     share_samples,
 )
+from dlvr_plugin.evaluation.validation_metrics import check_clip_lengths, load_metrics
+from dlvr_plugin.evaluation.validation_pictures import ClipPictures
+from dlvr_plugin.evaluation.validation_results import Values, log_results
+from dlvr_plugin.metrics.frames import Frame
+from dlvr_plugin.options.validation_options import ValidationOptions
 
 _NUM_THREADS = min(4, os.cpu_count() or 1)
 _FEW_FRAMES = 2  # of a whole clip: one that counts, and the one before it

@@ -8,7 +8,7 @@ import cv2
 import numpy as np
 
 from dlvr_plugin.clips.images import line_up
-from dlvr_plugin.restoration.restored_frames import RestoredFrame
+from dlvr_plugin.evaluation.validation_frames import RestoredFrame
 
 
 @dataclass

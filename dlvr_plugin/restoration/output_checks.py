@@ -8,9 +8,9 @@ from pathlib import Path
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.outputs import check_output, earlier_output_error, foreign_file_error
 from dlvr_plugin.core.removal import is_plain_file
-from dlvr_plugin.restoration.frame_sources import FrameSource
-from dlvr_plugin.restoration.restore_journal import RestoreJournal
-from dlvr_plugin.restoration.result_marks import read_mark
+from dlvr_plugin.restoration.journal import RestoreJournal
+from dlvr_plugin.restoration.provenance import read_mark
+from dlvr_plugin.restoration.sources import FrameSource
 
 
 def is_result(path: Path) -> bool:

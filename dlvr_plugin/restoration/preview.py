@@ -21,15 +21,14 @@ from dlvr_plugin.core.files import make_folder
 from dlvr_plugin.core.outputs import check_not_input
 from dlvr_plugin.core.removal import Proof, foreign_files, is_plain_file, is_temporary, remove_own
 from dlvr_plugin.core.stamps import has_stamp
-from dlvr_plugin.restoration.engine import Engine, resize, to_image, to_tensor
-from dlvr_plugin.restoration.frame_progress import frame_progress, tell_size_and_time
-from dlvr_plugin.restoration.frame_sources import FrameSource, TimedImage, VideoSource
-from dlvr_plugin.restoration.measured_limits import choose_tiles, measure_seconds
-from dlvr_plugin.restoration.planning import Position, Scan
-from dlvr_plugin.restoration.restore_video import RestoreOptions, result_size
-from dlvr_plugin.restoration.results import Targets
-from dlvr_plugin.restoration.scene_cuts import find_scenes
-from dlvr_plugin.restoration.scene_parts import ScenePart
+from dlvr_plugin.inference.engine import Engine, resize, to_image, to_tensor
+from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.restoration.autotune import choose_tiles, measure_seconds
+from dlvr_plugin.restoration.output import Targets
+from dlvr_plugin.restoration.pipeline import RestoreOptions, result_size
+from dlvr_plugin.restoration.progress import frame_progress, tell_size_and_time
+from dlvr_plugin.restoration.scan import Position, Scan, find_scenes
+from dlvr_plugin.restoration.sources import FrameSource, TimedImage, VideoSource
 from dlvr_plugin.restoration.workers import Model
 
 MARK = '<meta name="generator" content="dlvr restore">'

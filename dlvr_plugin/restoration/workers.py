@@ -12,10 +12,10 @@ from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.core.user_modules import load_user_classes
 from dlvr_plugin.core.workers import end_with_parent, ignore_stop_signals
-from dlvr_plugin.restoration.engine import Engine, EngineOptions
-from dlvr_plugin.restoration.load_model import LoadedGenerator, load_generator
-from dlvr_plugin.restoration.restore_job import restore_segments
-from dlvr_plugin.restoration.results import Results
+from dlvr_plugin.inference.engine import Engine, EngineOptions
+from dlvr_plugin.inference.loading import LoadedGenerator, load_generator
+from dlvr_plugin.restoration.output import Results
+from dlvr_plugin.restoration.segment_loop import restore_segments
 from dlvr_plugin.restoration.segments import share_of
 
 _POLL_SECONDS = 0.2

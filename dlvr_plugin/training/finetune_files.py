@@ -11,7 +11,7 @@ import yaml
 from dlvr_plugin.archs import NetworkSpec
 from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.restoration.load_model import LoadedGenerator
+from dlvr_plugin.inference.loading import LoadedGenerator
 from dlvr_plugin.training.new_files import Clips, fill_in, fill_in_for_images, values_of_clips
 from dlvr_plugin.weights.checkpoint import key_to_restore_with, read_checkpoint
 

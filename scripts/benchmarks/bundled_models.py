@@ -10,11 +10,11 @@ from stock_step import hardware
 
 from dlvr_plugin.core.system import keep_freed_memory
 from dlvr_plugin.data.demo_clips import Motion, load_photograph, render_clip
-from dlvr_plugin.restoration import openvino_network
-from dlvr_plugin.restoration.engine import Engine, EngineOptions
-from dlvr_plugin.restoration.load_model import load_generator
-from dlvr_plugin.restoration.model_choice import find_model
-from dlvr_plugin.restoration.scene_parts import ScenePart
+from dlvr_plugin.inference import openvino_backend
+from dlvr_plugin.inference.bundled_models import find_model
+from dlvr_plugin.inference.engine import Engine, EngineOptions
+from dlvr_plugin.inference.loading import load_generator
+from dlvr_plugin.inference.strategies import ScenePart
 
 SIZE = (180, 320)
 
@@ -30,7 +30,7 @@ def main() -> None:
     torch.set_num_threads(args.threads)
     images = [*render_clip(load_photograph('coffee'), Motion(pan=(1.3, 0.6)), num_frames=args.rounds, size=SIZE)]
     part, runs = ScenePart(0, len(images), 0, len(images)), {}
-    for runtime in ('torch', 'openvino') if openvino_network.is_installed() else ('torch',):
+    for runtime in ('torch', 'openvino') if openvino_backend.is_installed() else ('torch',):
         for name in ('phone', 'phone_edsr'):
             engine = Engine(load_generator(find_model(name)), EngineOptions(runtime=runtime))
             runs[f'{name}, {runtime}'] = engine.restore(engine.restorer(SIZE), images, part)

@@ -30,9 +30,9 @@ from stock_step import hardware, peak_memory
 from dlvr_plugin.cli import restore as command
 from dlvr_plugin.cli.main import parse
 from dlvr_plugin.core.system import keep_freed_memory
-from dlvr_plugin.restoration.engine import to_image, to_tensor
-from dlvr_plugin.restoration.load_model import load_generator
-from dlvr_plugin.restoration.model_choice import find_model
+from dlvr_plugin.inference.bundled_models import find_model
+from dlvr_plugin.inference.engine import to_image, to_tensor
+from dlvr_plugin.inference.loading import load_generator
 from dlvr_plugin.video.encoder import VideoWriter, choose_encoding
 from dlvr_plugin.video.probe import probe_video
 from dlvr_plugin.video.reader import read_frames

@@ -18,12 +18,12 @@ from spandrel.architectures.SPAN import SPAN
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.clips.png_metadata import read_profile, to_srgb, write_png
-from dlvr_plugin.restoration.engine import Engine, to_image
+from dlvr_plugin.inference.engine import Engine, to_image
 from dlvr_plugin.video.reader import read_frames as read_video_frames
 from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
 from tests.clips.test_png_metadata import SWAPPED
 from tests.helpers import write_options
-from tests.restoration.test_engine import restored
+from tests.inference.test_engine import restored
 from tests.restoration.videos import NETWORKS, moving_images, tiny_generator
 from tests.video.ffmpeg_videos import ffmpeg
 from tests.video.test_scene_cuts import clicks, write_flashes

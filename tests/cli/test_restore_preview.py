@@ -5,9 +5,9 @@ import numpy as np
 import pytest
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.restoration.engine import Engine, to_image
+from dlvr_plugin.inference.engine import Engine, to_image
 from tests.cli.test_restore_command import leftovers, write_frames, write_model, write_video
-from tests.restoration.test_engine import restored
+from tests.inference.test_engine import restored
 from tests.restoration.videos import NETWORKS, moving_images, tiny_generator
 from tests.video.ffmpeg_videos import ffmpeg
 

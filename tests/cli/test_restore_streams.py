@@ -8,8 +8,8 @@ import av
 import pytest
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.restoration import restore_job
-from dlvr_plugin.restoration.restore_journal import RestoreJournal
+from dlvr_plugin.restoration import segment_loop
+from dlvr_plugin.restoration.journal import RestoreJournal
 from dlvr_plugin.video import concat
 from tests.cli.test_restore_command import write_frames, write_model
 from tests.restoration.videos import moving_images
@@ -63,7 +63,7 @@ def test_a_join_that_fails_keeps_the_work_for_another_result(films, tmp_path, mo
         )
         assert main([*words, '-o', str(tmp_path / begun / 'out.mp4')]) == 1
     assert 'cannot be used: it lacks audio. Write another kind of file by -o' in host_log[-1]
-    monkeypatch.setattr(restore_job, '_restore', Mock(side_effect=AssertionError('restored again')))
+    monkeypatch.setattr(segment_loop, '_restore', Mock(side_effect=AssertionError('restored again')))
     assert main([*words, '-o', str(tmp_path / 'here/other.mkv'), '--without', 'audio']) == 0
     assert kinds_in(tmp_path / 'here/other.mkv') == ['h264']
     left = sorted(path.name for path in tmp_path.rglob('*') if path.is_file())
@@ -73,7 +73,7 @@ def test_a_join_that_fails_keeps_the_work_for_another_result(films, tmp_path, mo
 def test_work_of_other_options_is_left_where_it_is(films, tmp_path, monkeypatch):
     _, words = films
     with monkeypatch.context() as patch:
-        patch.setattr(restore_job, '_restore', Mock(side_effect=KeyboardInterrupt))
+        patch.setattr(segment_loop, '_restore', Mock(side_effect=KeyboardInterrupt))
         assert main([*words, '-o', str(tmp_path / 'a.mkv')]) == 130
     assert main([*words, '-o', str(tmp_path / 'b.mkv'), '--quality', '20']) == 0
     assert (tmp_path / '.a.mkv.restoring/plan.json').exists()

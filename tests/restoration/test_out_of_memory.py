@@ -9,13 +9,12 @@ import pytest
 import torch
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.restoration import engine as engine_module
-from dlvr_plugin.restoration import measured_limits
-from dlvr_plugin.restoration.engine import Engine, EngineOptions
-from dlvr_plugin.restoration.find_sources import find_sources
-from dlvr_plugin.restoration.overlapping_chunks import OverlappingChunks
-from dlvr_plugin.restoration.planning import Scan
-from dlvr_plugin.restoration.scene_parts import ScenePart
+from dlvr_plugin.inference import engine as engine_module
+from dlvr_plugin.inference.engine import Engine, EngineOptions
+from dlvr_plugin.inference.strategies import OverlappingChunks, ScenePart
+from dlvr_plugin.restoration import autotune
+from dlvr_plugin.restoration.discovery import find_sources
+from dlvr_plugin.restoration.scan import Scan
 from tests.cli.test_restore_command import read_frames, write_frames, write_model
 from tests.restoration.videos import moving_images, tiny_generator
 
@@ -69,7 +68,7 @@ def test_memory_probe_uses_the_longest_chunk(tmp_path, monkeypatch):
     )
     (source,) = find_sources([write_frames(tmp_path / 'in', moving_images(1, (40, 40)))])
     scan = Scan((400, 400), [0, 5, 205], list(range(205)), 1)
-    measured_limits.choose_tiles(Engine(tiny_generator('BasicVSR')), source, scan, tile=None, overlap=16)
+    autotune.choose_tiles(Engine(tiny_generator('BasicVSR')), source, scan, tile=None, overlap=16)
     assert max(lengths) == 30 + 2 * 10
 
 
@@ -97,7 +96,7 @@ def test_gpu_is_timed_on_whole_frames_until_its_work_is_done(tmp_path, monkeypat
         clock[0] += len(queued)
         queued.clear()
 
-    monkeypatch.setattr(measured_limits, '_restore', lambda _, images: queued.extend(images) or images)
-    monkeypatch.setattr(measured_limits, 'time', SimpleNamespace(perf_counter=lambda: clock[0]))
+    monkeypatch.setattr(autotune, '_restore', lambda _, images: queued.extend(images) or images)
+    monkeypatch.setattr(autotune, 'time', SimpleNamespace(perf_counter=lambda: clock[0]))
     monkeypatch.setattr(torch.cuda, 'synchronize', synchronize)
-    assert measured_limits.measure_seconds(engine, source, Scan((200, 300), [0, 3], [0, 1, 2], 1)) == 1
+    assert autotune.measure_seconds(engine, source, Scan((200, 300), [0, 3], [0, 1, 2], 1)) == 1

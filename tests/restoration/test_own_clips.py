@@ -9,8 +9,8 @@ from dlvr_plugin import test as test_command
 from dlvr_plugin.cli.main import main
 from tests.conftest import make_clip
 from tests.helpers import write_options, write_video
+from tests.inference.test_padding import EDVR
 from tests.options.test_clip_sets import own_clips
-from tests.restoration.test_fit_frames import EDVR
 
 
 @pytest.mark.slow

@@ -1,0 +1,163 @@
+"""Restore the frames of a validation or test set, whatever its kind, in parts for several processes."""
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from itertools import groupby
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+from basicsr.models.base_model import BaseModel
+from basicsr.utils import get_root_logger, tensor2img
+from torch import Tensor
+from torch.utils.data import Dataset, default_collate
+
+from dlvr_plugin.archs import spec_of
+from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
+from dlvr_plugin.inference.feature_cache import cached_windows
+from dlvr_plugin.inference.padding import crop_result, fit_frames
+
+RunSample = Callable[[dict[str, Any]], dict[str, Tensor]]
+"""Restores a batch of one sample, and returns what ``get_current_visuals`` returns."""
+
+
+@dataclass(frozen=True)
+class RestoredFrame:
+    """A frame of a set."""
+
+    clip: str  # name of its clip; empty in a set of single images
+    index: int  # number in the clip, or in the set of images
+    num_frames: int  # frames of the clip, or images of the set
+    name: str  # name of its file without extension; its number where the set names no file of it
+    result: np.ndarray  # restored image (h, w, 3), BGR, uint8
+    truth: np.ndarray | None  # None where the set has none
+    lq: np.ndarray
+    is_needed: bool = True  # False for a frame that is only there for the next one's temporal metrics
+
+
+def list_frames(dataset: Dataset[Any]) -> list[tuple[str, int, int]]:
+    """Return the clip, the number of the frame (0 for a whole clip) and of its clip's frames for each sample."""
+    info = getattr(dataset, 'data_info', None)
+    length = len(dataset)  # type: ignore[arg-type]
+    if not info:
+        return [('', index, length) for index in range(length)]
+    if length == len(info['idx']):
+        counts = [text.split('/') for text in info['idx']]
+        return [(clip, int(i), int(n)) for clip, (i, n) in zip(info['folder'], counts, strict=True)]
+    return [(clip, 0, info['folder'].count(clip)) for clip in dataset.folders]  # type: ignore[attr-defined]
+
+
+class ShortClips(Dataset[Any]):
+    """The beginnings, of ``num_frames``, of the clips of a set that gives whole ones; any other set as it is."""
+
+    def __init__(self, dataset: Dataset[Any], num_frames: int) -> None:
+        self._dataset, self._num_frames = dataset, num_frames
+        info = getattr(dataset, 'data_info', None)
+        self._has_clips = info is not None and len(info['idx']) != len(self)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._dataset, name)
+
+    def __len__(self) -> int:
+        return len(self._dataset)  # type: ignore[arg-type]
+
+    def __getitem__(self, index: int) -> dict[str, Any]:
+        sample = self._dataset[index]
+        if not self._has_clips:
+            return sample
+        return {name: value[: self._num_frames] if name in ('lq', 'gt') else value for name, value in sample.items()}
+
+
+def share_samples(samples: list[tuple[str, int, int]], rank: int, world_size: int, *, by_clip: bool) -> list[int]:
+    """Return the samples of a process: neighbours, so that temporal metrics find the frame before; or whole clips."""
+    if by_clip:
+        clips = [list(group) for _, group in groupby(range(len(samples)), key=lambda index: samples[index][0])]
+        return [index for number, clip in enumerate(clips) if number % world_size == rank for index in clip]
+    total = len(samples)
+    return list(range(total * rank // world_size, total * (rank + 1) // world_size))
+
+
+def restore_frames(
+    model: BaseModel, dataset: Dataset[Any], indices: list[int], *, with_previous: bool, run: RunSample | None = None
+) -> Iterator[RestoredFrame]:
+    """Restore samples of a set by any of the host's models that restore frames or clips, in the order of time.
+
+    With ``with_previous``, also restore the frame in front of one that does not follow the last. ``run`` replaces the
+    model's ``feed_data``, ``test`` and ``get_current_visuals``.
+    """
+    samples, last = list_frames(dataset), None
+    with cached_windows(model, spec_of(model.opt.get('network_g'))):
+        for index in indices:
+            clip, number, _ = samples[index]
+            if with_previous and clip and number > 0 and last != index - 1:
+                yield from _restore(model, dataset, index - 1, samples[index - 1], run, is_needed=False)
+            yield from _restore(model, dataset, index, samples[index], run, is_needed=True)
+            last = index
+
+
+def _restore(
+    model: BaseModel,
+    dataset: Dataset[Any],
+    index: int,
+    place: tuple[str, int, int],
+    run: RunSample | None,
+    *,
+    is_needed: bool,
+) -> Iterator[RestoredFrame]:
+    clip, first, num_frames = place
+    batch = default_collate([dataset[index]])
+    results, truths, inputs = _run_model(model, batch, run, where=f'Clip {clip}' if clip else f'Image {index}')
+    if truths is not None and len(truths) != len(results):
+        raise InvalidValueError(
+            f'num_frame does not go with network_g, which restores {len(results)} frames of a sample, and '
+            f'{len(truths)} have a ground truth. Write -1 for a network of whole clips, 1 for one of single frames.'
+        )
+    names = _texts(batch.get('lq_path'))
+    for offset, result in enumerate(results):
+        # A recurrent model that gives its middle frame alone has as many inputs as a sliding window.
+        lq = inputs[offset] if len(inputs) == len(results) else inputs[len(inputs) // 2]
+        name = f'{first + offset:08d}'
+        if len(names) == len(results) or (names and len(results) == 1):
+            name = Path(names[offset] if len(names) == len(results) else names[len(names) // 2]).stem
+        if not result.sum().isfinite():
+            problem = f'network_g returned NaN or infinity for frame {name}{f" of clip {clip}" if clip else ""}.'
+            if not model.opt['is_train']:
+                raise CheckpointError(f'{problem} Check the weights of path.pretrain_network_g and the input range.')
+            get_root_logger().warning(f'{problem} The metrics of this validation are not meaningful.')
+        truth = None if truths is None else tensor2img(truths[offset])
+        number, count = (first + offset, num_frames) if clip else (index, num_frames)
+        yield RestoredFrame(clip, number, count, name, tensor2img(result), truth, tensor2img(lq), is_needed)
+
+
+def _run_model(
+    model: BaseModel, batch: dict[str, Any], run: RunSample | None, *, where: str
+) -> tuple[list[Tensor], list[Tensor] | None, list[Tensor]]:
+    """Restore a sample; return the frames of the result, of the ground truth and of the input."""
+    original = batch['lq'].shape[-2:]
+    spec = spec_of(model.opt.get('network_g'))
+    if spec is not None:
+        spec.check_frames(batch['lq'].shape)
+        batch = {**batch, 'lq': fit_frames(batch['lq'], spec, where=where)}
+    padded = batch['lq'].shape[-2:]
+    if run is None:
+        model.feed_data(batch)
+        model.test()
+    visuals = model.get_current_visuals() if run is None else run(batch)
+    for name in ('lq', 'output', 'gt'):  # what a step of training may find must be of its own
+        if hasattr(model, name):
+            delattr(model, name)
+    result = crop_result(visuals['result'], padded=padded, original=original)
+    inputs = visuals['lq'][..., : original[0], : original[1]]
+    return _to_frames(result), _to_frames(visuals['gt']) if 'gt' in visuals else None, _to_frames(inputs)
+
+
+def _to_frames(visual: Tensor) -> list[Tensor]:
+    """Return frames (1, C, h, w) of (1, C, h, w) or (1, T, C, h, w)."""
+    return [visual] if visual.dim() == 4 else list(visual.transpose(0, 1))
+
+
+def _texts(value: Any) -> list[str]:
+    """Return the texts in what the collation made of one text or of several."""
+    if isinstance(value, (list, tuple)):
+        return [text for each in value for text in _texts(each)]
+    return [value] if isinstance(value, str) else []

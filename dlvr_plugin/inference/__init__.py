@@ -1,0 +1,1 @@
+"""Loading a generator and running it over frames: tensors in, tensors out."""

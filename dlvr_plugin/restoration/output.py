@@ -1,0 +1,314 @@
+"""Writes restored frames as video segments or PNG files, and moves the result into place when it is complete."""
+
+import errno
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, replace
+from fractions import Fraction
+from pathlib import Path
+from types import TracebackType
+from typing import Literal, NamedTuple
+
+import cv2
+import numpy as np
+
+from dlvr_plugin.clips.png_metadata import to_srgb, write_png
+from dlvr_plugin.core.choices import Kind
+from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.files import make_folder, partial_path, write_atomic
+from dlvr_plugin.core.removal import remove_own
+from dlvr_plugin.restoration.journal import Plan, RestoreJournal
+from dlvr_plugin.restoration.output_checks import check_targets, earlier_frames, is_result
+from dlvr_plugin.restoration.provenance import mark_of
+from dlvr_plugin.restoration.segments import Segment
+from dlvr_plugin.restoration.sources import FrameSource
+from dlvr_plugin.video.concat import Cut, check_container, join_segments
+from dlvr_plugin.video.encoder import (
+    SEGMENT_SUFFIX,
+    Encoding,
+    Quality,
+    VideoCodec,
+    VideoWriter,
+    choose_encoding,
+    chroma_of_encoding,
+    chroma_of_source,
+)
+from dlvr_plugin.video.probe import VideoInfo
+
+WRITABLE = ('.mp4', '.mkv', '.mov')
+"""Kinds of files that a video can be restored into."""
+
+_ANY_SIZE = (64, 64)  # of small frames, as containers take all sizes
+
+_FRAMES = 'frames'
+
+
+@dataclass(frozen=True, kw_only=True)
+class VideoOptions:
+    """How a video is encoded; None for what fits the source, see ``choose_encoding``."""
+
+    codec: VideoCodec | None = None
+    quality: Quality | None = None  # its constant rate factor, or 'lossless'
+    pixel_format: str | None = None  # FFmpeg's name of the pixel format
+
+
+class VideoSegments:
+    """Writes segments with frames of size (H, W), one after the other.
+
+    Raises:
+        InvalidValueError: The encoder does not take such frames, or the container of the result not such video.
+    """
+
+    def __init__(
+        self,
+        source: FrameSource,
+        *,
+        size: tuple[int, int],
+        target: Path,
+        options: VideoOptions,
+        without: Collection[Kind] = (),
+    ) -> None:
+        self._source, self._size, self.without = source, size, tuple(without)
+        self._info = source.info or _info_of_frames(source)
+        self._encoding = _encoding(self._info, size, options)
+        kept = check_container(self._info, target, self._encoding, size=size, without=self.without)
+        self.changes = kept.changes
+        """What of the source is left out or encoded, in words."""
+        self.has_widened_chroma = not options.pixel_format and chroma_of_encoding(self._encoding) > chroma_of_source(
+            self._info
+        )
+        """Whether an odd size forces less chroma subsampling than the source has."""
+        self.pixel_format = self._encoding.pixel_format
+        self.needs_16_bits = self._encoding.pixel_format.endswith('le')
+        self._writer: VideoWriter | None = None
+
+    def write(self, path: Path, image: np.ndarray, pts: int, duration: int, *, is_last: bool = False) -> None:
+        """Write a frame (H, W, 3), RGB, of the segment with this file; the last one of the video is to be named so."""
+        if self._writer is None:
+            self._writer = VideoWriter(path, self._info, size=self._size, encoding=self._encoding)
+        self._writer.write(image, pts, duration, is_last=is_last)
+
+    def end(self) -> None:
+        """Make the file of the segment whole."""
+        writer, self._writer = self._writer, None
+        if writer is not None:
+            writer.close()
+
+    def abort(self) -> None:
+        """Remove what is not whole."""
+        writer, self._writer = self._writer, None
+        if writer is not None:
+            writer.discard()
+
+    def join(
+        self, parts: Sequence[Path], joined: Path, cut: Cut | None = None, *, last_duration: int = 0, mark: str = ''
+    ) -> None:
+        """Join the segments, see ``join_segments``; of a video that was restored, all other streams go with them."""
+        # Frames have no file whose other streams could be copied: the first segment stands for it.
+        info = self._info if self._source.info is not None else replace(self._info, path=parts[0])
+        kept = join_segments(parts, info, joined, cut, without=self.without, last_duration=last_duration, mark=mark)
+        self.changes = kept.changes
+
+
+def choose_container(source: FrameSource, base: Path, *, options: VideoOptions, without: Collection[Kind] = ()) -> Path:
+    """Name a result after the first kind of file that holds what the source has, else after that which holds most.
+
+    Data alone, such as that of a camera, is no reason for another kind of file than the source's own. The base is the
+    name without its suffix.
+
+    Raises:
+        InvalidValueError: No kind holds such video.
+    """
+    own = source.path.suffix.lower()
+    first = own if source.info is not None and own in WRITABLE else WRITABLE[0]
+    suffixes = dict.fromkeys(['.mkv' if options.codec == 'ffv1' else first, *WRITABLE])
+    names = [base.with_name(base.name + suffix) for suffix in suffixes]
+    if source.info is None:
+        return names[0]
+    encoding = _encoding(source.info, _ANY_SIZE, options)
+    changes: dict[Path, int] = {}
+    problems: list[InvalidValueError] = []
+    for name in names:
+        try:
+            kept = check_container(source.info, name, encoding, size=_ANY_SIZE, without={*without, 'data'})
+        except InvalidValueError as error:
+            problems.append(error)
+            continue
+        if not kept.changes or options.codec == 'ffv1':  # few players read FFV1 from other containers than Matroska
+            return name
+        changes[name] = len(kept.changes)
+    if not changes:
+        raise problems[0]
+    return min(changes, key=lambda name: changes[name])
+
+
+def size_multiples(source: FrameSource, options: VideoOptions) -> tuple[int, int]:
+    """Return what the height and width must be multiples of for the preferred pixel format."""
+    chroma = chroma_of_encoding(_encoding(source.info or _info_of_frames(source), _ANY_SIZE, options))
+    return 2 if chroma == 0 else 1, 2 if chroma < 2 else 1
+
+
+def _encoding(info: VideoInfo, size: tuple[int, int], options: VideoOptions) -> Encoding:
+    return choose_encoding(
+        info, size=size, codec=options.codec, quality=options.quality, pixel_format=options.pixel_format
+    )
+
+
+def _info_of_frames(source: FrameSource) -> VideoInfo:
+    """Return what a video of frames is to say of itself: colours as players expect them, and their clock."""
+    return VideoInfo(
+        path=source.path,
+        size=(0, 0),
+        time_base=source.time_base,
+        start=0,
+        frame_rate=1 / source.time_base,
+        num_frames=source.announced,
+        codec='png',
+        pixel_format='yuv420p',
+        bit_depth=8,
+        matrix='bt709',
+        transfer='bt709',
+        primaries='bt709',
+        is_full_range=False,
+        chroma_location='left',
+        sample_aspect_ratio=Fraction(1),
+        display_matrix=None,
+        is_interlaced=False,
+        assumed=frozenset(),
+    )
+
+
+class Targets(NamedTuple):
+    """Where results go."""
+
+    video: Path | None
+    frames: Path | None  # folder of the frames, or PNG file of a picture; None for none
+
+    @property
+    def first(self) -> Path:
+        """The one beside which the work is kept."""
+        found = self.video or self.frames
+        assert found is not None
+        return found
+
+
+class Results:
+    """Writes restored frames of size (H, W); entered, it removes what an error leaves of a segment."""
+
+    def __init__(
+        self,
+        targets: Targets,
+        source: FrameSource,
+        plan: Plan,
+        journal: RestoreJournal,
+        *,
+        size: tuple[int, int],
+        frame_bits: Literal[8, 16] = 8,
+        video: VideoSegments | None = None,
+    ) -> None:
+        self.targets, self.size, self._frame_bits = targets, size, frame_bits
+        self.source, self.plan, self.journal = source, plan, journal
+        self._video = video
+        self.bits: Literal[8, 16] = 16 if frame_bits == 16 or (video is not None and video.needs_16_bits) else 8
+        self._frames = journal.folder / _FRAMES
+        self._mark = str(mark_of(plan.parameters, video.without if video is not None else ()))
+
+    def write(self, segment: Segment, index: int, image: np.ndarray) -> None:
+        """Write a frame (H, W, 3), RGB, of ``bits``."""
+        profile = self.source.color_profile(self.plan.times[index])
+        if self._video is not None:
+            times = self.plan.times[index], self._duration(index)
+            shown = to_srgb(image, profile)  # a video has no place for other profiles
+            self._video.write(self._part(segment), shown, *times, is_last=index + 1 == self.plan.num_frames)
+        if self.targets.frames is not None:
+            make_folder(self._frames)
+            if image.dtype == np.uint16 and self._frame_bits == 8:
+                image = np.round(image / 257).astype(np.uint8)
+            name = self.source.frame_name(index, self.plan.times[index])
+            shown = cv2.cvtColor(self.source.upright(image), cv2.COLOR_RGB2BGR)
+            write_png(self._frames / f'{name}.png', shown, profile=profile, software=self._mark)
+
+    def _duration(self, index: int) -> int:
+        times = self.plan.times
+        if index + 1 < len(times):
+            return times[index + 1] - times[index]
+        if self.plan.last_duration or len(times) > 1:
+            return self.plan.last_duration or times[-1] - times[-2]
+        rate = self.source.info.frame_rate if self.source.info is not None else None
+        return max(1, round(1 / (self.source.time_base * (rate or 25))))
+
+    def _part(self, segment: Segment) -> Path:
+        return self.journal.folder / f'{segment.number:06d}{SEGMENT_SUFFIX}'
+
+    def end_segment(self) -> None:
+        """Make the files of the segment whole that was written last."""
+        if self._video is not None:
+            self._video.end()
+
+    def discard_parts(self, segments: Iterable[Segment]) -> None:
+        """Remove what a process that was ended has left of segments that are not whole."""
+        if self._video is not None:
+            for segment in segments:
+                remove_own(partial_path(self._part(segment)))
+
+    def __enter__(self) -> 'Results':
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        if self._video is not None:
+            self._video.abort()
+
+    def finish(self, *, replaces: bool) -> None:
+        """Put all segments together, give the results their names, and remove what was kept.
+
+        Raises:
+            FileExistsError: There is a result of an earlier command, and it is not to be replaced.
+        """
+        joined, frames = None, self._frames
+        if self.source.is_picture:
+            frames = next(self._frames.glob('*.png'), self._frames / 'moved.png')
+        if self._video is not None and self.targets.video is not None:
+            joined = self.journal.folder / f'joined{self.targets.video.suffix}'
+            if not self.journal.is_finishing():
+                remove_own(joined)
+                parts = [self._part(each) for each in self.plan.segments]
+                last = self._duration(self.plan.num_frames - 1)
+                self._video.join(parts, joined, self._cut(), last_duration=last, mark=self._mark)
+        check_targets(self.targets, self.journal, self.source, replaces=replaces)  # files may have appeared since
+        if not self.journal.is_finishing() and self.targets.frames is not None and frames.is_dir():
+            for path in earlier_frames(self.targets.frames, self.source):
+                remove_own(path, is_result)
+        self.journal.begin_finishing()
+        for here, target in ((frames, self.targets.frames), (joined, self.targets.video)):
+            if here is not None and target is not None and here.exists():
+                _move_into_place(here, target)
+        self.journal.remove()
+
+    @property
+    def changes(self) -> tuple[str, ...]:
+        """What of the source the video does not hold as it was, in words."""
+        return () if self._video is None else self._video.changes
+
+    def _cut(self) -> Cut:
+        """Return which part of the source is restored."""
+        plan, clock = self.plan, self.source.time_base
+        begin = plan.times[0] * clock if plan.parameters['start'] is not None else None
+        last = len(plan.times) - 1
+        end = (plan.times[last] + self._duration(last)) * clock if plan.parameters['end'] is not None else None
+        return Cut(begin, end)
+
+
+def _move_into_place(here: Path, target: Path) -> None:
+    """Rename a finished result. Frames are moved individually if their folder exists, to preserve its other files."""
+    if not (here.is_dir() and target.is_dir()):
+        here.replace(target)
+        return
+    for frame in sorted(here.glob('*.png')):
+        try:
+            frame.replace(target / frame.name)
+        except OSError as error:
+            if error.errno != errno.EXDEV:  # the folder is a mount point, or a link to another disk
+                raise
+            write_atomic(target / frame.name, frame.read_bytes())
+            remove_own(frame)

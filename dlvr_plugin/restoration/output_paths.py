@@ -1,0 +1,98 @@
+"""Chooses the output paths of ``dlvr restore`` from ``-o``, ``--write`` and the input."""
+
+import os
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from dlvr_plugin.clips.clip_folders import IMAGE_SUFFIXES
+from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.restoration.journal import RestoreJournal
+from dlvr_plugin.restoration.output import WRITABLE, Targets
+from dlvr_plugin.restoration.output_checks import earlier_frames
+from dlvr_plugin.restoration.sources import FrameSource
+from dlvr_plugin.video.reader import VIDEO_SUFFIXES
+
+_OTHER_FILES = ('.avif', '.heic', '.jxl', '.exr', '.dpx', '.pdf', '.zip', '.lmdb', '.yuv', '.mp3', '.wav')
+
+
+@dataclass(frozen=True, kw_only=True)
+class OutputPaths:
+    """The arguments that determine output paths.
+
+    Attributes:
+        out: The value of ``-o``, or None to write next to the input.
+        write: The value of ``--write``, or None to infer it.
+        force: The value of ``--force``.
+        ending: Appended to the input's name in default names, such as ``_x4``.
+        is_one: The command names a single input, not a folder or pattern that could match more.
+        name_video: Appends a suitable container suffix to a path.
+    """
+
+    out: Path | None
+    write: str | None
+    force: bool
+    ending: str
+    is_one: bool
+    name_video: Callable[[FrameSource, Path], Path]
+
+    def targets(self, source: FrameSource) -> Targets:
+        """Return the output paths for an input.
+
+        Raises:
+            InvalidValueError: ``-o`` names an unsupported format, or contradicts the input or ``--write``.
+        """
+        out = self.out
+        if out == Path('-'):
+            raise InvalidValueError('-o -: writing to a pipe is not supported. Pass a file or a folder.')
+        suffix = out.suffix.lower() if out is not None and not out.is_dir() else ''
+        if source.is_picture:
+            return self._picture(source, suffix if self.is_one else '')
+        self._check_suffix(suffix)
+        kind = 'video' if source.info is not None else 'frames'
+        default = f'{source.path.stem if source.info else source.name}{self.ending}'
+        if out is None:
+            base = source.path.with_name(default)
+        elif not self.is_one:
+            base = out / source.name
+        elif suffix in WRITABLE:
+            base, kind = out.with_suffix(''), 'video'
+        elif out.is_dir() and not self._is_frame_folder(out, source):
+            base = out / default
+        else:
+            base, kind = out, 'frames'
+        write, video = self.write or kind, None
+        if write != 'frames':
+            video = base.with_name(base.name + suffix) if suffix in WRITABLE else self.name_video(source, base)
+        return Targets(video, base if write != 'video' else None)
+
+    def _check_suffix(self, suffix: str) -> None:
+        if not self.is_one and suffix in VIDEO_SUFFIXES:
+            raise InvalidValueError(f'{self.out}: of several inputs, -o names the folder of all results, not a video.')
+        if suffix in (*VIDEO_SUFFIXES, *IMAGE_SUFFIXES, *_OTHER_FILES) and suffix not in WRITABLE:
+            raise InvalidValueError(
+                f'{self.out}: videos are written as {", ".join(WRITABLE)}. For PNG frames, pass a folder name.'
+            )
+
+    def _is_frame_folder(self, folder: Path, source: FrameSource) -> bool:
+        """Return True if the frames go directly into an existing folder, instead of a result with a default name."""
+        if folder.name in ('', '..') or self.write == 'video':
+            return False
+        video = self.name_video(source, folder) if self.write == 'both' else None
+        if RestoreJournal(video or folder).exists() or earlier_frames(folder, source):
+            return True
+        # With --force, an empty folder also receives the frames of a video: scripts pass temporary folders this way.
+        wants_frames = self.write == 'frames' or (self.write is None and (source.info is None or self.force))
+        return wants_frames and not any(folder.iterdir()) and os.access(folder.absolute().parent, os.W_OK)
+
+    def _picture(self, source: FrameSource, suffix: str) -> Targets:
+        if self.write in ('video', 'both'):
+            raise InvalidValueError(f'{source.path} is a picture, and becomes one. Leave out --write {self.write}.')
+        if suffix not in ('', '.png'):
+            raise InvalidValueError(f'{self.out}: pictures are written as .png.')
+        if self.out is not None and suffix:
+            return Targets(None, self.out)
+        folder = source.path.parent if self.out is None else self.out
+        is_next_to_input = folder.resolve() == source.path.parent.resolve()
+        keeps_name = self.out is not None and not (is_next_to_input and source.path.suffix.lower() == '.png')
+        return Targets(None, folder / f'{source.name}{"" if keeps_name else self.ending}.png')

@@ -1,0 +1,311 @@
+"""Restore one video as a command asks for it: plan or go on, do the work, make the result, and sum up."""
+
+import gc
+import hashlib
+import json
+import math
+import time
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass, field, replace
+from datetime import timedelta
+from functools import partial
+from typing import Any, Literal
+
+import torch
+from basicsr.utils import get_root_logger
+
+from dlvr_plugin.clips.clip_reader import hash_file
+from dlvr_plugin.core.choices import Kind
+from dlvr_plugin.core.errors import InUseError, UserError
+from dlvr_plugin.core.files import make_folder
+from dlvr_plugin.core.folder_lock import FolderLock, lock_beside
+from dlvr_plugin.core.system import is_out_of_memory
+from dlvr_plugin.inference.engine import Engine, EngineOptions
+from dlvr_plugin.restoration.autotune import choose_tiles, measure_chunks, measure_seconds
+from dlvr_plugin.restoration.journal import Plan, RestoreJournal, take_over
+from dlvr_plugin.restoration.output import Results, Targets, VideoOptions, VideoSegments, size_multiples
+from dlvr_plugin.restoration.output_checks import check_targets
+from dlvr_plugin.restoration.progress import frame_progress, memory_taken, tell_size_and_time
+from dlvr_plugin.restoration.scan import Position, scan_video
+from dlvr_plugin.restoration.segment_loop import count_kept, with_smaller_tiles
+from dlvr_plugin.restoration.segments import plan_segments
+from dlvr_plugin.restoration.sources import FrameSource, VideoSource
+from dlvr_plugin.restoration.workers import Model, work_here, work_in_processes
+
+_WAIT_SECONDS = 1.0
+_LONG_PIXELS = 2 * 10**7  # of all frames, ten of 1080p: what has fewer is done soon
+_PIXELS_OF_GRAPH = 10**6  # of all frames, from which on OpenVINO gains more time than it takes to begin
+
+
+@dataclass(frozen=True, kw_only=True)
+class RestoreOptions:
+    """What the result of a restoration depends on, beside input and network."""
+
+    engine: EngineOptions = field(default_factory=EngineOptions)
+    tile: int | None = None  # side of a tile in low-quality pixels, 0 for none, None for what the memory allows
+    tile_overlap: int | None = None  # pixels beyond a seam, None for what the network needs
+    start: Position | None = None  # first frame, None for that of the video
+    end: Position | None = None  # frame after the last one, None for all
+    scene_threshold: float = 27.0
+    outscale: float | None = None  # factor between the sizes of result and input, None for the network's
+    frame_bits: Literal[8, 16] = 8  # of frames that are written as images
+    segment_frames: int = 100
+    video: VideoOptions = field(default_factory=VideoOptions)
+
+
+@dataclass(frozen=True, kw_only=True)
+class VideoRestoration:
+    """A video to restore."""
+
+    source: FrameSource
+    targets: Targets
+    options: RestoreOptions
+    replaces: bool = False  # whether results that exist are replaced, and work that was begun is thrown away
+    without: tuple[Kind, ...] = ()  # kinds of streams of the source that the video is not to have
+
+
+def restore_video(job: VideoRestoration, model: Model, *, devices: Sequence[str], share: tuple[int, int]) -> str:
+    """Restore a video, or go on with it, by a process for each device, and return a summary, a line or more.
+
+    Of several commands, each restores a share: its number, from 0, and how many there are.
+
+    Raises:
+        UserError: Something cannot be used. OSError: Something cannot be written.
+    """
+    began, options = time.perf_counter(), job.options
+    journal = RestoreJournal(job.targets.first, job.source.path)
+    check_targets(job.targets, journal, job.source, replaces=job.replaces)
+    if job.source.info is not None and job.source.info.has_alpha:
+        get_root_logger().warning(f'{job.source.path} has an alpha channel, which is lost: the result is opaque.')
+    if isinstance(job.source, VideoSource):
+        job.source.warn_of_combing()
+    for target in job.targets:
+        if target is not None:
+            make_folder(target.parent)
+    engine = Engine(model.generator, replace(options.engine, device=devices[0], runtime='torch'))
+    given_size = next(job.source.read()).image.shape[:2]
+    size = result_size(given_size, engine, options, job.source if job.targets.video else None)
+    video = _video(job, size)
+    plan = _plan(job, model, engine, journal)
+    if plan.has_old_output and isinstance(job.source, VideoSource):
+        job.source.take_old_tone_mapping()
+    has_old_times = plan.has_old_times and isinstance(job.source, VideoSource) and job.source.take_old_times()
+    if has_old_times or (plan.has_old_output and size != result_size(given_size, engine, options)):
+        size = result_size(given_size, engine, options)
+        video = _video(job, size)
+    results = Results(job.targets, job.source, plan, journal, size=size, frame_bits=options.frame_bits, video=video)
+    try:
+        _work(job, model, results, devices=devices, share=share)
+    except KeyboardInterrupt:
+        count = count_kept(results.plan, results.plan.segments, engine.restorer(plan.size), journal)
+        get_root_logger().warning(
+            f'{job.targets.first}: {count} of {plan.num_frames} frames are kept. Give the same command again to go on.'
+        )
+        raise
+    if remaining := _finish(job, plan, journal, results):
+        return f'{job.targets.first}: this share is done; {remaining} of {len(plan.segments)} segments remain.\n'
+    return _summary(job, plan, size, time.perf_counter() - began, devices) + _told(results.changes)
+
+
+def _work(
+    job: VideoRestoration, model: Model, results: Results, *, devices: Sequence[str], share: tuple[int, int]
+) -> None:
+    """Restore the unfinished segments. After an out-of-memory error, retry with smaller tiles if ``tile`` is auto."""
+    while True:
+        plan = results.plan
+        tiles = replace(job.options.engine, device=devices[0], tile=plan.tile, tile_overlap=plan.tile_overlap)
+        if tiles.runtime == 'auto' and plan.num_frames * math.prod(plan.size) < _PIXELS_OF_GRAPH:
+            tiles = replace(tiles, runtime='torch')
+        try:
+            _tell_size_and_time(job, plan, Engine(model.generator, tiles), results.size, devices)
+            with frame_progress(plan.num_frames, f'Restoring {job.source.name}', devices[0]) as on_frame:
+                if len(devices) == 1:
+                    work_here(results, tiles, model, device=devices[0], share=share, on_frame=on_frame)
+                else:
+                    work_in_processes(results, tiles, model, devices=devices, share=share, on_frame=on_frame)
+            return
+        except Exception as error:
+            # With --share, other machines are working from the same plan, so it must not change.
+            may_retry = is_out_of_memory(error) and job.options.tile is None and share[1] == 1
+            smaller = with_smaller_tiles(plan, results.journal, overlap=job.options.tile_overlap) if may_retry else None
+            if smaller is None:
+                raise
+        results.plan = smaller
+        get_root_logger().warning(f'{job.source.name}: out of memory. Continuing with tiles of {smaller.tile} pixels.')
+        gc.collect()  # the traceback held the tensors of the failed pass
+        torch.cuda.empty_cache()
+
+
+def _tell_size_and_time(
+    job: VideoRestoration, plan: Plan, engine: Engine, size: tuple[int, int], devices: Sequence[str]
+) -> None:
+    """Say before long work how large the result becomes, and how long it takes."""
+    if plan.num_frames * math.prod(plan.size) < _LONG_PIXELS:
+        return
+    tell_size_and_time(
+        job.source.path.name,
+        num_frames=plan.num_frames,
+        size=plan.size,
+        new_size=size,
+        seconds=measure_seconds(engine, job.source, plan) * plan.num_frames / len(devices),
+        device=devices[0],
+    )
+
+
+def _video(job: VideoRestoration, size: tuple[int, int]) -> VideoSegments | None:
+    """Return what writes the video; what it cannot hold is found and told before the work, not after it."""
+    if job.targets.video is None:
+        return None
+    video = VideoSegments(
+        job.source, size=size, target=job.targets.video, options=job.options.video, without=job.without
+    )
+    if video.changes:
+        get_root_logger().warning(f'{job.targets.video}: {_told(video.changes)}'.rstrip())
+    if video.has_widened_chroma:
+        get_root_logger().warning(
+            f'{job.targets.video}: the odd size {size[1]}x{size[0]} requires {video.pixel_format}, which many players '
+            'do not support. An even --outscale, such as --outscale 2, gives 4:2:0.'
+        )
+    return video
+
+
+def _told(changes: Sequence[str]) -> str:
+    return f'Not as in the source: {"; ".join(changes)}.\n' if changes else ''
+
+
+def _finish(job: VideoRestoration, plan: Plan, journal: RestoreJournal, results: Results) -> int:
+    """Make the result where all segments are there, and return how many are not; of several processes, one makes it."""
+    while True:
+        try:
+            with FolderLock(lock_beside(journal.folder), journal.folder):  # not in it: NFS would keep it
+                if not journal.exists():  # another process has made the result meanwhile
+                    return 0
+                remaining = sum(not journal.is_done(segment) for segment in plan.segments)
+                if remaining == 0:
+                    results.finish(replaces=job.replaces)
+                return remaining
+        except InUseError:
+            time.sleep(_WAIT_SECONDS)
+
+
+def _plan(job: VideoRestoration, model: Model, engine: Engine, journal: RestoreJournal) -> Plan:
+    """Return the plan of the work that was begun, or begin it; of several processes, one does."""
+    parameters = parameters_of(job, model)
+    while True:
+        try:
+            with FolderLock(journal.folder / 'plan.lock', journal.folder):
+                if not journal.exists():
+                    take_over(journal, job.source.path, parameters)
+                if (known := _known_plan(job, journal, parameters)) is not None:
+                    return known
+                plan = _make_plan(job, engine, parameters, journal)
+                journal.clear()
+                journal.write_plan(plan)
+                return plan
+        except InUseError:
+            time.sleep(_WAIT_SECONDS)
+
+
+def _known_plan(job: VideoRestoration, journal: RestoreJournal, parameters: dict[str, Any]) -> Plan | None:
+    """Return the plan of work that this command goes on with, None where there is none, or it is to be replaced."""
+    if not journal.exists():
+        return None
+    try:
+        plan = journal.read_plan()
+        journal.check_parameters(plan, parameters)
+    except UserError:
+        if not job.replaces:
+            raise
+        return None
+    return plan
+
+
+def _make_plan(job: VideoRestoration, engine: Engine, parameters: dict[str, Any], journal: RestoreJournal) -> Plan:
+    options, source = job.options, job.source
+    begun = journal.read_scan(parameters)
+    with frame_progress(source.announced or None, f'Scanning {source.name}', None) as on_frame:
+        on_frame(begun.num_frames if begun else 0)
+        scan = scan_video(
+            source,
+            start=options.start,
+            end=options.end,
+            threshold=options.scene_threshold,
+            on_frame=lambda: on_frame(1),
+            begun=begun,
+            on_part=partial(journal.write_scan, parameters),
+        )
+    restorer = engine.restorer(scan.size)
+    segments = plan_segments(
+        scan.scenes, length=options.segment_frames, starts=restorer.starts, has_state=restorer.has_state
+    )
+    tile, overlap = choose_tiles(engine, source, scan, tile=options.tile, overlap=options.tile_overlap)
+    if engine.way == 'chunks':
+        measure_chunks(engine, source, scan)
+    return Plan(
+        **vars(scan),
+        parameters=parameters,
+        segments=segments,
+        tile=tile,
+        tile_overlap=overlap,
+        has_old_times=False,
+        has_old_output=False,
+    )
+
+
+def parameters_of(job: VideoRestoration, model: Model) -> dict[str, Any]:
+    """Return what the results depend on, by name, in plain values."""
+    section = model.generator.description.get('network')
+    section = section and {name: value for name, value in section.items() if name != 'path'}
+    network = json.dumps(section, sort_keys=True, default=str)  # wherever the file lies
+    given = {name: value for name, value in asdict(job.options).items() if name != 'engine'}
+    engine = {
+        name: value
+        for name, value in asdict(job.options.engine).items()
+        if 'tile' not in name and name not in ('device', 'runtime')  # which change no more than the last bits
+    }
+    if engine['strength'] == 1:  # which older versions do not say
+        del engine['strength']
+    values = {
+        **given,
+        **engine,
+        'model': hash_file(model.file),
+        'network': hashlib.sha256(network.encode()).hexdigest(),
+        'input': job.source.fingerprint(),
+        'time_base': job.source.time_base,
+        'video_result': job.targets.video,
+        'frames_result': job.targets.frames,
+    }
+    if isinstance(job.source, VideoSource) and job.source.field_order is not None:
+        values['deinterlace'] = job.source.field_order  # only if it applies, so that older jobs still match
+    plain: dict[str, Any] = json.loads(json.dumps(values, default=str))
+    return plain
+
+
+def result_size(
+    given: tuple[int, ...], engine: Engine, options: RestoreOptions, encoded: FrameSource | None = None
+) -> tuple[int, int]:
+    """Return the size (H, W) of a result for an input size.
+
+    ``encoded`` is the source if the result is a video. A size that needs resampling anyway is then rounded to what the
+    video's chroma subsampling requires.
+    """
+    height, width = given
+    if options.outscale in (None, engine.scale):
+        return height * engine.scale, width * engine.scale
+    assert options.outscale is not None
+    rows, columns = (1, 1) if encoded is None else size_multiples(encoded, options.video)
+    return rows * max(1, round(height * options.outscale / rows)), columns * max(
+        1, round(width * options.outscale / columns)
+    )
+
+
+def _summary(job: VideoRestoration, plan: Plan, size: tuple[int, int], seconds: float, devices: Sequence[str]) -> str:
+    names = ' and '.join(str(target) for target in job.targets if target is not None)
+    scenes = 'one scene' if len(plan.scenes) == 2 else f'{len(plan.scenes) - 1} scenes'
+    info = job.source.info
+    height, width = size[::-1] if info is not None and info.rotation % 180 else size  # as they are shown
+    what = f'{plan.num_frames} frames of {width}x{height} pixels in {scenes}'
+    return (
+        f'{names}: {f"{width}x{height} pixels" if job.source.is_picture else what}, '
+        f'in {timedelta(seconds=round(seconds))}, with {memory_taken(devices[0]):.1f} GiB of memory.\n'
+    )

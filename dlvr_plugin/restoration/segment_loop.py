@@ -1,0 +1,269 @@
+"""Restores the segments of a video, and saves enough progress to resume inside a segment."""
+
+import time
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack
+from dataclasses import replace
+from itertools import islice
+from pathlib import Path
+
+import cv2
+import numpy as np
+from torch import Tensor
+
+from dlvr_plugin.clips.images import decode_image
+from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.files import make_folder, write_atomic
+from dlvr_plugin.core.regular_files import read_regular
+from dlvr_plugin.core.removal import remove_own
+from dlvr_plugin.inference.engine import Engine, resize, to_image
+from dlvr_plugin.inference.strategies import SavedState, ScenePart, SceneRestorer
+from dlvr_plugin.inference.tiling import ALIGNMENT
+from dlvr_plugin.restoration.journal import Plan, RestoreJournal, read_state, write_state
+from dlvr_plugin.restoration.output import Results
+from dlvr_plugin.restoration.scan import parts_of
+from dlvr_plugin.restoration.segments import Segment
+from dlvr_plugin.restoration.sources import FrameSource, TimedImage
+from dlvr_plugin.restoration.threads import done_behind, made_ahead
+
+_STATE = '.state'
+
+_READ_AHEAD, _WAITING = 8, 4  # frames in queues before and after the network
+_LONG_SECONDS = 20.0  # frames of segments that take longer are kept until their segment is whole
+_STATE_SECONDS = 30.0  # between hidden states that are kept with them
+
+_SHRINK = 0.7  # of the side, which halves the area
+_DEFAULT_OVERLAP = 32  # measuring the overlap would also need memory
+
+
+class KeptFrames:
+    """The frames that a stop would lose, since an encoder cannot go on with a segment that it has begun."""
+
+    def __init__(self, journal: RestoreJournal) -> None:
+        self._root = journal.folder
+
+    def _folder(self, segment: Segment) -> Path:
+        return self._root / f'{segment.number:06d}.kept'
+
+    def _frame(self, segment: Segment, index: int) -> Path:
+        return self._folder(segment) / f'{index:08d}.png'
+
+    def write(self, segment: Segment, index: int, image: np.ndarray) -> None:
+        """Keep a frame (H, W, 3), uint8 or uint16; those of a segment come in order."""
+        make_folder(self._folder(segment))
+        write_atomic(self._frame(segment, index), cv2.imencode('.png', image)[1].tobytes())
+
+    def write_state(self, segment: Segment, index: int, state: SavedState) -> None:
+        """Keep the hidden state with which a frame of the segment begins, when all before it are kept."""
+        older = self._states(segment)
+        write_state(self._folder(segment) / f'{index:08d}{_STATE}', state)
+        for path in older:
+            remove_own(path)
+
+    def _states(self, segment: Segment) -> list[Path]:
+        return sorted(self._folder(segment).glob(f'*{_STATE}'))
+
+    def next_frame(self, segment: Segment, restorer: SceneRestorer, scenes: list[int]) -> int:
+        """Return the frame with which a segment goes on: its first one, or one after those that are kept."""
+        if restorer.has_state:
+            return max((int(path.stem) for path in self._states(segment)), default=segment.start)
+        position = segment.start
+        while position < segment.stop and self._frame(segment, position).exists():
+            position += 1
+        if position == segment.stop:
+            return position
+        scene = next(parts_of(scenes, position, position + 1))
+        starts = restorer.starts(range(scene.scene_start, scene.scene_stop))
+        return max([segment.start, *(start for start in starts if start <= position)])
+
+    def read(self, segment: Segment, stop: int) -> Iterator[np.ndarray]:
+        """Return the frames of a segment up to one; one that is damaged is a DataError."""
+        for index in range(segment.start, stop):
+            path = self._frame(segment, index)
+            try:
+                yield decode_image(read_regular(path), str(path), flag='unchanged')
+            except DataError as error:
+                raise DataError(f'{error} Remove the folder {path.parent}, and give the same command again.') from error
+
+    def read_state(self, segment: Segment) -> SavedState:
+        """Return the hidden state with which a segment goes on; see ``restore_journal.read_state``."""
+        return read_state(self._states(segment)[-1])
+
+    def drop(self, segment: Segment) -> None:
+        """Remove what is kept of a segment."""
+        remove_own(self._folder(segment))
+
+
+def restore_segments(
+    results: Results, segments: Sequence[Segment], *, engine: Engine, on_frame: Callable[[int], None]
+) -> None:
+    """Restore segments that are not finished yet; frames are decoded and encoded beside.
+
+    Args:
+        results: What writes frames.
+        segments: Those to restore: whole chains, in order.
+        engine: What restores.
+        on_frame: Called with the number of frames that were finished before, and 1 for each that is written.
+
+    Raises:
+        DataError: A frame cannot be read. InUseError: Another process works on one of the segments. OSError: A file
+        cannot be written.
+    """
+    plan, journal = results.plan, results.journal
+    todo = [segment for segment in segments if not journal.is_done(segment)]
+    restorer, kept = engine.restorer(plan.size), KeptFrames(journal)
+    begins = [kept.next_frame(segment, restorer, plan.scenes) for segment in todo]
+    on_frame(count_kept(plan, segments, restorer, journal))
+    for segment in set(segments).difference(todo):
+        kept.drop(segment)  # which a kill may have left
+    parts = [part for each, begin in zip(todo, begins, strict=True) for part in _parts(plan, begin, each.stop)]
+    images, writer = _images(results.source, plan, parts, restorer), _Writer(results, kept, on_frame)
+    last: Segment | None = None
+    lock = ExitStack()
+    with ExitStack() as locks, results, made_ahead(images, _READ_AHEAD) as frames, done_behind(_WAITING) as do:
+        for segment, begin in zip(todo, begins, strict=True):
+            if last is None or last.chain != segment.chain:
+                do(lock.close)  # when the last frames of the chain before are written
+                lock = locks.enter_context(ExitStack())
+                lock.enter_context(journal.lock(segment.chain))
+            for index, image in enumerate(kept.read(segment, begin), start=segment.start):
+                do(writer.write_again, segment, index, image)
+            if restorer.has_state and begin > segment.start:
+                restorer.load_state(kept.read_state(segment))
+            elif plan.goes_on(segment.number) and last != plan.segments[segment.number - 1]:
+                restorer.load_state(read_state(journal.state_after(segment.number - 1)))
+            own = _restore(engine, restorer, _parts(plan, begin, segment.stop), frames)
+            saved = time.monotonic()
+            for number, frame in enumerate(own, start=begin):
+                do(writer.write, segment, number, to_image(resize(frame, results.size), results.bits))
+                if restorer.has_state and number + 1 < segment.stop and time.monotonic() > saved + _STATE_SECONDS:
+                    do(writer.keep_state, segment, number + 1, restorer.save_state())
+                    saved = time.monotonic()
+            do(writer.end, segment, restorer.save_state() if plan.goes_on(segment.number + 1) else None)
+            last = segment
+
+
+def count_kept(plan: Plan, segments: Sequence[Segment], restorer: SceneRestorer, journal: RestoreJournal) -> int:
+    """Return how many frames of segments need not be restored again."""
+    kept = KeptFrames(journal)
+    ends = [each.stop if journal.is_done(each) else kept.next_frame(each, restorer, plan.scenes) for each in segments]
+    return sum(end - segment.start for segment, end in zip(segments, ends, strict=True))
+
+
+def _parts(plan: Plan, start: int, stop: int) -> list[ScenePart]:
+    return list(parts_of(plan.scenes, start, stop)) if start < stop else []
+
+
+def _images(
+    source: FrameSource, plan: Plan, parts: Sequence[ScenePart], restorer: SceneRestorer
+) -> Iterator[np.ndarray]:
+    """Read the frames that parts need, one part after the other; what follows on is read on."""
+    needs = [restorer.needed(part) for part in parts]
+    must_go_on = source.info is not None and not source.info.can_seek  # each reading would begin with the first frame
+    frames: Iterator[TimedImage] = iter(())
+    position: int | None = None  # number of the frame that follows
+    kept: dict[int, np.ndarray] = {}
+    for needed, following in zip(needs, [*needs[1:], range(0)], strict=True):
+        for index in needed:
+            if index not in kept:
+                if must_go_on and position is not None and position < index:
+                    deque(islice(frames, index - position), maxlen=0)
+                elif position != index:
+                    frames = source.read(plan.times[index])
+                frame, position = next(frames, None), index + 1
+                if frame is None or frame.pts != plan.times[index]:
+                    raise DataError(
+                        f'{source.path} has changed since its restoration began: frame {index} is another one.'
+                    )
+                kept[index] = frame.image
+            yield kept[index]
+            if index not in following:
+                del kept[index]
+
+
+def _restore(
+    engine: Engine, restorer: SceneRestorer, parts: Sequence[ScenePart], frames: Iterator[np.ndarray]
+) -> Iterator[Tensor]:
+    for part in parts:
+        own = islice(frames, len(restorer.needed(part)))
+        yield from engine.restore(restorer, own, part)
+        deque(own, maxlen=0)  # which the padding did not ask for
+
+
+class _Writer:
+    """Writes what comes out of the network, in a thread of its own.
+
+    An encoder cannot go on with a segment that it has begun. Where a segment takes long, its frames are kept beside.
+    """
+
+    def __init__(self, results: Results, kept: KeptFrames, on_frame: Callable[[int], None]) -> None:
+        self._results, self._kept, self._on_frame = results, kept, on_frame
+        self._begin_segment()
+
+    def _begin_segment(self) -> None:
+        self._began, self._num_new = time.monotonic(), 0
+        self._keeps = True  # False once a frame was not kept: those after it would be of no use
+
+    def write_again(self, segment: Segment, number: int, image: np.ndarray) -> None:
+        """Write a frame that was kept."""
+        self._results.write(segment, number, image)
+        self._began = time.monotonic()
+
+    def write(self, segment: Segment, number: int, image: np.ndarray) -> None:
+        self._num_new += 1
+        total = segment.stop - number + self._num_new - 1
+        seconds = (time.monotonic() - self._began) / self._num_new * total
+        self._keeps = self._keeps and seconds > _LONG_SECONDS
+        if self._keeps:
+            self._kept.write(segment, number, image)
+        self._results.write(segment, number, image)
+        self._on_frame(1)
+
+    def keep_state(self, segment: Segment, number: int, state: SavedState) -> None:
+        """Keep the hidden state with which a frame begins."""
+        if self._keeps:
+            self._kept.write_state(segment, number, state)
+
+    def end(self, segment: Segment, state: SavedState | None) -> None:
+        """Make a segment whole; the next one may need its state."""
+        journal = self._results.journal
+        self._results.end_segment()
+        if state is not None:
+            write_state(journal.state_after(segment.number), state)
+        journal.mark_done(segment)
+        self._kept.drop(segment)
+        if self._results.plan.goes_on(segment.number):
+            remove_own(journal.state_after(segment.number - 1))
+        self._begin_segment()
+
+
+def with_smaller_tiles(plan: Plan, journal: RestoreJournal, *, overlap: int | None) -> Plan | None:
+    """Save and return a plan whose tiles have half the area, or return None if they cannot be smaller.
+
+    The saved hidden states of a recurrent network belong to the old tiles. The recurrence therefore restarts at the
+    first unfinished segment, as it does after a cut.
+
+    Args:
+        plan: The current plan.
+        journal: The saved progress of the job.
+        overlap: The overlap that the user chose, or None.
+    """
+    if overlap is None:
+        overlap = plan.tile_overlap if plan.tile else _DEFAULT_OVERLAP
+    side = int(_SHRINK * (plan.tile or max(plan.size))) // ALIGNMENT * ALIGNMENT
+    if side < 2 * overlap + ALIGNMENT:
+        return None
+    scenes, segments, chain = set(plan.scenes), [], -1
+    for segment in plan.segments:
+        continues = plan.goes_on(segment.number)
+        if not journal.is_done(segment):
+            KeptFrames(journal).drop(segment)
+            if continues and journal.is_done(plan.segments[segment.number - 1]):
+                scenes.add(segment.start)
+                continues = False
+        chain += not continues
+        segments.append(segment._replace(chain=chain))
+    smaller = replace(plan, tile=side, tile_overlap=overlap, scenes=sorted(scenes), segments=segments)
+    journal.write_plan(smaller)
+    return smaller

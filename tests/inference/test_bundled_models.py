@@ -1,0 +1,183 @@
+"""The models that come with the package, by what their page says of them."""
+
+import functools
+import itertools
+import random
+from pathlib import Path
+
+import cv2
+import numpy as np
+import pytest
+import torch
+from basicsr.metrics import calculate_psnr
+from basicsr.utils.matlab_functions import imresize
+
+from dlvr_plugin.cli.main import main
+from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.data.demo_clips import Motion, load_photograph, render_clip
+from dlvr_plugin.data.realistic import RealisticDegradation
+from dlvr_plugin.inference.bundled_models import bundled_models, find_model
+from dlvr_plugin.inference.engine import Engine, to_image
+from dlvr_plugin.inference.loading import load_generator
+from dlvr_plugin.weights.lpips_network import load_lpips_network
+from tests.cli.test_restore_command import read_frames, write_frames
+from tests.helpers import REPOSITORY
+from tests.inference.test_engine import restored
+
+SHARED = REPOSITORY.parent / 'shared'
+VID4, ALEXNET = SHARED / 'data' / 'vid4' / 'GT', SHARED / 'weights' / 'alexnet_features.pth'
+
+
+needs_vid4 = pytest.mark.skipif(not VID4.is_dir(), reason='the clips of Vid4, ../shared/data/vid4, are not here')
+needs_lpips = pytest.mark.skipif(not ALEXNET.exists(), reason="LPIPS' weights, ../shared/weights, are not here")
+
+
+@functools.cache
+def engine_of(name):
+    return Engine(load_generator(find_model(name)))
+
+
+def restore(name, *images):
+    """Return the last frame of a scene."""
+    return to_image(restored(engine_of(name), images)[-1:]).astype(np.float32)
+
+
+def read(clip, index):
+    truth = cv2.imread(str(sorted((VID4 / clip).glob('*.png'))[index]))[..., ::-1]
+    return truth[: len(truth) // 4 * 4, : truth.shape[1] // 4 * 4].astype(np.float32)
+
+
+def upsample(low):
+    return np.clip(imresize(low / 255, 4) * 255, 0, 255).round()
+
+
+@pytest.fixture(scope='module')
+def lpips():
+    network = load_lpips_network('alex', weights=ALEXNET, random_weights=False).model.eval()
+
+    def distance(*images):
+        inputs = (torch.from_numpy(image.transpose(2, 0, 1)[None] / 127.5 - 1).float() for image in images)
+        with torch.inference_mode():
+            return network(*inputs).item()
+
+    return distance
+
+
+def test_names_and_sizes():
+    assert set(bundled_models()) == {'phone', 'photographs', 'phone_edsr', 'photographs_edsr'}
+    assert find_model() == bundled_models()['phone']
+    assert all(path.stat().st_size <= 2**20 for path in bundled_models().values())
+
+
+def test_models_by_name_and_by_file(tmp_path):
+    (tmp_path / 'small.safetensors').touch()
+    assert find_model('small', tmp_path) == tmp_path / 'small.safetensors'
+    for name in ('net_g.pth', '../small', 'a/b', '/etc/passwd'):  # paths are files of the user's own
+        assert find_model(name, tmp_path) == Path(name)
+    with pytest.raises(InvalidValueError, match=r'neither a file.*package: small. Did you mean small\?'):
+        find_model('smal', tmp_path)
+
+
+@pytest.mark.parametrize('name', bundled_models())
+def test_flat_colours_stay_flat(name):
+    """Neither a grid nor another colour, in the corners of the colour cube as within it."""
+    for colour in itertools.product((0, 63.75, 127.5, 191.25, 255), repeat=3):
+        image = np.broadcast_to(np.array(colour) * 257, (24, 24, 3)).astype(np.uint16)
+        found = restore(name, image)[32:-32, 32:-32]
+        assert np.ptp(found, axis=(0, 1)).max() <= 2, colour
+        assert np.abs(found.mean((0, 1)) - colour).max() <= 1, colour
+
+
+@needs_vid4
+@needs_lpips
+def test_the_one_for_clean_frames_beats_bicubic_upsampling(lpips):
+    gains, ratios = [], []
+    for clip in ('calendar', 'city'):
+        truths = [read(clip, index) for index in range(11, 16)]
+        lows = [np.clip(imresize(truth / 255, 0.25) * 255, 0, 255).round().astype(np.uint8) for truth in truths]
+        truth, bicubic, found = truths[-1], upsample(lows[-1]), restore('photographs', *lows)
+        gains.append(calculate_psnr(found, truth, crop_border=8) - calculate_psnr(bicubic, truth, crop_border=8))
+        ratios.append(lpips(found, truth) / lpips(bicubic, truth))
+    assert np.mean(gains) >= 0.5
+    assert np.mean(ratios) <= 0.7
+
+
+@needs_vid4
+@needs_lpips
+def test_the_one_for_phones_beats_the_others_on_compressed_clips(lpips):
+    degradation = RealisticDegradation.from_options({'preset': 'phone'}, scale=4)
+    distances = {'bicubic': [], 'photographs': [], 'phone_edsr': [], 'phone': []}
+    for seed, clip in enumerate(('calendar', 'city')):
+        truths = np.stack([read(clip, index)[144:432, 176:528] for index in range(10, 17)])  # the middle of frames
+        frames = torch.from_numpy(truths.transpose(0, 3, 1, 2).copy()) / 255
+        lows = [*map(to_image, degradation.draw(random.Random(seed), num_frames=7)(frames)[:6].split(1))]
+        distances['bicubic'].append(lpips(upsample(lows[5]), truths[5]))
+        for name in ('photographs', 'phone_edsr', 'phone'):
+            distances[name].append(lpips(restore(name, *lows), truths[5]))
+    means = {name: np.mean(each) for name, each in distances.items()}
+    assert means['phone'] <= 0.75 * means['bicubic']
+    assert means['phone'] <= 0.98 * means['photographs']
+    assert means['phone'] <= 0.95 * means['phone_edsr']
+
+
+def film(photograph, count, pan=(1.3, 0.6)):
+    frames = render_clip(load_photograph(photograph), Motion(pan=pan), num_frames=count, size=(128, 160))
+    return [cv2.resize(frame, (40, 32), interpolation=cv2.INTER_AREA) for frame in frames]
+
+
+@pytest.mark.parametrize('name', ['phone', 'photographs'])
+def test_no_ghost_after_a_cut(tmp_path, name):
+    """A cut that is found leaves nothing of the scene before; one that is missed next to nothing."""
+    before, after = film('motorcycle', 6), film('rocket', 2)
+    words = ['restore', write_frames(tmp_path / 'in', before + after), '--model', name, '-o']
+    assert main([*words, str(tmp_path / 'found')]) == 0
+    np.testing.assert_array_equal(read_frames(tmp_path / 'found')[6], restore(name, after[0]))
+    assert main([*words, str(tmp_path / 'missed'), '--scene-threshold', '0']) == 0
+    missed, alone = read_frames(tmp_path / 'missed'), restore(name, *after)
+    assert np.abs(missed[7] - alone).mean() < 0.05 * np.abs(missed[5] - alone).mean()
+
+
+@pytest.mark.parametrize('name', ['phone', 'photographs'])
+def test_a_caption_that_goes_leaves_nothing_on_a_flat_colour(name):
+    flat = np.full((32, 64, 3), (60, 160, 140), np.uint8)
+    captioned = cv2.putText(flat.copy(), 'End', (4, 24), cv2.FONT_HERSHEY_SIMPLEX, 0.9, (255, 255, 255), 2)
+    assert np.abs(restore(name, captioned, captioned, flat, flat) - flat[0, 0]).max() <= 1
+
+
+@pytest.mark.parametrize('name', ['phone', 'photographs'])
+def test_a_long_still_scene_does_not_drift(name):
+    """The networks have learned on a few frames; what they add in each must not pile up."""
+    frames = restored(engine_of(name), film('motorcycle', 1) * 200).clamp(0, 1)
+    assert (frames[-1] - frames[50]).abs().mean() < 1 / 255
+
+
+def test_a_moving_disc_of_a_strong_colour_has_less_of_a_halo_than_in_single_frames():
+    ground = np.full((512, 768, 3), (40, 150, 160), np.uint8)
+    drawn = [cv2.circle(ground.copy(), (200 + 22 * time, 256), 120, (230, 40, 30), -1) for time in range(10)]
+    lows = [cv2.resize(frame, (48, 32), interpolation=cv2.INTER_AREA) for frame in drawn]
+    truth = cv2.resize(drawn[-1], (192, 128), interpolation=cv2.INTER_AREA)
+    ours, single = (calculate_psnr(restore(name, *lows), truth, crop_border=0) for name in ('phone', 'phone_edsr'))
+    assert ours > single
+
+
+def test_noise_flickers_less_than_in_single_frames():
+    noise = np.random.default_rng(0).normal(0, 3, (12, 32, 40, 1))
+    images = [*(film('motorcycle', 1)[0] + noise).clip(0, 255).astype(np.uint8)]
+    ours, single = (
+        restored(engine_of(name), images)[6:].diff(dim=0).square().mean() for name in ('phone', 'phone_edsr')
+    )
+    assert ours < 0.5 * single
+
+
+@pytest.mark.parametrize('name', ['phone', 'photographs'])
+def test_what_the_earlier_network_began_it_finishes(tmp_path, name):
+    """Of three clips it has finished one and begun one; the third is left to today's."""
+    images = film('motorcycle', 4)
+    done, begun, _ = (write_frames(tmp_path / 'in' / clip, images[index:]) for index, clip in enumerate('abc'))
+    earlier = ['--segment', '1', '--model', f'{name}_edsr', '-o']
+    assert main(['restore', done, *earlier, str(tmp_path / 'out/a')]) == 0
+    assert main(['restore', begun, *earlier, str(tmp_path / 'out/b'), '--share', '1/2']) == 0
+    assert not (tmp_path / 'out/b').exists()
+    assert main(['restore', str(tmp_path / 'in'), '--segment', '1', '--model', name, '-o', str(tmp_path / 'out')]) == 0
+    for clip, model in zip('abc', (f'{name}_edsr', f'{name}_edsr', name), strict=True):
+        np.testing.assert_array_equal(read_frames(tmp_path / 'out' / clip)[-1], restore(model, *images[2:]))

@@ -1,0 +1,71 @@
+"""Windows restored by features that are kept are those that the network restores."""
+
+from types import SimpleNamespace
+
+import pytest
+import torch
+
+from dlvr_plugin.archs import spec_of
+from dlvr_plugin.inference.feature_cache import WindowCache, cached_windows
+from tests.archs.test_edvr_parts import NETWORKS, SMALL, host_forward
+from tests.archs.test_edvr_parts import build as build_edvr
+
+
+def build(**changes):
+    arguments = {**SMALL, **changes}
+    return build_edvr(**arguments).eval(), spec_of({'type': 'EDVR', **arguments})
+
+
+def windows(clip, num_frame):
+    """Every window of a clip (T, C, h, w), its ends filled with their frames once more."""
+    reach = num_frame // 2
+    for t in range(len(clip)):
+        yield clip[[min(max(i, 0), len(clip) - 1) for i in range(t - reach, t + reach + 1)]][None]
+
+
+@torch.no_grad()
+@pytest.mark.parametrize('name', [name for name in NETWORKS if name != 'EDVR-M'])
+def test_equals_the_network(name):
+    net, spec = build(**NETWORKS[name])
+    cache, seen = WindowCache(net, spec.parts, net.forward), []
+    clip = torch.rand(7, 3, 32, 48)
+    expected = [host_forward(net, window) for window in windows(clip, spec.num_frame)]
+    net.feature_extraction.register_forward_hook(lambda module, inputs, output: seen.append(len(inputs[0])))
+    for window, restored in zip(windows(clip, spec.num_frame), expected, strict=True):
+        torch.testing.assert_close(cache(window), restored, rtol=0, atol=1e-5)
+    assert sum(seen) == 7  # each frame goes through the first part once
+
+
+@torch.no_grad()
+def test_windows_of_other_clips_and_sizes_in_between():
+    net, spec = build()
+    cache = WindowCache(net, spec.parts, net.forward)
+    clips = [list(windows(torch.rand(4, 3, *size), 5)) for size in ((16, 16), (16, 16), (20, 12))]
+    for window in (each for together in zip(*clips, strict=True) for each in together):
+        torch.testing.assert_close(cache(window), host_forward(net, window), rtol=0, atol=1e-5)
+
+
+def test_batches_and_training_go_through_the_network_itself():
+    net, spec = build()
+    cache = WindowCache(net, spec.parts, net.forward)
+    batch = torch.rand(2, 5, 3, 16, 16)
+    with torch.no_grad():
+        assert torch.equal(cache(batch), net(batch))
+    cache(batch[:1]).sum().backward()
+    assert net.conv_first.weight.grad is not None
+
+
+@torch.no_grad()
+def test_a_model_has_it_for_a_while():
+    net, spec = build()
+    averaged, _ = build()
+    averaged.forward = lambda window: window  # as wrapped by somebody
+    wrapped = averaged.forward
+    model = SimpleNamespace(net_g=net, net_g_ema=averaged, get_bare_model=lambda net: net)
+    with cached_windows(model, spec):
+        assert isinstance(net.forward, WindowCache)
+        assert isinstance(averaged.forward, WindowCache)
+    assert 'forward' not in vars(net)
+    assert averaged.forward is wrapped
+    with cached_windows(model, None):
+        assert 'forward' not in vars(net)

@@ -1,0 +1,136 @@
+"""A checkpoint alone makes a generator, as it was trained; what it does not say is asked for."""
+
+import pytest
+import torch
+from basicsr.archs import build_network
+from basicsr.models import build_model
+
+from dlvr_plugin.cli.main import main
+from dlvr_plugin.core.errors import CheckpointError
+from dlvr_plugin.inference.loading import load_generator
+from dlvr_plugin.weights.checkpoint import DESCRIPTION, describe_network, read_checkpoint, write_checkpoint
+from tests.archs.test_spec import EDVR
+from tests.models.conftest import model_options
+
+COMPACT = {'type': 'SRVGGNetCompact', 'num_feat': 4, 'num_conv': 1, 'upscale': 2}
+
+
+def write(path, network, keys=('params',), **changes):
+    nets = {key: build_network(network) for key in keys}
+    description = describe_network({'name': 'run', 'scale': 2, 'network_g': network}, 'net_g')
+    content = {key: net.state_dict() for key, net in nets.items()}
+    write_checkpoint(path, {**content, 'description': description, **changes})
+    return nets
+
+
+def assert_equal(one, other):
+    assert one.keys() == other.keys()
+    assert all(torch.equal(one[name], other[name]) for name in one)
+
+
+def test_a_described_checkpoint_needs_nothing_else(tmp_path):
+    path = tmp_path / 'net_g_1.pth'
+    nets = write(path, EDVR)
+    net, spec, description = load_generator(path)
+    assert_equal(net.state_dict(), nets['params'].state_dict())
+    assert not net.training
+    assert (spec.takes, spec.num_frame, spec.scale) == ('window', 3, 4)
+    assert (description['run'], description['scale'], description['network']) == ('run', 2, EDVR)
+
+
+def test_averaged_weights_first_and_exports(tmp_path):
+    path = tmp_path / 'net_g_1.pth'
+    nets = write(path, COMPACT, ('params', 'params_ema'))
+    assert_equal(load_generator(path).net.state_dict(), nets['params_ema'].state_dict())
+    assert main(['export', str(path)]) == 0
+    exported = load_generator(path.with_suffix('.safetensors'))
+    assert_equal(exported.net.state_dict(), nets['params_ema'].state_dict())
+    assert exported.spec.scale == 2
+
+
+def test_checkpoints_that_do_not_say_what_they_hold(tmp_path):
+    path = tmp_path / 'old.pth'
+    net = build_network(EDVR)
+    torch.save({'params': net.state_dict()}, path)
+    with pytest.raises(CheckpointError, match='old.pth does not say which network it holds.*option file'):
+        load_generator(path)
+    for content in ({'params': net.state_dict()}, net.state_dict()):  # with a key, and as most people share them
+        torch.save(content, path)
+        loaded = load_generator(path, network=EDVR)
+        assert_equal(loaded.net.state_dict(), net.state_dict())
+        assert loaded.description == {'network': EDVR}
+
+
+@pytest.mark.parametrize(
+    'network',
+    [
+        {'type': 'SRVGGNetCompact', 'num_feat': 6, 'num_conv': 3, 'upscale': 2, 'act_type': 'prelu'},
+        {'type': 'SRVGGNetCompact', 'num_feat': 4, 'num_conv': 2, 'upscale': 4, 'act_type': 'relu'},
+        *({'type': 'RRDBNet', 'scale': scale, 'num_feat': 6, 'num_block': 2, 'num_grow_ch': 4} for scale in (1, 2, 4)),
+    ],
+)
+def test_published_weights_of_real_esrgan_say_what_they_are(tmp_path, network):
+    net = build_network({**network, 'num_in_ch': 3, 'num_out_ch': 3})
+    torch.save({'params_ema': net.state_dict()}, tmp_path / 'x.pth')
+    loaded = load_generator(tmp_path / 'x.pth')
+    assert_equal(loaded.net.state_dict(), net.state_dict())
+    assert loaded.description['network'].items() >= network.items()
+
+
+@pytest.mark.parametrize(
+    ('name', 'weight', 'message'),
+    [
+        ('x.onnx', 'a', 'x.onnx is an ONNX file.* give the .pth or .safetensors'),
+        ('x.pth', 'layers.0.weight', r'does not say which .*: layers.0.weight .*--opt FILE.yml'),
+    ],
+)
+def test_weights_of_other_kinds_are_named(tmp_path, name, weight, message):
+    torch.save({weight: torch.zeros(4, 3, 3, 3)}, tmp_path / name)
+    with pytest.raises(CheckpointError, match=f'(?s){message}'):
+        load_generator(tmp_path / name)
+
+
+def test_files_that_parts_were_loaded_from_are_not_needed(tmp_path):
+    network = {'type': 'BasicVSR', 'num_feat': 4, 'num_block': 1}
+    path = tmp_path / 'net_g_1.pth'
+    nets = {'params': build_network(network).state_dict()}
+    description = {'network': {**network, 'spynet_path': 'gone/spynet.pth'}}
+    write_checkpoint(path, {**nets, 'description': description})
+    assert_equal(load_generator(path).net.state_dict(), nets['params'])
+
+
+@pytest.mark.parametrize(
+    ('description', 'message'),
+    [
+        ({'network': {'type': 'EDVRR'}}, 'x.pth holds a network of type EDVRR, .* Did you mean EDVR.* Import'),
+        ({'network': {**COMPACT, 'num_feats': 3}}, "of type SRVGGNetCompact with other arguments .*'num_feats'"),
+        ({'network': {**COMPACT, 'num_feat': 6}}, 'x.pth holds another network than SRVGGNetCompact'),
+        ({'network': {'type': 'LossNetT'}}, r'holds the loss network T \(LossNetT\), which restores nothing'),
+        ({'network': 'EDVR'}, 'x.pth holds a description of another form'),
+    ],
+)
+def test_checkpoints_that_hold_something_else(tmp_path, description, message):
+    write(tmp_path / 'x.pth', COMPACT, description=description)
+    with pytest.raises(CheckpointError, match=message):
+        load_generator(tmp_path / 'x.pth')
+
+
+def test_exports_of_either_network_are_loaded_by_option_files(tmp_path):
+    opt = model_options()
+    opt['path'] = {'models': str(tmp_path), 'training_states': str(tmp_path)}
+    trained = build_model(opt)
+    trained.save(0, 1)
+    for name in ('net_g_1', 'net_t_1'):
+        assert (
+            read_checkpoint(tmp_path / f'{name}.pth')[DESCRIPTION]['network'] == opt[name[:5].replace('net', 'network')]
+        )
+        assert main(['export', str(tmp_path / f'{name}.pth')]) == 0
+        exported = read_checkpoint(tmp_path / f'{name}.safetensors')[DESCRIPTION]
+        assert exported == read_checkpoint(tmp_path / f'{name}.pth')[DESCRIPTION]
+    torch.manual_seed(7)
+    paths = {f'pretrain_network_{name}': str(tmp_path / f'net_{name}_1.safetensors') for name in ('g', 't')}
+    for keys in ({}, {'param_key_g': None, 'param_key_t': None}):
+        opt['path'] = {**paths, **keys}
+        other = build_model(opt)
+        assert_equal(other.net_g.state_dict(), trained.net_g.state_dict())
+        assert_equal(other.net_t.state_dict(), trained.net_t.state_dict())

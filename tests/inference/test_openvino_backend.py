@@ -1,0 +1,98 @@
+"""OpenVINO restores what PyTorch does."""
+
+import subprocess
+import sys
+
+import pytest
+import torch
+
+from dlvr_plugin.core.errors import UserError
+from dlvr_plugin.inference import openvino_backend
+from dlvr_plugin.inference.engine import Engine, EngineOptions, to_tensor
+from dlvr_plugin.inference.onnx_export import OnnxStep
+from dlvr_plugin.inference.strategies import ScenePart
+from tests.helpers import REPOSITORY
+from tests.restoration.videos import moving_images, tiny_generator
+
+pytest.importorskip('openvino')
+
+
+def test_single_frames_of_any_size():
+    generator = tiny_generator('SRVGGNetCompact')
+    found = openvino_backend.make(generator)
+    for size in ((16, 24), (31, 17)):
+        frame = torch.rand(1, 3, *size)
+        with torch.no_grad():
+            torch.testing.assert_close(found.restore(frame), generator.net(frame), rtol=0, atol=1e-5)
+
+
+@torch.no_grad()
+@pytest.mark.parametrize('name', ['FRNet', 'RRN', 'SteadyNet'])
+def test_a_recurrent_network_keeps_its_state(name):
+    """Also after frames that are dark or black, whose state may look like that of a beginning."""
+    generator = tiny_generator(name)
+    found, step = openvino_backend.make(generator), getattr(generator.net, generator.spec.step)
+    state = expected_state = None
+    for image, light in zip(moving_images(4), (1, 0.9, 0, 1), strict=True):
+        frame = light * to_tensor(image)
+        restored, state = found.step(frame, state)
+        expected, expected_state = step(frame, expected_state)
+        torch.testing.assert_close(restored, expected, rtol=0, atol=1e-4)
+    for one, other in zip(state, expected_state, strict=True):
+        torch.testing.assert_close(one, other, rtol=0, atol=1e-4)
+
+
+def test_what_gives_other_frames_is_refused(monkeypatch):
+    real = OnnxStep.forward
+    openvino_backend.make(tiny_generator('SRVGGNetCompact'))
+    calls = []
+
+    def forward(self, *inputs):  # other weights in the graph than in the network
+        calls.append(1)
+        return real(self, *inputs) + (0.1 if len(calls) == 1 else 0)
+
+    monkeypatch.setattr(OnnxStep, 'forward', forward)
+    with pytest.raises(UserError, match='SRVGGNetCompact gives other frames by OpenVINO'):
+        openvino_backend.make(tiny_generator('SRVGGNetCompact'))
+
+
+@pytest.mark.parametrize('name', ['SRVGGNetCompact', 'FRNet'])
+def test_videos_are_restored_alike(name):
+    images, part = moving_images(5), ScenePart(0, 5, 0, 5)
+    expected, found = (
+        [*engine.restore(engine.restorer((32, 48)), images, part)]
+        for runtime in ('torch', 'openvino')
+        for engine in [Engine(tiny_generator(name), EngineOptions(runtime=runtime))]
+    )
+    torch.testing.assert_close(torch.cat(found), torch.cat(expected), rtol=0, atol=1e-4)
+
+
+def test_what_it_cannot_run_is_left_to_pytorch_unless_it_is_asked_for():
+    EngineOptions(runtime='auto')
+    Engine(tiny_generator('EDVR'), EngineOptions(runtime='auto'))
+    with pytest.raises(UserError, match='For EDVR on cpu take PyTorch'):
+        Engine(tiny_generator('EDVR'), EngineOptions(runtime='openvino'))
+
+
+def test_what_it_would_slow_down_is_left_to_pytorch(monkeypatch):
+    made = []
+    monkeypatch.setattr(openvino_backend, 'make', lambda generator: made.append(generator.spec.arch))
+    for name, runtime in (('SteadyNet', 'auto'), ('RRN', 'auto'), ('SteadyNet', 'openvino')):
+        Engine(tiny_generator(name), EngineOptions(runtime=runtime))
+    assert made == ['RRN', 'SteadyNet']
+
+
+def test_a_signal_after_another_thread_has_freed_it_is_survived():
+    code = """
+import signal, subprocess, threading
+from dlvr_plugin.inference import openvino_backend
+from tests.helpers import REPOSITORY
+from tests.restoration.videos import tiny_generator
+signal.signal(signal.SIGCHLD, lambda *_: None)
+kept = [openvino_network.make(tiny_generator('SRVGGNetCompact'))]
+thread = threading.Thread(target=kept.clear)
+thread.start()
+thread.join()
+subprocess.run(['true'], check=True)
+"""
+    assert subprocess.run([sys.executable, '-c', code], cwd=REPOSITORY, check=False).returncode == 0
