@@ -61,7 +61,7 @@ setup(
     packages=find_packages(include=['dlvr_plugin', 'dlvr_plugin.*']),
     package_data={
         'dlvr_plugin.losses': ['*.safetensors'],
-        'dlvr_plugin.training': ['templates/*'],
+        'dlvr_plugin.training.scaffold': ['templates/*'],
         'dlvr_plugin.report': ['page/*'],
         'dlvr_plugin.inference': ['bundled/*.safetensors', 'templates/*'],
         'dlvr_plugin.survey': ['page/*', 'texts/*'],

@@ -38,7 +38,7 @@ def test_value_set_by_the_user_is_preserved(monkeypatch):
 
 
 def test_vapoursynth_script_opts_out_before_the_import():
-    script = (REPOSITORY / 'dlvr_plugin/restoration/templates/restore.vpy').read_text()
+    script = (REPOSITORY / 'dlvr_plugin/inference/templates/restore.vpy').read_text()
     assert script.index("setdefault('ORT_DISABLE_TELEMETRY', '1')") < script.index('import onnxruntime')
 
 

@@ -28,7 +28,7 @@ from dlvr_plugin.options.arguments import check_launcher
 from dlvr_plugin.options.output_paths import resolve_output_paths
 from dlvr_plugin.training import step_features
 from dlvr_plugin.training.loaders import without_racing_thread
-from dlvr_plugin.training.wandb_logger import init_wandb_logger
+from dlvr_plugin.training.progress import init_wandb_logger
 from dlvr_plugin.weights.training_state import remove_old_states
 
 _STOCK_TRAINING_LOOP = 'daf6515cece632b4'  # train_pipeline in BasicSR 1.4.2 and master

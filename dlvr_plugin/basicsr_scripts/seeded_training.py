@@ -7,7 +7,7 @@ from typing import Any
 
 from torch.utils.data import Sampler
 
-from dlvr_plugin.training.data_order import DataOrder, Place, ResumableSampler, SeededDataset, random_numbers_of
+from dlvr_plugin.training.loaders import DataOrder, Place, ResumableSampler, SeededDataset, random_numbers_of
 from dlvr_plugin.training.processes import gather
 
 

@@ -10,8 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, get_args, get_type_hints
 
-from dlvr_plugin.cli.log import LOG
-from dlvr_plugin.cli.shared_arguments import add_jobs, check_least, options_of
+from dlvr_plugin.cli.arguments import LOG, add_jobs, check_least, options_of
 from dlvr_plugin.core.choices import Match, MissingPolicy, WeightedNetwork
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.files import append_line
@@ -119,7 +118,7 @@ def _add_protocol(group: Any) -> None:
 
 def run(args: argparse.Namespace) -> None:
     """Measure, print the table, and write the files."""
-    from dlvr_plugin.cli.named_folders import parse_results
+    from dlvr_plugin.cli.resolve import parse_results
     from dlvr_plugin.clips.clip_reader import ClipReader
     from dlvr_plugin.core.folder_lock import FolderLock, lock_inside
     from dlvr_plugin.evaluation.evaluation_run import EvaluationRun

@@ -7,7 +7,7 @@ from importlib.resources import files
 from pathlib import Path
 
 from dlvr_plugin import host
-from dlvr_plugin.cli.named_network import find_network, load_named_classes
+from dlvr_plugin.cli.resolve import find_network, load_named_classes
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.files import make_folder, write_atomic
 from dlvr_plugin.core.outputs import check_output

@@ -5,8 +5,7 @@ import re
 from pathlib import Path
 from typing import Any
 
-from dlvr_plugin.cli.log import LOG
-from dlvr_plugin.cli.shared_arguments import add_smooth, check_least
+from dlvr_plugin.cli.arguments import LOG, add_smooth, check_least
 from dlvr_plugin.options.arguments import input_path, input_text
 
 

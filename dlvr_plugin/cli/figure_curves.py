@@ -7,8 +7,7 @@ from pathlib import Path
 
 from matplotlib.figure import Figure
 
-from dlvr_plugin.cli.log import LOG
-from dlvr_plugin.cli.shared_arguments import check_smooth
+from dlvr_plugin.cli.arguments import LOG, check_smooth
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.evaluation.evaluation_file import Evaluation, read_evaluation
 from dlvr_plugin.report.curve_figures import draw_curves, draw_tradeoff

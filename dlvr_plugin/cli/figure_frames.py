@@ -8,8 +8,8 @@ from pathlib import Path
 import numpy as np
 from matplotlib.figure import Figure
 
-from dlvr_plugin.cli.log import LOG
-from dlvr_plugin.cli.named_folders import parse_results
+from dlvr_plugin.cli.arguments import LOG
+from dlvr_plugin.cli.resolve import parse_results
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.evaluation.evaluation_file import (

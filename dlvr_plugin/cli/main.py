@@ -74,7 +74,7 @@ def parse(argv: Sequence[str] | None = None) -> argparse.Namespace:
     _add_commands(commands, 'restore evaluate report figure')
     for group, (what, names) in _GROUPS.items():
         in_group = commands.add_parser(group, help=what).add_subparsers(metavar='COMMAND')
-        _add_commands(in_group, names, f'{group}_')
+        _add_commands(in_group, names, f'{group}.')
     _add_commands(commands, 'convert blend export register')
     words = sys.argv[1:] if argv is None else list(argv)
     args = parser.parse_command(words)
@@ -83,7 +83,7 @@ def parse(argv: Sequence[str] | None = None) -> argparse.Namespace:
 
 
 def _add_commands(commands: Any, names: str, group: str = '') -> None:
-    """Add commands, each of which is a module: ``dlvr data check`` is ``data_check``."""
+    """Add commands, each of which is a module: ``dlvr data check`` is ``data.check``."""
     for name in names.split():
         module = f'dlvr_plugin.cli.{group}{name}'
         importlib.import_module(module).add_parser(commands)

@@ -4,8 +4,7 @@ import argparse
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, get_args
 
-from dlvr_plugin.cli.log import LOG
-from dlvr_plugin.cli.shared_arguments import options_of
+from dlvr_plugin.cli.arguments import LOG, options_of
 from dlvr_plugin.core.choices import ImageFormat
 from dlvr_plugin.options.arguments import input_path
 

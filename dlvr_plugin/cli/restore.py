@@ -7,8 +7,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
+from dlvr_plugin.cli.arguments import LOG
 from dlvr_plugin.cli.command_parser import RecordValues
-from dlvr_plugin.cli.log import LOG
 from dlvr_plugin.core.choices import KINDS
 from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.user_modules import add_import_flag
@@ -188,7 +188,7 @@ def run(args: argparse.Namespace) -> int:
 def _restore(args: argparse.Namespace, folder: Path) -> int:
     from dlvr_plugin._compat.old_jobs import load_earlier, model_for
     from dlvr_plugin.cli.blend import blend
-    from dlvr_plugin.cli.named_network import find_network, load_named_classes
+    from dlvr_plugin.cli.resolve import find_network, load_named_classes
     from dlvr_plugin.cli.restore_flags import check_arguments, check_effects
     from dlvr_plugin.cli.restore_jobs import (
         explaining_failures,

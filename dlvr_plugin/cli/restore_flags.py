@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from fractions import Fraction
 
 from dlvr_plugin.archs import NetworkSpec
-from dlvr_plugin.cli.shared_arguments import reject_unused
+from dlvr_plugin.cli.arguments import reject_unused
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.restoration.pipeline import VideoRestoration
 

@@ -11,7 +11,7 @@ from functools import partial
 
 import torch
 
-from dlvr_plugin.cli.shared_arguments import check_least
+from dlvr_plugin.cli.arguments import check_least
 from dlvr_plugin.core.choices import KINDS, Kind
 from dlvr_plugin.core.errors import DataError, InvalidValueError, NonFiniteOutputError
 from dlvr_plugin.core.system import is_out_of_memory

@@ -10,8 +10,8 @@ from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.workers import load_items
 from dlvr_plugin.data.framework_sets import build_checked_dataset
+from dlvr_plugin.data.preparation.integrity import Finding
 from dlvr_plugin.data.sample_errors import name_sample, read_sample
-from dlvr_plugin.data.store_integrity import Finding
 
 IMAGE_DATASETS = ('PairedImageDataset', 'RealESRGANPairedDataset', 'SingleImageDataset')
 

@@ -23,7 +23,7 @@ from dlvr_plugin.options.yaml_reader import Document
 from dlvr_plugin.sweep.cases import Plan, PlannedRun
 from dlvr_plugin.sweep.option_changes import ChangedOptions
 from dlvr_plugin.sweep.sweep_folder import Measure
-from dlvr_plugin.training.trial import try_run
+from dlvr_plugin.training.dry_run import try_run
 
 _NETWORK = re.compile(r'models/net_([a-z]+)_(latest|[0-9]+)\.pth')
 

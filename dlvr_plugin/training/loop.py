@@ -21,20 +21,21 @@ from dlvr_plugin.evaluation.validation import try_validation, validate
 from dlvr_plugin.evaluation.validation_metrics import load_metrics
 from dlvr_plugin.options.error_context import naming_sections
 from dlvr_plugin.options.run_options import RunOptions
-from dlvr_plugin.training.data_order import random_numbers_of
 from dlvr_plugin.training.determinism import OperatorWatch, chosen_algorithms
-from dlvr_plugin.training.divergence import BalanceMonitor
 from dlvr_plugin.training.first_step import take_first_step
-from dlvr_plugin.training.loaders import build_train_loader, build_val_loaders, describe_loader_error, prefetch
-from dlvr_plugin.training.option_copies import keep_option_file
+from dlvr_plugin.training.loaders import (
+    build_train_loader,
+    build_val_loaders,
+    describe_loader_error,
+    prefetch,
+    random_numbers_of,
+)
 from dlvr_plugin.training.precision import Precision
 from dlvr_plugin.training.processes import any_process, check_same_start, gather
-from dlvr_plugin.training.progress import Progress
+from dlvr_plugin.training.progress import Progress, init_wandb_logger
 from dlvr_plugin.training.protocols import GivenOptions, HasPhases, networks_of
-from dlvr_plugin.training.resumed_random_state import check_random_state, compare_divisions
-from dlvr_plugin.training.resumed_state import with_new_options
-from dlvr_plugin.training.updates import GuardedUpdates
-from dlvr_plugin.training.wandb_logger import init_wandb_logger
+from dlvr_plugin.training.resume import check_random_state, compare_divisions, keep_option_file, with_new_options
+from dlvr_plugin.training.updates import BalanceMonitor, GuardedUpdates
 from dlvr_plugin.weights.training_state import add_validation, load_resume_state, remove_old_states, remove_state
 
 

@@ -1,4 +1,4 @@
-"""What a run says while it goes on, and at its end: on the screen, in the log, and to TensorBoard."""
+"""Reports the progress of a run to the terminal, the log, TensorBoard and Weights & Biases."""
 
 import datetime
 import shlex
@@ -11,9 +11,11 @@ from typing import Any
 import torch
 from basicsr.models.base_model import BaseModel
 from basicsr.utils import get_root_logger
+from basicsr.utils.dist_util import master_only
 from tqdm import tqdm
 from tqdm.contrib.logging import logging_redirect_tqdm
 
+from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.system import peak_memory
 
 _FIRST_SECONDS = 20.0  # after which the time left is told, whenever the first line of the log comes
@@ -151,3 +153,32 @@ def format_value(name: str, value: float) -> str:
     '4.273e-07'
     """
     return f'{value:.2f}' if '_acc_' in name else f'{value:#.4g}'.rstrip('.')
+
+
+@master_only
+def init_wandb_logger(opt: dict[str, Any]) -> None:
+    """Start a run as the host's function of this name does, which current versions of wandb break.
+
+    Args:
+        opt: Options with ``logger.wandb.project``, and ``logger.wandb.resume_id`` to go on with a run.
+
+    Raises:
+        InvalidValueError: wandb refuses, because nobody is logged in, for example.
+    """
+    import wandb
+
+    options = opt['logger']['wandb']
+    try:
+        run = wandb.init(
+            id=options.get('resume_id'),
+            resume='allow' if options.get('resume_id') else None,
+            name=opt['name'],
+            config=opt,
+            project=options['project'],
+            sync_tensorboard=True,
+        )
+    except wandb.Error as error:
+        raise InvalidValueError(
+            f'logger.wandb: {error} Log in by "wandb login", set WANDB_MODE=offline, or set logger.wandb.project to ~.'
+        ) from error
+    get_root_logger().info(f'Use wandb logger with id={run.id}; project={options["project"]}.')

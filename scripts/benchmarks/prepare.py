@@ -23,7 +23,7 @@ def make_frames(folder: Path, source: Path, num_frames: int) -> None:
 
     import dlvr_plugin  # noqa: F401
     from dlvr_plugin.clips.clip_store import ClipStore
-    from dlvr_plugin.data.prepare import write_clip
+    from dlvr_plugin.data.preparation.build import write_clip
 
     store = ClipStore(source)
     for number, clip in enumerate(list(store.clips.values())[: num_frames // 100]):

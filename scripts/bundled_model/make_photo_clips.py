@@ -15,7 +15,7 @@ from tqdm import tqdm
 
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.files import atomic_folder
-from dlvr_plugin.data.prepare import write_clip
+from dlvr_plugin.data.preparation.build import write_clip
 
 SIZE = (192, 256)  # height, width of a frame
 SCENES = {'near': draw_near, 'far': draw_far, 'plain': draw_plain}

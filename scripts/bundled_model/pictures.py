@@ -10,7 +10,7 @@ import matplotlib as mpl
 import numpy as np
 from PIL import Image, ImageDraw, ImageFont
 
-from dlvr_plugin.data.demo_clips import load_photograph
+from dlvr_plugin.data.preparation.demo_clips import load_photograph
 
 # In the public domain, CC0, or with no known restrictions, as the docstrings of skimage.data say. Those with people
 # count twice.

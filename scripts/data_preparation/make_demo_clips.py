@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 
 from dlvr_plugin.core.command import exit_code_of
-from dlvr_plugin.data.prepare import make_demo_clips
+from dlvr_plugin.data.preparation.build import make_demo_clips
 
 if __name__ == '__main__':
     parser = argparse.ArgumentParser(description=__doc__)

@@ -9,7 +9,7 @@ from torch.utils.tensorboard import SummaryWriter
 
 from dlvr_plugin.cli import figure, figure_frames
 from dlvr_plugin.cli.main import parse
-from dlvr_plugin.cli.named_folders import parse_results
+from dlvr_plugin.cli.resolve import parse_results
 from tests.conftest import make_clip
 
 METRICS = {

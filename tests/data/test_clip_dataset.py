@@ -8,8 +8,8 @@ from torch.utils.data import DataLoader
 
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data import ClipDataset, Degradation
-from dlvr_plugin.data.prepare import make_meta_info, prepare_store
-from dlvr_plugin.data.processing import Processing
+from dlvr_plugin.data.preparation.build import make_meta_info, prepare_store
+from dlvr_plugin.data.preparation.items import Processing
 from tests.conftest import make_clip
 from tests.data.conftest import assert_same, draw, options, read, read_frame
 from tests.helpers import make_lmdb, make_lq

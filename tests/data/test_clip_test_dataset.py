@@ -9,9 +9,8 @@ import pytest
 import torch
 from basicsr.data import build_dataset
 
-from dlvr_plugin.clips import recent_frames
 from dlvr_plugin.core.errors import DataError, InvalidTypeError, InvalidValueError
-from dlvr_plugin.data import ClipTestDataset, Degradation
+from dlvr_plugin.data import ClipTestDataset, Degradation, clip_test_dataset
 from dlvr_plugin.data.degradations import degrade_images
 from dlvr_plugin.evaluation.validation_frames import list_frames
 from tests.conftest import make_clip
@@ -82,7 +81,7 @@ def test_every_kind_of_file_gives_the_same(clip_root, videos, num_frame, kind):
 
 def test_videos_are_decoded_once_and_few_frames_kept(clip_root, videos, monkeypatch):
     own = ClipTestDataset(options(clip_root, num_frame=3, padding='reflection', **videos))
-    number, host_read = 0, recent_frames.ClipReader.read_frames
+    number, host_read = 0, clip_test_dataset.ClipReader.read_frames
 
     def counted(self, *args):
         nonlocal number
@@ -90,7 +89,7 @@ def test_videos_are_decoded_once_and_few_frames_kept(clip_root, videos, monkeypa
             number += 1
             yield frame
 
-    monkeypatch.setattr(recent_frames.ClipReader, 'read_frames', counted)
+    monkeypatch.setattr(clip_test_dataset.ClipReader, 'read_frames', counted)
     read(own)
     assert number == 2 * 3 * 7
     assert len(own._lq._kept) <= 7

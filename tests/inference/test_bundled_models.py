@@ -14,7 +14,7 @@ from basicsr.utils.matlab_functions import imresize
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.data.demo_clips import Motion, load_photograph, render_clip
+from dlvr_plugin.data.preparation.demo_clips import Motion, load_photograph, render_clip
 from dlvr_plugin.data.realistic import RealisticDegradation
 from dlvr_plugin.inference.bundled_models import bundled_models, find_model
 from dlvr_plugin.inference.engine import Engine, to_image

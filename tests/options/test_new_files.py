@@ -11,8 +11,8 @@ from dlvr_plugin import test as test_command
 from dlvr_plugin import train as train_command
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.training import fit_hours
-from dlvr_plugin.training.new_files import FILES
+from dlvr_plugin.training.scaffold import time_budget
+from dlvr_plugin.training.scaffold.option_files import FILES
 from tests.cli.test_restore_command import write_model
 from tests.conftest import make_clip
 from tests.helpers import REPOSITORY, make_lmdb, read_options, write_options
@@ -122,7 +122,7 @@ def test_settings_for_some_hours(here, monkeypatch, hours, seconds, num_feat, ba
             raise DataError('too large') from torch.cuda.OutOfMemoryError()
         return seconds * (size / 64) ** 2 * batch / 4
 
-    monkeypatch.setattr(fit_hours, 'measure_step', measure)
+    monkeypatch.setattr(time_budget, 'measure_step', measure)
     assert main(['options', 'new', 'mine', '--gt', 'GT', '--hours', str(hours)]) == 0
     opt, second = (read_options(here / 'mine' / file) for file in FILES[:2])
     assert opt['network_g'] == second['network_g']
@@ -132,8 +132,8 @@ def test_settings_for_some_hours(here, monkeypatch, hours, seconds, num_feat, ba
 
 
 def test_a_gpu_that_has_bfloat16_gets_it(here, monkeypatch):
-    monkeypatch.setattr(fit_hours, 'measure_step', lambda document, root: 0.1)
-    monkeypatch.setattr(fit_hours, '_has_bf16', lambda: True)
+    monkeypatch.setattr(time_budget, 'measure_step', lambda document, root: 0.1)
+    monkeypatch.setattr(time_budget, '_has_bf16', lambda: True)
     assert main(['options', 'new', 'mine', '--gt', 'GT', '--hours', '1']) == 0
     assert [read_options(here / 'mine' / file)['train']['amp'] for file in FILES[:2]] == ['bf16', 'bf16']
 
@@ -143,7 +143,7 @@ def test_a_gpu_that_has_bfloat16_gets_it(here, monkeypatch):
     [('SRVGGNetCompact', 3, 'SRModel'), ('EDVR', 5, 'VideoBaseModel'), ('FRNet', 7, 'VideoRecurrentModel')],
 )
 def test_a_trained_network_learns_on(here, monkeypatch, name, num_frame, host_model):
-    monkeypatch.setattr(fit_hours, 'measure_step', lambda document, root: 3.0)
+    monkeypatch.setattr(time_budget, 'measure_step', lambda document, root: 3.0)
     weights = write_model(here / 'trained.pth', name)
     assert main(['options', 'new', 'mine', '--gt', 'GT', '--finetune', weights, '--hours', '1']) == 0
     opt, test = (read_options(here / 'mine' / file) for file in ('1_discriminative_space.yml', '2_test.yml'))
@@ -187,7 +187,7 @@ def test_the_three_steps_run(here, host_log):
 def test_an_installed_package_has_the_templates(tmp_path):
     command = [sys.executable, 'setup.py', '-q', 'build_py', '--build-lib', str(tmp_path)]
     subprocess.run(command, cwd=REPOSITORY, check=True, capture_output=True, timeout=100)
-    made = {path.name for path in (tmp_path / 'dlvr_plugin/training/templates').iterdir()}
+    made = {path.name for path in (tmp_path / 'dlvr_plugin/training/scaffold/templates').iterdir()}
     assert made == {*FILES, 'finetune.yml', 'finetune_images.yml'}
 
 
@@ -199,7 +199,7 @@ def test_hours_uses_one_gpu_and_only_native_bfloat16(here, monkeypatch, has_hard
     monkeypatch.setattr(
         torch.cuda, 'is_bf16_supported', lambda including_emulation=True: including_emulation or has_hardware
     )
-    monkeypatch.setattr(fit_hours, 'measure_step', lambda document, root: measured.append(document.value) or 0.1)
+    monkeypatch.setattr(time_budget, 'measure_step', lambda document, root: measured.append(document.value) or 0.1)
     assert main(['options', 'new', 'mine', '--gt', 'GT', '--hours', '1']) == 0
     for opt in (*measured, *(read_options(here / 'mine' / file) for file in FILES[:2])):
         assert (opt['num_gpu'], opt['train'].get('amp')) == (1, 'bf16' if has_hardware else None)
@@ -212,7 +212,7 @@ def test_hours_keeps_the_largest_size_that_fits(here, monkeypatch, host_log, mem
             raise torch.OutOfMemoryError('CUDA out of memory.')
         return 0.001
 
-    monkeypatch.setattr(fit_hours, 'measure_step', measure)
+    monkeypatch.setattr(time_budget, 'measure_step', measure)
     assert main(['options', 'new', 'mine', '--gt', 'GT', '--hours', '100']) == (0 if chosen else 1)
     if chosen:
         opt = read_options(here / 'mine' / FILES[0])

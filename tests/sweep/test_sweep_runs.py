@@ -29,7 +29,7 @@ pytestmark = pytest.mark.slow
 # Its server imports everything once and starts each command in a moment.
 _CONTEXT = multiprocessing.get_context('forkserver')
 _CONTEXT.set_forkserver_preload(
-    ['tests.sweep.test_sweep_runs', 'dlvr_plugin.cli.sweep_run', 'dlvr_plugin.cli.sweep_measure']
+    ['tests.sweep.test_sweep_runs', 'dlvr_plugin.cli.sweep.run', 'dlvr_plugin.cli.sweep.measure']
 )
 _TIMEOUT = 400
 

@@ -9,7 +9,7 @@ import torch
 from torch.utils.data import DataLoader, Dataset
 
 from dlvr_plugin.core.random_state import seed_everything
-from dlvr_plugin.training.data_order import DataOrder, ResumableSampler, SeededDataset
+from dlvr_plugin.training.loaders import DataOrder, ResumableSampler, SeededDataset
 
 
 class Draws(Dataset):

@@ -11,7 +11,7 @@ import pytest
 from dlvr_plugin import train as train_command
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.evaluation import validation
-from dlvr_plugin.training import data_order
+from dlvr_plugin.training import loaders
 from tests.conftest import make_clip, make_clips
 from tests.helpers import as_adversarial, as_host_model, tiny_options, video_test_set, write_options
 from tests.training.runs import assert_equal, everything, go_back_to
@@ -174,8 +174,8 @@ def test_recurrent_with_frozen_flow(tmp_path, monkeypatch, host_log, host_model)
 def test_samples_are_not_seeded_in_a_thread_beside_the_step(clip_root, tmp_path, monkeypatch):
     """Threads share the random generators, so a prefetching thread without workers would race with the step."""
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
-    threads, seed_cpu = set(), data_order.seed_cpu
-    monkeypatch.setattr(data_order, 'seed_cpu', lambda *seed: (threads.add(threading.get_ident()), seed_cpu(*seed)))
+    threads, seed_cpu = set(), loaders.seed_cpu
+    monkeypatch.setattr(loaders, 'seed_cpu', lambda *seed: (threads.add(threading.get_ident()), seed_cpu(*seed)))
     opt = tiny_options(clip_root)
     opt['datasets']['train'].update(prefetch_mode='cpu', num_worker_per_gpu=0)
     run(opt, tmp_path)

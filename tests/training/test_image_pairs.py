@@ -12,7 +12,7 @@ from basicsr.utils.registry import ARCH_REGISTRY
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.clips.clip_store import read_meta_info
 from dlvr_plugin.losses import DiscriminativeSpaceLoss
-from dlvr_plugin.training.data_order import DataOrder
+from dlvr_plugin.training.loaders import DataOrder
 from tests.helpers import write_options
 from tests.training.runs import assert_equal, everything, finish, start_together
 

@@ -2,7 +2,7 @@
 
 import sys
 
-from dlvr_plugin.training.option_copies import keep_option_file
+from dlvr_plugin.training.resume import keep_option_file
 
 
 def test_every_text_is_kept(tmp_path, monkeypatch):

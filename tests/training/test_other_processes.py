@@ -6,7 +6,7 @@ from copy import deepcopy
 import pytest
 import torch
 
-from dlvr_plugin.training.resumed_random_state import compare_divisions
+from dlvr_plugin.training.resume import compare_divisions
 from dlvr_plugin.weights.checkpoint import read_checkpoint
 from tests.helpers import as_host_model, tiny_options
 from tests.training.runs import everything, finish, go_back_to, start, start_together

@@ -7,7 +7,7 @@ import torch
 
 from dlvr_plugin import train as train_command
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.training.resumed_random_state import check_random_state
+from dlvr_plugin.training.resume import check_random_state
 from dlvr_plugin.weights.checkpoint import read_checkpoint
 from tests.helpers import as_host_model, tiny_options, write_options
 

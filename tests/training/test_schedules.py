@@ -9,7 +9,7 @@ from basicsr.models.base_model import BaseModel
 from basicsr.models.lr_scheduler import CosineAnnealingRestartLR, MultiStepRestartLR
 from torch.optim.lr_scheduler import ExponentialLR
 
-from dlvr_plugin.training.schedules import advance_schedules
+from dlvr_plugin.training.resume import advance_schedules
 
 pytestmark = pytest.mark.filterwarnings('ignore:Detected call of')
 

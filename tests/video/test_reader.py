@@ -4,8 +4,8 @@ import pytest
 
 from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.data import video_source
-from dlvr_plugin.data.prepare import prepare_store
+from dlvr_plugin.data.preparation import video_source
+from dlvr_plugin.data.preparation.build import prepare_store
 from dlvr_plugin.video.reader import read_video, split_scenes
 from tests.helpers import write_video
 
@@ -97,7 +97,7 @@ def test_scenes_that_there_are_not(videos, tmp_path, choice, message):
 
 def test_space_for_whole_videos_is_no_condition_for_scenes(videos, tmp_path, host_log, monkeypatch):
     full = type('Usage', (), {'free': 10})
-    monkeypatch.setattr('dlvr_plugin.data.prepare.shutil.disk_usage', lambda path: full)
+    monkeypatch.setattr('dlvr_plugin.data.preparation.build.shutil.disk_usage', lambda path: full)
     with pytest.raises(OSError, match='Make room'):
         prepare_store(videos, tmp_path / 'all.lmdb')
     prepare_store(videos, tmp_path / 'scene.lmdb', clips=['still_000'])

@@ -11,9 +11,9 @@ from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.clips.store_writer import read_warnings
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data import ClipTestDataset
-from dlvr_plugin.data.prepare import prepare_store
-from dlvr_plugin.data.processing import Processing
-from dlvr_plugin.data.store_integrity import check_store
+from dlvr_plugin.data.preparation.build import prepare_store
+from dlvr_plugin.data.preparation.integrity import check_store
+from dlvr_plugin.data.preparation.items import Processing
 from dlvr_plugin.evaluation.evaluation_run import EvaluationRun
 from dlvr_plugin.restoration.sources import VideoSource
 from dlvr_plugin.video import probe

@@ -11,13 +11,13 @@ import torch
 from dlvr_plugin.clips import store_writer
 from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.data.prepare import prepare_store
-from dlvr_plugin.data.processing import Processing
+from dlvr_plugin.data.preparation.build import prepare_store
+from dlvr_plugin.data.preparation.items import Processing
 from dlvr_plugin.data.realistic import stored_copies
 from dlvr_plugin.data.realistic.degradation import RealisticDegradation
 from dlvr_plugin.data.realistic.stored_copies import StoredCopy
 from tests.conftest import make_clip
-from tests.data.test_prepare import kill_often, read_meta, read_records
+from tests.data.preparation.test_build import kill_often, read_meta, read_records
 from tests.helpers import write_video
 
 # Noise that no two frames share, and a codec that sees them together.

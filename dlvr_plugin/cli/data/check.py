@@ -1,0 +1,98 @@
+"""``dlvr data check``: find what would break a training run, before it does."""
+
+import argparse
+import os
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from dlvr_plugin.cli.arguments import add_jobs, check_least, reject_unused
+from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.core.files import write_atomic
+from dlvr_plugin.core.user_modules import add_import_flag
+from dlvr_plugin.options.arguments import input_path
+from dlvr_plugin.report.text_table import format_table
+
+if TYPE_CHECKING:
+    from dlvr_plugin.data.preparation.integrity import Finding, StoreReport
+
+_LEVELS = ('error', 'warning', 'note')
+
+
+def add_parser(commands: Any) -> None:
+    """Add the subcommand to those of ``dlvr data``."""
+    parser = commands.add_parser(
+        'check',
+        help='check stores, folders of clips, or the data of an option file',
+        description='Check every frame of stores or folders of clips. The exit code is 1 where there are errors.',
+    )
+    parser.add_argument('source', type=input_path, help='LMDB, folder of clip folders or images, or option file (.yml)')
+    parser.add_argument('--lq', type=input_path, help='low-quality clips that belong to SOURCE')
+    parser.add_argument('--scale', type=int, help='factor between the two (default: by their sizes)')
+    parser.add_argument('--meta-info', type=Path, help='meta file of SOURCE (default: that of an LMDB)')
+    parser.add_argument('--num-frame', type=int, metavar='N', help='frames that clips need (default: any number)')
+    add_jobs(parser)
+    parser.add_argument(
+        '--fix',
+        type=Path,
+        metavar='FILE',
+        help='write a meta file of the clips without errors; sources stay as they are',
+    )
+    add_import_flag(parser)
+
+
+def run(args: argparse.Namespace) -> int:
+    """Check, print one table, and return 1 where there are errors."""
+    from dlvr_plugin import host
+    from dlvr_plugin.cli.data.set_checks import SetChecks, check_use
+    from dlvr_plugin.data.clip_dataset_options import list_roots
+
+    if args.fix and os.path.lexists(args.fix):
+        raise FileExistsError(f'--fix: {args.fix} exists already. Choose another name.')
+    check_least(args, 1, 'scale')
+    if not args.source.exists():
+        raise DataError(f'{args.source} does not exist.')
+    if args.fix and args.source.is_file():
+        raise InvalidValueError('--fix takes a store or a folder, not an option file; give --num-frame as it has it.')
+    checks = SetChecks(args.jobs if args.jobs > 1 else 0)
+    if args.source.is_file():
+        reject_unused(args, 'lq scale meta_info num_frame', 'the option file specifies the datasets')
+        host.apply()  # BasicSR's datasets then name the files that they cannot decode
+        checks.check_options(args.source, args.imports)
+    else:
+        checks.check_set(args.source, list_roots(args.lq), args.scale, args.meta_info)
+        use = {'type': 'a sample', 'num_frame': args.num_frame}
+        checks.findings += check_use(str(args.source), use, checks.check_once(args.source).store)
+    _print_findings(checks.findings, list(checks.reports.values()), checks.image_sets)
+    if args.fix:
+        _write_usable(args.fix, checks.check_once(args.source), checks.findings)
+    return int(any(finding.level == 'error' for finding in checks.findings))
+
+
+def _print_findings(findings: 'list[Finding]', reports: 'list[StoreReport]', image_sets: dict[str, int]) -> None:
+    rows = [('checked', where, f'{count} samples') for where, count in image_sets.items() if count]
+    for report in reports:
+        if report.store is not None:
+            num_clips = len(report.store.clips)
+            num_frames = sum(len(clip.frames) for clip in report.store.clips.values())
+            clips = f'{num_clips} clip{"s" * (num_clips > 1)}, {num_frames} frames'
+            images = f'{num_frames} single image{"s" * (num_frames > 1)}'
+            rows.append(('checked', str(report.root), images if report.store.has_single_images else clips))
+    for finding in sorted(findings, key=lambda finding: _LEVELS.index(finding.level)):
+        rows.append((finding.level, finding.where, finding.what))
+    counts = [sum(finding.level == level for finding in findings) for level in _LEVELS]
+    rows.append(('in all', '', f'{counts[0]} errors, {counts[1]} warnings, {counts[2]} notes'))
+    sys.stdout.write(format_table(('level', 'where', 'what'), rows) + '\n')
+
+
+def _write_usable(path: Path, report: 'StoreReport', findings: 'list[Finding]') -> None:
+    from dlvr_plugin.clips.clip_store import format_meta_line
+
+    broken = {finding.clip for finding in findings if finding.level == 'error'}
+    if report.store is None or None in broken:
+        raise DataError(f'--fix: {report.root} is broken as a whole; no clip can be told to be usable.')
+    usable = [clip for name, clip in report.store.clips.items() if name not in broken]
+    sizes = [clip.size or report.store.read(clip, 0).shape for clip in usable]
+    lines = [format_meta_line(clip.name, len(clip.frames), size) for clip, size in zip(usable, sizes, strict=True)]
+    write_atomic(path, ''.join(lines).encode())
+    sys.stdout.write(f'{path}: {len(usable)} of {len(report.store.clips)} clips are usable.\n')

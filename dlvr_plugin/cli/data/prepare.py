@@ -1,0 +1,279 @@
+"""``dlvr data prepare``: make training stores and test sets of clips or videos."""
+
+import argparse
+import shlex
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, TypeAlias, get_args
+
+from dlvr_plugin.cli.arguments import LOG, add_jobs, check_least, reject_unused
+from dlvr_plugin.core.choices import AnyDegradationType, Codec, RealisticPreset
+from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.options.arguments import input_path
+from dlvr_plugin.options.yaml_reader import read_file
+
+if TYPE_CHECKING:
+    from dlvr_plugin.data.preparation.items import Processing
+    from dlvr_plugin.data.realistic.degradation import RealisticDegradation
+
+_EPILOG = """
+A TARGET named NAME.lmdb becomes an LMDB with its meta files (meta_info_clips.txt is what meta_info_file takes); any
+other name a folder of PNG frames, as test sets have it. The command may be interrupted at any time: the same command
+goes on, and a store has its name only when it is complete. What is complete already is left as it is.
+
+examples:
+  dlvr data prepare datasets/REDS/train_sharp datasets/REDS/train_sharp.lmdb \\
+      --lq-source datasets/REDS/train_sharp_bicubic/X4 --lq-target datasets/REDS/train_sharp_bicubic_X4.lmdb
+  dlvr data prepare my_videos datasets/my_videos.lmdb --downscale 2 --degradation BI
+  dlvr data prepare my_videos datasets/my_videos.lmdb --degradation realistic --preset phone --copies 4
+  dlvr data prepare my_videos datasets/two_scenes --clips garden_002 pan_000 --min-frames 5
+"""
+
+
+def add_parser(commands: Any) -> None:
+    """Add the subcommand to those of ``dlvr data``."""
+    parser = commands.add_parser(
+        'prepare',
+        help='make training stores and test sets of clips or videos',
+        description='Make training stores and test sets of clips of frames or of video files.',
+        epilog=_EPILOG,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument(
+        'source', type=input_path, help='folder of clip folders, videos or images, an LMDB, or a video file'
+    )
+    parser.add_argument('target', type=Path, help='NAME.lmdb, or a folder to make')
+    parser.add_argument(
+        '--codec',
+        choices=get_args(Codec),
+        help="of an LMDB: raw (default) for speed, png for the framework's own readers",
+    )
+    parser.add_argument('--downscale', type=int, default=1, metavar='N', help='shrink by N, against compression noise')
+    parser.add_argument('--subfolder', default='', metavar='NAME', help="where frames lie below a clip's folder")
+    parser.add_argument(
+        '--clips',
+        nargs='+',
+        default=[],
+        metavar='NAME',
+        help='use only these clips; scenes of videos are named VIDEO_000',
+    )
+    parser.add_argument('--exclude-clips', nargs='+', default=[], metavar='NAME', help='leave these out')
+    parser.add_argument('--lossy', action='store_true', help='convert 16-bit and transparent images to 8-bit RGB')
+    add_jobs(parser)
+    parser.add_argument('--force', action='store_true', help='overwrite datasets that this command wrote earlier')
+    videos = parser.add_argument_group('videos')
+    videos.add_argument(
+        '--scene-threshold',
+        type=float,
+        default=27.0,
+        metavar='X',
+        help='mean change of a pixel, 0 to 255, that starts a new clip (default: 27; 0: never)',
+    )
+    videos.add_argument(
+        '--min-frames', type=int, default=15, metavar='N', help='leave out shorter scenes (default: 15)'
+    )
+    videos.add_argument(
+        '--seconds-per-minute',
+        type=float,
+        metavar='S',
+        help='take S seconds of each minute, as a clip of its own: enough of large collections (default: all)',
+    )
+    videos.add_argument(
+        '--allow-cut-videos',
+        action='store_true',
+        help='use the readable part of truncated videos; the store keeps a warning',
+    )
+    lq = parser.add_argument_group('low-quality frames, given or made; else they are made while training')
+    lq.add_argument('--lq-source', type=input_path, help='as SOURCE, with the same clips and frames')
+    lq.add_argument('--lq-subfolder', metavar='NAME', help='default: that of --subfolder')
+    lq.add_argument(
+        '--degradation', choices=get_args(AnyDegradationType), help='make low-quality frames from the ground truth'
+    )
+    lq.add_argument('--lq-target', type=Path, help='default with --degradation: TARGET_BIx4 or the like')
+    lq.add_argument('--scale', type=int, default=4, metavar='N', help='factor of BI, BD and realistic (default: 4)')
+    lq.add_argument(
+        '--sigma', type=float, default=1.5, help='sigma of the Gaussian blur of BD, in pixels (default: 1.5)'
+    )
+    lq.add_argument(
+        '--blur-frames', type=int, default=7, metavar='N', help='frames that motion_blur averages (default: 7)'
+    )
+    lq.add_argument('--linear-light', action='store_true', help='average linear light in motion_blur, not pixel values')
+    realistic = parser.add_argument_group('low-quality frames of --degradation realistic, drawn once for each clip')
+    realistic.add_argument('--preset', choices=get_args(RealisticPreset), help='kind of footage (default: real_esrgan)')
+    realistic.add_argument(
+        '--degradation-options', type=Path, metavar='FILE.yml', help='file with ranges that replace those of the preset'
+    )
+    realistic.add_argument(
+        '--copies',
+        type=int,
+        metavar='N',
+        help='stores to make, each drawn anew: TARGET_realisticx4_0 and so on (default: 1)',
+    )
+    realistic.add_argument('--seed', type=int, help='seed of the random choices (default: 0)')
+
+
+def run(args: argparse.Namespace) -> None:
+    """Make the stores."""
+    from dlvr_plugin.clips.store_writer import StoreWriter, check_replaceable
+    from dlvr_plugin.core.outputs import check_not_input
+    from dlvr_plugin.data.preparation.build import describe_store, prepare_store
+
+    check_least(args, 1, 'downscale', 'jobs', 'min_frames', 'scale')
+    if _has_single_images(args):
+        if args.degradation == 'motion_blur':
+            raise InvalidValueError(f'--degradation motion_blur averages frames, but {args.source} has single images.')
+        LOG.info(f'{args.source} contains single images. If they are the frames of one clip, use the folder above.')
+    jobs = [_gt_job(args), *_lq_jobs(args)]
+    if any(target.resolve() == args.target.resolve() for _, target, *_ in jobs[1:]):
+        raise InvalidValueError(f'{args.target} would be the target of both. Choose another --lq-target.')
+    for _, target, *_ in jobs:
+        check_not_input(target, [args.source, args.lq_source])
+    finished = [] if args.force else [job for job in jobs if job[1].exists()]
+    for root, target, processing, selection in finished:
+        if not StoreWriter.made_by(target, describe_store(root, target, processing, **selection)):
+            check_replaceable(target)  # --force is suggested only if it would help
+            raise FileExistsError(
+                f'{target} already exists and was created with different settings. Use --force to overwrite it.'
+            )
+        LOG.info(f'{target} is complete already. --force makes it anew.')
+    try:
+        for root, target, processing, selection in [job for job in jobs if job not in finished]:
+            prepare_store(
+                root,
+                target,
+                processing=processing,
+                num_workers=args.jobs if args.jobs > 1 else 0,
+                force=args.force,
+                allow_cut_videos=args.allow_cut_videos,
+                lossy=args.lossy,
+                named_like=args.target if root == args.lq_source else None,
+                **selection,
+            )
+    except KeyboardInterrupt:
+        LOG.warning('Finished work is kept: the same command goes on.')
+        raise
+    if args.target.suffix == '.lmdb' and len(finished) < len(jobs):
+        LOG.info(f'Next: dlvr options new my_options --gt {shlex.quote(str(args.target))}')
+
+
+_ONLY_REALISTIC = ('preset', 'degradation_options', 'copies', 'seed')
+_Job: TypeAlias = 'tuple[Path, Path, Processing, dict[str, Any]]'  # source, target, what happens between, what is taken
+
+
+def _processing(args: argparse.Namespace, target: Path, **what: Any) -> 'Processing':
+    from dlvr_plugin.data.preparation.items import Processing
+
+    return Processing(codec=args.codec or ('raw' if target.suffix == '.lmdb' else 'png'), **what)
+
+
+def _gt_job(args: argparse.Namespace) -> _Job:
+    names = ('subfolder', 'clips', 'exclude_clips', 'scene_threshold', 'min_frames')
+    selection = {name: getattr(args, name) for name in names}
+    if args.seconds_per_minute is not None:
+        if not 0 < args.seconds_per_minute <= 60:
+            raise InvalidValueError(
+                f'--seconds-per-minute must be above 0 and at most 60, got {args.seconds_per_minute}.'
+            )
+        selection['seconds_per_minute'] = args.seconds_per_minute
+    return args.source, args.target, _processing(args, args.target, downscale=args.downscale), selection
+
+
+def _check_degradation_flags(args: argparse.Namespace) -> None:
+    for name in _ONLY_REALISTIC:
+        if getattr(args, name) is not None and args.degradation != 'realistic':
+            raise InvalidValueError(f'--{name.replace("_", "-")} belongs to --degradation realistic.')
+    for names, kind in (('sigma', 'BD'), ('blur_frames linear_light', 'motion_blur')):
+        if args.degradation != kind:
+            reject_unused(args, names, f'it applies only to --degradation {kind}')
+
+
+def _lq_jobs(args: argparse.Namespace) -> list[_Job]:
+    from dlvr_plugin.data.degradations import Degradation
+
+    _check_degradation_flags(args)
+    if args.lq_source and args.degradation:
+        raise InvalidValueError(
+            '--lq-source gives the low-quality frames that --degradation would make. Use one of both.'
+        )
+    if args.lq_source:
+        if not args.lq_target:
+            raise InvalidValueError('--lq-source needs --lq-target.')
+        if args.downscale > 1:
+            raise InvalidValueError('--downscale would change the ground truth alone, not what --lq-source gives.')
+        subfolder = args.subfolder if args.lq_subfolder is None else args.lq_subfolder
+        _check_pairs(args, subfolder)
+        selection = {**_gt_job(args)[3], 'subfolder': subfolder}
+        return [(args.lq_source, args.lq_target, _processing(args, args.lq_target), selection)]
+    if args.degradation == 'realistic':
+        return _realistic_jobs(args)
+    if args.degradation:
+        scale = 1 if args.degradation == 'motion_blur' else args.scale
+        options = {
+            'BI': {},
+            'BD': {'sigma': args.sigma},
+            'motion_blur': {'num_frame': args.blur_frames, 'linear_light': args.linear_light},
+        }[args.degradation]
+        section = {'type': args.degradation, **options}
+        degradation = Degradation.from_options(section, scale=scale, name='--degradation')
+        suffix = f'{args.degradation}x{scale}' if scale > 1 else args.degradation
+        target = args.lq_target or _with_suffix(args.target, suffix)
+        # It is made of the store that was just made.
+        return [(args.target, target, _processing(args, target, degradation=degradation), {})]
+    if args.lq_target:
+        raise InvalidValueError('--lq-target needs --lq-source or --degradation.')
+    return []
+
+
+def _has_single_images(args: argparse.Namespace) -> bool:
+    from dlvr_plugin.clips.clip_store import ClipStore
+
+    try:
+        return ClipStore(args.source, subfolder=args.subfolder).has_single_images
+    except DataError:  # videos, or a problem that is reported later
+        return False
+
+
+def _realistic_jobs(args: argparse.Namespace) -> list[_Job]:
+    """Return the jobs that make copies, each of the store that was just made."""
+    from dlvr_plugin.data.realistic.stored_copies import StoredCopy
+
+    check_least(args, 1, 'copies')
+    copies = args.copies or 1
+    degradation = _read_realistic(args)
+    lq_target = args.lq_target or _with_suffix(args.target, f'realisticx{args.scale}')
+    jobs: list[_Job] = []
+    for copy in range(copies):
+        target = _with_suffix(lq_target, str(copy)) if copies > 1 else lq_target
+        stored = StoredCopy(degradation=degradation, seed=args.seed or 0, copy=copy)
+        jobs.append((args.target, target, _processing(args, target, degradation=stored), {}))
+    return jobs
+
+
+def _read_realistic(args: argparse.Namespace) -> 'RealisticDegradation':
+    from dlvr_plugin.data.realistic.degradation import RealisticDegradation
+
+    path, section, name = args.degradation_options, {}, 'degradation'
+    if path is not None:
+        section, name = read_file(path).value, f'{path}: degradation'
+        if section.get('type', 'realistic') != 'realistic':
+            raise InvalidValueError(f'{path}: type must be realistic, or left out, got {section["type"]!r}.')
+        if args.preset and 'preset' in section:
+            raise InvalidValueError(f'{path} has a preset, {section["preset"]}. Leave out --preset, or that.')
+    if args.preset:
+        section = {'preset': args.preset, **section}
+    return RealisticDegradation.from_options(section, scale=args.scale, name=name)
+
+
+def _with_suffix(target: Path, suffix: str) -> Path:
+    return target.with_name(f'{target.stem}_{suffix}{target.suffix}')
+
+
+def _check_pairs(args: argparse.Namespace, lq_subfolder: str) -> None:
+    """Demand, before hours of work, that two folders of clips have the same clips and frames."""
+    from dlvr_plugin.clips.clip_store import ClipStore, check_pair
+
+    gt_store = ClipStore(args.source, subfolder=args.subfolder)
+    lq_store = ClipStore(args.lq_source, subfolder=lq_subfolder)
+    lq_store.name_images_like(gt_store.clips)
+    for name in args.clips or {**gt_store.clips, **lq_store.clips}:
+        if name not in args.exclude_clips:
+            check_pair(gt_store, lq_store, name)

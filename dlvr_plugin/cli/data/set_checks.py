@@ -1,0 +1,94 @@
+"""Checks of data sets, which ``dlvr data check`` makes."""
+
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+from dlvr_plugin.clips.clip_reader import ClipReader
+from dlvr_plugin.clips.clip_store import ClipStore, read_meta_info
+from dlvr_plugin.core.errors import DataError, UserError
+from dlvr_plugin.data import ClipTestDataset
+from dlvr_plugin.data.clip_dataset_options import list_roots
+from dlvr_plugin.data.image_set_checks import IMAGE_DATASETS, check_image_set
+from dlvr_plugin.data.preparation.integrity import Finding, StoreReport, check_meta_info, check_pairs, check_store
+from dlvr_plugin.options.datasets_of_files import read_datasets
+
+
+class SetChecks:
+    """Checks of several sets, which may share stores."""
+
+    def __init__(self, num_workers: int) -> None:
+        self.num_workers = num_workers
+        self.reports: dict[Path, StoreReport] = {}
+        self.findings: list[Finding] = []
+        self.image_sets: dict[str, int] = {}  # number of samples, by section
+
+    def check_once(self, root: Path) -> StoreReport:
+        """Check a store, unless that is done."""
+        if root not in self.reports:
+            self.reports[root] = check_store(root, num_workers=self.num_workers)
+            self.findings += self.reports[root].findings
+        return self.reports[root]
+
+    def check_set(self, gt_root: Path, lq_roots: Sequence[Path], scale: int | None, meta_info: Path | None) -> None:
+        """Check ground truth and the versions of its low-quality clips."""
+        gt_store = self.check_once(gt_root).store
+        lq_stores = [self.check_once(root).store for root in lq_roots]
+        if meta_info is None and (gt_root / 'meta_info_clips.txt').is_file():
+            meta_info = gt_root / 'meta_info_clips.txt'
+        if gt_store is not None and meta_info is not None:
+            try:
+                self.findings += check_meta_info(read_meta_info(meta_info), gt_store, str(meta_info))
+            except DataError as error:
+                self.findings.append(Finding('error', str(meta_info), str(error)))
+        for lq_store in lq_stores:
+            if gt_store is not None and lq_store is not None:
+                self.findings += check_pairs(gt_store, lq_store, scale)
+
+    def check_options(self, path: Path, imports: Sequence[str] = ()) -> None:
+        """Check the data sets of an option file."""
+        for phase, scale, dataset in read_datasets(path, imports):
+            roots = {key: list_roots(dataset.get(key)) for key in ('dataroot_gt', 'dataroot_lq')}
+            missing = [(key, root) for key, each in roots.items() for root in each if not root.exists()]
+            for key, root in missing:
+                self.findings.append(Finding('error', f'datasets.{phase}.{key}', f'{root} does not exist'))
+            gt_roots, lq_roots = roots.values()
+            if not missing and str(dataset.get('type')).removesuffix('_basicsr') in IMAGE_DATASETS:
+                where, options = f'datasets.{phase}', {**dataset, 'phase': phase.split('_')[0], 'scale': scale}
+                self.image_sets[where], findings = check_image_set(where, options, num_workers=self.num_workers)
+                self.findings += findings
+                continue
+            if not missing and dataset.get('type') == ClipTestDataset.__name__:
+                self._check_test_set(phase, scale, dataset, gt_roots + lq_roots)
+            if missing or not gt_roots or dataset.get('type') == ClipTestDataset.__name__:
+                continue
+            meta_info = Path(dataset['meta_info_file']) if dataset.get('meta_info_file') else None
+            self.check_set(gt_roots[0], lq_roots, scale, meta_info)
+            self.findings += check_use(phase, dataset, self.check_once(gt_roots[0]).store)
+
+    def _check_test_set(self, phase: str, scale: int, dataset: dict[str, Any], roots: list[Path]) -> None:
+        """Check a set of own clips as it will be built, and every frame that is not in a video."""
+        try:
+            ClipTestDataset({**dataset, 'scale': scale})
+        except UserError as error:
+            self.findings.append(Finding('error', f'datasets.{phase}', str(error)))
+            return
+        for root in roots:
+            if ClipReader(root, allow_images=True).kind == 'frames':
+                self.check_once(root)
+
+
+def check_use(phase: str, dataset: dict[str, Any], store: ClipStore | None) -> Iterator[Finding]:
+    """Compare what a data set takes of its clips with what they have."""
+    needed = 100 if str(dataset.get('type', '')).startswith('REDS') else dataset.get('num_frame')
+    for clip in store.clips.values() if store is not None else ():
+        if clip.name in [str(name) for name in dataset.get('exclude_clips') or ()]:
+            continue
+        if isinstance(needed, int) and len(clip.frames) < needed:
+            what = f'has {len(clip.frames)} frames; {dataset.get("type")} takes {needed}'
+            yield Finding('error', f'{phase}: clip {clip.name}', what, clip.name)
+        gt_size = dataset.get('gt_size')
+        if isinstance(gt_size, int) and clip.size is not None and min(clip.size) < gt_size:
+            yield Finding(
+                'error', f'{phase}: clip {clip.name}', f'is {clip.size} (h, w), below gt_size {gt_size}', clip.name
+            )

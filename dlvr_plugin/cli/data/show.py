@@ -1,0 +1,106 @@
+"""``dlvr data show``: a contact sheet of samples as the trainer sees them."""
+
+import argparse
+import random
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, get_args
+
+from dlvr_plugin.cli.arguments import LOG, check_least, reject_unused
+from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset
+from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.core.user_modules import add_import_flag
+from dlvr_plugin.options.arguments import input_path
+
+if TYPE_CHECKING:
+    from dlvr_plugin.data import ClipDataset
+
+
+def add_parser(commands: Any) -> None:
+    """Add the subcommand to those of ``dlvr data``."""
+    parser = commands.add_parser(
+        'show',
+        help='draw a contact sheet of training samples',
+        description='Draw samples as the trainer sees them, cropped and augmented: LQ above, GT below.',
+    )
+    parser.add_argument('source', type=input_path, help='LMDB, folder of clip folders, or option file (.yml)')
+    parser.add_argument(
+        '--lq', type=input_path, help='low-quality clips that belong to SOURCE (default: made on the fly)'
+    )
+    parser.add_argument('--out', type=Path, help='PNG to write (default: NAME_samples.png in the current folder)')
+    parser.add_argument('--samples', type=int, default=4, metavar='N', help='how many (default: 4)')
+    parser.add_argument('--seed', type=int, default=0, help='seed of the random choices (default: 0)')
+    parser.add_argument('--num-frame', type=int, default=5, metavar='N', help='frames of a sample (default: 5)')
+    parser.add_argument('--gt-size', type=int, default=128, metavar='N', help='side of the crop (default: 128)')
+    parser.add_argument('--scale', type=int, default=4, metavar='N', help='factor between LQ and GT (default: 4)')
+    parser.add_argument(
+        '--degradation',
+        choices=get_args(AnyDegradationType),
+        help='how LQ is made on the fly; motion_blur with --scale 1 (default: BI)',
+    )
+    parser.add_argument('--preset', choices=get_args(RealisticPreset), help='of --degradation realistic')
+    add_import_flag(parser)
+
+
+def run(args: argparse.Namespace) -> None:
+    """Write the contact sheet."""
+    from dlvr_plugin.clips.images import image_bytes
+    from dlvr_plugin.clips.store_writer import read_warnings
+    from dlvr_plugin.core.outputs import check_outside, write_outputs
+    from dlvr_plugin.data.clip_dataset_options import list_roots
+    from dlvr_plugin.report.contact_sheet import draw_contact_sheet
+
+    check_least(args, 1, 'samples')
+    if args.preset and args.degradation != 'realistic':
+        raise InvalidValueError('--preset belongs to --degradation realistic.')
+    if args.source.is_file():
+        reject_unused(args, 'lq num_frame gt_size scale degradation', 'the option file specifies the samples')
+    dataset: Any = _build_from_file(args.source, args.imports) if args.source.is_file() else _build_from_store(args)
+    options = dataset.opt
+    roots = list_roots(options.get('dataroot_gt')) + list_roots(options.get('dataroot_lq'))
+    for root in roots:
+        for warning in read_warnings(root):
+            LOG.warning(f'{root}: {warning}.')
+    random.seed(args.seed)
+    indices = random.sample(range(len(dataset)), min(args.samples, len(dataset)))
+    sheet = draw_contact_sheet([dataset[index] for index in indices])
+    out = args.out or Path(f'{args.source.stem}_samples.png')
+    check_outside(out, roots)
+    write_outputs({out: image_bytes(out, sheet)})
+    LOG.info(f'{out}: {len(indices)} of {len(dataset)} samples of {args.source}.')
+
+
+def _build_from_file(path: Path, imports: Sequence[str]) -> Any:
+    """Build the training set of an option file, which may be one of the framework's over raw records."""
+    from basicsr.data import build_dataset
+
+    from dlvr_plugin import host
+    from dlvr_plugin.options.datasets_of_files import read_datasets
+
+    host.apply()
+    for phase, scale, dataset in read_datasets(path, imports):
+        if phase == 'train':
+            return build_dataset({**dataset, 'phase': phase, 'scale': scale})
+    raise DataError(f'{path} has no training set: datasets.train is missing.')
+
+
+def _build_from_store(args: argparse.Namespace) -> 'ClipDataset':
+    from dlvr_plugin.clips.clip_store import ClipStore
+    from dlvr_plugin.data import ClipDataset
+
+    store = ClipStore(args.source)
+    return ClipDataset(
+        {
+            'name': args.source.name,
+            'dataroot_gt': args.source,
+            'dataroot_lq': args.lq,
+            'io_backend': {'type': 'lmdb' if store.is_lmdb else 'disk'},
+            'degradation': {'type': args.degradation, 'preset': args.preset} if args.preset else args.degradation,
+            'num_frame': 1 if store.has_single_images else args.num_frame,
+            'gt_size': args.gt_size,
+            'scale': args.scale,
+            'random_reverse': True,
+            'use_hflip': True,
+            'use_rot': True,
+        }
+    )

@@ -1,0 +1,1 @@
+"""The ``dlvr options`` commands."""

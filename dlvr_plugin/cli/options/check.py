@@ -1,0 +1,80 @@
+"""``dlvr options check``: say what is wrong with option files, without running them."""
+
+import argparse
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from dlvr_plugin.core.user_modules import add_import_flag
+
+if TYPE_CHECKING:
+    from dlvr_plugin.options.problems import OptionsError
+    from dlvr_plugin.options.yaml_reader import Document
+
+
+def add_parser(commands: Any) -> None:
+    """Add the subcommand to those of ``dlvr options``."""
+    parser = commands.add_parser(
+        'check',
+        help='check option files without running them',
+        description='Check option files, of training runs and tests. The exit code is 1 where there are problems.',
+    )
+    parser.add_argument('files', nargs='+', type=Path, metavar='FILE', help='option file (.yml)')
+    parser.add_argument(
+        '--force_yml', nargs='+', default=[], metavar='SECTION:KEY=VALUE', help='set options, as for a run'
+    )
+    parser.add_argument('--no-files', action='store_true', help='leave out checks that look at data and weights')
+    add_import_flag(parser)
+
+
+def run(args: argparse.Namespace) -> int:
+    """Check each file, print what is wrong, and return 1 where something is."""
+    import torch
+
+    from dlvr_plugin import host
+    from dlvr_plugin.core.project_root import project_root
+    from dlvr_plugin.options.find_problems import check_options, find_warnings, is_training
+    from dlvr_plugin.options.output_paths import resolve_output_paths
+    from dlvr_plugin.options.problems import OptionsError
+    from dlvr_plugin.options.user_classes import load_classes_of
+    from dlvr_plugin.options.yaml_reader import force, read_file
+    from dlvr_plugin.training import step_features
+
+    host.apply()
+    step_features.install()
+    code = 0
+    for path in args.files:
+        errors: list[OptionsError] = []
+        try:
+            document = read_file(path)
+            force(document, args.force_yml)
+            load_classes_of(document, args.imports)
+            is_train = is_training(document.value)
+            sys.stdout.writelines(f'WARNING: {each}\n' for each in find_warnings(document, is_train=is_train))
+            if args.no_files:
+                resolve_output_paths(document.value, project_root())
+                check_options(document, is_train=is_train, num_gpu=torch.cuda.device_count())
+            else:
+                errors += _try(document, project_root())
+        except OptionsError as error:
+            errors.append(error)
+        sys.stdout.writelines(f'{each}\n' for each in [*map(str, errors)] or [f'{path}: no problems'])
+        code = max(code, int(bool(errors)))
+    return code
+
+
+def _try(document: 'Document', root: Path) -> list['OptionsError']:
+    """Return what a run would refuse, and what else where that is only weights, which an earlier run may save yet."""
+    from dlvr_plugin.options.problems import OptionsError
+    from dlvr_plugin.training.dry_run import try_run
+
+    try:
+        try_run(document, root)
+    except OptionsError as error:
+        keys = [each.key for each in error.problems]
+        if not keys or not all(str(key[-1]).startswith('pretrain_network') for key in keys):
+            return [error]
+        for key in keys:
+            document.set(key, None, document.place(key))
+        return [error, *_try(document, root)]
+    return []

@@ -1,0 +1,1 @@
+"""Builds and checks the datasets of ``dlvr data prepare``."""

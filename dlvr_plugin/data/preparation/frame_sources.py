@@ -1,0 +1,239 @@
+"""What stores are made of: clips of frames, and video files."""
+
+import hashlib
+import re
+from collections.abc import Container, Iterable, Iterator, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+import numpy as np
+from torch.utils.data import Dataset
+
+from dlvr_plugin.clips.clip_folders import check_one_kind, list_videos
+from dlvr_plugin.clips.clip_store import Clip, ClipStore, missing_frames
+from dlvr_plugin.clips.images import read_size
+from dlvr_plugin.clips.store_writer import encode_frame
+from dlvr_plugin.core.choices import Codec
+from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.core.regular_files import check_name
+from dlvr_plugin.data.preparation.items import (
+    SAMPLED_FRAMES,
+    Item,
+    Processing,
+    estimate_bytes,
+    file_stamp,
+    safe_name,
+    unique_names,
+)
+from dlvr_plugin.data.preparation.items import SourceEnd as SourceEnd
+from dlvr_plugin.data.preparation.video_source import SceneChoice, VideoFrames
+
+
+class ClipFrames(Dataset[list[Item]]):
+    """Frames of clips, each made into a frame of a store by itself or with those around it.
+
+    ``lossy`` takes of frames what 8-bit RGB can hold; ``in_ascii`` names clips as older versions did.
+
+    Attributes:
+        num_bytes: About how much they take in a store.
+        may_be_fewer: Whether these are upper bounds.
+
+    Raises:
+        DataError: A clip that the store has not, two names that become one, or a frame that cannot be read.
+    """
+
+    may_be_fewer = False
+
+    def __init__(
+        self,
+        store: ClipStore,
+        clips: Sequence[str],
+        processing: Processing,
+        *,
+        lossy: bool = False,
+        in_ascii: bool = False,
+    ) -> None:
+        self.store, self.processing, self.lossy = store, processing, lossy
+        if not lossy:
+            store.check_frames(store.clips[name] for name in clips)
+        names = unique_names(clips, in_ascii=in_ascii)
+        self._frames: dict[str, tuple[Clip, int]] = {}
+        self._stamps: dict[str, str] = {}
+        self._runs: list[list[str]] = []
+        for name in clips:
+            if missing := missing_frames(store.clips[name]):
+                raise DataError(f'Clip {name} of {store.root} has a gap: {", ".join(missing[:5])} is missing.')
+            self._add_clip(store.clips[name], names[name])
+        self._todo = self._runs
+        self._done: Container[str] = ()
+        self.num_frames = len(self._frames)
+        self._lengths = [(len(clip.frames), self._size(clip)) for clip in (store.clips[name] for name in clips)]
+        self.num_bytes = self.estimate(processing.codec)
+
+    def estimate(self, codec: Codec) -> int:
+        """Return about how many bytes the frames take in a store of a codec."""
+        return estimate_bytes(replace(self.processing, codec=codec), self._lengths, self._sample())
+
+    def _add_clip(self, clip: Clip, name: str) -> None:
+        keys = [f'{name}/{clip.frame_name(index)}' for index in range(len(clip.frames))]
+        if '/' not in clip.frames[0]:  # the name of a photograph may contain spaces and dots
+            keys = [f'{name}/{name}']
+        length = self.processing.run_length(len(keys), self._size(clip))
+        if length > 1:
+            clip = replace(clip, size=self._size(clip))  # so that reading demands it of the whole run
+        for index, key in enumerate(keys):
+            if key in self._frames:
+                raise DataError(f'Clip {clip.name} of {self.store.root} has two frames named {key.rsplit("/", 1)[1]}.')
+            self._frames[key] = (clip, index)
+        for first in range(0, len(keys), length):
+            run = keys[first : first + length]
+            self._runs.append(run)
+            stamps = [self._stamp(clip, first + index) for index in range(len(run))]
+            if length > 1:  # what becomes of a frame depends on those beside it, and on how many there are
+                told = f'{len(keys)} {" ".join(stamps)}'
+                stamps = [hashlib.sha256(told.encode()).hexdigest()[:16]] * len(run)
+            self._stamps.update(zip(run, stamps, strict=True))
+
+    def _stamp(self, clip: Clip, index: int) -> str:
+        path = self.store.root / ('data.mdb' if self.store.is_lmdb else clip.frames[index])
+        return file_stamp(path)
+
+    def _size(self, clip: Clip) -> tuple[int, int]:
+        return clip.size or read_size(self.store.root / clip.frames[0])
+
+    def _sample(self) -> Iterator[np.ndarray]:
+        frames = list(self._frames.values())
+        for clip, index in frames[:: max(len(frames) // SAMPLED_FRAMES, 1)][:SAMPLED_FRAMES]:
+            yield self.store.read(clip, index)
+
+    def is_current(self, key: str, stamp: str) -> bool:
+        """Tell whether a frame of the store is made of what is there now."""
+        return self._stamps.get(key) == stamp
+
+    def skip(self, keys: Container[str], ended: Container[str]) -> None:
+        """Leave out frames that the store has already."""
+        self._done = keys
+        self._todo = [run for run in self._runs if any(key not in keys for key in run)]
+
+    def keys(self, records: Iterable[str]) -> list[str]:
+        """Return the keys that the finished store has."""
+        return list(self._frames)
+
+    def __len__(self) -> int:
+        return len(self._todo)
+
+    def __getitem__(self, index: int) -> list[Item]:
+        run = self._todo[index]
+        clip, first = self._frames[run[0]]
+        images = self.processing.make(
+            lambda frame: self.store.read(clip, frame, strict=not self.lossy),
+            range(first, first + len(run)),
+            clip=run[0].rsplit('/', 1)[0],
+            num_frames=len(clip.frames),
+        )
+        return [
+            encode_frame(image, codec=self.processing.codec, key=key, stamp=self._stamps[key])
+            for key, image in zip(run, images, strict=True)
+            if key not in self._done
+        ]
+
+
+def find_source(
+    root: Path,
+    processing: Processing,
+    *,
+    subfolder: str = '',
+    clips: Sequence[str] = (),
+    exclude_clips: Sequence[str] = (),
+    scene_threshold: float = 27.0,
+    min_frames: int = 1,
+    allow_cut_videos: bool = False,
+    lossy: bool = False,
+    in_ascii: bool = False,
+    seconds_per_minute: float | None = None,
+) -> ClipFrames | VideoFrames:
+    """Find out what a path holds: an LMDB, clip folders, video files or one of these.
+
+    Args:
+        root: The path.
+        processing: What happens to the frames.
+        subfolder: Where frames lie below a clip's folder.
+        clips: Clips, videos or scenes of videos (``VIDEO_000``), by name, to take; all by default.
+        exclude_clips: Those to leave out.
+        scene_threshold: For videos, see ``split_scenes``.
+        min_frames: For videos, see ``split_scenes``.
+        allow_cut_videos: Take a video that ends before the frames that its file announces as it is.
+        lossy: As for ``ClipFrames``.
+        in_ascii: The same.
+        seconds_per_minute: For videos, what is taken of each minute, as a clip of its own; None for all.
+
+    Raises:
+        DataError: It holds none of these, or not what was chosen. InvalidValueError: An option for videos, of others.
+    """
+    check_name(root)
+    videos = list_videos(root) if root.is_dir() else [root] if root.exists() else []
+    if videos:
+        if root.is_dir():
+            check_one_kind(root)
+        taken = _choose_scenes(
+            videos, clips, exclude_clips, root, are_split=scene_threshold > 0 or seconds_per_minute is not None
+        )
+        return VideoFrames(
+            taken,
+            processing,
+            scene_threshold=scene_threshold,
+            min_frames=min_frames,
+            allow_cut=allow_cut_videos,
+            in_ascii=in_ascii,
+            seconds_per_minute=seconds_per_minute,
+        )
+    if seconds_per_minute is not None:
+        raise InvalidValueError(
+            f'{root} holds frames, of which nobody knows how long they are shown: leave out '
+            '--seconds-per-minute, which is for videos.'
+        )
+    store = ClipStore(root, subfolder=subfolder)
+    return ClipFrames(
+        store, _choose(list(store.clips), clips, exclude_clips, root), processing, lossy=lossy, in_ascii=in_ascii
+    )
+
+
+def _choose(names: Sequence[str], clips: Sequence[str], exclude_clips: Sequence[str], root: Path) -> list[str]:
+    unknown = [name for name in (*clips, *exclude_clips) if name not in names]
+    if unknown:
+        raise DataError(f'{root} has no {unknown[0]}. It has: {", ".join(names[:20])}{" ..." * (len(names) > 20)}')
+    chosen = [name for name in names if (not clips or name in clips) and name not in exclude_clips]
+    if not chosen:
+        raise DataError(f'Nothing is left of {root}.')
+    return chosen
+
+
+def _choose_scenes(
+    videos: Sequence[Path], clips: Sequence[str], exclude_clips: Sequence[str], root: Path, *, are_split: bool
+) -> dict[Path, SceneChoice]:
+    """Return the videos to read, and which of their scenes to take, by names of videos and of scenes."""
+    by_name = {safe_name(video.stem, in_ascii=True): video for video in videos}  # as older versions named them
+    by_name |= {safe_name(video.stem): video for video in videos} | {video.stem: video for video in videos}
+
+    def find(name: str) -> tuple[Path, int | None]:
+        if name in by_name:
+            return by_name[name], None
+        match = re.fullmatch(r'(.+)_(\d{3,})', name) if are_split else None
+        if match and match[1] in by_name:
+            return by_name[match[1]], int(match[2])
+        known = [video.stem for video in videos]
+        hint = f' Scenes of {known[0]} are {known[0]}_000, {known[0]}_001 and so on.' if are_split else ''
+        raise DataError(f'{root} has no {name}. It has: {", ".join(known[:20])}{" ..." * (len(known) > 20)}.{hint}')
+
+    chosen, excluded = [find(name) for name in clips], [find(name) for name in exclude_clips]
+    taken = {}
+    for video in videos:
+        scenes = {scene for each, scene in chosen if each == video}
+        if (video, None) in excluded or (clips and not scenes):
+            continue
+        numbers = frozenset() if None in scenes else frozenset(scene for scene in scenes if scene is not None)
+        without = frozenset(scene for each, scene in excluded if each == video and scene is not None)
+        taken[video] = SceneChoice(numbers, without)
+    if not taken:
+        raise DataError(f'Nothing is left of {root}.')
+    return taken

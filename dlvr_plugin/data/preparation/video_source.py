@@ -1,0 +1,159 @@
+"""Frames of video files, for stores."""
+
+from collections.abc import Container, Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import NamedTuple
+
+import numpy as np
+from torch.utils.data import IterableDataset, get_worker_info
+
+from dlvr_plugin.clips.store_writer import encode_frame
+from dlvr_plugin.core.choices import Codec
+from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.data.preparation.items import (
+    SAMPLED_FRAMES,
+    Item,
+    Processing,
+    SourceEnd,
+    estimate_bytes,
+    file_stamp,
+    unique_names,
+)
+from dlvr_plugin.data.realistic.stored_copies import StoredCopy
+from dlvr_plugin.video.reader import count_frames, read_frame_rate, read_video, split_scenes
+
+
+@dataclass(frozen=True)
+class SceneChoice:
+    """Which scenes of a video are taken."""
+
+    chosen: frozenset[int] = frozenset()  # their numbers; empty for all
+    excluded: frozenset[int] = frozenset()  # numbers of those that are left out
+
+    def takes(self, scene: int) -> bool:
+        """Tell whether a scene is taken."""
+        return (not self.chosen or scene in self.chosen) and scene not in self.excluded
+
+
+class _Part(NamedTuple):
+    """So many frames of every so many."""
+
+    length: int
+    period: int
+
+    @classmethod
+    def of(cls, video: Path, seconds_per_minute: float) -> '_Part':
+        rate = read_frame_rate(video) or 25
+        return cls(max(1, round(seconds_per_minute * rate)), max(1, round(60 * rate)))
+
+    def takes(self, number: int) -> bool:
+        return number % self.period < self.length
+
+    def count(self, num_frames: int) -> int:
+        minutes, rest = divmod(num_frames, self.period)
+        return minutes * self.length + min(rest, self.length)
+
+
+class VideoFrames(IterableDataset[list[Item]]):
+    """Frames of video files, a clip for each scene; arguments are those of ``find_source``.
+
+    Worker processes take whole files.
+
+    Attributes:
+        num_frames: How many the files announce, of those that are taken.
+        may_be_fewer: Whether these are upper bounds, because scenes were chosen.
+
+    Raises:
+        DataError: A file that cannot be opened or is cut, two names that become one, or a chosen scene that there is
+            not. InvalidValueError: Clips as a whole would have to be known.
+    """
+
+    def __init__(
+        self,
+        videos: Mapping[Path, SceneChoice],
+        processing: Processing,
+        *,
+        scene_threshold: float = 27.0,
+        min_frames: int = 1,
+        allow_cut: bool = False,
+        in_ascii: bool = False,
+        seconds_per_minute: float | None = None,
+    ) -> None:
+        self.processing, self.scene_threshold, self.min_frames = processing, scene_threshold, min_frames
+        self.allow_cut = allow_cut
+        if isinstance(processing.degradation, StoredCopy):
+            raise InvalidValueError('Realistic degradations need whole clips. Make a store of the videos first.')
+        names = unique_names([video.stem for video in videos], in_ascii=in_ascii)
+        self._videos = {f'{video.name} {file_stamp(video)}': (video, names[video.stem]) for video in videos}
+        self._choices = dict(videos)
+        self.may_be_fewer = any(choice.chosen or choice.excluded for choice in videos.values())
+        self._parts = {video: _Part.of(video, seconds_per_minute) for video in videos if seconds_per_minute}
+        self._lengths = [count_frames(video) for video in videos]
+        if self._parts:
+            self._lengths = [
+                (part.count(number), size)
+                for part, (number, size) in zip(self._parts.values(), self._lengths, strict=True)
+            ]
+        self.num_frames = sum(number for number, _ in self._lengths)
+        self.num_bytes = self.estimate(processing.codec)
+        self._done: Container[str] = ()
+        self._ended: Container[str] = ()
+
+    def estimate(self, codec: Codec) -> int:
+        """Return about how many bytes the frames take in a store of a codec."""
+        first_frames = (next(read_video(video)) for video in list(self._choices)[:SAMPLED_FRAMES])
+        return estimate_bytes(replace(self.processing, codec=codec), self._lengths, first_frames)
+
+    def is_current(self, key: str, stamp: str) -> bool:
+        """Tell whether a frame of the store is made of what is there now."""
+        return stamp in self._videos
+
+    def skip(self, keys: Container[str], ended: Container[str]) -> None:
+        """Leave out videos that have ended, and do not encode frames again that the store has already."""
+        self._done, self._ended = keys, ended
+
+    def keys(self, records: Iterable[str]) -> list[str]:
+        """Return the keys that the finished store has."""
+        return list(records)
+
+    def __iter__(self) -> Iterator[list[Item]]:
+        worker = get_worker_info()
+        first, step = (worker.id, worker.num_workers) if worker else (0, 1)
+        todo = [stamp for stamp in self._videos if stamp not in self._ended]
+        for stamp in todo[first::step]:
+            yield from self._read(stamp)
+
+    def _read(self, stamp: str) -> Iterator[list[Item]]:
+        video, name = self._videos[stamp]
+        choice = self._choices[video]
+        part = self._parts.get(video)
+        num_frames = num_split = num_scenes = 0
+        cuts: list[str] = []
+
+        def counted() -> Iterator[np.ndarray]:
+            nonlocal num_frames
+            for number, frame in enumerate(read_video(video, on_cut=cuts.append if self.allow_cut else None)):
+                if part is None or part.takes(number):
+                    num_frames += 1
+                    yield frame
+
+        scenes = split_scenes(
+            counted(),
+            threshold=self.scene_threshold,
+            min_frames=self.min_frames,
+            every=part.length if part is not None else 0,
+        )
+        for scene, index, frame in scenes:
+            num_split, num_scenes = num_split + 1, scene + 1
+            is_split = self.scene_threshold or part is not None
+            key = f'{name}_{scene:03d}/{index:08d}' if is_split else f'{name}/{index:08d}'
+            if choice.takes(scene) and key not in self._done:
+                image = self.processing.make([frame].__getitem__, range(1), clip=name, num_frames=1)[0]
+                yield [encode_frame(image, codec=self.processing.codec, key=key, stamp=stamp)]
+        if missing := sorted(scene for scene in choice.chosen | choice.excluded if scene >= num_scenes):
+            there = f'It has {video.stem}_000 to {video.stem}_{num_scenes - 1:03d}' if num_scenes else 'It has none'
+            raise DataError(
+                f'{video} has no scene {video.stem}_{missing[0]:03d}. {there}, of at least {self.min_frames} frames.'
+            )
+        yield [SourceEnd(stamp, num_frames - num_split, ' '.join(cuts))]

@@ -1,0 +1,1 @@
+"""Generates the option files of ``dlvr options new``."""

@@ -1,0 +1,175 @@
+"""The dataset sections of generated option files: the validation split, the crop size and the degradation."""
+
+import json
+import re
+import statistics
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from dlvr_plugin.clips.clip_store import ClipStore
+from dlvr_plugin.clips.images import read_size
+from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset
+from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.core.names import nearest
+from dlvr_plugin.data.preparation.build import prepare_store
+from dlvr_plugin.data.preparation.items import Processing
+from dlvr_plugin.data.realistic import RealisticDegradation
+from dlvr_plugin.data.realistic.stored_copies import StoredCopy
+
+_LARGEST_CROP = 128  # the paper's
+_STEP = 16  # EDVR requires ground-truth sizes that are multiples of this, at scale 4 and at scale 1
+_MOST_VALIDATION_IMAGES = 8
+_TEMPORAL_METRICS = '    tof:  # flicker and wrong motion; lower is better\n      type: calculate_tof\n'
+
+
+@dataclass(frozen=True)
+class Clips:
+    """The data for which option files are written.
+
+    Attributes:
+        folder: The folder for the option files. It is created.
+        name: The prefix of the run names.
+        gt: Ground truth: a folder of clip folders, a folder of single images, or an LMDB.
+        lq: Low-quality frames with the same names and format. None uses the dataset that ``dlvr data prepare`` wrote
+            next to ``gt``, or else generates the frames during training.
+        val_clips: Clips or images for validation. By default, the last clip or the last few images.
+        degradation: The degradation if ``lq`` is None. By default BI, or motion_blur at scale 1.
+        preset: The preset of the realistic degradation.
+    """
+
+    folder: Path
+    name: str
+    gt: Path
+    lq: Path | None = None
+    val_clips: Sequence[str] = ()
+    degradation: AnyDegradationType | None = None
+    preset: RealisticPreset = 'real_esrgan'
+
+    def degradation_at(self, scale: int) -> AnyDegradationType:
+        """Return the chosen degradation, or the default for a scale."""
+        return self.degradation or ('motion_blur' if scale == 1 else 'BI')
+
+    def stored_lq(self, scale: int) -> Path | None:
+        """Return the dataset of low-quality frames, or None if they are generated during training."""
+        kind = self.degradation_at(scale)
+        if self.lq is not None or kind == 'realistic':  # the name of a prepared dataset does not contain its preset
+            return self.lq
+        lq = self.gt.with_name(f'{self.gt.stem}_{kind}{f"x{scale}" if scale > 1 else ""}{self.gt.suffix}')
+        return lq if lq.is_dir() else None
+
+    def describe_input(self, scale: int) -> str:
+        """Return a sentence that states the source of the low-quality frames."""
+        if lq := self.stored_lq(scale):
+            return f'Low-quality frames are read from {lq}.'
+        return f'Low-quality frames are generated with the degradation {_degradation_option(self, scale)}, x{scale}.'
+
+
+def values_of_clips(clips: Clips, scale: int, *, step: int = _STEP, smallest: int = 2 * _STEP) -> dict[str, str]:
+    """Return the template values for the run names and the datasets.
+
+    Args:
+        clips: The data.
+        scale: The upscaling factor.
+        step: The crop size is a multiple of this.
+        smallest: The smallest crop size.
+
+    Raises:
+        InvalidValueError: The name or the degradation is not usable. DataError: The clips are missing or not usable.
+    """
+    name, gt, lq = clips.name, clips.gt, clips.stored_lq(scale)
+    if not re.fullmatch(r'\w[\w.-]*', name):
+        raise InvalidValueError(f'The name {name!r} is that of a folder: use letters, digits, dots, - and _.')
+    store = ClipStore(gt)
+    if lq is None:
+        _check_degradation(clips.degradation_at(scale), scale, store)
+    elif ClipStore(lq).is_lmdb != store.is_lmdb:
+        raise DataError(f'{gt} and {lq}: one is an LMDB, one a folder. Store both alike by dlvr data prepare.')
+    sides = _shorter_sides(store)
+    # A few thumbnails among photographs must not shrink the crop for all of them.
+    shortest = statistics.median_low(sides.values()) if store.has_single_images else min(sides.values())
+    crop = min(shortest, max(_LARGEST_CROP, smallest)) // step * step
+    if crop < smallest:
+        raise DataError(f'Frames must have sides of {smallest} pixels and more, the smallest has {shortest}.')
+    too_small = [key for key, side in sides.items() if side < crop]
+    chosen = _choose(store, clips.val_clips, sides)
+    held_out = chosen if len(store.clips) > len({*chosen, *too_small}) else []
+    option = '~' if lq else _degradation_option(clips, scale)
+    values = {
+        'folder': clips.folder.as_posix(),
+        'name': name,
+        'scale': str(scale),
+        'gt': _quoted(gt),
+        'lq': _quoted(lq),
+        'degradation': option,
+        'io_backend': 'lmdb' if store.is_lmdb else 'disk',
+        'val_clips': json.dumps([*held_out, *too_small]),
+        'gt_size': str(crop),
+        'random_shift': str(max(min(crop - 2 * _STEP, 16), 0)),  # T needs 32 pixels
+        'skip_frames': '0' if store.has_single_images else '2',
+        'temporal_metrics': '' if store.has_single_images else _TEMPORAL_METRICS,
+        'chosen': json.dumps(chosen),
+    }
+    values |= {'val_gt': values['gt'], 'val_lq': values['lq'], 'val_degradation': option}
+    if _stores_validation(clips):
+        val_gt, val_lq = _validation_roots(clips)
+        values |= {'val_gt': _quoted(val_gt), 'val_lq': _quoted(val_lq), 'val_degradation': '~', 'chosen': '~'}
+    return values
+
+
+def store_validation(clips: Clips, scale: int) -> None:
+    """Write the validation set next to the option files if its degradation is random, so that it stays the same."""
+    if not _stores_validation(clips):
+        return
+    gt, lq = _validation_roots(clips)
+    store = ClipStore(clips.gt)
+    chosen = _choose(store, clips.val_clips, _shorter_sides(store))
+    degradation = RealisticDegradation.from_options({'preset': clips.preset}, scale=scale)
+    prepare_store(clips.gt, gt, clips=chosen)
+    prepare_store(gt, lq, processing=Processing(codec='png', degradation=StoredCopy(degradation=degradation)))
+
+
+def _stores_validation(clips: Clips) -> bool:
+    return clips.lq is None and clips.degradation == 'realistic'
+
+
+def _validation_roots(clips: Clips) -> tuple[Path, Path]:
+    return clips.folder / 'validation_gt', clips.folder / 'validation_lq'
+
+
+def _degradation_option(clips: Clips, scale: int) -> str:
+    kind = clips.degradation_at(scale)
+    return f'{{type: realistic, preset: {clips.preset}}}' if kind == 'realistic' else kind
+
+
+def _check_degradation(kind: AnyDegradationType, scale: int, store: ClipStore) -> None:
+    if kind == 'motion_blur' and store.has_single_images:
+        problem = f'it averages consecutive frames, and {store.root} contains single images'
+    elif kind == 'motion_blur' and scale != 1:
+        problem = f'it requires scale 1, but the scale is {scale}'
+    elif kind == 'BI' and scale == 1:
+        problem = 'it does not change frames at scale 1'
+    else:
+        return
+    raise InvalidValueError(f'The degradation {kind} cannot be used: {problem}. Pass another --degradation, or --lq.')
+
+
+def _quoted(path: Path | None) -> str:
+    return '~' if path is None else json.dumps(path.as_posix())
+
+
+def _shorter_sides(store: ClipStore) -> dict[str, int]:
+    return {name: min(clip.size or read_size(store.root / clip.frames[0])) for name, clip in store.clips.items()}
+
+
+def _choose(store: ClipStore, val_clips: Sequence[str], sides: Mapping[str, int]) -> list[str]:
+    unknown = [clip for clip in val_clips if clip not in store.clips]
+    if unknown:
+        known = list(store.clips)
+        shown = f'{", ".join(known[:20])}{" ..." * (len(known) > 20)}'
+        raise DataError(f'{store.root} has no clip {unknown[0]}. It has: {shown}.{nearest(unknown[0], known)}')
+    if val_clips or not store.has_single_images:
+        return list(val_clips) or list(store.clips)[-1:]
+    least = min(statistics.median_low(sides.values()), _LARGEST_CROP)
+    usable = [name for name, side in sides.items() if side >= least]
+    return usable[-min(max(len(usable) // 20, 1), _MOST_VALIDATION_IMAGES) :]
