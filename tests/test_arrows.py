@@ -1,6 +1,8 @@
 """Imports go one way: from what people call down to what everything needs."""
 
 import ast
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -23,20 +25,25 @@ LAYERS = [
 ROWS = {package: row for row, packages in enumerate(LAYERS) for package in packages}
 
 
+def _package_of(parts):
+    """The code that resumes old jobs is kept in ``_compat``, but it is part of the restore job."""
+    return 'restoration' if tuple(parts[:2]) == ('_compat', 'old_jobs') else parts[0]
+
+
 def wrong_imports(package: Path) -> list[str]:
     """Return 'FILE:LINE imports MODULE' for every import that goes upwards, sideways, or to a single repair."""
     found = []
     for path in sorted(package.rglob('*.py')):
-        own = path.relative_to(package).with_suffix('').parts[0]
+        own = _package_of(path.relative_to(package).with_suffix('').parts)
         for node in ast.walk(ast.parse(path.read_text())):
             modules = [alias.name for alias in node.names] if isinstance(node, ast.Import) else []
             if isinstance(node, ast.ImportFrom):
                 modules = [f'{node.module}.{alias.name}' for alias in node.names]
             for module in modules:
                 parts = module.split('.')
-                if parts[0] != 'dlvr_plugin' or parts[1] == own:
+                if parts[0] != 'dlvr_plugin' or _package_of(parts[1:]) == own:
                     continue
-                target = parts[1] if parts[1] in ROWS else '__init__'
+                target = _package_of(parts[1:]) if parts[1] in ROWS else '__init__'
                 repair = target == 'host' and (
                     len(parts) > 2 or own not in ('basicsr_scripts', 'registration', 'train', 'test', 'cli', '__init__')
                 )
@@ -47,6 +54,21 @@ def wrong_imports(package: Path) -> list[str]:
 
 def test_imports_go_one_way():
     assert wrong_imports(PACKAGE) == []
+
+
+def test_method_does_not_import_basicsr():
+    """The package's ``__init__`` registers the plugin, so the method is imported without it."""
+    code = f"""
+import importlib, pkgutil, sys, types, torch
+sys.modules['dlvr_plugin'] = package = types.ModuleType('dlvr_plugin')
+package.__path__ = [{str(PACKAGE)!r}]
+for module in pkgutil.iter_modules([{str(PACKAGE / 'method')!r}]):
+    importlib.import_module(f'dlvr_plugin.method.{{module.name}}')
+loss = sys.modules['dlvr_plugin.method.learned_perceptual_loss'].LearnedPerceptualLoss()
+loss(torch.rand(1, 3, 64, 64, requires_grad=True), torch.rand(1, 3, 64, 64)).backward()
+print(sorted(name for name in sys.modules if name.startswith('basicsr')))
+"""
+    assert subprocess.run([sys.executable, '-c', code], capture_output=True, text=True).stdout == '[]\n'
 
 
 @pytest.mark.parametrize(

@@ -15,6 +15,8 @@ from types import ModuleType
 from typing import Any
 
 MODULES = {  # where all that a module had is now; several where it was divided
+    'archs.loss_net_arch': 'method.loss_network',
+    'archs.temporal_conv': 'method.temporal_conv',
     'checks': '_compat.checks weights.checkpoint',
     'cli.data_check': 'cli.data.check',
     'cli.data_prepare': 'cli.data.prepare',
@@ -108,6 +110,14 @@ MODULES = {  # where all that a module had is now; several where it was divided
     'host.raw_records': 'clips.lmdb_records',
     'host.resume': 'weights.training_state',
     'host.validation': 'host.devices',
+    'losses.bundled_t': 'method.bundled_t',
+    'losses.feature_matching': 'method.feature_matching',
+    'losses.grid_penalty': 'method.grid_penalty',
+    'losses.joint_step': 'method.joint_step',
+    'losses.learned_perceptual_loss': 'method.learned_perceptual_loss',
+    'losses.random_shift': 'method.random_shift',
+    'losses.self_training_t': 'method.self_training_t',
+    'losses.sequence_loss': 'method.sequence_loss',
     'metrics.bootstrap': 'evaluation.bootstrap',
     'metrics.catalogue': 'metrics.spec',
     'metrics.clip_matching': 'evaluation.clip_matching',
@@ -120,7 +130,7 @@ MODULES = {  # where all that a module had is now; several where it was divided
     'evaluation.validation_metrics',
     'models.adversarial_options': 'models.adversarial_model',
     'models.discriminative_space_options': 'models.discriminative_space_model',
-    'models.known_gradient': 'losses.joint_step',
+    'models.known_gradient': 'method.joint_step',
     'models.validation': 'evaluation.validation',
     'models.validation_frames': 'evaluation.validation_frames',
     'models.validation_metrics': 'evaluation.validation_metrics',
@@ -184,7 +194,8 @@ MODULES = {  # where all that a module had is now; several where it was divided
 NAMES = {  # what has another name, or has left a module that is still there
     'archs.load_loss_net': 'weights.checkpoint.load_weights',
     'archs.loss_net_arch.load_loss_net': 'weights.checkpoint.load_weights',
-    'checks.check_layers': 'losses.feature_matching.check_layers',
+    'checks.check_layers': 'method.feature_matching.check_layers',
+    'cli.blend.blend': 'weights.blend.blend',
     'core.command.project_root': 'core.project_root.project_root',
     'core.random_state.shared_generator': 'core.shared_generator.shared_generator',
     'data.clip_dataset.GTFrames': 'data.clip_dataset_options.GTFrames',
@@ -198,9 +209,10 @@ NAMES = {  # what has another name, or has left a module that is still there
     'host.adaptation.Adaptation': 'host.Repair',
     'host.checkpoints.remove_old_checkpoints': 'weights.training_state.remove_old_states',
     'host.repair_in_pipelines': 'basicsr_scripts.install',
+    'losses.huber_loss.huber': 'method.huber.huber',
     'metrics.catalogue.Metric': 'metrics.MetricSpec',
     'metrics.lpips_distance.LPIPS_NETS': 'weights.lpips_network.LPIPS_NETS',
-    'models.discriminative_space_options.Fake': 'archs.loss_net_arch.Fake',
+    'models.discriminative_space_options.Fake': 'method.loss_network.Fake',
     'models.discriminative_space_options.check_norm': 'models.loss_network_options.check_norm',
     'models.discriminative_space_options.find_generator_type': 'models.host_models.find_generator_type',
     'models.discriminative_space_options.find_host_model': 'models.host_models.find_host_model',
@@ -245,6 +257,14 @@ class _ModuleThatNamesLeft(SourceFileLoader):
         super().exec_module(module)
 
 
+class _PackageThatKeepsFunctions(ModuleType):
+    """Prevents the import of an old module from replacing a function of the same name, such as ``sequence_loss``."""
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        if not (isinstance(value, ModuleType) and callable(vars(self).get(name))):
+            super().__setattr__(name, value)
+
+
 class _MovedModule(Loader):
     """Fills a module of an old name with what its successors have."""
 
@@ -255,6 +275,9 @@ class _MovedModule(Loader):
             successor = vars(importlib.import_module(_PACKAGE + new))
             vars(module).update({name: value for name, value in successor.items() if not name.startswith('__')})
         module.__getattr__ = _find_in(old)  # type: ignore[method-assign]
+        parent, _, name = module.__name__.rpartition('.')
+        if callable(vars(sys.modules[parent]).get(name)):
+            sys.modules[parent].__class__ = _PackageThatKeepsFunctions
 
 
 class _Finder(MetaPathFinder):

@@ -2,7 +2,7 @@
 
 from basicsr.utils import get_root_logger
 
-from dlvr_plugin.clips.clip_reader import hash_file
+from dlvr_plugin.core.regular_files import hash_file
 from dlvr_plugin.inference.bundled_models import EARLIER_MODELS, find_model
 from dlvr_plugin.inference.loading import load_generator
 from dlvr_plugin.restoration.journal import RestoreJournal, differing, find_work

@@ -4,13 +4,16 @@ from dlvr_plugin.archs import framework_specs  # noqa: F401  # says what the fra
 from dlvr_plugin.archs.dbn_arch import DBN
 from dlvr_plugin.archs.enhancenet_arch import EnhanceNet
 from dlvr_plugin.archs.frnet_arch import FRNet
-from dlvr_plugin.archs.loss_net_arch import JointPass, LossNetT
 from dlvr_plugin.archs.rrn_arch import RRN
 from dlvr_plugin.archs.spandrel_net import SpandrelNet
 from dlvr_plugin.archs.spec import ArchSpec, NetworkSpec, register_spec, spec_of
 from dlvr_plugin.archs.steadynet_arch import SteadyNet
 from dlvr_plugin.archs.stfan_arch import STFAN
 from dlvr_plugin.archs.strcnn_arch import STRCNN
+from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
+from dlvr_plugin.method.loss_network import JointPass, LossNetT
+
+register_in(ARCH_REGISTRY)(LossNetT)
 
 __all__ = [
     'DBN',

@@ -31,6 +31,7 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.core.files import make_folder, write_atomic
     from dlvr_plugin.core.outputs import check_output
     from dlvr_plugin.core.stamps import stamp
+    from dlvr_plugin.weights.blend import blend
     from dlvr_plugin.weights.checkpoint import is_own_weight_file
 
     if not 0 <= args.share <= 1:
@@ -42,33 +43,3 @@ def run(args: argparse.Namespace) -> None:
     make_folder(args.out.parent)
     write_atomic(args.out, stamp(content, '.pth'))
     sys.stdout.write(f'{args.out}: {args.share:g} of {args.second}, the rest of {args.first}.\n')
-
-
-def blend(first_path: Path, second_path: Path, share: float) -> bytes:
-    """Return a checkpoint between two of one network.
-
-    Raises:
-        CheckpointError: They cannot be read, or hold different networks.
-
-    Source: network interpolation of ESRGAN (Wang et al., 2018).
-    """
-    import torch
-
-    from dlvr_plugin.weights.checkpoint import (
-        DESCRIPTION,
-        check_weights,
-        checkpoint_bytes,
-        description_in,
-        key_to_restore_with,
-        read_checkpoint,
-        weights_in,
-    )
-
-    contents = [(path, read_checkpoint(path)) for path in (first_path, second_path)]
-    first, second = (weights_in(each, path, key_to_restore_with(each, path)) for path, each in contents)
-    check_weights(second, first, where=str(second_path), network=f'that of {first_path}')
-    blended = {
-        name: torch.lerp(first[name], own, share) if own.is_floating_point() else own for name, own in second.items()
-    }
-    descriptions = [found for path, each in contents if (found := description_in(each, path))]
-    return checkpoint_bytes({'params': blended, **({DESCRIPTION: descriptions[-1]} if descriptions else {})})

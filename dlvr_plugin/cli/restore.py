@@ -187,7 +187,6 @@ def run(args: argparse.Namespace) -> int:
 
 def _restore(args: argparse.Namespace, folder: Path) -> int:
     from dlvr_plugin._compat.old_jobs import load_earlier, model_for
-    from dlvr_plugin.cli.blend import blend
     from dlvr_plugin.cli.resolve import find_network, load_named_classes
     from dlvr_plugin.cli.restore_flags import check_arguments, check_effects
     from dlvr_plugin.cli.restore_jobs import (
@@ -205,6 +204,7 @@ def _restore(args: argparse.Namespace, folder: Path) -> int:
     from dlvr_plugin.restoration.discovery import find_sources
     from dlvr_plugin.restoration.pipeline import restore_video
     from dlvr_plugin.restoration.workers import Model
+    from dlvr_plugin.weights.blend import blend
 
     keep_freed_memory()
     options, devices, share = read_options(args), read_devices(args.devices), read_share(args.share)

@@ -15,7 +15,7 @@ from dlvr_plugin.clips.clip_store import IMAGE_SUFFIXES, ClipStore, NoClipsError
 from dlvr_plugin.clips.lmdb_records import RawRecord
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.files import what_is_wrong_with
-from dlvr_plugin.core.regular_files import check_name, hash_open, open_regular
+from dlvr_plugin.core.regular_files import check_name, hash_file
 from dlvr_plugin.video.reader import VIDEO_SUFFIXES, OnCut, count_decodable_frames, read_frame_rate, read_video
 
 ClipKind = Literal['frames', 'videos']
@@ -194,12 +194,6 @@ def find_difference_to_rgb(image: np.ndarray) -> str | None:
 
 def _hash(content: bytes | RawRecord) -> str:
     return hashlib.sha256(content.content if isinstance(content, RawRecord) else content).hexdigest()
-
-
-def hash_file(path: Path) -> str:
-    """Return the SHA-256 of a file, hexadecimal."""
-    with open_regular(path) as file:
-        return hash_open(file)
 
 
 def _list_videos(root: Path) -> dict[str, Path]:

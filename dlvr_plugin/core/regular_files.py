@@ -156,3 +156,9 @@ def _why_not_opened(path: str | Path, problem: OSError | ValueError) -> str:
     if not stat.S_ISREG(mode):  # a socket cannot be opened at all
         return f'{path} is {_kind_of(mode)}, not a file.'
     return f'{path} cannot be read: {problem.strerror}.'
+
+
+def hash_file(path: Path) -> str:
+    """Return the SHA-256 of a file, hexadecimal."""
+    with open_regular(path) as file:
+        return hash_open(file)

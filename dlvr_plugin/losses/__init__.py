@@ -1,15 +1,19 @@
 """Losses: pure functions, and the registered classes over them."""
 
+from dlvr_plugin.core.registries import LOSS_REGISTRY, register_in
 from dlvr_plugin.losses.adversarial_loss import GanType, discriminator_lead, discriminator_loss, generator_loss
 from dlvr_plugin.losses.amplitude_loss import AmplitudeLoss
 from dlvr_plugin.losses.discriminative_space_loss import DiscriminativeSpaceLoss
-from dlvr_plugin.losses.feature_matching import FeatureMatching, content_matching, relation_matching, total_loss
-from dlvr_plugin.losses.huber_loss import HuberLoss, huber, huber_loss
-from dlvr_plugin.losses.learned_perceptual_loss import LearnedPerceptualLoss
+from dlvr_plugin.losses.huber_loss import HuberLoss
 from dlvr_plugin.losses.lpips_loss import LPIPSLoss
-from dlvr_plugin.losses.random_shift import shift_at_random
-from dlvr_plugin.losses.sequence_loss import SequenceLoss, add_up, sequence_loss
 from dlvr_plugin.losses.warping_loss import WarpingLoss
+from dlvr_plugin.method.feature_matching import FeatureMatching, content_matching, relation_matching, total_loss
+from dlvr_plugin.method.huber import huber, huber_loss
+from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
+from dlvr_plugin.method.random_shift import shift_at_random
+from dlvr_plugin.method.sequence_loss import SequenceLoss, add_up, sequence_loss
+
+register_in(LOSS_REGISTRY)(LearnedPerceptualLoss)
 
 __all__ = [
     'AmplitudeLoss',

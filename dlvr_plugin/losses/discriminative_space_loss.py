@@ -6,14 +6,14 @@ from typing import Annotated, Any
 
 from torch import Tensor, nn
 
-import dlvr_plugin.archs  # noqa: F401  registers LossNetT
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, FieldsOf, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.registries import ARCH_REGISTRY, LOSS_REGISTRY, register_in
-from dlvr_plugin.losses.bundled_t import BUNDLED_T, CLASSIFIER_CHANNELS
-from dlvr_plugin.losses.feature_matching import FeatureMatching, total_loss
-from dlvr_plugin.losses.random_shift import shift_at_random
+from dlvr_plugin.method.bundled_t import BUNDLED_T, CLASSIFIER_CHANNELS
+from dlvr_plugin.method.feature_matching import FeatureMatching, total_loss
+from dlvr_plugin.method.loss_network import LossNetT
+from dlvr_plugin.method.random_shift import shift_at_random
 from dlvr_plugin.weights.checkpoint import load_weights
 
 _BUNDLED_NETWORK = {'type': 'LossNetT', 'num_feat_classifier': CLASSIFIER_CHANNELS}
@@ -55,7 +55,10 @@ class DiscriminativeSpaceLoss(nn.Module):
         if path is None and network_t:
             raise InvalidValueError('network_t describes the T of a file. Set path, too, or leave network_t out.')
         arguments = dict(_BUNDLED_NETWORK if path is None else network_t or {'type': 'LossNetT'})
-        self.net_t = ARCH_REGISTRY.get(arguments.pop('type'))(**arguments)
+        name = arguments.pop('type')
+        # Nothing is registered if there is no BasicSR.
+        arch = LossNetT if name == 'LossNetT' and name not in ARCH_REGISTRY else ARCH_REGISTRY.get(name)
+        self.net_t = arch(**arguments)
         load_weights(self.net_t, BUNDLED_T if path is None else path, param_key=param_key)
         self.net_t.requires_grad_(False).eval()
         self.matching = FeatureMatching(**matching, num_layers=self.net_t.num_layers)

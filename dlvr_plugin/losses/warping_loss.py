@@ -9,7 +9,7 @@ from torch import Tensor, nn
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.registries import LOSS_REGISTRY, register_in
-from dlvr_plugin.losses.huber_loss import Delta, huber
+from dlvr_plugin.method.huber import Delta, huber
 from dlvr_plugin.ops.flow import estimate_flow, warp
 
 _OCCLUSION = 50  # how fast the weight of a pixel falls with its squared warping error in the ground truth

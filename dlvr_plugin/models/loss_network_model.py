@@ -19,7 +19,7 @@ from dlvr_plugin.archs import JointPass
 from dlvr_plugin.archs.spec import find_num_frame
 from dlvr_plugin.core.errors import InvalidValueError, UserError
 from dlvr_plugin.losses import SequenceLoss, add_up, shift_at_random
-from dlvr_plugin.losses.joint_step import joint_step
+from dlvr_plugin.method.joint_step import joint_step
 from dlvr_plugin.models.generator_output import describe, explain, find_frames
 from dlvr_plugin.models.ground_truth_changes import follow
 from dlvr_plugin.models.host_contract import PerceptualCalls, PicksOutput

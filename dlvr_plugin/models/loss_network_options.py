@@ -4,10 +4,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
 from typing import Annotated, Any, ClassVar
 
-from dlvr_plugin.archs.loss_net_arch import BNStatistics, Fake
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, NoOption, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.names import nearest
+from dlvr_plugin.method.loss_network import BNStatistics, Fake
 from dlvr_plugin.models.host_models import GeneratorType
 
 

@@ -14,11 +14,11 @@ from typing import Any, Literal
 import torch
 from basicsr.utils import get_root_logger
 
-from dlvr_plugin.clips.clip_reader import hash_file
 from dlvr_plugin.core.choices import Kind
 from dlvr_plugin.core.errors import InUseError, UserError
 from dlvr_plugin.core.files import make_folder
 from dlvr_plugin.core.folder_lock import FolderLock, lock_beside
+from dlvr_plugin.core.regular_files import hash_file
 from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.inference.engine import Engine, EngineOptions
 from dlvr_plugin.restoration.autotune import choose_tiles, measure_chunks, measure_seconds

@@ -15,11 +15,11 @@ from basicsr.utils import get_root_logger
 from PIL import Image
 
 from dlvr_plugin.clips.clip_folders import list_frames
-from dlvr_plugin.clips.clip_reader import ClipReader, hash_file
+from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.clips.images import decode_frame
 from dlvr_plugin.clips.png_metadata import read_profile
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.regular_files import MOST_BYTES_OF_IMAGE, check_name, read_regular
+from dlvr_plugin.core.regular_files import MOST_BYTES_OF_IMAGE, check_name, hash_file, read_regular
 from dlvr_plugin.video.decoder import FieldOrder
 from dlvr_plugin.video.interlacing import find_interlacing
 from dlvr_plugin.video.probe import VideoInfo, probe_video

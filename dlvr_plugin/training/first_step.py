@@ -20,7 +20,7 @@ from dlvr_plugin.archs import spec_of
 from dlvr_plugin.core.errors import DivergenceError, InvalidValueError, UserError
 from dlvr_plugin.core.log import muted
 from dlvr_plugin.core.random_state import random_states_kept
-from dlvr_plugin.losses.learned_perceptual_loss import ScalarLoss
+from dlvr_plugin.method.learned_perceptual_loss import ScalarLoss
 from dlvr_plugin.ops.nested_tensors import for_each_tensor
 from dlvr_plugin.training.updates import GuardedUpdates
 from dlvr_plugin.weights.training_state import learned_losses_of

@@ -37,9 +37,9 @@ from basicsr.models import build_model
 from basicsr.models.edvr_model import EDVRModel
 
 from dlvr_plugin.archs import LossNetT
-from dlvr_plugin.archs.loss_net_arch import fake_windows
 from dlvr_plugin.core.system import keep_freed_memory
 from dlvr_plugin.losses import FeatureMatching
+from dlvr_plugin.method.loss_network import fake_windows
 from dlvr_plugin.training import step_features
 from dlvr_plugin.training.precision import Precision
 from dlvr_plugin.training.updates import GuardedUpdates

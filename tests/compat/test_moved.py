@@ -57,3 +57,20 @@ def test_no_old_name_is_used_again():
         place, _, name = old.rpartition('.')
         if place not in MODULES:
             assert name not in vars(importlib.import_module(f'dlvr_plugin.{place}')), f'{old} is there again'
+
+
+@pytest.mark.parametrize('old', MODULES)
+def test_old_module_warns_and_offers_the_names_of_its_successors(old, monkeypatch):
+    monkeypatch.delitem(sys.modules, f'dlvr_plugin.{old}', raising=False)
+    with pytest.warns(FutureWarning, match=f'dlvr_plugin.{old} '):
+        module = importlib.import_module(f'dlvr_plugin.{old}')
+    for new in MODULES[old].split():
+        names = {name for name in vars(importlib.import_module(f'dlvr_plugin.{new}')) if not name.startswith('_')}
+        assert names <= set(vars(module))
+
+
+def test_old_module_does_not_replace_the_function_of_the_same_name(monkeypatch):
+    monkeypatch.delitem(sys.modules, 'dlvr_plugin.losses.sequence_loss', raising=False)
+    with pytest.warns(FutureWarning):
+        from dlvr_plugin.losses.sequence_loss import sequence_loss
+    assert dlvr_plugin.losses.sequence_loss is sequence_loss

@@ -10,8 +10,8 @@ from basicsr.models import build_model
 from basicsr.utils.registry import LOSS_REGISTRY
 from torch import nn
 
-from dlvr_plugin.archs.loss_net_arch import windows
 from dlvr_plugin.core.errors import DivergenceError
+from dlvr_plugin.method.loss_network import windows
 from dlvr_plugin.training.precision import Precision
 from dlvr_plugin.training.updates import GuardedUpdates
 from tests.helpers import as_adversarial, as_host_model

@@ -14,7 +14,7 @@ from torch import nn
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.losses import LearnedPerceptualLoss
-from dlvr_plugin.losses.learned_perceptual_loss import MATCHING_SCALE
+from dlvr_plugin.method.learned_perceptual_loss import MATCHING_SCALE
 from tests.helpers import REPOSITORY
 from tests.training.runs import assert_equal
 

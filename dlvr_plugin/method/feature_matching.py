@@ -12,7 +12,7 @@ from torch import Tensor
 
 from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, POSITIVE, NoOption, check_fields
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.losses.huber_loss import Delta, Weight, huber, huber_loss
+from dlvr_plugin.method.huber import Delta, Weight, huber, huber_loss
 
 RelationDistance = Literal['elementwise', 'mean']
 

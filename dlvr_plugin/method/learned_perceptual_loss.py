@@ -9,18 +9,17 @@ from typing import Annotated, Any, ClassVar, Literal
 import torch
 from torch import Tensor, nn
 
-from dlvr_plugin.archs.loss_net_arch import JointPass, LossNetT
 from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, POSITIVE, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.registries import LOSS_REGISTRY, register_in
-from dlvr_plugin.losses.bundled_t import BUNDLED_T, CLASSIFIER_CHANNELS
-from dlvr_plugin.losses.feature_matching import FeatureMatching
-from dlvr_plugin.losses.grid_penalty import grid_penalty
-from dlvr_plugin.losses.huber_loss import Weight
-from dlvr_plugin.losses.joint_step import joint_step
-from dlvr_plugin.losses.random_shift import shift_at_random
-from dlvr_plugin.losses.self_training_t import SelfTrainingT
-from dlvr_plugin.losses.sequence_loss import sequence_loss
+from dlvr_plugin.method.bundled_t import BUNDLED_T, CLASSIFIER_CHANNELS
+from dlvr_plugin.method.feature_matching import FeatureMatching
+from dlvr_plugin.method.grid_penalty import grid_penalty
+from dlvr_plugin.method.huber import Weight
+from dlvr_plugin.method.joint_step import joint_step
+from dlvr_plugin.method.loss_network import JointPass, LossNetT
+from dlvr_plugin.method.random_shift import shift_at_random
+from dlvr_plugin.method.self_training_t import SelfTrainingT
+from dlvr_plugin.method.sequence_loss import sequence_loss
 from dlvr_plugin.weights.checkpoint import load_weights
 
 MIN_SIZE = 17
@@ -48,7 +47,6 @@ class ScalarLoss(Tensor):
         return iter((self.as_subclass(Tensor), None))
 
 
-@register_in(LOSS_REGISTRY)
 class LearnedPerceptualLoss(nn.Module):
     """A perceptual loss that trains its own feature network T, without an adversarial term for the generator.
 

@@ -11,10 +11,9 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from dlvr_plugin.archs.temporal_conv import TemporalConv
 from dlvr_plugin.core.declarations import CHANNELS, NOT_EMPTY, NOT_NEGATIVE, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
+from dlvr_plugin.method.temporal_conv import TemporalConv
 
 Norm = Literal['batch', 'frozen', 'sync']
 BNStatistics = Literal['joint', 'per_sequence']
@@ -77,7 +76,6 @@ class SpatialBlock(nn.Module):
         return features.unflatten(0, clip.shape[:2])
 
 
-@register_in(ARCH_REGISTRY)
 class LossNetT(nn.Module):
     """Loss network T = feature extractor F + sequence classifier C, 5,099,073 parameters.
 

@@ -7,7 +7,7 @@ import torch.distributed as dist
 from torch import Tensor, nn
 from torch.optim.adam import adam
 
-from dlvr_plugin.archs.loss_net_arch import LossNetT
+from dlvr_plugin.method.loss_network import LossNetT
 
 
 class SelfTrainingT(nn.Module):

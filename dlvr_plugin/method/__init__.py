@@ -1,0 +1,12 @@
+"""The method of the paper, in plain PyTorch. No module here imports BasicSR.
+
+Read the modules in this order:
+
+1. ``loss_network``: the loss network T, whose features are the discriminative space.
+2. ``sequence_loss``: the loss that trains T (equation 1).
+3. ``feature_matching``: the content and relation losses that train the generator (equations 2 to 6).
+4. ``joint_step``: one pass of T that provides the gradients of both networks.
+5. ``learned_perceptual_loss``: the whole method as one ``nn.Module``.
+
+``dlvr_plugin.archs`` and ``dlvr_plugin.losses`` export these classes and register them with BasicSR.
+"""

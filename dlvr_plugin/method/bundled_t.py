@@ -1,0 +1,7 @@
+"""The trained loss network T that is bundled with the package."""
+
+from pathlib import Path
+
+# The file stays in ``losses``, because users' option files refer to it by that path.
+BUNDLED_T = Path(__file__).parents[1] / 'losses' / 'bundled_t.safetensors'
+CLASSIFIER_CHANNELS = 64

@@ -1,0 +1,33 @@
+"""Interpolation between the weights of two checkpoints."""
+
+from pathlib import Path
+
+import torch
+
+from dlvr_plugin.weights.checkpoint import (
+    DESCRIPTION,
+    check_weights,
+    checkpoint_bytes,
+    description_in,
+    key_to_restore_with,
+    read_checkpoint,
+    weights_in,
+)
+
+
+def blend(first_path: Path, second_path: Path, share: float) -> bytes:
+    """Return a checkpoint between two of one network.
+
+    Raises:
+        CheckpointError: They cannot be read, or hold different networks.
+
+    Source: network interpolation of ESRGAN (Wang et al., 2018).
+    """
+    contents = [(path, read_checkpoint(path)) for path in (first_path, second_path)]
+    first, second = (weights_in(each, path, key_to_restore_with(each, path)) for path, each in contents)
+    check_weights(second, first, where=str(second_path), network=f'that of {first_path}')
+    blended = {
+        name: torch.lerp(first[name], own, share) if own.is_floating_point() else own for name, own in second.items()
+    }
+    descriptions = [found for path, each in contents if (found := description_in(each, path))]
+    return checkpoint_bytes({'params': blended, **({DESCRIPTION: descriptions[-1]} if descriptions else {})})
