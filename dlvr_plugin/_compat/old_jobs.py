@@ -1,35 +1,65 @@
-"""What a model of the package has begun, it finishes, although its name has passed to another network since."""
+"""Resumes restoration jobs that earlier versions started, and recognizes their results."""
+
+from fractions import Fraction
+from functools import cache
+from pathlib import Path
 
 from basicsr.utils import get_root_logger
 
+from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.regular_files import hash_file
 from dlvr_plugin.inference.bundled_models import EARLIER_MODELS, find_model
-from dlvr_plugin.inference.loading import load_generator
-from dlvr_plugin.restoration.journal import RestoreJournal, differing, find_work
-from dlvr_plugin.restoration.pipeline import VideoRestoration, parameters_of
-from dlvr_plugin.restoration.workers import Model
+from dlvr_plugin.inference.loading import LoadedModel, load_model
+from dlvr_plugin.restoration.job import VideoRestoration, parameters_of
+from dlvr_plugin.restoration.journal import Plan, RestoreJournal, differing, find_work
+from dlvr_plugin.restoration.sources import FrameSource, ImageSource, VideoSource
+
+_ABOUT = 2  # frames by which the number that a video announces may be off
 
 
-def load_earlier(name: str) -> Model | None:
-    """Return the model that a name of ``--model`` meant in earlier versions, None where it means the same."""
-    if name not in EARLIER_MODELS:
-        return None
-    file = find_model(EARLIER_MODELS[name])
-    return Model(file, None, load_generator(file))
+def earlier_model_file(name: str) -> Path | None:
+    """Return the checkpoint that a bundled model's name referred to in version 0.2, or None if it is unchanged."""
+    return find_model(EARLIER_MODELS[name]) if name in EARLIER_MODELS else None
 
 
-def model_for(job: VideoRestoration, model: Model, earlier: Model | None) -> Model:
-    """Return the earlier model where it has begun a job, so that a video does not change its look halfway."""
+@cache
+def load_earlier(file: Path) -> LoadedModel:
+    """Load the result of ``earlier_model_file``, once for all jobs."""
+    return load_model(file)
+
+
+def model_for(job: VideoRestoration, model: LoadedModel, earlier: Path | None) -> LoadedModel:
+    """Return the earlier model if it started a job, so that a video does not change its look halfway."""
+    if earlier is None:
+        return model
     for found, known in find_work(RestoreJournal(job.targets.first), job.source.path):
-        # The model first: the other parameters take a pass over the whole input.
-        if (
-            earlier
-            and known.get('model') == hash_file(earlier.file)
-            and not differing(known, parameters_of(job, earlier))
-        ):
+        # Compare the model first, because the other parameters require a pass over the whole input.
+        if known.get('model') == hash_file(earlier) and not differing(known, parameters_of(job, load_earlier(earlier))):
             get_root_logger().info(
-                f'{job.source.path}: goes on with the model that began it, now named {earlier.file.stem}. To begin '
+                f'{job.source.path}: goes on with the model that began it, now named {earlier.stem}. To begin '
                 f'anew with {model.file.stem}, remove {found.resolve()}.'
             )
-            return earlier
+            return load_earlier(earlier)
     return model
+
+
+def read_as_planned(source: FrameSource, plan: Plan) -> bool:
+    """Make a source decode as the version that wrote a plan did. Return True if this changes its ``info``."""
+    if not isinstance(source, VideoSource):
+        return False
+    if plan.has_old_output:
+        source.take_old_tone_mapping()
+    return plan.has_old_times and source.take_old_times()
+
+
+def looks_restored(path: Path, job: VideoRestoration, model: LoadedModel) -> bool:
+    """Tell whether a file without a mark has as many frames as the result of a video, and their size."""
+    spec = model.generator.spec
+    factor = job.options.outscale or (spec.scale if spec is not None else None) or 1
+    try:
+        found: FrameSource = ImageSource(path, frame_rate=Fraction(24)) if path.is_dir() else VideoSource(path)
+        sizes = [sorted(next(source.read()).image.shape[:2]) for source in (job.source, found)]  # one may be turned
+    except (DataError, StopIteration):
+        return False
+    is_as_long = abs(found.announced - job.source.announced) <= (_ABOUT if job.source.info else 0)
+    return is_as_long and sizes[1] == [max(1, round(side * factor)) for side in sizes[0]]

@@ -7,11 +7,10 @@ from importlib.resources import files
 from pathlib import Path
 
 from dlvr_plugin import host
-from dlvr_plugin.cli.resolve import find_network, load_named_classes
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.files import make_folder, write_atomic
 from dlvr_plugin.core.outputs import check_output
-from dlvr_plugin.inference.loading import load_generator
+from dlvr_plugin.inference.loading import load_model
 from dlvr_plugin.inference.onnx_export import (
     OnnxStep,
     build_graph,
@@ -38,8 +37,7 @@ def run(args: argparse.Namespace) -> None:
     for path, proof in ((args.onnx, _is_export), (script, _is_unedited_script)):
         check_output(path, proof, force=args.force, inputs=[args.checkpoint, args.opt])
     host.apply()  # deformable convolutions by operators that ONNX has
-    load_named_classes(args.imports, args.opt)
-    loaded = load_generator(args.checkpoint, network=find_network(args.checkpoint, args.opt), param_key=args.param_key)
+    loaded = load_model(args.checkpoint, option_file=args.opt, imports=args.imports, param_key=args.param_key).generator
     step = OnnxStep(loaded)
     sizes = [args.size] if args.size else [step.traced_at(), step.other_size()]
     if args.size:

@@ -1,18 +1,13 @@
 """``dlvr restore``: restore videos and folders of frames by a trained network."""
 
 import argparse
-import sys
-from dataclasses import replace
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import Any
 
-from dlvr_plugin.cli.arguments import LOG
 from dlvr_plugin.cli.command_parser import RecordValues
 from dlvr_plugin.core.choices import KINDS
-from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.user_modules import add_import_flag
-from dlvr_plugin.inference.bundled_models import DEFAULT_MODEL, bundled_models, find_model
+from dlvr_plugin.inference.bundled_models import DEFAULT_MODEL, bundled_models
 from dlvr_plugin.options.arguments import input_path, input_text
 
 
@@ -181,77 +176,7 @@ def _add_work(group: argparse._ArgumentGroup) -> None:
 
 def run(args: argparse.Namespace) -> int:
     """Restore all inputs, one after the other; one that cannot be restored does not keep the others from it."""
-    with TemporaryDirectory(prefix='dlvr_') as folder:
-        return _restore(args, Path(folder))
+    from dlvr_plugin.cli.restore_flags import read_request
+    from dlvr_plugin.restoration.batch import restore
 
-
-def _restore(args: argparse.Namespace, folder: Path) -> int:
-    from dlvr_plugin._compat.old_jobs import load_earlier, model_for
-    from dlvr_plugin.cli.resolve import find_network, load_named_classes
-    from dlvr_plugin.cli.restore_flags import check_arguments, check_effects
-    from dlvr_plugin.cli.restore_jobs import (
-        explaining_failures,
-        make_jobs,
-        preview,
-        read_devices,
-        read_frame_rate,
-        read_options,
-        read_share,
-    )
-    from dlvr_plugin.core.system import keep_freed_memory
-    from dlvr_plugin.inference.loading import load_generator
-    from dlvr_plugin.restoration.batch import without_finished, without_results
-    from dlvr_plugin.restoration.discovery import find_sources
-    from dlvr_plugin.restoration.pipeline import restore_video
-    from dlvr_plugin.restoration.workers import Model
-    from dlvr_plugin.weights.blend import blend
-
-    keep_freed_memory()
-    options, devices, share = read_options(args), read_devices(args.devices), read_share(args.share)
-    frame_rate = read_frame_rate(args.fps)
-    check_arguments(args)
-    model_file = find_model(args.model)
-    imports = load_named_classes(args.imports, args.opt)
-    network = find_network(model_file, args.opt)
-    if args.blend is not None:
-        blended = folder / 'blended.pth'  # a file, because other processes read it, and resuming compares its hash
-        blended.write_bytes(blend(args.blend, model_file, options.engine.strength))
-        model_file, options = blended, replace(options, engine=replace(options.engine, strength=1.0))
-    model = Model(model_file, network, load_generator(model_file, network=network), imports)
-    earlier = load_earlier(args.model) if args.blend is None else None
-    problems: list[Exception] = []
-    sources = find_sources(
-        args.inputs,
-        frame_rate=frame_rate,
-        deinterlace=args.deinterlace,
-        allow_cut=args.allow_cut_videos,
-        tonemap=args.tonemap,
-        field_order=args.field_order,
-        on_problem=problems.append,
-    )
-    is_one = len(args.inputs) == 1 and [each.path for each in sources] == [Path(args.inputs[0]).absolute()]
-    jobs = make_jobs(args, sources, options, model, is_one=is_one)
-    # An input that could not be opened may be the one that a flag is for.
-    check_effects(args, [] if problems else jobs, model.generator.spec, frame_rate)
-    if not is_one and jobs:
-        jobs = without_results(jobs, model)
-        jobs = without_finished(jobs, model, problems.append, earlier) if args.preview is None else jobs
-    if len(problems) == 1 and not jobs:
-        raise problems[0]
-    for problem in problems:
-        LOG.error(str(problem))
-    for job in jobs:
-        try:
-            with explaining_failures(job, args):
-                if args.preview is not None:
-                    preview(job, model, device=devices[0], count=args.preview)
-                else:
-                    sys.stdout.write(restore_video(job, model_for(job, model, earlier), devices=devices, share=share))
-        except (UserError, FileExistsError, PermissionError) as problem:
-            if len(jobs) == 1 and not problems:
-                raise
-            LOG.error(f'{job.source.path} is not restored: {problem}')
-            problems.append(problem)
-    if problems:
-        LOG.error(f'{len(problems)} inputs are not restored; the errors above say why.')
-    return int(bool(problems))
+    return int(restore(read_request(args)) > 0)

@@ -1,13 +1,148 @@
-"""Rejects flags of ``dlvr restore`` that would have no effect, so that none is ignored silently."""
+"""Converts the flags of ``dlvr restore`` to a request, and rejects flags that would have no effect."""
 
 import argparse
+import math
 from collections.abc import Iterator, Sequence
 from fractions import Fraction
+from functools import partial
+
+import torch
 
 from dlvr_plugin.archs import NetworkSpec
-from dlvr_plugin.cli.arguments import reject_unused
+from dlvr_plugin.cli.arguments import check_least, reject_unused
+from dlvr_plugin.core.choices import KINDS, Kind
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.restoration.pipeline import VideoRestoration
+from dlvr_plugin.inference.engine import EngineOptions
+from dlvr_plugin.report.preview_page import write_preview_page
+from dlvr_plugin.restoration.batch import RestoreRequest
+from dlvr_plugin.restoration.job import RestoreOptions, VideoRestoration
+from dlvr_plugin.restoration.output import VideoOptions
+from dlvr_plugin.restoration.scan import parse_position
+from dlvr_plugin.video.encoder import Quality
+
+
+def read_request(args: argparse.Namespace) -> RestoreRequest:
+    """Return the request that the arguments describe.
+
+    Raises:
+        InvalidValueError: A value is out of range, or flags contradict each other.
+    """
+    options, devices, share = read_options(args), read_devices(args.devices), read_share(args.share)
+    frame_rate = read_frame_rate(args.fps)
+    check_arguments(args)
+    return RestoreRequest(
+        inputs=args.inputs,
+        reading={
+            'frame_rate': frame_rate,
+            'deinterlace': args.deinterlace,
+            'allow_cut': args.allow_cut_videos,
+            'tonemap': args.tonemap,
+            'field_order': args.field_order,
+        },
+        model=args.model,
+        option_file=args.opt,
+        imports=args.imports,
+        blend=args.blend,
+        options=options,
+        out=args.out,
+        write=args.write,
+        force=args.force,
+        without=_kinds(args.without),
+        devices=devices,
+        share=share,
+        preview=args.preview,
+        check_jobs=partial(check_effects, args, frame_rate=frame_rate),
+        write_page=write_preview_page,
+    )
+
+
+def read_options(args: argparse.Namespace) -> RestoreOptions:
+    """Return how inputs are restored."""
+    if args.outscale is not None and not (math.isfinite(args.outscale) and 0 < args.outscale <= 16):
+        raise InvalidValueError(f'--outscale must be above 0 and at most 16, got {args.outscale}.')
+    if not (math.isfinite(args.scene_threshold) and args.scene_threshold >= 0):
+        raise InvalidValueError(f'--scene-threshold must be at least 0, got {args.scene_threshold}.')
+    check_least(args, 1, 'segment', 'preview', 'chunk')
+    check_least(args, 0, 'chunk_overlap', 'tile_overlap')
+    if args.tile != 'auto' and not (args.tile.isascii() and args.tile.isdigit()):
+        raise InvalidValueError(f'--tile must be auto, 0, or a number of pixels, got {args.tile!r}.')
+    engine = EngineOptions(
+        bf16=args.bf16,
+        compiled=args.compile,
+        padding=args.padding,
+        chunk_frames=args.chunk,
+        chunk_overlap=args.chunk_overlap,
+        strength=args.strength,
+        runtime=args.engine,
+    )
+    return RestoreOptions(
+        engine=engine,
+        tile=None if args.tile == 'auto' else int(args.tile),
+        tile_overlap=args.tile_overlap,
+        start=parse_position(args.start) if args.start is not None else None,
+        end=parse_position(args.end) if args.end is not None else None,
+        scene_threshold=args.scene_threshold,
+        outscale=args.outscale,
+        frame_bits=args.bits,
+        segment_frames=args.segment,
+        video=VideoOptions(codec=args.codec, quality=_quality(args.quality), pixel_format=args.pixel_format),
+    )
+
+
+def _quality(text: str | None) -> Quality | None:
+    if text is None or text == 'lossless':
+        return text  # type: ignore[return-value]  # mypy takes it for any text
+    try:
+        return float(text)
+    except ValueError as error:
+        raise InvalidValueError(f'--quality takes a number or lossless, got {text!r}.') from error
+
+
+def read_devices(text: str | None) -> list[str]:
+    """Return the devices of ``--devices``, which are all there."""
+    if text is None:
+        return ['cuda' if torch.cuda.is_available() else 'cpu']
+    names = text.split(',')
+    for name in names:
+        kind, _, number = name.partition(':')
+        if kind not in ('cpu', 'cuda') or (
+            ':' in name and not (kind == 'cuda' and number.isascii() and number.isdigit())
+        ):
+            raise InvalidValueError(f'--devices takes cpu, cuda or cuda:N, with commas between several, got {name!r}.')
+        if kind == 'cuda' and int(number or 0) >= torch.cuda.device_count():
+            raise InvalidValueError(f'--devices {name}: there are {torch.cuda.device_count()} GPUs here.')
+    return names
+
+
+def read_share(text: str | None) -> tuple[int, int]:
+    """Return the number of a part from 0, and the number of parts."""
+    if text is None:
+        return 0, 1
+    number, _, count = text.partition('/')
+    if not (number.isascii() and number.isdigit() and count.isascii() and count.isdigit()):
+        raise InvalidValueError(f'--share takes I/N, such as 1/2 and 2/2, got {text!r}.')
+    if not 1 <= int(number) <= int(count):
+        raise InvalidValueError(f'--share {text}: the first number must be 1 to {count}.')
+    return int(number) - 1, int(count)
+
+
+def _kinds(text: str | None) -> tuple[Kind, ...]:
+    names = text.split(',') if text else []
+    for name in names:
+        if name not in KINDS:
+            raise InvalidValueError(f'--without takes {", ".join(KINDS)}, with commas between several, got {name!r}.')
+    return tuple(kind for kind in KINDS if kind in names)
+
+
+def read_frame_rate(text: str) -> Fraction:
+    """Return the frames a second of ``--fps``."""
+    try:
+        rate = Fraction(text)
+    except (ValueError, ZeroDivisionError) as error:
+        raise InvalidValueError(f'--fps takes a number such as 24, 29.97 or 30000/1001, got {text!r}.') from error
+    if not 0 < rate <= 1000:
+        raise InvalidValueError(f'--fps must be above 0 and at most 1000, got {text}.')
+    return rate
 
 
 def check_arguments(args: argparse.Namespace) -> None:

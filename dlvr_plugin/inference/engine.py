@@ -3,11 +3,12 @@
 Shape legend: h, w size of the low-quality frames, H, W of the restored ones.
 """
 
+import copy
 import itertools
 import math
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Annotated, Any, Literal
 
@@ -82,11 +83,27 @@ class Engine:
         self._forward = self._prepared(_in_fast_format(self._net) if self.spec.channels_last else self._net)
         step = getattr(self._net, self.spec.step) if self.way == 'steps' and self.spec.step else None
         self._step = step and self._prepared(step)
-        if network := self._find_openvino(generator):
-            self._forward, self._step = network.restore, network.step
+        self._generator = generator
+        self._use_runtime()
         self._parts = parts = self.spec.parts
         if parts is not None and self.options.compiled:
             self._parts = WindowParts(extract=torch.compile(parts.extract), restore=torch.compile(parts.restore))
+
+    def configured(self, *, tile: int, tile_overlap: int, runtime: Runtime = 'torch') -> 'Engine':
+        """Return an engine with other tiles that shares the prepared network with this one.
+
+        An engine that runs on PyTorch can also switch to another ``runtime``.
+        """
+        engine = copy.copy(self)
+        engine.options = replace(self.options, tile=tile, tile_overlap=tile_overlap)
+        if self.options.runtime == 'torch':
+            engine.options = replace(engine.options, runtime=runtime)
+            engine._use_runtime()
+        return engine
+
+    def _use_runtime(self) -> None:
+        if network := self._find_openvino(self._generator):
+            self._forward, self._step = network.restore, network.step
 
     def _find_openvino(self, generator: LoadedGenerator) -> OpenVinoNetwork | None:
         options = self.options

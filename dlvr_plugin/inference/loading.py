@@ -2,9 +2,10 @@
 
 import inspect
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
+from functools import cached_property
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -16,6 +17,8 @@ from dlvr_plugin.archs.spec import find_arch
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.registries import ARCH_REGISTRY
+from dlvr_plugin.core.regular_files import hash_file
+from dlvr_plugin.inference.option_files import find_network, load_named_classes
 from dlvr_plugin.weights.checkpoint import (
     check_weights,
     description_in,
@@ -125,7 +128,48 @@ def load_generator(
     """
     path = Path(path)
     check_kind(path)
+    return _generator_in(read_checkpoint(path), path, network, param_key)
+
+
+@dataclass(frozen=True)
+class LoadedModel:
+    """A generator, together with what another process needs to load it again."""
+
+    file: Path
+    network: Mapping[str, Any] | None  # as for ``load_generator``
+    generator: LoadedGenerator
+    imports: Sequence[str] = ()  # user modules that must be imported before the generator is built
+
+    @cached_property
+    def sha256(self) -> str:
+        """The hash of the checkpoint file, which identifies the model in saved jobs."""
+        return hash_file(self.file)
+
+
+def load_model(
+    path: Path, *, option_file: Path | None = None, imports: Sequence[str] = (), param_key: str | None = None
+) -> LoadedModel:
+    """Load the checkpoint that a command names.
+
+    Args:
+        path: The checkpoint.
+        option_file: A file with ``network_g``. By default, a checkpoint without metadata uses the file next to it.
+        imports: User modules to import, in addition to the ``imports`` of ``option_file``.
+        param_key: As for ``load_generator``.
+
+    Raises:
+        UserError: The checkpoint or the option file cannot be used.
+    """
+    modules = load_named_classes(imports, option_file)
+    check_kind(path)
     content = read_checkpoint(path)
+    network = find_network(path, option_file, is_described=description_in(content, path) is not None)
+    return LoadedModel(path, network, _generator_in(content, path, network, param_key), modules)
+
+
+def _generator_in(
+    content: Any, path: Path, network: Mapping[str, Any] | None, param_key: str | None
+) -> LoadedGenerator:
     description = dict(description_in(content, path) or {})
     weights = weights_in(content, path, param_key or key_to_restore_with(content, path))
     if network is not None:

@@ -57,7 +57,7 @@ class DiscriminativeSpaceLoss(nn.Module):
         arguments = dict(_BUNDLED_NETWORK if path is None else network_t or {'type': 'LossNetT'})
         name = arguments.pop('type')
         # Nothing is registered if there is no BasicSR.
-        arch = LossNetT if name == 'LossNetT' and name not in ARCH_REGISTRY else ARCH_REGISTRY.get(name)
+        arch: Any = LossNetT if name == 'LossNetT' and name not in ARCH_REGISTRY else ARCH_REGISTRY.get(name)
         self.net_t = arch(**arguments)
         load_weights(self.net_t, BUNDLED_T if path is None else path, param_key=param_key)
         self.net_t.requires_grad_(False).eval()

@@ -1,22 +1,194 @@
-"""Several videos by one command: which are left to restore, whatever earlier commands have made of them."""
+"""Runs ``dlvr restore``: loads the model, finds the inputs, and restores those that are not finished."""
 
+import errno
 import sys
-from collections.abc import Callable, Sequence
-from fractions import Fraction
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
 
-from dlvr_plugin.core.errors import DataError, InvalidValueError
+from basicsr.utils import get_root_logger
+
+from dlvr_plugin._compat.old_jobs import earlier_model_file, load_earlier, looks_restored, model_for
+from dlvr_plugin.archs import NetworkSpec
+from dlvr_plugin.core.choices import Kind
+from dlvr_plugin.core.errors import DataError, InvalidValueError, NonFiniteOutputError, UserError
+from dlvr_plugin.core.system import is_out_of_memory, keep_freed_memory
+from dlvr_plugin.inference.bundled_models import find_model
+from dlvr_plugin.inference.loading import LoadedModel, load_generator, load_model
+from dlvr_plugin.restoration.discovery import find_sources
+from dlvr_plugin.restoration.job import RestoreOptions, VideoRestoration, parameters_of
 from dlvr_plugin.restoration.journal import RestoreJournal
+from dlvr_plugin.restoration.output import choose_container
 from dlvr_plugin.restoration.output_checks import check_targets
-from dlvr_plugin.restoration.pipeline import VideoRestoration, parameters_of
+from dlvr_plugin.restoration.output_paths import OutputPaths
+from dlvr_plugin.restoration.pipeline import restore_video
+from dlvr_plugin.restoration.preview import PAGE, write_preview
 from dlvr_plugin.restoration.provenance import Mark, mark_of, read_mark
-from dlvr_plugin.restoration.sources import FrameSource, ImageSource, VideoSource
-from dlvr_plugin.restoration.workers import Model
+from dlvr_plugin.restoration.scan import Position
+from dlvr_plugin.restoration.sources import FrameSource
+from dlvr_plugin.video.reader import VIDEO_SUFFIXES
+from dlvr_plugin.weights.blend import blend
 
-_ABOUT = 2  # frames by which the number that a video announces may be off
+
+@dataclass(frozen=True, kw_only=True)
+class RestoreRequest:
+    """The arguments of ``dlvr restore``, parsed and checked."""
+
+    inputs: Sequence[str]  # paths or glob patterns
+    reading: Mapping[str, Any]  # keyword arguments of ``find_sources``
+    model: str  # a checkpoint, or the name of a bundled model
+    option_file: Path | None
+    imports: Sequence[str]
+    blend: Path | None  # the checkpoint that the strength interpolates with
+    options: RestoreOptions
+    out: Path | None
+    write: str | None
+    force: bool
+    without: tuple[Kind, ...]
+    devices: Sequence[str]
+    share: tuple[int, int]  # the number of this part, from 0, and the number of parts
+    preview: int | None  # the number of frames to preview instead of restoring the inputs
+    check_jobs: Callable[[Sequence[VideoRestoration], NetworkSpec | None], None]  # rejects flags that have no effect
+    write_page: Callable[..., object]  # writes the HTML page of a preview, given its frames and a title
 
 
-def without_results(jobs: Sequence[VideoRestoration], model: Model) -> list[VideoRestoration]:
+def restore(request: RestoreRequest) -> int:
+    """Restore all inputs in order. An input that fails does not prevent the others from being restored.
+
+    Returns:
+        The number of inputs that failed. Their errors are logged.
+
+    Raises:
+        UserError: The model cannot be used, or the only input fails.
+    """
+    keep_freed_memory()
+    problems: list[Exception] = []
+    with _loaded(request) as (model, options):
+        earlier = earlier_model_file(request.model) if request.blend is None else None
+        sources = find_sources(request.inputs, **request.reading, on_problem=problems.append)
+        is_one = len(request.inputs) == 1 and [each.path for each in sources] == [Path(request.inputs[0]).absolute()]
+        jobs = _make_jobs(request, sources, options, model, is_one=is_one)
+        if not problems:  # an input that could not be opened may be the one that a flag is for
+            request.check_jobs(jobs, model.generator.spec)
+        if not is_one and jobs:
+            jobs = without_results(jobs, model)
+            jobs = without_finished(jobs, model, problems.append, earlier) if request.preview is None else jobs
+        if len(problems) == 1 and not jobs:
+            raise problems[0]
+        for problem in problems:
+            get_root_logger().error(str(problem))
+        for job in jobs:
+            try:
+                with _explaining_failures(job, request):
+                    sys.stdout.write(_run_job(job, model, earlier, request))
+            except (UserError, FileExistsError, PermissionError) as problem:
+                if len(jobs) == 1 and not problems:
+                    raise
+                get_root_logger().error(f'{job.source.path} is not restored: {problem}')
+                problems.append(problem)
+    if problems:
+        get_root_logger().error(f'{len(problems)} inputs are not restored; the errors above say why.')
+    return len(problems)
+
+
+@contextmanager
+def _loaded(request: RestoreRequest) -> Iterator[tuple[LoadedModel, RestoreOptions]]:
+    """Yield the model and the options to run it with. With ``blend``, the strength is applied to the weights."""
+    options = request.options
+    model = load_model(find_model(request.model), option_file=request.option_file, imports=request.imports)
+    if request.blend is None:
+        yield model, options
+        return
+    with TemporaryDirectory(prefix='dlvr_') as folder:
+        file = Path(folder) / 'blended.pth'  # a file, because other processes read it, and resuming compares its hash
+        file.write_bytes(blend(request.blend, model.file, options.engine.strength))
+        blended = replace(model, file=file, generator=load_generator(file, network=model.network))
+        yield blended, replace(options, engine=replace(options.engine, strength=1.0))
+
+
+def _make_jobs(
+    request: RestoreRequest,
+    sources: Sequence[FrameSource],
+    options: RestoreOptions,
+    model: LoadedModel,
+    *,
+    is_one: bool,
+) -> list[VideoRestoration]:
+    """Return a job per source. ``is_one`` means that the request names one video, not a folder or a pattern."""
+    spec, out, without = model.generator.spec, request.out, request.without
+    factor = options.outscale or (spec.scale if spec is not None else None) or 1
+    if out is not None and out.name not in ('', '..') and len(sources) == 1:
+        is_one = is_one or out.suffix.lower() in VIDEO_SUFFIXES or RestoreJournal(out).exists()
+    paths = OutputPaths(
+        out=out,
+        write=request.write,
+        force=request.force,
+        ending='_restored' if factor == 1 else f'_x{factor:g}',
+        is_one=is_one,
+        name_video=partial(choose_container, options=options.video, without=without),
+    )
+    make_job = partial(VideoRestoration, options=options, replaces=request.force, without=without)
+    with _suggesting_another_folder():  # containers are tried in the output folder
+        return [make_job(source=source, targets=paths.targets(source)) for source in sources]
+
+
+def _run_job(job: VideoRestoration, model: LoadedModel, earlier: Path | None, request: RestoreRequest) -> str:
+    """Restore or preview one input, and return a summary."""
+    if request.preview is None:
+        return restore_video(job, model_for(job, model, earlier), devices=request.devices, share=request.share)
+    strength = '' if job.options.engine.strength == 1 else f', strength {job.options.engine.strength:g}'
+    write = partial(request.write_page, title=f'{job.source.path.name} before and after ({model.file.stem}{strength})')
+    frames = write_preview(
+        job.source, job.targets, job.options, model, device=request.devices[0], count=request.preview, on_frame=write
+    )
+    page, pictures = frames[0].before.with_name(PAGE), ', '.join(frame.both.name for frame in frames)
+    return f'{page}: before and after. Pictures: {pictures}.\n'
+
+
+@contextmanager
+def _explaining_failures(job: VideoRestoration, request: RestoreRequest) -> Iterator[None]:
+    """Add the flags that help to errors from the network, the memory and the output folder."""
+    try:
+        with _suggesting_another_folder():
+            yield
+    except NonFiniteOutputError as error:
+        start, (number,) = job.options.start or Position(frame=0), error.args
+        frame = f'frame {start.frame + number}' if start.frame is not None else f'frame {number} after --start'
+        advice = (
+            'Run again without --bf16 and with --force'
+            if job.options.engine.bf16
+            else 'Try another model, with --force'
+        )
+        raise DataError(
+            f'{job.source.path}: the model {request.model} returned NaN or infinity for '
+            + ('a preview frame. ' if request.preview else f'{frame}. The finished segments are saved. ')
+            + f'{advice} to start again.'
+        ) from error
+    except Exception as error:
+        if not is_out_of_memory(error):
+            raise
+        raise InvalidValueError(
+            f'{job.source.path}: out of memory. Close other programs and run the same command to resume. Or use a '
+            'smaller --tile or, for whole-clip models, a smaller --chunk, together with --force to start again.'
+        ) from error
+
+
+@contextmanager
+def _suggesting_another_folder() -> Iterator[None]:
+    """Add the advice to use ``-o`` to the error of a folder that is not writable."""
+    try:
+        yield
+    except OSError as error:
+        if isinstance(error, PermissionError) or error.errno == errno.EROFS:
+            raise PermissionError(f'{str(error).rstrip(".")}. Choose a writable output folder with -o.') from error
+        raise
+
+
+def without_results(jobs: Sequence[VideoRestoration], model: LoadedModel) -> list[VideoRestoration]:
     """Leave out inputs that are results themselves, such as ``holiday_x4.mp4`` beside ``holiday.mp4``.
 
     Results of other commands are restored where nothing else was named: they may be a first pass.
@@ -33,7 +205,7 @@ def without_results(jobs: Sequence[VideoRestoration], model: Model) -> list[Vide
     for job, mark in zip(jobs, marks, strict=True):
         path = job.source.path.resolve()
         if path in owners:  # of which it is said whether they are done
-            is_result = mark is not None or _looks_restored(path, owners[path], model)
+            is_result = mark is not None or looks_restored(path, owners[path], model)
         else:
             is_result = mark is not None and not is_first_pass
             if is_result:
@@ -47,9 +219,9 @@ def without_results(jobs: Sequence[VideoRestoration], model: Model) -> list[Vide
 
 def without_finished(
     jobs: Sequence[VideoRestoration],
-    model: Model,
+    model: LoadedModel,
     on_problem: Callable[[DataError], None],
-    earlier: Model | None = None,
+    earlier: Path | None = None,
 ) -> list[VideoRestoration]:
     """Leave out videos whose results are there; say which.
 
@@ -69,7 +241,7 @@ def without_finished(
             )
         elif not there or (RestoreJournal(first).exists() and inputs.isdisjoint(each.resolve() for each in there)):
             left.append(job)
-        elif done := _why_done(job, model) or (earlier and not job.replaces and _why_done(job, earlier)):
+        elif done := _why_done(job, model) or (earlier and not job.replaces and _why_done(job, load_earlier(earlier))):
             sys.stdout.write(f'{first}: {done}\n')
         elif (replaceable := _is_replaceable(job, there, inputs)) and job.replaces:
             left.append(job)
@@ -94,29 +266,16 @@ def _is_replaceable(job: VideoRestoration, existing: Sequence[Path], inputs: set
     return inputs.isdisjoint(each.resolve() for each in existing)
 
 
-def _mark_of(job: VideoRestoration, model: Model) -> Mark:
+def _mark_of(job: VideoRestoration, model: LoadedModel) -> Mark:
     return mark_of(parameters_of(job, model), job.without if job.targets.video is not None else ())
 
 
-def _why_done(job: VideoRestoration, model: Model) -> str:
+def _why_done(job: VideoRestoration, model: LoadedModel) -> str:
     """Return in words why a video is finished, nothing where it is not."""
     results = [target for target in job.targets if target is not None]
     marks = {read_mark(result) for result in results}
     if marks == {_mark_of(job, model)}:
         return 'done already.'
-    if marks == {None} and not job.replaces and all(_looks_restored(result, job, model) for result in results):
+    if marks == {None} and not job.replaces and all(looks_restored(result, job, model) for result in results):
         return 'taken for done by an older version, by its size and length. Move it away to restore it again.'
     return ''
-
-
-def _looks_restored(path: Path, job: VideoRestoration, model: Model) -> bool:
-    """Tell whether a file without a mark has as many frames as the result of a video, and their size."""
-    spec = model.generator.spec
-    factor = job.options.outscale or (spec.scale if spec is not None else None) or 1
-    try:
-        found: FrameSource = ImageSource(path, frame_rate=Fraction(24)) if path.is_dir() else VideoSource(path)
-        sizes = [sorted(next(source.read()).image.shape[:2]) for source in (job.source, found)]  # one may be turned
-    except (DataError, StopIteration):
-        return False
-    is_as_long = abs(found.announced - job.source.announced) <= (_ABOUT if job.source.info else 0)
-    return is_as_long and sizes[1] == [max(1, round(side * factor)) for side in sizes[0]]

@@ -1,70 +1,41 @@
 """Restore one video as a command asks for it: plan or go on, do the work, make the result, and sum up."""
 
 import gc
-import hashlib
-import json
 import math
 import time
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import replace
 from datetime import timedelta
 from functools import partial
-from typing import Any, Literal
+from typing import Any
 
 import torch
 from basicsr.utils import get_root_logger
 
-from dlvr_plugin.core.choices import Kind
+from dlvr_plugin._compat.old_jobs import read_as_planned
 from dlvr_plugin.core.errors import InUseError, UserError
 from dlvr_plugin.core.files import make_folder
 from dlvr_plugin.core.folder_lock import FolderLock, lock_beside
-from dlvr_plugin.core.regular_files import hash_file
 from dlvr_plugin.core.system import is_out_of_memory
-from dlvr_plugin.inference.engine import Engine, EngineOptions
+from dlvr_plugin.inference.engine import Engine
+from dlvr_plugin.inference.loading import LoadedModel
 from dlvr_plugin.restoration.autotune import choose_tiles, measure_chunks, measure_seconds
+from dlvr_plugin.restoration.job import VideoRestoration, parameters_of, result_size
 from dlvr_plugin.restoration.journal import Plan, RestoreJournal, take_over
-from dlvr_plugin.restoration.output import Results, Targets, VideoOptions, VideoSegments, size_multiples
+from dlvr_plugin.restoration.output import Results, VideoSegments
 from dlvr_plugin.restoration.output_checks import check_targets
 from dlvr_plugin.restoration.progress import frame_progress, memory_taken, tell_size_and_time
-from dlvr_plugin.restoration.scan import Position, scan_video
-from dlvr_plugin.restoration.segment_loop import count_kept, with_smaller_tiles
-from dlvr_plugin.restoration.segments import plan_segments
-from dlvr_plugin.restoration.sources import FrameSource, VideoSource
-from dlvr_plugin.restoration.workers import Model, work_here, work_in_processes
+from dlvr_plugin.restoration.scan import scan_video
+from dlvr_plugin.restoration.segment_loop import count_kept, restore_segments, with_smaller_tiles
+from dlvr_plugin.restoration.segments import plan_segments, share_of
+from dlvr_plugin.restoration.workers import work_in_processes
 
 _WAIT_SECONDS = 1.0
 _LONG_PIXELS = 2 * 10**7  # of all frames, ten of 1080p: what has fewer is done soon
 _PIXELS_OF_GRAPH = 10**6  # of all frames, from which on OpenVINO gains more time than it takes to begin
 
 
-@dataclass(frozen=True, kw_only=True)
-class RestoreOptions:
-    """What the result of a restoration depends on, beside input and network."""
-
-    engine: EngineOptions = field(default_factory=EngineOptions)
-    tile: int | None = None  # side of a tile in low-quality pixels, 0 for none, None for what the memory allows
-    tile_overlap: int | None = None  # pixels beyond a seam, None for what the network needs
-    start: Position | None = None  # first frame, None for that of the video
-    end: Position | None = None  # frame after the last one, None for all
-    scene_threshold: float = 27.0
-    outscale: float | None = None  # factor between the sizes of result and input, None for the network's
-    frame_bits: Literal[8, 16] = 8  # of frames that are written as images
-    segment_frames: int = 100
-    video: VideoOptions = field(default_factory=VideoOptions)
-
-
-@dataclass(frozen=True, kw_only=True)
-class VideoRestoration:
-    """A video to restore."""
-
-    source: FrameSource
-    targets: Targets
-    options: RestoreOptions
-    replaces: bool = False  # whether results that exist are replaced, and work that was begun is thrown away
-    without: tuple[Kind, ...] = ()  # kinds of streams of the source that the video is not to have
-
-
-def restore_video(job: VideoRestoration, model: Model, *, devices: Sequence[str], share: tuple[int, int]) -> str:
+def restore_video(job: VideoRestoration, model: LoadedModel, *, devices: Sequence[str], share: tuple[int, int]) -> str:
     """Restore a video, or go on with it, by a process for each device, and return a summary, a line or more.
 
     Of several commands, each restores a share: its number, from 0, and how many there are.
@@ -72,57 +43,65 @@ def restore_video(job: VideoRestoration, model: Model, *, devices: Sequence[str]
     Raises:
         UserError: Something cannot be used. OSError: Something cannot be written.
     """
-    began, options = time.perf_counter(), job.options
+    began = time.perf_counter()
     journal = RestoreJournal(job.targets.first, job.source.path)
+
+    # Check everything that can be checked before the long work.
     check_targets(job.targets, journal, job.source, replaces=job.replaces)
-    if job.source.info is not None and job.source.info.has_alpha:
-        get_root_logger().warning(f'{job.source.path} has an alpha channel, which is lost: the result is opaque.')
-    if isinstance(job.source, VideoSource):
-        job.source.warn_of_combing()
-    for target in job.targets:
-        if target is not None:
-            make_folder(target.parent)
-    engine = Engine(model.generator, replace(options.engine, device=devices[0], runtime='torch'))
-    given_size = next(job.source.read()).image.shape[:2]
-    size = result_size(given_size, engine, options, job.source if job.targets.video else None)
+    job.source.log_warnings()
+    for target in filter(None, job.targets):
+        make_folder(target.parent)
+    engine = Engine(model.generator, replace(job.options.engine, device=devices[0], runtime='torch'))
+    input_size = next(job.source.read()).image.shape[:2]
+    size = result_size(input_size, engine, job.options, job.source if job.targets.video else None)
     video = _video(job, size)
+
+    # Plan, or load the plan of an interrupted job. Earlier versions did not round the size.
     plan = _plan(job, model, engine, journal)
-    if plan.has_old_output and isinstance(job.source, VideoSource):
-        job.source.take_old_tone_mapping()
-    has_old_times = plan.has_old_times and isinstance(job.source, VideoSource) and job.source.take_old_times()
-    if has_old_times or (plan.has_old_output and size != result_size(given_size, engine, options)):
-        size = result_size(given_size, engine, options)
-        video = _video(job, size)
-    results = Results(job.targets, job.source, plan, journal, size=size, frame_bits=options.frame_bits, video=video)
+    unrounded = result_size(input_size, engine, job.options)
+    if read_as_planned(job.source, plan) or (plan.has_old_output and size != unrounded):
+        size, video = unrounded, _video(job, unrounded)
+
+    # Run.
+    results = Results(job.targets, job.source, plan, journal, size=size, frame_bits=job.options.frame_bits, video=video)
     try:
-        _work(job, model, results, devices=devices, share=share)
+        _run(job, model, engine, results, devices=devices, share=share)
     except KeyboardInterrupt:
         count = count_kept(results.plan, results.plan.segments, engine.restorer(plan.size), journal)
         get_root_logger().warning(
             f'{job.targets.first}: {count} of {plan.num_frames} frames are kept. Give the same command again to go on.'
         )
         raise
+
+    # Finish.
     if remaining := _finish(job, plan, journal, results):
         return f'{job.targets.first}: this share is done; {remaining} of {len(plan.segments)} segments remain.\n'
     return _summary(job, plan, size, time.perf_counter() - began, devices) + _told(results.changes)
 
 
-def _work(
-    job: VideoRestoration, model: Model, results: Results, *, devices: Sequence[str], share: tuple[int, int]
+def _run(
+    job: VideoRestoration,
+    model: LoadedModel,
+    engine: Engine,
+    results: Results,
+    *,
+    devices: Sequence[str],
+    share: tuple[int, int],
 ) -> None:
     """Restore the unfinished segments. After an out-of-memory error, retry with smaller tiles if ``tile`` is auto."""
+    runtime = job.options.engine.runtime
+    if runtime == 'auto' and results.plan.num_frames * math.prod(results.plan.size) < _PIXELS_OF_GRAPH:
+        runtime = 'torch'
     while True:
         plan = results.plan
-        tiles = replace(job.options.engine, device=devices[0], tile=plan.tile, tile_overlap=plan.tile_overlap)
-        if tiles.runtime == 'auto' and plan.num_frames * math.prod(plan.size) < _PIXELS_OF_GRAPH:
-            tiles = replace(tiles, runtime='torch')
         try:
-            _tell_size_and_time(job, plan, Engine(model.generator, tiles), results.size, devices)
+            engine = engine.configured(tile=plan.tile, tile_overlap=plan.tile_overlap, runtime=runtime)
+            _tell_size_and_time(job, plan, engine, results.size, devices)
             with frame_progress(plan.num_frames, f'Restoring {job.source.name}', devices[0]) as on_frame:
                 if len(devices) == 1:
-                    work_here(results, tiles, model, device=devices[0], share=share, on_frame=on_frame)
+                    restore_segments(results, share_of(plan.segments, *share), engine=engine, on_frame=on_frame)
                 else:
-                    work_in_processes(results, tiles, model, devices=devices, share=share, on_frame=on_frame)
+                    work_in_processes(results, engine.options, model, devices=devices, share=share, on_frame=on_frame)
             return
         except Exception as error:
             # With --share, other machines are working from the same plan, so it must not change.
@@ -188,7 +167,7 @@ def _finish(job: VideoRestoration, plan: Plan, journal: RestoreJournal, results:
             time.sleep(_WAIT_SECONDS)
 
 
-def _plan(job: VideoRestoration, model: Model, engine: Engine, journal: RestoreJournal) -> Plan:
+def _plan(job: VideoRestoration, model: LoadedModel, engine: Engine, journal: RestoreJournal) -> Plan:
     """Return the plan of the work that was begun, or begin it; of several processes, one does."""
     parameters = parameters_of(job, model)
     while True:
@@ -249,53 +228,6 @@ def _make_plan(job: VideoRestoration, engine: Engine, parameters: dict[str, Any]
         tile_overlap=overlap,
         has_old_times=False,
         has_old_output=False,
-    )
-
-
-def parameters_of(job: VideoRestoration, model: Model) -> dict[str, Any]:
-    """Return what the results depend on, by name, in plain values."""
-    section = model.generator.description.get('network')
-    section = section and {name: value for name, value in section.items() if name != 'path'}
-    network = json.dumps(section, sort_keys=True, default=str)  # wherever the file lies
-    given = {name: value for name, value in asdict(job.options).items() if name != 'engine'}
-    engine = {
-        name: value
-        for name, value in asdict(job.options.engine).items()
-        if 'tile' not in name and name not in ('device', 'runtime')  # which change no more than the last bits
-    }
-    if engine['strength'] == 1:  # which older versions do not say
-        del engine['strength']
-    values = {
-        **given,
-        **engine,
-        'model': hash_file(model.file),
-        'network': hashlib.sha256(network.encode()).hexdigest(),
-        'input': job.source.fingerprint(),
-        'time_base': job.source.time_base,
-        'video_result': job.targets.video,
-        'frames_result': job.targets.frames,
-    }
-    if isinstance(job.source, VideoSource) and job.source.field_order is not None:
-        values['deinterlace'] = job.source.field_order  # only if it applies, so that older jobs still match
-    plain: dict[str, Any] = json.loads(json.dumps(values, default=str))
-    return plain
-
-
-def result_size(
-    given: tuple[int, ...], engine: Engine, options: RestoreOptions, encoded: FrameSource | None = None
-) -> tuple[int, int]:
-    """Return the size (H, W) of a result for an input size.
-
-    ``encoded`` is the source if the result is a video. A size that needs resampling anyway is then rounded to what the
-    video's chroma subsampling requires.
-    """
-    height, width = given
-    if options.outscale in (None, engine.scale):
-        return height * engine.scale, width * engine.scale
-    assert options.outscale is not None
-    rows, columns = (1, 1) if encoded is None else size_multiples(encoded, options.video)
-    return rows * max(1, round(height * options.outscale / rows)), columns * max(
-        1, round(width * options.outscale / columns)
     )
 
 

@@ -22,14 +22,14 @@ from dlvr_plugin.core.outputs import check_not_input
 from dlvr_plugin.core.removal import Proof, foreign_files, is_plain_file, is_temporary, remove_own
 from dlvr_plugin.core.stamps import has_stamp
 from dlvr_plugin.inference.engine import Engine, resize, to_image, to_tensor
+from dlvr_plugin.inference.loading import LoadedModel
 from dlvr_plugin.inference.strategies import ScenePart
 from dlvr_plugin.restoration.autotune import choose_tiles, measure_seconds
+from dlvr_plugin.restoration.job import RestoreOptions, result_size
 from dlvr_plugin.restoration.output import Targets
-from dlvr_plugin.restoration.pipeline import RestoreOptions, result_size
 from dlvr_plugin.restoration.progress import frame_progress, tell_size_and_time
 from dlvr_plugin.restoration.scan import Position, Scan, find_scenes
-from dlvr_plugin.restoration.sources import FrameSource, TimedImage, VideoSource
-from dlvr_plugin.restoration.workers import Model
+from dlvr_plugin.restoration.sources import FrameSource, TimedImage
 
 MARK = '<meta name="generator" content="dlvr restore">'
 """What the page of a preview begins with."""
@@ -80,7 +80,7 @@ def write_preview(
     source: FrameSource,
     targets: Targets,
     options: RestoreOptions,
-    model: Model,
+    model: LoadedModel,
     *,
     device: str,
     count: int,
@@ -98,8 +98,7 @@ def write_preview(
         f'{targets.first.stem if targets.video or source.is_picture else targets.first.name}_preview'
     )
     is_own = _check_folder(folder, source)
-    if isinstance(source, VideoSource):
-        source.warn_of_combing()
+    source.log_warnings()
     part = _part(source, options)
     engine = Engine(model.generator, replace(options.engine, device=device))
     previews: list[PreviewFrame] = []
@@ -111,11 +110,11 @@ def write_preview(
                 make_folder(folder)
                 older = {path for path in folder.iterdir() if path.name != _DETAIL}
                 if device != 'cpu':  # a GPU is timed on whole frames, which must fit
-                    engine = _with_tiles(engine, model, source, shown, options)
+                    engine = _with_tiles(engine, source, shown, options)
                 if not _begin(folder / _DETAIL, source, engine, shown, options, part[1] - part[0]):
                     older.add(folder / _DETAIL)
                 if device == 'cpu':  # after the detail, because choosing tiles takes a while on a CPU
-                    engine = _with_tiles(engine, model, source, shown, options)
+                    engine = _with_tiles(engine, source, shown, options)
             before, after = _before_and_after(engine, source, shown, options)
             if number == 0:  # till now, a preview that was there is whole
                 for path in older:
@@ -138,9 +137,9 @@ def write_preview(
     return previews
 
 
-def _with_tiles(engine: Engine, model: Model, source: FrameSource, shown: _Shown, options: RestoreOptions) -> Engine:
+def _with_tiles(engine: Engine, source: FrameSource, shown: _Shown, options: RestoreOptions) -> Engine:
     tile, overlap = choose_tiles(engine, source, shown.scan, tile=options.tile, overlap=options.tile_overlap)
-    return Engine(model.generator, replace(engine.options, tile=tile, tile_overlap=overlap))
+    return engine.configured(tile=tile, tile_overlap=overlap)
 
 
 def _begin(

@@ -53,6 +53,9 @@ class FrameSource:
         """
         raise NotImplementedError
 
+    def log_warnings(self) -> None:
+        """Warn of properties of the input that harm the result."""
+
     def fingerprint(self) -> str:
         """Return the SHA-256 of all that is read, hexadecimal."""
         raise NotImplementedError
@@ -104,7 +107,8 @@ class VideoSource(FrameSource):
         self.path, self.name = path, path.stem
         self._deinterlace, self._allow_cut = deinterlace, allow_cut
         self._given_order = field_order
-        info, self._map = probe_video(path), None
+        self._probed = info = probe_video(path)
+        self._map = None
         if info.is_hdr and not tonemap:
             raise DataError(
                 f'{path} is of high dynamic range (HDR, {info.transfer}), but networks learn from standard range. Add '
@@ -120,7 +124,7 @@ class VideoSource(FrameSource):
     def take_old_times(self) -> bool:
         """Find times of frames as older versions did, to go on with their work; tell whether that changes ``info``."""
         known, self._old_times = self.info, True
-        self.info = probe_video(self.path, old_times=True)
+        self.info = self._probed = probe_video(self.path, old_times=True)
         return self.info != known
 
     def take_old_tone_mapping(self) -> None:
@@ -145,9 +149,11 @@ class VideoSource(FrameSource):
         )
         return order
 
-    def warn_of_combing(self) -> None:
-        """Log a warning if the video is not deinterlaced, although it looks interlaced."""
+    def log_warnings(self) -> None:
+        """Warn if the video has an alpha channel, or looks interlaced but is not deinterlaced."""
         assert self.info is not None
+        if self.info.has_alpha:
+            get_root_logger().warning(f'{self.path} has an alpha channel, which is lost: the result is opaque.')
         if not self._deinterlace and find_interlacing(self.info).evidence in ('container', 'combing'):
             get_root_logger().warning(
                 f'{self.path} appears to be interlaced, and restoring it sharpens the combing. Add --deinterlace.'
@@ -164,6 +170,7 @@ class VideoSource(FrameSource):
             nearby=nearby,
             old_times=self._old_times,
             field_order=self.field_order,
+            info=self._probed,
         )
         for frame in frames:
             rgb = frame.rgb if self._map is None else self._map(frame.rgb)

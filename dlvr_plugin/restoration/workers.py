@@ -3,9 +3,8 @@
 import multiprocessing
 import signal
 import time
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
-from pathlib import Path
+from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Any
 
 from dlvr_plugin.core.errors import UserError
@@ -13,7 +12,7 @@ from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.core.user_modules import load_user_classes
 from dlvr_plugin.core.workers import end_with_parent, ignore_stop_signals
 from dlvr_plugin.inference.engine import Engine, EngineOptions
-from dlvr_plugin.inference.loading import LoadedGenerator, load_generator
+from dlvr_plugin.inference.loading import LoadedModel, load_generator
 from dlvr_plugin.restoration.output import Results
 from dlvr_plugin.restoration.segment_loop import restore_segments
 from dlvr_plugin.restoration.segments import share_of
@@ -21,34 +20,10 @@ from dlvr_plugin.restoration.segments import share_of
 _POLL_SECONDS = 0.2
 
 
-@dataclass(frozen=True)
-class Model:
-    """A generator and the file that it came from."""
-
-    file: Path
-    network: Mapping[str, Any] | None  # as for ``load_generator``
-    generator: LoadedGenerator
-    imports: Sequence[str] = ()  # modules of users that processes load before they build it
-
-
-def work_here(
-    results: Results,
-    options: EngineOptions,
-    model: Model,
-    *,
-    device: str,
-    share: tuple[int, int],
-    on_frame: Callable[[int], None],
-) -> None:
-    """Restore a share of the segments in this process; errors are those of ``restore_segments``."""
-    engine = Engine(model.generator, replace(options, device=device))
-    restore_segments(results, share_of(results.plan.segments, *share), engine=engine, on_frame=on_frame)
-
-
 def work_in_processes(
     results: Results,
     options: EngineOptions,
-    model: Model,
+    model: LoadedModel,
     *,
     devices: Sequence[str],
     share: tuple[int, int],
@@ -103,15 +78,15 @@ def work_in_processes(
 
 
 def _work(
-    results: Results, options: EngineOptions, model: Model, device: str, share: tuple[int, int], messages: Any
+    results: Results, options: EngineOptions, model: LoadedModel, device: str, share: tuple[int, int], messages: Any
 ) -> None:
     """Restore a share in a process of its own, and tell the one that started it."""
     ignore_stop_signals()
     end_with_parent()
     try:
         load_user_classes(model.imports)
-        model = replace(model, generator=load_generator(model.file, network=model.network))
-        work_here(results, options, model, device=device, share=share, on_frame=messages.put)
+        engine = Engine(load_generator(model.file, network=model.network), replace(options, device=device))
+        restore_segments(results, share_of(results.plan.segments, *share), engine=engine, on_frame=messages.put)
     except (UserError, OSError) as error:
         messages.put(error)
     except Exception as error:

@@ -50,11 +50,12 @@ def read_frames(
     nearby: bool = False,
     old_times: bool = False,
     field_order: FieldOrder | None = None,
+    info: VideoInfo | None = None,
 ) -> Iterator[DecodedFrame]:
     """Decode a video file, from the frame at ``start`` to the one before ``end``, timestamps in ticks.
 
     A channel has ``num_bits``, 8 or 16, or as many as hold those of the file. For other arguments, see ``probe_video``
-    and ``decode_video``.
+    and ``decode_video``. Pass the result of ``probe_video`` as ``info`` to avoid probing the file again.
 
     Yields:
         Frames, in the order of their timestamps, each of which is larger than the one before.
@@ -62,7 +63,7 @@ def read_frames(
     Raises:
         DataError: As ``probe_video`` and ``decode_video``; or frames change their size.
     """
-    info = probe_video(path, untagged=untagged, old_times=old_times)
+    info = info or probe_video(path, untagged=untagged, old_times=old_times)
     convert = FrameDecoder(
         matrix=info.matrix,
         is_full_range=info.is_full_range,
@@ -148,7 +149,7 @@ def read_video(path: Path, *, on_cut: OnCut | None = None) -> Iterator[np.ndarra
             its end.
     """
     info = probe_video(path)
-    for frame in read_frames(path, num_bits=8, on_cut=on_cut):
+    for frame in read_frames(path, info=info, num_bits=8, on_cut=on_cut):
         yield cv2.cvtColor(upright(frame.rgb, info), cv2.COLOR_RGB2BGR)
 
 

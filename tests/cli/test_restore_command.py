@@ -293,7 +293,7 @@ def run_command(words, log):
 def start():
     """Return what starts the command in a process that has loaded its modules already, as a fork of a clean one."""
     context = multiprocessing.get_context('forkserver')
-    context.set_forkserver_preload(['tests.cli.test_restore_command', 'dlvr_plugin.cli.restore_jobs'])
+    context.set_forkserver_preload(['tests.cli.test_restore_command', 'dlvr_plugin.cli.restore_flags'])
 
     def start_process(words, log):
         process = context.Process(target=run_command, args=(words, log))

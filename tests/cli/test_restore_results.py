@@ -14,7 +14,7 @@ from dlvr_plugin.cli.main import main
 from dlvr_plugin.inference.bundled_models import find_model
 from dlvr_plugin.inference.engine import Engine, to_image, to_tensor
 from dlvr_plugin.inference.loading import load_generator
-from dlvr_plugin.restoration import pipeline
+from dlvr_plugin.restoration import job
 from dlvr_plugin.restoration.scan import find_scenes
 from dlvr_plugin.restoration.sources import VideoSource
 from dlvr_plugin.video.interlacing import find_interlacing
@@ -125,7 +125,7 @@ def test_outscale_rounds_to_what_the_pixel_format_requires(restore, words, size,
 def test_job_of_version_0_3_resumes_with_its_odd_size(restore, monkeypatch, host_log):
     words = 'film.mp4 -o out.mp4 --outscale 1.5 --segment 1'
     with monkeypatch.context() as patch:
-        patch.setattr(pipeline, 'size_multiples', lambda *_: (1, 1))
+        patch.setattr(job, 'size_multiples', lambda *_: (1, 1))
         assert restore(f'{words} --share 1/2') == 0
     plan = json.loads(Path('.out.mp4.restoring/plan.json').read_text())
     del plan['has_old_output']

@@ -153,15 +153,14 @@ def _log_data(clips: 'Clips', scale: int) -> None:
 
 def _finetune(args: argparse.Namespace, clips: 'Clips') -> tuple[dict[Path, str], int]:
     """Return the option files for fine-tuning, and the scale of the network."""
-    from dlvr_plugin.cli.resolve import find_network, load_named_classes
     from dlvr_plugin.core.project_root import project_root
-    from dlvr_plugin.inference.loading import load_generator
+    from dlvr_plugin.inference.loading import load_model
     from dlvr_plugin.training.scaffold.finetune_files import make_finetuning
     from dlvr_plugin.training.scaffold.option_files import check_new
     from dlvr_plugin.training.scaffold.time_budget import fit_length
 
-    imports = load_named_classes(args.imports, args.opt)
-    generator = load_generator(args.finetune, network=find_network(args.finetune, args.opt))
+    model = load_model(args.finetune, option_file=args.opt, imports=args.imports)
+    generator = model.generator
     if args.scale != 4 and generator.spec is not None and generator.spec.scale != args.scale:
         raise InvalidValueError(f'--scale {args.scale}: {args.finetune} has the scale {generator.spec.scale}.')
     scale = (generator.spec and generator.spec.scale) or 1
@@ -171,7 +170,7 @@ def _finetune(args: argparse.Namespace, clips: 'Clips') -> tuple[dict[Path, str]
             'was trained for. Use BI for bicubic super-resolution, realistic for noisy or compressed input, BD for '
             'Gaussian blur, or motion_blur for video deblurring.'
         )
-    make = partial(make_finetuning, clips, args.finetune, generator, imports=imports)
+    make = partial(make_finetuning, clips, args.finetune, generator, imports=list(model.imports))
     check_new(texts := make())
     if args.hours is None:
         return texts, scale
