@@ -14,7 +14,7 @@ from dlvr_plugin.options.given_options import GivenOptions
 from dlvr_plugin.options.parse import complete_options
 from dlvr_plugin.options.yaml_reader import Document
 from dlvr_plugin.training.first_step import take_first_step
-from dlvr_plugin.training.loop import Training, prepare
+from dlvr_plugin.training.setup import Training, prepare
 
 
 def try_run(document: Document, root: Path, *, is_train: bool | None = None) -> None:

@@ -1,6 +1,6 @@
 """What the training loop asks of a model beyond BasicSR's ``BaseModel``; a model has what it needs, and no more."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Protocol, runtime_checkable
 
@@ -56,16 +56,6 @@ class GivenOptions(Refuses, Protocol):
 
     def check_resumable(self, state: Mapping[str, Any], file: Path) -> None:
         """Refuse, with a ``UserError``, to go on from a state of a file with options that cannot be applied to it."""
-
-
-class Resumable(Protocol):
-    """What the loop and the repaired ``save_training_state`` and ``save_network`` of BasicSR share about a model."""
-
-    run_state: Callable[[], dict[str, Any]]
-    """Set by the loop: returns what a training state holds beside optimizers and schedules."""
-
-    saved_networks: dict[str, str]
-    """Set by ``save_network``: SHA-256 of the files of networks that were saved, by name."""
 
 
 class WatchesOffsets(Protocol):

@@ -6,7 +6,7 @@ import pytest
 import torch
 
 from dlvr_plugin import train as train_command
-from dlvr_plugin.training.loop import Training
+from dlvr_plugin.training.loop import TrainingLoop
 from dlvr_plugin.training.updates import GuardedUpdates
 from dlvr_plugin.weights.checkpoint import read_checkpoint, read_weights
 from tests.helpers import as_host_model, tiny_options, write_options
@@ -40,16 +40,16 @@ def run(tmp_path, monkeypatch, host_log):
 @pytest.fixture
 def groups(monkeypatch):
     """What the groups of the optimizers have in each iteration, by iteration."""
-    found, iterate = {}, Training._iterate
+    found, iterate = {}, TrainingLoop._iterate
 
     def remember(self, batches):
         iterate(self, batches)
-        found[self.current_iter] = [
+        found[self.position.current_iter] = [
             [{name: group[name] for name in OF_A_GROUP} for group in optimizer.param_groups]
             for optimizer in self.model.optimizers
         ]
 
-    monkeypatch.setattr(Training, '_iterate', remember)
+    monkeypatch.setattr(TrainingLoop, '_iterate', remember)
     return found
 
 
@@ -98,10 +98,10 @@ def test_what_an_optimizer_has_gathered_stays_with_its_weight(opt, run, tmp_path
     order = [name for name in names if 'dcn' not in name] + [name for name in names if 'dcn' in name]
 
     def save_at_once(self, batches):
-        self.current_iter = self.total_iter
+        self.position.current_iter = self.total_iter
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Training, '_iterate', save_at_once)
+        patch.setattr(TrainingLoop, '_iterate', save_at_once)
         run(changed(opt, total_iter=5, dcn_lr_mul=0.5), '--auto_resume')
         divided = read_checkpoint(folder / '5.state')['optimizers'][0]
         run(changed(opt, total_iter=6), '--auto_resume')

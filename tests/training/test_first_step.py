@@ -7,7 +7,7 @@ import pytest
 import torch
 
 from dlvr_plugin import train as train_command
-from dlvr_plugin.training import loop
+from dlvr_plugin.training import setup
 from tests.helpers import tiny_options, video_test_set, write_options
 
 
@@ -37,14 +37,14 @@ def everything(training):
 @pytest.mark.parametrize('changes', [{}, {'amp': 'fp16'}, {'ema_decay': 0.9, 'accum_iter': 2}])
 def test_a_trial_leaves_the_run_as_it_was(run, monkeypatch, changes):
     seen = []
-    try_out = loop.Training.try_out
+    try_out = setup.Training.try_out
 
-    def watched(training, batch):
+    def watched(training):
         seen.append(everything(training))
-        try_out(training, batch)
+        try_out(training)
         seen.append(everything(training))
 
-    monkeypatch.setattr(loop.Training, 'try_out', watched)
+    monkeypatch.setattr(setup.Training, 'try_out', watched)
     assert run(**changes) == 0
     before, after = seen
     torch.testing.assert_close(after, before, rtol=0, atol=0, equal_nan=True)
