@@ -1,7 +1,5 @@
 """Tables of an evaluation: for the terminal, for spreadsheets, for Markdown and LaTeX."""
 
-import csv
-import io
 from collections.abc import Mapping, Sequence
 
 from dlvr_plugin.evaluation.bootstrap import MIN_CLIPS
@@ -12,13 +10,10 @@ from dlvr_plugin.report.table_formats import (
     MARKDOWN,
     PLAIN,
     TERMINAL,
-    Marks,
+    Style,
     describe_infinite,
-    format_latex_table,
-    format_markdown_table,
+    format_csv_rows,
     format_value,
-    heading_of,
-    latex_heading_of,
     mark_ranks,
 )
 from dlvr_plugin.report.text_table import format_table
@@ -31,10 +26,7 @@ def format_terminal(evaluation: Evaluation, *, styled: bool = True) -> str:
         evaluation: What was measured.
         styled: Print the best bold and the second best underlined; else they carry ``*`` and ``_``.
     """
-    tables = []
-    for title, means in _all_means(evaluation):
-        header = [title, *map(heading_of, evaluation['metrics'].values())]
-        tables.append(format_table(header, _rows(evaluation, means, TERMINAL if styled else PLAIN)))
+    tables = [_format_means(evaluation, TERMINAL if styled else PLAIN, *each) for each in _all_means(evaluation)]
     lines = ['\n\n'.join(tables), '', *_format_intervals(evaluation), '', *_notes(evaluation)]
     lines.append(f'{"Bold" if styled else "*"}: best, {"underlined" if styled else "_"}: second best.')
     return '\n'.join(lines) + '\n'
@@ -42,29 +34,24 @@ def format_terminal(evaluation: Evaluation, *, styled: bool = True) -> str:
 
 def format_csv(evaluation: Evaluation) -> str:
     """Return the value of each frame: columns method, clip, frame and the metrics; empty where there is none."""
-    text = io.StringIO()
-    writer = csv.writer(text, lineterminator='\n')
     metrics = list(evaluation['metrics'])
-    writer.writerow(['method', 'clip', 'frame', *metrics])
-    for method, entry in evaluation['methods'].items():
-        for clip, result in entry['clips'].items():
-            for index, frame in enumerate(evaluation['clips'][clip]['frames']):
-                values = (result['frames'][metric][index] for metric in metrics)
-                writer.writerow([method, clip, frame, *('' if value is None else repr(value) for value in values)])
-    return text.getvalue()
+    rows = [
+        [method, clip, frame, *(result['frames'][metric][index] for metric in metrics)]
+        for method, entry in evaluation['methods'].items()
+        for clip, result in entry['clips'].items()
+        for index, frame in enumerate(evaluation['clips'][clip]['frames'])
+    ]
+    return format_csv_rows([['method', 'clip', 'frame', *metrics], *rows])
 
 
 def format_markdown(evaluation: Evaluation) -> str:
     """Return the means as a Markdown table in the form of the paper's Table 2, the protocol below."""
-    header = ['Method', *map(heading_of, evaluation['metrics'].values())]
-    table = format_markdown_table(header, _rows(evaluation, _means(evaluation), MARKDOWN))
-    return '\n'.join([table, *_notes(evaluation)]) + '\n'
+    return '\n'.join([_format_means(evaluation, MARKDOWN, 'Method', _means(evaluation)), *_notes(evaluation)]) + '\n'
 
 
 def format_latex(evaluation: Evaluation) -> str:
     """Return the means as a LaTeX ``tabular`` in the form of the paper's Table 2."""
-    header = ['Method', *map(latex_heading_of, evaluation['metrics'].values())]
-    table = format_latex_table(header, _rows(evaluation, _means(evaluation), LATEX))
+    table = _format_means(evaluation, LATEX, 'Method', _means(evaluation))
     return ''.join(f'% {line}\n' for line in _notes(evaluation)) + table
 
 
@@ -85,13 +72,14 @@ def _all_means(evaluation: Evaluation) -> list[tuple[str, Mapping[str, Mapping[s
     return [*tables, (f'mean of {len(evaluation["clips"])} clips' if tables else 'Method', _means(evaluation))]
 
 
-def _rows(evaluation: Evaluation, means: Mapping[str, Mapping[str, float]], marks: Marks) -> list[list[str]]:
-    """Return the name and the cells of each method; with several methods the best and the second best are marked."""
+def _format_means(evaluation: Evaluation, style: Style, title: str, means: Mapping[str, Mapping[str, float]]) -> str:
+    """Return a table with a row per method. Of several methods, the best and the second best are marked."""
     columns = [
-        mark_ranks({method: mean[name] for method, mean in means.items()}, metric, marks)
+        mark_ranks({method: mean[name] for method, mean in means.items()}, metric, style)
         for name, metric in evaluation['metrics'].items()
     ]
-    return [[method, *(column[method] for column in columns)] for method in means]
+    rows = [[method, *(column[method] for column in columns)] for method in means]
+    return style.render([title, *map(style.heading, evaluation['metrics'].values())], rows)
 
 
 def _format_intervals(evaluation: Evaluation) -> list[str]:

@@ -1,25 +1,28 @@
 """What tables of results share, in the terminal, in Markdown and in LaTeX: ranks, names, headings, rows."""
 
+import csv
+import io
 import math
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from dlvr_plugin.evaluation.evaluation_file import Evaluation, MetricEntry
-
-_BOLD, _UNDERLINE, _RESET = '\033[1m', '\033[4m', '\033[0m'
-
-
-class Marks(NamedTuple):
-    """How the best and the second best stand out."""
-
-    best: Callable[[str], str]
-    second: Callable[[str], str]
+from dlvr_plugin.report.text_table import format_table
 
 
-TERMINAL = Marks(lambda text: f'{_BOLD}{text}{_RESET}', lambda text: f'{_UNDERLINE}{text}{_RESET}')
-PLAIN = Marks(lambda text: f'*{text}*', lambda text: f'_{text}_')
-MARKDOWN = Marks(lambda text: f'**{text}**', lambda text: f'<u>{text}</u>')
-LATEX = Marks(lambda text: f'\\textbf{{{text}}}', lambda text: f'\\underline{{{text}}}')
+class Table(NamedTuple):
+    """A table of text. The first column contains names, and the others contain numbers."""
+
+    headers: Sequence[str]
+    rows: Sequence[Sequence[str]]
+
+
+class Style(NamedTuple):
+    """An output format: templates for the best and second-best value, the heading of a metric, and the renderer."""
+
+    marks: tuple[str, str]
+    heading: Callable[[MetricEntry], str]
+    render: Callable[[Sequence[str], Sequence[Sequence[str]]], str]
 
 
 def format_value(value: float, decimals: int) -> str:
@@ -46,7 +49,7 @@ def describe_infinite(evaluation: Evaluation) -> list[str]:
     return lines
 
 
-def mark_ranks(values: Mapping[str, float], metric: MetricEntry, marks: Marks) -> dict[str, str]:
+def mark_ranks(values: Mapping[str, float], metric: MetricEntry, style: Style) -> dict[str, str]:
     """Return the values of one metric as a table shows them; of several the best and the second best are marked.
 
     Ranks are those of the numbers as they are shown: what looks equal is equal.
@@ -54,8 +57,8 @@ def mark_ranks(values: Mapping[str, float], metric: MetricEntry, marks: Marks) -
     shown = {name: format_value(value, metric['decimals']) for name, value in values.items()}
     numbers = {text: float(text.replace('∞', 'inf')) for text in shown.values()}
     ranked = sorted(numbers, key=lambda text: numbers[text], reverse=metric['direction'] == 'higher')
-    mark_of = dict(zip(ranked, marks, strict=False)) if len(values) > 1 else {}
-    return {name: mark_of.get(text, str)(text) for name, text in shown.items()}
+    mark_of = dict(zip(ranked, style.marks, strict=False)) if len(values) > 1 else {}
+    return {name: mark_of.get(text, '%s') % text for name, text in shown.items()}
 
 
 def heading_of(metric: MetricEntry) -> str:
@@ -63,7 +66,7 @@ def heading_of(metric: MetricEntry) -> str:
     return metric['label'] + ('↑' if metric['direction'] == 'higher' else '↓')
 
 
-def latex_heading_of(metric: MetricEntry) -> str:
+def _latex_heading_of(metric: MetricEntry) -> str:
     """Return the same for LaTeX."""
     return escape_latex(metric['label']) + (r'$\uparrow$' if metric['direction'] == 'higher' else r'$\downarrow$')
 
@@ -83,6 +86,16 @@ def format_latex_table(headers: Sequence[str], rows: Sequence[Sequence[str]]) ->
     return '\n'.join([*lines, r'\end{tabular}']) + '\n'
 
 
+def format_csv_rows(rows: Iterable[Iterable[object]]) -> str:
+    """Return rows as CSV. None is an empty cell, and text that a spreadsheet would run as a formula is quoted."""
+    text = io.StringIO()
+    csv.writer(text, lineterminator='\n').writerows(
+        [f"'{cell}" if isinstance(cell, str) and cell.startswith(('=', '+', '-', '@')) else cell for cell in row]
+        for row in rows
+    )
+    return text.getvalue()
+
+
 def escape_markdown(text: str) -> str:
     """Return text that may stand in a cell, and begins no element of HTML."""
     return text.replace('|', '\\|').replace('<', '&lt;')
@@ -93,3 +106,9 @@ def escape_latex(text: str) -> str:
     replacements = {character: f'\\{character}' for character in '&%$#_{}'}
     replacements |= {'\\': r'\textbackslash{}', '~': r'\textasciitilde{}', '^': r'\textasciicircum{}'}
     return ''.join(replacements.get(character, character) for character in text)
+
+
+TERMINAL = Style(('\033[1m%s\033[0m', '\033[4m%s\033[0m'), heading_of, format_table)
+PLAIN = Style(('*%s*', '_%s_'), heading_of, format_table)
+MARKDOWN = Style(('**%s**', '<u>%s</u>'), heading_of, format_markdown_table)
+LATEX = Style((r'\textbf{%s}', r'\underline{%s}'), _latex_heading_of, format_latex_table)

@@ -1,11 +1,16 @@
 """Tables of a study: for the terminal, for spreadsheets, and in the form of the paper's Tables 3 and 8."""
 
-import csv
-import io
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
-from dlvr_plugin.report.table_formats import escape_latex, escape_markdown, format_latex_table, format_markdown_table
+from dlvr_plugin.report.table_formats import (
+    Table,
+    escape_latex,
+    escape_markdown,
+    format_csv_rows,
+    format_latex_table,
+    format_markdown_table,
+)
 from dlvr_plugin.report.text_table import format_table
 from dlvr_plugin.survey.answers import StoredAnswer
 from dlvr_plugin.survey.preference import Interval, agreement, binomial_p_value, bradley_terry, exact_interval
@@ -48,9 +53,7 @@ def format_latex(study: Study, tally: Tally) -> str:
 
 def format_csv(study: Study, answers: Sequence[StoredAnswer]) -> str:
     """Return a line an answer, practice and checks included, with what it was an answer to."""
-    text = io.StringIO()
-    writer = csv.writer(text, lineterminator='\n')
-    writer.writerow(_COLUMNS)
+    rows: list[Sequence[object]] = [_COLUMNS]
     numbers = {each.token: index for index, each in enumerate(study.participants)}
     for answer in answers:
         participant = numbers[answer.participant]
@@ -60,12 +63,11 @@ def format_csv(study: Study, answers: Sequence[StoredAnswer]) -> str:
         sides = pair[::-1] if turn.swapped else pair
         preferred = {'a': sides[0], 'b': sides[1], 'none': ''}[answer.choice]
         record = answer.record
-        frame = '' if comparison.frame is None else comparison.frame
-        row = [participant, answer.turn, comparison.kind, comparison.mode, _as_text(comparison.clip), frame]
-        row += [*map(_as_text, sides), answer.choice, _as_text(preferred), record['seconds'], record['switches']]
+        row = [participant, answer.turn, comparison.kind, comparison.mode, comparison.clip, comparison.frame]
+        row += [*sides, answer.choice, preferred, record['seconds'], record['switches']]
         row += [*(record['screen'][name] for name in _SCREEN), record['view']['scale']]
-        writer.writerow([*row, record['language'], f'{answer.received:.3f}'])
-    return text.getvalue()
+        rows.append([*row, record['language'], f'{answer.received:.3f}'])
+    return format_csv_rows(rows)
 
 
 _SCREEN = ('width', 'height', 'window_width', 'window_height', 'pixel_ratio')
@@ -74,11 +76,6 @@ _COLUMNS = [
     *(f'screen_{name}' for name in _SCREEN),
     *('scale', 'language', 'received'),
 ]
-
-
-def _as_text(name: str) -> str:
-    """Return a name that no spreadsheet takes for a formula."""
-    return f"'{name}" if name.startswith(('=', '+', '-', '@')) else name
 
 
 def format_notes(study: Study, tally: Tally) -> str:
@@ -153,7 +150,7 @@ def _by_mode(tally: Tally) -> Iterator[tuple[Mode, list[Group]]]:
         yield mode, [group for group in tally.groups if group.mode == mode]
 
 
-def _paper_table(groups: Sequence[Group]) -> tuple[list[str], list[list[str]]]:
+def _paper_table(groups: Sequence[Group]) -> Table:
     """Return headers and rows, two for each pair: the preference for each clip, and the average over clips."""
     clips = list(dict.fromkeys(clip for group in groups for clip in group.clips))
     rows = []
@@ -170,7 +167,7 @@ def _paper_table(groups: Sequence[Group]) -> tuple[list[str], list[list[str]]]:
             interval = exact_interval(num_votes - num_first if is_second else num_first, num_votes)
             cells = [_NONE if share is None else f'{share:.1f}' for share in (*shares, mean)]
             rows.append([name, *cells, _format_interval(interval) if num_votes else _NONE])
-    return ['Method', *clips, _MEAN, '95 % of all'], rows
+    return Table(['Method', *clips, _MEAN, '95 % of all'], rows)
 
 
 def _format_interval(interval: Interval) -> str:

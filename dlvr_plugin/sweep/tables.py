@@ -1,12 +1,9 @@
 """The table of a sweep in the form of the paper's Table 4: for the terminal, Markdown, LaTeX and spreadsheets."""
 
-import csv
-import io
 import math
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import NamedTuple
 
 from dlvr_plugin.evaluation.evaluation_file import MetricEntry
 from dlvr_plugin.evaluation.protocol import format_protocol
@@ -15,12 +12,12 @@ from dlvr_plugin.report.table_formats import (
     MARKDOWN,
     PLAIN,
     TERMINAL,
-    Marks,
+    Style,
+    Table,
+    format_csv_rows,
     format_latex_table,
     format_markdown_table,
     format_value,
-    heading_of,
-    latex_heading_of,
     mark_ranks,
 )
 from dlvr_plugin.report.text_table import format_table
@@ -46,11 +43,6 @@ class TableContent:
     protocol: Mapping[str, object]
     at_equal: str | None = None  # metric in which series are brought to the value of the reference
     series: Mapping[str, Mapping[str, Estimate]] = field(default_factory=dict)  # differences there, by series
-
-
-class _Table(NamedTuple):
-    headers: list[str]
-    rows: list[list[str]]
 
 
 def collect_table(
@@ -87,7 +79,7 @@ def format_terminal(content: TableContent, *, styled: bool) -> str:
 
     Styled, the best is bold and the second best underlined; else they carry ``*`` and ``_``.
     """
-    tables = _tables(content, TERMINAL if styled else PLAIN, heading_of)
+    tables = _tables(content, TERMINAL if styled else PLAIN)
     marks = f'{"Bold" if styled else "*"}: best, {"underlined" if styled else "_"}: second best.'
     return '\n\n'.join([*(format_table(*table) for table in tables), '\n'.join([*_notes(content), marks])]) + '\n'
 
@@ -99,14 +91,14 @@ def format_plain(content: TableContent) -> str:
 
 def format_markdown(content: TableContent) -> str:
     """Return the tables in Markdown, and a list of notes."""
-    tables = [format_markdown_table(*table) for table in _tables(content, MARKDOWN, heading_of)]
+    tables = [format_markdown_table(*table) for table in _tables(content, MARKDOWN)]
     return '\n'.join(tables) + '\n' + ''.join(f'- {note}\n' for note in _notes(content))
 
 
 def format_latex(content: TableContent) -> str:
     """Return a ``tabular`` for each of the tables, and the notes as comments."""
     tables = []
-    for headers, rows in _tables(content, LATEX, latex_heading_of):
+    for headers, rows in _tables(content, LATEX):
         signed = [[row[0], *(re.sub(r'-(?=\d)', '$-$', cell) for cell in row[1:])] for row in rows]
         tables.append(format_latex_table(headers, signed))
     return ''.join(f'% {note}\n' for note in _notes(content)) + '\n'.join(tables)
@@ -114,21 +106,19 @@ def format_latex(content: TableContent) -> str:
 
 def format_csv(content: TableContent) -> str:
     """Return a line for each case and metric, of all clips together (an empty clip) and of each; empty for none."""
-    text = io.StringIO()
-    writer = csv.writer(text, lineterminator='\n')
-    writer.writerow([*_CSV_COLUMNS, *_CSV_DIFFERENCES])
+    rows: list[Sequence[object]] = [[*_CSV_COLUMNS, *_CSV_DIFFERENCES]]
     for clip, summaries in {'': content.summaries, **content.by_clip}.items():
         for case, summary in summaries.items():
             for metric in content.metrics:
                 runs = (summary.num_runs, summary.num_wanted)
                 mean, difference = summary.means.get(metric), summary.differences.get(metric)
                 difference_of = (content.reference, *_numbers(difference), '')
-                writer.writerow([case, clip, metric, *runs, *_numbers(mean), *difference_of])
+                rows.append([case, clip, metric, *runs, *_numbers(mean), *difference_of])
     for series, differences in content.series.items():
         for metric, difference in differences.items():
             difference_of = (content.reference, *_numbers(difference), content.at_equal or '')
-            writer.writerow([series, '', metric, '', '', *_numbers(None), *difference_of])
-    return text.getvalue()
+            rows.append([series, '', metric, '', '', *_numbers(None), *difference_of])
+    return format_csv_rows(rows)
 
 
 FORMATS: Mapping[str, tuple[str, Callable[[TableContent], str]]] = {
@@ -140,17 +130,17 @@ FORMATS: Mapping[str, tuple[str, Callable[[TableContent], str]]] = {
 """By format: the name of its file, and what makes it."""
 
 
-def _numbers(estimate: Estimate | None) -> list[str]:
+def _numbers(estimate: Estimate | None) -> list[float | None]:
     value, interval = estimate or (math.nan, None)
-    return ['' if math.isnan(number) else repr(number) for number in (value, *(interval or (math.nan, math.nan)))]
+    return [None if math.isnan(number) else float(number) for number in (value, *(interval or (math.nan, math.nan)))]
 
 
-def _tables(content: TableContent, marks: Marks, heading: Callable[[MetricEntry], str]) -> list[_Table]:
+def _tables(content: TableContent, style: Style) -> list[Table]:
     """Return the means of each clip where asked for, those of all, their intervals, and the differences."""
-    metrics = [heading(metric) for metric in content.metrics.values()]
+    metrics = [style.heading(metric) for metric in content.metrics.values()]
     title = f'mean of {content.num_clips} clips' if content.by_clip else 'Case'
     tables = [
-        _Table([title, 'runs', *metrics], _mean_rows(content, summaries, marks))
+        Table([title, 'runs', *metrics], _mean_rows(content, summaries, style))
         for title, summaries in [*content.by_clip.items(), (title, content.summaries)]
     ]
     intervals, differences = [], []
@@ -159,13 +149,13 @@ def _tables(content: TableContent, marks: Marks, heading: Callable[[MetricEntry]
         intervals.append([case, *(_format_interval(*mean, format_value) for mean in means)])
         if case != content.reference:
             differences.append(_difference_row(content, case, summary.differences))
-    tables.append(_Table(['95 % interval', *metrics], intervals))
+    tables.append(Table(['95 % interval', *metrics], intervals))
     if differences:
-        tables.append(_Table([f'Difference from {content.reference}', *metrics], differences))
+        tables.append(Table([f'Difference from {content.reference}', *metrics], differences))
     if content.at_equal is not None:
         title = f'Difference from {content.reference} at equal {content.at_equal}'
         rows = [_difference_row(content, series, each) for series, each in content.series.items()]
-        tables.append(_Table([title, *metrics], rows))
+        tables.append(Table([title, *metrics], rows))
     return tables
 
 
@@ -174,14 +164,14 @@ def _difference_row(content: TableContent, name: str, differences: Mapping[str, 
     return [name, *(_format_difference(*change) for change in changes)]
 
 
-def _mean_rows(content: TableContent, summaries: Mapping[str, CaseSummary], marks: Marks) -> list[list[str]]:
+def _mean_rows(content: TableContent, summaries: Mapping[str, CaseSummary], style: Style) -> list[list[str]]:
     """Return name, runs and means of each case; ranks are those of cases that are whole."""
     columns = []
     for name, metric in content.metrics.items():
         means = {case: summary.means[name].value for case, summary in summaries.items() if summary.means}
         shown = {case: format_value(mean, metric['decimals']) for case, mean in means.items()}
         whole = {case: mean for case, mean in means.items() if summaries[case].is_whole}
-        columns.append(shown | mark_ranks(whole, metric, marks))
+        columns.append(shown | mark_ranks(whole, metric, style))
     return [
         [case, _format_runs(summary), *(column.get(case, _NONE) for column in columns)]
         for case, summary in summaries.items()

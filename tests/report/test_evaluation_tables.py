@@ -1,6 +1,7 @@
 import math
 
 from dlvr_plugin.report.evaluation_tables import format_latex, format_markdown, format_terminal
+from dlvr_plugin.report.table_formats import format_csv_rows
 from dlvr_plugin.report.text_table import format_table
 
 
@@ -65,3 +66,7 @@ def test_styles_of_a_terminal_take_no_room():
     styled = format_table(['name', 'x'], [['a', '\033[1m1\033[0m'], ['bb', '2']])
     assert styled.replace('\033[1m', '').replace('\033[0m', '') == plain
     assert '\033[1m31.00\033[0m' in format_terminal(make_evaluation({'x': (30, 1), 'y': (31, 1)}))
+
+
+def test_csv_quotes_names_that_look_like_formulas_but_not_negative_numbers():
+    assert format_csv_rows([['=cmd()', '-clip', -0.25, None, 'a,b']]) == '\'=cmd(),\'-clip,-0.25,,"a,b"\n'
