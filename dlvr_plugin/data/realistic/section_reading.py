@@ -1,7 +1,7 @@
 """Read a section of an option file over a preset: what is given replaces what the preset says, key by key."""
 
 import dataclasses
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import Any, TypeVar, get_args, get_origin
 
 from dlvr_plugin.core.declarations import annotations_of, check_value
@@ -34,14 +34,11 @@ def read_options(section: Mapping[str, Any], name: str) -> RealisticOptions:
     """
     preset = section.get('preset', RealisticOptions.preset)
     check_value(f'{name}.preset', preset, annotations_of(RealisticOptions)['preset'])
-    options = _replaced(PRESETS[preset], section, name)
-    for where, each in _sections_of(options, name):
-        _check(each, where)
-    return options
+    return _merged(PRESETS[preset], section, name)
 
 
-def _replaced(options: _Options, given: Any, name: str) -> _Options:
-    """Return options with what is given for them, checked one by one."""
+def _merged(options: _Options, given: Any, name: str) -> _Options:
+    """Return options with the given keys replaced, and validate the result with all its subsections."""
     declaring: Any = type(options)
     declared = annotations_of(declaring)
     if not isinstance(given, Mapping):
@@ -50,21 +47,19 @@ def _replaced(options: _Options, given: Any, name: str) -> _Options:
         if key not in declared:
             hint = nearest(key, declared) or f' The options are {", ".join(declared)}.'
             raise InvalidValueError(f'{name}.{key}: unknown option.{hint}')
-    changes = {}
-    for key, value in given.items():
-        where = f'{name}.{key}'
-        section = _section_in(declared[key])
+    values = {**vars(options), **given}
+    for key, value in values.items():
+        where, old, section = f'{name}.{key}', getattr(options, key), _section_in(declared[key])
         if section is None:
-            changes[key] = _checked(where, value, declared[key])
+            values[key] = _checked(where, value, declared[key])
         elif isinstance(value, section):
-            changes[key] = value
+            values[key] = _merged(value, {}, where)
         elif value is not None:
-            old = getattr(options, key)
-            changes[key] = _replaced(section() if old is None or issubclass(section, Weights) else old, value, where)
-        elif type(None) in get_args(declared[key]):
-            changes[key] = None
-        # Else there is nothing to leave out, and ~ stands for what the preset says.
-    return dataclasses.replace(options, **changes)  # type: ignore[type-var]  # a dataclass
+            values[key] = _merged(section() if old is None or issubclass(section, Weights) else old, value, where)
+        elif type(None) not in get_args(declared[key]):  # the section is required, so ~ means the preset's value
+            values[key] = _merged(old, {}, where)
+    _check(merged := declaring(**values), name)
+    return merged
 
 
 def _section_in(annotation: Any) -> type[Any] | None:
@@ -74,25 +69,14 @@ def _section_in(annotation: Any) -> type[Any] | None:
 
 
 def _checked(name: str, value: Any, annotation: Any) -> Any:
-    """Return a value, lists as tuples; a range has two ends, the lower one first."""
+    """Return a valid value. A range becomes a tuple, and must have its lower end first."""
     check_value(name, value, annotation)
     if get_origin(annotation) is not tuple:
         return value
-    if len(value) != 2:
-        raise InvalidValueError(f'{name} must be a range of two numbers, [lowest, highest], got {list(value)}.')
     low, high = value
     if low > high:
         raise InvalidValueError(f'{name} must have the lower end first: [{high}, {low}], not [{low}, {high}].')
     return low, high
-
-
-def _sections_of(options: Any, name: str) -> Iterator[tuple[str, Any]]:
-    """Yield all sections with their names."""
-    yield name, options
-    for field in dataclasses.fields(options):
-        value = getattr(options, field.name)
-        if dataclasses.is_dataclass(value):
-            yield from _sections_of(value, f'{name}.{field.name}')
 
 
 def _check(options: Any, name: str) -> None:
