@@ -7,7 +7,7 @@ import numpy as np
 from dlvr_plugin.core.choices import Crop, FlowNorm
 from dlvr_plugin.core.declarations import NOT_NEGATIVE
 from dlvr_plugin.metrics.frames import Frame, check_images, crop_slices, to_grey
-from dlvr_plugin.metrics.optical_flow import Expansion, farneback_flow, flow_of_prepared, prepare_frame
+from dlvr_plugin.metrics.optical_flow import farneback_flow
 from dlvr_plugin.metrics.spec import How, MetricSpec, for_framework, register
 
 _STRIP_ROWS = 64
@@ -86,11 +86,7 @@ def _flow_to(frame: Frame) -> np.ndarray:
     """Return the flow (h, w, 2) from the frame before."""
     previous = frame.previous
     assert previous is not None
-    return frame.once(_flow_to, lambda: flow_of_prepared(_prepare(previous), _prepare(frame)), of_pair=True)
-
-
-def _prepare(frame: Frame) -> Expansion | np.ndarray:
-    return frame.once(_prepare, lambda: prepare_frame(to_grey(frame.image)))
+    return frame.once(_flow_to, lambda: farneback_flow(to_grey(previous.image), to_grey(frame.image)), of_pair=True)
 
 
 register(
@@ -104,7 +100,7 @@ register(
         aspect='motion',
         looks_at='previous',
         settings={'norm': 'tof_norm', 'crop': 'tof_crop', 'crop_border': 'crop_border'},
-        version=2,
+        version=3,
         packages=('numpy', 'opencv-python'),
         measure=_measure,
         function=calculate_tof,

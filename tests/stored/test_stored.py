@@ -64,7 +64,7 @@ def test_an_evaluation(release):
     assert main(['evaluate', '--gt', 'gt', *results, '--metrics', 'ssim', 'tof', '--out', 'evaluation']) == 0
     after = json.loads(Path('evaluation/metrics.json').read_text())['methods']
     for method, found in before.items():
-        assert after[method]['mean'] == pytest.approx(found['mean'], abs=1e-6)
+        assert after[method]['mean'] == pytest.approx(found['mean'], abs=1e-5)  # tOF 3 rounds differently
 
 
 def test_a_checkpoint_and_a_half_finished_restoration(release):

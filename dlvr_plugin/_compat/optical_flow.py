@@ -1,0 +1,32 @@
+"""The stateful interface that ``metrics.optical_flow`` had up to version 0.3, on top of OpenCV's flow."""
+
+import numpy as np
+
+from dlvr_plugin.metrics.optical_flow import farneback_flow
+
+Expansion = np.ndarray
+
+
+def expand_frame(grey: np.ndarray) -> Expansion:
+    """Return a grey frame (h, w) in the form that ``FlowSolver`` takes."""
+    return grey.copy()
+
+
+class FlowSolver:
+    """Computes the flow between the results of ``expand_frame``."""
+
+    def flow_between(self, previous: Expansion, current: Expansion) -> np.ndarray:
+        """Return the flow (h, w, 2)."""
+        return farneback_flow(previous, current)
+
+
+class FlowTracker:
+    """Computes the flow between consecutive frames of a sequence."""
+
+    def __init__(self) -> None:
+        self._last: Expansion | None = None
+
+    def push(self, grey: np.ndarray) -> np.ndarray | None:
+        """Return the flow (h, w, 2) from the previous frame to this one, or None for the first frame."""
+        last, self._last = self._last, expand_frame(grey)
+        return None if last is None else farneback_flow(last, grey)
