@@ -26,8 +26,9 @@ ROWS = {package: row for row, packages in enumerate(LAYERS) for package in packa
 
 
 def _package_of(parts):
-    """The code that resumes old jobs is kept in ``_compat``, but it is part of the restore job."""
-    return 'restoration' if tuple(parts[:2]) == ('_compat', 'old_jobs') else parts[0]
+    """Some modules are kept in ``_compat``, but are part of another package."""
+    owners = {('_compat', 'old_jobs'): 'restoration', ('_compat', 'optical_flow'): 'metrics'}
+    return owners.get(tuple(parts[:2]), parts[0])
 
 
 def wrong_imports(package: Path) -> list[str]:

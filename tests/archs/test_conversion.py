@@ -11,7 +11,7 @@ from dlvr_plugin.archs import STFAN, FRNet
 from dlvr_plugin.archs.conversion import convert
 from dlvr_plugin.core.errors import CheckpointError
 from tests.archs.fingerprints import assert_fingerprint, frames, with_formula_weights
-from tests.core import tensorflow_writer
+from tests.weights import tensorflow_writer
 
 
 def loaded(converted):

@@ -12,7 +12,7 @@ from dlvr_plugin.archs import RRN
 from dlvr_plugin.archs.conversion import convert
 from dlvr_plugin.core.errors import CheckpointError
 from tests.archs.fingerprints import frames, with_formula_weights
-from tests.core import tensorflow_writer
+from tests.weights import tensorflow_writer
 
 
 def published_step(weights, previous, frame, hidden):

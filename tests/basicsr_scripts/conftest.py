@@ -1,7 +1,6 @@
 """Runs BasicSR's unmodified scripts in a subprocess with the import hook, or in this process."""
 
 import os
-import subprocess
 import sys
 from pathlib import Path
 
@@ -11,6 +10,7 @@ import pytest
 from dlvr_plugin.basicsr_scripts import script_run
 from dlvr_plugin.basicsr_scripts.hook_files import install_hook
 from tests.helpers import REPOSITORY, write_options
+from tests.warm_python import run_python
 
 INSTALLED = Path(basicsr.__file__).parent
 
@@ -23,12 +23,11 @@ def python(tmp_path):
     install_hook(site)
     (site / 'sitecustomize.py').write_text(f'import site; site.addsitedir({str(site)!r})')
 
-    def run(*words, path=(), code=0, **variables):
+    def run(*words, path=(), code=0, warm=True, **variables):
         environment = {name: value for name, value in os.environ.items() if not name.startswith('DLVR_')}
         folders = os.pathsep.join(map(str, (*path, site, REPOSITORY)))
         environment.update(PYTHONPATH=folders, OMP_NUM_THREADS='1', **variables)
-        command = [sys.executable, *map(str, words)]
-        done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=300)
+        done = run_python(words, cwd=tmp_path, env=environment, warm=warm)
         assert done.returncode == code, (done.stdout + done.stderr)[-4000:]
         return done.stdout + done.stderr
 

@@ -36,7 +36,7 @@ def test_register_preserves_a_foreign_file(site_packages, capsys):
 
 def test_program_that_only_looks_for_basicsr_loads_nothing(python):
     code = "import importlib.util, sys; assert importlib.util.find_spec('basicsr'); assert 'torch' not in sys.modules"
-    assert python('-c', code + PRINT_STATE) == 'plugin loaded: False\n'
+    assert python('-c', code + PRINT_STATE, warm=False) == 'plugin loaded: False\n'
 
 
 @pytest.fixture
@@ -48,17 +48,19 @@ def plain_basicsr(tmp_path):
 
 
 def test_hook_can_be_disabled(python, plain_basicsr):
-    assert python('-c', 'import basicsr' + PRINT_STATE, path=[plain_basicsr], DLVR_REGISTER='0').endswith('False\n')
+    assert python('-c', 'import basicsr' + PRINT_STATE, path=[plain_basicsr], DLVR_REGISTER='0', warm=False).endswith(
+        'False\n'
+    )
 
 
 def test_hook_is_silent_after_the_plugin_is_uninstalled(python, plain_basicsr, tmp_path):
     """Without the site module, Python finds neither the installed plugin nor the checkout."""
     code = f'import site, sys; sys.path.remove({str(REPOSITORY)!r}); '
     code += f'site.addsitedir({str(tmp_path / "site")!r}); assert "_dlvr_plugin_hook" in sys.modules; import basicsr'
-    assert python('-S', '-c', code + PRINT_STATE, path=[plain_basicsr]) == 'plugin loaded: False\n'
+    assert python('-S', '-c', code + PRINT_STATE, path=[plain_basicsr], warm=False) == 'plugin loaded: False\n'
 
 
 def test_broken_plugin_does_not_break_basicsr(python, plain_basicsr):
     (plain_basicsr / 'dlvr_plugin.py').write_text('import a_missing_dependency')
-    output = python('-c', 'import basicsr' + PRINT_STATE, path=[plain_basicsr])
+    output = python('-c', 'import basicsr' + PRINT_STATE, path=[plain_basicsr], warm=False)
     assert all(part in output for part in ('a_missing_dependency', 'dlvr register --remove', 'plugin loaded: False'))

@@ -2,13 +2,12 @@
 
 import os
 import re
-import subprocess
-import sys
 
 import pytest
 import torch
 
 from tests.helpers import REPOSITORY, tiny_options, video_test_set, write_options
+from tests.warm_python import run_python
 
 pytestmark = pytest.mark.slow
 
@@ -26,8 +25,7 @@ def start(tmp_path):
         script.write_text(code.format(root=str(tmp_path)))
         path = write_options(opt, tmp_path / 'options.yml')
         environment = {**os.environ, 'PYTHONPATH': str(REPOSITORY), 'OMP_NUM_THREADS': '1'}
-        command = [sys.executable, str(script), '-opt', str(path), *flags]
-        done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=120)
+        done = run_python([script, '-opt', path, *flags], cwd=tmp_path, env=environment)
         return done.returncode, done.stdout + done.stderr
 
     return run

@@ -1,9 +1,6 @@
 import json
-import os
 import shutil
 import subprocess
-import sys
-from pathlib import Path
 
 import cv2
 import numpy as np
@@ -200,10 +197,15 @@ def test_show_names_what_cannot_be(clip_root, errors, tmp_path):
 
 
 def run_script(name, *arguments):
-    """Run a script of data preparation with the ``dlvr`` of this interpreter."""
-    path = f'{Path(sys.executable).parent}{os.pathsep}{os.environ["PATH"]}'
-    command = ['bash', str(REPOSITORY / 'scripts/data_preparation' / name), *map(str, arguments), *JOBS]
-    return subprocess.run(command, env={**os.environ, 'PATH': path}, capture_output=True, text=True, timeout=300)
+    """Run a data preparation script and return its exit code. Its ``dlvr`` commands run in this process."""
+    forward = 'dlvr() { printf "%s\\t" "$@"; echo; read -r code; return "$code"; }; exec() { "$@"; }'
+    script = ['bash', '-c', f'{forward}; export -f dlvr exec; bash "$@"', 'bash']
+    command = [*script, str(REPOSITORY / 'scripts/data_preparation' / name), *map(str, arguments), *JOBS]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+        for line in process.stdout:
+            process.stdin.write(f'{main(line.split(chr(9))[:-1])}\n')
+            process.stdin.flush()
+    return process.returncode
 
 
 @pytest.mark.slow
@@ -213,12 +215,10 @@ def test_script_for_reds(tmp_path):
         make_clip(tmp_path / 'REDS/train_blur' / clip, 3, (96, 96), seed=int(clip))
     prepare(tmp_path / 'REDS/train_sharp', tmp_path / 'x', '--degradation', 'BI', '--lq-target', tmp_path / 'lq')
     shutil.move(tmp_path / 'lq', tmp_path / 'REDS/train_sharp_bicubic/X4')
-    result = run_script('prepare_reds.sh', tmp_path / 'REDS')
-    assert result.returncode == 0, result.stderr
+    assert run_script('prepare_reds.sh', tmp_path / 'REDS') == 0
     for name in ('train_sharp', 'train_sharp_bicubic_X4', 'train_blur'):
         assert len(ClipStore(tmp_path / f'REDS/{name}.lmdb').clips) == 5
-    result = run_script('prepare_reds4.sh', tmp_path / 'REDS')
-    assert result.returncode == 0, result.stderr
+    assert run_script('prepare_reds4.sh', tmp_path / 'REDS') == 0
     for name in ('GT', 'BIx4'):
         assert list(ClipStore(tmp_path / 'REDS4' / name).clips) == ['000', '011', '015', '020']
 
@@ -230,8 +230,7 @@ def test_script_for_dvd(tmp_path):
         for part in ('GT', 'input'):
             make_clip(tmp_path / 'quantitative_datasets' / scene / part, 2, (48, 48), suffix='.jpg')
     make_clip(tmp_path / 'qualitative_datasets/alley/input', 2, (48, 48), suffix='.jpg')
-    result = run_script('prepare_dvd.sh', tmp_path)
-    assert result.returncode == 0, result.stderr
+    assert run_script('prepare_dvd.sh', tmp_path) == 0
     for name in ('train_GT', 'train_input'):
         assert list(ClipStore(tmp_path / f'{name}.lmdb').clips) == ['720p_240fps_1', 'IMG_0001']
     for name in ('test/GT', 'test/input'):
@@ -242,7 +241,6 @@ def test_script_for_dvd(tmp_path):
 @pytest.mark.slow
 def test_script_for_vid4(tmp_path):
     make_clip(tmp_path / 'source/calendar', 2, (48, 64))
-    result = run_script('prepare_vid4.sh', tmp_path / 'source', tmp_path / 'Vid4')
-    assert result.returncode == 0, result.stderr
+    assert run_script('prepare_vid4.sh', tmp_path / 'source', tmp_path / 'Vid4') == 0
     for name in ('GT', 'BIx4', 'BDx4'):
         assert list(ClipStore(tmp_path / 'Vid4' / name).clips) == ['calendar']

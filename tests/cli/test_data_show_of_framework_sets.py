@@ -1,13 +1,11 @@
 """``dlvr data show`` draws samples of the framework's own datasets from raw records, in a process of its own."""
 
-import subprocess
-import sys
-
 import cv2
 import pytest
 
 from tests.conftest import make_clip
 from tests.helpers import REPOSITORY, make_lmdb, make_lq, read_options, write_options
+from tests.warm_python import run_python
 
 
 @pytest.mark.slow
@@ -32,7 +30,7 @@ def test_raw_records_of_a_reds_dataset(tmp_path):
         'use_rot': False,
     }
     path = write_options(opt, tmp_path / 'reds.yml')
-    command = [sys.executable, '-m', 'dlvr_plugin.cli', 'data', 'show', str(path), '--out', str(tmp_path / 'sheet.png')]
-    done = subprocess.run(command, cwd=REPOSITORY, capture_output=True, text=True)
+    command = ['-m', 'dlvr_plugin.cli', 'data', 'show', str(path), '--out', str(tmp_path / 'sheet.png')]
+    done = run_python(command, cwd=REPOSITORY)
     assert done.returncode == 0, done.stderr[-2000:]
     assert cv2.imread(str(tmp_path / 'sheet.png')).std() > 20

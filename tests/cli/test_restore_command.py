@@ -1,6 +1,5 @@
 """``dlvr restore`` from the shell: results, resumed work, and what careless users are told."""
 
-import multiprocessing
 import os
 import random
 import resource
@@ -22,6 +21,7 @@ from dlvr_plugin.inference.engine import Engine, to_image
 from dlvr_plugin.video.reader import read_frames as read_video_frames
 from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
 from tests.clips.test_png_metadata import SWAPPED
+from tests.forkserver import CONTEXT
 from tests.helpers import write_options
 from tests.inference.test_engine import restored
 from tests.restoration.videos import NETWORKS, moving_images, tiny_generator
@@ -292,11 +292,9 @@ def run_command(words, log):
 @pytest.fixture(scope='module')
 def start():
     """Return what starts the command in a process that has loaded its modules already, as a fork of a clean one."""
-    context = multiprocessing.get_context('forkserver')
-    context.set_forkserver_preload(['tests.cli.test_restore_command', 'dlvr_plugin.cli.restore_flags'])
 
     def start_process(words, log):
-        process = context.Process(target=run_command, args=(words, log))
+        process = CONTEXT.Process(target=run_command, args=(words, log))
         process.start()
         return process
 
@@ -305,7 +303,7 @@ def start():
 
 @pytest.mark.slow
 def test_ten_kills_change_nothing(tmp_path, start):
-    model, source = write_model(tmp_path / 'net_g.pth', 'FRNet'), write_video(tmp_path / 'in.mp4', (50, 30))
+    model, source = write_model(tmp_path / 'net_g.pth', 'FRNet'), write_video(tmp_path / 'in.mp4', (25, 15))
     whole, killed, log = tmp_path / 'whole.mp4', tmp_path / 'killed.mp4', tmp_path / 'log.txt'
     words = ['restore', source, '--model', model, '--segment', '5', '--write', 'both', '-o']
     for _ in range(2):  # the first time, modules are loaded that are loaded late
@@ -351,7 +349,7 @@ def assert_same_results(one, other):
 @pytest.mark.slow
 @pytest.mark.parametrize('devices', ['cpu', 'cpu,cpu'])
 def test_ctrl_c_keeps_the_work_and_says_how_to_go_on(tmp_path, start, devices):
-    model, source = write_model(tmp_path / 'net_g.pth', 'EDVR'), write_video(tmp_path / 'in.mp4', (40, 30))
+    model, source = write_model(tmp_path / 'net_g.pth', 'EDVR'), write_video(tmp_path / 'in.mp4', (14, 10))
     out, log, journal = tmp_path / 'out.mkv', tmp_path / 'log.txt', tmp_path / '.out.mkv.restoring'
     words = ['restore', source, '--model', model, '--segment', '4', '--devices', devices, '-o']
     process = start([*words, str(out)], log)

@@ -35,7 +35,7 @@ def test_an_old_name_gives_the_new_one_in_a_warning(monkeypatch):
         assert dlvr_plugin.host.adapt is dlvr_plugin.host.apply
     assert warned[0].filename == __file__
     monkeypatch.delitem(sys.modules, 'dlvr_plugin.files', raising=False)
-    with pytest.warns(FutureWarning, match=r'dlvr_plugin.files .*core.files') as warned:
+    with pytest.warns(FutureWarning, match=r'dlvr_plugin.files.*core.files') as warned:
         from dlvr_plugin.files import write_whole
     assert {each.filename for each in warned} == {__file__}
     assert write_whole is dlvr_plugin.core.files.write_atomic

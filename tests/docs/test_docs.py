@@ -5,8 +5,6 @@ import os
 import pkgutil
 import re
 import shlex
-import subprocess
-import sys
 from dataclasses import asdict
 from pathlib import Path
 
@@ -23,6 +21,7 @@ from tests.docs.commands import COMMAND_FLAGS, PARSERS, accept, run
 from tests.docs.pages import BLOCKS, LANGUAGES, PAGES, REPOSITORY, anchors_of, blocks_of, links_of, prose_of, spans_of
 from tests.docs.workspace import CLIPS, make_workspace
 from tests.helpers import read_options, write_options
+from tests.warm_python import run_python
 
 REGISTRIES = [value for name, value in vars(registry).items() if name.endswith('_REGISTRY')]
 
@@ -241,8 +240,6 @@ def test_own_classes_train(tmp_path):
     ]
     commands += [['-c', block.code] for block in blocks if block.language == 'python' and not block.recipe]
     for words in commands:
-        done = subprocess.run(
-            [sys.executable, *words], cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=120
-        )
+        done = run_python(words, cwd=tmp_path, env=environment)
         assert done.returncode == 0, f'{words}\n{done.stdout[-2000:]}{done.stderr[-2000:]}'
     assert (tmp_path / 'experiments/my_own/models/net_g_latest.pth').is_file()

@@ -12,7 +12,8 @@ import pytest
 from tests.conftest import make_clip
 from tests.docs.pages import REPOSITORY
 from tests.helpers import read_options, write_options
-from tests.test_arrows import wrong_imports
+from tests.test_import_layers import wrong_imports
+from tests.warm_python import run_python
 
 PAGE = REPOSITORY / '.github/CONTRIBUTING.md'
 STEPS = re.findall(r'<!-- (file|line): (\S+) -->\n```python\n(.*?)```', PAGE.read_text(), re.DOTALL)
@@ -35,8 +36,7 @@ def checkout(tmp_path_factory):
 def start(checkout, *arguments, code=0):
     """Run a command of the copy and return what it says."""
     environment = {**os.environ, 'PYTHONPATH': str(checkout), 'DLVR_ROOT': str(checkout), 'OMP_NUM_THREADS': '1'}
-    command = [sys.executable, *map(str, arguments)]
-    done = subprocess.run(command, cwd=checkout, env=environment, capture_output=True, text=True, timeout=120)
+    done = run_python(arguments, cwd=checkout, env=environment)
     said = done.stdout + done.stderr
     assert done.returncode == code, said[-3000:]
     return said

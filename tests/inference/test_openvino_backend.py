@@ -1,8 +1,5 @@
 """OpenVINO restores what PyTorch does."""
 
-import subprocess
-import sys
-
 import pytest
 import torch
 
@@ -13,6 +10,7 @@ from dlvr_plugin.inference.onnx_export import OnnxStep
 from dlvr_plugin.inference.strategies import ScenePart
 from tests.helpers import REPOSITORY
 from tests.restoration.videos import moving_images, tiny_generator
+from tests.warm_python import run_python
 
 pytest.importorskip('openvino')
 
@@ -86,13 +84,12 @@ def test_a_signal_after_another_thread_has_freed_it_is_survived():
     code = """
 import signal, subprocess, threading
 from dlvr_plugin.inference import openvino_backend
-from tests.helpers import REPOSITORY
 from tests.restoration.videos import tiny_generator
 signal.signal(signal.SIGCHLD, lambda *_: None)
-kept = [openvino_network.make(tiny_generator('SRVGGNetCompact'))]
+kept = [openvino_backend.make(tiny_generator('SRVGGNetCompact'))]
 thread = threading.Thread(target=kept.clear)
 thread.start()
 thread.join()
 subprocess.run(['true'], check=True)
 """
-    assert subprocess.run([sys.executable, '-c', code], cwd=REPOSITORY, check=False).returncode == 0
+    assert run_python(['-c', code], cwd=REPOSITORY).returncode == 0

@@ -1,8 +1,6 @@
 """The JSON Schema that editors read says the same as the checks."""
 
 import json
-import subprocess
-import sys
 from copy import deepcopy
 
 import jsonschema
@@ -11,6 +9,7 @@ import pytest
 from dlvr_plugin.options.find_problems import find_problems
 from dlvr_plugin.options.yaml_reader import read_file
 from tests.helpers import OPTION_FILES, REPOSITORY
+from tests.warm_python import run_python
 
 OPTIONS = REPOSITORY / 'options'
 
@@ -24,8 +23,8 @@ def validator():
 
 def test_the_file_is_what_the_command_prints():
     """In a process of its own: tests register networks that others do not have."""
-    command = [sys.executable, '-m', 'dlvr_plugin.cli', 'options', 'schema', '--out', '-']
-    printed = subprocess.run(command, capture_output=True, text=True, timeout=100, check=True).stdout
+    command = ['-m', 'dlvr_plugin.cli', 'options', 'schema', '--out', '-']
+    printed = run_python(command).stdout
     assert printed == (OPTIONS / 'schema.json').read_text(), (
         'Write it anew: dlvr options schema --out options/schema.json'
     )

@@ -3,7 +3,6 @@
 import os
 import random
 import shutil
-import subprocess
 import sys
 from collections import OrderedDict
 from copy import deepcopy
@@ -22,6 +21,7 @@ from dlvr_plugin.options.parse import parse_options
 from dlvr_plugin.options.problems import OptionsError
 from tests.conftest import make_clip
 from tests.helpers import as_host_model, make_lq, read_options, tiny_options, video_test_set, write_options
+from tests.warm_python import run_python
 
 
 @pytest.fixture
@@ -213,10 +213,10 @@ def test_processes_draw_one_seed(path, tmp_path):
     """Without a seed in the options each of the host's processes would draw its own."""
     script = tmp_path / 'seed.py'
     script.write_text(PRINT_SEED)
-    command = [sys.executable, '-m', 'torch.distributed.run', '--standalone', '--nproc_per_node=2', str(script)]
+    command = ['-m', 'torch.distributed.run', '--standalone', '--nproc_per_node=2', str(script)]
     command += [str(tmp_path), '-opt', str(path), '--launcher', 'pytorch', '--force_yml', 'manual_seed=~']
     environment = {**os.environ, 'OMP_NUM_THREADS': '1', 'CUDA_VISIBLE_DEVICES': ''}
-    done = subprocess.run(command, capture_output=True, text=True, timeout=100, env=environment)
+    done = run_python(command, env=environment)
     assert done.returncode == 0, done.stderr[-2000:]
     seeds = [(tmp_path / f'seed_{rank}_2').read_text() for rank in range(2)]
     assert seeds[0] == seeds[1]

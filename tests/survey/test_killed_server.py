@@ -1,6 +1,5 @@
 import asyncio
 import logging
-import multiprocessing
 import os
 import random
 import signal
@@ -14,6 +13,7 @@ import uvicorn
 
 from dlvr_plugin.survey.answers import AnswerStore
 from dlvr_plugin.survey.server import SurveyServer
+from tests.forkserver import CONTEXT
 from tests.survey.conftest import MANY
 from tests.survey.helpers import METHODS, body_of, write_study
 
@@ -74,14 +74,13 @@ class Load:
 
 def test_every_acknowledged_answer_outlives_kills(tmp_path):
     folder, study = write_study(tmp_path, pairs=PAIRS, mode='both', frames=6, participants=200)
-    context, rng = multiprocessing.get_context('forkserver'), random.Random(0)  # a fork of threads may never run
-    context.set_forkserver_preload(['tests.survey.test_killed_server'])
+    rng = random.Random(0)
     with socket.socket() as listener:
         listener.bind(('127.0.0.1', 0))
         listener.listen(64)  # it stays open here: who calls between two servers waits
         load = None
         for kill in range(NUM_KILLS):
-            server = context.Process(target=serve, args=(folder, listener), daemon=True)
+            server = CONTEXT.Process(target=serve, args=(folder, listener), daemon=True)  # a fork of threads may hang
             server.start()
             load = load or Load(f'http://127.0.0.1:{listener.getsockname()[1]}', study)
             before = len(load.acknowledged)

@@ -1,7 +1,6 @@
 """Whole sweeps in processes of their own, undisturbed, killed and preempted: the same values come of them."""
 
 import json
-import multiprocessing
 import os
 import random
 import shutil
@@ -21,16 +20,13 @@ from dlvr_plugin.cli.main import main
 from dlvr_plugin.sweep import run_process
 from dlvr_plugin.sweep.sweep_folder import read_sweep
 from tests.conftest import make_clip
+from tests.forkserver import CONTEXT
 from tests.helpers import make_lq
 from tests.sweep.tiny import NAME, write_tiny_sweep
 
 pytestmark = pytest.mark.slow
 
 # Its server imports everything once and starts each command in a moment.
-_CONTEXT = multiprocessing.get_context('forkserver')
-_CONTEXT.set_forkserver_preload(
-    ['tests.sweep.test_sweep_runs', 'dlvr_plugin.cli.sweep.run', 'dlvr_plugin.cli.sweep.measure']
-)
 _TIMEOUT = 400
 
 
@@ -43,7 +39,7 @@ def start(root, *flags, forks=True, folder=None):
         forks: Whether what it starts has imported everything already, or begins anew.
         folder: Current folder, None for that of the tests.
     """
-    process = _CONTEXT.Process(target=_run, args=(root, flags, forks, folder))
+    process = CONTEXT.Process(target=_run, args=(root, flags, forks, folder))
     process.start()
     return process
 

@@ -17,11 +17,9 @@ from typing import Any
 import torch
 
 from dlvr_plugin.evaluation import validation
+from tests.forkserver import CONTEXT
 from tests.helpers import write_options
 
-# Its server imports everything once and starts each run in a moment.
-_CONTEXT = multiprocessing.get_context('forkserver')
-_CONTEXT.set_forkserver_preload(['tests.training.runs', 'dlvr_plugin.train'])
 TIMEOUT = 120  # seconds; no run of a test takes longer, unless it hangs
 
 
@@ -49,7 +47,7 @@ def start(
     root.mkdir(exist_ok=True)
     path = write_options(opt, root / f'{label}.yml')
     environment = {'DLVR_ROOT': str(root), **(environment or {})}
-    process = _CONTEXT.Process(
+    process = CONTEXT.Process(
         target=_run, args=(environment, root / f'{label}.log', ['-opt', str(path), *flags], faults, begin)
     )
     process.start()
@@ -88,7 +86,7 @@ def start_together(opt: dict[str, Any], root: Path, *flags: str, number: int, **
 
 def barrier(number: int) -> Barrier:
     """Return where a number of runs wait for one another in front of their first line."""
-    return _CONTEXT.Barrier(number)
+    return CONTEXT.Barrier(number)
 
 
 def finish(process: BaseProcess) -> int:

@@ -98,7 +98,7 @@ def test_what_an_optimizer_has_gathered_stays_with_its_weight(opt, run, tmp_path
     order = [name for name in names if 'dcn' not in name] + [name for name in names if 'dcn' in name]
 
     def save_at_once(self, batches):
-        self.position.current_iter = self.total_iter
+        self.position.current_iter = self.training.total_iter
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(TrainingLoop, '_iterate', save_at_once)

@@ -8,7 +8,7 @@ import torch
 
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.weights.tensorflow_reader import read_tensorflow_checkpoint
-from tests.core import tensorflow_writer as writer
+from tests.weights import tensorflow_writer as writer
 
 
 def make_variables():

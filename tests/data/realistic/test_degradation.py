@@ -1,8 +1,6 @@
 import dataclasses
 import hashlib
 import random
-import subprocess
-import sys
 
 import pytest
 import torch
@@ -13,6 +11,7 @@ from dlvr_plugin.data.realistic import Chain, RealisticDegradation
 from dlvr_plugin.data.realistic.presets import PRESETS
 from dlvr_plugin.data.realistic.stages import Noise, ResizeToResult, Video
 from tests.helpers import REPOSITORY
+from tests.warm_python import run_python
 
 ONLY_RESIZE = {'sinc': None, 'jpeg': None, 'video': None, 'modes': {'area': 1}}
 
@@ -79,7 +78,7 @@ def digest() -> str:
 @pytest.mark.slow
 def test_another_process_makes_the_same_bytes():
     code = 'from tests.data.realistic.test_degradation import digest; print(digest())'
-    run = subprocess.run([sys.executable, '-c', code], check=True, capture_output=True, text=True, cwd=REPOSITORY)
+    run = run_python(['-c', code], cwd=REPOSITORY)
     assert run.stdout.strip() == digest()
     assert run.stderr == ''
 

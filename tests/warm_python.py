@@ -1,0 +1,84 @@
+"""Runs Python commands in new processes that have already imported PyTorch, which saves four seconds per command.
+
+A server imports only third-party libraries and forks for each command. BasicSR and the plugin are imported by the
+command itself, from its own ``PYTHONPATH``. Tests of the interpreter's start-up pass ``warm=False``.
+"""
+
+import functools
+import gc
+import importlib
+import importlib.util
+import json
+import os
+import runpy
+import signal
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+PRELOADED = ('torch', 'torchvision', 'cv2', 'scipy.stats', 'pydantic', 'av')
+
+
+def run_python(words, *, cwd=None, env=None, timeout=300, warm=True):
+    """Run ``python WORDS``, and return its exit code and its output as ``subprocess.run`` does."""
+    words = list(map(str, words))
+    if not warm or not hasattr(os, 'fork'):
+        return subprocess.run(
+            [sys.executable, *words], cwd=cwd, env=env, capture_output=True, text=True, timeout=timeout, check=False
+        )
+    with tempfile.TemporaryDirectory() as folder:
+        outputs = [Path(folder, name) for name in ('stdout', 'stderr')]
+        job = [words, str(cwd or Path.cwd()), dict(env or os.environ), list(map(str, outputs)), timeout]
+        server = _server()
+        server.stdin.write(json.dumps(job) + '\n')
+        server.stdin.flush()
+        code = int(server.stdout.readline())
+        return subprocess.CompletedProcess(words, code, *(path.read_text(errors='replace') for path in outputs))
+
+
+@functools.cache
+def _server():
+    environment = {**os.environ, 'OMP_NUM_THREADS': '1', 'PYTHONPATH': ''}
+    pipes = {'stdin': subprocess.PIPE, 'stdout': subprocess.PIPE}
+    return subprocess.Popen([sys.executable, __file__], env=environment, text=True, **pipes)
+
+
+def _next_job():
+    """Serve until the test process exits. This returns only in a forked child, with the job to run."""
+    del sys.path[0]  # the folder of the tests
+    for name in PRELOADED:
+        importlib.import_module(name)
+    gc.freeze()
+    for line in sys.stdin:
+        if (child := os.fork()) == 0:
+            return json.loads(line)
+        os.write(1, f'{os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])}\n'.encode())
+    os._exit(0)
+
+
+def _run(words, cwd, environment, outputs, timeout):
+    for stream, path in enumerate([os.devnull, *outputs]):
+        os.dup2(os.open(path, os.O_RDWR | os.O_CREAT), stream)
+    signal.alarm(timeout)
+    os.chdir(cwd)
+    os.environ.clear()
+    os.environ.update(environment)
+    sys.orig_argv = [sys.executable, *words]
+    sys.path[:0] = filter(None, environment.get('PYTHONPATH', '').split(os.pathsep))
+    sys.modules.pop('sitecustomize', None)
+    if importlib.util.find_spec('sitecustomize'):
+        importlib.import_module('sitecustomize')
+    is_script = words[0] not in ('-c', '-m')
+    sys.path.insert(0, str(Path(words[0]).absolute().parent) if is_script else cwd)
+    sys.argv = words if is_script else [words[0], *words[2:]]
+    if is_script:
+        runpy.run_path(words[0], run_name='__main__')
+    elif words[0] == '-m':
+        runpy.run_module(words[1], run_name='__main__', alter_sys=True)
+    else:
+        exec(words[1], {'__name__': '__main__'})
+
+
+if __name__ == '__main__':
+    _run(*_next_job())
