@@ -1,1 +1,1 @@
-"""What every part of the package needs: errors, files, checkpoints, random states, workers; imports nothing of ours."""
+"""Shared utilities for errors, files, logging, random states and workers. They depend on no other subpackage."""

@@ -19,21 +19,21 @@ class MissingInBasicSRError(UserError, ImportError):
 
 
 class Missing:
-    """Base of the placeholders for missing names. Calling one, or a subclass of one, raises an error with the name."""
+    """Base class of the placeholders for missing BasicSR names. Instantiating a placeholder raises an error."""
 
     missing_name: ClassVar[str]
 
     def __new__(cls, *args: Any, **kwargs: Any) -> NoReturn:  # noqa: D102
         user = 'This feature' if Missing in cls.__bases__ else cls.__name__
         raise MissingInBasicSRError(
-            f'{user} requires {cls.missing_name}, which this BasicSR does not have. Copy it from BasicSR 1.4.2 into '
-            'your fork, or install basicsr==1.4.2.'
+            f'{user} requires {cls.missing_name}, which is missing from the installed BasicSR. Copy it from BasicSR '
+            '1.4.2 into your fork, or install basicsr==1.4.2.'
         )
 
 
 @functools.cache
 def from_basicsr(module: str, name: str = '') -> Any:
-    """Return a module of BasicSR or a name in it, or a ``Missing`` placeholder if the fork does not have it.
+    """Return a BasicSR module or one of its attributes, or a ``Missing`` placeholder if the fork does not have it.
 
     >>> from_basicsr('archs.edvr_arch', 'EDVR').__name__
     'EDVR'
@@ -44,7 +44,7 @@ def from_basicsr(module: str, name: str = '') -> Any:
     try:
         found = importlib.import_module(path)
     except ModuleNotFoundError as error:
-        if (error.name or '').partition('.')[0] != 'basicsr':  # BasicSR is there, but a dependency is not
+        if (error.name or '').partition('.')[0] != 'basicsr':  # BasicSR is installed, but a dependency is missing
             raise
     else:
         if not name or hasattr(found, name):
@@ -53,12 +53,12 @@ def from_basicsr(module: str, name: str = '') -> Any:
 
 
 def is_missing(value: Any) -> bool:
-    """Return True for a placeholder of ``from_basicsr``."""
+    """Return True if a value is a placeholder returned by ``from_basicsr``."""
     return isinstance(value, type) and issubclass(value, Missing)
 
 
 def get_logger() -> logging.Logger:
-    """Return BasicSR's root logger, or the plain logger of that name if there is no BasicSR."""
+    """Return BasicSR's root logger, or a plain logger named ``basicsr`` if BasicSR does not provide one."""
     get_root_logger = from_basicsr('utils', 'get_root_logger')
     logger: logging.Logger = logging.getLogger('basicsr') if is_missing(get_root_logger) else get_root_logger()
     return logger

@@ -2,35 +2,35 @@
 
 from typing import Literal
 
-# How low-quality frames are made: in a way that is known, bicubic, blurred and decimated, or blurred by motion; or
-# drawn for each clip from what real footage has.
+# How low-quality frames are generated: bicubic downscaling (BI), blur and subsampling (BD), motion blur, or
+# realistic degradations that are sampled per clip.
 DegradationType = Literal['BI', 'BD', 'motion_blur']
 AnyDegradationType = Literal['BI', 'BD', 'motion_blur', 'realistic']
-RealisticCodec = Literal['h264', 'h265', 'mpeg2', 'mpeg4', 'vp9']  # that compress such frames while training
-RealisticPreset = Literal['real_esrgan', 'real_basicvsr', 'phone', 'dvd', 'web']  # two published, three of footage
+RealisticCodec = Literal['h264', 'h265', 'mpeg2', 'mpeg4', 'vp9']  # for video compression during training
+RealisticPreset = Literal['real_esrgan', 'real_basicvsr', 'phone', 'dvd', 'web']  # two from papers, three footage types
 ResizeMode = Literal['area', 'bilinear', 'bicubic']
-SizeReference = Literal['frames', 'result']  # what factors of sizes count from: frames as they are, or the result
+SizeReference = Literal['frames', 'result']  # resize factors are relative to the current size or to the output size
 
-# What metrics measure.
-Average = Literal['clip', 'frame']  # over clips, each the mean of its frames, or over all frames alike
-ColorSpace = Literal['rgb', 'y']  # of PSNR and SSIM; the latter is the luma of BT.601
-Crop = Literal['none', 'border', 'tecogan']  # which part of a frame counts; the last is what TecoGAN's script takes
-DistsSize = Literal['frame', 'shorter-256']  # all pixels, or the shorter side brought down to 256
-FlowNorm = Literal['euclidean', 'absolute']  # of the difference of two flow vectors
+# Metric settings.
+Average = Literal['clip', 'frame']  # the mean of the per-clip means, or the mean over all frames
+ColorSpace = Literal['rgb', 'y']  # for PSNR and SSIM; y is BT.601 luma
+Crop = Literal['none', 'border', 'tecogan']  # the evaluated region; tecogan follows TecoGAN's evaluation script
+DistsSize = Literal['frame', 'shorter-256']  # full resolution, or the shorter side downscaled to 256 pixels
+FlowNorm = Literal['euclidean', 'absolute']  # the norm of the difference between two flow vectors
 LpipsNet = Literal['alex', 'vgg', 'squeeze']
-WarpingFlow = Literal['dis', 'raft']  # OpenCV's DIS, or RAFT of torchvision
-WarpingFrames = Literal['gt', 'result']  # whose motion the warping error follows
-WarpingMask = Literal['consistency', 'ruder']  # pixels where both flows agree, or of these those off motion boundaries
-WeightedNetwork = Literal['lpips', 'dists', 'raft']  # whose published weights metrics need
+WarpingFlow = Literal['dis', 'raft']  # OpenCV's DIS or torchvision's RAFT
+WarpingFrames = Literal['gt', 'result']  # the frames from which the warping error estimates the flow
+WarpingMask = Literal['consistency', 'ruder']  # forward-backward consistency; ruder also excludes motion boundaries
+WeightedNetwork = Literal['lpips', 'dists', 'raft']  # metric networks that need pretrained weights
 
-Match = Literal['name', 'order']  # which frames belong together: those of one name, or of one place in their order
-MissingPolicy = Literal['error', 'leave-out']  # where weights or a program of a metric cannot be had
-NanPolicy = Literal['error', 'leave-out']  # where a value is not a number; its frame is left out of the means
+Match = Literal['name', 'order']  # pair frames by file name or by position
+MissingPolicy = Literal['error', 'leave-out']  # what to do if a metric's weights or program are unavailable
+NanPolicy = Literal['error', 'leave-out']  # what to do with NaN values; leave-out excludes the frame from the means
 
-Codec = Literal['raw', 'png']  # how an LMDB holds frames
-GeneratorType = Literal['image', 'sliding_window', 'recurrent']  # of a frame, a window for its middle, a whole clip
-ImageFormat = Literal['png', 'jpg', 'webp']  # of the pictures of a report
-# Whose weights are converted.
+Codec = Literal['raw', 'png']  # the frame encoding in an LMDB dataset
+GeneratorType = Literal['image', 'sliding_window', 'recurrent']  # the input is a frame, a window or a whole clip
+ImageFormat = Literal['png', 'jpg', 'webp']  # for the images in a report
+# The projects whose checkpoints can be converted.
 Original = Literal['TecoGAN-PyTorch', 'TecoGAN-TensorFlow', 'STFAN', 'EDVR', 'RRN', 'ESRGAN', 'RRDBNet']
 
 Kind = Literal['audio', 'subtitles', 'data', 'attachments', 'covers', 'videos']

@@ -1,6 +1,6 @@
-"""What all commands share: what those that they start get, and how they end.
+"""Exit codes, error reporting and the subprocess environment that all commands share.
 
-They end with an exit code, readable errors for what a person can fix, and tracebacks for defects.
+User errors are reported as short messages. Bugs are reported with a traceback.
 """
 
 import os
@@ -16,14 +16,14 @@ from dlvr_plugin.core.project_root import AROUND_PACKAGE
 from dlvr_plugin.core.system import LESS_MEMORY, is_out_of_memory
 from dlvr_plugin.core.workers import describe_dead_worker
 
-_INTERRUPTED = 130  # as shells have it for Ctrl-C
-_INSTALLED = ('site-packages', 'dist-packages')  # where pip installs; in Python's own path, behind its library
+_INTERRUPTED = 130  # the shell convention for Ctrl-C
+_INSTALLED = ('site-packages', 'dist-packages')  # already on sys.path, after the standard library
 
 
 def environment_for_commands(root: Path) -> dict[str, str]:
-    """Return variables with which ``python -m dlvr_plugin...`` is this package, and leaves its results below a root.
+    """Return environment variables that make a subprocess import this package and write its results under ``root``.
 
-    Python puts the current folder in front of all others. (Python 3.10 does so in spite of these variables.)
+    Without them, Python searches the current folder first. Python 3.10 does so even with these variables.
     """
     paths = [str(AROUND_PACKAGE)] if AROUND_PACKAGE.name not in _INSTALLED else []
     if before := os.environ.get('PYTHONPATH'):
@@ -33,18 +33,19 @@ def environment_for_commands(root: Path) -> dict[str, str]:
 
 
 def exit_code_of(action: Callable[[], int | None]) -> int:
-    """Run a command's work, and return what it returns, 0 for nothing, or 1 after an error that was logged.
+    """Run a command, log any error, and return the exit code.
 
-    What a person can fix (a ``UserError``, or an ``OSError``: files, rights, disks) is told on one screen. Anything
-    else is a defect: its traceback goes to the log. Ctrl-C gives 130, a signal that a run obeyed 128 and its number.
+    The exit code is the return value of ``action``, 0 if it returns None, or 1 after an error. A ``UserError`` or an
+    ``OSError`` is logged as a short message. Any other exception is a bug and is logged with its traceback. Ctrl-C
+    returns 130, and a graceful stop on a signal returns 128 plus the signal number.
 
     >>> exit_code_of(lambda: None)
     0
     """
-    # Networks and losses of the framework load files of their own; nothing in a file is ever executed.
+    # BasicSR's networks and losses call torch.load themselves. Make sure that loading a file never executes code.
     os.environ.pop('TORCH_FORCE_NO_WEIGHTS_ONLY_LOAD', None)
     os.environ['TORCH_FORCE_WEIGHTS_ONLY_LOAD'] = '1'
-    # The first call decides where all messages go, and may else be that of a class which is tried with stderr muted.
+    # The first call binds the logger to stderr. Make it now, because classes are later built with stderr muted.
     get_root_logger()
     try:
         return action() or 0
@@ -61,16 +62,16 @@ def exit_code_of(action: Callable[[], int | None]) -> int:
         elif is_out_of_memory(error):
             get_root_logger().error(f'Out of memory ({shorten(str(error), 200)}). {LESS_MEMORY}')
         else:
-            get_root_logger().critical('This is a defect, not a mistake of yours:', exc_info=True)
+            get_root_logger().critical('Unexpected error. This is a bug, not a problem with your input:', exc_info=True)
     return 1
 
 
 def report_error(error: Exception) -> None:
-    """Log an error on one screen; with ``DLVR_TRACEBACK=1`` with where it was raised."""
+    """Log an error as a short message, or with its traceback if ``DLVR_TRACEBACK=1`` is set."""
     name = type(error).__name__
-    # An error of a worker process carries the worker's traceback as text; its last part is the message.
+    # An error from a worker process contains the worker's traceback as text. The message is its last part.
     message = str(error).rsplit(f'{name}: ', 1)[-1]
     if os.environ.get('DLVR_TRACEBACK') == '1':
         message = ''.join(traceback.format_exception(error))
-    message = message.encode(errors='backslashreplace').decode()  # names of files may be no text
-    get_root_logger().error(f'{name}: {message.strip()}\n(DLVR_TRACEBACK=1 shows where this was raised.)')
+    message = message.encode(errors='backslashreplace').decode()  # file names are not always valid UTF-8
+    get_root_logger().error(f'{name}: {message.strip()}\n(Set DLVR_TRACEBACK=1 to see the traceback.)')

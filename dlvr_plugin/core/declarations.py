@@ -1,8 +1,8 @@
-"""Declare an argument or an option once, as a typed field, and derive its check from that.
+"""Annotation markers for declaring options and arguments, and the validation derived from them.
 
-A field of a dataclass, or an argument of a constructor, is declared by its annotation, its default and its line in the
-docstring. What a type cannot say stands in the annotation, too: ``delta: Annotated[float, Range(above=0)] = 0.01``.
-What reads the declaration: the checks here, and the description of options for files, editors and the documentation.
+A dataclass field or constructor argument is declared once, by its annotation, its default and its docstring entry.
+Constraints are part of the annotation: ``delta: Annotated[float, Range(above=0)] = 0.01``. The declarations are used
+for validation and to generate option files, the JSON Schema and the documentation.
 """
 
 import dataclasses
@@ -17,7 +17,7 @@ from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.core.names import LONGEST_NAME, why_not_a_folder
 from dlvr_plugin.core.typed_values import MismatchError, check_type
 
-# The losses also run in environments that have only PyTorch. There, they make only their own checks.
+# The losses also run in environments that have only PyTorch. Without pydantic, annotations are not checked.
 _HAS_PYDANTIC = find_spec('pydantic') is not None
 
 
@@ -29,7 +29,7 @@ class _GroupedMetadata:
 
 @dataclass(frozen=True)
 class Range(_GroupedMetadata):
-    """Which numbers an argument takes."""
+    """The allowed range of a numeric argument. ``minimum`` and ``maximum`` are inclusive, the others exclusive."""
 
     minimum: float | None = None
     above: float | None = None
@@ -37,7 +37,7 @@ class Range(_GroupedMetadata):
     below: float | None = None
 
     def __iter__(self) -> Iterator[Any]:
-        """Yield the limits as pydantic knows them."""
+        """Yield the bounds as pydantic constraints."""
         from annotated_types import Ge, Gt, Le, Lt
 
         limits = ((Ge, self.minimum), (Gt, self.above), (Le, self.maximum), (Lt, self.below))
@@ -45,25 +45,26 @@ class Range(_GroupedMetadata):
 
     @property
     def words(self) -> str:
-        """What to say behind the name of the type."""
+        """The range as a phrase that follows the type name, such as ``' of at least 1 and at most 9'``."""
         named = {'of at least': self.minimum, 'above': self.above, 'of at most': self.maximum, 'below': self.below}
-        return ' and'.join(f' {words} {limit}' for words, limit in named.items() if limit is not None)
+        phrase = ' and'.join(f' {words} {limit}' for words, limit in named.items() if limit is not None)
+        return phrase.replace(' and of ', ' and ')
 
 
-POSITIVE = Range(minimum=1)  # of counts
-NOT_NEGATIVE = Range(minimum=0)  # of weights, and of counts that may be none
-CHANNELS = Range(minimum=1, maximum=65536)  # of the features of a network
-BLOCKS = Range(minimum=0, maximum=1000)  # of the blocks of a network that follow one another
+POSITIVE = Range(minimum=1)  # for counts
+NOT_NEGATIVE = Range(minimum=0)  # for weights, and for counts that can be zero
+CHANNELS = Range(minimum=1, maximum=65536)  # for the number of feature channels in a network
+BLOCKS = Range(minimum=0, maximum=1000)  # for the number of consecutive blocks in a network
 
 
 @dataclass(frozen=True)
 class Length(_GroupedMetadata):
-    """How many entries a list takes, or characters a text."""
+    """The minimum length of a list or a string."""
 
     minimum: int
 
     def __iter__(self) -> Iterator[Any]:
-        """Yield the limit as pydantic knows it."""
+        """Yield the minimum length as a pydantic constraint."""
         from annotated_types import MinLen
 
         if self.minimum:
@@ -71,33 +72,33 @@ class Length(_GroupedMetadata):
 
     @property
     def words(self) -> str:
-        """What to say behind the name of the type."""
+        """The constraint as a phrase that follows the type name."""
         return ' that is not empty' if self.minimum else ''
 
 
-NOT_EMPTY = Length(minimum=1)  # of lists
+NOT_EMPTY = Length(minimum=1)  # for lists
 
 
 @dataclass(frozen=True)
 class Refused:
-    """Says why a value that somebody may write is none of the choices."""
+    """Explains why a plausible value is not one of the supported choices."""
 
     value: str
-    reason: str  # why not, and what to do instead
+    reason: str  # why the value is not supported, and what to use instead
 
     def hint(self, value: object) -> str:
-        """Return what to say of a value that is refused."""
+        """Return the reason if ``value`` is the unsupported value, or an empty string otherwise."""
         return self.reason if value == self.value else ''
 
 
 @dataclass(frozen=True)
 class FolderNameOnly(_GroupedMetadata):
-    """Marks text that becomes the name of a folder, or a part of a file's name."""
+    """Marks a string that is used as a folder name or as part of a file name."""
 
-    expected: ClassVar[str] = f'a plain name of at most {LONGEST_NAME} characters'
+    expected: ClassVar[str] = f'a valid folder name of at most {LONGEST_NAME} characters'
 
     def __iter__(self) -> Iterator[Any]:
-        """Yield the check, and its pattern for editors."""
+        """Yield the validator and the equivalent JSON Schema pattern."""
         from annotated_types import Predicate
         from pydantic import WithJsonSchema
 
@@ -106,8 +107,8 @@ class FolderNameOnly(_GroupedMetadata):
         yield WithJsonSchema({'type': 'string', 'minLength': 1, 'maxLength': LONGEST_NAME, 'pattern': pattern})
 
     def hint(self, value: object) -> str:
-        """Return what is wrong with a name."""
-        return f'As a name, {why_not_a_folder(value)}.' if isinstance(value, str) else ''
+        """Return a sentence that explains why a folder name is invalid."""
+        return f'The name is invalid because {why_not_a_folder(value)}.' if isinstance(value, str) else ''
 
 
 FolderName = Annotated[str, FolderNameOnly()]
@@ -115,7 +116,7 @@ FolderName = Annotated[str, FolderNameOnly()]
 
 @dataclass(frozen=True)
 class NoOption:
-    """Marks a field that the program sets; options do not name it.
+    """Marks a field that is set by the program and cannot be set in an option file.
 
     >>> @dataclass
     ... class Options:
@@ -125,14 +126,14 @@ class NoOption:
 
 @dataclass(frozen=True)
 class OnResume:
-    """Says what becomes of an option where a run is resumed with another value of it.
+    """Specifies what happens if a run is resumed with a different value for an option.
 
-    An option without this mark has the rule of the section around it. That of a whole file is to apply what differs.
+    An option without this marker inherits the rule of its section. The top-level rule is 'applied'.
 
     Attributes:
-        rule: 'applied' from the next iteration on; 'refused', because the training state holds what came of the old
-            value; 'free', where the run is the same with any value, so that nothing is to be said of it.
-        note: What to say beside it, in the log or in the refusal, and in the documentation.
+        rule: 'applied' uses the new value from the next iteration. 'refused' raises an error, because the training
+            state depends on the old value. 'free' accepts the change silently, because it does not affect the run.
+        note: An explanation that is shown in the log or the error message, and in the documentation.
 
     >>> @dataclass
     ... class Options:
@@ -143,12 +144,12 @@ class OnResume:
     note: str = ''
 
 
-FREE = OnResume('free')  # of options that do not shape a run
+FREE = OnResume('free')  # for options that do not affect the result of a run
 
 
 @dataclass(frozen=True)
 class FieldsOf:
-    """Marks ``**keywords``, or a mapping, that are the fields of a dataclass: they are declared there alone.
+    """Marks ``**kwargs`` or a mapping whose keys are declared as the fields of a dataclass.
 
     >>> @dataclass
     ... class Options:
@@ -162,7 +163,7 @@ class FieldsOf:
 
 @dataclass(frozen=True)
 class Built:
-    """Marks a mapping that is a section of which something registered is built, by its ``type``.
+    """Marks an option section from which a registered class is built, selected by the section's ``type`` key.
 
     >>> def loss(network_t: Annotated[Mapping[str, Any], Built('network')]) -> None: ...
     """
@@ -170,12 +171,12 @@ class Built:
     what: Literal['network', 'loss', 'optimizer', 'scheduler', 'io_backend']
 
 
-ANOTHER_ORDER = OnResume(note='samples come in the order of a run that had it from the start')
-"""Of options that say how many samples an epoch or an iteration has: a resumed run counts in these from iteration 1."""
+ANOTHER_ORDER = OnResume(note='the sample order becomes the same as if the new value had been used from the start')
+"""For options that set the number of samples per epoch or iteration. A resumed run recounts from iteration 1."""
 
 
 def check_fields(instance: Any, where: str = '') -> None:
-    """Check the fields of a dataclass by their annotations; ``where`` and errors as those of ``check_arguments``.
+    """Validate the fields of a dataclass against their annotations. See ``check_arguments`` for details.
 
     >>> @dataclass(frozen=True)
     ... class Options:
@@ -183,22 +184,23 @@ def check_fields(instance: Any, where: str = '') -> None:
     >>> check_fields(Options(-1), 'train')
     Traceback (most recent call last):
     ...
-    dlvr_plugin.core.errors.InvalidValueError: train.radius must be a whole number of at least 0, got -1 (a number).
+    dlvr_plugin.core.errors.InvalidValueError: train.radius must be an integer of at least 0, got -1 (a number).
     """
     values = {field.name: getattr(instance, field.name) for field in dataclasses.fields(instance)}
     check_arguments(type(instance), values, where)
 
 
 def check_arguments(declared: Any, arguments: Mapping[str, Any], where: str = '') -> None:
-    """Check arguments of a constructor, or fields of a dataclass, by their annotations.
+    """Validate constructor arguments or dataclass fields against their annotations.
 
     Args:
-        declared: Class or function; of a class that is no dataclass its constructor counts.
-        arguments: Values by name; those without annotation are not looked at.
-        where: What an error puts in front of a name, such as 'train.divergence'.
+        declared: A class or function. For a class that is not a dataclass, the constructor's annotations are used.
+        arguments: The values by name. Arguments without an annotation are not checked.
+        where: The prefix for names in error messages, such as 'train.divergence'.
 
     Raises:
-        InvalidValueError: A value out of range, or none of the choices. InvalidTypeError: of another type.
+        InvalidValueError: A value is out of range or is not one of the choices.
+        InvalidTypeError: A value has the wrong type.
     """
     for name, annotation in annotations_of(declared).items():
         if name in arguments:
@@ -207,7 +209,7 @@ def check_arguments(declared: Any, arguments: Mapping[str, Any], where: str = ''
 
 @functools.cache
 def annotations_of(declared: Any) -> Mapping[str, Any]:
-    """Return the annotations, ranges included, of what ``check_arguments`` takes."""
+    """Return the annotations of a dataclass, constructor or function, including their ``Annotated`` markers."""
     if isinstance(declared, type) and not dataclasses.is_dataclass(declared):
         declared = declared.__init__  # type: ignore[misc]
     found = get_type_hints(declared, include_extras=True)
@@ -215,12 +217,12 @@ def annotations_of(declared: Any) -> Mapping[str, Any]:
 
 
 def markers_of(annotation: Any) -> tuple[Any, ...]:
-    """Return what an annotation says beside the type, such as a ``Range``."""
+    """Return the markers of an ``Annotated`` type, such as a ``Range``."""
     return get_args(annotation)[1:] if get_origin(annotation) is Annotated else ()
 
 
 def check_value(name: str, value: Any, annotation: Any) -> None:
-    """Check one value by its annotation, as ``typed_values.check_type`` takes it; errors as ``check_arguments``."""
+    """Raise InvalidValueError or InvalidTypeError if a value does not match its annotation."""
     if not _HAS_PYDANTIC:
         return
     try:

@@ -1,49 +1,49 @@
-"""Errors that a person can fix, and the wish to stop.
+"""Exceptions for errors that the user can fix, and for stop requests.
 
-Whatever is a ``UserError`` is told on one screen; any other error is a defect and keeps its traceback. The kinds are
-also Python's own ``ValueError``, ``TypeError`` and the like, so that programs may catch them by these.
+A ``UserError`` is reported as a short message. Any other exception is a bug and is reported with its traceback. Each
+subclass also derives from a built-in exception, such as ``ValueError``, so that callers can catch either type.
 """
 
 import signal
 
 
 class UserError(Exception):
-    """Something that a person can fix; the message says what, where, and how."""
+    """An error that the user can fix. The message states the problem, its location and the fix."""
 
 
 class InvalidValueError(UserError, ValueError):
-    """An argument or an option out of range, or two that contradict one another."""
+    """An argument or option is out of range or conflicts with another setting."""
 
 
 class InvalidTypeError(UserError, TypeError):
-    """An argument or an option of the wrong type."""
+    """An argument or option has the wrong type."""
 
 
 class DataError(UserError, ValueError):
-    """A file, a record or a clip that cannot be used as it is; the message names it."""
+    """A file, record or clip is invalid. The message includes its name."""
 
 
 class CheckpointError(UserError, ValueError):
-    """Weights or a training state that cannot be used: missing, damaged, or those of another network."""
+    """A checkpoint or training state is missing, is corrupt, or belongs to a different network."""
 
 
 class InUseError(UserError, RuntimeError):
-    """A folder that another process is at work in; the message names the process."""
+    """A folder is in use by another process. The message identifies the process."""
 
 
 class DivergenceError(UserError, ArithmeticError):
-    """The numbers of a training step cannot be used; no step was taken with them."""
+    """A training step produced unusable values, so the weights were not updated."""
 
 
 class NonFiniteOutputError(UserError, ArithmeticError):
-    """A network returned NaN or infinity for the frame whose number is the only argument."""
+    """A network returned NaN or infinity. The only argument is the frame number."""
 
     def __str__(self) -> str:
         return f'The network returned NaN or infinity for frame {self.args[0]}.'
 
 
 class StopRequested(BaseException):
-    """The run was asked to end by a signal, and has saved what it had; the exit code is 128 and the signal's number."""
+    """The run saved its progress and stopped because of a signal. The exit code is 128 plus the signal number."""
 
     def __init__(self, signal_number: int) -> None:
         super().__init__(signal.Signals(signal_number).name)

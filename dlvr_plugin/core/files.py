@@ -1,4 +1,4 @@
-"""Atomic writes: files and folders that are whole as soon as they have their name."""
+"""Atomic writes of files and folders, and related path utilities."""
 
 import contextlib
 import os
@@ -12,9 +12,9 @@ from dlvr_plugin.core.removal import remove_own
 
 
 def partial_path(target: Path) -> Path:
-    """Return the hidden name under which a file or a folder is made until it is complete.
+    """Return the hidden temporary path that is used while a file or folder is being written.
 
-    It ends in ``.partial``, so that no search by extension finds it.
+    The name ends in ``.partial``, so searches by file extension do not match it.
 
     >>> partial_path(Path('models/net_g.pth')).as_posix()
     'models/.net_g.pth.partial'
@@ -23,7 +23,7 @@ def partial_path(target: Path) -> Path:
 
 
 def what_is_wrong_with(path: Path, *, wanted: str) -> str:
-    """Return why a path cannot be used, in words that go on after its name and end the sentence.
+    """Return the end of an error message for a path that is missing or has the wrong type.
 
     >>> what_is_wrong_with(Path('nowhere'), wanted='a folder')
     'does not exist.'
@@ -51,10 +51,11 @@ def append_line(path: Path, line: str) -> None:
 
 
 def make_folder(path: Path) -> list[Path]:
-    """Make a folder, and those above it, where they are not there; return the new ones, the innermost first.
+    """Create a folder and any missing parents, and return the created folders, innermost first.
 
     Raises:
-        FileExistsError: One of them is something else. OSError: One cannot be made.
+        FileExistsError: The path or one of its parents exists and is not a folder.
+        OSError: A folder cannot be created.
     """
     made: list[Path] = []
     for folder in reversed([path, *path.parents]):
@@ -64,13 +65,15 @@ def make_folder(path: Path) -> list[Path]:
             folder.mkdir()
             made.insert(0, folder)
         except FileExistsError as error:
-            if not folder.is_dir():  # else another process has made it just now
-                raise FileExistsError(f'{path} cannot be a folder: {folder} is none. Choose another place.') from error
+            if not folder.is_dir():  # otherwise, another process has just created it
+                raise FileExistsError(
+                    f'Cannot create the folder {path}: {folder} is not a folder. Choose a different path.'
+                ) from error
     return made
 
 
 def remove_made(folders: Sequence[Path]) -> None:
-    """Remove what ``make_folder`` returned, as far as nothing was put into it."""
+    """Remove the folders that ``make_folder`` created, if they are still empty."""
     for folder in folders:
         with contextlib.suppress(OSError):
             folder.rmdir()
@@ -78,7 +81,7 @@ def remove_made(folders: Sequence[Path]) -> None:
 
 @contextmanager
 def naming(path: Path) -> Iterator[None]:
-    """Let errors of the system name a file: that of a full disk names none, others that of a partial one.
+    """Re-raise an OSError with ``path`` as its file name, which would otherwise be missing or a temporary name.
 
     >>> with naming(Path('table.md')):
     ...     raise OSError(28, 'No space left on device')
@@ -95,9 +98,9 @@ def naming(path: Path) -> Iterator[None]:
 
 
 def _open_partial(target: Path) -> BinaryIO:
-    """Open the partial file of a target for writing, a new one always.
+    """Create the temporary file for a target and open it for writing.
 
-    What a killed process has left is removed. A link is never followed, and nothing that exists is written through.
+    A leftover from a killed process is removed first. Links are never followed, and no existing file is written to.
     """
     partial = partial_path(target)
     remove_own(partial)
@@ -106,10 +109,10 @@ def _open_partial(target: Path) -> BinaryIO:
 
 
 def write_atomic(path: Path, content: bytes, *, sync: bool = True) -> None:
-    """Write a file by way of another name, so that no stop leaves a part of it under its own.
+    """Write a file atomically, by writing a temporary file and renaming it.
 
-    With ``sync`` it is on the disk afterwards, and outlives the machine, too, not only the process. Where it cannot be
-    written, what stood there before still stands there.
+    With ``sync``, the data is also flushed to disk, so that it survives a system crash. If the write fails, an existing
+    file is left unchanged.
 
     >>> import tempfile
     >>> with tempfile.TemporaryDirectory() as folder:
@@ -136,9 +139,9 @@ def write_atomic(path: Path, content: bytes, *, sync: bool = True) -> None:
 
 
 def _sync_names(folder: Path) -> None:
-    """Wait until the names in a folder are on the disk, too, where the system and the disk can do that."""
+    """Flush the directory entries of a folder to disk, if the operating system and the file system support it."""
     if hasattr(os, 'O_DIRECTORY'):  # not on Windows
-        with contextlib.suppress(OSError):  # what has these names is there in any case
+        with contextlib.suppress(OSError):  # the files have been written either way
             descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
             try:
                 os.fsync(descriptor)
@@ -148,16 +151,20 @@ def _sync_names(folder: Path) -> None:
 
 @contextmanager
 def atomic_folder(target: Path) -> Iterator[Path]:
-    """Yield a new folder to fill, which gets its name only when it is complete; FileExistsError where that is taken."""
+    """Yield an empty temporary folder, and rename it to ``target`` if the block succeeds.
+
+    Raises:
+        FileExistsError: The target already exists.
+    """
     if os.path.lexists(target):
-        raise FileExistsError(f'{target} exists already. Remove it, or choose another name.')
+        raise FileExistsError(f'{target} already exists. Remove it or choose a different name.')
     partial = make_partial_folder(target)
     yield partial
     partial.rename(target)
 
 
 def make_partial_folder(target: Path) -> Path:
-    """Make the partial folder of a target, an empty one always; a link in its place is removed, not followed."""
+    """Create an empty temporary folder for a target. A link at that path is removed, not followed."""
     partial = partial_path(target)
     remove_own(partial)
     partial.mkdir(parents=True)

@@ -1,7 +1,7 @@
-"""One process at a time in a folder: a lock that the system frees, however its holder ends.
+"""Exclusive folder locks that the operating system releases when the holder exits, even if it is killed.
 
-It is one of ``flock`` on a file, so that machines that share a disk see each other's where that disk has locks.
-Processes that the holder forks do not inherit it: a worker that outlives a killed run keeps nobody out.
+The lock is an ``flock`` on a file, so it also works across machines if the shared file system supports locking. Forked
+processes do not inherit it, so a worker that outlives a killed run does not block other runs.
 """
 
 import contextlib
@@ -23,25 +23,25 @@ try:
 except ImportError:  # not a POSIX system
     fcntl = None  # type: ignore[assignment]
 
-_GRACE_SECONDS = 0.5  # a process that was just killed is not gone at once
-_NOT_OFFERED = {errno.ENOLCK, errno.ENOSYS, errno.ENOTSUP, errno.EOPNOTSUPP}
+_GRACE_SECONDS = 0.5  # a killed process takes a moment to exit
+_UNSUPPORTED = {errno.ENOLCK, errno.ENOSYS, errno.ENOTSUP, errno.EOPNOTSUPP}
 _HOLDER = re.compile(rb'(process \d+ on .*\n)?')
-_held: set[int] = set()  # descriptors
+_held: set[int] = set()  # file descriptors
 
 
-def _leave_to_parent() -> None:
-    """Close the descriptors in a process that was forked: the lock lives as long as any of its copies is open."""
+def _close_inherited_locks() -> None:
+    """Close the lock descriptors in a forked child, because any open copy would keep the lock held."""
     for descriptor in _held:
         os.close(descriptor)
     _held.clear()
 
 
 if hasattr(os, 'register_at_fork'):
-    os.register_at_fork(after_in_child=_leave_to_parent)
+    os.register_at_fork(after_in_child=_close_inherited_locks)
 
 
 def lock_beside(target: Path) -> Path:
-    """Return the file that locks a folder which may be renamed or replaced.
+    """Return the path of a lock file next to a folder, for folders that can be renamed or replaced.
 
     >>> lock_beside(Path('experiments/my_run')).as_posix()
     'experiments/.my_run.lock'
@@ -50,7 +50,7 @@ def lock_beside(target: Path) -> Path:
 
 
 def lock_inside(folder: Path) -> Path:
-    """Return the file that locks a folder which stays where it is.
+    """Return the path of a lock file inside a folder, for folders that are never moved.
 
     >>> lock_inside(Path('results/comparison')).as_posix()
     'results/comparison/.lock'
@@ -59,17 +59,17 @@ def lock_inside(folder: Path) -> Path:
 
 
 class FolderLock:
-    """A lock, held while it is entered.
+    """A context manager that holds an exclusive lock. If the file system has no locking, it logs a warning instead.
 
     Args:
-        file: Its file. It is removed at the end, and with it the folders that were made for it and are empty; it stays
-            after a kill, which frees the lock all the same.
-        what: What is locked, for errors.
-        advice: What to do where another process holds it.
+        file: The lock file. On release, it is removed along with any empty folders that were created for it. If the
+            process is killed, the file remains but the lock is released.
+        what: The name of the locked resource, for error messages.
+        advice: The suggested fix if another process holds the lock.
 
     Raises:
-        InUseError: When it is entered: another process holds it; its number, machine and start are named. OSError: The
-            file cannot be made. Where the disk has no locks, a warning is logged instead.
+        InUseError: Another process holds the lock. The message includes its process ID, host and start time.
+        OSError: The lock file cannot be created.
 
     >>> import tempfile
     >>> with tempfile.TemporaryDirectory() as root, FolderLock(lock_inside(Path(root) / 'out'), 'out') as lock:
@@ -77,7 +77,7 @@ class FolderLock:
     True
     """
 
-    def __init__(self, file: Path, what: object, advice: str = 'Wait until it ends, or stop it.') -> None:
+    def __init__(self, file: Path, what: object, advice: str = 'Wait for that process to finish, or stop it.') -> None:
         self.file, self.what, self.advice = file, what, advice
         self._descriptor: int | None = None
         self._made: list[Path] = []
@@ -90,17 +90,17 @@ class FolderLock:
         self.release()
 
     def acquire(self) -> None:
-        """Take the lock; see the class for what may be raised."""
+        """Acquire the lock, or raise InUseError if another process holds it."""
         deadline = time.monotonic() + _GRACE_SECONDS
         while self._descriptor is None:
             descriptor = self._open()
             try:
                 is_mine = self._try(descriptor)
-                # Its last holder may have removed the file after it was opened here: such a lock keeps nobody out.
+                # The previous holder may have removed the file since it was opened. Such a lock would block no one.
                 if is_mine and self._is_in_place(descriptor):
                     self._descriptor = descriptor
                 elif not is_mine and time.monotonic() > deadline:
-                    raise InUseError(f'{self.what} is in use: {_holder(descriptor)}. {self.advice}')
+                    raise InUseError(f'{self.what} is in use by {_holder(descriptor)}. {self.advice}')
             finally:
                 if self._descriptor is None:
                     os.close(descriptor)
@@ -111,9 +111,9 @@ class FolderLock:
             _write_holder(self._descriptor)
 
     def release(self) -> None:
-        """Free the lock; without one, nothing happens."""
+        """Release the lock if this process holds it."""
         descriptor, self._descriptor = self._descriptor, None
-        if descriptor not in _held:  # never taken, or taken by the process that forked this one
+        if descriptor not in _held:  # never acquired, or acquired by the parent before a fork
             return
         with contextlib.suppress(OSError):
             if self._is_in_place(descriptor):
@@ -127,24 +127,26 @@ class FolderLock:
             try:
                 self._made += make_folder(self.file.parent)
                 return os.open(self.file, os.O_RDWR | os.O_CREAT | getattr(os, 'O_NOFOLLOW', 0), 0o666)
-            except FileNotFoundError:  # whoever had made the folder has just removed it
+            except FileNotFoundError:  # the process that created the folder has just removed it
                 continue
             except PermissionError as error:
-                raise PermissionError(f'{self.what} cannot be written: {error.filename} may not be made.') from error
+                raise PermissionError(
+                    f'{self.what} cannot be written: no permission to create {error.filename}.'
+                ) from error
 
     def _try(self, descriptor: int) -> bool:
-        """Lock the open file, and tell whether it is this process that holds the lock now."""
+        """Try to lock the open file, and return False if another process holds the lock."""
         try:
             if fcntl is None:
-                raise OSError(errno.ENOSYS, 'this system has no flock')
+                raise OSError(errno.ENOSYS, 'flock is not supported on this system')
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             return False
         except OSError as error:
-            if error.errno not in _NOT_OFFERED:
+            if error.errno not in _UNSUPPORTED:
                 raise OSError(error.errno, error.strerror, str(self.file)) from error
             get_root_logger().warning(
-                f'{self.what} cannot be locked ({error.strerror}): make sure that no other process uses it now.'
+                f'{self.what} cannot be locked ({error.strerror}). Make sure that no other process is using it.'
             )
         return True
 
@@ -164,7 +166,7 @@ def _is_lock_file(path: Path) -> bool:
 
 
 def _write_holder(descriptor: int) -> None:
-    """Write who holds a lock into its file; a full disk does not matter to the lock."""
+    """Record the process ID, host and time in the lock file. Write errors are ignored, as the lock still works."""
     text = f'process {os.getpid()} on {socket.gethostname()}, since {time.strftime("%Y-%m-%d %H:%M:%S")}\n'
     with contextlib.suppress(OSError):
         os.ftruncate(descriptor, 0)
@@ -173,4 +175,4 @@ def _write_holder(descriptor: int) -> None:
 
 def _holder(descriptor: int) -> str:
     line = os.pread(descriptor, 300, 0).decode(errors='replace').partition('\n')[0]
-    return ''.join(filter(str.isprintable, line)) or 'by a process that has not told its name yet'
+    return ''.join(filter(str.isprintable, line)) or 'another process'

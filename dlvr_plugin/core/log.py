@@ -1,4 +1,4 @@
-"""The log of a run: on the screen what moves, in the file everything, whoever has logged before."""
+"""Logging setup for a run: progress goes to the console, and all messages go to the log file."""
 
 import logging
 import logging.handlers
@@ -19,15 +19,15 @@ from dlvr_plugin.core.version import __version__
 
 
 def log_start(opt: Mapping[str, Any]) -> None:
-    """Say on the screen which run begins, with which versions; all that is logged is kept for the run's file.
+    """Log the run name and the library versions, and start buffering messages for the log file.
 
-    Networks and data are built before a run has a folder. ``set_up_log`` writes to the file what they said.
+    Networks and datasets are built before the run folder exists. ``set_up_log`` writes the buffered messages later.
     """
     logger = _without_file()
     if get_dist_info()[0] == 0:
         logger.setLevel(logging.DEBUG)
-        logger.addHandler(_Kept())
-    basicsr_version = getattr(from_basicsr('version'), '__version__', 'of unknown version')
+        logger.addHandler(_BufferHandler())
+    basicsr_version = getattr(from_basicsr('version'), '__version__', '(unknown version)')
     logger.info(
         f'{opt["name"]}: dlvr_plugin {__version__}, BasicSR {basicsr_version}, PyTorch {torch.__version__}, '
         f'torchvision {torchvision.__version__}, Python {sys.version.split()[0]}'
@@ -41,7 +41,7 @@ def log_start(opt: Mapping[str, Any]) -> None:
 
 @contextmanager
 def muted() -> Iterator[None]:
-    """Log errors alone for a while."""
+    """Suppress all log messages below the ERROR level inside the context."""
     before = logging.root.manager.disable
     logging.disable(logging.WARNING)
     try:
@@ -51,41 +51,42 @@ def muted() -> Iterator[None]:
 
 
 def set_up_log(file: Path) -> logging.Logger:
-    """Write to a file what the framework's logger is told, and was told since ``log_start``, in the first process.
+    """Attach a log file to BasicSR's logger on rank 0, and write the messages buffered since ``log_start``.
 
-    The framework itself does so for the first caller of ``get_root_logger`` alone; a warning before would leave a run
-    without a log file. Listings of networks, and what is logged as DEBUG, go to the file only. The log of a run before
-    in the same process gets nothing more.
+    BasicSR attaches a file only on the first call of ``get_root_logger``, so an early warning would leave the run
+    without a log file. Network listings and DEBUG messages go only to the file. The log file of an earlier run in the
+    same process is closed.
     """
-    kept = [record for handler in get_root_logger().handlers if isinstance(handler, _Kept) for record in handler.buffer]
+    handlers = get_root_logger().handlers
+    buffered = [record for handler in handlers if isinstance(handler, _BufferHandler) for record in handler.buffer]
     logger = _without_file()
     if get_dist_info()[0] != 0:
         return logger
     logger.setLevel(logging.DEBUG)
     to_file = logging.FileHandler(file, encoding='utf-8')
     to_file.setFormatter(logging.Formatter('%(asctime)s %(levelname)s: %(message)s'))
-    for record in kept:
+    for record in buffered:
         to_file.handle(record)
     logger.addHandler(to_file)
-    if kept:
-        logger.info(f'The options and the layers of the networks are listed in {file}.')
+    if buffered:
+        logger.info(f'The full options and network structures are logged to {file}.')
     return logger
 
 
-class _Kept(logging.handlers.MemoryHandler):
-    """Keeps all records."""
+class _BufferHandler(logging.handlers.MemoryHandler):
+    """A handler that buffers all log records in memory."""
 
     def __init__(self) -> None:
         super().__init__(capacity=sys.maxsize, flushLevel=sys.maxsize, flushOnClose=False)
 
 
 def _without_file() -> logging.Logger:
-    """Return the framework's logger, which shows on the screen what belongs there, and writes to no file."""
+    """Return BasicSR's logger after removing its file and buffer handlers and adding the console filter."""
     logger = get_root_logger()
-    if get_dist_info()[0] != 0:  # the framework sees to it in a first call alone, which comes before processes meet
+    if get_dist_info()[0] != 0:  # BasicSR does this only on the first call, before the process group is initialized
         logger.setLevel(logging.ERROR)
     for handler in list(logger.handlers):
-        if isinstance(handler, (logging.FileHandler, _Kept)):
+        if isinstance(handler, (logging.FileHandler, _BufferHandler)):
             logger.removeHandler(handler)
             handler.close()
         elif isinstance(handler, logging.StreamHandler) and _belongs_on_screen not in handler.filters:
@@ -94,6 +95,6 @@ def _without_file() -> logging.Logger:
 
 
 def _belongs_on_screen(record: logging.LogRecord) -> bool:
-    """Tell whether a message is for people who look on: neither for the file alone nor a network's hundred lines."""
+    """Return True if a record should be printed to the console, which excludes DEBUG messages and network listings."""
     is_listing = record.funcName == 'print_network' and '\n' in record.getMessage()
     return record.levelno >= logging.INFO and not is_listing

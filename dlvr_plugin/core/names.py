@@ -1,4 +1,4 @@
-"""Names: hints at those that somebody may have meant, and which of them can name a folder."""
+"""Suggestions for misspelled names, and validation of folder names."""
 
 import unicodedata
 from collections.abc import Iterable
@@ -8,18 +8,18 @@ from pathlib import Path
 from dlvr_plugin.core.project_root import project_root
 
 LONGEST_NAME = 221
-"""Bytes of a name of a run or a set: a file has 255, and ``debug_``, the time of an archived run and so on take 34."""
+"""The maximum length of a run or dataset name, in bytes. File names allow 255, and prefixes and suffixes use 34."""
 
-_UNSEEN = ('Cc', 'Cs', 'Zl', 'Zp')  # categories: control characters, halves of characters, separators of lines
+_UNPRINTABLE = ('Cc', 'Cs', 'Zl', 'Zp')  # Unicode categories: controls, surrogates, line and paragraph separators
 
 
 def shorten(text: str, most: int = 60) -> str:
-    """Return the beginning of a text that has more characters than an error may show."""
+    """Truncate a string to ``most`` characters, ending with an ellipsis, for use in an error message."""
     return text if len(text) <= most else f'{text[: most - 3]}...'
 
 
 def nearest(name: object, known: Iterable[object]) -> str:
-    """Return a hint with the known names that are nearest to a misspelt one; empty where none is near.
+    """Return a "Did you mean" hint with the closest known names, or an empty string if none is close.
 
     >>> nearest('warmup_itr', ['warmup_iter', 'total_iter'])
     ' Did you mean warmup_iter?'
@@ -33,34 +33,34 @@ def nearest(name: object, known: Iterable[object]) -> str:
 
 
 def nearest_beside(path: Path) -> str:
-    """Return such a hint for a path that is missing, with the names that stand beside it, or where runs have put it."""
+    """Return a "Did you mean" hint for a missing path, searching the project root and the path's parent folder."""
     root = project_root()
     if not path.is_absolute() and (root / path).exists():
         return f' Did you mean {root / path}?'
-    beside = [each.name for each in path.parent.iterdir()] if path.parent.is_dir() else []
-    return nearest(path.name, beside)
+    siblings = [each.name for each in path.parent.iterdir()] if path.parent.is_dir() else []
+    return nearest(path.name, siblings)
 
 
 def why_not_a_folder(name: str) -> str:
-    """Return why a name cannot be that of a folder or a part of a file's name; empty where it can.
+    """Return the reason why a name is not a valid folder or file name, or an empty string if it is valid.
 
     >>> why_not_a_folder('../elsewhere')
-    'it has a separator of folders, /'
+    'it contains the path separator /'
     """
-    unseen = next((each for each in name if unicodedata.category(each) in _UNSEEN), None)
+    unprintable = next((each for each in name if unicodedata.category(each) in _UNPRINTABLE), None)
     separator = next((each for each in name if each in '/\\'), None)
     if not name:
         return 'it is empty'
     if separator is not None:
-        return f'it has a separator of folders, {separator}'
-    if unseen is not None:
-        return f'it has the control character {unseen!a}'
+        return f'it contains the path separator {separator}'
+    if unprintable is not None:
+        return f'it contains the control character {unprintable!a}'
     if name.startswith('.'):
-        return 'it begins with a dot, as names do of what is hidden or not complete'
+        return 'it starts with a dot, which is reserved for hidden and temporary files'
     if name != name.strip():
-        return 'it begins or ends with a space'
+        return 'it starts or ends with a space'
     if len(name) > LONGEST_NAME:
-        return f'it has {len(name)} characters'
+        return f'it is {len(name)} characters long'
     if (num_bytes := len(name.encode())) > LONGEST_NAME:
-        return f'it has {num_bytes} bytes in UTF-8, of which {LONGEST_NAME} fit into names of files'
+        return f'it is {num_bytes} bytes long in UTF-8, and the limit is {LONGEST_NAME}'
     return ''

@@ -34,7 +34,7 @@ def is_own_output(path: Path) -> bool:
 
 
 def has_manifest(folder: Path) -> bool:
-    """Return True if outputs are listed in a folder. Versions up to 0.3 did not list them."""
+    """Return True if a folder has an output manifest. Versions up to 0.3 did not write manifests."""
     return (folder / MANIFEST).exists()
 
 
@@ -106,7 +106,7 @@ def write_outputs(
         listed: List files without a stamp in the manifest. Pass False if ``proof`` is sufficient.
         keep_aside: Rename a conflicting file to ``NAME_kept`` instead of raising an error. Use this only for default
             paths inside the program's own folders, which can contain outputs of versions that recorded no proof.
-        sync: As for ``write_atomic``.
+        sync: Flush the files to disk.
 
     Raises:
         FileExistsError: A path is taken by a foreign or edited file.

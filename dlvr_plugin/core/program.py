@@ -1,4 +1,4 @@
-"""Which program this process was started as."""
+"""Detection of the running command, and process settings that apply only to this package's own commands."""
 
 import gc
 import os
@@ -12,19 +12,19 @@ _PACKAGE, _MODULE = 'dlvr_plugin', 'dlvr_plugin.cli'
 
 
 def is_dlvr_command() -> bool:
-    """Tell whether Python was started as the console script ``dlvr`` or as ``python -m dlvr_plugin.cli``.
+    """Return True if Python was started as the console script ``dlvr`` or as ``python -m dlvr_plugin.cli``.
 
-    Workers that such a process has spawned are not the command.
+    The result is False in worker processes that the command has spawned.
     """
     return _started() in (*_NAMES, _MODULE)
 
 
 def let_threads_sleep() -> None:
-    """Let the threads of a command of this package sleep while they wait for one another.
+    """Make idle OpenMP threads sleep instead of spinning, if this process is one of the package's commands.
 
-    By default they spin for a while. Beside another busy process that takes the processor from the thread that the
-    others wait for, and a training step takes many times as long. It counts only before PyTorch is loaded; what the
-    user has set stays, and so do programs that import the package.
+    On a busy machine, spinning threads take CPU time from the thread they are waiting for, which makes a training step
+    many times slower. This function must be called before PyTorch is imported. It does not override the user's
+    ``OMP_WAIT_POLICY`` and does not affect programs that only import the package.
     """
     if _is_own_command():
         os.environ.setdefault('OMP_WAIT_POLICY', 'PASSIVE')
@@ -32,10 +32,10 @@ def let_threads_sleep() -> None:
 
 @contextmanager
 def garbage_collection_paused() -> Iterator[None]:
-    """Pause the garbage collector while modules load: it would search their many objects again and again, in vain.
+    """Pause garbage collection during imports, which would otherwise trigger many useless collections.
 
-    A command of this package leaves them out of later collections, too, such as those at its exit. Programs that import
-    the package get their collector back as it was.
+    In this package's commands, the loaded objects are also frozen, so that later collections (including at exit) skip
+    them. In other programs, the collector is restored to its previous state.
     """
     was_enabled = gc.isenabled()
     gc.disable()
@@ -53,7 +53,7 @@ def _is_own_command() -> bool:
 
 
 def _started() -> str:
-    """Return the name of the module or the file that Python was started with, '' for neither."""
+    """Return the name of the module or script that Python was started with, or an empty string if there is none."""
     words = iter(sys.orig_argv[1:])
     for word in words:
         if word == '-m':

@@ -1,17 +1,17 @@
-"""How far work has come: a bar on terminals, a line a minute in what is written to a file."""
+"""Progress reporting: a progress bar on terminals, or one line per minute if the output is redirected."""
 
 import sys
 from typing import Any
 
 from tqdm import tqdm
 
-_SECONDS = 60.0  # between two lines of a file
+_SECONDS = 60.0  # the interval between lines in redirected output
 
 
 def progress_bar(*args: Any, **options: Any) -> 'tqdm[Any]':
-    """Return a bar of tqdm, which takes the same arguments.
+    """Return a tqdm progress bar. All arguments are passed to tqdm.
 
-    Where the output is no terminal, work that takes less than a minute says nothing.
+    If stderr is not a terminal, tasks that take less than a minute print nothing.
     """
     if not sys.stderr.isatty():
         options |= {'file': _Lines(), 'delay': _SECONDS, 'mininterval': _SECONDS, 'maxinterval': 2 * _SECONDS}
@@ -19,7 +19,7 @@ def progress_bar(*args: Any, **options: Any) -> 'tqdm[Any]':
 
 
 class _Lines:
-    """Makes a line of each state of a bar, which would replace the one before on a terminal."""
+    """A stream that prints each progress bar update on a new line."""
 
     def write(self, text: str) -> None:
         if text := text.strip():

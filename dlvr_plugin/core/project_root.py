@@ -1,4 +1,4 @@
-"""Where runs leave what they make."""
+"""The root folder for experiments and results."""
 
 import os
 from pathlib import Path
@@ -7,10 +7,10 @@ AROUND_PACKAGE = Path(__file__).resolve().parents[2]
 
 
 def project_root() -> Path:
-    """Return where experiments and results go.
+    """Return the root folder for experiments and results.
 
-    The folder in the environment variable ``DLVR_ROOT``, else the checkout that holds the plugin, else the current
-    folder.
+    This is ``DLVR_ROOT`` if that environment variable is set. Otherwise, it is the source checkout that contains the
+    package, or the current folder if the package is not in a checkout.
     """
     if os.environ.get('DLVR_ROOT'):
         return Path(os.environ['DLVR_ROOT']).resolve()

@@ -1,4 +1,4 @@
-"""Seeds and states of Python's, NumPy's and torch's global random generators."""
+"""Utilities for seeding and preserving the global random generators of Python, NumPy and PyTorch."""
 
 import random
 from collections.abc import Iterator
@@ -11,7 +11,7 @@ from dlvr_plugin.core.shared_generator import sharing
 
 
 def mix_seeds(*numbers: int) -> int:
-    """Return a seed below 2^63 that differs wherever one of some whole numbers, at least 0, does.
+    """Combine a sequence of non-negative integers into one seed below 2^63.
 
     >>> mix_seeds(1, 2) == mix_seeds(1, 2), mix_seeds(1, 2) == mix_seeds(2, 1)
     (True, False)
@@ -20,7 +20,7 @@ def mix_seeds(*numbers: int) -> int:
 
 
 def seed_cpu(*numbers: int) -> int:
-    """Seed Python's, NumPy's and torch's generators of the CPU from some whole numbers, and return the seed."""
+    """Seed the Python, NumPy and PyTorch CPU generators from non-negative integers, and return the combined seed."""
     seed = mix_seeds(*numbers)
     random.seed(seed)
     np.random.seed(seed % 2**32)
@@ -29,12 +29,12 @@ def seed_cpu(*numbers: int) -> int:
 
 
 def shared_draws(*numbers: int) -> AbstractContextManager[None]:
-    """Return a context in which ``shared_generator`` is seeded from some non-negative integers."""
+    """Return a context in which ``shared_generator`` is seeded from the given non-negative integers."""
     return sharing(torch.Generator().manual_seed(mix_seeds(*numbers)))
 
 
 def seed_everything(*numbers: int) -> None:
-    """Seed the generators of the CPU and, where it is in use, of the GPU from some whole numbers, at least 0."""
+    """Seed the CPU generators from non-negative integers, and also the GPU generators if CUDA is initialized."""
     seed = seed_cpu(*numbers)
     if torch.cuda.is_initialized():
         torch.cuda.manual_seed_all(seed)
@@ -42,7 +42,7 @@ def seed_everything(*numbers: int) -> None:
 
 @contextmanager
 def cpu_states_kept() -> Iterator[None]:
-    """Give the generators of the CPU back as they were."""
+    """Restore the states of the CPU random generators when the context exits."""
     states = random.getstate(), np.random.get_state(), torch.random.get_rng_state()
     try:
         yield
@@ -54,7 +54,7 @@ def cpu_states_kept() -> Iterator[None]:
 
 @contextmanager
 def random_states_kept() -> Iterator[None]:
-    """Give the generators of the CPU and of all GPUs back as they were."""
+    """Restore the states of the CPU and GPU random generators when the context exits."""
     cuda_states = torch.cuda.get_rng_state_all() if torch.cuda.is_available() else []
     with cpu_states_kept():
         try:

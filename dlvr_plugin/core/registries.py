@@ -1,7 +1,7 @@
-"""BasicSR's registries, and registration that leaves a fork's own names to the fork.
+"""Access to BasicSR's registries. If a fork registers the same name as the plugin, the fork's class takes precedence.
 
-Some forks, such as NAFNet and Restormer, have no registries. Private ones take their place there, so that the losses
-and networks still import as plain modules.
+Some forks, such as NAFNet and Restormer, have no registries. Private registries are used in that case, so that the
+losses and networks can still be imported as plain modules.
 """
 
 import logging
@@ -49,7 +49,7 @@ def register_in(registry: Any) -> Callable[[_Registered], _Registered]:
 
 
 def _find(name: str) -> Any:
-    """Return a registry, changed so that a later registration replaces the plugin's entry of the same name.
+    """Return a BasicSR registry, patched so that a later registration replaces the plugin's entry of the same name.
 
     Projects that extend BasicSR, such as HAT, register their classes after the plugin has been loaded.
     """
@@ -70,7 +70,7 @@ def _find(name: str) -> Any:
 
 
 def _log_name_of_fork(name: str, definition: Any) -> None:
-    # Not get_root_logger: its first call decides whether the run gets a log file.
+    # Avoid get_root_logger, because its first call decides whether the run gets a log file.
     logging.getLogger('basicsr').warning(
         f'dlvr_plugin: {name} refers to the class in {definition.__module__}, not to the one in the plugin.'
     )

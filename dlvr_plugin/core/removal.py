@@ -1,4 +1,4 @@
-"""The only function that deletes files, and the reserved names of temporary files."""
+"""Safe deletion of this program's own files. All file deletion in the package goes through ``remove_own``."""
 
 import contextlib
 import os
@@ -54,7 +54,7 @@ def foreign_files(path: Path, proof: Proof) -> Iterator[Path]:
 
 
 def input_within(path: Path, inputs: Iterable[Path | None]) -> Path | None:
-    """Return the first input that is ``path`` or is inside it, under any spelling or link; None if there is none."""
+    """Return the first input that is ``path`` or is inside it, after resolving links, or None if there is none."""
     if not path.exists():
         return None
     for each in inputs:

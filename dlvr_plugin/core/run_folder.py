@@ -1,6 +1,7 @@
-"""The folder of a run: locked while the run lives, taken only when it can begin, and never at the cost of another run.
+"""Creation and locking of run folders.
 
-What lies in the place of a new run's folder is kept as ``NAME_archived_TIME``.
+The folder is locked for the duration of the run and is set up only when the run is ready to start. Existing results are
+never overwritten: their folder is renamed to ``NAME_archived_TIME``.
 """
 
 import os
@@ -16,17 +17,18 @@ from dlvr_plugin.core.folder_lock import FolderLock, lock_beside
 from dlvr_plugin.core.removal import remove_own
 
 _SUBFOLDERS = ('models', 'training_states', 'visualization')
-_ADVICE = 'Wait until it ends, stop it, or give this run another name.'
+_ADVICE = 'Wait for that run to finish, stop it, or give this run a different name.'
 
 
 class RunFolder:
-    """The folder of a training run or a test, locked while it is entered; the first of several processes sees to it.
+    """A context manager that locks the folder of a training or test run. Only rank 0 accesses the file system.
 
-    ``goes_on`` tells, once it is taken, whether the run goes on in a folder that was there. TensorBoard's folder shares
-    its fate.
+    After ``take``, ``goes_on`` is True if the run reuses an existing folder. The TensorBoard folder is reused or
+    archived together with the run folder.
 
     Raises:
-        InUseError: When it is entered: another run is at work in it. OSError: The lock's file cannot be made.
+        InUseError: Another run is using the folder.
+        OSError: The lock file cannot be created.
     """
 
     def __init__(self, opt: Mapping[str, Any], tb_folder: Path | None = None) -> None:
@@ -48,15 +50,15 @@ class RunFolder:
         self._lock.release()
 
     def take(self, *, resumes: bool) -> None:
-        """Make the folder the run's: as it is for one that resumes, else a new one, and what was there is kept.
+        """Set up the run folder. A resumed run reuses it, and a new run archives the existing folder first.
 
-        A folder that holds neither checkpoints nor pictures, such as that of a run that ended before its first
-        checkpoint, is used again, with the logs in it. Where it cannot be made, all is where it was.
+        A folder without checkpoints or images, for example from a run that ended before its first checkpoint, is reused
+        with its logs. If the setup fails, all changes are rolled back.
         """
         self._in_first_process(lambda: self._take(resumes))
 
     def _take(self, resumes: bool) -> None:
-        self.goes_on = resumes or (self.path.is_dir() and not _holds_results(self.path))
+        self.goes_on = resumes or (self.path.is_dir() and not _contains_results(self.path))
         if not self.goes_on:
             _replace_folders(self._folders)
             return
@@ -65,7 +67,7 @@ class RunFolder:
                 path.mkdir(parents=True, exist_ok=True)
 
     def _in_first_process(self, action: Callable[[], object]) -> None:
-        """Let the first process do something, and all of them end with its error where it fails."""
+        """Run an action on rank 0. If it fails, raise its error on all ranks."""
         outcome: list[Exception | None] = [None]
         if self._rank == 0:
             try:
@@ -78,15 +80,15 @@ class RunFolder:
             raise outcome[0]
 
 
-def _holds_results(folder: Path) -> bool:
-    """Tell whether a file that is complete lies in one of the subfolders."""
+def _contains_results(folder: Path) -> bool:
+    """Return True if any subfolder of a run folder contains a completely written file."""
     subfolders = [path for path in folder.iterdir() if path.is_dir()]
     files = (path for subfolder in subfolders for path in subfolder.rglob('*') if not path.is_dir())
     return any(not path.name.endswith('.partial') for path in files)
 
 
 def _replace_folders(folders: Mapping[Path, Sequence[str]]) -> None:
-    """Put new folders, with subfolders of these names, in the place of what is there: all of them, or none."""
+    """Archive existing folders and create new ones with the given subfolders. Roll back all changes on failure."""
     made: list[Path] = []
     partials: list[Path] = []
     moved: list[tuple[Path, Path]] = []
@@ -105,7 +107,7 @@ def _replace_folders(folders: Mapping[Path, Sequence[str]]) -> None:
             if os.path.lexists(folder):
                 archive = _archive_of(folder)
                 move(folder, archive)
-                get_root_logger().info(f'{folder} was there before: it is kept as {archive}.')
+                get_root_logger().info(f'{folder} already exists and was renamed to {archive}.')
             move(partial, folder)
     except BaseException:
         for path, target in reversed(moved):
@@ -117,7 +119,7 @@ def _replace_folders(folders: Mapping[Path, Sequence[str]]) -> None:
 
 
 def _archive_of(folder: Path) -> Path:
-    """Return the name under which a folder is kept, one that is free."""
+    """Return an unused path for archiving a folder."""
     name = f'{folder.name}_archived_{get_time_str()}'
     archive, number = folder.with_name(name), 2
     while os.path.lexists(archive):

@@ -1,4 +1,4 @@
-"""Signals as wishes: what was begun is finished, and saved, before the run ends."""
+"""Graceful handling of stop signals, so that a run can finish its current step and save before it exits."""
 
 import signal
 from types import FrameType
@@ -12,12 +12,12 @@ from dlvr_plugin.core.workers import STOP_SIGNALS
 
 
 class StopRequest:
-    """Remembers the first of ``STOP_SIGNALS`` while it is entered; a second Ctrl-C leaves at once.
+    """A context manager that records the first stop signal instead of exiting. A second Ctrl-C exits immediately.
 
-    The log says of the first signal ``what_follows``.
+    ``what_follows`` describes the remaining work in the message that is logged when a signal arrives.
     """
 
-    def __init__(self, what_follows: str = 'finishing this iteration and saving') -> None:
+    def __init__(self, what_follows: str = 'finishing this iteration and saving a checkpoint') -> None:
         self._signal, self._what_follows = 0, what_follows
         self._handlers: dict[int, Any] = {}
 
@@ -35,16 +35,16 @@ class StopRequest:
             raise KeyboardInterrupt
         self._signal = self._signal or number
         get_root_logger().warning(
-            f'{signal.Signals(number).name}: {self._what_follows}. A second Ctrl-C leaves at once.'
+            f'Received {signal.Signals(number).name}: {self._what_follows}. Press Ctrl-C again to exit immediately.'
         )
 
     @property
     def is_seen(self) -> bool:
-        """Whether this process has seen a signal."""
+        """Whether this process has received a stop signal."""
         return bool(self._signal)
 
     def agreed(self, device: torch.device) -> int:
-        """Return the signal that any of the processes has seen, 0 without one; all processes must call it."""
+        """Return the stop signal that any rank has received, or 0 if there is none. All ranks must call this method."""
         if not dist.is_initialized():
             return self._signal
         seen = torch.tensor(self._signal, device=device)

@@ -1,4 +1,4 @@
-"""The memory of this process, and the name and out-of-memory errors of the compute device."""
+"""Utilities for process memory, out-of-memory errors and device names."""
 
 import ctypes
 import re
@@ -7,9 +7,9 @@ from pathlib import Path
 
 import torch
 
-# Of mallopt(3).
+# See mallopt(3).
 _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -1, -3
-_LARGEST_TRIM_THRESHOLD, _LARGEST_MMAP_THRESHOLD = 2**31 - 1, 2**25  # the C library refuses more
+_LARGEST_TRIM_THRESHOLD, _LARGEST_MMAP_THRESHOLD = 2**31 - 1, 2**25  # the C library rejects larger values
 
 LESS_MEMORY = 'Lower batch_size_per_gpu or gt_size for training, or use shorter clips or smaller frames for testing.'
 
@@ -18,8 +18,8 @@ _OUT_OF_MEMORY = re.compile(r"out of memory|can't allocate memory|not enough mem
 
 
 def peak_memory() -> float | None:
-    """Return the largest memory that this process has had, in MiB; None where the system does not tell."""
-    try:  # Linux, where the usage of a process starts with the peak of the one that started it
+    """Return the peak resident memory of this process in MiB, or None if the platform does not report it."""
+    try:  # on Linux, getrusage would include the peak of the parent process
         status = Path('/proc/self/status').read_text()
         return int(status.partition('VmHWM:')[2].split()[0]) / 2**10
     except (OSError, IndexError):
@@ -33,10 +33,10 @@ def peak_memory() -> float | None:
 
 
 def keep_freed_memory() -> None:
-    """Let this process keep what it frees for what it allocates next, where its C library is that of GNU.
+    """Configure the glibc allocator to reuse freed memory. This has no effect with other C libraries.
 
-    Otherwise large tensors are given back to the system and taken from it anew, page by page, in every training step
-    and for every restored frame. Those of more than 32 MiB still are.
+    By default, the memory of large tensors is returned to the operating system and faulted in again for every training
+    step and restored frame. This still happens for tensors larger than 32 MiB.
     """
     mallopt = getattr(ctypes.CDLL(None), 'mallopt', None) if sys.platform == 'linux' else None
     if mallopt is not None:
@@ -56,15 +56,15 @@ def is_out_of_memory(error: BaseException | None) -> bool:
 
 
 def name_device(device: torch.device) -> str:
-    """Return the name of a GPU, or say that it is the CPU, and why where an NVIDIA GPU stays unused."""
+    """Describe a device for a log message, including the reason if a GPU is present but not used."""
     if device.type == 'cuda':
-        return f'the GPU, {torch.cuda.get_device_name(device)}'
+        return f'the GPU ({torch.cuda.get_device_name(device)})'
     if torch.cuda.is_available():
-        return 'the CPU, although there is a GPU: the options say so'
+        return 'the CPU as the options specify, although a GPU is available'
     if _DRIVER.exists():
         cuda = f'needs a driver for CUDA {torch.version.cuda}' if torch.version.cuda else 'was built without CUDA'
         return (
-            f'the CPU, although there is an NVIDIA GPU: PyTorch {torch.__version__} {cuda}. The page '
-            'https://pytorch.org/get-started/locally names the version for yours'
+            f'the CPU, although an NVIDIA GPU is present: PyTorch {torch.__version__} {cuda}. See '
+            'https://pytorch.org/get-started/locally for a matching PyTorch version'
         )
     return 'the CPU'

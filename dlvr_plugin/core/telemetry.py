@@ -1,4 +1,4 @@
-"""Turns off the telemetry of dependencies."""
+"""Opt-out from the telemetry of third-party dependencies."""
 
 import os
 
@@ -6,7 +6,7 @@ _OPT_OUTS = ('OPENVINO_TELEMETRY_OPTOUT', 'ORT_DISABLE_TELEMETRY')
 
 
 def disable_telemetry() -> None:
-    """Opt out for OpenVINO and ONNX Runtime, unless the user has set their variables.
+    """Disable OpenVINO and ONNX Runtime telemetry, unless the user has set the corresponding environment variables.
 
     Both libraries read the environment when they are imported, and child processes inherit it.
     """

@@ -1,9 +1,9 @@
-"""Values checked by annotations, with pydantic, and the words for what an annotation takes.
+"""Validation of values against type annotations with pydantic, and readable descriptions of types and values.
 
 >>> check_type([1, 2.5], Sequence[int])
 Traceback (most recent call last):
 ...
-dlvr_plugin.core.typed_values.MismatchError: expected a whole number, got 2.5 (a number).
+dlvr_plugin.core.typed_values.MismatchError: expected an integer, got 2.5 (a number).
 """
 
 import dataclasses
@@ -22,26 +22,27 @@ from dlvr_plugin.core.names import nearest, shorten
 if TYPE_CHECKING:
     from pydantic import TypeAdapter
 
-LARGEST_FLOAT = 3.4028234663852886e38  # of 32 bits, which tensors hold
-LARGEST_INT = 2**63 - 1  # of 64 bits
+LARGEST_FLOAT = 3.4028234663852886e38  # float32, the type used for tensors
+LARGEST_INT = 2**63 - 1  # int64
 
 _WORDS: dict[Any, str] = {
     bool: 'true or false',
-    int: 'a whole number',
+    int: 'an integer',
     float: 'a number',
-    str: 'text',
+    str: 'a string',
     Path: 'a path',
     type(None): '~',
     None: '~',
 }
-_OF_SECTIONS = (dict, Mapping)
-_OF_LISTS = (list, tuple, Sequence)
+_SECTION_TYPES = (dict, Mapping)
+_LIST_TYPES = (list, tuple, Sequence)
 
 
 class MismatchError(Exception):
-    """A value that an annotation does not take; the message says what it takes, ``rest`` is it without its first word.
+    """A value does not match its annotation.
 
-    ``place`` is where it is inside lists; ``is_of_type`` tells whether the type is right, and the value is not.
+    ``rest`` is the message without the leading "expected". ``place`` is the index path of the value in nested lists.
+    ``is_of_type`` is True if the type is correct and only the value is invalid.
     """
 
     def __init__(self, value: Any, annotation: Any, place: tuple[int, ...], *, is_of_type: bool) -> None:
@@ -51,36 +52,37 @@ class MismatchError(Exception):
 
 
 def annotated(base: Any, *markers: Any) -> Any:
-    """Return an annotation with markers, made while the program runs."""
+    """Build an ``Annotated`` type from a base type and markers at runtime."""
     return getitem(Annotated, (base, *markers)) if markers else base  # type: ignore[call-overload]
 
 
 def one_of(values: Iterable[Any]) -> Any:
-    """Return the annotation of a choice, made while the program runs."""
+    """Build a ``Literal`` type from a collection of values at runtime."""
     return getitem(Literal, tuple(values))  # type: ignore[call-overload]
 
 
 def list_of(entry: Any) -> Any:
-    """Return the annotation of a list, made while the program runs."""
+    """Build a ``Sequence`` type with the given element type at runtime."""
     return getitem(Sequence, entry)  # type: ignore[call-overload]
 
 
 def check_type(value: Any, annotation: Any, *, is_converted: bool = True) -> Any:
-    """Return a value as code wants it: a whole number for 5e3 where one is expected, if it ``is_converted``.
+    """Validate a value against an annotation and return the value.
 
-    An annotation has plain types, ``Literal``, unions, sequences and mappings of these, with constraints of
-    ``annotated_types``, and dataclasses for sections; what says nothing about values takes anything.
+    If ``is_converted`` is True, a float such as 5e3 is converted where an integer is expected. Supported annotations
+    are plain types, ``Literal``, unions, sequences, mappings, ``annotated_types`` constraints and dataclasses (for
+    option sections). Any other annotation accepts every value.
 
     Raises:
-        MismatchError: It does not take the value.
+        MismatchError: The value does not match the annotation.
     """
-    from pydantic import ValidationError  # takes long, and is not needed for --help
+    from pydantic import ValidationError  # slow to import, and not needed for --help
 
     problems: list[Any] = [{'type': 'out_of_range', 'loc': ()}]
     if not (_is_number(value) and is_too_large(value)):
         try:
             found = _adapter(annotation).validate_python(value)
-            if isinstance(found, bool) == isinstance(value, bool):  # pydantic takes 1 for one of True
+            if isinstance(found, bool) == isinstance(value, bool):  # pydantic accepts 1 for Literal[True]
                 return found
         except ValidationError as error:
             problems = error.errors(include_url=False, include_context=False, include_input=False)
@@ -90,7 +92,7 @@ def check_type(value: Any, annotation: Any, *, is_converted: bool = True) -> Any
         except MismatchError:
             pass
     places = [tuple(part for part in problem['loc'] if isinstance(part, int)) for problem in problems]
-    place = max(places, key=len) if isinstance(value, _OF_LISTS) else ()
+    place = max(places, key=len) if isinstance(value, _LIST_TYPES) else ()
     if place:
         index, *_ = place
         try:
@@ -117,7 +119,7 @@ def _adapter(annotation: Any) -> 'TypeAdapter[Any]':
 
 
 def _known(annotation: Any) -> Any:
-    """Return an annotation without what pydantic does not know, or takes in another way than YAML gives it."""
+    """Convert an annotation to a form that pydantic supports and that matches the types that YAML produces."""
     origin, arguments = get_origin(annotation), get_args(annotation)
     if origin is Annotated:
         return annotated(_known(arguments[0]), *arguments[1:])
@@ -127,7 +129,7 @@ def _known(annotation: Any) -> Any:
         from annotated_types import Len
 
         return annotated(list_of(_known(arguments[0])), Len(len(arguments), len(arguments)))
-    if origin in _OF_LISTS:
+    if origin in _LIST_TYPES:
         return list_of(_known(arguments[0]))
     if annotation is Path:
         return str | Path
@@ -135,34 +137,34 @@ def _known(annotation: Any) -> Any:
         from pydantic import InstanceOf
 
         return getitem(InstanceOf, annotation) | Mapping[Any, Any]  # type: ignore[call-overload]
-    if origin in _OF_SECTIONS or annotation in _OF_SECTIONS:
+    if origin in _SECTION_TYPES or annotation in _SECTION_TYPES:
         return Mapping[Any, Any]
     return annotation if annotation in _WORDS or origin is Literal else Any
 
 
 def _entry_of(annotation: Any) -> Any:
-    """Return the annotation of the entries of a list; of several lists the first one counts."""
+    """Return the element type of a list annotation. For a union, the first list type is used."""
     origin, arguments = get_origin(annotation), get_args(annotation)
     if origin is Annotated:
         return _entry_of(arguments[0])
     if origin in (Union, types.UnionType):
         return next((entry for each in arguments if (entry := _entry_of(each)) is not None), None)
-    return arguments[0] if origin in _OF_LISTS else None
+    return arguments[0] if origin in _LIST_TYPES else None
 
 
 def words_for(annotation: Any) -> str:
-    """Return what an annotation takes.
+    """Describe the values that an annotation accepts, for error messages and documentation.
 
     >>> from dlvr_plugin.core.declarations import Range
     >>> words_for(Annotated[int, Range(minimum=1)] | None)
-    'a whole number of at least 1 or ~'
+    'an integer of at least 1 or ~'
     """
     origin, arguments = get_origin(annotation), get_args(annotation)
     if origin is Annotated:
         own = [str(marker.expected) for marker in arguments[1:] if hasattr(marker, 'expected')]
         if own:
             return own[0]
-        markers = () if arguments[0] is str else arguments[1:]  # that text is not empty goes without saying
+        markers = () if arguments[0] is str else arguments[1:]  # do not mention that a string must not be empty
         limits = ''.join(getattr(marker, 'words', '') for marker in markers)
         noun, comma, entry = words_for(arguments[0]).partition(', each')
         return f'{noun}{limits}{comma}{entry}'
@@ -170,22 +172,22 @@ def words_for(annotation: Any) -> str:
         return f'one of {", ".join(map(str, arguments))}'
     if origin in (Union, types.UnionType):
         return ' or '.join(dict.fromkeys(map(words_for, arguments)))
-    if origin in _OF_LISTS:
-        length = f' of {len(arguments)}' if origin is tuple and Ellipsis not in arguments else ''
+    if origin in _LIST_TYPES:
+        length = f' of {len(arguments)} values' if origin is tuple and Ellipsis not in arguments else ''
         return f'a list{length}, each entry {words_for(arguments[0])}'
-    if origin in _OF_SECTIONS or annotation in _OF_SECTIONS or dataclasses.is_dataclass(annotation):
+    if origin in _SECTION_TYPES or annotation in _SECTION_TYPES or dataclasses.is_dataclass(annotation):
         return 'a section'
     return _WORDS.get(annotation, 'any value')
 
 
 def describe(value: Any) -> str:
-    """Return a value for an error."""
+    """Format a value and its type for an error message."""
     if value is None:
-        return '~ (nothing)'
+        return '~ (null)'
     if isinstance(value, bool):
-        return f'{str(value).lower()} (a truth value)'
+        return f'{str(value).lower()} (a boolean)'
     if isinstance(value, str):
-        return f'{shorten(repr(value))} (text)'
+        return f'{shorten(repr(value))} (a string)'
     if isinstance(value, Mapping):
         return 'a section (' + shorten(', '.join(map(str, value)) or 'empty') + ')'
     if isinstance(value, Sequence):
@@ -196,7 +198,7 @@ def describe(value: Any) -> str:
 
 
 def as_yaml(value: Any) -> str:
-    """Return a value as it is written on a line of an option file.
+    """Format a value as single-line YAML, as it would appear in an option file.
 
     >>> as_yaml({'betas': [0.9, 0.99], 'fused': None, 'amsgrad': False})
     '{betas: [0.9, 0.99], fused: ~, amsgrad: false}'
@@ -213,7 +215,7 @@ def as_yaml(value: Any) -> str:
 
 
 def plain(value: Any) -> Any:
-    """Return a value as text, numbers, truth values, None, and lists and dictionaries of these.
+    """Recursively convert a value to strings, numbers, booleans, None, lists and dictionaries.
 
     >>> plain({'periods': (1, 2), 'dataroot_gt': Path('GT')})
     {'periods': [1, 2], 'dataroot_gt': 'GT'}
@@ -226,7 +228,7 @@ def plain(value: Any) -> Any:
 
 
 def is_too_large(value: float) -> bool:
-    """Tell whether no tensor and no counter can hold a number, whatever its range; not a number, neither.
+    """Return True if a number is NaN or is outside the range of float32 (for floats) or int64 (for integers).
 
     >>> is_too_large(1e40), is_too_large(-(2**70000)), is_too_large(1e38)
     (True, True, False)
@@ -239,9 +241,9 @@ def _is_number(value: Any) -> bool:
 
 
 def show_number(value: float) -> str:
-    """Return a number for an error, in words where it has very many digits."""
+    """Format a number for an error message. A very long integer is replaced with its approximate digit count."""
     if isinstance(value, int) and value.bit_length() > 200:
-        return f'a number of about {round(value.bit_length() * math.log10(2))} digits'
+        return f'a number with about {round(value.bit_length() * math.log10(2))} digits'
     return str(value)
 
 
@@ -252,10 +254,10 @@ def _hint(value: Any, annotation: Any) -> str:
     if isinstance(value, str):
         choices = [choice for each in leaves if get_origin(each) is Literal for choice in get_args(each)]
         if value.lower() == 'none' and type(None) in leaves:
-            return ' Write ~ for nothing.'
+            return ' Write ~ (YAML null) instead of None.'
         return nearest(value, choices) or (_number_hint(value) if {int, float} & {*leaves} else '')
     if _is_number(value) and is_too_large(value) and (isinstance(value, int) or math.isfinite(value)):
-        return ' It is larger than can be computed with.'
+        return ' The value is too large to compute with.'
     return ' Put it in quotes.' if str in leaves and isinstance(value, (int, float, datetime.date)) else ''
 
 
@@ -269,7 +271,7 @@ def _leaves_of(annotation: Any) -> Any:
 
 
 def _number_hint(value: str) -> str:
-    """Explain what YAML takes for text although it looks like a number, such as 1e-4."""
+    """Suggest a fix for a value that looks like a number but that YAML parses as a string, such as 1e-4."""
     try:
         float(value)
     except ValueError:

@@ -1,7 +1,7 @@
-"""Classes of users: modules that register archs, datasets, losses, metrics or models of their own.
+"""Loading of user modules that register custom architectures, datasets, losses, metrics or models.
 
-They are named on the command line (``--import``), in an option file (``imports``), or by an installed package
-(the group of entry points ``dlvr_plugin.classes``). Loading a module runs it: name those alone that you trust.
+Modules are specified on the command line (``--import``), in an option file (``imports``), or by an installed package
+(entry point group ``dlvr_plugin.classes``). Importing a module executes it, so load only modules that you trust.
 """
 
 import argparse
@@ -22,39 +22,39 @@ from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.names import nearest
 
 ENTRY_POINT_GROUP = 'dlvr_plugin.classes'
-_MOST_FRAMES = 8  # of a traceback that is shown
+_MOST_FRAMES = 8  # the maximum number of traceback frames to show
 
 
 class UserModuleError(UserError, ImportError):
-    """A module of a user that is not there, or cannot be imported."""
+    """A user module does not exist or cannot be imported."""
 
 
 def add_import_flag(parser: argparse.ArgumentParser) -> None:
-    """Let a command take ``--import MODULE``, several times; the values are ``args.imports``."""
+    """Add the repeatable ``--import MODULE`` flag to a parser. Its values are stored in ``args.imports``."""
     parser.add_argument(
         '--import',
         dest='imports',
         action='append',
         default=[],
         metavar='MODULE',
-        help='module, or path of a file, that registers classes of your own; may be given several times',
+        help='name or file path of a Python module that registers custom classes; can be repeated',
     )
 
 
 def load_user_classes(names: Sequence[str] = ()) -> None:
-    """Load what installed packages offer, then modules by name (``package.archs``) or by path (``folder/my_archs.py``).
+    """Load the installed entry points, then import modules by name (``package.archs``) or path (``dir/my_archs.py``).
 
-    A module that is loaded already is left as it is. The folder of a file, and for names the current folder, are put at
-    the end of ``sys.path``, so that worker processes find the module, too.
+    Modules that are already imported are not reloaded. The file's folder (or the current folder, for a module name) is
+    appended to ``sys.path``, so that worker processes can also import the module.
 
     Raises:
-        UserModuleError: A module that is not there, fails while it is imported, or registers a name that is taken.
+        UserModuleError: A module does not exist, fails during import, or registers a name that is already taken.
     """
     for entry_point in metadata.entry_points(group=ENTRY_POINT_GROUP):
         _load_entry_point(entry_point)
     for name in names:
         module = _load_file(Path(name).expanduser()) if _is_path(name) else _load_module(name)
-        logging.getLogger('basicsr').info(f'{name} is loaded from {getattr(module, "__file__", None)}.')
+        logging.getLogger('basicsr').info(f'Module {name} is loaded from {getattr(module, "__file__", None)}.')
 
 
 def _is_path(name: str) -> bool:
@@ -63,29 +63,29 @@ def _is_path(name: str) -> bool:
 
 def _load_entry_point(entry_point: metadata.EntryPoint) -> None:
     package = entry_point.dist.name if entry_point.dist is not None else 'an installed package'
-    what = f'{entry_point.value}, which {package} offers as {ENTRY_POINT_GROUP},'
+    what = f'{entry_point.value} (a {ENTRY_POINT_GROUP} entry point of {package})'
     try:
         entry_point.load()
     except Exception as error:
-        raise _explained(error, what) from error
+        raise _import_error(error, what) from error
 
 
 def _load_module(name: str) -> ModuleType:
     if not re.fullmatch(r'[^\W\d]\w*(\.[^\W\d]\w*)*', name):
-        raise UserModuleError(f'{name!r} is no name of a module. Give a name such as my_archs, or the path of a file.')
-    _let_workers_find(Path.cwd())
+        raise UserModuleError(f'{name!r} is not a valid module name. Pass a name such as my_archs, or a file path.')
+    _add_to_path(Path.cwd())
     try:
         return importlib.import_module(name)
     except ModuleNotFoundError as error:
         if error.name is None or not f'{name}.'.startswith(f'{error.name}.'):
-            raise _explained(error, name) from error  # the module is there, and needs another one
+            raise _import_error(error, name) from error  # the module exists, but one of its imports is missing
         raise UserModuleError(
-            f'There is no module {name}: {error}.{nearest(name, [each.stem for each in Path.cwd().glob("*.py")])} It '
-            f'must be installed, in the current folder {Path.cwd()}, or on PYTHONPATH. For a file elsewhere give its '
-            f'path, folder/{name.rpartition(".")[-1]}.py.'
+            f'Cannot find module {name}: {error}.{nearest(name, [each.stem for each in Path.cwd().glob("*.py")])} It '
+            f'must be installed, in the current folder {Path.cwd()}, or on PYTHONPATH. For a file in another folder, '
+            f'pass its path, such as folder/{name.rpartition(".")[-1]}.py.'
         ) from error
     except Exception as error:
-        raise _explained(error, name) from error
+        raise _import_error(error, name) from error
 
 
 def _load_file(path: Path) -> ModuleType:
@@ -93,8 +93,8 @@ def _load_file(path: Path) -> ModuleType:
     if file.is_dir() and (file / '__init__.py').is_file():
         file = file / '__init__.py'
     if not file.is_file() or file.suffix != '.py':
-        what = 'is no Python file (.py)' if path.exists() else 'does not exist'
-        raise UserModuleError(f'{path} {what}. Relative paths count from the current folder, {Path.cwd()}.')
+        what = 'is not a Python file (.py)' if path.exists() else 'does not exist'
+        raise UserModuleError(f'{path} {what}. Relative paths are resolved from the current folder, {Path.cwd()}.')
     for module in list(sys.modules.values()):
         known = Path(getattr(module, '__file__', None) or '')
         if known.name == file.name and known.resolve() == file:
@@ -102,28 +102,30 @@ def _load_file(path: Path) -> ModuleType:
     is_package = file.name == '__init__.py'
     name, folder = (file.parent.name, file.parent.parent) if is_package else (file.stem, file.parent)
     if not name.isidentifier():
-        raise UserModuleError(f'{path}: {name} is no name of a module. Rename it: letters, digits and underscores.')
-    _let_workers_find(folder)
-    # Python finds modules by their name, in this process and in its workers: nothing else may have the name.
+        raise UserModuleError(
+            f'{path}: {name} is not a valid module name. Rename it using only letters, digits and underscores.'
+        )
+    _add_to_path(folder)
+    # This process and its workers import the module by name, so the name must not resolve to a different module.
     spec = importlib.util.find_spec(name) if name != '__main__' else None
     if spec is None or spec.origin is None or Path(spec.origin).resolve() != file:
-        other = f', {spec.origin}' if spec is not None else ''
-        raise UserModuleError(f'{path}: Python has another module {name}{other}. Rename your file.')
+        other = f' ({spec.origin})' if spec is not None else ''
+        raise UserModuleError(f'{path}: the name {name} conflicts with another Python module{other}. Rename your file.')
     try:
         return importlib.import_module(name)
     except Exception as error:
-        raise _explained(error, str(path)) from error
+        raise _import_error(error, str(path)) from error
 
 
-def _let_workers_find(folder: Path) -> None:
-    """Put a folder at the end of the search path, which worker processes inherit."""
+def _add_to_path(folder: Path) -> None:
+    """Append a folder to ``sys.path``, which worker processes inherit."""
     if str(folder) not in sys.path:
         sys.path.append(str(folder))
         importlib.invalidate_caches()
 
 
-def _explained(error: Exception, what: str) -> UserModuleError:
-    """Return the error of a module with the part of its traceback that lies in it."""
+def _import_error(error: Exception, what: str) -> UserModuleError:
+    """Wrap an exception from importing a user module, including the relevant part of its traceback."""
     own = _skip_importing(error.__traceback__)
     if (taken := _name_taken(error)) is not None:
         return UserModuleError(f'{what} cannot be imported: {taken}')
@@ -132,7 +134,7 @@ def _explained(error: Exception, what: str) -> UserModuleError:
 
 
 def _skip_importing(found: TracebackType | None) -> TracebackType | None:
-    """Return a traceback from the first frame on that is none of this file or of Python's import."""
+    """Skip the leading traceback frames that belong to this file or to Python's import machinery."""
     ours = (__file__, importlib.__file__, metadata.__file__)
     while found is not None:
         file = found.tb_frame.f_code.co_filename
@@ -143,7 +145,7 @@ def _skip_importing(found: TracebackType | None) -> TracebackType | None:
 
 
 def _name_taken(error: Exception) -> str | None:
-    """Tell where a name was registered before, if that is what the error is about."""
+    """Return a message with both source locations if the error is a duplicate registration, or None otherwise."""
     frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
     lines = [number for _, number in traceback.walk_tb(error.__traceback__)]
     if not isinstance(error, AssertionError) or not frames or frames[-1].f_code.co_name != '_do_register':
@@ -156,14 +158,14 @@ def _name_taken(error: Exception) -> str | None:
     asking = [frame.f_globals.get('__name__') not in inside for frame in frames]
     last = max(index for index, is_outside in enumerate(asking) if is_outside)
     return (
-        f'the name {name} is registered already, by {_place(known[name])}; '
+        f'the name {name} is already registered at {_place(known[name])}, and '
         f'{frames[last].f_code.co_filename}:{lines[last]} registers it again. Rename one of the two.'
     )
 
 
 def _place(made: object) -> str:
-    """Return FILE:LINE of a class or function."""
+    """Return the source location of a class or function as FILE:LINE."""
     try:
         return f'{inspect.getsourcefile(made)}:{inspect.getsourcelines(made)[1]}'  # type: ignore[arg-type]
-    except (OSError, TypeError):  # its file is gone, or it has none
+    except (OSError, TypeError):  # the source file is missing
         return f'{getattr(made, "__module__", "?")}.{getattr(made, "__name__", made)}'

@@ -1,3 +1,3 @@
-"""The version of the plugin; ``setup.py`` reads it from here."""
+"""The plugin version, which ``setup.py`` also reads."""
 
 __version__ = '0.3.0'

@@ -1,4 +1,4 @@
-"""Worker processes: how they load items, how they end with their parent, and which signals they leave to it."""
+"""Utilities for worker processes: loading dataset items, exiting with the parent, and handling signals."""
 
 import multiprocessing
 import os
@@ -15,13 +15,13 @@ from dlvr_plugin.core.system import keep_freed_memory
 STOP_SIGNALS = tuple(
     getattr(signal, name) for name in ('SIGINT', 'SIGTERM', 'SIGUSR1', 'SIGUSR2') if hasattr(signal, name)
 )
-"""Ctrl-C, what ends processes, and what clusters send to all processes of a job in front of its time limit."""
+"""Ctrl-C, termination, and the signals that cluster schedulers send to all processes of a job before its time limit."""
 
 
 def load_items(dataset: Dataset[Any], num_workers: int) -> DataLoader[Any]:
-    """Return a loader of the items of a dataset, one by one, in order and as they are.
+    """Return a data loader that yields the items of a dataset in order, without batching or conversion.
 
-    The processes that make them end with this one; without any, they are made here.
+    The workers exit when this process exits. With ``num_workers=0``, the items are loaded in this process.
     """
     return DataLoader(
         dataset,
@@ -29,7 +29,7 @@ def load_items(dataset: Dataset[Any], num_workers: int) -> DataLoader[Any]:
         num_workers=num_workers,
         collate_fn=_unchanged,
         worker_init_fn=_set_up_worker,
-        # Python 3.14 starts others by default, which know nothing of the metrics that a program has registered.
+        # Python 3.14 no longer forks by default, and other start methods lose the metrics registered at runtime.
         multiprocessing_context='fork' if num_workers and sys.platform == 'linux' else None,
     )
 
@@ -39,28 +39,28 @@ def _unchanged(item: Any) -> Any:
 
 
 def _set_up_worker(_: int) -> None:
-    """Let a worker process use one thread, and end with its parent, however that ends."""
-    cv2.setNumThreads(0)  # 1 would wait for the threads of the parent process, which a fork leaves behind
-    keep_freed_memory()  # fresh pages for each frame cost about a tenth of the work
+    """Configure a worker process to use one thread and to exit when its parent exits."""
+    cv2.setNumThreads(0)  # 1 would wait for the parent's threads, which do not exist after a fork
+    keep_freed_memory()  # allocating new pages for each frame takes about 10% of the time
     end_with_parent()
 
 
 def end_with_parent() -> None:
-    """Let this process, which ``multiprocessing`` has started, end as soon as its parent has, even by a kill."""
+    """Make this ``multiprocessing`` child exit as soon as its parent exits, even if the parent is killed."""
 
     def wait() -> None:
         parent = multiprocessing.parent_process()
         if parent is not None:
             parent.join()
-            os._exit(1)  # a plain exit would wait for the parent to take what is in the queue
+            os._exit(1)  # a normal exit would wait for the parent to drain the queue
 
     threading.Thread(target=wait, daemon=True).start()
 
 
 def ignore_stop_signals() -> None:
-    """Let a worker process live until its parent ends it, though signals reach the whole group.
+    """Make a worker ignore stop signals that are sent to the whole process group.
 
-    Only the SIGTERM of the process that started it ends it: the one that Python sends, and waits for, when it exits.
+    The worker exits only on a SIGTERM from its parent, which Python sends at exit before it joins the worker.
     """
     for number in STOP_SIGNALS:
         if number != signal.SIGTERM:
@@ -77,10 +77,10 @@ def _end_at_parents_signal(parent: int) -> None:
 
 
 def describe_dead_worker(error: BaseException) -> str | None:
-    """Return a message with advice if an error reports the death of a data loader's worker, else None."""
+    """Return a message with advice if an error was caused by a dead data loader worker, or None otherwise."""
     if not isinstance(error, RuntimeError) or not str(error).startswith('DataLoader worker'):
         return None
     return (
-        f'A process that reads data has died: {str(error).strip().rstrip(".")}. It was probably out of memory: lower '
+        f'A data loading process has died: {str(error).strip().rstrip(".")}. It probably ran out of memory, so lower '
         'num_worker_per_gpu or batch_size_per_gpu.'
     )

@@ -1,4 +1,4 @@
-"""How commands end, and what those that they start get."""
+"""Tests for exit codes, error reporting and the environment of subprocess commands."""
 
 import contextlib
 import io
@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 from basicsr.utils import get_root_logger
-from basicsr.utils import logger as framework_logger
+from basicsr.utils import logger as basicsr_logger
 
 from dlvr_plugin.core.command import environment_for_commands, exit_code_of
 from dlvr_plugin.core.errors import (
@@ -35,23 +35,23 @@ def raising(error):
     return action
 
 
-def test_death_of_a_data_worker_is_told_wherever_torch_raises_it(host_log):
+def test_dead_data_loader_worker_is_reported_with_advice(host_log):
     error = RuntimeError('DataLoader worker (pid 7) is killed by signal: Killed. ')
     assert exit_code_of(raising(error)) == 1
-    assert 'A process that reads data has died: DataLoader worker (pid 7)' in host_log[-1]
-    assert 'lower num_worker_per_gpu' in host_log[-1]
+    assert 'DataLoader worker (pid 7)' in host_log[-1]
+    assert 'num_worker_per_gpu' in host_log[-1]
 
 
 @pytest.mark.parametrize('kind', [CheckpointError, DataError, DivergenceError, InvalidTypeError, InvalidValueError])
-def test_what_a_person_can_mend_is_one_screen(kind, host_log, capsys):
+def test_user_error_is_reported_without_traceback(kind, host_log, capsys):
     assert issubclass(kind, UserError)
-    assert exit_code_of(raising(kind('a/b.png is damaged'))) == 1
-    assert host_log[-1].startswith(f'{kind.__name__}: a/b.png is damaged')
+    assert exit_code_of(raising(kind('a/b.png is corrupt'))) == 1
+    assert host_log[-1].startswith(f'{kind.__name__}: a/b.png is corrupt')
     assert 'Traceback' not in capsys.readouterr().err
 
 
 @pytest.mark.parametrize('kind', [RuntimeError, TypeError, ValueError, KeyError, AssertionError])
-def test_defects_keep_their_traceback_on_the_screen_and_in_the_log(kind, tmp_path, capsys):
+def test_unexpected_error_prints_traceback_to_console_and_log(kind, tmp_path, capsys):
     logger = set_up_log(tmp_path / 'run.log')
     screen = logging.StreamHandler()
     logger.addHandler(screen)
@@ -67,9 +67,9 @@ def test_defects_keep_their_traceback_on_the_screen_and_in_the_log(kind, tmp_pat
         assert 'shapes do not fit' in text
 
 
-def test_what_is_logged_is_seen_whoever_asks_for_the_log_first(monkeypatch, capsys):
-    """The logger of BasicSR keeps the stream that its first caller has, here a class that is built on trial."""
-    monkeypatch.setattr(framework_logger, 'initialized_logger', {})
+def test_errors_are_shown_if_logger_is_first_used_with_stderr_muted(monkeypatch, capsys):
+    """BasicSR's logger binds to stderr on first use, which can happen while a class is built with stderr muted."""
+    monkeypatch.setattr(basicsr_logger, 'initialized_logger', {})
     monkeypatch.setattr(logging.getLogger('basicsr'), 'handlers', [])
 
     def action():
@@ -81,16 +81,16 @@ def test_what_is_logged_is_seen_whoever_asks_for_the_log_first(monkeypatch, caps
     assert 'im4.png cannot be decoded' in capsys.readouterr().err
 
 
-def test_codes_of_wishes_to_stop():
+def test_exit_codes_for_signals_and_return_values():
     assert exit_code_of(raising(KeyboardInterrupt())) == 130
     assert exit_code_of(raising(StopRequested(15))) == 143
     assert exit_code_of(lambda: None) == 0
     assert exit_code_of(lambda: 5) == 5
 
 
-@pytest.mark.skipif(sys.version_info < (3, 11), reason='Python 3.10 looks into the current folder first')
+@pytest.mark.skipif(sys.version_info < (3, 11), reason='Python 3.10 always searches the current folder first')
 @pytest.mark.parametrize('path', [None, 'mine'])
-def test_commands_run_this_package_in_the_folder_of_another_checkout(tmp_path, monkeypatch, path):
+def test_subprocess_imports_this_package_from_inside_another_checkout(tmp_path, monkeypatch, path):
     if path is None:
         monkeypatch.delenv('PYTHONPATH', raising=False)
     else:
@@ -112,13 +112,13 @@ def test_commands_run_this_package_in_the_folder_of_another_checkout(tmp_path, m
     assert (str(tmp_path / 'mine') in folders) == (path is not None)
 
 
-def test_commands_get_the_root(tmp_path, monkeypatch):
+def test_subprocess_environment_sets_project_root(tmp_path, monkeypatch):
     for name, value in environment_for_commands(tmp_path).items():
         monkeypatch.setenv(name, value)
     assert project_root() == tmp_path
 
 
-def test_results_that_lie_below_the_root_are_named(tmp_path, monkeypatch):
+def test_missing_path_suggests_match_under_project_root(tmp_path, monkeypatch):
     (tmp_path / 'root/experiments').mkdir(parents=True)
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path / 'root'))
     monkeypatch.chdir(tmp_path)

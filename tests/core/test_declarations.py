@@ -36,44 +36,44 @@ class Options:
         {},
         {'limit': 3},
         {'limit': 0.1, 'weight': 0.99, 'layers': [3], 'anything': {1: 2}, 'mode': 'b'},
-        {'root': Path('x'), 'inner': {'radius': -1}},  # what a section says is checked where it is read
+        {'root': Path('x'), 'inner': {'radius': -1}},  # nested sections are validated when they are parsed
         {'inner': Declared()},
     ],
 )
-def test_values_that_fit(values):
+def test_valid_values_are_accepted(values):
     check_fields(Options(**values))
 
 
 @pytest.mark.parametrize(
     ('values', 'kind', 'message'),
     [
-        ({'count': 0}, InvalidValueError, 'train.count must be a whole number of at least 1 and of at most 9, got 0 '),
-        ({'count': 1.0}, InvalidTypeError, 'train.count must be a whole number .*, got 1.0 '),
-        ({'count': True}, InvalidTypeError, 'train.count must be a whole number .*, got true '),
-        ({'weight': 1}, InvalidValueError, 'train.weight must be a number above 0 and below 1, got 1 '),
-        ({'weight': '1e-4'}, InvalidTypeError, r"train.weight must be a number .*, got '1e-4' \(text\). Write 1.0e-4"),
-        ({'weight': float('nan')}, InvalidValueError, 'train.weight must be a number .*, got nan'),
-        ({'limit': -1}, InvalidValueError, 'train.limit must be a number above 0 or ~, got -1 '),
-        ({'mode': 'c'}, InvalidValueError, "train.mode must be one of a, b, got 'c' "),
-        ({'layers': 3}, InvalidTypeError, 'train.layers must be a list, each entry .*, got 3 '),
-        ({'layers': [1, 0]}, InvalidValueError, r'train.layers\[1\] must be a whole number of at least 1, got 0 '),
+        ({'count': 0}, InvalidValueError, 'train.count must be an integer .*at least 1 .*at most 9, got 0 '),
+        ({'count': 1.0}, InvalidTypeError, 'train.count must be an integer.*, got 1.0 '),
+        ({'count': True}, InvalidTypeError, 'train.count must be an integer.*, got true '),
+        ({'weight': 1}, InvalidValueError, 'train.weight must be .*above 0 .*below 1, got 1 '),
+        ({'weight': '1e-4'}, InvalidTypeError, r"train.weight must be a number.*, got '1e-4'.*1\.0e-4"),
+        ({'weight': float('nan')}, InvalidValueError, 'train.weight .*got nan'),
+        ({'limit': -1}, InvalidValueError, 'train.limit .*above 0 or ~, got -1 '),
+        ({'mode': 'c'}, InvalidValueError, "train.mode .*a, b, got 'c' "),
+        ({'layers': 3}, InvalidTypeError, 'train.layers must be a list.*, got 3 '),
+        ({'layers': [1, 0]}, InvalidValueError, r'train.layers\[1\] .*at least 1, got 0 '),
         ({'flag': 1}, InvalidTypeError, 'train.flag must be true or false, got 1 '),
-        ({'name': None}, InvalidTypeError, 'train.name must be text, got ~ '),
+        ({'name': None}, InvalidTypeError, 'train.name must be a string, got ~ '),
         ({'root': 3}, InvalidTypeError, 'train.root must be a path, got 3 '),
-        ({'sizes': []}, InvalidValueError, r'train.sizes must be a list that is not empty, .*, got \[\]'),
+        ({'sizes': []}, InvalidValueError, r'train.sizes .*empty.*, got \[\]'),
         ({'inner': 'text'}, InvalidTypeError, "train.inner must be a section or ~, got 'text'"),
     ],
 )
-def test_values_that_do_not_fit_are_named(values, kind, message):
+def test_invalid_value_is_reported_with_its_field_name(values, kind, message):
     with pytest.raises(kind, match=message):
         check_fields(Options(**values), 'train')
 
 
-def test_arguments_of_a_constructor():
+def test_constructor_arguments_are_validated():
     class Loss:
         def __init__(self, *, weight: Annotated[float, Range(minimum=0)] = 1.0, other=None) -> None:
             check_arguments(type(self), {'weight': weight, 'other': other})
 
     Loss(weight=2, other='anything')
-    with pytest.raises(InvalidValueError, match='^weight must be a number of at least 0, got -1 '):
+    with pytest.raises(InvalidValueError, match='^weight .*at least 0, got -1 '):
         Loss(weight=-1)

@@ -8,7 +8,7 @@ from dlvr_plugin.core.files import atomic_folder, partial_path, write_atomic
 
 
 @pytest.mark.parametrize('sync', [True, False])
-def test_a_file_is_whole_or_as_it_was(tmp_path, monkeypatch, sync):
+def test_interrupted_atomic_write_leaves_file_unchanged(tmp_path, monkeypatch, sync):
     path = tmp_path / 'a.txt'
     write_atomic(path, b'first', sync=sync)
     assert path.read_bytes() == b'first'
@@ -23,33 +23,33 @@ def test_a_file_is_whole_or_as_it_was(tmp_path, monkeypatch, sync):
     assert [each.name for each in tmp_path.iterdir()] == ['a.txt']
 
 
-def test_a_name_outlives_a_power_cut(tmp_path, monkeypatch):
+def test_atomic_write_syncs_file_and_folder(tmp_path, monkeypatch):
     synced = []
     monkeypatch.setattr('os.fsync', lambda descriptor: synced.append(os.fstat(descriptor).st_ino))
     write_atomic(tmp_path / 'a.txt', b'content')
     assert synced == [(tmp_path / 'a.txt').stat().st_ino, tmp_path.stat().st_ino]
 
 
-def test_a_folder_has_its_name_when_it_is_complete(tmp_path):
+def test_atomic_folder_appears_only_when_complete(tmp_path):
     target = tmp_path / 'clips'
 
-    def begin():
+    def fail_while_writing():
         with atomic_folder(target) as partial:
             (partial / 'a').touch()
             raise RuntimeError
 
     with pytest.raises(RuntimeError):
-        begin()
+        fail_while_writing()
     assert not target.exists()
     with atomic_folder(target) as partial:
-        (partial / 'b').touch()  # what was begun before is gone
+        (partial / 'b').touch()  # the leftovers of the failed attempt are removed
     assert [path.name for path in target.iterdir()] == ['b']
-    with pytest.raises(FileExistsError, match='clips exists already'), atomic_folder(target):
+    with pytest.raises(FileExistsError, match='clips already exists'), atomic_folder(target):
         pass
 
 
 @pytest.mark.parametrize('make_link', ['symlink_to', 'hardlink_to'])
-def test_a_link_in_place_of_a_partial_file_is_not_written_through(tmp_path, make_link):
+def test_atomic_write_does_not_follow_link_at_temporary_path(tmp_path, make_link):
     precious, target = tmp_path / 'precious', tmp_path / 'a.txt'
     precious.write_bytes(b'precious')
     getattr(partial_path(target), make_link)(precious)
@@ -60,7 +60,7 @@ def test_a_link_in_place_of_a_partial_file_is_not_written_through(tmp_path, make
     assert sorted(path.name for path in tmp_path.iterdir()) == ['a.txt', 'precious']
 
 
-def test_a_link_in_place_of_a_partial_folder_is_not_followed(tmp_path):
+def test_atomic_folder_does_not_follow_link_at_temporary_path(tmp_path):
     (tmp_path / 'precious').mkdir()
     (tmp_path / 'precious/file').touch()
     partial_path(tmp_path / 'clips').symlink_to(tmp_path / 'precious')
@@ -70,8 +70,8 @@ def test_a_link_in_place_of_a_partial_folder_is_not_followed(tmp_path):
     assert [path.name for path in (tmp_path / 'clips').iterdir()] == ['a']
 
 
-def test_a_full_disk_is_told_with_the_name_of_the_file(tmp_path):
-    """The limit stands for the disk."""
+def test_full_disk_error_includes_file_name(tmp_path):
+    """A file size limit simulates the full disk."""
     path = tmp_path / 'a.txt'
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
     handler = signal.signal(signal.SIGXFSZ, signal.SIG_IGN)

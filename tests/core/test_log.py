@@ -1,4 +1,4 @@
-"""What goes to the screen, and what to the file alone."""
+"""Tests for the routing of log messages to the console and the log file."""
 
 import logging
 
@@ -9,13 +9,13 @@ from dlvr_plugin.core.log import log_start, set_up_log
 
 
 def print_network(text):
-    """Log as the framework's method of this name does."""
+    """Log a message from a function with the same name as BasicSR's ``print_network`` method."""
     get_root_logger().info(text)
 
 
 @pytest.fixture
 def screen():
-    """Messages that reach the screen."""
+    """Collect the messages that are printed to the console."""
     messages = []
     logger = get_root_logger()
     handler = logging.StreamHandler()
@@ -29,7 +29,7 @@ def screen():
     logger.setLevel(level)
 
 
-def test_options_and_listings_of_networks_go_to_the_file_alone(tmp_path, screen):
+def test_options_and_network_listings_are_logged_only_to_file(tmp_path, screen):
     file = tmp_path / 'run.log'
     log_start({'name': 'my_run', 'scale': 4})
     set_up_log(file)
@@ -45,7 +45,7 @@ def test_options_and_listings_of_networks_go_to_the_file_alone(tmp_path, screen)
     assert all(message in text for message in screen)
 
 
-def test_the_log_of_a_run_ends_where_the_next_one_begins(tmp_path, screen):
+def test_new_run_stops_logging_to_previous_file(tmp_path, screen):
     for name in ('one', 'two'):
         set_up_log(tmp_path / f'{name}.log')
         get_root_logger().info(f'run {name}')
@@ -54,20 +54,20 @@ def test_the_log_of_a_run_ends_where_the_next_one_begins(tmp_path, screen):
     assert 'run one' not in (tmp_path / 'two.log').read_text()
 
 
-def test_the_file_holds_what_was_said_before_it_was_there(tmp_path, screen):
-    log_start({'name': 'failed', 'scale': 4})  # a run that has not got so far
+def test_log_file_includes_messages_logged_before_it_was_created(tmp_path, screen):
+    log_start({'name': 'failed', 'scale': 4})  # a run that failed before it had a log file
     log_start({'name': 'my_run', 'scale': 2, 'notes': ['a note']})
     get_root_logger().debug('details')
     print_network('EDVR(\n  (conv): Conv2d()\n)')
-    get_root_logger().warning('Cannot say more.')
+    get_root_logger().warning('A warning.')
     set_up_log(tmp_path / 'run.log')
     get_root_logger().info('after')
     text = (tmp_path / 'run.log').read_text()
     places = [
         text.index(words)
-        for words in ('INFO: my_run', 'a note', 'DEBUG: details', '(conv)', 'WARNING: Cannot say more.', 'after')
+        for words in ('INFO: my_run', 'a note', 'DEBUG: details', '(conv)', 'WARNING: A warning.', 'after')
     ]
     assert places == sorted(places)
     assert 'failed' not in text
     assert text.count('details') == text.count('after') == 1
-    assert len([message for message in screen if 'Cannot say more' in message]) == 1
+    assert len([message for message in screen if 'A warning' in message]) == 1

@@ -1,4 +1,4 @@
-"""Names that may be those of folders."""
+"""Tests for the validation of folder names."""
 
 import re
 
@@ -13,9 +13,9 @@ from dlvr_plugin.core.names import LONGEST_NAME, why_not_a_folder
         ('', 'empty'),
         ('..', 'dot'),
         ('.hidden', 'dot'),
-        ('../x', 'separator of folders, /'),
+        ('../x', 'separator /'),
         ('a/b', 'separator'),
-        ('a\\b', r'separator of folders, \\'),
+        ('a\\b', r'separator \\'),
         ('a\0b', r"'\\x00'"),
         ('a\nb', r"'\\n'"),
         ('a\u2028b', r"'\\u2028'"),
@@ -26,14 +26,14 @@ from dlvr_plugin.core.names import LONGEST_NAME, why_not_a_folder
         ('€' * 74, '222 bytes'),
     ],
 )
-def test_names_that_lead_elsewhere_or_do_not_fit(name, reason):
+def test_unsafe_or_overlong_names_are_rejected(name, reason):
     assert re.search(reason, why_not_a_folder(name))
 
 
 @pytest.mark.parametrize(
     'name', ['a', 'x4 SR, REDS (2)', 'train_EDVR.v2', 'ünï-cødé', 'a..b', 'a' * LONGEST_NAME, '€' * 73]
 )
-def test_names_that_are_fine(name, tmp_path):
+def test_valid_names_are_accepted(name, tmp_path):
     assert not why_not_a_folder(name)
     for longest in (f'.debug_{name}_archived_20260101_120000_2', f'train_debug_{name}_20260101_120000.log'):
         (tmp_path / longest).mkdir()

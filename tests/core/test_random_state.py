@@ -20,14 +20,14 @@ def draw():
     return random.random(), np.random.rand(), torch.rand(()).item()
 
 
-def test_seeds_differ_where_a_number_does():
+def test_mix_seeds_returns_distinct_seeds_for_distinct_inputs():
     seeds = {mix_seeds(*numbers) for numbers in [(0, 0), (0, 1), (1, 0), (1, 1), (2**40, 1), (1, 2**40)]}
     assert len(seeds) == 6
     assert all(0 <= seed < 2**63 for seed in seeds)
 
 
 @pytest.mark.parametrize('keep', [cpu_states_kept, random_states_kept])
-def test_states_are_given_back(keep):
+def test_random_states_are_restored_after_an_error(keep):
     seed_everything(3)
     expected = draw()
     seed_everything(3)
@@ -45,7 +45,7 @@ def test_states_are_given_back(keep):
 
 @pytest.fixture
 def gpu_seeds(monkeypatch):
-    """Seeds that a GPU in use is given."""
+    """Simulate an initialized GPU and collect the seeds that it receives."""
     seeds = []
     monkeypatch.setattr(torch.cuda, 'is_initialized', lambda: True)
     monkeypatch.setattr(torch.cuda, 'manual_seed_all', seeds.append)
@@ -62,11 +62,11 @@ def test_reading_a_sample_does_not_seed_the_gpu(gpu_seeds):
     assert gpu_seeds == [mix_seeds(1, 2)]
 
 
-def test_shared_draws_follow_from_their_numbers_alone():
+def test_shared_draws_are_independent_of_global_random_state():
     assert shared_generator() is None
     draws = []
     for place, numbers in enumerate([(1, 2), (1, 2), (1, 3)]):
-        seed_everything(place)  # as each batch of an iteration does
+        seed_everything(place)  # each batch of an iteration is seeded differently
         state = torch.random.get_rng_state()
         with shared_draws(*numbers):
             draws.append(torch.rand(4, generator=shared_generator()))

@@ -1,4 +1,4 @@
-"""What is no regular file is refused at once, by its name."""
+"""Tests for the safe reading of input files."""
 
 import json
 import os
@@ -22,10 +22,10 @@ from tests.helpers import as_nobody
         ('/dev/zero', '/dev/zero is a device, not a file'),
         ('/dev/stdin', '/dev/stdin is a'),
         ('missing', 'odd does not exist'),
-        ('\0', 'is no name of a file'),
+        ('\0', 'is not a valid file name'),
     ],
 )
-def test_what_is_no_file_is_refused_at_once(tmp_path, kind, message):
+def test_missing_or_special_file_is_rejected_without_blocking(tmp_path, kind, message):
     path = tmp_path / 'odd'
     if kind == 'fifo':
         os.mkfifo(path)
@@ -44,73 +44,73 @@ def test_what_is_no_file_is_refused_at_once(tmp_path, kind, message):
     assert time.monotonic() - start < 1
 
 
-def test_size(tmp_path):
+def test_file_above_size_limit_is_rejected(tmp_path):
     path = tmp_path / 'file'
     path.write_bytes(b'abcd')
     (tmp_path / 'link').symlink_to('file')
     assert read_regular(tmp_path / 'link', most_bytes=4) == b'abcd'
-    with pytest.raises(DataError, match=r'file has 4 bytes, more than such a file may have \(3\)'):
+    with pytest.raises(DataError, match='file .*4 bytes.* 3 bytes'):
         read_regular(path, most_bytes=3)
-    os.truncate(path, 2**41)  # it takes no room on disk
-    with pytest.raises(DataError, match='more than such a file may have'):
+    os.truncate(path, 2**41)  # a sparse file that uses no disk space
+    with pytest.raises(DataError, match='too large'):
         read_lines(path)
-    with pytest.raises(DataError, match='more than such a file may have'):
+    with pytest.raises(DataError, match='too large'):
         read_json(path)
 
 
 @pytest.mark.parametrize(
     ('content', 'message'),
     [
-        (b'{"a": ', 'x.json is damaged: Expecting value'),
-        (b'[' * 100_000, 'x.json is damaged: .*nested too deeply'),
-        (b'9' * 20_000, 'x.json is damaged: .*limit'),
-        (b'"\xff"', 'x.json is damaged: .*decode'),
-        (b'{"a": NaN}', 'x.json is damaged: NaN is no number'),
+        (b'{"a": ', 'x.json is corrupt: Expecting value'),
+        (b'[' * 100_000, 'x.json is corrupt: .*nested'),
+        (b'9' * 20_000, 'x.json is corrupt: .*limit'),
+        (b'"\xff"', 'x.json is corrupt: .*decode'),
+        (b'{"a": NaN}', 'x.json is corrupt: NaN'),
     ],
 )
-def test_json_that_is_damaged(tmp_path, content, message):
+def test_corrupt_json_is_rejected(tmp_path, content, message):
     (tmp_path / 'x.json').write_bytes(content)
     with pytest.raises(DataError, match=message):
         read_json(tmp_path / 'x.json')
 
 
-def test_json_and_lines(tmp_path):
+def test_json_and_text_files_are_read_as_utf8(tmp_path):
     (tmp_path / 'x').write_text(json.dumps({'a': [1, None, 'ä']}))
     assert read_json(tmp_path / 'x') == {'a': [1, None, 'ä']}
     (tmp_path / 'x').write_text('ä 1\nb 2\n', encoding='utf-8')
     assert read_lines(tmp_path / 'x') == ['ä 1', 'b 2']
     (tmp_path / 'x').write_bytes(b'a\xff')
-    with pytest.raises(DataError, match=r'x: byte 1 is not UTF-8 text \(line 1\). Save the file as UTF-8'):
+    with pytest.raises(DataError, match='x: byte 1 .*UTF-8.*line 1'):
         read_lines(tmp_path / 'x')
 
 
 @pytest.mark.parametrize('encoding', ['utf-8-sig', 'utf-16'])
-def test_texts_as_windows_saves_them(tmp_path, encoding):
+def test_text_files_with_byte_order_mark_are_decoded(tmp_path, encoding):
     path = tmp_path / 'x'
     path.write_text('ä 1\nb 2\n', encoding)
     assert read_lines(path) == ['ä 1', 'b 2']
     path.write_bytes(path.read_bytes()[:2] + b'\x00\xd8')
-    with pytest.raises(DataError, match=r'x is damaged or cut off|x: byte 0 is not UTF-8 text \(line 1\)'):
+    with pytest.raises(DataError, match='x is corrupt|x: byte 0 .*UTF-8.*line 1'):
         read_lines(path)
 
 
-def test_what_may_not_be_read_is_told_as_that():
+def test_unreadable_file_reports_permission_denied():
     with tempfile.TemporaryDirectory() as folder:
         os.chmod(folder, 0o755)
         path = Path(folder) / 'secret'
         path.write_bytes(b'abc')
         path.chmod(0)
-        with as_nobody(), pytest.raises(DataError, match='secret cannot be read: Permission denied'):
+        with as_nobody(), pytest.raises(DataError, match='secret .*Permission denied'):
             read_regular(path)
 
 
-def test_names_that_are_not_utf_8(tmp_path):
+def test_non_utf8_file_name_is_rejected(tmp_path):
     check_name(tmp_path / 'ä')
-    with pytest.raises(DataError, match=r'clip\\udcff has a name that is not UTF-8. Rename it') as caught:
+    with pytest.raises(DataError, match=r'clip\\udcff .*UTF-8') as caught:
         check_name(tmp_path / 'clip\udcff')
     str(caught.value).encode()
 
 
-def test_lists_as_people_save_them(tmp_path):
+def test_read_list_normalizes_whitespace_and_skips_blank_lines(tmp_path):
     (tmp_path / 'x').write_text('a, b/1.png (720, 1280, 3) 1\r\n\r\nc 7 (720,1280,3)\n \n', encoding='utf-8-sig')
     assert read_list(tmp_path / 'x') == {1: 'a, b/1.png (720,1280,3) 1', 3: 'c 7 (720,1280,3)'}

@@ -1,4 +1,4 @@
-"""Deleting and replacing files only with proof that the program wrote them."""
+"""Tests that only files written by this program are deleted or replaced."""
 
 import ast
 import io
@@ -39,7 +39,7 @@ def test_remove_own_is_the_only_function_that_deletes_files():
     assert found == {'removal.py'}
 
 
-def test_remove_own_deletes_temporary_files_and_follows_no_link(tmp_path):
+def test_remove_own_deletes_temporary_files_without_following_links(tmp_path):
     (tmp_path / 'mine').mkdir()
     (tmp_path / 'mine/notes.txt').write_text('mine')
     (tmp_path / '.work.partial/deep').mkdir(parents=True)

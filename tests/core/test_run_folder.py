@@ -1,4 +1,4 @@
-"""The folder of a run: what was there is kept, or the folder used again, and a failure leaves all where it was."""
+"""Tests for archiving and reusing run folders, and for the rollback after a failure."""
 
 from pathlib import Path
 
@@ -21,13 +21,13 @@ def take(root, *, resumes=False):
 
 
 def tree(root):
-    """Return all paths, and what files hold."""
+    """Return all paths under a folder, mapped to the file contents."""
     return {str(path.relative_to(root)): path.read_bytes() if path.is_file() else None for path in root.rglob('*')}
 
 
 @pytest.fixture
 def finished(tmp_path):
-    """The folders of a run that has a checkpoint."""
+    """Create the folders of a run that has a checkpoint."""
     take(tmp_path)
     (tmp_path / 'experiments/X/models/net_g_latest.pth').write_bytes(b'weights')
     (tmp_path / 'experiments/X/train.log').write_bytes(b'log')
@@ -35,13 +35,13 @@ def finished(tmp_path):
     return tmp_path
 
 
-def test_a_new_run_has_new_folders(tmp_path):
+def test_new_run_creates_its_folders(tmp_path):
     assert not take(tmp_path).goes_on
     assert sorted(tree(tmp_path / 'experiments')) == ['X', 'X/models', 'X/training_states', 'X/visualization']
     assert (tmp_path / 'tb_logger/X').is_dir()
 
 
-def test_a_run_with_checkpoints_is_kept_even_twice_in_one_second(finished, monkeypatch):
+def test_runs_archived_in_the_same_second_get_distinct_names(finished, monkeypatch):
     monkeypatch.setattr(run_folder, 'get_time_str', lambda: 'NOW')
     for name in ('X_archived_NOW', 'X_archived_NOW_2'):
         assert not take(finished).goes_on
@@ -53,7 +53,7 @@ def test_a_run_with_checkpoints_is_kept_even_twice_in_one_second(finished, monke
         (finished / 'tb_logger/X/events').write_bytes(b'curves')
 
 
-def test_a_run_without_checkpoints_is_used_again(finished):
+def test_folder_without_checkpoints_is_reused(finished):
     (finished / 'experiments/X/models/net_g_latest.pth').rename(
         finished / 'experiments/X/models/.net_g_latest.pth.partial'
     )
@@ -62,14 +62,14 @@ def test_a_run_without_checkpoints_is_used_again(finished):
     assert tree(finished) == before
 
 
-def test_a_run_that_resumes_goes_on_in_its_folder(finished):
+def test_resumed_run_reuses_its_folder(finished):
     before = tree(finished)
     assert take(finished, resumes=True).goes_on
     assert tree(finished) == before
 
 
-@pytest.mark.parametrize('failure', range(1, 5))  # of four renames: two folders aside, two in their places
-def test_a_failure_leaves_all_where_it_was(finished, monkeypatch, failure):
+@pytest.mark.parametrize('failure', range(1, 5))  # four renames: two folders are archived, and two are moved into place
+def test_failed_rename_is_rolled_back(finished, monkeypatch, failure):
     rename, left = Path.rename, [failure]
 
     def fail_once(self, target):
@@ -86,7 +86,7 @@ def test_a_failure_leaves_all_where_it_was(finished, monkeypatch, failure):
     assert tree(finished) == before
 
 
-def test_a_second_folder_that_cannot_be_made_leaves_the_first(finished):
+def test_failure_to_create_tensorboard_folder_leaves_run_folder_unchanged(finished):
     (finished / 'tb_logger/X/events').unlink()
     (finished / 'tb_logger/X').rmdir()
     (finished / 'tb_logger').rmdir()

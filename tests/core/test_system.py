@@ -18,20 +18,20 @@ def _without_proc(monkeypatch):
 
 @pytest.mark.usefixtures('_without_proc')
 @pytest.mark.parametrize(('platform', 'unit'), [('freebsd', 2**10), ('darwin', 2**20)])
-def test_the_unit_is_that_of_the_system(monkeypatch, platform, unit):
+def test_peak_memory_converts_platform_units(monkeypatch, platform, unit):
     monkeypatch.setattr(sys, 'platform', platform)
     usage = type('Usage', (), {'ru_maxrss': 300 * unit})
     monkeypatch.setattr(resource, 'getrusage', lambda who: usage)
     assert peak_memory() == 300
 
 
-def test_this_process():
+def test_peak_memory_of_current_process_is_plausible():
     assert 50 < peak_memory() < 50_000
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(sys.platform != 'linux', reason='other systems tell of processes that were started, too')
-def test_the_memory_of_the_process_that_started_it_is_not_counted():
+@pytest.mark.skipif(sys.platform != 'linux', reason='other systems include the memory of the parent process')
+def test_peak_memory_excludes_parent_process():
     held = np.ones(2**30, dtype=np.uint8)
     code = 'from dlvr_plugin.core.system import peak_memory; print(peak_memory())'
     printed = subprocess.run([sys.executable, '-c', code], check=True, capture_output=True, text=True).stdout
@@ -39,8 +39,8 @@ def test_the_memory_of_the_process_that_started_it_is_not_counted():
     del held
 
 
-@pytest.mark.skipif(sys.platform != 'linux', reason='only the C library of GNU is told')
-def test_freed_memory_is_kept():
+@pytest.mark.skipif(sys.platform != 'linux', reason='requires glibc')
+def test_keep_freed_memory_avoids_page_faults():
     code = """
 import resource
 import numpy as np
@@ -62,9 +62,9 @@ print(before, page_faults())
     assert after < 100 < before
 
 
-@pytest.mark.skipif(sys.platform != 'linux', reason='only the C library of GNU is told')
-def test_workers_ask_for_thresholds_that_every_version_takes(monkeypatch):
-    """Up to 2.34 it refuses more than 32 MiB, and the next call freezes the threshold where it is."""
+@pytest.mark.skipif(sys.platform != 'linux', reason='requires glibc')
+def test_worker_malloc_thresholds_are_valid_for_all_glibc_versions(monkeypatch):
+    """Up to version 2.34, glibc rejects an mmap threshold above 32 MiB, and the next call freezes the current value."""
     library = Mock()
     monkeypatch.setattr('ctypes.CDLL', lambda name: library)
     monkeypatch.setattr('cv2.setNumThreads', Mock())

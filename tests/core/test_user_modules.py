@@ -1,4 +1,4 @@
-"""Modules of users are found by name and by path, loaded once, and what is wrong with one is told with its place."""
+"""Tests for loading user modules by name, by path and through entry points, and for their import errors."""
 
 import os
 import subprocess
@@ -13,7 +13,7 @@ from tests.own_classes import own_classes  # noqa: F401
 pytestmark = pytest.mark.usefixtures('own_classes')
 
 
-def test_by_path_and_twice_is_harmless(own_classes, monkeypatch):  # noqa: F811
+def test_loading_a_module_twice_has_no_effect(own_classes, monkeypatch):  # noqa: F811
     load_user_classes([str(own_classes)])
     first = ARCH_REGISTRY.get('MyNet')
     monkeypatch.chdir(own_classes.parent)
@@ -21,15 +21,15 @@ def test_by_path_and_twice_is_harmless(own_classes, monkeypatch):  # noqa: F811
     assert ARCH_REGISTRY.get('MyNet') is first
 
 
-def test_by_name_on_the_path_and_in_the_current_folder(own_classes, monkeypatch):  # noqa: F811
-    with pytest.raises(UserModuleError, match='There is no module my_classes: .*For a file elsewhere give its path'):
+def test_module_is_found_by_name_only_on_the_search_path(own_classes, monkeypatch):  # noqa: F811
+    with pytest.raises(UserModuleError, match='module my_classes: .*folder/my_classes.py'):
         load_user_classes(['my_classes'])
     monkeypatch.syspath_prepend(str(own_classes.parent))
     load_user_classes(['my_classes'])
     assert 'MyNet' in ARCH_REGISTRY
 
 
-def test_of_a_package(own_classes):  # noqa: F811
+def test_package_is_loaded_by_path_and_by_name(own_classes):  # noqa: F811
     package = own_classes.parent / 'my_package'
     package.mkdir()
     (package / '__init__.py').write_text('from my_package import inner\n')
@@ -42,13 +42,13 @@ def test_of_a_package(own_classes):  # noqa: F811
 @pytest.mark.parametrize(
     ('name', 'message'),
     [
-        ('nowhere/x.py', r'nowhere/x.py does not exist. Relative paths count from the current folder'),
-        ('my_clases', 'There is no module my_clases: .*Did you mean my_classes'),
-        ('./json.py', r'json.py: Python has another module json, .*Rename your file'),
-        ('./my-net.py', 'my-net is no name of a module. Rename it'),
+        ('nowhere/x.py', 'nowhere/x.py does not exist.*current folder'),
+        ('my_clases', 'module my_clases: .*Did you mean my_classes'),
+        ('./json.py', 'json.py: .*json conflicts'),
+        ('./my-net.py', 'my-net is not a valid module name'),
     ],
 )
-def test_what_cannot_be_found_is_told_on_one_screen(own_classes, monkeypatch, name, message):  # noqa: F811
+def test_missing_or_misnamed_module_is_reported_concisely(own_classes, monkeypatch, name, message):  # noqa: F811
     monkeypatch.chdir(own_classes.parent)
     for file in ('json.py', 'my-net.py'):
         (own_classes.parent / file).write_text('')
@@ -66,7 +66,7 @@ def test_what_cannot_be_found_is_told_on_one_screen(own_classes, monkeypatch, na
     ],
 )  # fmt: skip
 @pytest.mark.parametrize('by_name', [False, True])
-def test_an_error_inside_keeps_its_traceback(own_classes, monkeypatch, text, expected, by_name):  # noqa: F811
+def test_import_error_includes_module_traceback(own_classes, monkeypatch, text, expected, by_name):  # noqa: F811
     own_classes.write_text(text)
     monkeypatch.chdir(own_classes.parent)
     with pytest.raises(UserModuleError) as caught:
@@ -78,24 +78,24 @@ def test_an_error_inside_keeps_its_traceback(own_classes, monkeypatch, text, exp
     assert 'user_modules' not in message
 
 
-def test_a_name_that_is_taken_is_told_with_both_places(own_classes):  # noqa: F811
+def test_duplicate_registration_reports_both_locations(own_classes):  # noqa: F811
     load_user_classes([str(own_classes)])
     line = 1 + own_classes.read_text().split('\n').index('@ARCH_REGISTRY.register()')
     other = own_classes.with_name('other.py')
     other.write_text(own_classes.read_text())
     with pytest.raises(UserModuleError) as caught:
         load_user_classes([str(other)])
-    later = 0 if sys.version_info >= (3, 11) else 1  # 3.10 calls a decorator from the line of the class
-    assert f'the name MyNet is registered already, by {own_classes}:{line}; {other}:{line + later}' in str(caught.value)
+    later = 0 if sys.version_info >= (3, 11) else 1  # Python 3.10 attributes a decorator call to the class line
+    assert all(part in str(caught.value) for part in ('MyNet', f'{own_classes}:{line}', f'{other}:{line + later}'))
     other.write_text(
         'from basicsr.utils.registry import ARCH_REGISTRY\n\n\n@ARCH_REGISTRY.register()\nclass EDVR: ...\n'
     )
-    place = rf'name EDVR is registered already, by .*edvr_arch.py:\d+; .*other.py:{4 + later} '
+    place = rf'EDVR is already registered.*edvr_arch.py:\d+.*other.py:{4 + later} '
     with pytest.raises(UserModuleError, match=place):
         load_user_classes([str(other)])
 
 
-def test_an_installed_package_is_found_without_a_flag(own_classes, monkeypatch):  # noqa: F811
+def test_entry_points_are_loaded_without_a_flag(own_classes, monkeypatch):  # noqa: F811
     folder = own_classes.parent
     (folder / 'mine-1.0.dist-info').mkdir()
     (folder / 'mine-1.0.dist-info' / 'METADATA').write_text('Metadata-Version: 2.1\nName: mine\nVersion: 1.0\n')
@@ -105,9 +105,7 @@ def test_an_installed_package_is_found_without_a_flag(own_classes, monkeypatch):
     assert 'MyNet' in ARCH_REGISTRY
     (folder / 'broken.py').write_text('1 / 0\n')
     (folder / 'mine-1.0.dist-info' / 'entry_points.txt').write_text(f'[{ENTRY_POINT_GROUP}]\nmine = broken\n')
-    with pytest.raises(
-        UserModuleError, match='(?s)broken, which mine offers as dlvr_plugin.classes, cannot.*ZeroDivision'
-    ):
+    with pytest.raises(UserModuleError, match='(?s)broken .*dlvr_plugin.classes.* mine.*ZeroDivision'):
         load_user_classes()
 
 
@@ -129,7 +127,7 @@ if __name__ == '__main__':
 
 
 @pytest.mark.slow
-def test_workers_that_are_spawned_find_the_classes(own_classes, tmp_path):  # noqa: F811
+def test_spawned_workers_find_custom_classes(own_classes, tmp_path):  # noqa: F811
     script = tmp_path / 'spawn.py'
     script.write_text(SPAWN)
     command = [sys.executable, str(script), str(own_classes)]
