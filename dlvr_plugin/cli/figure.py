@@ -1,4 +1,4 @@
-"""``dlvr figure``: figures for publications."""
+"""``dlvr figure``: create publication-ready figures."""
 
 import argparse
 import re
@@ -10,25 +10,30 @@ from dlvr_plugin.options.arguments import input_path, input_text
 
 
 def add_parser(commands: Any) -> None:
-    """Add the subcommand to those of ``dlvr``."""
+    """Register the ``dlvr figure`` subcommand."""
     parser = commands.add_parser(
         'figure',
-        help='draw figures for publications',
-        description='Draw figures as wide as the page of a paper, as PNG and PDF.',
+        help='create publication-ready figures',
+        description='Create PNG and PDF figures that are sized for the page width of a paper.',
     )
     kinds = parser.add_subparsers(dest='kind', metavar='KIND', required=True)
     _add_frames(kinds)
-    _add_numbers(kinds)
+    _add_plots(kinds)
     for kind in kinds.choices.values():
         kind.add_argument(
-            '--out', type=Path, help='.png or .pdf; both without extension (default: both, in the current folder)'
+            '--out',
+            type=Path,
+            help='output file (.png or .pdf); omit the extension to write both formats (default: both formats, in the '
+            'current folder)',
         )
-        kind.add_argument('--dpi', type=int, default=300, metavar='N', help='pixels an inch (default: 300)')
+        kind.add_argument(
+            '--dpi', type=int, default=300, metavar='N', help='resolution in dots per inch (default: 300)'
+        )
 
 
 def _add_frames(kinds: Any) -> None:
-    crops = _add_kind(kinds, 'crops', 'compare crops of one frame')
-    crops.add_argument('--frame', type=int, required=True, metavar='N', help='number of the frame, from 0')
+    crops = _add_kind(kinds, 'crops', 'compare zoomed-in crops of one frame across methods')
+    crops.add_argument('--frame', type=int, required=True, metavar='N', help='frame index, starting at 0')
     crops.add_argument(
         '--box',
         type=int,
@@ -36,56 +41,85 @@ def _add_frames(kinds: Any) -> None:
         action='append',
         required=True,
         metavar=('TOP', 'LEFT', 'HEIGHT', 'WIDTH'),
-        help='what is enlarged, in pixels; may be repeated',
+        help='region to zoom in on, in pixels; can be repeated',
     )
-    crops.add_argument('--profile-row', type=int, metavar='Y', help='add temporal profiles of row Y of the boxes')
-    crops.add_argument('--zoom', choices=('nearest', 'bicubic'), default='nearest', help='(default: nearest)')
+    crops.add_argument(
+        '--profile-row', type=int, metavar='Y', help='add a temporal profile of row Y below each crop that contains it'
+    )
+    crops.add_argument(
+        '--zoom',
+        choices=('nearest', 'bicubic'),
+        default='nearest',
+        help='interpolation used to upscale the crops (default: nearest)',
+    )
 
-    profile = _add_kind(kinds, 'profile', 'compare temporal profiles')
+    profile = _add_kind(kinds, 'profile', 'compare temporal profiles (one row or column over time) across methods')
     place = profile.add_mutually_exclusive_group(required=True)
-    place.add_argument('--row', type=int, metavar='Y', help='show x against t in this row')
-    place.add_argument('--column', type=int, metavar='X', help='show y against t in this column')
+    place.add_argument('--row', type=int, metavar='Y', help='show the temporal profile of this row (x-t slice)')
+    place.add_argument('--column', type=int, metavar='X', help='show the temporal profile of this column (y-t slice)')
     profile.add_argument(
-        '--range', type=int, nargs=2, metavar=('A', 'B'), help='pixels A to B - 1 of the row or column (default: all)'
+        '--range',
+        type=int,
+        nargs=2,
+        metavar=('A', 'B'),
+        help='show only pixels A to B - 1 of the row or column (default: all)',
     )
 
-    flow = _add_kind(kinds, 'flow', 'compare optical flow')
-    flow.add_argument('--frame', type=int, required=True, metavar='N', help='flow from frame N - 1 to N')
-    flow.add_argument('--max-length', type=float, metavar='L', help='pixels that get full colours (default: by the GT)')
+    flow = _add_kind(kinds, 'flow', "compare each method's optical flow with the ground-truth flow")
+    flow.add_argument('--frame', type=int, required=True, metavar='N', help='show the flow from frame N - 1 to frame N')
+    flow.add_argument(
+        '--max-length',
+        type=float,
+        metavar='L',
+        help='flow magnitude in pixels that maps to full color saturation (default: estimated from the ground truth)',
+    )
 
 
 def _add_kind(kinds: Any, name: str, what: str) -> argparse.ArgumentParser:
     parser = kinds.add_parser(name, help=what, description=f'{what[0].upper()}{what[1:]}.')
     parser.add_argument(
-        '--gt', type=input_path, metavar='DIR', help='ground truth: folder of clips, LMDB, or of videos'
+        '--gt', type=input_path, metavar='DIR', help='ground truth: a folder of clips or videos, or an LMDB dataset'
     )
     parser.add_argument(
-        '--results', type=input_text, nargs='+', action='extend', metavar='NAME=DIR', help='methods and their clips'
+        '--results',
+        type=input_text,
+        nargs='+',
+        action='extend',
+        metavar='NAME=DIR',
+        help='name and result folder of each method to compare',
     )
     parser.add_argument(
         '--evaluation',
         type=input_path,
         metavar='DIR',
-        help='output of dlvr evaluate: gives --gt and --results where missing',
+        help='output folder of dlvr evaluate; provides the defaults for --gt and --results',
     )
-    parser.add_argument('--clip', required=True, metavar='C')
+    parser.add_argument('--clip', required=True, metavar='C', help='name of the clip to show')
     return parser
 
 
-def _add_numbers(kinds: Any) -> None:
-    curves = kinds.add_parser('curves', help='draw training curves', description='Draw training curves.')
-    curves.add_argument('runs', type=input_path, nargs='+', metavar='RUN', help='TensorBoard folder: tb_logger/NAME')
-    curves.add_argument('--tags', nargs='+', metavar='TAG', help='such as l_g_pix (default: all losses and accuracies)')
+def _add_plots(kinds: Any) -> None:
+    curves = kinds.add_parser('curves', help='plot training curves', description='Plot training curves.')
+    curves.add_argument(
+        'runs', type=input_path, nargs='+', metavar='RUN', help='TensorBoard folder of a run (tb_logger/NAME)'
+    )
+    curves.add_argument(
+        '--tags',
+        nargs='+',
+        metavar='TAG',
+        help='TensorBoard tags to plot, such as l_g_pix (default: all losses and accuracies)',
+    )
     add_smooth(curves)
-    curves.add_argument('--labels', nargs='+', metavar='NAME', help='names of the runs (default: their folders)')
+    curves.add_argument('--labels', nargs='+', metavar='NAME', help='legend label for each run (default: folder names)')
 
     tradeoff = kinds.add_parser(
         'tradeoff',
-        help='plot perception against distortion',
-        description='Plot methods by two metrics. Those of names NAME@ITER are joined as checkpoints of one run.',
+        help='plot the perception-distortion tradeoff',
+        description='Plot one metric against another for each method. Methods named NAME@ITER are treated as '
+        'checkpoints of the same run and are connected by a line.',
     )
     tradeoff.add_argument(
-        'evaluations', type=input_path, nargs='*', metavar='EVALUATION', help='output of dlvr evaluate'
+        'evaluations', type=input_path, nargs='*', metavar='EVALUATION', help='output folder of dlvr evaluate'
     )
     tradeoff.add_argument(
         '--evaluation',
@@ -94,25 +128,25 @@ def _add_numbers(kinds: Any) -> None:
         action='extend',
         default=[],
         metavar='DIR',
-        help='the same, as the figures of frames take it',
+        help='output folders of dlvr evaluate; an alternative to the positional EVALUATION arguments',
     )
-    tradeoff.add_argument('--x', default='psnr', metavar='METRIC', help='horizontal axis (default: psnr)')
+    tradeoff.add_argument('--x', default='psnr', metavar='METRIC', help='metric on the x-axis (default: psnr)')
     tradeoff.add_argument(
         '--y',
         metavar='METRIC',
-        help='vertical axis (default: a metric of perception or motion that all evaluations have)',
+        help='metric on the y-axis (default: a perceptual or motion metric that is present in all evaluations)',
     )
 
 
 def run(args: argparse.Namespace) -> None:
-    """Draw and write the figure of a kind."""
+    """Create the requested figure and save it."""
     from dlvr_plugin.cli import figure_curves, figure_frames
     from dlvr_plugin.report.figure_style import check_suffix, save_figure
 
     check_least(args, 1, 'dpi')
     if args.out:
-        check_suffix(args.out)  # before the work
+        check_suffix(args.out)  # fail before the figure is rendered
     default_name, figure = {**figure_frames.KINDS, **figure_curves.KINDS}[args.kind](args)
-    out = args.out or Path(re.sub(r'[^\w-]+', '_', default_name))  # names of clips may hold dots and slashes
+    out = args.out or Path(re.sub(r'[^\w-]+', '_', default_name))  # clip names may contain dots and slashes
     for path in save_figure(figure, out, args.dpi):
-        LOG.info(f'{path} is written.')
+        LOG.info(f'Wrote {path}.')

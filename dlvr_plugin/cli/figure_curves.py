@@ -1,4 +1,4 @@
-"""``dlvr figure curves`` and ``tradeoff``: figures of numbers."""
+"""``dlvr figure curves`` and ``dlvr figure tradeoff``: plots of training curves and metrics."""
 
 import argparse
 import math
@@ -19,9 +19,11 @@ def _draw_curves(args: argparse.Namespace) -> tuple[str, Figure]:
     check_smooth(args)
     labels = args.labels or [folder.resolve().name for folder in args.runs]
     if len(labels) != len(args.runs):
-        raise InvalidValueError(f'--labels must name every run: {len(args.runs)} runs, {len(labels)} names.')
+        raise InvalidValueError(
+            f'--labels must have one name per run, got {len(labels)} names for {len(args.runs)} runs.'
+        )
     if len(set(labels)) < len(labels):
-        raise InvalidValueError(f'The runs need different names, got {", ".join(labels)}. Give others with --labels.')
+        raise InvalidValueError(f'Run names must be unique, got {", ".join(labels)}. Rename the runs with --labels.')
     runs = {label: read_scalars(folder) for label, folder in zip(labels, args.runs, strict=True)}
     tags = choose_tags(runs, args.tags, flag='--tags', what='Run')
     drawn = {name: run for name, run in runs.items() if run.keys() & set(tags)}
@@ -31,31 +33,37 @@ def _draw_curves(args: argparse.Namespace) -> tuple[str, Figure]:
 def choose_tags(
     runs: Mapping[str, Mapping[str, Series]], wanted: list[str] | None, *, flag: str, what: str
 ) -> list[str]:
-    """Return the tags that are drawn, and warn of each run that has none of them."""
+    """Return the tags to plot, and log a warning for each run that has none of them."""
     try:
         tags = find_tags(sorted({tag for run in runs.values() for tag in run}), wanted)
     except InvalidValueError as error:
         raise InvalidValueError(f'{flag}: {error}') from error
     for name, run in runs.items():
         if not any(tag in run for tag in tags):
-            LOG.warning(f'{what} {name} has none of {", ".join(tags)}, and is not drawn.')
+            LOG.warning(f'{what} {name} is not plotted because it has none of these tags: {", ".join(tags)}.')
     return tags
 
 
 def _draw_tradeoff(args: argparse.Namespace) -> tuple[str, Figure]:
     folders = [*args.evaluations, *args.evaluation]
     if not folders:
-        raise InvalidValueError('Give at least one output of dlvr evaluate: tradeoff EVALUATION ...')
+        raise InvalidValueError('No evaluation was specified. Pass at least one output folder of dlvr evaluate.')
     evaluations = {folder: read_evaluation(folder) for folder in folders}
     known = [set(evaluation['metrics']) for evaluation in evaluations.values()]
     shared = set.intersection(*known)
     y_name = args.y or next((name for name in second_metrics() if name in shared and name != args.x), None)
     if y_name is None:
-        raise DataError(f'The evaluations share none of {", ".join(second_metrics())}. Choose another metric with --y.')
+        raise DataError(
+            f'The evaluations have no perceptual or motion metric in common ({", ".join(second_metrics())}). '
+            'Choose another metric with --y.'
+        )
     for argument, metric in (('--x', args.x), ('--y', y_name)):
         for folder, evaluation in evaluations.items():
             if metric not in evaluation['metrics']:
-                raise DataError(f'{argument}: {folder} has no metric {metric}, but {", ".join(evaluation["metrics"])}.')
+                raise DataError(
+                    f'{argument}: {folder} does not contain the metric {metric}. '
+                    f'Available metrics: {", ".join(evaluation["metrics"])}.'
+                )
     _warn_of_differences(evaluations)
     points = _collect_points(evaluations, args.x, y_name)
     metrics = next(iter(evaluations.values()))['metrics']
@@ -67,22 +75,25 @@ def _warn_of_differences(evaluations: Mapping[Path, Evaluation]) -> None:
     for folder, evaluation in others:
         for what in ('protocol', 'clips'):
             if evaluation[what] != first[what]:  # type: ignore[literal-required]
-                LOG.warning(f'{folder} and {first_folder} differ in "{what}"; their numbers may not be comparable.')
+                LOG.warning(f'{folder} and {first_folder} differ in "{what}", so their results may not be comparable.')
 
 
 def _collect_points(evaluations: Mapping[Path, Evaluation], x: str, y: str) -> dict[str, tuple[float, float]]:
-    """Return two metrics of all methods. A method may be in several evaluations, if its values are the same."""
+    """Return the mean x and y metric of each method. A method that appears twice must have identical values."""
     points: dict[str, tuple[float, float]] = {}
     for folder, evaluation in evaluations.items():
         for name, method in evaluation['methods'].items():
             point = (method['mean'][x], method['mean'][y])
             if points.setdefault(name, point) != point:
-                raise DataError(f'{folder} has other values of the method {name} than the evaluations before it.')
+                raise DataError(
+                    f'Method {name} has different values in {folder} than in an earlier evaluation. '
+                    'Use a different method name in one of them.'
+                )
     finite = {name: point for name, point in points.items() if all(math.isfinite(value) for value in point)}
     for name in points.keys() - finite.keys():
-        LOG.warning(f'Method {name} is left out: {x}, {y} are {points[name]}.')
+        LOG.warning(f'Skipping method {name} because its values are not finite: ({x}, {y}) = {points[name]}.')
     if not finite:
-        raise DataError('No method has finite values of both metrics.')
+        raise DataError('No method has finite values for both metrics.')
     return finite
 
 

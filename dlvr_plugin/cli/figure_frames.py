@@ -1,4 +1,4 @@
-"""``dlvr figure crops``, ``profile`` and ``flow``: figures of frames."""
+"""``dlvr figure crops``, ``profile`` and ``flow``: figures that compare frames across methods."""
 
 import argparse
 import difflib
@@ -25,9 +25,9 @@ from dlvr_plugin.report.frame_figures import Box, Line, draw_crops, draw_flow_ma
 
 
 class _ClipSet:
-    """One clip of the input, of every method and of the ground truth, in this order; all of one size and length.
+    """All versions of one clip: the input, each method's result and the ground truth, in that order.
 
-    Input and ground truth are there where they are known.
+    The input and the ground truth are included only if available. All versions must have the same size and length.
     """
 
     def __init__(self, args: argparse.Namespace, evaluation: Evaluation | None) -> None:
@@ -35,7 +35,7 @@ class _ClipSet:
         roots = _find_roots(args, evaluation)
         self.sources = {name: ClipReader(root, allow_cut_videos=True) for name, root in roots.items()}
         self.last = list(roots)[-1]
-        self.input_scales = {}  # by the name of the input
+        self.input_scales = {}  # input label -> upscaling factor
         if evaluation and 'input' in evaluation:
             scale = evaluation['input']['scale']
             self.input_scales[input_label(scale)] = scale
@@ -45,28 +45,32 @@ class _ClipSet:
             source.name_like([self.clip])
             if self.clip not in source.names:
                 similar = difflib.get_close_matches(self.clip, source.names, n=8) or source.names[:8]
-                raise DataError(f'--clip: there is no clip {self.clip} in {source.root}, but {", ".join(similar)}.')
+                raise DataError(
+                    f'--clip: clip {self.clip} does not exist in {source.root}. '
+                    f'Available clips include: {", ".join(similar)}.'
+                )
         self.num_frames = reference.num_frames(self.clip)
         for source in self.sources.values():
             if source.num_frames(self.clip) != self.num_frames:
                 raise DataError(
-                    f'{source.root} has {source.num_frames(self.clip)} frames of clip {self.clip}, '
-                    f'{self._reference_name} {self.num_frames}. Frames are compared by their order, so both need the '
-                    'same number.'
+                    f'{source.root} has {source.num_frames(self.clip)} frames for clip {self.clip}, but '
+                    f'{self._reference_name} has {self.num_frames}. Frames are matched by index, so the frame counts '
+                    'must be equal.'
                 )
             if problem := source.cut_videos.get(self.clip):
-                LOG.warning(f'{problem}. What can be read is shown.')
+                LOG.warning(f'{problem}. Using the frames that could be read.')
         self.size: tuple[int, int] = next(reference.read_frames(self.clip, 0, 1)).shape[:2]
 
     def read(self, name: str, start: int = 0, stop: int | None = None) -> Iterator[np.ndarray]:
-        """Yield frames of a method, of the ground truth, or of the input, enlarged."""
+        """Yield the frames of a method, the ground truth or the upscaled input."""
         source, scale = self.sources[name], self.input_scales.get(name, 1)
         for index, frame in enumerate(source.read_frames(self.clip, start, stop), start):
             size = tuple(scale * side for side in frame.shape[:2])
             if size != self.size:
-                how = f'{scale} times as large, ' if scale > 1 else ''
+                how = f' after {scale}x upscaling' if scale > 1 else ''
                 raise DataError(
-                    f'{source.where(self.clip, index)} is {how}{size} (h, w), {self._reference_name} {self.size}.'
+                    f'{source.where(self.clip, index)} has size {size} (h, w){how}, but {self._reference_name} has '
+                    f'size {self.size}.'
                 )
             yield enlarge_image(frame, scale)
 
@@ -75,26 +79,26 @@ class _ClipSet:
         return next(self.read(name, index, index + 1))
 
     def describe(self, what: str) -> str:
-        """Return the caption of a frame of the last of the clips: whose it is stands there unless it is the truth."""
+        """Return the caption for the reference frame. It names the method unless the reference is the ground truth."""
         return f'{self.clip}, {what}' + ('' if self.last == GROUND_TRUTH else f' of {self.last}')
 
     def check_frame(self, index: int, first: int = 0) -> None:
-        """Raise ValueError where there is no such frame, or it is before ``first``."""
+        """Raise ValueError if the frame index is less than ``first`` or beyond the end of the clip."""
         if not first <= index < self.num_frames:
             raise InvalidValueError(
-                f'--frame must be {first} to {self.num_frames - 1} in clip {self.clip}, got {index}.'
+                f'--frame must be between {first} and {self.num_frames - 1} for clip {self.clip}, got {index}.'
             )
 
     def check_position(self, argument: str, position: int, axis: int) -> None:
-        """Raise ValueError where a row (axis 0) or a column (1) is not in the frames."""
+        """Raise ValueError if a row (axis 0) or column (axis 1) is outside the frame."""
         if not 0 <= position < self.size[axis]:
             raise InvalidValueError(
-                f'{argument} must be 0 to {self.size[axis] - 1} in clip {self.clip}, got {position}.'
+                f'{argument} must be between 0 and {self.size[axis] - 1} for clip {self.clip}, got {position}.'
             )
 
 
 def _find_roots(args: argparse.Namespace, evaluation: Evaluation | None) -> dict[str, Path]:
-    """Return the folders of the input, of all methods and of the ground truth, as far as they are known, by name."""
+    """Return the folder of each method by name, along with the input and ground-truth folders if available."""
     roots, gt_root = parse_results(args.results) if args.results else {}, args.gt
     if evaluation:
         roots = roots or {name: Path(method['root']) for name, method in evaluation['methods'].items()}
@@ -105,7 +109,7 @@ def _find_roots(args: argparse.Namespace, evaluation: Evaluation | None) -> dict
             check_method_names(roots)
             roots = {label: Path(evaluation['input']['root']), **roots}
     elif not roots or not gt_root:
-        raise InvalidValueError('Give --gt DIR and --results NAME=DIR ..., or --evaluation DIR.')
+        raise InvalidValueError('Pass either both --gt DIR and --results NAME=DIR ..., or --evaluation DIR.')
     return {**roots, GROUND_TRUTH: gt_root} if gt_root else roots
 
 
@@ -121,14 +125,16 @@ def _draw_crops(args: argparse.Namespace) -> tuple[str, Figure]:
     for box in boxes:
         if min(box.top, box.left) < 0 or min(box.height, box.width) < 1 or _exceeds(box, clips.size):
             raise InvalidValueError(
-                f'--box {" ".join(map(str, box))} (top, left, height, width) does not lie in the frames of '
-                f'{clips.clip}, which are {clips.size} (h, w).'
+                f'--box {" ".join(map(str, box))} (top, left, height, width) must be a non-empty region inside the '
+                f'frame. Clip {clips.clip} has size {clips.size} (h, w).'
             )
     profiles = None
     if args.profile_row is not None:
         clips.check_position('--profile-row', args.profile_row, 0)
         if not any(box.top <= args.profile_row < box.top + box.height for box in boxes):
-            raise InvalidValueError(f'--profile-row {args.profile_row} lies in none of the boxes. Choose a row of one.')
+            raise InvalidValueError(
+                f'--profile-row {args.profile_row} is outside all boxes. Choose a row that passes through a --box.'
+            )
         line = Line('row', args.profile_row, 0, clips.size[1])
         profiles = {name: temporal_profile(clips.read(name), line) for name in clips.sources}
     figure = draw_crops(
@@ -148,9 +154,9 @@ def _exceeds(box: Box, size: tuple[int, int]) -> bool:
 
 
 def _noted_metrics(evaluation: Evaluation) -> list[str]:
-    """Return the first metric of distortion and the first of perception that were measured.
+    """Return the metrics to print below the crops: the first distortion metric and the first perceptual metric.
 
-    Without ground truth there is no distortion: the first two that were asked for stand instead.
+    Distortion cannot be computed without ground truth. In that case, the first two metrics of the evaluation are used.
     """
     if 'gt_root' not in evaluation:
         return list(evaluation['metrics'])[:2]
@@ -160,7 +166,7 @@ def _noted_metrics(evaluation: Evaluation) -> list[str]:
         found += of_aspect[:1]
     if not found:
         known = ', '.join(evaluation['metrics'])
-        raise DataError(f'--evaluation holds no metric of distortion or perception, but {known}.')
+        raise DataError(f'--evaluation does not contain a distortion or perceptual metric. Available metrics: {known}.')
     return found
 
 
@@ -177,14 +183,20 @@ def _format_metrics(evaluation: Evaluation, clips: _ClipSet, frame: int) -> dict
         if name == GROUND_TRUTH or name in clips.input_scales:
             continue
         if name not in evaluation['methods']:
-            raise DataError(f'--evaluation holds no method {name}, but {", ".join(evaluation["methods"])}.')
+            raise DataError(
+                f'--evaluation does not contain the method {name}. '
+                f'Available methods: {", ".join(evaluation["methods"])}.'
+            )
         results = evaluation['methods'][name]['clips']
         if clips.clip not in results:
-            raise DataError(f'--evaluation holds no clip {clips.clip} of {name}, but {", ".join(results)}.')
+            raise DataError(
+                f'--evaluation does not contain the clip {clips.clip} for method {name}. '
+                f'Available clips: {", ".join(results)}.'
+            )
         values = []
         for metric, entry in zip(metrics, entries, strict=True):
-            of_frames = results[clips.clip]['frames'].get(metric, [])
-            value = of_frames[frame] if frame < len(of_frames) else None
+            per_frame = results[clips.clip]['frames'].get(metric, [])
+            value = per_frame[frame] if frame < len(per_frame) else None
             values.append('–' if value is None else f'{value:.{entry["decimals"]}f}')
         notes[name] = ' / '.join(values)
     return notes
@@ -198,9 +210,7 @@ def _draw_profile(args: argparse.Namespace) -> tuple[str, Figure]:
     length = clips.size[1 if is_row else 0]
     start, stop = args.range or (0, length)
     if not 0 <= start < stop <= length:
-        raise InvalidValueError(
-            f'--range must be within 0 to {length}, the first number the smaller, got {start} {stop}.'
-        )
+        raise InvalidValueError(f'--range A B must satisfy 0 <= A < B <= {length}, got {start} {stop}.')
     line = Line('row' if is_row else 'column', position, start, stop)
     figure = draw_profiles(
         clips.read_frame(clips.last, 0),
@@ -215,12 +225,12 @@ def _draw_flow(args: argparse.Namespace) -> tuple[str, Figure]:
     clips = _ClipSet(args, _read_evaluation(args))
     if clips.last != GROUND_TRUTH:
         raise InvalidValueError(
-            'dlvr figure flow compares the flow of methods with that of the ground truth, and the evaluation has none. '
-            'Give it by --gt.'
+            'dlvr figure flow requires ground truth, but the evaluation does not include any. '
+            'Pass the ground-truth folder with --gt.'
         )
     clips.check_frame(args.frame, first=1)
     if args.max_length is not None and not args.max_length > 0:
-        raise InvalidValueError(f'--max-length must be above 0, got {args.max_length}.')
+        raise InvalidValueError(f'--max-length must be greater than 0, got {args.max_length}.')
     pairs = {}
     for name in clips.sources:
         previous, current = clips.read(name, args.frame - 1, args.frame + 1)

@@ -1,4 +1,4 @@
-"""``dlvr report``: a page that shows what an evaluation found."""
+"""``dlvr report``: create an HTML report from an evaluation."""
 
 import argparse
 from pathlib import Path
@@ -13,43 +13,52 @@ if TYPE_CHECKING:
 
 
 def add_parser(commands: Any) -> None:
-    """Add the subcommand to those of ``dlvr``."""
+    """Register the ``dlvr report`` subcommand."""
     parser = commands.add_parser(
         'report',
-        help='make a page with the table, the frames and the curves of an evaluation',
-        description='Make a page to look at an evaluation in a browser, offline: its table, the frames of all methods '
-        'to compare, and its metrics over time.',
+        help='create an HTML report from an evaluation',
+        description='Create an offline HTML report from an evaluation. The report contains the results table, a viewer '
+        'for comparing the frames of all methods, and plots of the per-frame metrics.',
     )
-    parser.add_argument('evaluation', type=input_path, help='folder that dlvr evaluate --out wrote')
-    parser.add_argument('--out', type=Path, metavar='DIR', help='folder to write (default: EVALUATION/report)')
+    parser.add_argument('evaluation', type=input_path, help='output folder of dlvr evaluate --out')
+    parser.add_argument('--out', type=Path, metavar='DIR', help='output folder (default: EVALUATION/report)')
     add_page_arguments(parser)
 
 
 def add_page_arguments(parser: argparse.ArgumentParser) -> None:
-    """Add what says how the page of an evaluation is made."""
-    parser.add_argument('--embed', action='store_true', help='put the frames into the page, which is then one file')
+    """Add the arguments that configure the HTML report."""
+    parser.add_argument(
+        '--embed', action='store_true', help='embed the frames to get a single, self-contained HTML file'
+    )
     parser.add_argument(
         '--image-format',
         choices=get_args(ImageFormat),
         default='png',
-        help='of the frames (default: png, every pixel; webp takes about a fifth)',
+        help='image format of the frames; png is lossless, and webp is about five times smaller (default: png)',
     )
-    parser.add_argument('--quality', type=int, default=95, metavar='N', help='of jpg and webp, 1-100 (default: 95)')
     parser.add_argument(
-        '--frame-rate', type=float, default=24.0, metavar='F', help='of clips that do not say theirs (default: 24)'
+        '--quality', type=int, default=95, metavar='N', help='jpg and webp quality, from 1 to 100 (default: 95)'
     )
-    parser.add_argument('--clips', nargs='+', metavar='CLIP', help='clips to show (default: all)')
-    parser.add_argument('--title', help='of the page (default: made of the name of the folder)')
+    parser.add_argument(
+        '--frame-rate',
+        type=float,
+        default=24.0,
+        metavar='F',
+        help='playback frame rate for clips that do not specify one (default: 24)',
+    )
+    parser.add_argument('--clips', nargs='+', metavar='CLIP', help='clips to include in the report (default: all)')
+    parser.add_argument('--title', help='report title (default: derived from the folder name)')
     parser.add_argument(
         '--pairs',
         nargs='+',
         default=[],
         metavar='METHOD:REFERENCE',
-        help='begin the page with what one method gains on another and gives up for it, and show the first pair first',
+        help='pairs of methods whose metric differences are summarized at the top of the report; the frame viewer '
+        'opens with the first pair',
     )
 
 
-_LARGE = 50e6  # bytes that a browser, and a mail, take badly
+_LARGE = 50e6  # bytes; larger reports are slow to open and too big to email
 
 
 def run(args: argparse.Namespace) -> None:
@@ -59,9 +68,9 @@ def run(args: argparse.Namespace) -> None:
 
 
 def write_page(source: 'Path | Evaluation', out: Path, args: argparse.Namespace, *, title: str | None = None) -> None:
-    """Write the page of an evaluation as arguments say, and tell where and how large it is.
+    """Write the HTML report for an evaluation, and log its path and size.
 
-    The title is that of the page where the arguments have none.
+    ``title`` is used only if ``--title`` was not passed.
     """
     from dlvr_plugin.report.report_page import ReportOptions, write_report
 
@@ -70,6 +79,6 @@ def write_page(source: 'Path | Evaluation', out: Path, args: argparse.Namespace,
     LOG.info(f'{report.page}: {report.num_frames} frames, {report.num_bytes / 1e6:.1f} MB.')
     if args.image_format == 'png' and report.num_bytes > _LARGE:
         LOG.info(
-            'That is large. --image-format webp takes about a fifth of it, compressed so that it can hardly be seen; '
-            '--clips shows some of the clips.'
+            'The report is large. Use --image-format webp to make it about five times smaller with almost no visible '
+            'loss, or --clips to include fewer clips.'
         )

@@ -1,1 +1,1 @@
-"""Tables and pictures for people."""
+"""Result tables, figures and HTML reports."""

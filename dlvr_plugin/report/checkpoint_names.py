@@ -1,18 +1,18 @@
-"""Names of methods that are points of one line: checkpoints of a run, or cases of a sweep that differ in a number."""
+"""Parsing of ``NAME@ITER`` method names, which identify checkpoints of a run or numeric variants in a sweep."""
 
 import re
 from typing import NamedTuple
 
 
 class Checkpoint(NamedTuple):
-    """What the name of a method says: its run and, after an @, its iteration."""
+    """A parsed method name: the run name and the iteration that follows the ``@``."""
 
     run: str
-    iteration: float | None  # a fraction where a sweep names its cases by weights
+    iteration: float | None  # can be fractional if a sweep names its configurations after loss weights
 
 
 def parse_checkpoint(name: str) -> Checkpoint:
-    """Split ``NAME@ITER``; a name of another form is a run of its own."""
+    """Split ``NAME@ITER`` into run and iteration. Any other name is treated as a run without an iteration."""
     match = re.fullmatch(r'(.+)@(\d*\.?\d+(?:e[-+]?\d{1,2})?)', name)
     if match is None:
         return Checkpoint(name, None)

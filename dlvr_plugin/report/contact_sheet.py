@@ -1,4 +1,4 @@
-"""Contact sheets: training samples as pictures."""
+"""Contact sheets for visually inspecting training samples."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -14,9 +14,10 @@ _GAP, _PAPER = 6, 255
 
 
 def draw_contact_sheet(samples: Sequence[dict[str, Any]]) -> np.ndarray:
-    """Draw samples one below the other: low-quality frames above, ground truth below, time to the right.
+    """Draw ``ClipDataset`` samples stacked vertically, with the low-quality frames above the ground truth.
 
-    Samples are those of ``ClipDataset``. Low-quality pixels are drawn as squares, so that both have one size.
+    Time runs from left to right. Low-quality frames are upscaled to the ground-truth size with nearest-neighbor
+    interpolation.
     """
     return _stack([_draw_sample(sample) for sample in samples])
 
@@ -26,7 +27,7 @@ def _draw_sample(sample: dict[str, Any]) -> np.ndarray:
     size = (gt.shape[-1], gt.shape[-2])
     lq_images = [cv2.resize(image, size, interpolation=cv2.INTER_NEAREST) for image in _to_bgr(lq)]
     gt_images = _to_bgr(gt if gt.dim() == 4 else gt[None])
-    if len(gt_images) < len(lq_images):  # the middle frame alone
+    if len(gt_images) < len(lq_images):  # only the center frame has ground truth
         blank = np.full_like(gt_images[0], _PAPER)
         before = (len(lq_images) - len(gt_images)) // 2
         gt_images = [blank] * before + gt_images + [blank] * (len(lq_images) - len(gt_images) - before)
@@ -42,7 +43,7 @@ def _to_bgr(frames: Tensor) -> list[np.ndarray]:
 
 
 def _stack(images: Sequence[np.ndarray]) -> np.ndarray:
-    """Place images of any width one below the other."""
+    """Stack images of different widths vertically."""
     width = max(image.shape[1] for image in images) + 2 * _GAP
     lines = []
     for image in images:

@@ -1,4 +1,4 @@
-"""Figures of numbers: training curves, and the tradeoff between distortion and perception."""
+"""Plots of training curves and of the perception-distortion tradeoff."""
 
 import itertools
 import math
@@ -26,19 +26,19 @@ from dlvr_plugin.report.figure_style import (
 from dlvr_plugin.report.training_log import Series, short_name, smooth
 
 _PANEL_HEIGHT = 1.65  # inches
-_LOG_RANGE = 100  # largest by smallest value beyond which an axis is logarithmic
-_GAPS = (6, 12, 20, 32, 48)  # points between a marker's centre and its label, the first that will do
-_MAX_SMALL_PLOT = 8  # points that one column of a paper has room for
+_LOG_RANGE = 100  # use a log axis if max / min exceeds this ratio
+_GAPS = (6, 12, 20, 32, 48)  # candidate distances from a marker's center to its label, in points, tried in order
+_MAX_SMALL_PLOT = 8  # maximum number of data points in a single-column figure
 
 
 def draw_curves(runs: Mapping[str, Mapping[str, Series]], tags: Sequence[str], *, smoothing: float = 0.9) -> Figure:
-    """Draw training curves, a panel a tag: logged values faint, their averages strong.
+    """Plot training curves with one panel per tag, showing raw values as faint lines and smoothed values as bold lines.
 
-    Of several runs that differ in their seeds, the mean of their averages is strong, in a faint band from the lowest to
-    the highest. A run that lacks a tag is left out of its panel. Smoothing is the weight of the past in the averages.
+    For a run with several seeds, the bold line is the mean of the smoothed curves, and a shaded band shows their range.
+    Runs that did not log a tag are omitted from its panel. ``smoothing`` is the decay of the moving average.
 
     Raises:
-        ValueError: It is not in [0, 1).
+        ValueError: If ``smoothing`` is not in [0, 1).
     """
     num_columns = 2 if len(tags) in (2, 4) else min(3, len(tags))
     num_rows = math.ceil(len(tags) / num_columns)
@@ -72,20 +72,20 @@ def _draw_curve_panel(axes: Axes, tag: str, runs: Mapping[str, Mapping[str, Seri
         finite = np.isfinite(values)
         all_values.append(values[finite])
         averages = np.array([smooth(row, smoothing) for row in values])  # (runs, n)
-        is_whole = finite.all(axis=0)
+        all_finite = finite.all(axis=0)
         if len(values) > 1:
             axes.fill_between(
                 steps, averages.min(axis=0), averages.max(axis=0), color=style['color'], linewidth=0, alpha=0.2
             )
         elif smoothing > 0:
             axes.plot(steps, np.where(finite, values, np.nan)[0], color=style['color'], linewidth=0.5, alpha=0.3)
-        # A single value has no line.
-        marker = '.' if is_whole.sum() == 1 else None
+        # A single value does not form a line, so show it with a marker.
+        marker = '.' if all_finite.sum() == 1 else None
         axes.plot(steps, averages.mean(axis=0), **style, linewidth=1.1, marker=marker)
-        lost = steps[~is_whole]
+        non_finite_steps = steps[~all_finite]
         axes.plot(
-            lost,
-            np.full(len(lost), 0.96),  # there is no place for them on the axis, so they stand at its upper end
+            non_finite_steps,
+            np.full(len(non_finite_steps), 0.96),  # NaN and inf have no y position, so mark them near the top
             color=style['color'],
             marker='x',
             markersize=4,
@@ -103,14 +103,14 @@ def _draw_curve_panel(axes: Axes, tag: str, runs: Mapping[str, Mapping[str, Seri
 
 
 def is_wide(values: np.ndarray) -> bool:
-    """Tell whether finite values are all positive and span more than two decades, so that they need a log axis."""
+    """Return True if the finite values need a log axis: all are positive and span over two orders of magnitude."""
     return len(values) > 0 and values.min() > 0 and values.max() / values.min() > _LOG_RANGE
 
 
 def draw_tradeoff(points: Mapping[str, tuple[float, float]], x: MetricEntry, y: MetricEntry) -> Figure:
-    """Draw methods by two metrics, usually one of distortion and one of perception; their values are finite.
+    """Plot one metric against another for each method, typically a perceptual metric against a distortion metric.
 
-    Methods of names NAME@ITER are checkpoints of one run, and are joined in the order of ITER.
+    All values must be finite. Methods named NAME@ITER are checkpoints of one run and are connected in order of ITER.
     """
     runs: dict[str, list[tuple[Checkpoint, tuple[float, float]]]] = defaultdict(list)
     for name, point in points.items():
@@ -135,13 +135,13 @@ def draw_tradeoff(points: Mapping[str, tuple[float, float]], x: MetricEntry, y: 
             axis.set_label_text(f'{metric["label"]}{" [" + metric["unit"] + "]" if metric["unit"] else ""} {arrow}')
             axis.set_major_locator(MaxNLocator(6))
         axes.margins(0.2)  # room for labels
-        low, high = axes.get_ylim()  # and for the mark of the better corner
+        low, high = axes.get_ylim()  # add room for the "better" arrow
         room = 0.15 * (high - low)
         axes.set_ylim((low, high + room) if y['direction'] == 'higher' else (low - room, high))
         axes.grid(True)
         axes.set_axisbelow(True)
         axes.spines[['top', 'right']].set_visible(False)
-        figure.draw_without_rendering()  # what follows needs the places of things
+        figure.draw_without_rendering()  # label placement needs the final layout
         corner = _mark_better_corner(axes, x, y)
         lines = [np.array([point for _, point in members]) for members in runs.values()]
         _place_labels(axes, labels, lines, corner)
@@ -149,7 +149,7 @@ def draw_tradeoff(points: Mapping[str, tuple[float, float]], x: MetricEntry, y: 
 
 
 def _label(checkpoint: Checkpoint, is_last: bool) -> str:
-    """Return the label of a point: the run's name at its last one, iterations at all checkpoints."""
+    """Return the label of a point: its iteration, prefixed with the run name for the run's last checkpoint."""
     if checkpoint.iteration is None:
         return checkpoint.run
     iteration = EngFormatter(sep='')(checkpoint.iteration) if checkpoint.iteration >= 1 else f'{checkpoint.iteration:g}'
@@ -160,7 +160,7 @@ _Extent = tuple[float, float, float, float]  # left, bottom, right, top in pixel
 
 
 def _mark_better_corner(axes: Axes, x: MetricEntry, y: MetricEntry) -> _Extent:
-    """Draw an arrow into the corner of the better values, and return what it takes."""
+    """Draw an arrow that points to the corner where both metrics are best, and return its bounding box."""
     x_end, y_end = (float(metric['direction'] == 'higher') for metric in (x, y))
     inwards = (1 - 2 * x_end, 1 - 2 * y_end)
     text = axes.annotate(
@@ -185,7 +185,7 @@ def _place_labels(
     lines: Sequence[np.ndarray],
     corner: _Extent,
 ) -> None:
-    """Write labels (text, colour, point) beside their points where they hide least."""
+    """Place each (text, color, point) label next to its point, minimizing overlap with other plot elements."""
     to_pixels = axes.transData.transform
     unit = axes.get_figure(root=True).dpi / 72  # type: ignore[union-attr]
     taken: list[_Extent] = [corner]
@@ -207,7 +207,7 @@ def _place_labels(
             arrowprops={'arrowstyle': '-', 'color': color, 'linewidth': 0.5, 'shrinkA': 0, 'shrinkB': 3},
         )
         label.set_in_layout(False)
-        extent = Text.get_window_extent(label)  # its size, without the line to the point
+        extent = Text.get_window_extent(label)  # only the text, without the leader line
         size = (extent.width / unit, extent.height / unit)
         offset = choose_offset(
             to_pixels(point) / unit, size, np.array(taken) / unit, np.array(axes.bbox.extents) / unit
@@ -215,7 +215,7 @@ def _place_labels(
         label.set_position(offset)
         assert label.arrow_patch is not None
         distance = max(abs(offset[0]) - size[0] / 2, abs(offset[1]) - size[1] / 2)
-        label.arrow_patch.set_visible(distance > _GAPS[1])  # near ones need no line to their points
+        label.arrow_patch.set_visible(distance > _GAPS[1])  # labels close to their points need no leader line
         center, half = to_pixels(point) + np.array(offset) * unit, np.array(size) * unit / 2
         taken.append((*(center - half), *(center + half)))
 
@@ -227,9 +227,9 @@ def _around(place: np.ndarray, half: float) -> _Extent:
 def choose_offset(
     point: np.ndarray, size: tuple[float, float], taken: np.ndarray, bounds: np.ndarray
 ) -> tuple[float, float]:
-    """Return how far from its point the centre of a label stands: the first place that overlaps nothing, or least.
+    """Return the offset from a point to the center of its label, choosing the first candidate with the least overlap.
 
-    ``taken`` are extents (n, 4) to keep clear, left, bottom, right, top; ``bounds`` is the one to stay in.
+    ``taken`` contains the (n, 4) boxes to avoid, as left, bottom, right, top. ``bounds`` is the box to stay inside.
     """
     best, least = (0.0, 0.0), math.inf
     for gap in _GAPS:
@@ -245,6 +245,6 @@ def choose_offset(
 
 
 def _overlap(extent: np.ndarray, others: np.ndarray) -> np.ndarray:
-    """Return the areas (n) that an extent (4) has in common with others (n, 4)."""
+    """Return the (n,) intersection areas between one box (4,) and other boxes (n, 4)."""
     sides = np.minimum(extent[2:], others[:, 2:]) - np.maximum(extent[:2], others[:, :2])
     return np.maximum(sides, 0).prod(axis=1)

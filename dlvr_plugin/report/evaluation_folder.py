@@ -21,7 +21,8 @@ def write_evaluation(folder: Path, evaluation: Evaluation) -> None:
     """Write the evaluation and its tables, replacing an earlier evaluation.
 
     Raises:
-        FileExistsError: As for ``check_folder``. OSError: A file cannot be written.
+        FileExistsError: If a foreign or edited file would be replaced.
+        OSError: If a file cannot be written.
     """
     older = _unlisted_files(folder)
     write_outputs(

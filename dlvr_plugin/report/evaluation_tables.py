@@ -1,4 +1,4 @@
-"""Tables of an evaluation: for the terminal, for spreadsheets, for Markdown and LaTeX."""
+"""Evaluation results formatted as terminal, CSV, Markdown and LaTeX tables."""
 
 from collections.abc import Mapping, Sequence
 
@@ -20,11 +20,11 @@ from dlvr_plugin.report.text_table import format_table
 
 
 def format_terminal(evaluation: Evaluation, *, styled: bool = True) -> str:
-    """Return the means with their intervals, and the means of each clip.
+    """Format the per-clip means, the overall means and their confidence intervals for the terminal.
 
     Args:
-        evaluation: What was measured.
-        styled: Print the best bold and the second best underlined; else they carry ``*`` and ``_``.
+        evaluation: The evaluation results.
+        styled: Print the best value in bold and underline the second best. If False, mark them with ``*`` and ``_``.
     """
     tables = [_format_means(evaluation, TERMINAL if styled else PLAIN, *each) for each in _all_means(evaluation)]
     lines = ['\n\n'.join(tables), '', *_format_intervals(evaluation), '', *_notes(evaluation)]
@@ -33,7 +33,10 @@ def format_terminal(evaluation: Evaluation, *, styled: bool = True) -> str:
 
 
 def format_csv(evaluation: Evaluation) -> str:
-    """Return the value of each frame: columns method, clip, frame and the metrics; empty where there is none."""
+    """Return the per-frame metrics as CSV with the columns method, clip, frame and one column per metric.
+
+    Missing values are left empty.
+    """
     metrics = list(evaluation['metrics'])
     rows = [
         [method, clip, frame, *(result['frames'][metric][index] for metric in metrics)]
@@ -45,12 +48,12 @@ def format_csv(evaluation: Evaluation) -> str:
 
 
 def format_markdown(evaluation: Evaluation) -> str:
-    """Return the means as a Markdown table in the form of the paper's Table 2, the protocol below."""
+    """Return the means as a Markdown table in the layout of the paper's Table 2, followed by the protocol."""
     return '\n'.join([_format_means(evaluation, MARKDOWN, 'Method', _means(evaluation)), *_notes(evaluation)]) + '\n'
 
 
 def format_latex(evaluation: Evaluation) -> str:
-    """Return the means as a LaTeX ``tabular`` in the form of the paper's Table 2."""
+    """Return the means as a LaTeX ``tabular`` in the layout of the paper's Table 2."""
     table = _format_means(evaluation, LATEX, 'Method', _means(evaluation))
     return ''.join(f'% {line}\n' for line in _notes(evaluation)) + table
 
@@ -64,7 +67,7 @@ def _means(evaluation: Evaluation) -> dict[str, Mapping[str, float]]:
 
 
 def _all_means(evaluation: Evaluation) -> list[tuple[str, Mapping[str, Mapping[str, float]]]]:
-    """Return the title and the means by method of all clips together and, where there are several, of each."""
+    """Return (title, per-method means) for each clip if there are several, followed by the means over all clips."""
     tables: list[tuple[str, Mapping[str, Mapping[str, float]]]] = []
     if len(evaluation['clips']) > 1:
         for clip in evaluation['clips']:
@@ -73,7 +76,7 @@ def _all_means(evaluation: Evaluation) -> list[tuple[str, Mapping[str, Mapping[s
 
 
 def _format_means(evaluation: Evaluation, style: Style, title: str, means: Mapping[str, Mapping[str, float]]) -> str:
-    """Return a table with a row per method. Of several methods, the best and the second best are marked."""
+    """Return a table with one row per method. With several methods, the best and second-best values are marked."""
     columns = [
         mark_ranks({method: mean[name] for method, mean in means.items()}, metric, style)
         for name, metric in evaluation['metrics'].items()
@@ -83,7 +86,7 @@ def _format_means(evaluation: Evaluation, style: Style, title: str, means: Mappi
 
 
 def _format_intervals(evaluation: Evaluation) -> list[str]:
-    """Return the intervals of the means as a table."""
+    """Return the lines of a table that lists the bootstrap confidence intervals of the means."""
     rows, num_clips = [], len(evaluation['clips'])
     for method, entry in evaluation['methods'].items():
         for drawn in ('frames', 'clips'):
@@ -96,8 +99,7 @@ def _format_intervals(evaluation: Evaluation) -> list[str]:
                 cells.append('-' if bounds is None else ' to '.join(format_value(bound, decimals) for bound in bounds))
             rows.append([method, drawn, *cells])
     labels = [metric['label'] for metric in evaluation['metrics'].values()]
-    table = format_table(['95 % interval (bootstrap)', 'resampled', *labels], rows)
+    table = format_table(['95% interval (bootstrap)', 'resampled', *labels], rows)
     if num_clips >= MIN_CLIPS:
         return [table]
-    there = 'there is 1 clip' if num_clips == 1 else f'there are {num_clips} clips'
-    return [table, f'Intervals over clips need at least {MIN_CLIPS} clips; here {there}.']
+    return [table, f'Confidence intervals over clips require at least {MIN_CLIPS} clips, got {num_clips}.']

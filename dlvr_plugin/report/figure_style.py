@@ -1,4 +1,4 @@
-"""What all figures share: fonts, colours, sizes, and how they are written."""
+"""Shared fonts, colors, sizes, layout helpers and file output for figures."""
 
 import io
 from collections.abc import Sequence
@@ -17,18 +17,18 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.outputs import write_outputs
 
 WIDTH = 7.0
-"""Width of a figure in inches: both columns of a paper."""
+"""Figure width in inches, spanning both columns of a paper."""
 
 COLORS = ('#0072B2', '#D55E00', '#009E73', '#CC79A7', '#E69F00', '#56B4E9', '#000000')
-"""Colours that colour-blind people tell apart (Okabe and Ito, without the yellow that white paper swallows)."""
+"""Colorblind-safe Okabe-Ito palette, without the yellow, which is hard to see on white paper."""
 
-MARKERS = ('o', 's', '^', 'D', 'v', 'P')  # fewer than colours, so that pairs of the two repeat late
+MARKERS = ('o', 's', '^', 'D', 'v', 'P')  # one fewer than COLORS, so that color and marker pairs rarely repeat
 SUFFIXES = ('.png', '.pdf')
 FONT_SIZE, SMALL_FONT_SIZE, _MIN_FONT_SIZE = 8.0, 7.0, 5.0
 
 _LINE_STYLES = ('-', '--', '-.', ':')
-_STYLE: dict[Any, Any] = {  # matplotlib's names of settings are typed, and differ between its versions
-    'font.family': 'DejaVu Sans',  # comes with matplotlib: the same picture on every machine
+_STYLE: dict[Any, Any] = {  # the type of the rcParams keys differs between matplotlib versions
+    'font.family': 'DejaVu Sans',  # bundled with matplotlib, so figures look the same on every machine
     'font.size': FONT_SIZE,
     'axes.titlesize': FONT_SIZE,
     'axes.labelsize': FONT_SIZE,
@@ -43,24 +43,24 @@ _STYLE: dict[Any, Any] = {  # matplotlib's names of settings are typed, and diff
     'axes.grid': False,
     'grid.color': '0.88',
     'grid.linewidth': 0.5,
-    'pdf.fonttype': 42,  # TrueType; publishers refuse Type 3
+    'pdf.fonttype': 42,  # TrueType, because publishers reject Type 3 fonts
 }
 
 
 def figure_style() -> AbstractContextManager[None]:
-    """Return the context in which figures are drawn and written; other figures of the process keep their style."""
+    """Return a context manager that applies the figure style without affecting other figures in the process."""
     return matplotlib.rc_context(_STYLE)
 
 
 def new_figure(height: float, width: float = WIDTH) -> Figure:
-    """Return an empty figure, in inches, whose texts can be measured."""
+    """Return an empty figure of the given size in inches, with a canvas attached so that text can be measured."""
     figure = Figure(figsize=(width, height))
     FigureCanvasAgg(figure)
     return figure
 
 
 def line_style(index: int) -> dict[str, Any]:
-    """Return colour and dashes of a line; dashes change where the colours begin again."""
+    """Return the color and dash pattern for a line. The dash pattern changes each time the colors repeat."""
     return {
         'color': COLORS[index % len(COLORS)],
         'linestyle': _LINE_STYLES[index // len(COLORS) % len(_LINE_STYLES)],
@@ -78,28 +78,28 @@ def add_panel(figure: Figure, left: float, top: float, width: float, height: flo
 
 
 def show_image(axes: Axes, image: np.ndarray, *, interpolation: str = 'auto') -> None:
-    """Fill axes with an image (h, w, 3), BGR, uint8."""
+    """Fill the axes with a uint8 BGR image of shape (h, w, 3)."""
     axes.imshow(image[..., ::-1], interpolation=interpolation, aspect='auto')
     axes.set(xticks=[], yticks=[])
     axes.spines[:].set_visible(False)
 
 
 def draw_edge(axes: Axes, color: str, width: float) -> None:
-    """Frame axes with a line, ``width`` points wide."""
+    """Draw a border around the axes, ``width`` points wide."""
     axes.spines[:].set(visible=True, color=color, linewidth=width)
 
 
 def add_text(figure: Figure, x: float, y: float, text: str, **properties: Any) -> Text:
-    """Write at a place in inches from the upper left corner, by default centred and below it."""
+    """Add text at (x, y), in inches from the upper left corner. By default, it is centered below that position."""
     width, height = figure.get_size_inches()
     return figure.text(x / width, 1 - y / height, text, **{'ha': 'center', 'va': 'top', **properties})
 
 
 def fit_texts(texts: Sequence[Text], width: float) -> float:
-    """Make texts smaller that are wider than ``width`` inches; those that would become too small to read are cut.
+    """Shrink each text to fit ``width`` inches, and truncate it if it is still too wide at the minimum font size.
 
     Returns:
-        Width of the widest in inches.
+        The width of the widest text, in inches.
     """
     widths = [0.0]
     for text in texts:
@@ -117,36 +117,38 @@ def fit_texts(texts: Sequence[Text], width: float) -> float:
 
 
 def _measure(text: Text) -> float:
-    """Return the length of a text in pixels, upright ones too."""
+    """Return the length of a horizontal or vertical text in pixels."""
     extent = text.get_window_extent()
     return extent.height if text.get_rotation() == 90 else extent.width
 
 
 def check_suffix(path: Path) -> list[Path]:
-    """Return the files that are written for a path: itself, or a PNG and a PDF where it has no extension.
+    """Return the output files for a path: the path itself, or a PNG and a PDF file if it has no extension.
 
     Raises:
-        InvalidValueError: Another extension.
+        InvalidValueError: If the extension is not supported.
     """
     if not path.suffix:
         return [path.with_name(path.name + suffix) for suffix in SUFFIXES]
     if path.suffix.lower() not in SUFFIXES:
         raise InvalidValueError(
-            f'{path} has the extension {path.suffix}; expected {" or ".join(SUFFIXES)}, or none for both of them.'
+            f'{path}: the extension {path.suffix} is not supported. Use {" or ".join(SUFFIXES)}, or omit the '
+            'extension to write both formats.'
         )
     return [path]
 
 
 def save_figure(figure: Figure, path: Path, dpi: int = 300, *, keep_aside: bool = False) -> list[Path]:
-    """Write a figure as PNG or PDF by its extension, as both without one, and return the files.
+    """Save a figure as PNG or PDF, or in both formats if the path has no extension, and return the written paths.
 
-    The same figure gives the same bytes. ``dpi`` are the pixels an inch of the images in a PDF, too.
+    The output is byte-for-byte reproducible. ``dpi`` also applies to images embedded in a PDF.
 
     For ``keep_aside``, see ``write_outputs``.
 
     Raises:
-        InvalidValueError: Another extension. FileExistsError: The path is taken by a file that is not an earlier
-            figure. OSError: A file cannot be written.
+        InvalidValueError: If the extension is not supported.
+        FileExistsError: If the path is taken by a file that is not a previously saved figure.
+        OSError: If a file cannot be written.
     """
     contents = {}
     for target in check_suffix(path):

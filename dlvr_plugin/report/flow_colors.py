@@ -1,4 +1,4 @@
-"""Optical flow as colours: the direction gives the hue, the length the saturation."""
+"""Optical flow visualization: hue encodes the direction and saturation encodes the magnitude."""
 
 import cv2
 import numpy as np
@@ -7,35 +7,36 @@ from dlvr_plugin.core.errors import InvalidValueError
 
 
 def color_flow(flow: np.ndarray, max_length: float) -> np.ndarray:
-    """Turn flow into colours: those of ``mmcv.flow2rgb`` where mmcv is installed, else those of an HSV wheel.
+    """Convert optical flow to a color image, using ``mmcv.flow2rgb`` if mmcv is installed and an HSV wheel otherwise.
 
-    Vectors of ``max_length`` pixels get full colours, and longer ones are shown as if they had that length.
+    A magnitude of ``max_length`` pixels maps to full saturation. Larger magnitudes are clipped.
 
     Returns:
-        Image (h, w, 3), RGB, uint8; white where nothing moves.
+        A uint8 RGB image of shape (h, w, 3). Static regions are white.
 
     Raises:
-        InvalidValueError: ``max_length`` is not above 0.
+        InvalidValueError: If ``max_length`` is not positive.
     """
     if not max_length > 0:
-        raise InvalidValueError(f'max_length must be above 0, got {max_length}.')
+        raise InvalidValueError(f'max_length must be greater than 0, got {max_length}.')
     length = np.linalg.norm(flow, axis=-1, keepdims=True)
     unit = flow / np.maximum(length, max_length)
     try:
-        from mmcv import flow2rgb  # its import takes seconds
+        from mmcv import flow2rgb  # imported lazily because it takes seconds
     except ImportError:
         return _color_by_hsv(unit)
-    # mmcv takes the longest vector of an image as the unit. A row that is cut off again makes it 1; the others stay
-    # below that, as rounding beyond it would darken them.
+    # mmcv normalizes by the longest vector in the image, so append a temporary row of unit vectors to fix the scale.
+    # The real vectors are kept just below 1, because mmcv darkens any vector that rounds to more than 1.
     longest = np.broadcast_to(np.array([1, 0], np.float32), (1, unit.shape[1], 2))
     colors = flow2rgb(np.concatenate([unit * 0.9999, longest]))[:-1]
     return np.round(colors * 255).astype(np.uint8)
 
 
 def draw_color_wheel(size: int) -> np.ndarray:
-    """Draw the legend (size, size, 3), RGB, uint8: the colour of the flow that points from the centre to a place.
+    """Draw the flow color wheel as a uint8 RGB image of shape (size, size, 3).
 
-    At the rim it has the full length; outside of the disc it is white.
+    Each pixel has the color of the flow vector from the center to that pixel. The rim corresponds to the maximum
+    magnitude, and the area outside the wheel is white.
     """
     side = np.linspace(-1, 1, size, dtype=np.float32)
     flow = np.stack(np.meshgrid(side, side), axis=-1)
@@ -45,7 +46,7 @@ def draw_color_wheel(size: int) -> np.ndarray:
 
 
 def _color_by_hsv(unit: np.ndarray) -> np.ndarray:
-    """Colour flow whose longest vectors have the length 1."""
+    """Convert normalized flow (magnitude at most 1) to RGB with an HSV color wheel."""
     hue = np.degrees(np.arctan2(unit[..., 1], unit[..., 0])) % 360
     saturation = np.minimum(np.linalg.norm(unit, axis=-1), 1)
     hsv = np.stack([hue, saturation, np.ones_like(hue)], axis=-1).astype(np.float32)

@@ -1,7 +1,7 @@
-"""Figures of frames: crops side by side, temporal profiles, and flow maps.
+"""Figures that compare frames: side-by-side crops, temporal profiles and optical flow maps.
 
-All images are (h, w, 3), BGR, uint8. Where a figure takes images by name, those of the methods come first and the
-ground truth last, where there is one.
+All images are uint8 BGR arrays of shape (h, w, 3). In a mapping from names to images, the methods come first and the
+ground truth, if present, comes last.
 """
 
 import math
@@ -40,17 +40,18 @@ Zoom = Literal['nearest', 'bicubic']
 # Inches.
 _MARGIN, _GAP, _TEXT_GAP, _TEXT_LINE, _SMALL_LINE = 0.03, 0.05, 0.03, 0.17, 0.13
 _PROFILE_REFERENCE, _PROFILE_LABEL, _LEGEND_HEIGHT = 1.7, 0.9, 0.6
-_PROFILE_ASPECT = 0.5  # height by width, at most, of a profile below a crop
-_REFERENCE_SHARE = 0.4  # of the width, that the reference frame should have beside its crops
+_PROFILE_ASPECT = 0.5  # maximum height / width of a temporal profile below a crop
+_REFERENCE_SHARE = 0.4  # target fraction of the figure width for the reference frame
 _LINE_COLOR = COLORS[0]
 _HEAT = 'inferno'
-# Pixels that get full colours at least: what stands still seems to move by some hundredths, and is to look still.
+# Lower bounds for the color scales, in pixels. Static regions show a few hundredths of a pixel of flow noise, which
+# should not be visible.
 _MIN_LENGTH, _MIN_DIFFERENCE = 0.5, 0.01
 _BOX_COLORS = tuple(COLORS[index] for index in (1, 2, 4, 3, 5))
 
 
 class Box(NamedTuple):
-    """A part of a frame, in pixels."""
+    """A rectangular region of a frame, in pixels."""
 
     top: int
     left: int
@@ -58,13 +59,13 @@ class Box(NamedTuple):
     width: int
 
     def cut(self, image: np.ndarray) -> np.ndarray:
-        """Return the part of an image."""
+        """Crop the image to this box."""
         return image[self.top : self.top + self.height, self.left : self.left + self.width]
 
 
 @dataclass(frozen=True)
 class Line:
-    """Pixels ``start`` to ``stop`` (the one after the last) of a row or a column of frames."""
+    """A segment of one row or column, from pixel ``start`` up to but not including ``stop``."""
 
     axis: Literal['row', 'column']
     position: int
@@ -72,12 +73,12 @@ class Line:
     stop: int
 
     def cut(self, image: np.ndarray) -> np.ndarray:
-        """Return the pixels (n, 3) of an image."""
+        """Return the (n, 3) image pixels on this line."""
         whole = image[self.position] if self.axis == 'row' else image[:, self.position]
         return whole[self.start : self.stop]
 
     def draw(self, axes: Axes) -> None:
-        """Draw the line over an image of the whole frame, dotted."""
+        """Draw this segment as a dotted line on axes that show the full frame."""
         along, across = (self.start, self.stop - 1), (self.position, self.position)
         x, y = (along, across) if self.axis == 'row' else (across, along)
         outline = [withStroke(linewidth=2.2, foreground='white')]
@@ -85,23 +86,23 @@ class Line:
 
 
 def temporal_profile(frames: Iterable[np.ndarray], line: Line) -> np.ndarray:
-    """Stack what a line sees in each frame: image (T, n, 3), time downwards."""
+    """Stack the line's pixels from every frame into a (T, n, 3) image, with time running downward."""
     return np.stack([line.cut(frame) for frame in frames])
 
 
 @dataclass(frozen=True)
 class _Panel:
-    """One of the panels that a method has below each other: a crop, or the temporal profile of its columns."""
+    """One panel in a method's vertical stack: a crop, or the temporal profile of the crop's columns."""
 
     box: Box
     color: str
     is_profile: bool
-    aspect: float  # height by width
+    aspect: float  # height / width
 
 
 @dataclass(frozen=True)
 class _CropGrid:
-    """Where the crops stand: blocks of one method each, in lines beside the reference, which is as high as they are."""
+    """Layout of the crops: a grid with one block per method, next to a reference frame of the same total height."""
 
     num_columns: int
     crop_width: float
@@ -111,25 +112,27 @@ class _CropGrid:
 
     @classmethod
     def fit(cls, num_methods: int, panels: Sequence[_Panel], frame_aspect: float, label_height: float) -> '_CropGrid':
-        """Choose how many lines there are, so that the reference gets its share of the width."""
+        """Choose the number of grid rows that brings the reference frame closest to its target width."""
         grids = []
         for num_lines in range(1, num_methods + 1):
             num_columns = math.ceil(num_methods / num_lines)
             room = WIDTH - 2 * _MARGIN - (num_columns + 1) * _GAP
             gaps = num_lines * (len(panels) - 1) * _GAP + (num_lines - 1) * (label_height + _GAP)
             aspect = sum(panel.aspect for panel in panels)
-            # Both sides are equally high: frame_aspect * (room - columns * crop) = lines * aspect * crop + gaps.
+            # Equal heights on both sides: frame_aspect * (room - columns * crop) = lines * aspect * crop + gaps.
             crop = (frame_aspect * room - gaps) / (num_lines * aspect + frame_aspect * num_columns)
             width = room - num_columns * crop
             block = aspect * crop + (len(panels) - 1) * _GAP
             grids.append(cls(num_columns, crop, block, label_height, (width, width * frame_aspect)))
         usable = [grid for grid in grids if grid.crop_width > 0]
         if not usable:
-            raise InvalidValueError('The boxes are too many or too high for one figure. Take fewer, or wider ones.')
+            raise InvalidValueError(
+                'There are too many boxes, or they are too tall, to fit in one figure. Use fewer or wider boxes.'
+            )
         return min(usable, key=lambda grid: abs(grid.reference_size[0] / WIDTH - _REFERENCE_SHARE))
 
     def corner(self, index: int) -> tuple[float, float]:
-        """Return left and top of a method's block."""
+        """Return the left and top position of a method's block."""
         line, column = divmod(index, self.num_columns)
         left = _MARGIN + self.reference_size[0] + 2 * _GAP + column * (self.crop_width + _GAP)
         return left, _MARGIN + line * (self.block_height + self.label_height + _GAP)
@@ -145,13 +148,14 @@ def draw_crops(
     profile_row: int = 0,
     zoom: Zoom = 'nearest',
 ) -> Figure:
-    """Draw the last frame, the ground truth where there is one, with boxes, and beside it what all have in them.
+    """Draw a reference frame with the boxes outlined, and each method's crops of those boxes next to it.
 
-    The caption stands below the last frame, notes below the names. Of the temporal profiles (T, w, 3) of a whole row,
-    those parts are shown that lie in a box.
+    The reference is the last entry of ``frames``, which is the ground truth if available. The caption appears below
+    the reference, and the notes appear below the method names. ``profiles`` contains full-row temporal profiles of
+    shape (T, w, 3), which are cropped to the columns of each box.
 
     Raises:
-        InvalidValueError: The boxes do not fit on one figure.
+        InvalidValueError: If the boxes do not fit in one figure.
     """
     reference = list(frames.values())[-1]
     panels = _plan_panels(boxes, len(next(iter(profiles.values()))) if profiles else 0, profile_row)
@@ -172,7 +176,7 @@ def draw_crops(
                 box, image = panel.box, frame
                 if profiles and panel.is_profile:
                     image = profiles[name]
-                    box = box._replace(top=0, height=len(image))  # its columns, of all frames
+                    box = box._replace(top=0, height=len(image))  # same columns, all frames
                 axes = add_panel(figure, left, top, grid.crop_width, grid.crop_width * panel.aspect)
                 show_image(axes, box.cut(image), interpolation=zoom)
                 draw_edge(axes, panel.color, 1.2)
@@ -187,7 +191,7 @@ def draw_crops(
 
 
 def _plan_panels(boxes: Sequence[Box], num_frames: int, row: int) -> list[_Panel]:
-    """Return the panels of a method, from above; profiles where ``num_frames`` is not 0."""
+    """Return a method's panels from top to bottom, including temporal profiles if ``num_frames`` is nonzero."""
     panels = []
     for index, box in enumerate(boxes):
         color = _BOX_COLORS[index % len(_BOX_COLORS)]
@@ -207,12 +211,12 @@ def _draw_reference(
         if panel.is_profile:
             Line('row', row, box.left, box.left + box.width).draw(axes)
         else:
-            corner = (box.left - 0.5, box.top - 0.5)  # pixels are centred at whole numbers
+            corner = (box.left - 0.5, box.top - 0.5)  # pixel centers are at integer coordinates
             axes.add_patch(Rectangle(corner, box.width, box.height, fill=False, color=panel.color, linewidth=1.4))
 
 
 def draw_profiles(reference: np.ndarray, line: Line, profiles: Mapping[str, np.ndarray], *, caption: str) -> Figure:
-    """Draw temporal profiles (T, n, 3) one below the other, beside a small frame that shows their line."""
+    """Draw (T, n, 3) temporal profiles stacked vertically, next to a thumbnail that marks the sampled line."""
     num_frames, num_pixels = next(iter(profiles.values())).shape[:2]
     height = _PROFILE_REFERENCE * reference.shape[0] / reference.shape[1]
     with figure_style():
@@ -220,7 +224,7 @@ def draw_profiles(reference: np.ndarray, line: Line, profiles: Mapping[str, np.n
         labels = [add_text(figure, 0, 0, name, ha='right', va='center') for name in profiles]
         left = _MARGIN + _PROFILE_REFERENCE + fit_texts(labels, _PROFILE_LABEL) + 4 * _GAP
         width = WIDTH - left - _MARGIN
-        # Square pixels where that gives strips that can be read; the strips are at least as high as the frame.
+        # Keep pixels square if the strips remain legible. Together, the strips are at least as tall as the thumbnail.
         strip = min(max(width * num_frames / num_pixels, 0.35), 1.2)
         strip = max(strip, (height - (len(profiles) - 1) * _GAP) / len(profiles))
         bottom = _MARGIN + len(profiles) * (strip + _GAP) - _GAP
@@ -242,26 +246,26 @@ def draw_profiles(reference: np.ndarray, line: Line, profiles: Mapping[str, np.n
 
 
 def flow_of(pair: tuple[np.ndarray, np.ndarray]) -> np.ndarray:
-    """Compute the flow (h, w, 2) in pixels between two frames."""
+    """Compute the optical flow (h, w, 2) between two frames, in pixels."""
     previous, current = map(to_grey, pair)
     return farneback_flow(previous, current)
 
 
 def flow_difference(flow: np.ndarray, reference: np.ndarray) -> np.ndarray:
-    """Return the Euclidean distance (h, w) of two flows, in pixels; its mean is the tOF of the frame."""
+    """Return the per-pixel Euclidean distance (h, w) between two flow fields. Its mean is the frame's tOF metric."""
     return np.linalg.norm(flow - reference, axis=-1)
 
 
 def draw_flow_maps(
     pairs: Mapping[str, tuple[np.ndarray, np.ndarray]], *, caption: str, max_length: float | None = None
 ) -> Figure:
-    """Draw, a method a line: the frame, its flow, the flow of the ground truth, and how far they differ.
+    """Draw one row per method with its frame, its optical flow, the ground-truth flow and the flow error.
 
-    A pair is the frame before and the frame. Flow of ``max_length`` pixels gets full colours; by default that is the
-    99th percentile of the ground truth.
+    Each pair is (previous frame, current frame). A magnitude of ``max_length`` pixels maps to full saturation. The
+    default is the 99th percentile of the ground-truth magnitudes.
 
     Raises:
-        InvalidValueError: ``max_length`` is not above 0.
+        InvalidValueError: If ``max_length`` is not positive.
     """
     flows = {name: flow_of(pair) for name, pair in pairs.items()}
     gt_flow = flows.pop(list(flows)[-1])
@@ -277,7 +281,7 @@ def draw_flow_maps(
     top = _MARGIN + _TEXT_LINE
     with figure_style():
         figure = new_figure(top + len(flows) * (height + _TEXT_LINE) + _LEGEND_HEIGHT + _MARGIN)
-        titles = (caption, 'flow', 'flow of ground truth', 'difference')
+        titles = (caption, 'flow', 'ground-truth flow', 'difference')
         fit_texts(
             [add_text(figure, x + width / 2, _MARGIN, text) for x, text in zip(lefts, titles, strict=True)], width
         )
@@ -287,7 +291,7 @@ def draw_flow_maps(
             for x, image in zip(lefts, images, strict=False):
                 axes = add_panel(figure, x, top, width, height)
                 show_image(axes, image)
-                draw_edge(axes, '0.5', 0.5)  # still parts are as white as the paper
+                draw_edge(axes, '0.5', 0.5)  # static regions are white and would blend into the page
             axes = add_panel(figure, lefts[3], top, width, height)
             axes.imshow(differences[name], cmap=_HEAT, vmin=0, vmax=max_difference, aspect='auto')
             draw_edge(axes, '0.5', 0.5)
@@ -302,13 +306,13 @@ def draw_flow_maps(
     return figure
 
 
-def _scale_of(lengths: np.ndarray, least: float) -> float:
-    """Return the length that gets full colours."""
-    return max(float(np.percentile(lengths, 99)), least)
+def _scale_of(lengths: np.ndarray, minimum: float) -> float:
+    """Return the upper limit of a color scale: the 99th percentile of the magnitudes, but at least ``minimum``."""
+    return max(float(np.percentile(lengths, 99)), minimum)
 
 
 def _draw_flow_legend(figure: Figure, top: float, center: float, max_length: float) -> None:
-    """Draw the colour wheel, and beside it what its rim means."""
+    """Draw the color wheel with a label that gives the flow magnitude at its rim."""
     size = _LEGEND_HEIGHT - _GAP
     axes = add_panel(figure, center - size, top, size, size)
     show_image(axes, draw_color_wheel(401)[..., ::-1])

@@ -1,4 +1,4 @@
-"""The text of a report's page: template, scripts and data in one file."""
+"""Assembly of the HTML report from its template, scripts and data into a single file."""
 
 import html
 import re
@@ -20,14 +20,14 @@ _STYLES = ('base.css', 'viewer.css', 'page.css')
 def describe_frames(
     num_frames: int, num_bytes: int, image_format: ImageFormat, quality: int, *, is_input_enlarged: bool = False
 ) -> str:
-    """Return what the footer says about the frames."""
+    """Return the footer text that lists the number, total size and image format of the frames."""
     kind = (
-        'PNG, every pixel as measured'
+        'lossless PNG, identical to the evaluated frames'
         if image_format == 'png'
-        else f'{image_format.upper()} of quality {quality}: compressed for this page, not what was measured'
+        else f'{image_format.upper()} at quality {quality}, compressed after the metrics were computed'
     )
-    enlarged = '; the input is enlarged by bicubic interpolation' if is_input_enlarged else ''
-    return f'{num_frames} frames, {num_bytes / 1e6:.1f} MB ({kind}{enlarged})'
+    upscaled = '; the input is upscaled with bicubic interpolation' if is_input_enlarged else ''
+    return f'{num_frames} frames, {num_bytes / 1e6:.1f} MB ({kind}{upscaled})'
 
 
 def collect_data(
@@ -37,7 +37,7 @@ def collect_data(
     frame_rate: float,
     pairs: Sequence[Pair],
 ) -> dict[str, Any]:
-    """Return what the scripts of the page work on; input and ground truth are the last methods, without any numbers."""
+    """Return the data for the report's scripts. The input and ground truth are listed last and have no metrics."""
     methods = list(evaluation['methods'].values())
     results = [*methods, *[None] * (len(names) - len(methods))]
     return {
@@ -71,11 +71,11 @@ def collect_data(
 def build_page(
     title: str, evaluation: Evaluation, data: dict[str, Any], frames: str, pairs: Sequence[Pair] = ()
 ) -> str:
-    """Fill the template; all text that comes from outside is escaped."""
+    """Render the HTML report, escaping all user-provided text."""
     parts = {
         'mark': MARK,
         'title': html.escape(title),
-        'summary': html.escape(_summarise(evaluation)),
+        'summary': html.escape(_summarize(evaluation)),
         'findings': ''.join(f'<p class="finding">{html.escape(text)}</p>' for text in list_findings(evaluation, pairs)),
         'protocol': _list_entries({key.replace('_', ' '): value for key, value in evaluation['protocol'].items()}),
         'versions': _list_entries(evaluation['versions']),
@@ -88,21 +88,21 @@ def build_page(
 
 
 def fill_template(name: str, parts: Mapping[str, str], folder: Path = _PARTS) -> str:
-    """Return a template with parts in the places that have their names, such as ``{{title}}``."""
+    """Return a template with each placeholder, such as ``{{title}}``, replaced by the part of the same name."""
     return re.sub(r'{{(\w+)}}', lambda match: parts[match[1]], read_parts([name], folder))
 
 
 def read_parts(names: Iterable[str], folder: Path = _PARTS) -> str:
-    """Return files of a page one after another; by default those of the report, which other pages may use, too."""
+    """Concatenate asset files from ``folder``. The default is the report's asset folder, which other pages share."""
     return '\n'.join((folder / name).read_text(encoding='utf-8') for name in names)
 
 
 def data_for_page(data: Any) -> str:
-    """Return JSON that may stand in an element of a page: without "<" no text of it can end the element."""
+    """Serialize data as JSON for a script element, escaping "<" so that no string can close the element."""
     return format_json(data).replace('<', '\\u003c')
 
 
-def _summarise(evaluation: Evaluation) -> str:
+def _summarize(evaluation: Evaluation) -> str:
     counts = {
         'method': len(evaluation['methods']),
         'clip': len(evaluation['clips']),
@@ -113,7 +113,7 @@ def _summarise(evaluation: Evaluation) -> str:
 
 
 def _list_entries(entries: Mapping[str, Any]) -> str:
-    """Return entries as the items of a description list."""
+    """Format a mapping as the items of an HTML description list."""
     return ''.join(
         f'<dt>{html.escape(key)}</dt><dd>{html.escape(_describe(value))}</dd>' for key, value in entries.items()
     )

@@ -1,4 +1,4 @@
-"""A page to look at restored frames in a browser, before and after."""
+"""HTML preview that compares frames before and after restoration."""
 
 import html
 from collections.abc import Sequence
@@ -13,15 +13,15 @@ _STYLES = ('base.css', 'viewer.css')
 
 
 def write_preview_page(frames: Sequence[PreviewFrame], *, title: str) -> Path:
-    """Write ``index.html`` beside the pictures of frames, which lie in one folder, and return its path.
+    """Write ``index.html`` to the folder that contains the preview images, and return its path.
 
     Raises:
-        OSError: It cannot be written.
+        OSError: If the file cannot be written.
     """
     parts = {
         'mark': MARK,
         'title': html.escape(title),
-        'before': 'as it was' if frames[0].factor == 1 else 'enlarged by bicubic interpolation',
+        'before': 'original' if frames[0].factor == 1 else 'upscaled with bicubic interpolation',
         'style': read_parts(_STYLES),
         'script': read_parts(_SCRIPTS),
         'data': data_for_page(

@@ -1,4 +1,4 @@
-"""A page to look at an evaluation in a browser: its table, its frames, its curves."""
+"""HTML report of an evaluation, with a results table, a frame viewer and per-frame metric plots."""
 
 import base64
 import re
@@ -26,27 +26,27 @@ from dlvr_plugin.report.tradeoff import parse_pair
 IMAGE_FORMATS: tuple[ImageFormat, ...] = get_args(ImageFormat)
 
 _PAGE, _FRAMES = 'index.html', 'frames'
-_LONGEST_SLUG = 100  # names of files have at most 255 bytes
+_LONGEST_SLUG = 100  # file names are limited to 255 bytes
 _QUALITY_FLAGS = {'jpg': cv2.IMWRITE_JPEG_QUALITY, 'webp': cv2.IMWRITE_WEBP_QUALITY}
 _MIME_TYPES = {'png': 'image/png', 'jpg': 'image/jpeg', 'webp': 'image/webp'}
 
 
 @dataclass(frozen=True)
 class ReportOptions:
-    """How a report is made.
+    """Options for the HTML report.
 
     Raises:
-        InvalidValueError: A value out of range.
+        InvalidValueError: If a value is out of range.
     """
 
-    embed: bool = False  # put the frames into the page itself
-    image_format: ImageFormat = 'png'  # of the frames; PNG keeps every pixel
-    quality: int = 95  # 1 to 100, of JPEG and WebP
-    frame_rate: float = 24.0  # frames a second of clips that do not say it
-    clips: Sequence[str] | None = None  # those to show, None for all
-    title: str | None = None  # of the page, None for one made of the evaluation's name
-    # ``METHOD:REFERENCE`` each: the page begins with what one gains on the other and gives up for it, and shows the
-    # first pair first.
+    embed: bool = False  # embed the frames in the HTML file
+    image_format: ImageFormat = 'png'  # image format of the frames; PNG is lossless
+    quality: int = 95  # JPEG and WebP quality, from 1 to 100
+    frame_rate: float = 24.0  # frames per second for clips that do not specify a frame rate
+    clips: Sequence[str] | None = None  # clips to include, or None for all
+    title: str | None = None  # report title, or None to derive it from the evaluation's name
+    # ``METHOD:REFERENCE`` pairs whose metric differences are summarized at the top of the report. The frame viewer
+    # opens with the first pair.
     pairs: Sequence[str] = ()
 
     def __post_init__(self) -> None:
@@ -55,37 +55,39 @@ class ReportOptions:
                 f'image_format must be one of {", ".join(IMAGE_FORMATS)}, got {self.image_format!r}.'
             )
         if not 1 <= self.quality <= 100:
-            raise InvalidValueError(f'quality must be 1 to 100, got {self.quality}.')
+            raise InvalidValueError(f'quality must be between 1 and 100, got {self.quality}.')
         if not 0 < self.frame_rate <= 1000:
-            raise InvalidValueError(f'frame_rate must be above 0 and at most 1000, got {self.frame_rate}.')
+            raise InvalidValueError(f'frame_rate must be greater than 0 and at most 1000, got {self.frame_rate}.')
 
 
 class _Picture(NamedTuple):
     method: int
     clip: str
-    path: str  # below the folder of frames, without the extension
+    path: str  # relative to the frames folder, without the extension
     image: np.ndarray
 
 
 class Report(NamedTuple):
-    """What was written."""
+    """The path and size of a written report."""
 
     page: Path
-    num_frames: int  # how many pictures it shows
-    num_bytes: int  # size of the page and its pictures
+    num_frames: int  # total number of images
+    num_bytes: int  # total size of the HTML file and its images
 
 
 def write_report(source: Path | Evaluation, out: Path, options: ReportOptions | None = None) -> Report:
-    """Write ``index.html`` of an evaluation, and its frames beside it unless they are embedded.
+    """Write the HTML report to ``out/index.html``, and save the frames next to it unless they are embedded.
 
-    An earlier report in the folder is replaced.
+    An existing report in the folder is replaced.
 
     Raises:
-        FileExistsError: The folder holds something else. DataError: The evaluation, or frames that it names, cannot be
-        used. InvalidValueError: A clip or a method that the evaluation does not have. InUseError: Another process
-        writes into the folder. OSError: The report cannot be written.
+        FileExistsError: If the folder is not empty and does not contain a report.
+        DataError: If the evaluation or its frames are missing or invalid.
+        InvalidValueError: If a requested clip or method is not in the evaluation.
+        InUseError: If another process is writing to the folder.
+        OSError: If the report cannot be written.
     """
-    with FolderLock(lock_inside(out), out, 'Wait until it ends, or choose another folder with --out.'):
+    with FolderLock(lock_inside(out), out, 'Wait for it to finish, or choose another folder with --out.'):
         return _write(source, out, options or ReportOptions())
 
 
@@ -134,17 +136,18 @@ def _title_of(source: Path | Evaluation) -> str:
 
 
 def _check_folder(out: Path) -> None:
-    """Demand that the folder holds nothing but a report, begun or finished."""
+    """Raise FileExistsError unless the folder is empty or contains a complete or partially written report."""
     names = {path.name for path in out.iterdir()}
-    begun = {partial_path(out / _FRAMES).name, partial_path(out / _PAGE).name, lock_inside(out).name}
-    if not names <= begun and not _is_report(out / _PAGE):
+    temporary = {partial_path(out / _FRAMES).name, partial_path(out / _PAGE).name, lock_inside(out).name}
+    if not names <= temporary and not _is_report(out / _PAGE):
         raise FileExistsError(
-            f'{out} holds something else than a report, and is not replaced. Choose another folder with --out.'
+            f'{out} is not empty and does not contain a report, so it will not be overwritten. '
+            'Choose another folder with --out.'
         )
 
 
 def _frames_of_report(out: Path) -> Proof:
-    """Return a proof for the frame files of the existing report in a folder."""
+    """Return a predicate that recognizes the frame files of the existing report in a folder."""
     files = list(foreign_files(out / _FRAMES, lambda _: False))
     own = {path for path in files if is_own_output(path) or (path.name == MANIFEST and is_plain_file(path))}
     if not own and _is_report(out / _PAGE):  # versions up to 0.3 recorded their frames only in the page
@@ -157,16 +160,16 @@ def _is_report(page: Path) -> bool:
     if not is_plain_file(page):
         return False
     with page.open('rb') as file:
-        return MARK.encode() in file.read(1000)  # the mark is at the top; the rest may be large
+        return MARK.encode() in file.read(1000)  # the marker is near the top, and the file may be large
 
 
 def _read_pictures(
     evaluation: Evaluation, clips: Sequence[str], methods: Sequence[EvaluatedClips]
 ) -> Iterator[_Picture]:
-    """Read all frames, method by method.
+    """Yield all frames, grouped by method.
 
     Raises:
-        DataError: A clip is missing, or is not what it was when it was evaluated.
+        DataError: If a clip is missing or has changed since it was evaluated.
     """
     method_slugs, clip_slugs = _slug_all([method.label for method in methods]), _slug_all(clips)
     for index, method in enumerate(methods):
@@ -179,7 +182,7 @@ def _read_pictures(
 
 
 def _slug_all(names: Sequence[str]) -> list[str]:
-    """Return a file name for each name, unique even where case is ignored."""
+    """Return a safe file name for each name, unique even on case-insensitive file systems."""
     slugs: list[str] = []
     taken: set[str] = set()
     for name in names:
@@ -193,15 +196,17 @@ def _slug_all(names: Sequence[str]) -> list[str]:
 
 
 def encode_image(image: np.ndarray, image_format: ImageFormat, quality: int) -> bytes:
-    """Return an image (h, w, 3), BGR, uint8, as the content of a file.
+    """Encode a uint8 BGR image of shape (h, w, 3) in the given format, and return the bytes.
 
     Raises:
-        InvalidValueError: The format cannot hold frames of this size.
+        InvalidValueError: If the format does not support images of this size.
     """
     flag = _QUALITY_FLAGS.get(image_format)
     done, content = cv2.imencode(f'.{image_format}', image, [flag, quality] if flag else [])
     if not done:
-        raise InvalidValueError(f'Frames {image.shape[:2]} (h, w) cannot be stored as {image_format}; take png.')
+        raise InvalidValueError(
+            f'Frames of size {image.shape[:2]} (h, w) cannot be encoded as {image_format}. Use png instead.'
+        )
     return content.tobytes()
 
 
@@ -210,7 +215,7 @@ def _embed(content: bytes, options: ReportOptions) -> str:
 
 
 def _save(folder: Path, path: str, content: bytes) -> str:
-    """Write a frame and return its address as seen from the page."""
+    """Write a frame and return its URL relative to the HTML file."""
     target = folder / path
     target.parent.mkdir(parents=True, exist_ok=True)
     write_outputs({target: content}, sync=False)

@@ -1,4 +1,4 @@
-"""What tables of results share, in the terminal, in Markdown and in LaTeX: ranks, names, headings, rows."""
+"""Shared helpers for terminal, CSV, Markdown and LaTeX result tables: ranking, headings and escaping."""
 
 import csv
 import io
@@ -26,12 +26,12 @@ class Style(NamedTuple):
 
 
 def format_value(value: float, decimals: int) -> str:
-    """Return a value as a table shows it."""
+    """Format a metric value with a fixed number of decimals, showing infinity as ``∞``."""
     return '∞' if value == float('inf') else f'{value:.{decimals}f}'
 
 
 def describe_infinite(evaluation: Evaluation) -> list[str]:
-    """Return for each metric how many frames of each method are left out of finite means, being infinite."""
+    """Return one note per metric that counts, for each method, the infinite frame values excluded from its mean."""
     lines = []
     for name, metric in evaluation['metrics'].items():
         counts = []
@@ -42,6 +42,7 @@ def describe_infinite(evaluation: Evaluation) -> list[str]:
             if count and math.isfinite(entry['mean'][name]):
                 counts.append(f'{method} {count} of {len(values)}')
         if counts:
+            # Tables without a manifest are recognized by regenerating them, so this wording must not change.
             lines.append(
                 f'{metric["label"]} is infinite for frames without any difference, which the means leave out: '
                 f'{", ".join(counts)}.'
@@ -50,9 +51,9 @@ def describe_infinite(evaluation: Evaluation) -> list[str]:
 
 
 def mark_ranks(values: Mapping[str, float], metric: MetricEntry, style: Style) -> dict[str, str]:
-    """Return the values of one metric as a table shows them; of several the best and the second best are marked.
+    """Format the values of one metric, marking the best and second best if there is more than one value.
 
-    Ranks are those of the numbers as they are shown: what looks equal is equal.
+    Values are ranked after rounding, so values that are displayed identically share a rank.
     """
     shown = {name: format_value(value, metric['decimals']) for name, value in values.items()}
     numbers = {text: float(text.replace('∞', 'inf')) for text in shown.values()}
@@ -62,24 +63,24 @@ def mark_ranks(values: Mapping[str, float], metric: MetricEntry, style: Style) -
 
 
 def heading_of(metric: MetricEntry) -> str:
-    """Return the name of a metric with an arrow to its better values."""
+    """Return the metric's label with an arrow that indicates whether higher or lower is better."""
     return metric['label'] + ('↑' if metric['direction'] == 'higher' else '↓')
 
 
 def _latex_heading_of(metric: MetricEntry) -> str:
-    """Return the same for LaTeX."""
+    """Return the metric's label and direction arrow as LaTeX."""
     return escape_latex(metric['label']) + (r'$\uparrow$' if metric['direction'] == 'higher' else r'$\downarrow$')
 
 
 def format_markdown_table(headers: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
-    """Return rows below their headers; the first column holds names, the others numbers."""
+    """Format a Markdown table whose first column contains names and whose other columns contain numbers."""
     head, *body = [[escape_markdown(row[0]), *row[1:]] for row in (headers, *rows)]
     lines = [head, ['---', *(['---:'] * (len(headers) - 1))], *body]
     return ''.join(f'| {" | ".join(line)} |\n' for line in lines)
 
 
 def format_latex_table(headers: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
-    """Return a ``tabular`` of rows below their headers; the first column holds names, the others numbers."""
+    """Format a LaTeX ``tabular`` whose first column contains names and whose other columns contain numbers."""
     cells = [[escape_latex(row[0]), *row[1:]] for row in (headers, *rows)]
     head, *body = [' & '.join(line).replace('∞', r'$\infty$') + r' \\' for line in cells]
     lines = [f'\\begin{{tabular}}{{l{"c" * (len(headers) - 1)}}}', r'\hline', head, r'\hline', *body, r'\hline']
@@ -97,12 +98,12 @@ def format_csv_rows(rows: Iterable[Iterable[object]]) -> str:
 
 
 def escape_markdown(text: str) -> str:
-    """Return text that may stand in a cell, and begins no element of HTML."""
+    """Escape text for a Markdown table cell so that it cannot end the cell or open an HTML tag."""
     return text.replace('|', '\\|').replace('<', '&lt;')
 
 
 def escape_latex(text: str) -> str:
-    """Return text that LaTeX sets as it is."""
+    """Escape LaTeX special characters so that the text is typeset literally."""
     replacements = {character: f'\\{character}' for character in '&%$#_{}'}
     replacements |= {'\\': r'\textbackslash{}', '~': r'\textasciitilde{}', '^': r'\textasciicircum{}'}
     return ''.join(replacements.get(character, character) for character in text)

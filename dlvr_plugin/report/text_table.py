@@ -1,13 +1,13 @@
-"""Tables for the terminal."""
+"""Plain-text tables for the terminal."""
 
 import re
 from collections.abc import Sequence
 
-_STYLE = re.compile(r'\033\[\d*m')  # takes no room
+_STYLE = re.compile(r'\033\[\d*m')  # ANSI style codes have zero width
 
 
 def format_table(headers: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
-    """Return rows below their headers, columns as wide as they need to be."""
+    """Format headers and rows as a text table, sizing each column to fit its content."""
     lines = [list(headers), *map(list, rows)]
     widths = [max(_width(line[column]) for line in lines) for column in range(len(headers))]
     lines.insert(1, ['-' * width for width in widths])

@@ -1,4 +1,4 @@
-"""What one method gains on another, and what it gives up for it, in a sentence."""
+"""One-sentence summaries of how a method's metrics compare with a reference method."""
 
 import math
 from collections.abc import Iterable
@@ -12,31 +12,31 @@ from dlvr_plugin.report.table_formats import describe_infinite, format_value
 
 _ASPECTS: dict[Aspect, str] = {
     'perception': 'perceptual quality',
-    'distortion': 'fidelity to the pixels',
-    'motion': 'fidelity of motion',
+    'distortion': 'pixel fidelity',
+    'motion': 'motion fidelity',
     'consistency': 'consistency with the input',
     'sharpness': 'sharpness',
-    'steadiness': 'steadiness',
+    'steadiness': 'temporal stability',
 }
 
 
 def second_metrics() -> list[str]:
-    """Return the metrics of perception and motion: the first that was measured stands against distortion."""
+    """Return the perceptual and motion metrics that can be plotted against distortion, in order of preference."""
     return [name for aspect in ('perception', 'motion') for name in METRICS if METRICS[name].aspect == aspect]
 
 
 class Pair(NamedTuple):
-    """A method, and the one that it is compared with."""
+    """A method and the reference method it is compared with."""
 
     method: str
     reference: str
 
 
 def parse_pair(text: str, evaluation: Evaluation) -> Pair:
-    """Read ``METHOD:REFERENCE``, the names of two methods of an evaluation, which may hold colons themselves.
+    """Parse ``METHOD:REFERENCE`` into two method names from the evaluation. The names may contain colons.
 
     Raises:
-        InvalidValueError: It names no two different methods.
+        InvalidValueError: If the text does not name two different methods.
     """
     methods = evaluation['methods']
     parts = text.split(':')
@@ -45,12 +45,13 @@ def parse_pair(text: str, evaluation: Evaluation) -> Pair:
         if pair.method in methods and pair.reference in methods and pair.method != pair.reference:
             return pair
     raise InvalidValueError(
-        f'A pair must be METHOD:REFERENCE, two different ones of {", ".join(methods)}; got {text!r}.'
+        f'A pair must be METHOD:REFERENCE with two different methods, got {text!r}. '
+        f'Available methods: {", ".join(methods)}.'
     )
 
 
 def list_findings(evaluation: Evaluation, pairs: Iterable[Pair]) -> list[str]:
-    """Return what a reader has to know first: the tradeoff of each pair, and what is left out."""
+    """Return the summary lines for the top of a report: each pair's tradeoff, excluded frames and skipped metrics."""
     findings = [describe_tradeoff(evaluation, pair) for pair in pairs] + describe_infinite(evaluation)
     if missing := evaluation['protocol'].get('not_measured'):
         findings.append(f'Not measured: {missing}')
@@ -58,11 +59,11 @@ def list_findings(evaluation: Evaluation, pairs: Iterable[Pair]) -> list[str]:
 
 
 def describe_tradeoff(evaluation: Evaluation, pair: Pair) -> str:
-    """Return in which metrics the means of a method are better than those of its reference, and in which worse.
+    """Return a sentence that lists the metrics on which a method is better or worse than its reference.
 
-    Metrics stand in the order in which they were asked for, by what they judge; 'mixed' is what they do not agree on.
-    Those whose means a table shows as equal are left out, and so is a metric of ours that is better the lower, where it
-    is at most 0 for both: it finds nothing wrong with either.
+    Metrics keep their requested order and are grouped by the quality aspect they measure. An aspect is reported as
+    'mixed' if its metrics disagree. Metrics whose rounded means are equal are omitted. A built-in lower-is-better
+    metric is also omitted if it is at most 0 for both methods, because it then detects no artifacts in either.
     """
     better: dict[str, list[str]] = {}
     worse: dict[str, list[str]] = {}
@@ -76,23 +77,23 @@ def describe_tradeoff(evaluation: Evaluation, pair: Pair) -> str:
             aspect = _ASPECTS[METRICS[name].aspect] if name in METRICS else metric['label']
             change = _describe_change(metric, texts, means[name], reference_means[name])
             (better if is_better else worse).setdefault(aspect, []).append(change)
-    # Metrics of one aspect that disagree say nothing of the aspect.
+    # If the metrics for an aspect disagree, the aspect is neither better nor worse.
     mixed = {aspect: [*better.pop(aspect), *worse.pop(aspect)] for aspect in list(better) if aspect in worse}
     words = (('better', better), ('worse', worse), ('mixed', mixed))
     found = ', '.join(_list(word, changes) for word, changes in words if changes)
-    return f'{pair.method} against {pair.reference}: {found or "equal in all that was measured"}.'
+    return f'{pair.method} vs. {pair.reference}: {found or "equal on all metrics"}.'
 
 
 def _describe_change(metric: MetricEntry, texts: list[str], mean: float, reference: float) -> str:
-    """Return what became of a metric, such as 'LPIPS 0.437 → 0.302, -30.9 %'; percent only of what has no unit."""
+    """Describe a metric's change, such as 'LPIPS 0.437 → 0.302, -30.9%'. Only unitless metrics get a percentage."""
     change = f'{metric["label"]} {texts[0]} → {texts[1]}'
     if metric['unit']:
         return f'{change} {metric["unit"]}'
     if reference <= 0 or not math.isfinite(mean) or not math.isfinite(reference):
         return change
-    return f'{change}, {100 * (mean / reference - 1):+.1f} %'
+    return f'{change}, {100 * (mean / reference - 1):+.1f}%'
 
 
 def _list(word: str, changes: dict[str, list[str]]) -> str:
-    """Return 'better in A (x; y) and in B (z)'."""
+    """Join the metric changes into a phrase such as 'better in A (x; y) and in B (z)'."""
     return f'{word} in ' + ' and in '.join(f'{aspect} ({"; ".join(parts)})' for aspect, parts in changes.items())

@@ -1,4 +1,4 @@
-"""Scalars of training runs, from what TensorBoard reads."""
+"""Reading and smoothing of the scalars in TensorBoard event files."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -13,33 +13,33 @@ from dlvr_plugin.core.regular_files import check_regular
 
 @dataclass(frozen=True)
 class Series:
-    """Values of one scalar."""
+    """The logged values of one scalar."""
 
-    steps: np.ndarray  # iterations (n), rising, int64
-    values: np.ndarray  # (n), float64, not always finite; of several runs that differ in their seeds (runs, n)
+    steps: np.ndarray  # (n,) int64 iterations in increasing order
+    values: np.ndarray  # (n,) float64, or (runs, n) for several seeds; may contain NaN or inf
 
 
 def read_scalars(folder: Path) -> dict[str, Series]:
-    """Read all scalars of a run from its folder ``tb_logger/NAME``, by tag, sorted.
+    """Read all scalars from a run's ``tb_logger/NAME`` folder, keyed and sorted by tag.
 
-    A run that was resumed has several event files. It goes on from its last checkpoint, so it repeats what was logged
-    after that; what was written before and is repeated, or lies after it, does not belong to the run any more.
+    A resumed run has several event files and repeats the iterations since its last checkpoint. Values that were logged
+    after that checkpoint but before the run was resumed are discarded.
 
     Raises:
-        DataError: The folder is missing, or holds no scalars.
+        DataError: If the folder does not exist or contains no scalars.
     """
     if not folder.is_dir():
         problem = what_is_wrong_with(folder, wanted='a folder')
-        raise DataError(f'{folder} {problem} Give the TensorBoard folder of a run: tb_logger/NAME.')
+        raise DataError(f'{folder} {problem} Pass the TensorBoard folder of a run (tb_logger/NAME).')
     if not any(folder.glob('*.tfevents.*')):
-        raise DataError(f'{folder} holds no event files. Give the TensorBoard folder of a run: tb_logger/NAME.')
+        raise DataError(f'{folder} contains no event files. Pass the TensorBoard folder of a run (tb_logger/NAME).')
     for file in folder.glob('*.tfevents.*'):
         check_regular(file)
-    # Size 0 keeps all values; the default thins out long runs at random.
+    # Size 0 keeps all values. By default, long runs are randomly subsampled.
     events = EventAccumulator(str(folder), size_guidance={'scalars': 0}, purge_orphaned_data=False).Reload()
     tags = sorted(events.Tags()['scalars'])
     if not tags:
-        raise DataError(f'The event files in {folder} hold no scalars: the run ended before it logged any.')
+        raise DataError(f'The event files in {folder} contain no scalars. The run ended before it logged any.')
     series = {}
     for tag in tags:
         written = sorted(events.Scalars(tag), key=lambda event: event.wall_time)
@@ -48,7 +48,7 @@ def read_scalars(folder: Path) -> dict[str, Series]:
 
 
 def _keep_latest(steps: list[int], values: list[float]) -> Series:
-    """Drop what a later value repeats or precedes, given the order of writing."""
+    """Drop each value that is superseded by a later entry at the same or an earlier step. Inputs are in write order."""
     kept: list[tuple[int, float]] = []
     for step, value in zip(reversed(steps), reversed(values), strict=True):
         if not kept or step < kept[-1][0]:
@@ -58,42 +58,43 @@ def _keep_latest(steps: list[int], values: list[float]) -> Series:
 
 
 def find_tags(tags: list[str], wanted: list[str] | None) -> list[str]:
-    """Return tags by their names or the last parts of these, in this order; without any, losses before accuracies.
+    """Return the tags that match ``wanted`` by full name or last component, in the requested order.
+
+    If ``wanted`` is None, return all losses followed by all accuracies.
 
     Raises:
-        InvalidValueError: There is no such tag, or no loss at all.
+        InvalidValueError: If a requested tag does not exist, or if there are no losses or accuracies to default to.
     """
     if wanted is None:
         losses = [tag for tag in tags if short_name(tag).startswith('l_')]
         found = losses + [tag for tag in tags if 'acc' in short_name(tag) and tag not in losses]
         if not found:
-            raise InvalidValueError(f'There are no losses or accuracies in the runs. Choose from {", ".join(tags)}.')
+            raise InvalidValueError(f'The runs contain no losses or accuracies. Available tags: {", ".join(tags)}.')
         return found
     found = []
     for name in wanted:
         matches = [tag for tag in tags if name in (tag, short_name(tag))]
         if not matches:
-            raise InvalidValueError(f'There is no tag {name} in the runs. Choose from {", ".join(tags)}.')
+            raise InvalidValueError(f'The runs do not contain the tag {name}. Available tags: {", ".join(tags)}.')
         found += [tag for tag in matches if tag not in found]
     return found
 
 
 def short_name(tag: str) -> str:
-    """Return the last part of a tag."""
+    """Return the last slash-separated component of a tag."""
     return tag.rsplit('/', 1)[-1]
 
 
 def smooth(values: np.ndarray, weight: float) -> np.ndarray:
-    """Average values (n) exponentially, as TensorBoard does: without the pull of the first one.
+    """Smooth (n,) values with a debiased exponential moving average, as TensorBoard does.
 
-    The weight is that of the past. The average is NaN where the value is not finite; the averages after it leave that
-    out.
+    ``weight`` is the decay factor. Non-finite values produce NaN at their position and do not affect later averages.
 
     Raises:
-        InvalidValueError: The weight is not in [0, 1).
+        InvalidValueError: If ``weight`` is not in [0, 1).
     """
     if not 0 <= weight < 1:
-        raise InvalidValueError(f'The weight of smoothing must be in [0, 1), got {weight}.')
+        raise InvalidValueError(f'The smoothing weight must be in [0, 1), got {weight}.')
     averages = np.full(len(values), np.nan)
     total, count = 0.0, 0
     for index, value in enumerate(values):

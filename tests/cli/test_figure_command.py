@@ -25,7 +25,7 @@ def draw(*arguments):
 
 @pytest.fixture
 def clips(tmp_path):
-    """A clip of the ground truth, and of two methods: one perfect, one plain blue."""
+    """Write one clip for the ground truth and for two methods: an exact copy and a solid blue one."""
     make_clip(tmp_path / 'GT' / 'walk', 4, (64, 80))
     shutil.copytree(tmp_path / 'GT', tmp_path / 'perfect')
     (tmp_path / 'blue' / 'walk').mkdir(parents=True)
@@ -68,16 +68,17 @@ def is_png(path):
     return cv2.imread(str(path)) is not None
 
 
-def test_crops_in_both_formats(clips, sources, host_log):
+def test_crops_figure_is_saved_as_png_and_pdf(clips, sources, host_log):
     draw('crops', *sources, '--frame', 2, *BOX, '--box', 0, 0, 8, 16, '--profile-row', 12, '--out', clips / 'out')
     assert is_png(clips / 'out.png')
     assert (clips / 'out.pdf').read_bytes().startswith(b'%PDF')
-    assert [line.split()[0] for line in host_log] == [str(clips / 'out.png'), str(clips / 'out.pdf')]
+    for line, name in zip(host_log, ('out.png', 'out.pdf'), strict=True):
+        assert str(clips / name) in line
     image = cv2.imread(str(clips / 'out.png'))
-    assert (image == (255, 0, 0)).all(axis=-1).mean() > 0.03  # the crops of the plain method
+    assert (image == (255, 0, 0)).all(axis=-1).mean() > 0.03  # the crops of the solid blue method
 
 
-def test_figures_have_a_default_name(clips, sources, monkeypatch):
+def test_figures_get_default_file_names(clips, sources, monkeypatch):
     monkeypatch.chdir(clips)
     draw('profile', *sources, '--column', 79, '--range', 10, 64)
     draw('flow', *sources, '--frame', 1, '--max-length', 2)
@@ -85,7 +86,7 @@ def test_figures_have_a_default_name(clips, sources, monkeypatch):
     assert is_png('flow_walk_1.png')
 
 
-def test_an_evaluation_gives_the_clips_and_the_metrics(clips, monkeypatch):
+def test_evaluation_provides_clips_and_metrics(clips, monkeypatch):
     roots = {name: clips / name for name in ('blue', 'perfect')}
     evaluation = write_evaluation(
         clips / 'evaluation', {'blue': (20, 1), 'perfect': (30, 0)}, roots, gt_root=str(clips / 'GT')
@@ -103,33 +104,33 @@ def test_an_evaluation_gives_the_clips_and_the_metrics(clips, monkeypatch):
 @pytest.mark.parametrize(
     ('arguments', 'message'),
     [
-        (['crops', '--frame', 4, *BOX], '--frame must be 0 to 3'),
-        (['crops', '--frame', -1, *BOX], '--frame must be 0 to 3'),
-        (['flow', '--frame', 0], '--frame must be 1 to 3'),
-        (['flow', '--frame', 1, '--max-length', 0], '--max-length must be above 0'),
+        (['crops', '--frame', 4, *BOX], '--frame .* 0 .* 3 .*got 4'),
+        (['crops', '--frame', -1, *BOX], '--frame .* 0 .* 3 .*got -1'),
+        (['flow', '--frame', 0], '--frame .* 1 .* 3 .*got 0'),
+        (['flow', '--frame', 1, '--max-length', 0], '--max-length'),
         (['crops', '--frame', 0, '--box', 50, 0, 15, 10], r'--box 50 0 15 10 .* \(64, 80\)'),
         (['crops', '--frame', 0, '--box', -1, 0, 15, 10], '--box'),
         (['crops', '--frame', 0, '--box', 0, 0, 0, 10], '--box'),
-        (['crops', '--frame', 0, *BOX, '--profile-row', 64], '--profile-row must be 0 to 63'),
-        (['crops', '--frame', 0, *BOX, '--profile-row', 32], 'none of the boxes'),
-        (['profile', '--row', 64], '--row must be 0 to 63'),
-        (['profile', '--column', 80], '--column must be 0 to 79'),
-        (['profile', '--row', 0, '--range', 5, 5], '--range must be within 0 to 80'),
+        (['crops', '--frame', 0, *BOX, '--profile-row', 64], '--profile-row .* 63 .*got 64'),
+        (['crops', '--frame', 0, *BOX, '--profile-row', 32], '--profile-row 32 .*boxes'),
+        (['profile', '--row', 64], '--row .* 63 .*got 64'),
+        (['profile', '--column', 80], '--column .* 79 .*got 80'),
+        (['profile', '--row', 0, '--range', 5, 5], '--range .* 80.*got 5 5'),
         (['profile', '--row', 0, '--out', 'a.svg'], r'\.svg'),
         (['profile', '--row', 0, '--dpi', 0], '--dpi'),
-        (['profile', '--row', 0, '--clip', 'wall'], 'no clip wall in .* walk'),
-        (['profile', '--row', 0, '--results', 'GT=x'], 'stands for the ground truth'),
+        (['profile', '--row', 0, '--clip', 'wall'], '--clip.* wall .* walk'),
+        (['profile', '--row', 0, '--results', 'GT=x'], 'GT .*ground truth'),
     ],
 )
-def test_wrong_arguments(sources, arguments, message):
+def test_invalid_arguments_are_rejected(sources, arguments, message):
     kind, *rest = arguments
     with pytest.raises(ValueError, match=message):
         draw(kind, *sources, *rest)
 
 
-def test_clips_that_differ(clips, sources):
+def test_mismatched_or_missing_clips_are_rejected(clips, sources):
     (clips / 'blue/walk/00000003.png').unlink()
-    with pytest.raises(ValueError, match='blue has 3 frames of clip walk, the ground truth 4'):
+    with pytest.raises(ValueError, match=r'blue .*3 frames.*walk.* 4\b'):
         draw('profile', *sources, '--row', 0)
     assert cv2.imwrite(str(clips / 'blue/walk/00000003.png'), np.zeros((64, 76, 3), np.uint8))
     with pytest.raises(ValueError, match=r'\(64, 76\)'):
@@ -138,7 +139,7 @@ def test_clips_that_differ(clips, sources):
         draw('profile', '--gt', clips / 'GT', '--clip', 'walk', '--row', 0)
 
 
-def test_curves_of_runs(tmp_path):
+def test_curves_are_plotted_and_invalid_arguments_are_rejected(tmp_path):
     for name in ('one', 'two'):
         with SummaryWriter(str(tmp_path / name)) as writer:
             for step in range(5):
@@ -148,17 +149,17 @@ def test_curves_of_runs(tmp_path):
     assert is_png(tmp_path / 'curves.png')
     assert not (tmp_path / 'curves.pdf').exists()
     for arguments, message in (
-        (['--tags', 'l_x'], '--tags: There is no tag l_x .*l_g_pix'),
-        (['--labels', 'a'], '--labels must name every run'),
-        (['--labels', 'a', 'a'], 'different names'),
+        (['--tags', 'l_x'], '--tags.*l_x.*l_g_pix'),
+        (['--labels', 'a'], '--labels .*2 runs'),
+        (['--labels', 'a', 'a'], 'a, a.*--labels'),
         (['--smooth', 1], '--smooth must be'),
-        ([tmp_path], 'holds no event files'),
+        ([tmp_path], 'no event files'),
     ):
         with pytest.raises(ValueError, match=message):
             draw('curves', *runs, *arguments)
 
 
-def test_tradeoff_of_evaluations(tmp_path, host_log):
+def test_tradeoff_plot_combines_and_validates_evaluations(tmp_path, host_log):
     first = write_evaluation(tmp_path / 'first', {'ours@5000': (25, 0.2), 'EDVR': (26, 0.3)})
     second = write_evaluation(
         tmp_path / 'second',
@@ -169,30 +170,30 @@ def test_tradeoff_of_evaluations(tmp_path, host_log):
     assert (tmp_path / 'tradeoff.pdf').read_bytes().startswith(b'%PDF')
     draw('tradeoff', '--evaluation', first, second, '--out', tmp_path / 'same.pdf')
     assert (tmp_path / 'same.pdf').is_file()
-    with pytest.raises(ValueError, match='at least one output of dlvr evaluate'):
+    with pytest.raises(ValueError, match='at least one .*dlvr evaluate'):
         draw('tradeoff', '--y', 'tof')
-    assert any('differ in "protocol"' in line for line in host_log)
-    assert any('GT is left out' in line for line in host_log)
-    with pytest.raises(ValueError, match='--y: .*first has no metric lpips, but psnr, tof'):
+    assert any('"protocol"' in line for line in host_log)
+    assert any('GT' in line and 'inf' in line for line in host_log)
+    with pytest.raises(ValueError, match='--y.*first .*lpips.*psnr, tof'):
         draw('tradeoff', first, '--y', 'lpips')
     with pytest.raises(ValueError, match='--x'):
         draw('tradeoff', first, '--x', 'ssim')
-    with pytest.raises(ValueError, match='share none of lpips'):
+    with pytest.raises(ValueError, match='lpips.*--y'):
         draw('tradeoff', first, '--x', 'tof')
     other = write_evaluation(tmp_path / 'other', {'EDVR': (27, 0.3)})
-    with pytest.raises(ValueError, match='other values of the method EDVR'):
+    with pytest.raises(ValueError, match='EDVR .*different values'):
         draw('tradeoff', first, other)
 
 
-def test_named_folders():
+def test_parse_results_maps_names_to_folders():
     folders = parse_results(['b=x/y', 'a=z=1'])
     assert {name: str(path) for name, path in folders.items()} == {'b': 'x/y', 'a': 'z=1'}
     assert list(folders) == ['b', 'a']
     for items, message in (
-        (['results/ours'], "expected NAME=DIR, .*'results/ours'"),
-        (['=x'], 'the name is empty'),
-        (['a='], 'the folder is empty'),
-        (['a=x', 'a=y'], "two folders have the name 'a'"),
+        (['results/ours'], "NAME=DIR.*'results/ours'"),
+        (['=x'], 'name is empty'),
+        (['a='], 'folder is empty'),
+        (['a=x', 'a=y'], "name 'a'"),
     ):
         with pytest.raises(ValueError, match=message):
             parse_results(items)

@@ -1,4 +1,4 @@
-"""A small evaluation whose frames tell by their colour what they are."""
+"""Fixtures for a small evaluation in which each frame's color encodes its method, clip and index."""
 
 import math
 import shutil
@@ -19,7 +19,7 @@ METRICS = {
 
 
 def colour_of(method: int, clip: int, frame: int) -> tuple[int, int, int]:
-    """Red, green and blue of a frame; the ground truth is the last method."""
+    """Return the RGB color of a frame. The ground truth has the last method index."""
     return 40 + 80 * method, 20 + 35 * frame, 60 + 120 * clip
 
 
@@ -38,7 +38,7 @@ def _result_of(method: int, clip: int) -> dict:
 
 @pytest.fixture
 def evaluation_folder(tmp_path):
-    """Folder of an evaluation of two methods on two clips."""
+    """Return the folder of an evaluation with two methods and two clips."""
     return write_evaluation(
         tmp_path,
         methods=METHODS,
@@ -70,16 +70,16 @@ def report(evaluation_folder, tmp_path):
 
 @pytest.fixture
 def open_page(browser):
-    """Function that opens a page; at the end no page may have complained."""
-    complaints = []
+    """Yield a function that opens a page, and check at teardown that no page logged a message or an error."""
+    errors = []
     contexts = []
 
     def open_page(path, address='', width=1000, height=900, **settings):
         contexts.append(browser.new_context(viewport={'width': width, 'height': height}, **settings))
         page = contexts[-1].new_page()
-        page.on('console', lambda message: complaints.append(message.text))
-        page.on('pageerror', lambda error: complaints.append(str(error)))
-        page.on('requestfailed', lambda request: complaints.append(request.url))
+        page.on('console', lambda message: errors.append(message.text))
+        page.on('pageerror', lambda error: errors.append(str(error)))
+        page.on('requestfailed', lambda request: errors.append(request.url))
         page.goto(f'{path.as_uri()}{address}')
         page.wait_for_selector('#pane-b img', state='attached')
         return page
@@ -87,7 +87,7 @@ def open_page(browser):
     yield open_page
     for context in contexts:
         context.close()
-    assert not complaints
+    assert not errors
 
 
 @pytest.fixture

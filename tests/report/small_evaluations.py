@@ -1,4 +1,4 @@
-"""Small evaluations for tests of what is made of them: the clips, and the file."""
+"""Helpers that write small evaluations (clips and ``metrics.json``) for report and user study tests."""
 
 import hashlib
 import json
@@ -25,10 +25,10 @@ def write_evaluation(
     result_of: Callable[[int, int], dict[str, Any]] = lambda method, clip: {'mean': {}, 'frames': {}},
     protocol: Mapping[str, Any] | None = None,
 ) -> Path:
-    """Write clips and the file of an evaluation of them, and return its folder.
+    """Write clips and a matching ``metrics.json``, and return the evaluation folder.
 
-    Images are given by the numbers of their owner, clip and frame, the ground truth being the last owner, and results
-    by those of method and clip.
+    ``image_of(method, clip, frame)`` returns each image, with the ground truth as the last method index.
+    ``result_of(method, clip)`` returns the metrics for each clip.
     """
     size = image_of(0, 0, 0).shape[:2]
     roots = [root / 'clips' / name for name in (*map(str, range(len(methods))), 'gt')]
@@ -37,13 +37,13 @@ def write_evaluation(
             write_clip(folder / name, [image_of(owner, clip, frame) for frame in range(num_frames)])
     entries = {}
     for owner, method in enumerate(methods):
-        of_clips = {
+        per_clip = {
             name: {**result_of(owner, clip), 'sha256': hash_clip(roots[owner], name)} for clip, name in enumerate(clips)
         }
-        mean = {name: float(np.mean([each['mean'][name] for each in of_clips.values()])) for name in metrics or {}}
+        mean = {name: float(np.mean([each['mean'][name] for each in per_clip.values()])) for name in metrics or {}}
         ends = {name: None if math.isinf(each) else [each - 0.01, each + 0.01] for name, each in mean.items()}
         intervals = {name: {'frames': each, 'clips': None} for name, each in ends.items()}
-        entries[method] = {'root': str(roots[owner]), 'mean': mean, 'intervals': intervals, 'clips': of_clips}
+        entries[method] = {'root': str(roots[owner]), 'mean': mean, 'intervals': intervals, 'clips': per_clip}
     clip = {'size': list(size), 'frames': [f'{frame:08d}' for frame in range(num_frames)], 'frame_rate': None}
     evaluation = {
         'format': 1,
@@ -71,7 +71,7 @@ def hash_clip(root: Path, clip: str) -> dict[str, str]:
 
 @contextmanager
 def edited(folder: Path) -> Iterator[dict[str, Any]]:
-    """Give what the file of an evaluation says, and write it back."""
+    """Yield the parsed ``metrics.json`` for editing, and write it back afterward."""
     content = json.loads((folder / 'metrics.json').read_text())
     yield content
     (folder / 'metrics.json').write_text(format_json(content))

@@ -3,7 +3,7 @@ import torch
 
 from dlvr_plugin.report.contact_sheet import draw_contact_sheet
 
-BROWN = 0, 64, 128  # of the middle frame, in BGR; letters have all greys
+BROWN = 0, 64, 128  # BGR color of the center frame; gray would also match the label text
 
 
 def sample(num_gt=3):
@@ -17,7 +17,7 @@ def find(sheet, colour):
     return np.argwhere((sheet == colour).all(axis=-1))
 
 
-def test_low_quality_pixels_are_squares_above_the_ground_truth():
+def test_low_quality_frames_are_upscaled_and_placed_above_ground_truth():
     sheet = draw_contact_sheet([sample()])
     red = find(sheet, (0, 0, 255))
     assert len(red) == 4 * 4
@@ -26,10 +26,10 @@ def test_low_quality_pixels_are_squares_above_the_ground_truth():
     assert len(brown) == 16 * 24  # the middle frame
     assert brown[:, 0].min() > red[:, 0].max()
     left = brown[:, 1].min()
-    assert red[:, 1].min() == left + 3 * 4  # the same place in both
+    assert red[:, 1].min() == left + 3 * 4  # both rows are horizontally aligned
 
 
-def test_samples_are_stacked_and_the_middle_frame_may_stand_alone():
+def test_samples_are_stacked_and_single_gt_frame_is_centered():
     one, two = draw_contact_sheet([sample()]), draw_contact_sheet([sample(), sample(num_gt=1)])
     assert two.shape == (2 * one.shape[0], one.shape[1], 3)
     assert len(find(two, BROWN)) == 2 * 16 * 24

@@ -15,7 +15,7 @@ def series(*values):
     return Series(np.arange(1, len(values) + 1) * 1000, np.array(values, float))
 
 
-def test_raw_values_and_averages_are_drawn():
+def test_raw_and_smoothed_values_are_plotted():
     runs = {'a': {'losses/l_g_pix': series(1, 2, 3)}, 'b': {'losses/l_g_pix': series(3, 2, 2), 't_acc': series(0.5)}}
     figure = draw_curves(runs, ['losses/l_g_pix', 't_acc'], smoothing=0.5)
     losses, accuracy = figure.axes
@@ -25,7 +25,7 @@ def test_raw_values_and_averages_are_drawn():
     assert raw.get_alpha() < 1
     assert strong.get_ydata() == pytest.approx(smooth(np.array([1.0, 2, 3]), 0.5))
     assert losses.get_yscale() == 'linear'
-    # A run keeps its colour where another is missing, and a single value is seen.
+    # A run keeps its color when another run is missing from the panel, and a single value gets a marker.
     assert accuracy.lines[1].get_color() == line_style(1)['color']
     assert accuracy.lines[1].get_marker() == '.'
     assert [text.get_text() for text in figure.legends[0].get_texts()] == ['a', 'b']
@@ -33,7 +33,7 @@ def test_raw_values_and_averages_are_drawn():
     assert losses.xaxis.get_major_formatter()(1_500_000) == '1.5M'
 
 
-def test_values_that_are_not_finite_are_marked():
+def test_non_finite_values_are_marked():
     figure = draw_curves({'a': {'l_x': series(1, np.nan, np.inf, 2)}}, ['l_x'])
     marks = figure.axes[0].lines[-1]
     assert marks.get_xdata().tolist() == [2000, 3000]
@@ -42,7 +42,7 @@ def test_values_that_are_not_finite_are_marked():
     draw_curves({'a': {'l_x': series(np.nan, np.nan)}}, ['l_x'])
 
 
-def test_the_axis_is_logarithmic_where_values_span_decades():
+def test_wide_value_range_uses_log_axis():
     assert is_wide(np.array([0.001, 0.2]))
     assert not is_wide(np.array([0.01, 0.9]))
     assert not is_wide(np.array([-1, 1000.0]))
@@ -59,7 +59,7 @@ def test_every_tag_gets_a_panel(num_tags):
     assert not figure.legends
 
 
-def test_names_of_checkpoints():
+def test_parse_checkpoint_splits_run_and_iteration():
     assert parse_checkpoint('ours@5000') == ('ours', 5000)
     assert parse_checkpoint('ours@0.005') == parse_checkpoint('ours@5e-3') == ('ours', 0.005)
     assert parse_checkpoint('ours') == ('ours', None)
@@ -70,7 +70,7 @@ def texts_of(axes):
     return [text.get_text() for text in axes.texts]
 
 
-def test_checkpoints_are_joined_in_their_order():
+def test_checkpoints_are_connected_in_iteration_order():
     points = {'ours@20000': (24, 0.1), 'EDVR': (26, 0.3), 'ours@5000': (25, 0.2), 'ours@100000': (23, 0.05)}
     axes = draw_tradeoff(points, PSNR, LPIPS).axes[0]
     assert axes.lines[0].get_xdata().tolist() == [25, 24, 23]
@@ -81,7 +81,7 @@ def test_checkpoints_are_joined_in_their_order():
 
 
 @pytest.mark.parametrize(('x', 'y', 'corner'), [(PSNR, LPIPS, (1, 0)), (LPIPS, PSNR, (0, 1)), (PSNR, PSNR, (1, 1))])
-def test_the_arrow_points_to_the_better_corner(x, y, corner):
+def test_tradeoff_arrow_points_to_best_corner(x, y, corner):
     points = {f'{x}{y}': (x, y) for x in (1, 2) for y in (1, 2)}
     figure = draw_tradeoff(points, x, y)
     axes = figure.axes[0]
@@ -92,7 +92,7 @@ def test_the_arrow_points_to_the_better_corner(x, y, corner):
     assert not any(extent.contains(*axes.transData.transform(point)) for point in points.values())
 
 
-def test_labels_keep_clear_of_points_and_of_each_other():
+def test_labels_do_not_overlap_points_or_each_other():
     points = {f'method {index}': (25 + 0.1 * (index % 3), 0.2 + 0.004 * (index // 3)) for index in range(9)}
     figure = draw_tradeoff({**points, 'far': (20, 0.5)}, PSNR, LPIPS)
     axes = figure.axes[0]

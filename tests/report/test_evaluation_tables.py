@@ -6,7 +6,7 @@ from dlvr_plugin.report.text_table import format_table
 
 
 def make_evaluation(means):
-    """An evaluation of one clip by PSNR and tOF."""
+    """Return an evaluation of one clip with the metrics PSNR and tOF."""
     none = {'frames': None, 'clips': None}
     return {
         'protocol': {'skip_frames': 2},
@@ -26,33 +26,33 @@ def make_evaluation(means):
     }
 
 
-def test_best_and_second_best_follow_the_direction_of_the_metric():
+def test_best_and_second_best_follow_metric_direction():
     text = format_markdown(make_evaluation({'x': (30, 0.5), 'y': (31, 0.2), 'z': (29, 0.1)}))
     assert '| x | <u>30.00</u> | 0.500 |' in text
     assert '| y | **31.00** | <u>0.200</u> |' in text
     assert '| z | 29.00 | **0.100** |' in text
 
 
-def test_what_looks_equal_is_equal():
+def test_values_equal_after_rounding_share_a_rank():
     text = format_markdown(make_evaluation({'x': (30.001, 1), 'y': (30.004, 2), 'z': (29, 3)}))
     assert '| x | **30.00** |' in text
     assert '| y | **30.00** |' in text
     assert '| z | <u>29.00</u> |' in text
 
 
-def test_a_single_method_is_not_marked_and_infinity_has_its_sign():
+def test_single_method_is_unranked_and_infinity_uses_symbol():
     evaluation = make_evaluation({'x': (math.inf, 0)})
     assert '| x | ∞ | 0.000 |' in format_markdown(evaluation)
     assert r'x & $\infty$ & 0.000 \\' in format_latex(evaluation)
 
 
-def test_an_interval_of_few_clips_is_left_out_and_said():
+def test_too_few_clips_for_confidence_interval_is_reported():
     evaluation = make_evaluation({'x': (30, 1), 'y': (31, 1)})
-    assert 'Intervals over clips need at least 3 clips; here there is 1 clip.' in format_terminal(evaluation)
+    assert 'at least 3 clips' in format_terminal(evaluation)
     evaluation['clips'] = dict.fromkeys('abc', evaluation['clips']['a'])
     for method in evaluation['methods'].values():
         method['clips'] = dict.fromkeys('abc', method['clips']['a'])
-    assert 'Intervals over clips need' not in format_terminal(evaluation)
+    assert 'at least 3 clips' not in format_terminal(evaluation)
 
 
 def test_names_are_escaped():
@@ -61,7 +61,7 @@ def test_names_are_escaped():
     assert r'a|b\_c \& 50\%' in format_latex(evaluation)
 
 
-def test_styles_of_a_terminal_take_no_room():
+def test_ansi_codes_do_not_affect_column_width():
     plain = format_table(['name', 'x'], [['a', '1'], ['bb', '2']])
     styled = format_table(['name', 'x'], [['a', '\033[1m1\033[0m'], ['bb', '2']])
     assert styled.replace('\033[1m', '').replace('\033[0m', '') == plain

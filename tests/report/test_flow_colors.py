@@ -12,7 +12,7 @@ def colors(request, monkeypatch):
     if request.param == 'mmcv':
         pytest.importorskip('mmcv')
     else:
-        monkeypatch.setitem(sys.modules, 'mmcv', None)  # its import fails
+        monkeypatch.setitem(sys.modules, 'mmcv', None)  # make the import fail
     return request.param
 
 
@@ -25,7 +25,7 @@ def hsv_of(x, y, max_length=2.0):
     return cv2.cvtColor(color.astype(np.float32) / 255, cv2.COLOR_RGB2HSV)[0, 0]
 
 
-def test_what_stands_still_is_white():
+def test_zero_flow_is_white():
     assert (color_flow(flow_of(0, 0), 1.0) == 255).all()
 
 
@@ -35,20 +35,20 @@ def test_opposite_directions_have_opposite_hues():
         assert 120 <= min(distance, 360 - distance) <= 180
 
 
-def test_length_gives_saturation_up_to_the_limit():
+def test_saturation_increases_with_magnitude_up_to_max_length():
     assert hsv_of(1, 0)[1] == pytest.approx(0.5, abs=0.02)
     assert hsv_of(2, 0)[1] == pytest.approx(1, abs=0.02)
-    # Longer than the limit: the same colour, whatever else the image holds.
+    # Magnitudes above the limit are clipped, so they get the same color.
     assert np.array_equal(color_flow(flow_of(5, 0), 2.0), color_flow(flow_of(2, 0), 2.0))
 
 
-def test_a_color_does_not_depend_on_the_rest_of_the_image():
-    alone, beside = flow_of(0.5, 0.2), flow_of(0.5, 0.2)
-    beside[0, 0] = (-3, 1)
-    assert np.array_equal(color_flow(alone, 4.0)[1:], color_flow(beside, 4.0)[1:])
+def test_pixel_color_is_independent_of_other_pixels():
+    uniform, with_outlier = flow_of(0.5, 0.2), flow_of(0.5, 0.2)
+    with_outlier[0, 0] = (-3, 1)
+    assert np.array_equal(color_flow(uniform, 4.0)[1:], color_flow(with_outlier, 4.0)[1:])
 
 
-def test_the_source_of_colors(colors):
+def test_colors_match_mmcv_or_hsv_fallback(colors):
     expected = hsv_of(2, 0)[0]
     if colors == 'mmcv':
         import mmcv
@@ -60,7 +60,7 @@ def test_the_source_of_colors(colors):
         assert hsv_of(0, 2)[0] == pytest.approx(90, abs=0.5)
 
 
-def test_the_wheel_shows_the_flow_from_its_centre():
+def test_color_wheel_matches_flow_colors():
     wheel = draw_color_wheel(41)
     assert wheel.shape == (41, 41, 3)
     assert wheel.dtype == np.uint8
@@ -70,6 +70,6 @@ def test_the_wheel_shows_the_flow_from_its_centre():
     assert np.array_equal(wheel[40, 20], color_flow(flow_of(0, 1), 1.0)[0, 0])
 
 
-def test_lengths_without_a_scale():
+def test_zero_max_length_is_rejected():
     with pytest.raises(ValueError, match='max_length'):
         color_flow(flow_of(1, 0), 0)

@@ -27,7 +27,7 @@ def texture(seed, size=(64, 80)):
 
 
 def read_panels(figure, path):
-    """Return what each axes of a figure shows in the file, BGR, without its frame."""
+    """Save a figure and return the BGR pixels of each panel, without its border."""
     image = cv2.imread(str(save_figure(figure, path, 200)[0]))
     height, width = image.shape[:2]
     panels = []
@@ -44,7 +44,7 @@ def texts_of(figure):
 
 
 @pytest.mark.parametrize('zoom', ['nearest', 'bicubic'])
-def test_crops_show_what_is_in_the_box(tmp_path, zoom):
+def test_crops_show_box_contents(tmp_path, zoom):
     left, right = plain(RED), plain(BLUE)
     left[10:30, 20:60] = GREEN
     figure = draw_crops(
@@ -63,14 +63,14 @@ def test_crops_show_what_is_in_the_box(tmp_path, zoom):
     assert texts_of(figure) == ['clip, frame 3', 'a', '1', 'b', '', 'GT', 'PSNR']
 
 
-def test_nearest_crops_keep_pixels_apart(tmp_path):
+def test_nearest_zoom_does_not_blend_pixels(tmp_path):
     image = plain(RED)
     image[10:14, 20:24:2] = BLUE
     crop = read_panels(draw_crops({'GT': image}, [Box(10, 20, 4, 4)], caption=''), tmp_path / 'a.png')[1]
     assert {tuple(color) for color in crop.reshape(-1, 3).tolist()} == {RED, BLUE}
 
 
-def test_a_profile_stands_below_the_box_that_holds_its_row():
+def test_profile_is_drawn_below_box_containing_its_row():
     image, profile = plain(RED), np.zeros((12, 64, 3), np.uint8)
     profile[:, 20:60] = GREEN
     boxes = [Box(10, 20, 20, 40), Box(32, 0, 10, 20)]
@@ -84,7 +84,7 @@ def test_a_profile_stands_below_the_box_that_holds_its_row():
 
 
 @pytest.mark.parametrize('num_methods', [1, 4, 9])
-def test_both_sides_of_a_crop_comparison_are_equally_high(num_methods):
+def test_reference_frame_and_crop_grid_have_equal_height(num_methods):
     frames = {f'method {index}': plain(RED, (100, 180)) for index in range(num_methods)}
     figure = draw_crops(frames, [Box(0, 0, 20, 30), Box(5, 5, 20, 40)], caption='')
     places = [axes.get_position() for axes in figure.axes]
@@ -97,12 +97,12 @@ def test_both_sides_of_a_crop_comparison_are_equally_high(num_methods):
         assert size[1] / size[0] == pytest.approx(height / width)
 
 
-def test_boxes_that_no_figure_has_room_for():
+def test_too_many_boxes_are_rejected():
     with pytest.raises(ValueError, match='too many'):
         draw_crops({'GT': plain(RED)}, [Box(0, 0, 1, 60)] * 120, caption='')
 
 
-def test_a_temporal_profile_stacks_lines():
+def test_temporal_profile_stacks_one_line_per_frame():
     frames = [texture(seed) for seed in range(4)]
     row = temporal_profile(iter(frames), Line('row', 7, 10, 30))
     assert np.array_equal(row, np.stack([frame[7, 10:30] for frame in frames]))
@@ -110,7 +110,7 @@ def test_a_temporal_profile_stacks_lines():
     assert np.array_equal(column, np.stack([frame[:, 9] for frame in frames]))
 
 
-def test_profiles_are_drawn_with_time_downwards(tmp_path):
+def test_time_runs_downward_in_profiles(tmp_path):
     profile = np.concatenate([plain(RED, (5, 40)), plain(BLUE, (5, 40))])
     line = Line('column', 9, 0, 40)
     figure = draw_profiles(plain(GREEN), line, {'a': profile, 'GT': profile[::-1]}, caption='clip')
@@ -124,7 +124,7 @@ def test_profiles_are_drawn_with_time_downwards(tmp_path):
     assert texts_of(figure)[:3] == ['a', 'GT', 'clip']
 
 
-def test_flow_differences_are_those_of_opencv():
+def test_flow_difference_matches_opencv():
     before, after = texture(0), np.roll(texture(0), 1, axis=1)
     blurred = [cv2.GaussianBlur(image, (0, 0), 2) for image in (before, after)]
     flows = []
@@ -140,7 +140,7 @@ def test_flow_differences_are_those_of_opencv():
     assert figure.axes[3].get_images()[0].get_array().mean() == pytest.approx(found)
 
 
-def test_flow_of_a_clip_that_stands_still_is_nearly_white(tmp_path):
+def test_flow_map_of_static_clip_is_nearly_white(tmp_path):
     image = texture(1)
     figure = draw_flow_maps({'a': (image, image), 'GT': (image, image)}, caption='')
     _, flow, gt_flow, *_ = read_panels(figure, tmp_path / 'flow.png')
@@ -149,7 +149,7 @@ def test_flow_of_a_clip_that_stands_still_is_nearly_white(tmp_path):
     assert 'mean (tOF) 0.000' in texts_of(figure)
 
 
-def test_files_are_whole_and_reproducible(tmp_path):
+def test_saved_figures_are_complete_and_reproducible(tmp_path):
     figure = draw_crops({'GT': plain(RED)}, [Box(0, 0, 9, 9)], caption='')
     paths = save_figure(figure, tmp_path / 'figure', 50)
     assert [path.name for path in paths] == ['figure.png', 'figure.pdf']
@@ -159,13 +159,13 @@ def test_files_are_whole_and_reproducible(tmp_path):
     assert cv2.imread(str(paths[0])).shape[1] == 350
     again = save_figure(figure, tmp_path / 'again', 50)
     assert [path.read_bytes() for path in paths] == [path.read_bytes() for path in again]
-    with pytest.raises(ValueError, match=r'\.svg; expected \.png or \.pdf'):
+    with pytest.raises(ValueError, match=r'\.svg.*\.png or \.pdf'):
         save_figure(figure, tmp_path / 'figure.svg')
-    with pytest.raises(OSError, match=r'missing/figure\.png cannot be written'):
+    with pytest.raises(OSError, match=r'missing/figure\.png'):
         save_figure(figure, tmp_path / 'missing' / 'figure.png')
 
 
-def test_texts_become_smaller_before_they_are_cut():
+def test_text_is_shrunk_before_being_truncated():
     figure = new_figure(1)
     short, long, longest = (add_text(figure, 1, 0, text) for text in ('abc', 'a name of a method', 'words ' * 30))
     assert fit_texts([short, long, longest], 0.8) <= 0.8

@@ -1,4 +1,4 @@
-"""The page of an evaluation without ground truth, with the low-quality input beside the results."""
+"""Browser tests for the HTML report of an evaluation that has a low-quality input but no ground truth."""
 
 import numpy as np
 import pytest
@@ -18,7 +18,7 @@ INPUT_COLOUR = (250, 10, 130)
 
 @pytest.fixture
 def without_truth(evaluation_folder, tmp_path):
-    """Folder of an evaluation as that of the fixture, with an input of a quarter of the size in place of the truth."""
+    """Return the evaluation folder with its ground truth replaced by an input that is 4x smaller."""
     root = tmp_path / 'clips/input'
     for name in CLIPS:
         write_clip(root / name, [np.full((SIZE[0] // 4, SIZE[1] // 4, 3), INPUT_COLOUR[::-1], np.uint8)] * NUM_FRAMES)
@@ -31,7 +31,7 @@ def without_truth(evaluation_folder, tmp_path):
     return evaluation_folder
 
 
-def test_the_input_is_seen_in_place_of_the_truth(without_truth, tmp_path, open_page):
+def test_input_is_shown_when_ground_truth_is_missing(without_truth, tmp_path, open_page):
     page = open_page(write_report(without_truth, tmp_path / 'report').page)
     assert page.locator('#method-a option').all_inner_texts() == [*METHODS, 'Input (bicubic)']
     assert 'no ground truth' in page.locator('header').inner_text()
@@ -42,7 +42,7 @@ def test_the_input_is_seen_in_place_of_the_truth(without_truth, tmp_path, open_p
     page.keyboard.press('t')
     assert pixel(page) == INPUT_COLOUR
     expect(page.locator('#caption-b')).to_contain_text('B: Input (bicubic)')
-    assert page.locator('#caption-b small').inner_text() == ''  # nothing was measured of it
+    assert page.locator('#caption-b small').inner_text() == ''  # the input has no metrics
     choose_mode(page, 'wipe')
     assert (pixel(page, 0.4), pixel(page, 0.6)) == (colour_of(0, 0, 0), INPUT_COLOUR)
     for mode in ('side', 'difference', 'profile'):
@@ -51,7 +51,7 @@ def test_the_input_is_seen_in_place_of_the_truth(without_truth, tmp_path, open_p
     assert size == list(SIZE)
 
 
-def test_one_method_alone(without_truth, tmp_path, open_page):
+def test_report_works_with_single_method(without_truth, tmp_path, open_page):
     with edited(without_truth) as content:
         del content['input'], content['methods'][METHODS[1]]
     page = open_page(write_report(without_truth, tmp_path / 'report').page)

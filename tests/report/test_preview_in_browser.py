@@ -1,4 +1,4 @@
-"""The page of a preview: what is on which side, and in which frame."""
+"""Browser tests for the before/after preview page."""
 
 import cv2
 import numpy as np
@@ -25,15 +25,15 @@ def page(open_page, tmp_path):
 
 
 def levels(page):
-    """Grey levels of the shown picture at its left and at its right."""
+    """Return the gray levels on the left and right of the displayed image."""
     image = cv2.imdecode(np.frombuffer(page.locator('#stage').screenshot(), np.uint8), cv2.IMREAD_GRAYSCALE)
     row = image[len(image) // 4]
     return int(row[len(row) // 8]), int(row[7 * len(row) // 8])
 
 
-def test_frames_and_modes(page):
+def test_preview_switches_frames_and_comparison_modes(page):
     assert page.title() == page.locator('h1').inner_text() == TITLE
-    assert levels(page) == (40, 120)  # wiped
+    assert levels(page) == (40, 120)  # wipe mode
     page.keyboard.press('ArrowRight')
     page.wait_for_function("document.querySelector('#pane-b img').src.endsWith('after_2.png')")
     assert levels(page) == (120, 200)

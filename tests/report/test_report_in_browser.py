@@ -17,7 +17,7 @@ pytestmark = pytest.mark.slow
 
 
 def expect_source(page, side, method, clip, frame):
-    """Wait until a side shows a frame."""
+    """Wait until side A or B displays the given frame."""
     pattern = re.compile(rf'frames/[^/]+/[^/]+/{frame:08d}\.png$')
     image = page.locator(f'#pane-{side} img')
     expect(image).to_have_attribute('src', pattern)
@@ -27,7 +27,7 @@ def expect_source(page, side, method, clip, frame):
 
 
 def pixel(page, x=0.5, y=0.5, selector='#stage'):
-    """Colour on the screen, at a place in parts of an element."""
+    """Return the rendered RGB color at a position given as fractions of an element's size."""
     content = np.frombuffer(page.locator(selector).screenshot(), np.uint8)
     image = cv2.cvtColor(cv2.imdecode(content, cv2.IMREAD_COLOR), cv2.COLOR_BGR2RGB)
     return tuple(int(value) for value in image[int(y * image.shape[0]), int(x * image.shape[1])])
@@ -46,7 +46,7 @@ def choose_mode(page, mode):
     page.locator(f'#modes label:has([value="{mode}"])').click()
 
 
-def test_click_and_keys_show_the_other_side(page):
+def test_click_and_keys_toggle_between_sides(page):
     assert pixel(page) == colour_of(0, 0, 0)
     page.locator('#stage').click()
     assert pixel(page) == colour_of(1, 0, 0)
@@ -60,12 +60,12 @@ def test_click_and_keys_show_the_other_side(page):
     expect_source(page, 'b', 1, 0, 0)
 
 
-def test_names_are_shown_as_they_are(page):
+def test_method_names_are_displayed_literally(page):
     expect(page.locator('#caption-b strong')).to_have_text(f'B: {METHODS[1]}')
     assert page.locator('#results tbody tr').nth(1).locator('th').inner_text() == METHODS[1]
 
 
-def test_clip_frame_and_methods_can_be_chosen(page):
+def test_controls_select_clip_frame_and_methods(page):
     page.select_option('#clip', label=CLIPS[1])
     page.fill('#frame-number', '4')
     page.press('#frame-number', 'Enter')
@@ -83,7 +83,7 @@ def test_clip_frame_and_methods_can_be_chosen(page):
     expect_source(page, 'a', 1, 1, 0)
 
 
-def test_keys_choose_frames_clips_and_methods(page):
+def test_keyboard_selects_frames_clips_and_methods(page):
     page.keyboard.press('ArrowRight')
     expect_source(page, 'a', 0, 0, 1)
     page.keyboard.press('ArrowLeft')
@@ -96,22 +96,22 @@ def test_keys_choose_frames_clips_and_methods(page):
     expect_source(page, 'a', GT, 0, NUM_FRAMES - 1)
     page.keyboard.press('Shift+Digit1')
     expect_source(page, 'b', 0, 0, NUM_FRAMES - 1)
-    assert pixel(page) == colour_of(0, 0, NUM_FRAMES - 1)  # what was chosen last is shown
+    assert pixel(page) == colour_of(0, 0, NUM_FRAMES - 1)  # the most recently selected side is shown
     page.keyboard.press('9')  # there is no such method
     expect_source(page, 'a', GT, 0, NUM_FRAMES - 1)
 
 
-def test_a_list_that_was_clicked_gives_the_keys_back(page):
+def test_dropdown_releases_focus_after_mouse_selection(page):
     page.locator('#method-a').click()
     page.select_option('#method-a', label='GT')
     page.keyboard.press('ArrowRight')
     expect_source(page, 'a', GT, 0, 1)
     page.locator('#method-a').focus()
-    page.keyboard.press('ArrowUp')  # by keyboard it keeps them
+    page.keyboard.press('ArrowUp')  # with keyboard input, the dropdown keeps the focus
     expect_source(page, 'a', 1, 0, 1)
 
 
-def test_border_of_the_wipe_moves_by_pointer_and_keys(page):
+def test_wipe_divider_moves_with_mouse_and_keyboard(page):
     choose_mode(page, 'wipe')
     assert (pixel(page, 0.4), pixel(page, 0.6)) == (colour_of(0, 0, 0), colour_of(1, 0, 0))
     stage = box_of_stage(page)
@@ -124,12 +124,12 @@ def test_border_of_the_wipe_moves_by_pointer_and_keys(page):
     expect(page.locator('#handle')).to_have_attribute('aria-valuenow', '70')
     page.locator('#handle').press('ArrowLeft')
     expect(page.locator('#handle')).to_have_attribute('aria-valuenow', '68')
-    expect_source(page, 'a', 0, 0, 0)  # the arrow did not choose a frame
+    expect_source(page, 'a', 0, 0, 0)  # the arrow key did not change the frame
     page.locator('#handle').press('Home')
     assert pixel(page, 0.1) == colour_of(1, 0, 0)
 
 
-def test_side_by_side(page):
+def test_side_by_side_mode_shows_both_methods(page):
     choose_mode(page, 'side')
     assert (pixel(page, 0.25), pixel(page, 0.75)) == (colour_of(0, 0, 0), colour_of(1, 0, 0))
 
@@ -145,7 +145,7 @@ def test_difference_is_multiplied_by_the_gain(page):
     assert pixel(page) == (0, 0, 0)
 
 
-def test_profile_draws_a_line_of_every_frame(page):
+def test_temporal_profile_shows_one_line_per_frame(page):
     choose_mode(page, 'profile')
     for side, method in (('a', 0), ('b', 1)):
         canvas = f'#profile-{side}'
@@ -161,8 +161,8 @@ def test_profile_draws_a_line_of_every_frame(page):
     assert pixel(page, 0.95, 0.5, '#profile-b') == colour_of(1, 0, NUM_FRAMES - 1)
 
 
-def test_zoom_and_position_stay(page):
-    page.click('#zoom-fit')  # what stands above the stage may have moved it by a part of a pixel since it was drawn
+def test_zoom_and_pan_persist_across_view_changes(page):
+    page.click('#zoom-fit')  # content above the stage may have shifted it by a fraction of a pixel
     fitted = scale(page)
     stage = box_of_stage(page)
     page.mouse.move(stage['x'] + stage['width'] * 0.9, stage['y'] + stage['height'] * 0.9)
@@ -177,7 +177,7 @@ def test_zoom_and_position_stay(page):
     page.mouse.up()
     moved = page.evaluate(left)
     assert float(moved[:-2]) == pytest.approx(float(before[:-2]) + 40, abs=6)
-    assert pixel(page) == colour_of(0, 0, 0)  # a drag is no click
+    assert pixel(page) == colour_of(0, 0, 0)  # a drag does not count as a click
     page.keyboard.press('3')
     page.keyboard.press('ArrowRight')
     page.keyboard.press(']')
@@ -192,7 +192,7 @@ def test_zoom_and_position_stay(page):
     assert scale(page) == pytest.approx(1)
 
 
-def test_pinch_zooms(open_page, report):
+def test_pinch_gesture_zooms_in(open_page, report):
     page = open_page(report, width=390, height=844, has_touch=True)
     fitted = scale(page)
     box = box_of_stage(page)
@@ -205,10 +205,10 @@ def test_pinch_zooms(open_page, report):
     assert scale(page) == pytest.approx(2 * fitted, rel=0.05)
 
 
-def test_play_goes_on_until_it_is_paused(page):
+def test_playback_loops_until_paused(page):
     page.keyboard.press('p')
     expect(page.locator('#play')).to_have_text('Pause')
-    for frame in (2, 0):  # at the end it begins again
+    for frame in (2, 0):  # playback wraps around after the last frame
         page.wait_for_function(f'document.querySelector("#pane-a img").src.endsWith("{frame:08d}.png")')
     page.locator('#play').click()
     expect(page.locator('#play')).to_have_text('Play')
@@ -218,7 +218,7 @@ def test_play_goes_on_until_it_is_paused(page):
     assert page.input_value('#frame') == stopped
 
 
-def test_points_of_the_curves_choose_a_frame(page):
+def test_clicking_curve_point_selects_its_frame(page):
     points = page.locator('#curves .point')
     expect(points).to_have_count(2 * (NUM_FRAMES - 1))  # the first frame has no value
     page.locator('#curves .point[data-method="1"][data-frame="3"]').click()
@@ -237,7 +237,7 @@ def test_points_of_the_curves_choose_a_frame(page):
     expect(page.locator('#curves .value').last).to_have_text('∞')
 
 
-def test_address_keeps_the_view(page, open_page, report):
+def test_view_state_is_restored_from_url(page, open_page, report):
     page.keyboard.press(']')
     page.keyboard.press('ArrowRight')
     page.keyboard.press('3')
@@ -252,7 +252,7 @@ def test_address_keeps_the_view(page, open_page, report):
     expect_source(odd, 'a', 0, 0, NUM_FRAMES - 1)
 
 
-def test_narrow_window_is_wide_enough(open_page, report):
+def test_report_does_not_overflow_narrow_window(open_page, report):
     page = open_page(report, width=390, height=844)
     page.locator('#protocol summary').click()
     page.locator('#help summary').click()
@@ -262,19 +262,19 @@ def test_narrow_window_is_wide_enough(open_page, report):
 
 
 @pytest.mark.parametrize('is_phone', [True, False])
-def test_keys_are_told_where_there_are_some(open_page, report, is_phone):
+def test_keyboard_hints_are_hidden_on_phones(open_page, report, is_phone):
     page = open_page(report, width=390, height=844, has_touch=is_phone, is_mobile=is_phone)
     page.locator('#help summary').click()
     text = page.locator('#viewer').inner_text()
     assert ('press Space' in text) == (not is_phone)
     assert ('previous and next frame' in text) == (not is_phone)
-    assert ('Tap the picture' in text) == is_phone
+    assert ('Tap the image' in text) == is_phone
     page.locator('#stage').scroll_into_view_if_needed()
     (page.locator('#stage').tap if is_phone else page.locator('#stage').click)()
     expect(page.locator('#caption-b')).to_have_attribute('data-visible', 'true')
 
 
-def test_embedded_page_may_move(evaluation_folder, tmp_path, open_page):
+def test_embedded_report_works_after_being_moved(evaluation_folder, tmp_path, open_page):
     report = write_report(evaluation_folder, tmp_path / 'report', ReportOptions(embed=True)).page
     elsewhere = tmp_path / 'elsewhere' / 'page.html'
     elsewhere.parent.mkdir()
@@ -286,7 +286,7 @@ def test_embedded_page_may_move(evaluation_folder, tmp_path, open_page):
     assert pixel(page) == colour_of(0, 0, 1)
 
 
-def test_a_frame_that_is_missing_is_told(report, browser):
+def test_missing_frame_shows_error_message(report, browser):
     shutil.rmtree(report.parent / 'frames' / 'GT')
     page = browser.new_page()
     page.goto(report.as_uri())

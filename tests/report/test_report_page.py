@@ -25,7 +25,7 @@ def read_data(page):
     return json.loads(text)
 
 
-def test_page_names_every_frame_and_keeps_its_pixels(evaluation_folder, tmp_path):
+def test_report_includes_every_frame_losslessly(evaluation_folder, tmp_path):
     report = write_report(evaluation_folder, tmp_path / 'out')
     assert report.num_frames == 3 * 2 * NUM_FRAMES
     files = [path for path in (tmp_path / 'out').rglob('*') if path.is_file()]
@@ -40,7 +40,7 @@ def test_page_names_every_frame_and_keeps_its_pixels(evaluation_folder, tmp_path
                 assert np.unique(image.reshape(-1, 3), axis=0).tolist() == [list(colour_of(method, index, frame)[::-1])]
 
 
-def test_numbers_survive_with_infinity_and_gaps(evaluation_folder, tmp_path):
+def test_infinite_and_missing_values_are_preserved(evaluation_folder, tmp_path):
     data = read_data(write_report(evaluation_folder, tmp_path / 'out').page)
     values = data['clips'][1]['methods'][1]['values']['psnr']
     assert values[0] is None
@@ -49,22 +49,22 @@ def test_numbers_survive_with_infinity_and_gaps(evaluation_folder, tmp_path):
     assert data['methods'][2]['mean'] is None
 
 
-def test_a_pair_is_told_and_shown_first(evaluation_folder, tmp_path):
+def test_requested_pair_is_summarized_and_shown_first(evaluation_folder, tmp_path):
     options = ReportOptions(pairs=[f'{METHODS[0]}:{METHODS[1]}'])
     page = write_report(evaluation_folder, tmp_path / 'out', options).page
     finding = re.search('<p class="finding">(.*?)</p>', page.read_text())[1]
-    assert finding.startswith(f'{METHODS[0]} against {html.escape(METHODS[1])}: better in perceptual quality (LPIPS')
+    assert re.match(rf'{METHODS[0]} .*{re.escape(html.escape(METHODS[1]))}: better [^(]*\(LPIPS', finding)
     assert read_data(page)['first_shown'] == [1, 0]
 
 
-def test_what_was_not_measured_is_told(evaluation_folder, tmp_path):
+def test_skipped_metrics_are_listed_in_report(evaluation_folder, tmp_path):
     with edited(evaluation_folder) as content:
         content['protocol']['not_measured'] = 'VMAF (no <b>program</b>.)'
     text = write_report(evaluation_folder, tmp_path / 'out').page.read_text()
-    assert '<p class="finding">Not measured: VMAF (no &lt;b&gt;program&lt;/b&gt;.)</p>' in text
+    assert re.search(r'<p class="finding">[^<]*VMAF \(no &lt;b&gt;program&lt;/b&gt;\.\)</p>', text)
 
 
-def test_names_cannot_become_markup(evaluation_folder, tmp_path):
+def test_names_and_title_are_html_escaped(evaluation_folder, tmp_path):
     options = ReportOptions(title='<u>Title</u>')
     text = write_report(evaluation_folder, tmp_path / 'out', options).page.read_text()
     assert METHODS[1] not in text
@@ -75,14 +75,14 @@ def test_names_cannot_become_markup(evaluation_folder, tmp_path):
     assert '{{' not in text
 
 
-def test_file_names_are_plain_and_unique(evaluation_folder, tmp_path):
+def test_file_names_are_sanitized_and_unique(evaluation_folder, tmp_path):
     with edited(evaluation_folder) as content:
         content['methods'] = dict(zip(['gt', 'a/ü'], content['methods'].values(), strict=True))
     write_report(evaluation_folder, tmp_path / 'out')
     assert {folder.name for folder in (tmp_path / 'out' / 'frames').iterdir()} == {'gt', 'a', 'GT-2'}
 
 
-def test_embedded_page_is_one_file(evaluation_folder, tmp_path):
+def test_embedded_report_is_single_file(evaluation_folder, tmp_path):
     write_report(evaluation_folder, tmp_path / 'out')
     report = write_report(evaluation_folder, tmp_path / 'out', ReportOptions(embed=True))
     assert [path.name for path in (tmp_path / 'out').iterdir()] == ['index.html']
@@ -92,45 +92,45 @@ def test_embedded_page_is_one_file(evaluation_folder, tmp_path):
 
 
 @pytest.mark.parametrize(('image_format', 'magic'), [('jpg', b'\xff\xd8'), ('webp', b'RIFF')])
-def test_lossy_formats_are_told(evaluation_folder, tmp_path, image_format, magic):
+def test_lossy_image_format_is_noted_in_footer(evaluation_folder, tmp_path, image_format, magic):
     options = ReportOptions(image_format=image_format, quality=80)
     page = write_report(evaluation_folder, tmp_path / 'out', options).page
     frame = next((tmp_path / 'out' / 'frames').rglob(f'*.{image_format}'))
     assert frame.read_bytes().startswith(magic)
-    assert f'{image_format.upper()} of quality 80: compressed' in page.read_text()
+    assert re.search(f'{image_format.upper()} .*quality 80.*compressed', page.read_text())
 
 
-def test_clips_can_be_chosen(evaluation_folder, tmp_path):
+def test_clips_option_limits_report_to_selected_clips(evaluation_folder, tmp_path):
     data = read_data(write_report(evaluation_folder, tmp_path / 'out', ReportOptions(clips=[CLIPS[1]])).page)
     assert [clip['name'] for clip in data['clips']] == [CLIPS[1]]
     assert data['num_clips'] == 2
-    with pytest.raises(ValueError, match='no clip nope; expected some of 000, a clip'):
+    with pytest.raises(ValueError, match='nope.*000, a clip'):
         write_report(evaluation_folder, tmp_path / 'out', ReportOptions(clips=['nope']))
 
 
-def test_a_report_is_replaced_and_nothing_else(evaluation_folder, tmp_path):
+def test_existing_report_is_replaced_but_other_files_are_preserved(evaluation_folder, tmp_path):
     page = write_report(evaluation_folder, tmp_path / 'out', ReportOptions(title='One')).page
     (tmp_path / 'out' / 'notes.txt').write_text('mine')
     write_report(evaluation_folder, tmp_path / 'out', ReportOptions(title='Two'))
     assert '<h1>Two</h1>' in page.read_text()
     assert (tmp_path / 'out' / 'notes.txt').exists()
-    with pytest.raises(FileExistsError, match='something else than a report'):
+    with pytest.raises(FileExistsError, match='evaluation .*report.*--out'):
         write_report(evaluation_folder, evaluation_folder)
-    with pytest.raises(FileExistsError, match=r'metrics.json cannot be a folder'):
+    with pytest.raises(FileExistsError, match=r'metrics\.json'):
         write_report(evaluation_folder, evaluation_folder / 'metrics.json')
 
 
-def test_a_folder_that_another_process_writes_into_is_left_to_it(evaluation_folder, tmp_path):
+def test_folder_locked_by_another_process_is_left_untouched(evaluation_folder, tmp_path):
     out = tmp_path / 'out'
     with FolderLock(lock_inside(out), out):
-        with pytest.raises(InUseError, match=rf'out is in use: process {os.getpid()} on .* --out'):
+        with pytest.raises(InUseError, match=rf'out is in use.* {os.getpid()} .*--out'):
             write_report(evaluation_folder, out)
         assert [path.name for path in out.iterdir()] == ['.lock']
     write_report(evaluation_folder, out)
     assert sorted(path.name for path in out.iterdir()) == ['frames', 'index.html']
 
 
-def test_links_in_place_of_frames_are_not_followed(evaluation_folder, tmp_path):
+def test_symlinked_frames_folder_is_not_followed(evaluation_folder, tmp_path):
     precious = tmp_path / 'precious'
     precious.mkdir()
     (precious / 'file').touch()
@@ -147,8 +147,8 @@ def test_links_in_place_of_frames_are_not_followed(evaluation_folder, tmp_path):
     assert len(list((out / 'frames').rglob('*.png'))) == num_frames > 0
 
 
-def test_two_reports_at_once_leave_one_that_is_whole(evaluation_folder, tmp_path):
-    """Each is written, or refused; none takes the pictures of the other away."""
+def test_concurrent_writers_leave_one_complete_report(evaluation_folder, tmp_path):
+    """Each process either writes the report or raises InUseError. Neither deletes the other's images."""
     out, codes = tmp_path / 'out', set()
     for _ in range(5):
         processes = []
@@ -171,70 +171,70 @@ def test_two_reports_at_once_leave_one_that_is_whole(evaluation_folder, tmp_path
     assert codes <= {0, 3}
 
 
-def test_long_names_of_clips_fit_into_names_of_files():
+def test_long_clip_names_are_shortened_to_unique_file_names():
     slugs = report_page._slug_all(['a' * 250, 'a' * 251])
     assert len(set(slugs)) == 2
     assert all(len(slug) < 120 for slug in slugs)
 
 
-def test_a_report_that_was_interrupted_is_made_anew(evaluation_folder, tmp_path):
+def test_interrupted_report_is_rewritten_from_scratch(evaluation_folder, tmp_path):
     (tmp_path / 'out' / '.frames.partial' / 'old').mkdir(parents=True)
     write_report(evaluation_folder, tmp_path / 'out')
     assert sorted(path.name for path in (tmp_path / 'out').iterdir()) == ['frames', 'index.html']
     assert not (tmp_path / 'out' / 'frames' / 'old').exists()
 
 
-def test_frames_that_are_gone_are_named(evaluation_folder, tmp_path):
+def test_missing_frames_are_reported(evaluation_folder, tmp_path):
     root = tmp_path / 'clips' / '0'
     (root / CLIPS[1] / '00000003.png').unlink()
-    with pytest.raises(DataError, match=r'Alpha: clip a clip in .* has 5 frames; expected 6'):
+    with pytest.raises(DataError, match=r'Alpha.*a clip.* 5 frames.* 6\b'):
         write_report(evaluation_folder, tmp_path / 'out')
     shutil.rmtree(root / CLIPS[1])
-    with pytest.raises(DataError, match='Alpha: clip a clip in .* has 0 frames; expected 6'):
+    with pytest.raises(DataError, match=r'Alpha.*a clip.* 0 frames.* 6\b'):
         write_report(evaluation_folder, tmp_path / 'out')
     shutil.rmtree(root)
-    with pytest.raises(DataError, match=r'frames of Alpha cannot be read from .*run dlvr evaluate again'):
+    with pytest.raises(DataError, match=r'Alpha.*clips/0.*dlvr evaluate'):
         write_report(evaluation_folder, tmp_path / 'out')
     assert not (tmp_path / 'out' / 'index.html').exists()
 
 
-def test_frames_that_have_changed_are_named(evaluation_folder, tmp_path):
+def test_frames_modified_after_evaluation_are_reported(evaluation_folder, tmp_path):
     changed = tmp_path / 'clips' / 'gt' / CLIPS[0] / '00000002.png'
     shutil.copy(tmp_path / 'clips' / '0' / CLIPS[0] / '00000002.png', changed)
-    with pytest.raises(DataError, match='GT: 00000002.png of clip 000 in .*gt has changed since it was evaluated'):
+    with pytest.raises(DataError, match=r'GT.*00000002\.png.*has changed'):
         write_report(evaluation_folder, tmp_path / 'out')
     assert not (tmp_path / 'out' / 'index.html').exists()
 
 
-@pytest.mark.skipif(os.geteuid() == 0, reason='root may write anywhere')
-def test_folder_that_cannot_be_written_is_named(evaluation_folder, tmp_path):
+@pytest.mark.skipif(os.geteuid() == 0, reason='root ignores file permissions')
+def test_unwritable_output_folder_is_reported(evaluation_folder, tmp_path):
     (tmp_path / 'out').mkdir(mode=0o500)
-    with pytest.raises(PermissionError, match='out cannot be written'):
+    with pytest.raises(PermissionError, match=re.escape(str(tmp_path / 'out'))):
         write_report(evaluation_folder, tmp_path / 'out')
 
 
 @pytest.mark.parametrize(
     ('changes', 'message'),
     [
-        ({'quality': 101}, 'quality must be 1 to 100, got 101'),
-        ({'frame_rate': 0}, 'frame_rate must be above 0'),
-        ({'image_format': 'gif'}, 'image_format must be one of png, jpg, webp'),
+        ({'quality': 101}, 'quality .*101'),
+        ({'frame_rate': 0}, 'frame_rate .*got 0'),
+        ({'image_format': 'gif'}, 'image_format .*gif'),
     ],
 )
-def test_options_out_of_range(changes, message):
+def test_invalid_options_are_rejected(changes, message):
     with pytest.raises(ValueError, match=message):
         ReportOptions(**changes)
 
 
-def test_a_large_report_hints_at_a_smaller_one(evaluation_folder, host_log, monkeypatch):
+def test_large_png_report_suggests_webp(evaluation_folder, host_log, monkeypatch):
     monkeypatch.setattr(report_command, '_LARGE', 1000)
-    for image_format, is_told in (('png', True), ('webp', False)):
+    for image_format, expects_hint in (('png', True), ('webp', False)):
         host_log.clear()
         assert main(['report', str(evaluation_folder), '--image-format', image_format]) == 0
-        assert any('--image-format webp takes about a fifth' in message for message in host_log) == is_told
+        assert any('--image-format webp' in message for message in host_log) == expects_hint
 
 
-def test_command_says_what_it_wrote(evaluation_folder, host_log):
+def test_report_command_logs_path_and_size(evaluation_folder, host_log):
     report_command.run(parse(['report', str(evaluation_folder), '--frame-rate', '10', '--clips', '000']))
     page = evaluation_folder / 'report' / 'index.html'
     assert re.fullmatch(rf'{re.escape(str(page))}: 18 frames, 0\.\d MB\.', host_log[-1])

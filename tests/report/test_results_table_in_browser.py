@@ -1,3 +1,5 @@
+import re
+
 import cv2
 import numpy as np
 import pytest
@@ -16,7 +18,7 @@ def rows(page):
     return [int(row.get_attribute('data-method')) for row in page.locator('#results tbody tr').all()]
 
 
-def test_table_marks_and_sorts(page):
+def test_table_marks_best_values_and_sorts_by_column(page):
     cells = page.locator('#results tbody td')
     assert [cell.locator('.number').inner_text() for cell in cells.all()] == ['20.80', '0.275', '∞', '0.375']
     assert [cell.get_attribute('class') for cell in cells.all()] == ['second', 'best', 'best', 'second']
@@ -32,9 +34,9 @@ def test_table_marks_and_sorts(page):
     assert page.locator('#results tr[data-method="1"] .number').first.inner_text() == '25.30'
 
 
-def test_intervals_are_shown_on_demand(page):
+def test_checkbox_shows_confidence_intervals(page):
     cell = page.locator('#results tbody td').nth(1)
-    expect(cell).to_have_attribute('title', '95 % interval over frames: 0.265 – 0.285')
+    expect(cell).to_have_attribute('title', re.compile('95%.*0.265 – 0.285'))
     expect(cell.locator('small')).to_have_count(0)
     page.check('#show-intervals')
     expect(cell.locator('small')).to_have_text('0.265 – 0.285')
@@ -42,25 +44,25 @@ def test_intervals_are_shown_on_demand(page):
 
 @pytest.fixture
 def wide_report(evaluation_folder, tmp_path):
-    """A page whose table has three metrics more."""
+    """Return a report whose table has three additional metrics."""
     with edited(evaluation_folder) as content:
         for name in ('tof', 'ssim', 'vmaf'):
             content['metrics'][name] = {**content['metrics']['lpips'], 'label': name.upper()}
             for method in content['methods'].values():
-                of_clips = [clip[key] for clip in method['clips'].values() for key in ('mean', 'frames')]
-                for entry in (method['mean'], method['intervals'], *of_clips):
+                per_clip = [clip[key] for clip in method['clips'].values() for key in ('mean', 'frames')]
+                for entry in (method['mean'], method['intervals'], *per_clip):
                     entry[name] = entry['lpips']
     return write_report(evaluation_folder, tmp_path / 'wide').page
 
 
 def edge_of(page, place):
-    """Columns of a picture of the table's frame: eight at its left or right edge, all rows."""
+    """Return the eight leftmost or rightmost pixel columns from a screenshot of the table container."""
     content = np.frombuffer(page.locator('#results-frame').screenshot(), np.uint8)
     image = cv2.imdecode(content, cv2.IMREAD_COLOR).astype(int)
     return image[:, :8] if place == 'left' else image[:, -8:]
 
 
-def test_a_table_that_is_too_wide_shows_that_it_goes_on(open_page, wide_report):
+def test_overflowing_table_shows_scroll_indicators(open_page, wide_report):
     page = open_page(wide_report, width=390, height=844)
     frame, note = page.locator('#results-frame'), page.locator('#scroll-note')
     expect(frame).to_have_attribute('data-after', 'true')
@@ -71,13 +73,13 @@ def test_a_table_that_is_too_wide_shows_that_it_goes_on(open_page, wide_report):
     expect(frame).to_have_attribute('data-after', 'false')
     expect(frame).to_have_attribute('data-before', 'true')
     at_end = {place: edge_of(page, place) for place in ('left', 'right')}
-    # The paper is as bright as at the other end, where there is no shadow; below it, it is darker by some grey levels.
+    # Each edge is darker while it shows the scroll shadow than when the table is scrolled to that edge.
     assert np.median(at_end['right']) - np.median(at_start['right']) > 20
     assert np.median(at_start['left']) - np.median(at_end['left']) > 20
     last = page.locator('#results thead th').last.bounding_box()
     assert last['x'] + last['width'] <= 390
 
 
-def test_a_table_that_fits_shows_no_edge(page):
+def test_table_that_fits_has_no_scroll_indicator(page):
     expect(page.locator('#results-frame')).to_have_attribute('data-after', 'false')
     expect(page.locator('#scroll-note')).to_be_hidden()

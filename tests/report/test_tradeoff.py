@@ -11,7 +11,7 @@ SSIM = {'label': 'SSIM', 'direction': 'higher', 'decimals': 4, 'unit': ''}
 LPIPS = {'label': 'LPIPS', 'direction': 'lower', 'decimals': 3, 'unit': ''}
 TOF = {'label': 'tOF', 'direction': 'lower', 'decimals': 3, 'unit': ''}
 GRID = {'label': 'grid', 'direction': 'lower', 'decimals': 3, 'unit': '%'}
-OWN = {'label': 'Of my own', 'direction': 'lower', 'decimals': 1, 'unit': ''}
+OWN = {'label': 'Custom', 'direction': 'lower', 'decimals': 1, 'unit': ''}
 
 
 def make(metrics, **means):
@@ -25,49 +25,51 @@ EVALUATION = make(
 )
 
 
-def test_gains_come_first_with_percent_of_what_has_no_unit():
+def test_summary_lists_gains_first_with_percentages_for_unitless_metrics():
     assert describe_tradeoff(EVALUATION, Pair('new', 'old')) == (
-        'new against old: better in perceptual quality (LPIPS 0.400 → 0.300, -25.0 %), '
-        'worse in fidelity to the pixels (PSNR 21.29 → 20.47 dB; SSIM 0.6000 → 0.5700, -5.0 %).'
+        'new vs. old: better in perceptual quality (LPIPS 0.400 → 0.300, -25.0%), '
+        'worse in pixel fidelity (PSNR 21.29 → 20.47 dB; SSIM 0.6000 → 0.5700, -5.0%).'
     )
 
 
-def test_metrics_of_one_aspect_that_disagree_are_mixed():
+def test_aspect_with_disagreeing_metrics_is_reported_as_mixed():
     other = make({'psnr': PSNR, 'ssim': SSIM}, old={'psnr': 27.4, 'ssim': 0.8574}, new={'psnr': 27.59, 'ssim': 0.8565})
-    assert describe_tradeoff(other, Pair('new', 'old')) == (
-        'new against old: mixed in fidelity to the pixels (PSNR 27.40 → 27.59 dB; SSIM 0.8574 → 0.8565, -0.1 %).'
-    )
+    summary = describe_tradeoff(other, Pair('new', 'old'))
+    assert 'mixed' in summary
+    assert 'better' not in summary
+    assert 'worse' not in summary
+    assert '(PSNR 27.40 → 27.59 dB; SSIM 0.8574 → 0.8565, -0.1%)' in summary
 
 
-def test_what_is_shown_as_equal_is_not_told():
+def test_metrics_equal_after_rounding_are_omitted():
     assert 'tOF' not in describe_tradeoff(EVALUATION, Pair('new', 'old'))
     equal = copy.deepcopy(EVALUATION)
     equal['methods']['new'] = equal['methods']['old']
-    assert describe_tradeoff(equal, Pair('new', 'old')) == 'new against old: equal in all that was measured.'
+    assert 'equal' in describe_tradeoff(equal, Pair('new', 'old'))
 
 
-@pytest.mark.parametrize(('old', 'new', 'is_told'), [(-1.4, -0.9, False), (-1.4, 0.1, True), (2.0, -0.1, True)])
-def test_a_grid_is_told_where_there_is_one(old, new, is_told):
+@pytest.mark.parametrize(('old', 'new', 'is_listed'), [(-1.4, -0.9, False), (-1.4, 0.1, True), (2.0, -0.1, True)])
+def test_grid_metric_is_listed_only_if_either_method_has_artifacts(old, new, is_listed):
     found = describe_tradeoff(make({'grid': GRID}, old={'grid': old}, new={'grid': new}), Pair('new', 'old'))
-    assert ('grid' in found) is is_told
-    assert 'own' in describe_tradeoff(make({'own': OWN}, old={'own': old}, new={'own': new}), Pair('new', 'old'))
+    assert ('grid' in found) is is_listed
+    assert 'Custom' in describe_tradeoff(make({'own': OWN}, old={'own': old}, new={'own': new}), Pair('new', 'old'))
 
 
 @pytest.mark.parametrize(('old', 'new'), [(math.inf, 30.0), (-1.0, 2.0), (0.0, 2.0)])
-def test_no_percent_where_there_is_none(old, new):
+def test_percentage_is_omitted_for_infinite_or_non_positive_reference(old, new):
     found = describe_tradeoff(make({'own': OWN}, old={'own': old}, new={'own': new}), Pair('new', 'old'))
     assert '%' not in found
-    assert 'Of my own' in found
+    assert 'Custom' in found
 
 
 @pytest.mark.parametrize(
     ('text', 'pair'), [('new:old', ('new', 'old')), (' new : old', ('new', 'old')), ('a:b:old', ('a:b', 'old'))]
 )
-def test_names_of_a_pair_may_hold_colons(text, pair):
+def test_method_names_in_pair_may_contain_colons(text, pair):
     assert parse_pair(text, make({}, old={}, new={}, **{'a:b': {}})) == pair
 
 
 @pytest.mark.parametrize('text', ['new', 'new:', 'new:new', 'new:older', ''])
-def test_a_pair_of_other_names_is_refused(text):
-    with pytest.raises(InvalidValueError, match='two different ones of old, new; got'):
+def test_invalid_pair_is_rejected(text):
+    with pytest.raises(InvalidValueError, match=f'METHOD:REFERENCE.*{text!r}.*old, new'):
         parse_pair(text, make({}, old={}, new={}))

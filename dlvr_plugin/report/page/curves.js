@@ -1,4 +1,4 @@
-// The curves: a metric of every method over the frames of the current clip.
+// Plot of one per-frame metric for every method on the current clip.
 
 const SVG = 'http://www.w3.org/2000/svg';
 const DASHES = ['none', '7 4', '2 3', '10 3 2 3', '14 5', '5 2 1 2 1 2', '1 4'];
@@ -7,7 +7,7 @@ const SHAPES = [
   'M-3.5-3.5h7v7h-7z', // square
   'M0-4.6L4.4 3.4H-4.4z', // triangle
   'M0-5L5 0L0 5L-5 0z', // diamond
-  'M-4.4-3.4H4.4L0 4.6z', // triangle, downwards
+  'M-4.4-3.4H4.4L0 4.6z', // inverted triangle
   'M-1.5-4.5h3v3h3v3h-3v3h-3v-3h-3v-3h3z', // cross
 ];
 const MARGIN = {left: 56, right: 14, top: 14, bottom: 40};
@@ -25,7 +25,7 @@ function valuesOf(method) {
   return clip().methods[method].values[data.metrics[curves.metric].name];
 }
 
-/** Colour, dash and marker of a method: each alone tells it from the others. */
+/** Return a method's color, dash pattern and marker. Each one is enough to identify the method. */
 function lookOf(place) {
   return {
     colour: `var(--series-${place % 7})`,
@@ -34,7 +34,7 @@ function lookOf(place) {
   };
 }
 
-/** Round steps that divide a range into about so many parts. */
+/** Choose round tick values that divide a range into about `count` intervals. */
 function chooseTicks(low, high, count, smallestStep = 0) {
   const rough = Math.max((high - low) / count, smallestStep, Number.MIN_VALUE);
   const power = 10 ** Math.floor(Math.log10(rough));
@@ -44,7 +44,7 @@ function chooseTicks(low, high, count, smallestStep = 0) {
   return {ticks, decimals: Math.max(0, -Math.floor(Math.log10(step) + 1e-9))};
 }
 
-/** The range of the finite values, a little wider; above it lies infinity, where there is any. */
+/** Return the padded range of the finite values, with extra room at the top if any value is infinite. */
 function valueRange() {
   const values = rated.flatMap(valuesOf);
   const finite = values.filter(Number.isFinite);
@@ -54,7 +54,7 @@ function valueRange() {
   return {low: low - margin, finiteHigh, high: values.includes(Infinity) ? finiteHigh + 2 * margin : finiteHigh};
 }
 
-/** Functions from frames and values to places in the drawing; infinity lies on its upper edge. */
+/** Return functions that map frames and values to plot coordinates. Infinity maps to the top edge. */
 function makeScales(width, height) {
   const {low, finiteHigh, high} = valueRange();
   const last = Math.max(clip().frames.length - 1, 1);
@@ -126,7 +126,7 @@ function drawCurves() {
   const width = byId('curves').clientWidth;
   if (!width) return;
   const scales = makeScales(width, width < 600 ? 240 : 320);
-  const name = `${data.metrics[curves.metric].label} over the frames of clip ${clip().name}`;
+  const name = `${data.metrics[curves.metric].label} per frame for clip ${clip().name}`;
   const svg = draw('svg', {width, height: scales.height, role: 'group', 'aria-label': name},
     drawAxes(scales),
     draw('line', {id: 'now', y1: MARGIN.top, y2: scales.height - MARGIN.bottom, 'data-first': scales.x(0),
@@ -137,7 +137,7 @@ function drawCurves() {
   markFrame();
 }
 
-/** Mark the current frame; its points are those that the Tab key reaches, one a method. */
+/** Mark the current frame and make its points, one per method, the only ones in the tab order. */
 function markFrame() {
   const now = byId('now');
   if (!now) return;
@@ -148,7 +148,7 @@ function markFrame() {
   for (const point of byId('curves').querySelectorAll('.point[tabindex="0"]')) point.setAttribute('tabindex', -1);
   for (const point of byId('curves').querySelectorAll(`.point[data-frame="${state.frame}"]`)) {
     point.setAttribute('tabindex', 0);
-    // The arrow keys walk along a curve.
+    // Move the focus along the curve when the arrow keys change the frame.
     if (focused && focused.dataset.method === point.dataset.method) point.focus();
   }
 }
@@ -159,7 +159,7 @@ function choosePoint(event) {
   if (event.type === 'keydown') {
     if (event.key !== 'Enter' && event.key !== ' ') return;
     event.preventDefault();
-    event.stopPropagation(); // Space exchanges A and B elsewhere
+    event.stopPropagation(); // otherwise Space would also toggle between A and B
   }
   update({frame: Number(point.dataset.frame), a: Number(point.dataset.method), shown: 'a'});
 }
@@ -174,7 +174,7 @@ function setUpCurves() {
   byId('curves').addEventListener('keydown', choosePoint);
   let width = 0;
   new ResizeObserver(([entry]) => {
-    if (entry.contentRect.width === width) return; // its height follows from the drawing
+    if (entry.contentRect.width === width) return; // height changes are caused by the plot itself
     width = entry.contentRect.width;
     drawCurves();
   }).observe(byId('curves'));

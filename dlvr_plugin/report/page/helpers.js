@@ -1,4 +1,4 @@
-// The data of a page, and what all its parts use.
+// Embedded page data and shared DOM helpers.
 
 const data = JSON.parse(document.getElementById('data').textContent);
 
@@ -6,7 +6,7 @@ function byId(id) {
   return document.getElementById(id);
 }
 
-/** Make an element; text goes in as text, so that names cannot become markup. */
+/** Create an element. Strings are inserted as text nodes, so names cannot inject markup. */
 function make(tag, properties = {}, ...children) {
   const element = Object.assign(document.createElement(tag), properties);
   element.append(...children);

@@ -1,18 +1,18 @@
-// What ties the parts together: one state, the controls and keys that change it, and the address that keeps it.
+// Main script of the report: shared state, controls, keyboard shortcuts and URL synchronization.
 
 const MODES = ['toggle', 'wipe', 'side', 'difference', 'profile'];
-const HAS_KEYS = !matchMedia('(pointer: coarse)').matches; // a phone has none
+const HAS_KEYS = !matchMedia('(pointer: coarse)').matches; // assume that touch devices have no keyboard
 const HINTS = {
-  toggle: HAS_KEYS ? 'Click the picture, or press Space, to exchange A and B in place.'
-    : 'Tap the picture to exchange A and B in place.',
-  wipe: 'Drag the border: A is to its left, B to its right.',
-  side: 'A to the left, B to the right; zoom and position are shared.',
-  difference: 'The absolute difference of A and B: black where they are equal.',
-  profile: 'One line of every frame: steady motion draws smooth stripes, flicker ragged ones.',
+  toggle: HAS_KEYS ? 'Click the image or press Space to toggle between A and B.'
+    : 'Tap the image to toggle between A and B.',
+  wipe: 'Drag the divider. A is on the left and B is on the right.',
+  side: 'A is on the left and B is on the right. Zoom and pan are synchronized.',
+  difference: 'Absolute difference between A and B. Identical pixels are black.',
+  profile: 'One row or column over time. Stable motion produces smooth stripes, and flicker produces jagged ones.',
 };
-let usedPointer = false; // for the last thing that was done
+let usedPointer = false; // true if the most recent input came from a pointer
 
-/** Change the state and show it; the promise is kept when the pictures are in place. */
+/** Apply state changes and update the page. The promise resolves once the images are displayed. */
 function update(changes) {
   const before = {...state};
   Object.assign(state, changes);
@@ -55,7 +55,7 @@ function showMode() {
   placePictures();
 }
 
-/** Who is shown, and what was measured of this frame. */
+/** Show the method name and the current frame's metrics for each side. */
 function showCaptions() {
   for (const side of SIDES) {
     const caption = byId(`caption-${side}`);
@@ -79,7 +79,7 @@ function describePicture(side) {
 }
 
 function pictureMissing() {
-  showMessage('This frame cannot be loaded. Is the folder "frames" beside the page?');
+  showMessage('This frame cannot be loaded. Make sure the "frames" folder is next to this HTML file.');
 }
 
 function afterPlacing(left, top, scale) {
@@ -104,7 +104,7 @@ function stepClip(step) {
   update({clip: (state.clip + step + count) % count});
 }
 
-/** What the address says, as far as this page has it. */
+/** Read the view state from the URL fragment, ignoring values that do not exist in this report. */
 function readAddress() {
   const address = new URLSearchParams(location.hash.slice(1));
   const find = (list, name) => list.findIndex((item) => item.name === name);
@@ -120,7 +120,7 @@ function readAddress() {
 
 let addressTimer = 0;
 
-/** Keep the view in the address, not for every frame while it plays: browsers limit how often. */
+/** Save the view state in the URL. Debounced, because browsers rate-limit history updates during playback. */
 function rememberAddress() {
   clearTimeout(addressTimer);
   addressTimer = setTimeout(() => {
@@ -146,7 +146,7 @@ const KEYS = {
   0: zoomToFit,
 };
 
-/** Whether an element needs a key for itself. */
+/** Return true if the focused element handles this key itself. */
 function usesKey(element, key) {
   if (element.matches('select, input[type="number"]')) return true;
   if (key.startsWith('Arrow')) return element.matches('input, .scroll');
@@ -156,7 +156,7 @@ function usesKey(element, key) {
 function handleKey(event) {
   const isShortcut = (event.ctrlKey || event.altKey || event.metaKey) && !event.getModifierState('AltGraph');
   if (isShortcut || usesKey(event.target, event.key)) return;
-  const digit = /^Digit([1-9])$/.exec(event.code); // the key and not the sign: Shift changes it
+  const digit = /^Digit([1-9])$/.exec(event.code); // use the physical key, because Shift changes the character
   const action = KEYS[event.key.length === 1 ? event.key.toLowerCase() : event.key];
   if (digit) chooseMethod(Number(digit[1]) - 1, event.shiftKey ? 'b' : 'a');
   else if (action) action();
@@ -168,7 +168,7 @@ function chooseMethod(method, side) {
   if (method < data.methods.length) update({[side]: method, shown: side});
 }
 
-/** A list that was used with the pointer would keep the arrow keys, which are to choose frames again. */
+/** Blur a dropdown after pointer use, so that the arrow keys step through frames again. */
 function giveKeysBack({target}) {
   if (target.matches('select') && usedPointer) target.blur();
 }

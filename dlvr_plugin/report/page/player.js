@@ -1,4 +1,4 @@
-// Playing a clip. A page around it shows by showPlaying() whether it plays, and by update({frame}) the frame.
+// Clip playback. The page must define showPlaying() to display the playback state and update({frame}) to show a frame.
 
 let playing = false;
 let playRequest = 0;
@@ -12,15 +12,15 @@ function wait(milliseconds) {
   return new Promise((resolve) => setTimeout(resolve, milliseconds));
 }
 
-/** Play at the rate of the clip, or as fast as frames arrive; both sides change at once. */
+/** Play both sides in sync at the clip's frame rate, or more slowly if frames do not load in time. */
 async function play() {
   const request = ++playRequest;
-  const goesOn = () => playing && request === playRequest;
+  const isActive = () => playing && request === playRequest;
   let due = performance.now();
-  while (goesOn()) {
+  while (isActive()) {
     due = Math.max(due + 1000 / clip().frame_rate, performance.now());
     await wait(due - performance.now());
-    if (goesOn()) await stepFrame(1);
+    if (isActive()) await stepFrame(1);
   }
 }
 

@@ -1,9 +1,9 @@
-// A page of a few frames, before (A) and after (B).
+// Main script of the preview page, which compares a few frames before (A) and after (B) restoration.
 
 const HINTS = {
-  wipe: 'Drag the border. The wheel, or two fingers, zoom.',
-  toggle: 'Click the picture, or press Space, to exchange before and after in place.',
-  side: 'Zoom and position are shared.',
+  wipe: 'Drag the divider. Scroll or pinch to zoom.',
+  toggle: 'Click the image or press Space to toggle between before and after.',
+  side: 'Zoom and pan are synchronized.',
 };
 
 function update(changes) {
@@ -28,7 +28,7 @@ function describePicture(side) {
 }
 
 function pictureMissing() {
-  showMessage('This frame cannot be loaded. Are the pictures beside the page?');
+  showMessage('This frame cannot be loaded. Make sure the images are in the same folder as this HTML file.');
 }
 
 function afterPlacing() {}

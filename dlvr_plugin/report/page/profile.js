@@ -1,10 +1,10 @@
-// The profile over time: one row or column of all frames of a clip, laid side by side.
+// Temporal profile: the same row or column from every frame of a clip, stacked into one image.
 
-const profile = {axis: 'row', position: {row: 0.5, column: 0.5}}; // in parts of the picture, to suit every clip
-const PROFILE_PIXELS = 160; // how many a short clip's profile fills at least
+const profile = {axis: 'row', position: {row: 0.5, column: 0.5}}; // fractions of the image size, valid for any clip
+const PROFILE_PIXELS = 160; // profiles of short clips are stretched to about this many pixels
 let profileRequest = 0;
 
-/** The number of the row or column that is chosen. */
+/** Return the index of the selected row or column. */
 function profileIndex() {
   const size = clip().size[profile.axis === 'row' ? 0 : 1];
   return Math.min(Math.floor(profile.position[profile.axis] * size), size - 1);
@@ -21,11 +21,11 @@ function drawProfiles() {
   for (const side of SIDES) drawProfile(side, request);
 }
 
-/** Draw frame by frame as they arrive; a later request ends this one. */
+/** Draw the profile incrementally as frames load. A newer request cancels this one. */
 async function drawProfile(side, request) {
   const method = state[side];
   const line = `${profile.axis} ${profileIndex() + 1}`;
-  const direction = profile.axis === 'row' ? 'downwards' : 'to the right';
+  const direction = profile.axis === 'row' ? 'downward' : 'to the right';
   byId(`profile-label-${side}`).textContent =
     `${side.toUpperCase()}: ${data.methods[method].name}, ${line}, time runs ${direction}`;
   const canvas = sizeCanvas(byId(`profile-${side}`));
@@ -57,7 +57,7 @@ function drawLine(context, image, frame) {
   }
 }
 
-/** Mark the line over the picture. */
+/** Position the overlay that marks the selected row or column on the image. */
 function placeProfileLine(left, top, scale) {
   const [height, width] = clip().size;
   const middle = (profileIndex() + 0.5) * scale;

@@ -1,4 +1,4 @@
-// The table of results.
+// Sortable results table.
 
 const ALL_CLIPS = -1;
 
@@ -15,18 +15,18 @@ function withUnit(text, metric) {
 const table = {scope: ALL_CLIPS, sortedBy: null, ascending: true, intervals: false};
 const rated = data.methods.map((method, index) => index).filter((index) => data.methods[index].mean);
 
-/** Means of a method over all clips, or over the clip that is chosen. */
+/** Return a method's means over all clips, or over the selected clip. */
 function meansOf(method) {
   return table.scope === ALL_CLIPS ? data.methods[method].mean : data.clips[table.scope].methods[method].mean;
 }
 
-/** What a table shows decides: methods that differ in hidden digits only share a place. */
+/** Return the mean rounded as displayed, so that methods with the same displayed value share a rank. */
 function shownNumber(method, metric) {
   const value = meansOf(method)[metric.name];
   return Number.isFinite(value) ? Number(formatValue(value, metric)) : value;
 }
 
-/** Order two numbers, the better first; what has none comes last. */
+/** Compare two values so that the better one sorts first and missing values sort last. */
 function compareNumbers(one, two, metric) {
   const worst = metric.direction === 'higher' ? -Infinity : Infinity;
   const [left, right] = [one ?? worst, two ?? worst];
@@ -54,7 +54,7 @@ function sortedMethods() {
     : data.methods[one].name.localeCompare(data.methods[two].name)));
 }
 
-/** The first click puts the best, or the first of the alphabet, on top; the next one turns the order round. */
+/** Sort by a column, best first or alphabetically. Clicking the same column again reverses the order. */
 function sortBy(column) {
   table.ascending = table.sortedBy === column ? !table.ascending : true;
   table.sortedBy = column;
@@ -62,7 +62,7 @@ function sortBy(column) {
   byId('results').querySelector(`[data-column="${column}"] button`).focus();
 }
 
-/** aria-sort speaks of values, and the best values of a metric may be the highest. */
+/** Return the aria-sort value, which describes numeric order. Best first is descending if higher is better. */
 function ariaSort(column) {
   if (table.sortedBy !== column) return 'none';
   const bestIsHighest = data.metrics[column]?.direction === 'higher';
@@ -87,7 +87,7 @@ function makeHeaders() {
   return make('tr', {}, makeHeader(data.metrics.length, 'Method', 'Sort by name'), ...metrics);
 }
 
-/** The interval of the frames belongs to the mean over all clips. */
+/** Format the confidence interval over frames, which is available only for the mean over all clips. */
 function intervalOf(method, metric) {
   const interval = table.scope === ALL_CLIPS ? data.methods[method].intervals?.[metric.name]?.frames : null;
   return interval ? interval.map((bound) => formatValue(bound, metric)).join(' – ') : '';
@@ -98,7 +98,7 @@ function makeCell(method, metric, rank) {
   const interval = intervalOf(method, metric);
   const cell = make('td', {className: rank}, make('span', {className: 'number'}, formatValue(value, metric)));
   if (interval) {
-    cell.title = `95 % interval over frames: ${withUnit(interval, metric)}`;
+    cell.title = `95% confidence interval over frames: ${withUnit(interval, metric)}`;
     if (table.intervals) cell.append(make('small', {}, interval));
   }
   if (rank) cell.append(make('span', {className: 'hidden'}, ` (${rank})`));
@@ -118,7 +118,7 @@ function drawTable() {
   showEdges();
 }
 
-/** Tell at which sides the table goes on, where it is wider than its place. */
+/** Show a scroll indicator on each side where the table overflows its container. */
 function showEdges() {
   const {scrollLeft, scrollWidth, clientWidth} = byId('results-scroll');
   const rest = scrollWidth - clientWidth;
@@ -143,7 +143,7 @@ function setUpTable() {
     table.intervals = event.target.checked;
     drawTable();
   });
-  byId('table-note').textContent = 'Arrows show which values are better.'
+  byId('table-note').textContent = 'Arrows indicate whether higher or lower is better.'
     + (rated.length > 1 ? ' Best in bold, second best underlined.' : '');
   byId('results-scroll').addEventListener('scroll', showEdges, {passive: true});
   new ResizeObserver(showEdges).observe(byId('results-scroll'));

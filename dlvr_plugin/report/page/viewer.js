@@ -1,13 +1,15 @@
-// The picture: its two sides, how they are laid over each other, and zoom and pan.
+// A/B image viewer: image loading, layout, zoom and pan.
 //
-// A page around it says what differs: describePicture(side) gives the text that stands for a picture, pictureMissing()
-// tells that one cannot be loaded, afterPlacing(left, top, scale) follows zoom and pan, showsOneSide() says whether a
-// click on the picture is to call showOtherSide().
+// The page must define these hooks:
+// - describePicture(side) returns the alt text of an image.
+// - pictureMissing() reports that an image failed to load.
+// - afterPlacing(left, top, scale) runs after each zoom or pan.
+// - showsOneSide() returns true if clicking the image should call showOtherSide().
 
 const SIDES = ['a', 'b'];
 const state = {clip: 0, frame: 0, a: data.first_shown[0], b: data.first_shown[1], mode: 'toggle', shown: 'a'};
-// The middle of the picture's window, in parts of the picture, and the zoom relative to the whole frame in view: both
-// mean the same in every mode and for clips of every size.
+// x and y are the viewport center as fractions of the image size. A zoom of 1 fits the whole frame. These values are
+// independent of the comparison mode and the clip size.
 const view = {zoom: 1, x: 0.5, y: 0.5};
 const LARGEST_PIXEL = 32;
 const CLICK_DISTANCE = 4;
@@ -21,11 +23,11 @@ function pane(side) {
   return byId(`pane-${side}`);
 }
 
-// Images by side, clip, method and frame, the one used last at the end. Each side has its own elements, because A and B
-// may be one method, and an element has one place.
+// LRU cache of images, keyed by side, clip, method and frame. Each side needs its own elements, because A and B may
+// show the same method and a DOM element can have only one parent.
 const images = new Map();
 
-/** Return an image that is decoded, so that it appears without a flicker. */
+/** Return a promise for a fully decoded image, which can be displayed without flicker. */
 function loadImage(side, method, frame, clipIndex = state.clip) {
   const key = [side, clipIndex, method, frame].join('/');
   const loading = images.get(key) ?? startLoading(key, data.clips[clipIndex].methods[method].urls[frame]);
@@ -42,13 +44,13 @@ function loadImage(side, method, frame, clipIndex = state.clip) {
 function startLoading(key, url) {
   const image = make('img', {src: url, draggable: false});
   const loading = image.decode().then(() => image);
-  loading.catch(() => images.delete(key)); // so that it is tried again
+  loading.catch(() => images.delete(key)); // allow a retry
   return loading;
 }
 
 let pictureRequest = 0;
 
-/** Put the current frame of both sides in place, both at once; a later call takes over from an earlier one. */
+/** Display the current frame on both sides at the same time. A newer call cancels an older one. */
 async function showPictures() {
   const request = ++pictureRequest;
   const {frame} = state;
@@ -70,7 +72,7 @@ function preloadNeighbours() {
   const count = clip().frames.length;
   for (const step of PRELOADED) {
     const frame = (state.frame + step + count) % count;
-    for (const side of SIDES) loadImage(side, state[side], frame).catch(() => {}); // told when it is shown
+    for (const side of SIDES) loadImage(side, state[side], frame).catch(() => {}); // errors are reported on display
   }
 }
 
@@ -79,7 +81,7 @@ function showMessage(text) {
   byId('message').hidden = false;
 }
 
-/** Where the picture lies in its window, in CSS pixels. */
+/** Return the image size, the viewport size in CSS pixels, and the fitted and current scale. */
 function layOut() {
   const [height, width] = clip().size;
   const box = {width: pane('a').clientWidth, height: pane('a').clientHeight};
@@ -87,7 +89,7 @@ function layOut() {
   return {width, height, box, fit, scale: fit * view.zoom};
 }
 
-/** Keep the middle of the window where the picture fills the window, or is centred. */
+/** Clamp the viewport center so that the image fills the viewport, or is centered if it is smaller. */
 function keepInside(middle, shown, available) {
   const margin = Math.min(available / shown / 2, 0.5);
   return clamp(middle, margin, 1 - margin);
@@ -106,14 +108,14 @@ function placePictures() {
   style.setProperty('--top', `${top}px`);
   style.setProperty('--scale', scale);
   dataset.zoomed = view.zoom > 1;
-  dataset.pixels = view.zoom > 1 && scale > 1; // whole pixels as squares; smooth where the frame is merely fitted
-  byId('zoom-value').textContent = `${Math.round(100 * scale * devicePixelRatio)} %`;
+  dataset.pixels = view.zoom > 1 && scale > 1; // nearest-neighbor when zoomed in, smooth when only fitted
+  byId('zoom-value').textContent = `${Math.round(100 * scale * devicePixelRatio)}%`;
   afterPlacing(left, top, scale);
 }
 
-/** Let a pane begin on a pixel of the screen, wherever the page puts it: else the screen would blur its picture. */
+/** Align a pane to the device pixel grid. Otherwise the browser would resample and blur its image. */
 function snapToScreen(element) {
-  // Browsers round places to whole CSS pixels or to those of the screen: to where both are whole, at every 4th of 1.25.
+  // Browsers round to either CSS or device pixels, so align to both (every 4th CSS pixel at a pixel ratio of 1.25).
   const step = [1, 2, 3, 4].find((count) => Number.isInteger(count * devicePixelRatio)) ?? 1;
   const distance = (place) => Math.ceil(place / step - 1e-6) * step - place;
   const {style} = element;
@@ -122,12 +124,12 @@ function snapToScreen(element) {
   style.margin = `${distance(box.top)}px 0 0 ${distance(box.left)}px`;
 }
 
-/** Round a place, in CSS pixels, to pixels of the screen. */
+/** Round a position in CSS pixels to the nearest device pixel. */
 function toScreen(place) {
   return Math.round(place * devicePixelRatio) / devicePixelRatio;
 }
 
-/** Zoom so that a point, given from the middle of the window, stays where it is. */
+/** Zoom around a fixed point, given relative to the viewport center. */
 function zoomAt(factor, x = 0, y = 0) {
   const {width, height, fit, scale} = layOut();
   const smallest = Math.min(1, 1 / (fit * devicePixelRatio));
@@ -154,7 +156,7 @@ function zoomToActual() {
   zoomAt(1 / (layOut().scale * devicePixelRatio));
 }
 
-/** A point of the screen, from the middle of the window that it lies in. */
+/** Convert client coordinates to an offset from the center of the pane that contains the point. */
 function fromMiddle(x, y) {
   const boxes = SIDES.map((side) => pane(side).getBoundingClientRect());
   const box = state.mode === 'side' && x > boxes[1].left ? boxes[1] : boxes[0];
@@ -162,7 +164,7 @@ function fromMiddle(x, y) {
 }
 
 const pointers = new Map();
-let pressed = null; // where the first pointer went down, until it is clear that it is no click
+let pressed = null; // position of the first pointer press, while the gesture may still be a click
 
 function middleOf(points) {
   return [0, 1].map((axis) => points.reduce((sum, point) => sum + point[axis], 0) / points.length);

@@ -1,6 +1,6 @@
-// The border of the wipe: A is to its left, B to its right.
+// Draggable divider for wipe mode, with A on its left and B on its right.
 
-let border = 0.5; // in parts of the stage
+let border = 0.5; // fraction of the stage width
 
 function moveBorder(part) {
   border = clamp(part, 0, 1);
@@ -21,7 +21,7 @@ function moveBorderByKey(event) {
   };
   if (!(event.key in targets)) return;
   event.preventDefault();
-  event.stopPropagation(); // the arrows choose frames elsewhere
+  event.stopPropagation(); // otherwise the arrow keys would also change the frame
   moveBorder(targets[event.key]);
 }
 
