@@ -1,1 +1,1 @@
-"""Blind comparison by people: a study of an evaluation's frames, its page, its answers, their statistics."""
+"""Blind user studies on evaluated frames: study design, web pages, answer storage and statistics."""

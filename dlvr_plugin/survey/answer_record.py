@@ -1,4 +1,4 @@
-"""An answer as the page sends it: read strictly, because anybody may send anything."""
+"""Strict validation of the answers submitted by the study page, which are untrusted input."""
 
 import json
 from typing import Annotated, Any, Literal, NamedTuple
@@ -12,22 +12,22 @@ from dlvr_plugin.evaluation.evaluation_check import read_content
 from dlvr_plugin.survey.study import Participant, Study
 
 MOST_BYTES = 2**16
-"""Of an answer: the events of some hundred switches take a tenth of it."""
+"""Maximum size of an answer in bytes. The events for a few hundred switches use about a tenth of this limit."""
 
 _Pixels = Annotated[float, Range(minimum=0, maximum=1e5)]
-_Share = Annotated[float, Range(minimum=0, maximum=1)]
+_Fraction = Annotated[float, Range(minimum=0, maximum=1)]
 _Time = Annotated[float, Range(minimum=0, maximum=1e9)]
 _Action = Literal['switch', 'zoom', 'pan', 'play', 'pause', 'hide', 'show']
 _Event = Annotated[tuple[_Time, _Action, Literal['key', 'button', 'picture', '']], Strict(False)]
-"""Milliseconds since the pictures were in place, what was done, and by what means."""
+"""A UI event: milliseconds since the images were displayed, the action, and the input method."""
 
 
 class _Entry(BaseModel, extra='forbid', strict=True):
-    """An object that has all of its fields, and no others."""
+    """Base model that requires all declared fields and rejects unknown ones."""
 
 
 class _Screen(_Entry):
-    """Sizes of screen and window, in CSS pixels."""
+    """Screen and window sizes, in CSS pixels."""
 
     width: _Pixels
     height: _Pixels
@@ -37,15 +37,15 @@ class _Screen(_Entry):
 
 
 class _View(_Entry):
-    """Screen pixels for a pixel of the picture, and the middle of what is seen, in parts of the picture."""
+    """The zoom in screen pixels per image pixel, and the viewport center as fractions of the image size."""
 
     scale: Annotated[float, Range(minimum=0, maximum=1e4)]
-    x: _Share
-    y: _Share
+    x: _Fraction
+    y: _Fraction
 
 
 class _Sent(_Entry):
-    """What an answer consists of; ``seconds`` go from the pictures' being in place to the answer."""
+    """Schema of a submitted answer. ``seconds`` is the response time, measured from when the images were displayed."""
 
     turn: str
     submission: Annotated[str, StringConstraints(pattern='^[0-9a-f]{32}$')]
@@ -60,39 +60,39 @@ class _Sent(_Entry):
 
 
 class Answer(NamedTuple):
-    """An answer that is well-formed."""
+    """A validated answer."""
 
-    turn: int  # which turn of the participant it answers, from 0
-    submission: str  # sent again with the same answer, so that it counts once
-    choice: str  # the picture A, the picture B, or no difference
-    record: dict[str, Any]  # how it came about, see ``_Sent``
+    turn: int  # zero-based index of the participant's turn
+    submission: str  # idempotency key, so that a resent answer is counted only once
+    choice: str  # 'a', 'b', or 'none' for no difference
+    record: dict[str, Any]  # timing, interaction and display details; see ``_Sent``
 
 
 def parse_json(content: bytes | str) -> Any:
-    """Read JSON that came from outside.
+    """Parse untrusted JSON.
 
     Raises:
-        DataError: It is none, or nested too deeply.
+        DataError: If the content is not valid JSON or is nested too deeply.
     """
     try:
         return json.loads(content)
     except (ValueError, RecursionError) as error:
-        raise DataError(f'no JSON: {type(error).__name__}') from error
+        raise DataError(f'the content is not valid JSON ({type(error).__name__})') from error
 
 
 def read_answer(content: Any, study: Study, participant: Participant) -> Answer:
-    """Read an answer of a participant.
+    """Validate a participant's submission and return it as an ``Answer``.
 
     Raises:
-        DataError: It is not as the page sends it, or answers no turn of this participant.
+        DataError: If the submission is malformed or does not refer to one of this participant's turns.
     """
-    read_content(content, _Sent, is_strict=False)  # but for lists in place of tuples, its types are
+    read_content(content, _Sent, is_strict=False)  # the model itself is strict, except that lists may replace tuples
     if content['choice'] == 'none' and not study.allow_no_difference:
-        raise DataError('this study does not take "none" for an answer')
+        raise DataError('this study does not accept "none" (no difference) as an answer')
     if content['language'] not in study.texts:
-        raise DataError('language of an answer is none of this study')
+        raise DataError('the answer specifies a language that this study does not offer')
     turns = {study.turn_id(participant.token, index): index for index in range(len(participant.turns))}
     if content['turn'] not in turns:
-        raise DataError('turn of an answer is none of this participant')
+        raise DataError('the answer refers to a turn that does not belong to this participant')
     record = {name: content[name] for name in _Sent.model_fields if name not in ('turn', 'submission', 'choice')}
     return Answer(turns[content['turn']], content['submission'], content['choice'], record)

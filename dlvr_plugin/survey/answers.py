@@ -1,4 +1,4 @@
-"""The store of answers: an SQLite file beside the study; an answer is on the disk before it is acknowledged."""
+"""SQLite storage for a study's answers. Each answer is written to disk before it is acknowledged."""
 
 import json
 import sqlite3
@@ -16,7 +16,7 @@ from dlvr_plugin.survey.study import STUDY, Study, read_study
 ANSWERS = 'answers.sqlite'
 
 Outcome = Literal['stored', 'known', 'refused']
-"""A new answer; one that was stored before, sent again; another one than that which is stored, or out of turn."""
+"""Result of adding an answer: newly stored, a resent duplicate, or rejected as conflicting or out of order."""
 
 _SCHEMA = """
 CREATE TABLE study (id TEXT NOT NULL, sha256 TEXT NOT NULL);
@@ -26,18 +26,18 @@ CREATE TABLE answers (
     received REAL NOT NULL, record TEXT NOT NULL, PRIMARY KEY (participant, turn)
 );
 """
-_WAIT_SECONDS = 30.0  # for another process that writes
+_WAIT_SECONDS = 30.0  # timeout for another process to release the write lock
 
 
 class Progress(NamedTuple):
-    """How far a participant is: whether there is consent, and the number of answers."""
+    """A participant's progress: whether they have consented, and how many answers they have given."""
 
     consented: bool
     answered: int
 
 
 class StoredAnswer(NamedTuple):
-    """An answer as it is stored; ``turn`` counts the participant's from 0, ``received`` is in seconds since 1970."""
+    """An answer from the database. ``turn`` is a zero-based index, and ``received`` is a Unix timestamp in seconds."""
 
     participant: str
     turn: int
@@ -47,34 +47,34 @@ class StoredAnswer(NamedTuple):
 
 
 class AnswerStore:
-    """Answers of a study; may be used by several threads and processes at once.
+    """Database of a study's answers that is safe to use from multiple threads and processes.
 
     Raises:
-        DataError: The study or the store is missing or damaged, or the study was changed after it was made: its rules
-            are fixed.
+        DataError: If the study file or the database is missing or corrupt, or if the study file was modified after
+            the study was created.
     """
 
     def __init__(self, folder: Path) -> None:
         self.study, digest = read_study(folder)
         self.path = folder / ANSWERS
         if not self.path.is_file():
-            raise DataError(f'{self.path} is missing. Put it back, or make the study again.')
+            raise DataError(f'{self.path} does not exist. Restore the file, or create the study again.')
         self._lock = threading.Lock()
         try:
             self._connection = _connect(self.path)
             found = self._connection.execute('SELECT id, sha256 FROM study').fetchall()
         except sqlite3.DatabaseError as error:
-            raise DataError(f'{self.path} cannot be used: {error}. Put back a copy of it.') from error
+            raise DataError(f'Cannot read {self.path}: {error}. Restore the file from a backup.') from error
         if found != [(self.study.id, digest)]:
             self._connection.close()
             raise DataError(
-                f'{folder / STUDY} is not the file that this study was made with: what is asked and which answers '
-                'count is fixed. Put it back, or make a new study.'
+                f'{folder / STUDY} was modified after the study was created. The comparisons and exclusion rules '
+                'cannot be changed. Restore the original file, or create a new study.'
             )
 
     @staticmethod
     def create(folder: Path, study: Study, digest: str) -> None:
-        """Make the empty store of a study, whose file has the SHA-256 ``digest``."""
+        """Create an empty answer database for a study. ``digest`` is the SHA-256 of the study file."""
         connection = _connect(folder / ANSWERS)
         connection.executescript(_SCHEMA)
         connection.execute('INSERT INTO study VALUES (?, ?)', (study.id, digest))
@@ -82,28 +82,28 @@ class AnswerStore:
         (folder / ANSWERS).chmod(0o600)
 
     def close(self) -> None:
-        """Close the file."""
+        """Close the database connection."""
         self._connection.close()
 
     def progress(self, participant: str) -> Progress:
-        """Return how far a participant is."""
+        """Return a participant's consent status and number of answers."""
         with self._lock:
             consents = self._connection.execute('SELECT 1 FROM consents WHERE participant = ?', (participant,))
             consented = consents.fetchone() is not None
             return Progress(consented, self._count(participant))
 
     def consent(self, participant: str, language: str) -> None:
-        """Store that a participant agreed, the first time only."""
+        """Record a participant's consent, unless it is already recorded."""
         with self._transaction():
             self._add_consent(participant, language)
 
     def add(self, participant: str, answer: Answer) -> Outcome:
-        """Store an answer, if it is that to the participant's next turn; it is on the disk when this returns."""
+        """Store an answer if it is for the participant's next turn. The answer is on disk when this method returns."""
         with self._transaction():
             return self._add(participant, answer)
 
     def add_all(self, participant: str, language: str, answers: Sequence[Answer]) -> dict[Outcome, int]:
-        """Store all answers of a participant, or none where one is refused; return how many met with which outcome."""
+        """Store all of a participant's answers, or none if any is rejected, and return the count of each outcome."""
         outcomes: dict[Outcome, int] = {'stored': 0, 'known': 0, 'refused': 0}
         with self._transaction() as connection:
             self._add_consent(participant, language)
@@ -115,7 +115,7 @@ class AnswerStore:
         return outcomes
 
     def read(self) -> list[StoredAnswer]:
-        """Return all answers, in the order of participants and turns."""
+        """Return all answers, sorted by participant and turn."""
         with self._lock:
             rows = self._connection.execute(
                 'SELECT participant, turn, choice, received, record FROM answers ORDER BY participant, turn'
@@ -149,7 +149,7 @@ class AnswerStore:
 
     @contextmanager
     def _transaction(self) -> Iterator[sqlite3.Connection]:
-        """Let one thread and process write; all or nothing is on the disk afterwards."""
+        """Run the block in a write transaction that excludes other writers and is rolled back on error."""
         with self._lock:
             self._connection.execute('BEGIN IMMEDIATE')
             try:
@@ -163,8 +163,8 @@ class AnswerStore:
 
 
 def _connect(path: Path) -> sqlite3.Connection:
-    # Without an isolation level, transactions begin and end where they are said to.
+    # isolation_level=None disables implicit transactions, so they start and end only with explicit statements.
     connection = sqlite3.connect(path, timeout=_WAIT_SECONDS, isolation_level=None, check_same_thread=False)
     connection.execute('PRAGMA journal_mode = WAL')
-    connection.execute('PRAGMA synchronous = FULL')  # a commit outlives the machine, too, not only the process
+    connection.execute('PRAGMA synchronous = FULL')  # commits survive a power failure as well as a process crash
     return connection

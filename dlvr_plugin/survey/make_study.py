@@ -1,4 +1,4 @@
-"""Make a study from an evaluation: its pictures, its file, the pages and the links of its participants."""
+"""Create a user study from an evaluation: the images, ``study.json``, and each participant's page and link."""
 
 import secrets
 from collections.abc import Iterator, Sequence
@@ -32,7 +32,7 @@ from dlvr_plugin.survey.study import (
 )
 
 LINKS = 'links.txt'
-_VISUALLY_LOSSLESS = 90  # of WebP's quality: what is worse would be judged with the methods
+_VISUALLY_LOSSLESS = 90  # minimum WebP quality; below this, compression artifacts would affect the ratings
 
 ModeChoice = Literal['toggle', 'side-by-side', 'both']
 _MODES: dict[ModeChoice, tuple[Mode, ...]] = {'toggle': ('toggle',), 'side-by-side': ('side',), 'both': get_args(Mode)}
@@ -40,39 +40,41 @@ _MODES: dict[ModeChoice, tuple[Mode, ...]] = {'toggle': ('toggle',), 'side-by-si
 
 @dataclass(frozen=True, kw_only=True)
 class StudyOptions:
-    """How a study is made.
+    """Options for creating a user study.
 
     Raises:
-        InvalidValueError: A value out of range, or two that contradict one another.
+        InvalidValueError: If a value is out of range, or if two options conflict.
     """
 
-    pairs: Annotated[Sequence[str], NOT_EMPTY]  # ``METHOD:OTHER`` each, two methods of the evaluation that are compared
-    mode: ModeChoice = 'toggle'  # how pictures are compared; with 'both', each comparison is made in each way
-    frames: Annotated[int, POSITIVE] = 3  # frames of each clip, at equal distances
-    whole_clips: bool = False  # show whole clips instead
-    clips: Sequence[str] | None = None  # those to show, None for all
-    participants: Annotated[int, Range(minimum=1, maximum=100_000)] = 40  # how many take part
-    trials: Annotated[int, POSITIVE] | None = None  # comparisons of each participant, None for all
-    checks: Annotated[int, Range(minimum=0, maximum=100)] = 1  # attention checks of each of the two kinds
-    practice: Annotated[int, Range(minimum=0, maximum=100)] = 2  # to get used to the page; they do not count
-    seed: Annotated[int, NOT_NEGATIVE] = 0  # of order and sides
-    rules: Rules = field(default_factory=Rules)  # of exclusion
+    pairs: Annotated[Sequence[str], NOT_EMPTY]  # pairs of evaluated methods to compare, each as ``METHOD:OTHER``
+    mode: ModeChoice = 'toggle'  # presentation mode; 'both' runs each comparison once in each mode
+    frames: Annotated[int, POSITIVE] = 3  # number of evenly spaced frames per clip
+    whole_clips: bool = False  # show whole clips instead of single frames
+    clips: Sequence[str] | None = None  # clips to include, or None for all
+    participants: Annotated[int, Range(minimum=1, maximum=100_000)] = 40  # number of participants
+    trials: Annotated[int, POSITIVE] | None = None  # comparisons per participant, or None for all
+    checks: Annotated[int, Range(minimum=0, maximum=100)] = 1  # number of attention checks of each of the two types
+    practice: Annotated[int, Range(minimum=0, maximum=100)] = 2  # number of unscored practice trials
+    seed: Annotated[int, NOT_NEGATIVE] = 0  # random seed for trial order and A/B assignment
+    rules: Rules = field(default_factory=Rules)  # exclusion rules
     allow_no_difference: bool = False  # offer 'no difference' as an answer
-    texts: Annotated[Sequence[str], NOT_EMPTY] = ('en',)  # languages of the page, or files with its texts
-    image_format: Literal['png', 'webp'] = 'png'  # of the pictures; PNG keeps every pixel
-    quality: Annotated[int, Range(minimum=_VISUALLY_LOSSLESS, maximum=100)] = 95  # of WebP
-    frame_rate: Annotated[float, Range(above=0, maximum=1000)] = 24.0  # frames a second of clips that do not say it
+    texts: Annotated[Sequence[str], NOT_EMPTY] = ('en',)  # language codes, or YAML files with custom page text
+    image_format: Literal['png', 'webp'] = 'png'  # PNG is lossless
+    quality: Annotated[int, Range(minimum=_VISUALLY_LOSSLESS, maximum=100)] = 95  # WebP quality
+    frame_rate: Annotated[float, Range(above=0, maximum=1000)] = 24.0  # fps for clips that do not specify a frame rate
 
     def __post_init__(self) -> None:
         check_fields(self)
 
 
 def make_study(source: Path, out: Path, options: StudyOptions) -> Study:
-    """Write a study of an evaluation: ``study.json``, the links, an empty store of answers, and the site.
+    """Create a user study from an evaluation: ``study.json``, the links, an empty answer database and the website.
 
     Raises:
-        FileExistsError: The folder exists. DataError: The evaluation, frames that it names, or texts cannot be used.
-        InvalidValueError: An option that does not fit the evaluation. OSError: The study cannot be written.
+        FileExistsError: If the output folder already exists.
+        DataError: If the evaluation, its frames or a text file is missing or invalid.
+        InvalidValueError: If an option does not match the evaluation.
+        OSError: If the study cannot be written.
     """
     evaluation = read_evaluation(source)
     texts = read_texts(options.texts)
@@ -91,9 +93,9 @@ def make_study(source: Path, out: Path, options: StudyOptions) -> Study:
             key=key,
             seed=options.seed,
             name=(source if source.is_dir() else source.parent).resolve().name,
-            picture='PNG, every pixel as measured'
+            picture='lossless PNG, identical to the evaluated frames'
             if options.image_format == 'png'
-            else f'WebP of quality {options.quality}: visually lossless, not what was measured',
+            else f'WebP at quality {options.quality}, visually lossless but not identical to the evaluated frames',
             allow_no_difference=options.allow_no_difference,
             rules=options.rules,
             pairs=tuple((pair.method, pair.reference) for pair in pairs),
@@ -103,7 +105,7 @@ def make_study(source: Path, out: Path, options: StudyOptions) -> Study:
             texts=texts,
         )
         write_atomic(folder / STUDY, format_study(study))
-        (folder / STUDY).chmod(0o600)  # who reads it can answer for everybody
+        (folder / STUDY).chmod(0o600)  # anyone who can read this file can impersonate every participant
         write_atomic(folder / LINKS, ''.join(f'{each.token}.html\n' for each in study.participants).encode())
         (folder / LINKS).chmod(0o600)
         AnswerStore.create(folder, study, read_study(folder)[1])
@@ -116,7 +118,7 @@ def _parse_pairs(texts: Sequence[str], evaluation: Evaluation) -> list[Pair]:
     seen: set[frozenset[str]] = set()
     for pair in pairs:
         if frozenset(pair) in seen:
-            raise InvalidValueError(f'The pair {pair.method}:{pair.reference} is given twice.')
+            raise InvalidValueError(f'The pair {pair.method}:{pair.reference} is listed twice. Remove the duplicate.')
         seen.add(frozenset(pair))
     return pairs
 
@@ -124,9 +126,9 @@ def _parse_pairs(texts: Sequence[str], evaluation: Evaluation) -> list[Pair]:
 def _list_comparisons(
     evaluation: Evaluation, clips: Sequence[str], pairs: Sequence[Pair], options: StudyOptions, requests: Requests
 ) -> Iterator[Comparison]:
-    """Yield trials, checks and practice; what they show goes into the requests, each once, by its index."""
+    """Yield the trials, attention checks and practice trials, and add each distinct stimulus to ``requests``."""
     modes = _MODES[options.mode]
-    # What is better than its bicubic version: the ground truth or, where there is none, a method's own pictures.
+    # The original in a bicubic check is the ground truth if available, and otherwise the first method's result.
     good = GROUND_TRUTH if 'gt_root' in evaluation else pairs[0].method
     places = [(clip, frame) for clip in clips for frame in _places(evaluation, clip, options)]
 
@@ -136,7 +138,7 @@ def _list_comparisons(
         clip, frame = place
         rate = None if frame is not None else evaluation['clips'][clip]['frame_rate'] or options.frame_rate
         shown = tuple(range(len(evaluation['clips'][clip]['frames']))) if frame is None else (frame,)
-        # The picture of a check is stored twice, so that no name gives away that both are one.
+        # An identical-image check stores its image twice, so that the file names do not give it away.
         wanted = (
             Request(source, clip, shown, rate, copy=int(kind == 'same' and is_second), owner=good)
             for is_second, source in enumerate(sources)
@@ -149,7 +151,7 @@ def _list_comparisons(
             for place in places:
                 yield compare('trial', mode, place, (pair.method, pair.reference), index)
     for index in range(options.checks):
-        # Places and methods in turn, from different ends: no two checks are alike as long as there are others.
+        # Cycle through the frames and methods, from opposite ends for the two check types, to avoid repeats.
         mode, method = modes[index % len(modes)], pairs[index % len(pairs)][index // len(pairs) % 2]
         yield compare('same', mode, places[index % len(places)], (method, method))
         yield compare('bicubic', mode, places[-1 - index % len(places)], (GOOD, BICUBIC))
@@ -158,7 +160,7 @@ def _list_comparisons(
 
 
 def _places(evaluation: Evaluation, clip: str, options: StudyOptions) -> list[int | None]:
-    """Return the frames of a clip that are shown, None for all of it."""
+    """Return the indices of the frames to show from a clip, or ``[None]`` to show the whole clip."""
     if options.whole_clips:
         return [None]
     try:

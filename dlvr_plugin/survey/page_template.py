@@ -1,4 +1,4 @@
-"""The page of a participant: one file, the same whether a server or a folder gives it, but for where answers go."""
+"""Rendering of a participant's HTML page. Served and static pages differ only in where they store the answers."""
 
 import base64
 import hashlib
@@ -15,13 +15,13 @@ _SHARED_STYLES = ('base.css', 'viewer.css')
 
 
 def build_page(study: Study, participant: Participant, *, signing_key: str | None = None) -> str:
-    """Return the page of a participant.
+    """Return the HTML page for a participant.
 
-    It says nothing about methods, clips and checks: pictures have names that tell nothing, all turns look alike. With a
-    signing key, hexadecimal, the page keeps the answers and signs a file of them; without, it sends them to the server
-    that it came from.
+    The page does not reveal methods, clips or attention checks: image names are anonymized, and all turns look alike.
+    With a hexadecimal ``signing_key``, the page stores the answers in the browser and exports them as a signed file.
+    Without a key, it sends the answers to the server that delivered it.
     """
-    # Data stands in an element that no script can leave; the hashes let the page run its own script and nothing else.
+    # The data is escaped so that it cannot close its element. The CSP hashes allow only the page's own script to run.
     script = '\n' + read_parts(_SHARED_SCRIPTS) + read_parts(_SCRIPTS, _PARTS)
     style = '\n' + read_parts(_SHARED_STYLES) + read_parts(['survey.css'], _PARTS)
     parts = {
@@ -29,7 +29,7 @@ def build_page(study: Study, participant: Participant, *, signing_key: str | Non
             f"default-src 'none'; script-src {_hash(script)}; style-src {_hash(style)}; img-src 'self' data:; "
             "connect-src 'self'; base-uri 'none'; form-action 'none'"
         ),
-        'title': 'Study',  # the script puts that of the language in its place
+        'title': 'Study',  # the script replaces this with the localized title
         'style': style,
         'script': script,
         'data': data_for_page(collect_data(study, participant, signing_key)),
@@ -38,7 +38,7 @@ def build_page(study: Study, participant: Participant, *, signing_key: str | Non
 
 
 def collect_data(study: Study, participant: Participant, signing_key: str | None) -> dict[str, Any]:
-    """Return what the scripts of the page work on: ``clips`` are the turns, ``methods`` the sides A and B."""
+    """Return the data for the page's scripts. ``clips`` lists the turns, and ``methods`` lists the sides A and B."""
     return {
         'study': study.id,
         'token': participant.token,

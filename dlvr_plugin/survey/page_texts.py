@@ -1,4 +1,4 @@
-"""The texts of the page, in several languages: those that come with the package, and files of one's own."""
+"""Localized text for the study page, loaded from bundled translations or custom YAML files."""
 
 import re
 from collections.abc import Mapping, Sequence
@@ -11,13 +11,13 @@ from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.regular_files import read_regular
 
 _SHIPPED = Path(__file__).with_name('texts')
-_MOST_BYTES, _LONGEST = 2**16, 4000
-_LANGUAGE = re.compile(r'[a-z]{2,3}(-[A-Za-z0-9]{2,8})*')  # BCP 47, as far as pages need it
-_PLACE = re.compile(r'{\w*}')
+_MAX_BYTES, _MAX_LENGTH = 2**16, 4000
+_LANGUAGE = re.compile(r'[a-z]{2,3}(-[A-Za-z0-9]{2,8})*')  # the subset of BCP 47 that the page needs
+_PLACEHOLDER = re.compile(r'{\w*}')
 
 
 def shipped_languages() -> list[str]:
-    """Return the languages that come with the package.
+    """Return the codes of the bundled languages.
 
     >>> shipped_languages()
     ['de', 'en']
@@ -26,13 +26,13 @@ def shipped_languages() -> list[str]:
 
 
 def read_texts(wanted: Sequence[str]) -> dict[str, dict[str, str]]:
-    """Return the texts of a page by name, by language.
+    """Load the page text, and return it as ``{language: {key: text}}``.
 
-    Wanted are languages that come with the package, or files: YAML, a line a text, with ``language``. A file of a
-    language that comes with the package may have only what is to be different.
+    Each item of ``wanted`` is a bundled language code or the path of a YAML file that maps keys to strings and includes
+    a ``language`` key. A file for a bundled language needs to contain only the keys that it overrides.
 
     Raises:
-        DataError: A file cannot be read, lacks a text, or has one that the page does not know.
+        DataError: If a file cannot be read, is missing a key, or contains an unknown key.
     """
     reference = _read_file(_SHIPPED / 'en.yml')
     texts: dict[str, dict[str, str]] = {}
@@ -47,32 +47,37 @@ def read_texts(wanted: Sequence[str]) -> dict[str, dict[str, str]]:
         )
         texts[language] = {**base, **found}
         if missing := [key for key in reference if key not in texts[language]]:
-            raise DataError(f'{name} lacks {", ".join(missing)}: a language of its own needs all texts of the page.')
+            raise DataError(f'{name} is missing {", ".join(missing)}. A new language must define every key.')
     return texts
 
 
 def _read_file(path: Path) -> dict[str, str]:
     if not path.exists() and not path.suffix:
         raise DataError(
-            f'{path} is no language that comes with the package ({", ".join(shipped_languages())}), and no file.'
+            f'{path} is neither a bundled language ({", ".join(shipped_languages())}) nor an existing file.'
         )
-    content = read_regular(path, most_bytes=_MOST_BYTES)
+    content = read_regular(path, most_bytes=_MAX_BYTES)
     try:
         found = yaml.safe_load(content)
     except (yaml.YAMLError, UnicodeDecodeError, RecursionError) as error:
-        raise DataError(f'{path} is no YAML: {" ".join(str(error).split())[:300]}') from error
+        raise DataError(f'{path} is not valid YAML: {" ".join(str(error).split())[:300]}') from error
     if not isinstance(found, dict) or not all(isinstance(each, str) for pair in found.items() for each in pair):
-        raise DataError(f'{path} must have a text after each name, in quotes where it is a number, yes or no.')
+        raise DataError(f'{path} must map each key to a string. Put quotes around numbers, "yes" and "no".')
     if not _LANGUAGE.fullmatch(found.get('language', '')):
-        raise DataError(f'{path} must say its language, such as "language: en"; got {found.get("language")!r}.')
+        raise DataError(f'{path} must specify a language code, such as "language: en", got {found.get("language")!r}.')
     return found
 
 
 def _check(path: str, found: Mapping[str, str], reference: Mapping[str, str]) -> None:
     for name, text in found.items():
         if name not in reference:
-            raise DataError(f'{path}: the page has no text {name}.{nearest(name, reference)}')
-        if not text.strip() or len(text) > _LONGEST:
-            raise DataError(f'{path}: {name} must have 1 to {_LONGEST} characters, got {len(text)}.')
-        if missing := set(_PLACE.findall(reference[name])) ^ set(_PLACE.findall(text)):
-            raise DataError(f'{path}: {name} must have {", ".join(sorted(missing))} as the English text has it.')
+            raise DataError(f'{path}: unknown key {name}.{nearest(name, reference)}')
+        if not text.strip() or len(text) > _MAX_LENGTH:
+            raise DataError(
+                f'{path}: {name} must be non-blank and 1 to {_MAX_LENGTH} characters long, got {len(text)}.'
+            )
+        if mismatched := set(_PLACEHOLDER.findall(reference[name])) ^ set(_PLACEHOLDER.findall(text)):
+            raise DataError(
+                f'{path}: {name} must use the same placeholders as the English text. '
+                f'Missing or unexpected: {", ".join(sorted(mismatched))}.'
+            )

@@ -1,4 +1,4 @@
-"""Who is shown what, when and on which side: drawn once, from a seed."""
+"""Seeded randomization of each participant's trials, their order and their A/B assignment."""
 
 from collections.abc import Sequence
 from typing import get_args
@@ -12,52 +12,51 @@ from dlvr_plugin.survey.study import Comparison, Kind, Turn
 def draw_turns(
     comparisons: Sequence[Comparison], *, num_participants: int, num_trials: int | None, seed: int
 ) -> list[tuple[Turn, ...]]:
-    """Draw what each participant is shown; the same seed gives the same plan.
+    """Sample the sequence of turns for each participant. The same seed produces the same plan.
 
-    Practice comes first, in its order. Trials and checks follow in an order of the participant's own. Of the trials of
-    each participant, half have their first method as A, or one more or less. Where a participant gets some of the
-    trials, those are taken that were drawn the fewest times before, so that all are drawn equally often, or once more
-    or less.
+    Practice trials come first, in a fixed order. Trials and attention checks follow, shuffled for each participant.
+    The first method is shown as A in half of a participant's trials, rounded up or down. If participants see only a
+    subset of the trials, the least-used trials are picked first, so that the trial counts differ by at most one.
 
     Raises:
-        InvalidValueError: More trials are asked for than there are.
+        InvalidValueError: If ``num_trials`` exceeds the number of available trials.
     """
-    of_kind = {kind: [index for index, each in enumerate(comparisons) if each.kind == kind] for kind in get_args(Kind)}
-    trials = of_kind['trial']
+    by_kind = {kind: [index for index, each in enumerate(comparisons) if each.kind == kind] for kind in get_args(Kind)}
+    trials = by_kind['trial']
     if num_trials is not None and not 1 <= num_trials <= len(trials):
         raise InvalidValueError(
-            f'A participant can be given 1 to {len(trials)} trials, as many as the study has; got {num_trials}.'
+            f'trials must be between 1 and {len(trials)} (the number of trials in the study), got {num_trials}.'
         )
-    checks = of_kind['same'] + of_kind['bicubic']
+    checks = by_kind['same'] + by_kind['bicubic']
     rng = np.random.default_rng(seed)
     times_drawn = np.zeros(len(trials), int)
     plans = []
     for _ in range(num_participants):
-        # A random number breaks ties between those that were drawn equally often.
+        # Break ties between equally used trials at random.
         chosen = np.lexsort((rng.random(len(trials)), times_drawn))[:num_trials]
         times_drawn[chosen] += 1
         own = [trials[index] for index in chosen]
         turns = [*_draw_sides(own, rng), *_draw_sides(checks, rng)]
-        practice = _draw_sides(of_kind['practice'], rng)
+        practice = _draw_sides(by_kind['practice'], rng)
         plans.append((*practice, *(turns[index] for index in rng.permutation(len(turns)))))
     return plans
 
 
 def _draw_sides(indices: Sequence[int], rng: np.random.Generator) -> list[Turn]:
-    """Return turns of which half are swapped; of an odd number, chance decides about one."""
+    """Return turns with A and B swapped in a random half of them. An odd count is rounded up or down at random."""
     swapped = (np.arange(len(indices)) + rng.integers(2)) % 2 == 1
     return [Turn(index, bool(side)) for index, side in zip(indices, rng.permutation(swapped), strict=True)]
 
 
 def sample_frames(num_frames: int, num_wanted: int) -> list[int]:
-    """Return the indices of frames at equal distances, those at the ends half as far from the ends.
+    """Return evenly spaced frame indices, with a margin of half the spacing at each end of the clip.
 
     Raises:
-        InvalidValueError: The clip has fewer.
+        InvalidValueError: If the clip has fewer than ``num_wanted`` frames.
 
     >>> sample_frames(30, 3)
     [5, 15, 25]
     """
     if not 1 <= num_wanted <= num_frames:
-        raise InvalidValueError(f'Of a clip of {num_frames} frames, 1 to {num_frames} can be shown; got {num_wanted}.')
+        raise InvalidValueError(f'frames must be between 1 and {num_frames} (the clip length), got {num_wanted}.')
     return [int((index + 0.5) * num_frames / num_wanted) for index in range(num_wanted)]

@@ -1,4 +1,4 @@
-"""Statistics of preferences, as pure functions of counts."""
+"""Statistics for pairwise preferences, implemented as pure functions of vote counts."""
 
 import math
 from collections.abc import Sequence
@@ -9,20 +9,20 @@ from scipy import optimize, stats
 from scipy.sparse.csgraph import connected_components
 
 LEVEL = 0.95
-"""Of all intervals."""
+"""Confidence level of all intervals."""
 
 
 class Interval(NamedTuple):
-    """Bounds."""
+    """Lower and upper bounds of a confidence interval."""
 
     low: float
     high: float
 
 
 def exact_interval(num_for: int, num_answers: int) -> Interval:
-    """Return the interval of a share that was observed as ``num_for`` of ``num_answers``; (0, 1) of none.
+    """Return the exact (Clopper-Pearson) confidence interval for the proportion ``num_for / num_answers``.
 
-    It holds the true share with at least the level, whatever the share and the number.
+    The coverage is at least ``LEVEL`` for any true proportion and sample size. With no answers, the interval is (0, 1).
 
     Source: Clopper and Pearson, The use of confidence or fiducial limits illustrated in the case of the binomial, 1934.
 
@@ -36,7 +36,7 @@ def exact_interval(num_for: int, num_answers: int) -> Interval:
 
 
 def binomial_p_value(num_for: int, num_answers: int) -> float:
-    """Return the two-sided p-value of there being no preference: how often chance gives what is as unlikely, or more.
+    """Return the two-sided binomial p-value for the null hypothesis that neither method is preferred.
 
     >>> binomial_p_value(8, 10)
     0.109375
@@ -45,9 +45,9 @@ def binomial_p_value(num_for: int, num_answers: int) -> float:
 
 
 def answers_needed(half_width: float) -> int:
-    """Return the fewest answers whose exact interval reaches at most ``half_width`` to either side.
+    """Return the smallest number of answers for which the exact interval's half-width is at most ``half_width``.
 
-    That holds for a share of a half, where an interval is the widest.
+    This assumes a proportion of 0.5, where the interval is widest.
 
     >>> answers_needed(0.1)
     104
@@ -55,32 +55,32 @@ def answers_needed(half_width: float) -> int:
     low, high = 1, 2
     while widest_half(high) > half_width:
         low, high = high, 2 * high
-    while low < high:  # the width falls with the number, but for steps between odd and even ones
+    while low < high:  # the width decreases with the count, apart from small steps between odd and even counts
         middle = (low + high) // 2
         low, high = (low, middle) if widest_half(middle) <= half_width else (middle + 1, high)
     return low
 
 
 def widest_half(num_answers: int) -> float:
-    """Return how far the exact interval of a share of a half reaches to either side, for so many answers."""
+    """Return the worst-case half-width of the exact interval for ``num_answers``, which occurs at proportion 0.5."""
     bounds = exact_interval(num_answers // 2, num_answers)
     return (bounds.high - bounds.low) / 2
 
 
 class Agreement(NamedTuple):
-    """How far participants agree."""
+    """Inter-rater agreement between participants."""
 
-    observed: float  # share of the pairs of answers to one question that are the same
-    kappa: float | None  # fleiss' kappa, 0 where they agree as often as by chance, 1 where always; None where undefined
+    observed: float  # fraction of answer pairs for the same question that agree
+    kappa: float | None  # Fleiss' kappa: 0 for chance agreement, 1 for perfect agreement, None if undefined
 
 
 def agreement(counts: Sequence[Sequence[int]]) -> Agreement | None:
-    """Return how far participants agree, by how many chose each of the answers to each question.
+    """Compute inter-rater agreement from the number of participants who chose each answer to each question.
 
-    Questions with less than two answers are left out; None where no other is there.
+    Questions with fewer than two answers are skipped, and None is returned if no questions remain. All other questions
+    have equal weight, regardless of their number of answers.
 
-    Source: Fleiss, Measuring nominal scale agreement among many raters, 1971; questions of different numbers of
-    answers count alike.
+    Source: Fleiss, Measuring nominal scale agreement among many raters, 1971.
     """
     table = np.array([row for row in counts if sum(row) >= 2], float)
     if not len(table):
@@ -93,42 +93,42 @@ def agreement(counts: Sequence[Sequence[int]]) -> Agreement | None:
 
 
 class Score(NamedTuple):
-    """Bradley-Terry score of a method, natural logarithm, mean 0 over all; with its interval."""
+    """A method's Bradley-Terry score and its confidence interval. Scores use a natural log scale and have mean 0."""
 
     score: float
     interval: Interval
 
 
 def bradley_terry(wins: np.ndarray) -> list[Score] | None:
-    """Return the scores of methods by how often (M, M) method i was preferred to method j.
+    """Fit Bradley-Terry scores to an (M, M) matrix in which ``wins[i, j]`` counts the votes for method i over method j.
 
-    None where the answers do not determine the scores: somebody never won, or never lost, against all others.
+    Return None if the scores are undetermined, which happens if a method or a group of methods never won or never lost
+    against the rest. The confidence intervals are derived from the observed Fisher information.
 
-    Source: Bradley and Terry, Rank analysis of incomplete block designs, 1952; intervals from the observed
-    information, as is usual for the maximum of a likelihood.
+    Source: Bradley and Terry, Rank analysis of incomplete block designs, 1952.
     """
     num_strong, _ = connected_components(wins > 0, directed=True, connection='strong')
     if num_strong > 1:
         return None
     scores = _most_likely(wins)
-    share = 1 / (1 + np.exp(scores[None] - scores[:, None]))
-    weight = (wins + wins.T) * share * share.T
+    probability = 1 / (1 + np.exp(scores[None] - scores[:, None]))
+    weight = (wins + wins.T) * probability * probability.T
     information = np.diag(weight.sum(1)) - weight
-    # The scores are known up to a constant; the pseudo-inverse is the covariance of those whose mean is 0.
+    # Scores are defined only up to a constant. The pseudo-inverse gives the covariance of the zero-mean scores.
     deviation = np.sqrt(np.diag(np.linalg.pinv(information)))
-    reach = float(stats.norm.ppf((1 + LEVEL) / 2)) * deviation
+    half_widths = float(stats.norm.ppf((1 + LEVEL) / 2)) * deviation
     return [
         Score(float(score), Interval(float(score - each), float(score + each)))
-        for score, each in zip(scores, reach, strict=True)
+        for score, each in zip(scores, half_widths, strict=True)
     ]
 
 
 def _most_likely(wins: np.ndarray) -> np.ndarray:
-    """Return the scores (M,), mean 0, of the greatest likelihood."""
+    """Return the zero-mean maximum likelihood scores, with shape (M,)."""
 
     def loss(scores: np.ndarray) -> tuple[float, np.ndarray]:
         difference = scores[:, None] - scores[None]
-        # log(1 + exp(-d)) without overflow; its derivative is minus the share that is not explained
+        # logaddexp computes log(1 + exp(-d)) without overflow. The derivative is -1 / (1 + exp(d)).
         unexplained = wins / (1 + np.exp(difference))
         return float((wins * np.logaddexp(0, -difference)).sum()), unexplained.sum(0) - unexplained.sum(1)
 

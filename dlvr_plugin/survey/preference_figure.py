@@ -1,4 +1,4 @@
-"""The picture of a study: how often the first method of each pair was preferred, with intervals."""
+"""Plot of user study results: how often the first method of each pair was preferred, with confidence intervals."""
 
 from collections.abc import Sequence
 
@@ -14,7 +14,7 @@ _ROW, _TITLE, _BOTTOM, _LEFT, _RIGHT = 0.22, 0.32, 0.42, 1.3, 0.9  # inches
 
 
 def draw_preferences(tally: Tally) -> Figure:
-    """Return a panel a pair and mode: a line a clip, one for all, the share of the first method in percent."""
+    """Plot the first method's preference rate per clip and overall, with one panel for each pair and mode."""
     groups = tally.groups
     heights = [_ROW * (len(group.clips) + 1) for group in groups]
     with figure_style():
@@ -45,7 +45,7 @@ def _fill(axes: Axes, group: Group) -> None:
         axes.plot(bounds, [y, y], color=color, linewidth=1.2, solid_capstyle='butt')
         axes.plot([share], [y], 'D' if clip is None else 'o', color=color, markersize=4)
     axes.axvline(50, color='0.5', linewidth=0.7, linestyle='--', zorder=0)
-    axes.set(xlim=(0, 100), ylim=(-0.6, len(lines) - 0.4), xlabel='preferred in % of the answers, 95 % interval')
+    axes.set(xlim=(0, 100), ylim=(-0.6, len(lines) - 0.4), xlabel='preference rate (%) with 95% confidence interval')
     axes.set_yticks(range(len(lines)), [clip or 'all' for clip in lines])
     axes.grid(axis='x')
     axes.spines[['top', 'right']].set_visible(False)

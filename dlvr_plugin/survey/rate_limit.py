@@ -1,14 +1,14 @@
-"""How often somebody may ask: a bucket that fills at a steady rate, for each name."""
+"""Token bucket rate limiting, with one bucket per client."""
 
 import time
 from collections import OrderedDict
 from collections.abc import Callable
 
-_MOST_NAMES = 10_000  # what is remembered of others must not fill the memory
+_MAX_BUCKETS = 10_000  # bounds memory use regardless of the number of clients
 
 
 class RateLimit:
-    """Lets so many requests a second through for ever, and a burst of them at once after a rest.
+    """Token bucket limiter that allows ``per_second`` sustained requests, and up to ``burst`` after an idle period.
 
     >>> limit = RateLimit(per_second=1, burst=2, clock=lambda: 0.0)
     >>> [limit.allows('somebody') for _ in range(3)]
@@ -17,15 +17,15 @@ class RateLimit:
 
     def __init__(self, *, per_second: float, burst: float, clock: Callable[[], float] = time.monotonic) -> None:
         self.per_second, self.burst, self._clock = per_second, burst, clock
-        self._buckets: OrderedDict[str, tuple[float, float]] = OrderedDict()  # what is left, and when
+        self._buckets: OrderedDict[str, tuple[float, float]] = OrderedDict()  # name -> (tokens left, update time)
 
     def allows(self, name: str) -> bool:
-        """Tell whether a request may pass, and count it if so."""
+        """Return True and consume a token if the client is within its rate limit."""
         left = self._left(name)
         passes = left >= 1
         self._buckets[name] = (left - passes, self._clock())
         self._buckets.move_to_end(name)
-        while len(self._buckets) > _MOST_NAMES:
+        while len(self._buckets) > _MAX_BUCKETS:
             self._buckets.popitem(last=False)
         return passes
 

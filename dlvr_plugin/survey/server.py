@@ -1,4 +1,4 @@
-"""The web server of a study: pages, pictures, and answers that are on the disk before they are acknowledged."""
+"""Web server for a user study. It serves pages and images, and saves each answer before acknowledging it."""
 
 import sqlite3
 from pathlib import Path
@@ -20,7 +20,7 @@ from dlvr_plugin.survey.study import FRAMES, SITE, Participant
 _HEADERS = {
     'X-Content-Type-Options': 'nosniff',
     'X-Frame-Options': 'DENY',
-    'Referrer-Policy': 'no-referrer',  # addresses of pages let in
+    'Referrer-Policy': 'no-referrer',  # page URLs contain access tokens
     'Cross-Origin-Resource-Policy': 'same-origin',
     'X-Robots-Tag': 'noindex',
 }
@@ -28,10 +28,10 @@ _MEDIA_TYPES = {'.png': 'image/png', '.webp': 'image/webp'}
 
 
 class SurveyServer:
-    """What the server does; ``app`` is the application, for any ASGI server.
+    """Request handlers for a user study. ``app`` is the application, which runs on any ASGI server.
 
-    Limits are those of a participant's calls, of an address for its pictures, and of an address for naming what does
-    not exist: tokens cannot be guessed one after another.
+    There are three rate limits: ``answers`` for API calls per participant, ``pictures`` for image requests per client
+    address, and ``failures`` for 404 responses per client address, which discourages guessing tokens.
     """
 
     def __init__(
@@ -58,17 +58,17 @@ class SurveyServer:
                 Route('/{token}/answers', self._answer, methods=['POST']),
             ],
             exception_handlers={
-                HTTPException: self._refuse,
-                DataError: self._refuse_data,
-                sqlite3.OperationalError: self._unavailable,  # the disk is full, or another process writes for long
+                HTTPException: self._handle_http_error,
+                DataError: self._handle_data_error,
+                sqlite3.OperationalError: self._unavailable,  # the disk is full, or the database stayed locked too long
             },
         )
 
     def _participant(self, request: Request) -> Participant:
-        """Return whose token the request has.
+        """Return the participant identified by the request's token.
 
         Raises:
-            HTTPException: Nobody's, or too many requests.
+            HTTPException: If the token is unknown or the rate limit is exceeded.
         """
         participant = self._participants.get(request.path_params['token'])
         if participant is None:
@@ -83,7 +83,7 @@ class SurveyServer:
 
     async def _picture(self, request: Request) -> Response:
         name = request.path_params['name']
-        if name not in self._files:  # nothing else of the disk can be named
+        if name not in self._files:  # only the study's own images can be requested
             raise HTTPException(404)
         if not self._pictures.allows(_address(request)):
             raise HTTPException(429, headers={'Retry-After': '2'})
@@ -100,7 +100,7 @@ class SurveyServer:
         content = parse_json(await _read_body(request))
         language = content.get('language') if isinstance(content, dict) else None
         if not isinstance(language, str) or language not in self.store.study.texts:
-            raise DataError('language of the consent is none of this study')
+            raise DataError('the consent request specifies a language that this study does not offer')
         await run_in_threadpool(self.store.consent, participant.token, language)
         return _as_json(await run_in_threadpool(self.store.progress, participant.token))
 
@@ -109,19 +109,19 @@ class SurveyServer:
         answer = read_answer(parse_json(await _read_body(request)), self.store.study, participant)
         before = await run_in_threadpool(self.store.progress, participant.token)
         if not before.consented:
-            raise DataError('an answer without consent')
+            raise DataError('the participant must give consent before answering')
         outcome = await run_in_threadpool(self.store.add, participant.token, answer)
         progress = await run_in_threadpool(self.store.progress, participant.token)
         return _as_json(progress, 409 if outcome == 'refused' else 200)
 
-    async def _refuse(self, request: Request, error: Exception) -> Response:
+    async def _handle_http_error(self, request: Request, error: Exception) -> Response:
         assert isinstance(error, HTTPException)
         status, headers = error.status_code, {**_HEADERS, **(error.headers or {})}
         if status == 404 and not self._failures.allows(_address(request)):
             status, headers = 429, {**headers, 'Retry-After': '10'}
         return JSONResponse({'refused': status}, status, headers=headers)
 
-    async def _refuse_data(self, request: Request, error: Exception) -> Response:
+    async def _handle_data_error(self, request: Request, error: Exception) -> Response:
         return JSONResponse({'refused': str(error)}, 400, headers=_HEADERS)
 
     async def _unavailable(self, request: Request, error: Exception) -> Response:
@@ -137,13 +137,13 @@ def _address(request: Request) -> str:
 
 
 async def _read_body(request: Request) -> bytes:
-    """Return the body of a request that a page of this server has sent.
+    """Return the body of a same-origin JSON request.
 
     Raises:
-        HTTPException: It is no JSON by its own word, too large, or comes from a page of somebody else.
+        HTTPException: If the content type is not JSON, the body is too large, or the request is cross-origin.
     """
     if request.headers.get('content-type', '').split(';')[0].strip() != 'application/json':
-        raise HTTPException(415)  # browsers let pages of others send other types without asking
+        raise HTTPException(415)  # browsers can send other content types cross-origin without a preflight request
     origin = request.headers.get('origin')
     if origin is not None and origin.split('://')[-1] != request.headers.get('host'):
         raise HTTPException(403)

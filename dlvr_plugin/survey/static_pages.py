@@ -1,4 +1,4 @@
-"""A study on plain files: a page for each participant, and the signed files of answers that come back."""
+"""Static hosting of a user study: write one page per participant, and merge the signed answer files they return."""
 
 import hmac
 from collections.abc import Iterable, Mapping
@@ -14,14 +14,14 @@ from dlvr_plugin.survey.answers import AnswerStore
 from dlvr_plugin.survey.page_template import build_page
 from dlvr_plugin.survey.study import Participant, Study
 
-_MOST_BYTES_OF_FILE = 2**26
+_MAX_FILE_BYTES = 2**26
 _INDEX = (
     '<!doctype html>\n<meta charset="utf-8">\n<title>Study</title>\n<p>Please open the link that you were given.</p>\n'
 )
 
 
 def write_pages(study: Study, site: Path) -> None:
-    """Write a page for each participant, and one that keeps web servers from listing them."""
+    """Write one page per participant, plus an ``index.html`` that prevents web servers from listing the folder."""
     for participant in study.participants:
         page = build_page(study, participant, signing_key=study.signing_key(participant.token))
         write_atomic(site / f'{participant.token}.html', page.encode(), sync=False)
@@ -29,7 +29,7 @@ def write_pages(study: Study, site: Path) -> None:
 
 
 class Collected(NamedTuple):
-    """What became of a file of answers: how many were new, how many were there already, or why it was refused."""
+    """The result of merging an answer file: the counts of new and already stored answers, or the rejection reason."""
 
     file: Path
     num_stored: int = 0
@@ -38,7 +38,7 @@ class Collected(NamedTuple):
 
 
 def collect_files(store: AnswerStore, files: Iterable[Path]) -> list[Collected]:
-    """Merge files of answers into the store; of each file all answers or none."""
+    """Merge answer files into the database. Each file is merged either completely or not at all."""
     return [_collect(store, file) for file in files]
 
 
@@ -49,30 +49,30 @@ def _collect(store: AnswerStore, file: Path) -> Collected:
         return Collected(file, refused=str(error))
     outcomes = store.add_all(participant.token, language, answers)
     if outcomes['refused']:
-        problem = f'{outcomes["refused"]} answers differ from those of the same participant that are there already'
+        problem = f'{outcomes["refused"]} answers conflict with the answers already stored for this participant'
         return Collected(file, refused=problem)
     return Collected(file, outcomes['stored'], outcomes['known'])
 
 
 def _read_signed(study: Study, file: Path) -> tuple[Participant, str, list[Answer]]:
-    signed = parse_json(read_regular(file, most_bytes=_MOST_BYTES_OF_FILE))
+    signed = parse_json(read_regular(file, most_bytes=_MAX_FILE_BYTES))
     if not isinstance(signed, Mapping) or not all(isinstance(signed.get(key), str) for key in ('payload', 'signature')):
-        raise DataError('no file of answers')
+        raise DataError('the file is not an answer file, because it has no payload or no signature')
     content = parse_json(signed['payload'])
     if not isinstance(content, Mapping) or content.get('study') != study.id:
-        raise DataError('a file of another study')
+        raise DataError('the file belongs to another study')
     token = content.get('participant')
     participant = study.participant(token) if isinstance(token, str) else None
     if participant is None:
-        raise DataError('a file of nobody who takes part')
+        raise DataError('the file is not from a participant of this study')
     payload, given = (signed[key].encode(errors='surrogatepass') for key in ('payload', 'signature'))
     signature = hmac.new(bytes.fromhex(study.signing_key(participant.token)), payload, sha256)
     if not hmac.compare_digest(signature.hexdigest().encode(), given):
-        raise DataError('the signature is not that of its content: it was changed, or is forged')
+        raise DataError('the signature does not match the content, so the file was modified or forged')
     answers, language = content.get('answers'), content.get('language')
     if not isinstance(answers, list) or not isinstance(language, str) or language not in study.texts:
-        raise DataError('no file of answers')
+        raise DataError('the file is not a valid answer file, because its answer list or language is invalid')
     read = [read_answer(answer, study, participant) for answer in answers]
     if [answer.turn for answer in read] != list(range(len(read))):
-        raise DataError('answers are missing, doubled, or in another order than they were given')
+        raise DataError('the file contains missing, duplicate or out-of-order answers')
     return participant, language, read

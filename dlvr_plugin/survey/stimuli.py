@@ -1,4 +1,4 @@
-"""The pictures of a study: read from an evaluation, written under names that tell nothing."""
+"""Stimuli for a user study: frames read from an evaluation and saved under anonymized file names."""
 
 import os
 from collections.abc import Iterator, Mapping
@@ -18,32 +18,32 @@ from dlvr_plugin.report.report_page import encode_image
 from dlvr_plugin.survey.study import Stimulus, derive
 
 GOOD, BICUBIC = '@good', '@bicubic'
-"""Sources of checks: frames of the owner, and what bicubic leaves of them at a part of the size and back again.
+"""Image sources for attention checks: the original frames, and a copy downscaled and upscaled with bicubic resampling.
 
-Both are cropped to multiples of the scale.
+Both are cropped to a multiple of the scale factor.
 """
 
-_SCALE_OF_TRUTH, _SCALE_OF_RESULT = 4, 8  # a result may itself have no more in it than a quarter of the size can hold
-_SAME_TIME = 946684800  # 2000-01-01: the order in which files were written tells whose they are
+_GT_SCALE, _RESULT_SCALE = 4, 8  # a result may itself look like a 4x upscale, so it needs stronger degradation
+_FIXED_MTIME = 946684800  # 2000-01-01; real timestamps would reveal each file's method through the write order
 
 
 class Request(NamedTuple):
-    """A stimulus to be made."""
+    """Specification of a stimulus to generate."""
 
     source: str  # name of a method, ``GOOD`` or ``BICUBIC``
     clip: str
     frames: tuple[int, ...]  # indices, in order
-    frame_rate: float | None  # frames a second, None for one picture
-    copy: int = 0  # number that sets a stimulus apart from another one of the same frames
-    owner: str = GROUND_TRUTH  # whose frames ``GOOD`` and ``BICUBIC`` are made of, the ground truth's or a method's
+    frame_rate: float | None  # frames per second, or None for a still image
+    copy: int = 0  # distinguishes stimuli that show the same frames
+    owner: str = GROUND_TRUTH  # source of the ``GOOD`` and ``BICUBIC`` frames: the ground truth or a method
 
 
 Requests = dict[Request, int]
-"""Each once, with the index that its stimulus will have."""
+"""Maps each distinct request to the index of its stimulus."""
 
 
 class PictureFormat(NamedTuple):
-    """How pictures are stored: as PNG, which keeps every pixel, or in another format with a quality of 1 to 100."""
+    """Image encoding settings: lossless PNG, or a lossy format with a quality from 1 to 100."""
 
     image_format: ImageFormat
     quality: int
@@ -52,11 +52,11 @@ class PictureFormat(NamedTuple):
 def write_stimuli(
     evaluation: Evaluation, requests: Mapping[Request, int], folder: Path, key: str, picture_format: PictureFormat
 ) -> tuple[Stimulus, ...]:
-    """Write the pictures of all stimuli into an empty folder, under names that are made of the key.
+    """Write the images for all stimuli to an empty folder, using file names derived from the secret key.
 
     Raises:
-        DataError: A frame is missing, damaged, or has changed since it was evaluated. OSError: A file cannot be
-        written.
+        DataError: If a frame is missing, is corrupt, or has changed since it was evaluated.
+        OSError: If a file cannot be written.
     """
     by_place: dict[tuple[str, str], list[Request]] = {}
     for request in requests:
@@ -65,7 +65,7 @@ def write_stimuli(
     for owner, reader in readers.items():
         reader.warn_of_mere_list([clip for each, clip in by_place if each == owner])
     sizes: dict[Request, tuple[int, int]] = {}
-    with progress_bar(total=sum(len(each.frames) for each in requests), desc='Pictures', unit='frame') as bar:
+    with progress_bar(total=sum(len(each.frames) for each in requests), desc='Images', unit='frame') as bar:
         for (owner, clip), wanted in by_place.items():
             readers[owner].check(clip)
             for index, image in _read(readers[owner], clip, {frame for each in wanted for frame in each.frames}):
@@ -95,7 +95,7 @@ def _file_name(key: str, stimulus: int, frame: int, picture_format: PictureForma
 
 
 def _read(reader: EvaluatedClips, clip: str, wanted: set[int]) -> Iterator[tuple[int, np.ndarray]]:
-    """Yield the frames that are wanted; of a video those before them are read, too."""
+    """Yield the requested frames with their indices. Video files are decoded sequentially from the start."""
     if reader.clips.kind == 'videos':
         for index, image in enumerate(reader.clips.read_frames(clip)):
             if index in wanted:
@@ -108,7 +108,7 @@ def _read(reader: EvaluatedClips, clip: str, wanted: set[int]) -> Iterator[tuple
 def _prepare(image: np.ndarray, request: Request) -> np.ndarray:
     if request.source not in (GOOD, BICUBIC):
         return image
-    scale = _SCALE_OF_TRUTH if request.owner == GROUND_TRUTH else _SCALE_OF_RESULT
+    scale = _GT_SCALE if request.owner == GROUND_TRUTH else _RESULT_SCALE
     height, width = (side // scale * scale for side in image.shape[:2])
     if request.source == GOOD:
         return image[:height, :width]
@@ -119,4 +119,4 @@ def _prepare(image: np.ndarray, request: Request) -> np.ndarray:
 def _write(path: Path, content: bytes) -> None:
     with naming(path):
         path.write_bytes(content)
-        os.utime(path, (_SAME_TIME, _SAME_TIME))
+        os.utime(path, (_FIXED_MTIME, _FIXED_MTIME))

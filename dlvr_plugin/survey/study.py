@@ -1,6 +1,6 @@
-"""``study.json``: what a study compares, by which rules, and what each participant is shown.
+"""The ``study.json`` file, which defines a study's comparisons, exclusion rules and per-participant trial sequences.
 
-It holds what the participants must not know: which picture is whose, and the key that names and signatures are made of.
+Participants must not see this file. It maps images to methods and contains the key for file names and signatures.
 """
 
 import dataclasses
@@ -21,24 +21,24 @@ STUDY, SITE, FRAMES = 'study.json', 'site', 'frames'
 FORMAT = 1
 
 Mode = Literal['toggle', 'side']
-"""One picture at a time in one place, or both beside each other."""
+"""Presentation mode: toggle between the two images in place, or show them side by side."""
 
 Kind = Literal['trial', 'same', 'bicubic', 'practice']
-"""Two methods; a check, a picture with itself; a check, a picture with bicubic; something to begin with.
+"""Comparison type: two methods, an identical-image check, an original vs. bicubic check, or a practice trial.
 
-The picture that bicubic is made of is the ground truth or, where there is none, that of a method.
+The original in a bicubic check is the ground truth if available, and otherwise a method's result.
 """
 
 
 @dataclass(frozen=True, kw_only=True)
 class Rules:
-    """Which answers do not count; fixed when the study is made."""
+    """Rules for excluding answers. They are fixed when the study is created."""
 
-    # Switches between the two pictures that an answer takes, where one is shown at a time.
+    # Minimum number of switches between the two images in toggle mode.
     min_switches: Annotated[int, NOT_NEGATIVE] = 1
-    # Seconds from the first view of both pictures' place to the answer.
+    # Minimum response time in seconds, measured from when the images are displayed.
     min_seconds: Annotated[float, Range(minimum=0, maximum=3600)] = 1.0
-    # Checks that a participant may fail; after more, no answer of the participant counts.
+    # All answers from a participant who fails more attention checks than this are excluded.
     max_failed_checks: Annotated[int, NOT_NEGATIVE] = 0
 
     def __post_init__(self) -> None:
@@ -47,28 +47,28 @@ class Rules:
 
 @dataclass(frozen=True, kw_only=True)
 class Stimulus:
-    """A picture or a clip as it is shown."""
+    """An image or clip that is shown to participants."""
 
     size: tuple[int, int]  # height and width
-    frame_rate: float | None  # frames a second, None for one picture
-    files: tuple[str, ...]  # names in the folder of frames, in the order of time; they tell nothing
+    frame_rate: float | None  # frames per second, or None for a still image
+    files: tuple[str, ...]  # anonymized file names in the frames folder, in playback order
 
 
 @dataclass(frozen=True, kw_only=True)
 class Comparison:
-    """Two stimuli that are compared."""
+    """A pair of stimuli to compare."""
 
     kind: Kind
     mode: Mode
-    pair: int | None  # index of the pair of methods, None unless it is a trial
+    pair: int | None  # index of the method pair, or None if this is not a trial
     clip: str
-    frame: int | None  # index of the frame, None for the whole clip
-    first: int  # index of the stimulus of the pair's first method; of a check with bicubic that of the better picture
-    second: int  # index of the other one
+    frame: int | None  # frame index, or None for the whole clip
+    first: int  # stimulus index of the pair's first method, or of the original in a bicubic check
+    second: int  # index of the other stimulus
 
 
 class Turn(NamedTuple):
-    """What a participant is shown at a time: the comparison, and whether its second stimulus is A (on the left)."""
+    """One step in a participant's sequence: a comparison, and whether its second stimulus is shown as A (left)."""
 
     comparison: int
     swapped: bool
@@ -76,21 +76,21 @@ class Turn(NamedTuple):
 
 @dataclass(frozen=True, kw_only=True)
 class Participant:
-    """Someone who takes part."""
+    """A study participant and their sequence of turns."""
 
-    token: str  # names the participant and lets in; whoever has it may answer
-    turns: tuple[Turn, ...]  # what is shown, in this order
+    token: str  # identifies and authenticates the participant; anyone who has it can answer
+    turns: tuple[Turn, ...]  # in presentation order
 
 
 @dataclass(frozen=True, kw_only=True)
 class Study:
-    """The whole file."""
+    """The contents of ``study.json``."""
 
     id: str
     key: str  # secret, hexadecimal
     seed: int
-    name: str  # of the evaluation
-    picture: str  # what was done to the pictures, for the table
+    name: str  # name of the evaluation
+    picture: str  # description of the image encoding, printed below the result tables
     allow_no_difference: bool  # whether a third answer is offered
     rules: Rules
     pairs: tuple[tuple[str, str], ...]  # names of the methods that are compared
@@ -100,43 +100,43 @@ class Study:
     texts: Mapping[str, Mapping[str, str]]
 
     def participant(self, token: str) -> Participant | None:
-        """Return who has a token, None where nobody has."""
+        """Return the participant with this token, or None if the token is unknown."""
         return next((each for each in self.participants if each.token == token), None)
 
     def turn_id(self, token: str, index: int) -> str:
-        """Return what the page calls a turn of a participant."""
+        """Return the opaque ID that the page uses for a participant's turn."""
         return derive(self.key, f'turn/{token}/{index}')[:24]
 
     def signing_key(self, token: str) -> str:
-        """Return the key, hexadecimal, that signs the answers of a participant."""
+        """Return the hexadecimal key that signs a participant's answers."""
         return derive(self.key, f'answers/{token}')
 
 
 def derive(key: str, purpose: str) -> str:
-    """Return a name or a key, hexadecimal, that tells nothing about what it is for (HMAC-SHA256)."""
+    """Derive an opaque hexadecimal ID or subkey from ``key`` and ``purpose`` with HMAC-SHA256."""
     return hmac.new(bytes.fromhex(key), purpose.encode(), hashlib.sha256).hexdigest()
 
 
 def format_study(study: Study) -> bytes:
-    """Return the content of the file."""
+    """Serialize a study to the bytes of ``study.json``."""
     content = {'format': FORMAT, **dataclasses.asdict(study)}
     return (json.dumps(content, ensure_ascii=False, indent=None, separators=(',', ':')) + '\n').encode()
 
 
 def read_study(folder: Path) -> tuple[Study, str]:
-    """Read the file of a study, and return it with its SHA-256, hexadecimal.
+    """Read ``study.json`` from a folder, and return the study and the file's hexadecimal SHA-256 digest.
 
     Raises:
-        DataError: It is missing, no regular file, damaged, or of another version.
+        DataError: If the file is missing, is not a regular file, is corrupt, or has a different format version.
     """
     path = folder / STUDY
     if not path.exists():
-        raise DataError(f'{path} is missing: {folder} is not the output of dlvr survey make --out.')
+        raise DataError(f'{path} does not exist. {folder} is not a study folder created by dlvr survey make --out.')
     content = read_json(path)
     if not isinstance(content, dict) or content.pop('format', None) != FORMAT:
-        raise DataError(f'{path} is no study of format {FORMAT}. Make the study again.')
+        raise DataError(f'{path} is not a study file with format version {FORMAT}. Create the study again.')
     try:
         study = read_content(content, Study, is_strict=False)
     except DataError as error:
-        raise DataError(f'{path} is damaged, or was edited: {error}. Put back the file that was made.') from error
+        raise DataError(f'{path} is corrupt or was edited: {error}. Restore the original file.') from error
     return study, hashlib.sha256(read_regular(path)).hexdigest()

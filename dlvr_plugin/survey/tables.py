@@ -1,4 +1,4 @@
-"""Tables of a study: for the terminal, for spreadsheets, and in the form of the paper's Tables 3 and 8."""
+"""User study results as terminal text, CSV, and Markdown and LaTeX tables modeled on the paper's Tables 3 and 8."""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -17,21 +17,21 @@ from dlvr_plugin.survey.preference import Interval, agreement, binomial_p_value,
 from dlvr_plugin.survey.study import Mode, Study
 from dlvr_plugin.survey.tally import Group, Reason, Tally, count_wins
 
-MODE_NAMES: dict[Mode, str] = {'toggle': 'switched in one place', 'side': 'side by side'}
+MODE_NAMES: dict[Mode, str] = {'toggle': 'toggled in place', 'side': 'side by side'}
 
 _ALL, _MEAN = 'all', 'Avg'
 _NONE = '–'
 
 
 def format_text(study: Study, tally: Tally) -> str:
-    """Return all that there is to say, for a terminal."""
+    """Format the complete study results for the terminal."""
     parts = [_format_group(group) for group in tally.groups]
     parts += list(_format_scores(tally))
     return '\n\n'.join([*parts, format_notes(study, tally)]) + '\n'
 
 
 def format_markdown(study: Study, tally: Tally) -> str:
-    """Return the preferences in percent as Markdown, a table a mode in the form of the paper's Table 8."""
+    """Return the preference rates in percent as Markdown, with one table per mode in the paper's Table 8 layout."""
     tables = []
     for mode, groups in _by_mode(tally):
         headers, rows = _paper_table(groups)
@@ -41,7 +41,7 @@ def format_markdown(study: Study, tally: Tally) -> str:
 
 
 def format_latex(study: Study, tally: Tally) -> str:
-    """Return the preferences in percent as LaTeX, a ``tabular`` a mode in the form of the paper's Table 8."""
+    """Return the preference rates in percent as LaTeX, with one ``tabular`` per mode in the paper's Table 8 layout."""
     comments = ''.join(f'% {line}\n' for line in format_notes(study, tally).splitlines())
     tables = []
     for mode, groups in _by_mode(tally):
@@ -52,7 +52,7 @@ def format_latex(study: Study, tally: Tally) -> str:
 
 
 def format_csv(study: Study, answers: Sequence[StoredAnswer]) -> str:
-    """Return a line an answer, practice and checks included, with what it was an answer to."""
+    """Return CSV with one row per answer and its comparison, including practice trials and attention checks."""
     rows: list[Sequence[object]] = [_COLUMNS]
     numbers = {each.token: index for index, each in enumerate(study.participants)}
     for answer in answers:
@@ -79,50 +79,52 @@ _COLUMNS = [
 
 
 def format_notes(study: Study, tally: Tally) -> str:
-    """Return what a reader of the numbers has to know."""
+    """Return the notes for the result tables: participation, exclusions, statistical methods and position bias."""
     rules = study.rules
     excluded = sum((group.excluded for group in tally.groups), Counter[Reason]())
     counted = ', '.join(f'{count} {reason}' for reason, count in sorted(excluded.items())) or 'none'
     notes = [
-        f'{len(study.participants)} participants were invited, {tally.num_started} answered, {tally.num_finished} of '
-        'them to the end.',
-        f'Rules, fixed before the first answer: at least {rules.min_seconds:g} s an answer, {rules.min_switches} '
-        f'switches where one picture is shown at a time, at most {rules.max_failed_checks} failed checks.',
-        f'Answers excluded: {counted}; {tally.num_failed} participants failed their checks.',
-        f'Pictures: {study.picture}. Sides and order were drawn for each participant, seed {study.seed}.',
-        'Intervals of 95 %: exact (Clopper-Pearson), which take answers for independent; of participants: drawn anew. '
-        'p: two-sided binomial test of no preference.',
+        f'{len(study.participants)} participants were invited, {tally.num_started} started, and {tally.num_finished} '
+        'finished.',
+        f'Inclusion rules, fixed before the first answer: at least {rules.min_seconds:g} s per answer, at least '
+        f'{rules.min_switches} switches in toggle mode, and at most {rules.max_failed_checks} failed attention checks.',
+        f'Excluded answers: {counted}. {tally.num_failed} participants failed the attention checks.',
+        f'Images: {study.picture}. Trial order and A/B assignment were randomized per participant (seed {study.seed}).',
+        'The 95% confidence intervals are exact (Clopper-Pearson) and assume independent answers. Bootstrap intervals '
+        'resample participants. p is from a two-sided binomial test of no preference.',
     ]
     votes = [vote for group in tally.groups for _, vote in group.votes]
     chose_a = sum(vote.chose_a for vote in votes)
     if votes:
-        notes.append(f'A was chosen in {_percent_of(chose_a, len(votes))} of the answers that count.')
+        notes.append(f'A was chosen in {_percent_of(chose_a, len(votes))} of the valid answers.')
     if tally.same[1]:
-        notes.append(f'Of {tally.same[1]} choices between a picture and itself, {_percent_of(*tally.same)} were A.')
+        notes.append(
+            f'A was chosen in {_percent_of(*tally.same)} of the {tally.same[1]} choices between identical images.'
+        )
     return '\n'.join(notes)
 
 
 def _format_group(group: Group) -> str:
-    title = f'{group.pair[0]} against {group.pair[1]}, {MODE_NAMES[group.mode]}'
+    title = f'{group.pair[0]} vs. {group.pair[1]}, {MODE_NAMES[group.mode]}'
     rows = []
     for clip in (*group.clips, None):
         num_first, num_votes = group.count(clip)
         ties = group.no_difference.total() if clip is None else group.no_difference[clip]
         shares = (
-            [f'{100 * part / num_votes:.1f} %' for part in (num_first, num_votes - num_first)]
+            [f'{100 * part / num_votes:.1f}%' for part in (num_first, num_votes - num_first)]
             if num_votes
             else [_NONE] * 2
         )
         interval = _format_interval(exact_interval(num_first, num_votes)) if num_votes else _NONE
         p_value = format_p_value(binomial_p_value(num_first, num_votes)) if num_votes else _NONE
         rows.append([clip or _ALL, str(num_votes), str(ties), shares[0], interval, shares[1], p_value])
-    headers = ['clip', 'answers', 'no difference', group.pair[0], '95 % interval', group.pair[1], 'p']
+    headers = ['clip', 'answers', 'no difference', group.pair[0], '95% interval', group.pair[1], 'p']
     lines = [title, format_table(headers, rows)]
-    if (of_participants := group.interval_of_participants()) is not None:
-        lines.append(f'Interval of participants: {_format_interval(of_participants)}.')
+    if (bootstrap := group.interval_of_participants()) is not None:
+        lines.append(f'Bootstrap interval over participants: {_format_interval(bootstrap)}.')
     if (found := agreement(group.questions())) is not None:
         kappa = 'undefined' if found.kappa is None else f'{found.kappa:.3f}'
-        lines.append(f"Agreement of two participants: {100 * found.observed:.1f} %, Fleiss' kappa {kappa}.")
+        lines.append(f"Pairwise agreement between participants: {100 * found.observed:.1f}%, Fleiss' kappa {kappa}.")
     if excluded := ', '.join(f'{count} {reason}' for reason, count in sorted(group.excluded.items())):
         lines.append(f'Excluded: {excluded}.')
     return '\n'.join(lines)
@@ -133,8 +135,8 @@ def _format_scores(tally: Tally) -> Iterator[str]:
         scores = bradley_terry(wins)
         if scores is None:
             yield (
-                f'No Bradley-Terry scores of {", ".join(names)}: one of them, or some together, never won or never '
-                'lost against the others, which would take an infinite score.'
+                f'Cannot compute Bradley-Terry scores for {", ".join(names)}. A method or a group of methods never won '
+                'or never lost against the rest, so its score would be infinite.'
             )
             continue
         ranked = sorted(zip(names, scores, strict=True), key=lambda each: -each[1].score)
@@ -142,7 +144,7 @@ def _format_scores(tally: Tally) -> Iterator[str]:
             [name, f'{each.score:+.3f}', f'{each.interval.low:+.3f} to {each.interval.high:+.3f}']
             for name, each in ranked
         ]
-        yield format_table(['Bradley-Terry', 'score', '95 % interval'], rows)
+        yield format_table(['Bradley-Terry', 'score', '95% interval'], rows)
 
 
 def _by_mode(tally: Tally) -> Iterator[tuple[Mode, list[Group]]]:
@@ -151,7 +153,7 @@ def _by_mode(tally: Tally) -> Iterator[tuple[Mode, list[Group]]]:
 
 
 def _paper_table(groups: Sequence[Group]) -> Table:
-    """Return headers and rows, two for each pair: the preference for each clip, and the average over clips."""
+    """Return a table with two rows per method pair, listing the preference rate per clip and the mean over clips."""
     clips = list(dict.fromkeys(clip for group in groups for clip in group.clips))
     rows = []
     for group in groups:
@@ -167,18 +169,18 @@ def _paper_table(groups: Sequence[Group]) -> Table:
             interval = exact_interval(num_votes - num_first if is_second else num_first, num_votes)
             cells = [_NONE if share is None else f'{share:.1f}' for share in (*shares, mean)]
             rows.append([name, *cells, _format_interval(interval) if num_votes else _NONE])
-    return Table(['Method', *clips, _MEAN, '95 % of all'], rows)
+    return Table(['Method', *clips, _MEAN, '95% interval (pooled)'], rows)
 
 
 def _format_interval(interval: Interval) -> str:
-    return f'{100 * interval.low:.1f} to {100 * interval.high:.1f} %'
+    return f'{100 * interval.low:.1f} to {100 * interval.high:.1f}%'
 
 
 def format_p_value(value: float) -> str:
-    """Return a p-value as a table shows it."""
+    """Format a p-value with four decimals, or as '< 0.0001' if it is smaller than that."""
     return '< 0.0001' if value < 0.0001 else f'{value:.4f}'
 
 
 def _percent_of(count: int, total: int) -> str:
     interval = exact_interval(count, total)
-    return f'{100 * count / total:.1f} % ({_format_interval(interval)})'
+    return f'{100 * count / total:.1f}% ({_format_interval(interval)})'

@@ -1,4 +1,4 @@
-"""What the answers of a study say: which of them count, and how often each method was preferred."""
+"""Vote counting for a user study: apply the exclusion rules and count how often each method was preferred."""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -13,11 +13,11 @@ from dlvr_plugin.survey.preference import Interval
 from dlvr_plugin.survey.study import Comparison, Mode, Study, Turn
 
 Reason = Literal['failed check', 'too quick', 'no switch']
-"""Why an answer is excluded; the first one that holds is counted."""
+"""Reason for excluding an answer. If several reasons apply, only the first is counted."""
 
 
 class Vote(NamedTuple):
-    """An answer that counts, to a comparison of two methods: which one was preferred, and whether that was A."""
+    """A valid answer in a trial between two methods: which method was preferred, and whether it was shown as A."""
 
     participant: str
     comparison: int
@@ -27,66 +27,65 @@ class Vote(NamedTuple):
 
 @dataclass
 class Group:
-    """Answers to the comparisons of a pair of methods in one mode.
+    """The answers for one pair of methods in one presentation mode.
 
     Attributes:
-        clips: Names of the clips, in their order.
-        votes: What counts.
-        no_difference: Answers that saw none, by clip; they are neither excluded nor votes.
-        excluded: Answers that do not count, by reason.
+        clips: Clip names, in study order.
+        votes: The valid votes.
+        no_difference: Number of "no difference" answers per clip. They count neither as votes nor as exclusions.
+        excluded: Number of excluded answers per reason.
     """
 
     pair: tuple[str, str]
     mode: Mode
     clips: tuple[str, ...]
-    votes: list[tuple[str, Vote]] = field(default_factory=list)  # with the clip
+    votes: list[tuple[str, Vote]] = field(default_factory=list)  # (clip name, vote)
     no_difference: Counter[str] = field(default_factory=Counter)
     excluded: Counter[Reason] = field(default_factory=Counter)
 
     def count(self, clip: str | None = None) -> tuple[int, int]:
-        """Return how often the first method was preferred, and the number of votes, of a clip or of all."""
+        """Return the number of votes for the first method and the total number of votes, for one clip or all clips."""
         counted = [vote.prefers_first for name, vote in self.votes if clip in (None, name)]
         return sum(counted), len(counted)
 
     def questions(self) -> list[tuple[int, int]]:
-        """Return the votes for the first and the second method, of each comparison."""
+        """Return the vote counts for the first and second method in each comparison."""
         counts: dict[int, Counter[bool]] = {}
         for _, vote in self.votes:
             counts.setdefault(vote.comparison, Counter())[vote.prefers_first] += 1
         return [(count[True], count[False]) for count in counts.values()]
 
     def interval_of_participants(self) -> Interval | None:
-        """Return the interval of the share by drawing participants anew; None for less than two.
+        """Return a bootstrap confidence interval for the preference rate, or None with fewer than two participants.
 
-        The exact interval takes answers for independent. Those of one participant are not, where tastes differ.
-
-        Source: the percentile bootstrap; 2000 draws, seed 0.
+        The exact interval assumes independent answers, but one participant's answers are correlated if tastes differ.
+        This method therefore resamples whole participants, using the percentile bootstrap (2000 resamples, seed 0).
         """
         totals: dict[str, list[int]] = {}
         for _, vote in self.votes:
-            of_participant = totals.setdefault(vote.participant, [0, 0])
-            of_participant[0] += vote.prefers_first
-            of_participant[1] += 1
+            total = totals.setdefault(vote.participant, [0, 0])
+            total[0] += vote.prefers_first
+            total[1] += 1
         if len(totals) < 2:
             return None
         counts = np.array(list(totals.values()))
-        drawn = counts[np.random.default_rng(SEED).integers(0, len(counts), (DRAWS, len(counts)))].sum(1)
-        return Interval(*interval_of(drawn[:, 0] / drawn[:, 1]))
+        resampled = counts[np.random.default_rng(SEED).integers(0, len(counts), (DRAWS, len(counts)))].sum(1)
+        return Interval(*interval_of(resampled[:, 0] / resampled[:, 1]))
 
 
 @dataclass(frozen=True)
 class Tally:
-    """All that was answered."""
+    """Aggregated results of a user study."""
 
-    groups: tuple[Group, ...]  # by pair and mode
-    num_started: int  # participants with an answer
-    num_finished: int  # participants who answered all
-    num_failed: int  # participants who failed more checks than the rules allow
-    same: tuple[int, int]  # answers to a picture against itself: how many chose A, and how many chose A or B
+    groups: tuple[Group, ...]  # one per pair and mode
+    num_started: int  # participants who gave at least one answer
+    num_finished: int  # participants who answered every turn
+    num_failed: int  # participants who failed more attention checks than the rules allow
+    same: tuple[int, int]  # identical-image checks: number of A answers, and number of A or B answers
 
 
 def count_answers(study: Study, answers: Sequence[StoredAnswer]) -> Tally:
-    """Apply the rules of a study to its answers, and count what is left."""
+    """Apply the study's exclusion rules and count the remaining answers."""
     groups: dict[tuple[int, Mode], Group] = {}
     for comparison in study.comparisons:
         if comparison.pair is not None:
@@ -100,7 +99,7 @@ def count_answers(study: Study, answers: Sequence[StoredAnswer]) -> Tally:
         for answer, comparison, turn in _resolve(study, answers)
         if _fails(study, answer, comparison, turn)
     )
-    refused = {token for token, count in failed.items() if count > study.rules.max_failed_checks}
+    rejected = {token for token, count in failed.items() if count > study.rules.max_failed_checks}
     same: Counter[str] = Counter()
     for answer, comparison, turn in _resolve(study, answers):
         if comparison.kind == 'same':
@@ -108,7 +107,7 @@ def count_answers(study: Study, answers: Sequence[StoredAnswer]) -> Tally:
         if comparison.pair is None:
             continue
         group = groups[comparison.pair, comparison.mode]
-        if reason := _why_excluded(study, answer, comparison, refused):
+        if reason := _why_excluded(study, answer, comparison, rejected):
             group.excluded[reason] += 1
         elif answer.choice == 'none':
             group.no_difference[comparison.clip] += 1
@@ -120,7 +119,7 @@ def count_answers(study: Study, answers: Sequence[StoredAnswer]) -> Tally:
         groups=tuple(groups.values()),
         num_started=len(num_answers),
         num_finished=sum(count == len(turns[token]) for token, count in num_answers.items()),
-        num_failed=len(refused),
+        num_failed=len(rejected),
         same=(same['a'], same['a'] + same['b']),
     )
 
@@ -137,17 +136,18 @@ def _prefers_first(answer: StoredAnswer, turn: Turn) -> bool:
 
 
 def _fails(study: Study, answer: StoredAnswer, comparison: Comparison, turn: Turn) -> bool:
-    """Tell whether an answer fails a check: bicubic preferred to the original, or a difference where there is none.
+    """Return True if an answer fails an attention check.
 
-    Where 'no difference' is not offered, nothing can be failed in a picture against itself.
+    A bicubic check fails unless the original is preferred. An identical-image check fails if either image is preferred,
+    but only if the study offers 'no difference' as an answer.
     """
     if comparison.kind == 'bicubic':
         return answer.choice == 'none' or not _prefers_first(answer, turn)
     return comparison.kind == 'same' and study.allow_no_difference and answer.choice != 'none'
 
 
-def _why_excluded(study: Study, answer: StoredAnswer, comparison: Comparison, refused: set[str]) -> Reason | None:
-    if answer.participant in refused:
+def _why_excluded(study: Study, answer: StoredAnswer, comparison: Comparison, rejected: set[str]) -> Reason | None:
+    if answer.participant in rejected:
         return 'failed check'
     if answer.record['seconds'] < study.rules.min_seconds:
         return 'too quick'
@@ -157,23 +157,23 @@ def _why_excluded(study: Study, answer: StoredAnswer, comparison: Comparison, re
 
 
 def count_wins(tally: Tally) -> list[tuple[list[str], np.ndarray]]:
-    """Return the methods that meet, more than two, and how often each was preferred to each other.
+    """Return the method names and the pairwise win matrix for each connected group of three or more methods.
 
-    Methods of pairs that have no method in common, directly or by way of others, do not meet.
+    Two methods are connected if they were compared directly or through a chain of other methods.
     """
-    circles: list[set[str]] = []
+    components: list[set[str]] = []
     for group in tally.groups:
-        joined = [circle for circle in circles if circle & set(group.pair)]
-        circles = [circle for circle in circles if circle not in joined] + [set(group.pair).union(*joined)]
+        joined = [each for each in components if each & set(group.pair)]
+        components = [each for each in components if each not in joined] + [set(group.pair).union(*joined)]
     order = list(dict.fromkeys(name for group in tally.groups for name in group.pair))
     found = []
-    for circle in circles:
-        names = [name for name in order if name in circle]
+    for component in components:
+        names = [name for name in order if name in component]
         if len(names) < 3:
             continue
         wins = np.zeros((len(names), len(names)), int)
         for group in tally.groups:
-            if group.pair[0] in circle:
+            if group.pair[0] in component:
                 first, second = (names.index(name) for name in group.pair)
                 num_first, num_votes = group.count()
                 wins[first, second] += num_first

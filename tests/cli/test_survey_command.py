@@ -23,26 +23,26 @@ def make(evaluation, out, *words):
     return main(['survey', 'make', str(evaluation), '--out', str(out), '--pairs', PAIR, '--frames', '2', *words])
 
 
-def test_from_make_to_table(evaluation, tmp_path, capsys, host_log):
+def test_make_and_table_commands_run_end_to_end(evaluation, tmp_path, capsys, host_log):
     study = tmp_path / 'study'
     assert make(evaluation, study, '--participants', '30') == 0
-    assert 'An interval of at most 10 % to either side takes 104 answers' in '\n'.join(host_log)
-    assert '120 answers (± 9.3 %, enough) in all, 60 answers (± 13.2 %, too few) a clip' in '\n'.join(host_log)
+    assert re.search(r'10%.* 104 ', '\n'.join(host_log))
+    assert re.search(r'120 answers \(±9\.3%, enough\).* 60 answers \(±13\.2%, too few\)', '\n'.join(host_log))
     assert main(['survey', 'table', str(study)]) == 0
-    assert '30 participants were invited, 0 answered' in capsys.readouterr().out
+    assert re.search('30 participants .* 0 started', capsys.readouterr().out)
     written = {path.name for path in (study / 'table').glob('[!.]*')}
     assert written == {'table.md', 'table.tex', 'answers.csv', 'preferences.png', 'preferences.pdf'}
 
 
-def test_collect_says_what_was_refused(evaluation, tmp_path, host_log):
+def test_collect_reports_rejected_files(evaluation, tmp_path, host_log):
     study = tmp_path / 'study'
     make(evaluation, study)
     (tmp_path / 'sent').mkdir()
     (tmp_path / 'sent/forged.json').write_text(json.dumps({'payload': '{}', 'signature': ''}))
-    (tmp_path / 'sent/._forged.json').write_bytes(b'of macOS')
+    (tmp_path / 'sent/._forged.json').write_bytes(b'macOS metadata')
     assert main(['survey', 'collect', str(study), str(tmp_path / 'sent')]) == 1
-    assert 'forged.json: refused' in '\n'.join(host_log)
-    assert '0 files merged, 1 refused' in '\n'.join(host_log)
+    assert re.search(r'Rejected .*/forged\.json', '\n'.join(host_log))
+    assert '0 files merged, 1 rejected' in '\n'.join(host_log)
 
 
 @pytest.mark.parametrize(
@@ -50,28 +50,28 @@ def test_collect_says_what_was_refused(evaluation, tmp_path, host_log):
     [
         (['--half-width', '0'], '--half-width must be'),
         (['--half-width', 'nan'], '--half-width must be'),
-        (['--min-seconds', '-1'], 'min_seconds must be a number of at least 0'),
-        (['--trials', '99'], '1 to 4 trials'),
-        (['--texts', 'fr'], 'no language that comes with the package'),
+        (['--min-seconds', '-1'], 'min_seconds'),
+        (['--trials', '99'], 'trials .* 4 .*got 99'),
+        (['--texts', 'fr'], r'\bfr .*language'),
         (['--pairs', 'one'], 'METHOD:REFERENCE'),
     ],
 )
-def test_arguments_that_cannot_be_used(evaluation, tmp_path, host_log, words, message):
+def test_invalid_make_arguments_are_rejected(evaluation, tmp_path, host_log, words, message):
     assert make(evaluation, tmp_path / 'study', *words) == 1
-    assert message in '\n'.join(host_log)
+    assert re.search(message, '\n'.join(host_log))
     assert 'Traceback' not in '\n'.join(host_log)
     assert not (tmp_path / 'study').exists()
 
 
-def test_no_study(tmp_path, host_log):
+def test_commands_reject_folder_without_study(tmp_path, host_log):
     for command in (['table', str(tmp_path)], ['serve', str(tmp_path)], ['collect', str(tmp_path), 'x']):
         assert main(['survey', *command]) == 1
-        assert 'is not the output of dlvr survey make' in '\n'.join(host_log)
+        assert re.search(r'study\.json .*dlvr survey make', '\n'.join(host_log))
         host_log.clear()
 
 
 @pytest.mark.parametrize('port', ['70000', None])
-def test_ports_that_cannot_be_listened_at(evaluation, tmp_path, host_log, port):
+def test_serve_rejects_invalid_or_occupied_port(evaluation, tmp_path, host_log, port):
     make(evaluation, tmp_path / 'study')
     with socket.create_server(('127.0.0.1', 0)) as other:
         port = port or str(other.getsockname()[1])
@@ -81,7 +81,7 @@ def test_ports_that_cannot_be_listened_at(evaluation, tmp_path, host_log, port):
 
 
 @pytest.mark.slow
-def test_serve_until_interrupted(evaluation, tmp_path):
+def test_serve_stores_answers_until_interrupted(evaluation, tmp_path):
     study = tmp_path / 'study'
     make(evaluation, study)
     command = [sys.executable, '-m', 'dlvr_plugin.cli', 'survey', 'serve', str(study), '--port', '0']

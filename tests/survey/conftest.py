@@ -1,4 +1,4 @@
-"""Studies that are made once and copied, a server of one, and a browser."""
+"""Fixtures for user study tests: cached studies, a running server and a browser."""
 
 import asyncio
 import contextlib
@@ -17,7 +17,7 @@ from tests.report.conftest import browser  # noqa: F401  (a fixture)
 from tests.survey.helpers import write_study
 
 MANY = RateLimit(per_second=1e6, burst=1e6)
-PARTICIPANTS = 8  # of a study in a browser
+PARTICIPANTS = 8  # number of participants in the browser study
 KINDS = {
     'frames': {},
     'both': {'mode': 'both', 'whole_clips': True},
@@ -34,7 +34,7 @@ KINDS = {
 
 @pytest.fixture(scope='session')
 def make_once(tmp_path_factory):
-    """Function that returns the folder of a study of a kind, made the first time."""
+    """Return a function that creates a study of the given kind on first use and returns its folder."""
     made = {}
 
     def make(kind):
@@ -47,7 +47,7 @@ def make_once(tmp_path_factory):
 
 @pytest.fixture
 def copy_study(make_once, tmp_path):
-    """Function that returns the folder of a study of a kind, to do with as one likes."""
+    """Return a function that makes a modifiable copy of a cached study and returns its folder."""
 
     def copy(kind):
         return shutil.copytree(make_once(kind), tmp_path / f'study-{kind}')
@@ -57,14 +57,14 @@ def copy_study(make_once, tmp_path):
 
 @pytest.fixture
 def store(copy_study):
-    """The answers of a study of single frames."""
+    """Yield the answer database of a study that shows single frames."""
     store = AnswerStore(copy_study('frames'))
     yield store
     store.close()
 
 
 class RunningServer:
-    """A server in a thread, which can be stopped and started again at the same address."""
+    """A server that runs in a thread and can be restarted at the same address."""
 
     def __init__(self, folder):
         self.folder = folder
@@ -100,7 +100,7 @@ class RunningServer:
 
 @pytest.fixture
 def serve(copy_study):
-    """Function that serves a study of a kind."""
+    """Yield a function that starts a server for a study of the given kind."""
     with contextlib.ExitStack() as stack:
 
         def start(kind):
@@ -113,7 +113,7 @@ def serve(copy_study):
 
 @pytest.fixture
 def visit(browser):  # noqa: F811  (the fixture)
-    """Function that opens a page of a server in a context of its own; at the end no page may have complained."""
+    """Yield a function that opens a study page in its own browser context. Teardown checks for page errors."""
     contexts, visitors = [], []
 
     def visit(running, participant=0, *, context=None, address=None, width=1000, height=800, **settings):
@@ -121,7 +121,7 @@ def visit(browser):  # noqa: F811  (the fixture)
             context = browser.new_context(viewport={'width': width, 'height': height}, **settings)
             contexts.append(context)
         address = address or running.page(participant)
-        from tests.survey.visitor import Visitor  # which needs Playwright
+        from tests.survey.visitor import Visitor  # requires Playwright
 
         visitors.append(Visitor(context, address, study=running.study, participant=participant))
         return visitors[-1]
@@ -129,4 +129,4 @@ def visit(browser):  # noqa: F811  (the fixture)
     yield visit
     for context in contexts:
         context.close()
-    assert [complaint for each in visitors for complaint in each.complaints] == []
+    assert [error for each in visitors for error in each.errors] == []

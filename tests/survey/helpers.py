@@ -1,4 +1,4 @@
-"""A small evaluation of noise, studies of it, and answers that simulated participants give."""
+"""Helpers that create a small evaluation of noise images, user studies based on it, and simulated answers."""
 
 import hashlib
 import random
@@ -21,12 +21,12 @@ SIZE, NUM_FRAMES = (48, 64), 6
 
 
 def image_of(owner: int, clip: int, frame: int, size: tuple[int, int] = SIZE) -> np.ndarray:
-    """Noise (h, w, 3) that no other frame has; the ground truth is the last owner."""
+    """Return an (h, w, 3) noise image that is unique to this frame. The ground truth has the last owner index."""
     return np.random.default_rng([owner, clip, frame]).integers(0, 256, (*size, 3), np.uint8)
 
 
 def write_evaluation(root: Path, size: tuple[int, int] = SIZE) -> Path:
-    """Write clips and the file of an evaluation of them, and return its folder."""
+    """Write noise clips and a matching ``metrics.json``, and return the evaluation folder."""
     image = partial(image_of, size=size)
     return small_evaluations.write_evaluation(root, methods=METHODS, clips=CLIPS, num_frames=NUM_FRAMES, image_of=image)
 
@@ -35,7 +35,7 @@ PAIR = f'{METHODS[0]}:{METHODS[1]}'
 
 
 def write_study(root: Path, **options: Any) -> tuple[Path, Study]:
-    """Make a study of the small evaluation, and return its folder and what it is."""
+    """Create a study from the small evaluation, and return its folder and the ``Study``."""
     evaluation = root / 'evaluation'
     if not evaluation.exists():
         write_evaluation(root)
@@ -56,7 +56,7 @@ def plain_study(
     rules: Rules | None = None,
     allow_no_difference: bool = False,
 ) -> Study:
-    """Return a study without pictures."""
+    """Return an in-memory study without image files."""
     common = {'mode': 'toggle', 'first': 0, 'second': 1}
     comparisons = [
         Comparison(kind='trial', pair=pair, clip=clip, frame=frame, **common)
@@ -84,7 +84,7 @@ def plain_study(
 
 
 def record(**changes: Any) -> dict[str, Any]:
-    """What the page records of an answer."""
+    """Return the metadata that the page records with an answer."""
     return {
         'seconds': 5.0,
         'switches': 3,
@@ -98,7 +98,7 @@ def record(**changes: Any) -> dict[str, Any]:
 
 
 def simulate(study: Study, probability: Callable[[Comparison], float], seed: int, **changes: Any) -> list[StoredAnswer]:
-    """Let all participants prefer the first method of a pair with a probability; they pass the checks."""
+    """Simulate participants who pass all attention checks and prefer the first method with a given probability."""
     rng = random.Random(seed)
     answers = []
     for participant in study.participants:
@@ -113,7 +113,7 @@ def simulate(study: Study, probability: Callable[[Comparison], float], seed: int
 
 
 def body_of(study: Study, token: str, turn: int, choice: str = 'a', **changes: Any) -> dict[str, Any]:
-    """What the page sends for an answer."""
+    """Return the request body that the page sends for an answer."""
     submission = hashlib.sha256(f'{token}/{turn}/{choice}'.encode()).hexdigest()[:32]
     return {
         'turn': study.turn_id(token, turn),
@@ -125,7 +125,7 @@ def body_of(study: Study, token: str, turn: int, choice: str = 'a', **changes: A
 
 
 def names_in(content: bytes, study: Study) -> list[str]:
-    """What of a study a participant must not know, as far as it stands in something."""
+    """Return the strings in ``content`` that must be hidden from participants, such as method names and the key."""
     secrets = {name for pair in study.pairs for name in pair} | {each.clip for each in study.comparisons}
     secrets |= {study.key, 'bicubic', 'swapped', study.name}
     return [secret for secret in secrets if secret.encode() in content]

@@ -12,10 +12,10 @@ def answer(turn, submission='f' * 32, choice='a'):
     return Answer(turn, submission, choice, record())
 
 
-def test_answers_are_stored_in_turn_and_once(store):
+def test_answers_are_stored_in_order_without_duplicates(store):
     token = store.study.participants[0].token
     assert store.add(token, answer(0)) == 'stored'
-    assert store.add(token, answer(0)) == 'known'  # sent again, because its acknowledgement was lost
+    assert store.add(token, answer(0)) == 'known'  # resent because the acknowledgment was lost
     assert store.add(token, answer(0, 'e' * 32, 'b')) == 'refused'
     assert store.add(token, answer(2)) == 'refused'
     assert store.add(token, answer(1, 'd' * 32, 'b')) == 'stored'
@@ -24,7 +24,7 @@ def test_answers_are_stored_in_turn_and_once(store):
     assert store.progress(store.study.participants[1].token) == (False, 0)
 
 
-def test_consent_is_that_of_the_first_time(store):
+def test_only_first_consent_is_stored(store):
     token = store.study.participants[0].token
     store.consent(token, 'de')
     store.consent(token, 'en')
@@ -33,7 +33,7 @@ def test_consent_is_that_of_the_first_time(store):
     assert store.progress(token).consented
 
 
-def test_all_or_none(store):
+def test_add_all_is_atomic(store):
     token = store.study.participants[0].token
     store.add(token, answer(0))
     assert store.add_all(token, 'en', [answer(0, 'e' * 32), answer(1)]) == {'stored': 0, 'known': 0, 'refused': 1}
@@ -43,13 +43,13 @@ def test_all_or_none(store):
     assert len(store.read()) == 2
 
 
-def test_the_file_is_written_ahead_and_waits_for_the_disk(store):
+def test_database_uses_wal_and_full_sync(store):
     assert store._connection.execute('PRAGMA journal_mode').fetchone() == ('wal',)
     assert store._connection.execute('PRAGMA synchronous').fetchone() == (2,)  # FULL
 
 
 @pytest.mark.parametrize('content', [None, b'', b'no database' * 100])
-def test_a_store_that_cannot_be_used(copy_study, content):
+def test_missing_or_corrupt_database_is_rejected(copy_study, content):
     folder = copy_study('frames')
     path = folder / 'answers.sqlite'
     path.unlink() if content is None else path.write_bytes(content)
@@ -57,7 +57,7 @@ def test_a_store_that_cannot_be_used(copy_study, content):
         AnswerStore(folder)
 
 
-def test_an_answer_as_the_page_sends_it(store):
+def test_valid_answer_is_parsed(store):
     study, participant = store.study, store.study.participants[0]
     read = read_answer(body_of(study, participant.token, 2, 'b'), study, participant)
     assert (read.turn, read.choice, read.record) == (2, 'b', record())
@@ -96,13 +96,13 @@ def test_an_answer_as_the_page_sends_it(store):
         {'view': None},
     ],
 )
-def test_answers_that_no_page_sends(store, change):
+def test_malformed_answers_are_rejected(store, change):
     study, participant = store.study, store.study.participants[0]
     with pytest.raises(DataError):
         read_answer({**body_of(study, participant.token, 0), **change}, study, participant)
 
 
-def test_the_turn_of_somebody_else(store):
+def test_answer_for_another_participants_turn_is_rejected(store):
     study = store.study
-    with pytest.raises(DataError, match='none of this participant'):
+    with pytest.raises(DataError, match='turn .*participant'):
         read_answer(body_of(study, study.participants[1].token, 0), study, study.participants[0])

@@ -30,7 +30,7 @@ def serve(folder, listener):
 
 
 class Load:
-    """Participants who answer one turn after another, and send again what was not acknowledged."""
+    """Simulated participants who answer their turns in order and resend any unacknowledged request."""
 
     def __init__(self, address, study):
         self.address, self.study = address, study
@@ -72,15 +72,15 @@ class Load:
             thread.join()
 
 
-def test_every_acknowledged_answer_outlives_kills(tmp_path):
+def test_acknowledged_answers_survive_server_kills(tmp_path):
     folder, study = write_study(tmp_path, pairs=PAIRS, mode='both', frames=6, participants=200)
     rng = random.Random(0)
     with socket.socket() as listener:
         listener.bind(('127.0.0.1', 0))
-        listener.listen(64)  # it stays open here: who calls between two servers waits
+        listener.listen(64)  # kept open by the test, so that clients wait while the server restarts
         load = None
         for kill in range(NUM_KILLS):
-            server = CONTEXT.Process(target=serve, args=(folder, listener), daemon=True)  # a fork of threads may hang
+            server = CONTEXT.Process(target=serve, args=(folder, listener), daemon=True)  # fork with threads can hang
             server.start()
             load = load or Load(f'http://127.0.0.1:{listener.getsockname()[1]}', study)
             before = len(load.acknowledged)
@@ -99,5 +99,5 @@ def test_every_acknowledged_answer_outlives_kills(tmp_path):
         load.stop()
     assert load.num_lost > 0
     assert len(load.acknowledged) >= NUM_KILLS
-    figures = f'{NUM_KILLS} kills, {len(load.acknowledged)} acknowledged, {load.num_lost} requests lost'
-    logging.getLogger(__name__).info(figures)
+    summary = f'{NUM_KILLS} kills, {len(load.acknowledged)} acknowledged, {load.num_lost} requests lost'
+    logging.getLogger(__name__).info(summary)

@@ -26,11 +26,11 @@ def picture(folder, name):
     return cv2.imread(str(folder / 'site/frames' / name))
 
 
-def test_pictures_are_the_frames_of_the_methods(tmp_path):
+def test_trial_images_match_method_frames(tmp_path):
     folder, study = write_study(tmp_path, pairs=[PAIR, f'{METHODS[1]}:{METHODS[2]}'], mode='both')
     trials = [each for each in study.comparisons if each.kind == 'trial']
     assert len(trials) == 2 * 2 * 2 * 2  # pairs, modes, clips, frames
-    assert {each.frame for each in trials} == {1, 4}  # of 6, a quarter of them from each end
+    assert {each.frame for each in trials} == {1, 4}  # a quarter of the way in from each end of the 6 frames
     for each in trials:
         for stimulus, method in zip((each.first, each.second), study.pairs[each.pair], strict=True):
             [name] = study.stimuli[stimulus].files
@@ -38,7 +38,7 @@ def test_pictures_are_the_frames_of_the_methods(tmp_path):
             assert np.array_equal(picture(folder, name), expected)
 
 
-def test_checks_compare_the_truth_with_bicubic_and_a_picture_with_itself(tmp_path):
+def test_attention_checks_use_bicubic_and_identical_images(tmp_path):
     folder, study = write_study(tmp_path, checks=2, practice=0)
     bicubic = [each for each in study.comparisons if each.kind == 'bicubic']
     assert len(bicubic) == 2
@@ -46,21 +46,21 @@ def test_checks_compare_the_truth_with_bicubic_and_a_picture_with_itself(tmp_pat
         truth, blurred = (picture(folder, study.stimuli[index].files[0]) for index in (each.first, each.second))
         assert np.array_equal(truth, image_of(len(METHODS), CLIPS.index(each.clip), each.frame))
         assert blurred.shape == truth.shape
-        assert blurred.std() < 0.5 * truth.std()  # of noise, little is left
+        assert blurred.std() < 0.5 * truth.std()  # downscaling removes most of the noise
     for each in (each for each in study.comparisons if each.kind == 'same'):
         one, other = (study.stimuli[index].files[0] for index in (each.first, each.second))
         assert one != other
         assert np.array_equal(picture(folder, one), picture(folder, other))
 
 
-def test_frames_of_sizes_that_are_no_multiple_of_the_scale(tmp_path):
+def test_bicubic_check_is_cropped_to_multiple_of_scale(tmp_path):
     write_evaluation(tmp_path, size=(50, 67))
     _, study = write_study(tmp_path)
     [check] = [each for each in study.comparisons if each.kind == 'bicubic']
     assert study.stimuli[check.first].size == study.stimuli[check.second].size == (48, 64)
 
 
-def test_whole_clips_hold_all_frames_in_order(tmp_path):
+def test_whole_clips_contain_all_frames_in_order(tmp_path):
     folder, study = write_study(tmp_path, whole_clips=True, frame_rate=25)
     trials = [each for each in study.comparisons if each.kind == 'trial']
     assert [(each.clip, each.frame) for each in trials] == [(clip, None) for clip in CLIPS]
@@ -70,7 +70,7 @@ def test_whole_clips_hold_all_frames_in_order(tmp_path):
         assert np.array_equal(picture(folder, name), image_of(1, 1, frame))
 
 
-def test_nothing_of_the_site_tells_methods_and_clips(tmp_path):
+def test_site_does_not_reveal_method_or_clip_names(tmp_path):
     folder, study = write_study(tmp_path, mode='both', checks=2)
     files = [path for path in (folder / 'site').rglob('*') if path.is_file()]
     pages = [path for path in files if path.suffix == '.html']
@@ -85,16 +85,16 @@ def test_nothing_of_the_site_tells_methods_and_clips(tmp_path):
     assert order != [name for stimulus in study.stimuli for name in stimulus.files]
 
 
-def test_names_of_pictures_are_others_in_each_study(tmp_path):
+def test_image_names_and_tokens_differ_between_studies(tmp_path):
     write_evaluation(tmp_path)
     options = StudyOptions(pairs=[PAIR], frames=1, participants=2)
     one, other = (make_study(tmp_path / 'evaluation', tmp_path / name, options) for name in ('one', 'other'))
-    assert [each.turns for each in one.participants] == [each.turns for each in other.participants]  # one seed
+    assert [each.turns for each in one.participants] == [each.turns for each in other.participants]  # same seed
     assert not {each.files for each in one.stimuli} & {each.files for each in other.stimuli}
     assert not {each.token for each in one.participants} & {each.token for each in other.participants}
 
 
-def test_what_is_secret_is_readable_by_its_owner_alone(tmp_path):
+def test_secret_files_are_readable_only_by_owner(tmp_path):
     folder, study = write_study(tmp_path)
     for name in ('study.json', 'links.txt', 'answers.sqlite'):
         assert stat.S_IMODE((folder / name).stat().st_mode) == 0o600
@@ -102,24 +102,24 @@ def test_what_is_secret_is_readable_by_its_owner_alone(tmp_path):
     assert links == [f'{each.token}.html' for each in study.participants]
 
 
-def test_the_file_says_what_was_made(tmp_path):
+def test_study_file_round_trip(tmp_path):
     folder, study = write_study(tmp_path, texts=['en', 'de'], allow_no_difference=True)
     assert read_study(folder)[0] == study
 
 
-def test_a_changed_study_is_refused(tmp_path):
+def test_modified_study_is_rejected(tmp_path):
     folder, _ = write_study(tmp_path)
     path = folder / 'study.json'
     path.chmod(0o600)
     path.write_text(path.read_text().replace('"min_seconds":1.0', '"min_seconds":0.0'))
-    with pytest.raises(DataError, match='is not the file that this study was made with'):
+    with pytest.raises(DataError, match=r'study\.json was modified'):
         AnswerStore(folder)
 
 
 @pytest.mark.parametrize(
     'content', ['', '{}', '[]', '{"format":1}', '{"format":1,"rules":[],"pairs":3}', '{"format":2}']
 )
-def test_a_damaged_study_is_refused(copy_study, content):
+def test_corrupt_study_is_rejected(copy_study, content):
     folder = copy_study('frames')
     (folder / 'study.json').write_text(content)
     with pytest.raises(DataError, match=r'study\.json'):
@@ -129,36 +129,36 @@ def test_a_damaged_study_is_refused(copy_study, content):
 @pytest.mark.parametrize(
     ('options', 'message'),
     [
-        ({'pairs': ['Secret-Alpha:Nobody']}, 'two different ones of'),
-        ({'pairs': [PAIR, f'{METHODS[1]}:{METHODS[0]}']}, 'given twice'),
+        ({'pairs': ['Secret-Alpha:Nobody']}, 'Secret-Alpha:Nobody'),
+        ({'pairs': [PAIR, f'{METHODS[1]}:{METHODS[0]}']}, 'Secret-Beta:Secret-Alpha .*twice'),
         ({'pairs': []}, 'pairs'),
-        ({'clips': ['nowhere']}, 'no clip nowhere'),
-        ({'frames': 7}, 'Clip secretwalk: Of a clip of 6 frames, 1 to 6'),
+        ({'clips': ['nowhere']}, 'nowhere'),
+        ({'frames': 7}, 'secretwalk.* 6 .*got 7'),
         ({'frames': 0}, 'frames must be .*at least 1'),
-        ({'trials': 9}, '1 to 4 trials'),
-        ({'participants': 0}, 'participants must be .*at least 1'),
-        ({'image_format': 'webp', 'quality': 50}, 'quality must be .*at least 90'),
-        ({'checks': -1}, 'checks must be .*at least 0'),
-        ({'seed': -1}, 'seed must be .*at least 0'),
+        ({'trials': 9}, 'trials .* 4 .*got 9'),
+        ({'participants': 0}, r'participants must be .*\b1\b'),
+        ({'image_format': 'webp', 'quality': 50}, r'quality must be .*\b90\b'),
+        ({'checks': -1}, r'checks must be .*\b0\b'),
+        ({'seed': -1}, r'seed must be .*\b0\b'),
     ],
 )
-def test_options_that_do_not_fit(tmp_path, options, message):
+def test_invalid_options_are_rejected(tmp_path, options, message):
     with pytest.raises(InvalidValueError, match=message):
         write_study(tmp_path, **options)
     assert not (tmp_path / 'study').exists()
 
 
-def test_what_exists_is_not_replaced(tmp_path):
+def test_existing_study_is_not_overwritten(tmp_path):
     folder, _ = write_study(tmp_path)
     before = (folder / 'study.json').read_bytes()
-    with pytest.raises(FileExistsError, match='exists already'):
+    with pytest.raises(FileExistsError, match=re.escape(str(folder))):
         write_study(tmp_path)
     assert (folder / 'study.json').read_bytes() == before
 
 
-def test_frames_that_changed_since_they_were_evaluated(tmp_path):
+def test_frames_modified_after_evaluation_are_rejected(tmp_path):
     write_evaluation(tmp_path)
     cv2.imwrite(str(tmp_path / 'clips/1/secretcity/00000002.png'), np.zeros((*SIZE, 3), np.uint8))
-    with pytest.raises(DataError, match=r'0002\.png of clip secretcity .* has changed'):
+    with pytest.raises(DataError, match=r'0002\.png.* secretcity .*changed'):
         write_study(tmp_path)
     assert not (tmp_path / 'study').exists()

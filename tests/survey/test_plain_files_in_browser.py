@@ -14,7 +14,7 @@ expect = playwright.expect
 
 pytestmark = pytest.mark.slow
 
-# What Chromium does now and then, made certain: until the browser has answered the page, its storage is empty.
+# Reproduces an intermittent Chromium race deterministically: storage reads as empty until a lock query has resolved.
 LATE_STORAGE = """if (isSecureContext) {
   const [getItem, query] = [Storage.prototype.getItem, navigator.locks.query.bind(navigator.locks)];
   Storage.prototype.getItem = () => null;
@@ -23,7 +23,7 @@ LATE_STORAGE = """if (isSecureContext) {
 
 
 @pytest.mark.parametrize('way', ['http', 'file'])
-def test_plain_files(copy_study, visit, tmp_path, way):
+def test_static_study_exports_answer_file_that_can_be_collected(copy_study, visit, tmp_path, way):
     folder = copy_study('browser')
     store = AnswerStore(folder)
     server = None
@@ -65,14 +65,14 @@ def test_plain_files(copy_study, visit, tmp_path, way):
 
 
 class Plain:
-    """Stands where a server does: it has the study alone."""
+    """Stand-in for a running server that provides only the study."""
 
     def __init__(self, study):
         self.study = study
 
 
 class QuietHandler(http.server.SimpleHTTPRequestHandler):
-    """Serves a folder without a word."""
+    """Static file handler that does not log requests."""
 
     def log_message(self, *_):
-        """Say nothing."""
+        """Suppress the request log."""

@@ -8,13 +8,13 @@ from tests.survey.helpers import plain_study
 PAIRS, CLIPS = (('A', 'B'), ('C', 'D')), ('walk', 'city', 'foliage')
 
 
-def test_a_seed_draws_the_same_and_another_one_something_else():
+def test_plan_is_determined_by_seed():
     plans = [tuple(each.turns for each in plain_study(PAIRS, CLIPS, seed=seed).participants) for seed in (3, 3, 4)]
     assert plans[0] == plans[1] != plans[2]
-    assert len(set(plans[0])) == len(plans[0])  # each participant has an order of their own
+    assert len(set(plans[0])) == len(plans[0])  # each participant gets a different order
 
 
-def test_everybody_is_shown_all_and_sides_are_balanced():
+def test_participants_see_all_comparisons_with_balanced_sides():
     study = plain_study(PAIRS, CLIPS, checks=2)
     for participant in study.participants:
         shown = [turn.comparison for turn in participant.turns]
@@ -22,10 +22,10 @@ def test_everybody_is_shown_all_and_sides_are_balanced():
         trials = [turn for turn in participant.turns if study.comparisons[turn.comparison].kind == 'trial']
         assert sum(turn.swapped for turn in trials) == len(trials) / 2
     swapped = Counter(turn.comparison for each in study.participants for turn in each.turns if turn.swapped)
-    assert all(5 <= swapped[index] <= 25 for index in range(len(study.comparisons)))  # of 30, for each comparison
+    assert all(5 <= swapped[index] <= 25 for index in range(len(study.comparisons)))  # out of 30 per comparison
 
 
-def test_parts_are_drawn_equally_often():
+def test_trial_subsets_cover_all_trials_evenly():
     study = plain_study(PAIRS, CLIPS, participants=25, trials=7)
     counts = Counter(turn.comparison for each in study.participants for turn in each.turns)
     trials = [counts[index] for index, each in enumerate(study.comparisons) if each.kind == 'trial']
@@ -35,7 +35,7 @@ def test_parts_are_drawn_equally_often():
         assert len({turn.comparison for turn in participant.turns}) == len(participant.turns) == 7 + 2
 
 
-def test_checks_stand_anywhere():
+def test_attention_checks_can_appear_at_any_position():
     study = plain_study(PAIRS, CLIPS, participants=200)
     places = [
         index
@@ -49,5 +49,5 @@ def test_checks_stand_anywhere():
 @pytest.mark.parametrize(
     ('num_frames', 'num_wanted', 'expected'), [(41, 3, [6, 20, 34]), (3, 3, [0, 1, 2]), (10, 1, [5]), (4, 2, [1, 3])]
 )
-def test_frames_are_sampled_at_equal_distances(num_frames, num_wanted, expected):
+def test_sampled_frames_are_evenly_spaced(num_frames, num_wanted, expected):
     assert sample_frames(num_frames, num_wanted) == expected

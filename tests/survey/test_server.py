@@ -14,11 +14,11 @@ ADDRESS = 'http://127.0.0.1:8000'
 
 
 class Client:
-    """Calls the application without a network, and keeps all that it answered."""
+    """Test client that calls the ASGI app in-process and records all responses."""
 
     def __init__(self, server):
         self.server, self.token = server, server.store.study.participants[0].token
-        self.said = []
+        self.responses = []
 
     def call(self, method, path, **options):
         return asyncio.run(self._call(method, path, options))
@@ -27,7 +27,7 @@ class Client:
         transport = httpx.ASGITransport(app=self.server.app)
         async with httpx.AsyncClient(transport=transport, base_url=ADDRESS) as client:
             response = await client.request(method, path, **options)
-        self.said.append(response)
+        self.responses.append(response)
         return response
 
     def get(self, path):
@@ -52,7 +52,7 @@ def client(copy_study):
     store.close()
 
 
-def test_a_whole_study_without_a_name(client):
+def test_responses_never_reveal_method_or_clip_names(client):
     study = client.server.store.study
     for participant in study.participants:
         assert client.get(f'/{participant.token}.html').status_code == 200
@@ -65,13 +65,13 @@ def test_a_whole_study_without_a_name(client):
         assert response.content == (client.server.frames / name).read_bytes()
         assert 'immutable' in response.headers['cache-control']
     assert len(client.server.store.read()) == sum(len(each.turns) for each in study.participants)
-    for response in client.said:
+    for response in client.responses:
         headers = '\n'.join(f'{name}: {value}' for name, value in response.headers.items())
         assert not names_in(response.content + headers.encode(), study), response.url
         assert 'set-cookie' not in response.headers
 
 
-def test_the_page_may_run_its_own_script_alone(client):
+def test_page_has_strict_content_security_policy_and_headers(client):
     page = client.get(f'/{client.token}.html')
     assert "default-src 'none'; script-src 'sha256-" in page.text
     assert 'unsafe' not in page.text.split('</head>')[0].split('<style>')[0]
@@ -81,7 +81,7 @@ def test_the_page_may_run_its_own_script_alone(client):
     assert '"key": null' in page.text
 
 
-def test_many_at_once_are_stored_once(client):
+def test_concurrent_submissions_store_one_answer(client):
     client.consent()
     study = client.server.store.study
 
@@ -93,12 +93,12 @@ def test_many_at_once_are_stored_once(client):
             return [response.status_code for response in await asyncio.gather(*sent)]
 
     statuses = asyncio.run(send_all())
-    assert statuses.count(200) == 20  # one choice, as often as it was sent
+    assert statuses.count(200) == 20  # every copy of the stored choice is acknowledged
     assert statuses.count(409) == 20
     assert len(client.server.store.read()) == 1
 
 
-def test_no_answer_without_consent(client):
+def test_answer_without_consent_is_rejected(client):
     assert client.answer(0).status_code == 400
     assert client.post(f'/{client.token}/consent', {'language': 'xx'}).status_code == 400
     assert client.post(f'/{client.token}/consent', ['en']).status_code == 400
@@ -114,7 +114,7 @@ def test_no_answer_without_consent(client):
         '/..%2fstudy.json.html', '/nobody/progress', '/nobody/answers',
     ],
 )  # fmt: skip
-def test_nothing_else_is_served(client, path):
+def test_paths_outside_study_site_are_not_served(client, path):
     response = client.get(path)
     assert response.status_code in (404, 405)
     assert not names_in(response.content, client.server.store.study)
@@ -138,20 +138,20 @@ def test_nothing_else_is_served(client, path):
         ({'content-type': 'application/json'}, b'9' * 60000, 400),
     ],
 )
-def test_bodies_that_no_page_sends(client, headers, content, status):
+def test_malformed_or_cross_origin_requests_are_rejected(client, headers, content, status):
     client.consent()
     response = client.call('POST', f'/{client.token}/answers', content=content, headers=headers)
     assert response.status_code == status
     assert client.server.store.read() == []
 
 
-def test_a_page_of_this_server_may_send(client):
+def test_same_origin_request_is_accepted(client):
     client.consent()
     body = body_of(client.server.store.study, client.token, 0)
     assert client.post(f'/{client.token}/answers', body, headers={'origin': ADDRESS}).status_code == 200
 
 
-def test_scripts_in_texts_do_not_become_part_of_the_page(tmp_path):
+def test_markup_in_custom_text_is_escaped(tmp_path):
     path = tmp_path / 'mine.yml'
     path.write_text('language: en\nquestion: "</script><script>alert(1)</script><img src=x onerror=alert(1)>"\n')
     folder, _ = write_study(tmp_path, texts=['en', str(path)])
@@ -164,25 +164,25 @@ def test_scripts_in_texts_do_not_become_part_of_the_page(tmp_path):
     assert page.count('</script>') == 2
 
 
-def test_who_asks_too_often_is_slowed_down(client):
+def test_requests_are_rate_limited_per_participant(client):
     now = [0.0]
     client.server._answers = RateLimit(per_second=1, burst=3, clock=lambda: now[0])
     progress = f'/{client.token}/progress'
     assert [client.get(progress).status_code for _ in range(5)] == [200, 200, 200, 429, 429]
     other = client.server.store.study.participants[1].token
-    assert client.get(f'/{other}/progress').status_code == 200  # nobody else is
+    assert client.get(f'/{other}/progress').status_code == 200  # other participants are unaffected
     now[0] = 2.0
     assert [client.get(progress).status_code for _ in range(3)] == [200, 200, 429]
-    assert client.said[-1].headers['retry-after'] == '2'
+    assert client.responses[-1].headers['retry-after'] == '2'
 
 
-def test_tokens_cannot_be_tried_one_after_another(client):
+def test_unknown_tokens_are_rate_limited(client):
     client.server._failures = RateLimit(per_second=0.1, burst=5, clock=lambda: 0.0)
     assert [client.get(f'/{index:022d}.html').status_code for index in range(8)] == [404] * 5 + [429] * 3
-    assert client.get(f'/{client.token}.html').status_code == 200  # others of the same address go on
+    assert client.get(f'/{client.token}.html').status_code == 200  # valid tokens from the same address still work
 
 
-def test_a_full_disk_is_told_and_nothing_is_acknowledged(client):
+def test_full_disk_returns_503_without_storing_answer(client):
     client.consent()
     pages = client.server.store._connection.execute('PRAGMA page_count').fetchone()[0]
     client.server.store._connection.execute(f'PRAGMA max_page_count = {pages}')
@@ -190,5 +190,5 @@ def test_a_full_disk_is_told_and_nothing_is_acknowledged(client):
     assert client.answer(0, events=events).status_code == 503
     assert client.server.store.read() == []
     client.server.store._connection.execute('PRAGMA max_page_count = 100000')
-    assert client.answer(0, events=events).status_code == 200  # the page goes on trying
+    assert client.answer(0, events=events).status_code == 200  # the page's retry succeeds
     assert json.dumps(client.server.store.read()[0].record['events']) == json.dumps(events)

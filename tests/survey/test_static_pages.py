@@ -8,7 +8,7 @@ from tests.survey.helpers import body_of
 
 
 def write_file(store, path, participant=0, *, choice='a', key=None, **changes):
-    """Write what the page of a participant gives; signed as RFC 2104 says, by the key that the page has."""
+    """Write a participant's answer file, signed with HMAC (RFC 2104) using the key embedded in their page."""
     study = store.study
     token = study.participants[participant].token
     answers = [body_of(study, token, index, choice) for index in range(len(study.participants[participant].turns))]
@@ -20,7 +20,7 @@ def write_file(store, path, participant=0, *, choice='a', key=None, **changes):
     return path
 
 
-def test_files_are_merged_once(store, tmp_path):
+def test_collecting_same_files_twice_is_idempotent(store, tmp_path):
     files = [write_file(store, tmp_path / f'{index}.json', index) for index in range(2)]
     num_turns = len(store.study.participants[0].turns)
     assert [each[1:] for each in collect_files(store, files)] == [(num_turns, 0, '')] * 2
@@ -29,14 +29,14 @@ def test_files_are_merged_once(store, tmp_path):
     assert store.progress(store.study.participants[0].token) == (True, num_turns)
 
 
-def test_other_answers_of_the_same_participant_are_refused(store, tmp_path):
+def test_conflicting_answers_from_same_participant_are_rejected(store, tmp_path):
     collect_files(store, [write_file(store, tmp_path / 'one.json')])
     [found] = collect_files(store, [write_file(store, tmp_path / 'two.json', choice='b')])
-    assert 'differ from those of the same participant' in found.refused
+    assert 'conflict' in found.refused
     assert {each.choice for each in store.read()} == {'a'}
 
 
-def test_the_beginning_may_be_there_already(store, tmp_path):
+def test_complete_file_extends_partially_stored_answers(store, tmp_path):
     token = store.study.participants[0].token
     first = [body_of(store.study, token, 0)]
     collect_files(store, [write_file(store, tmp_path / 'half.json', answers=first)])
@@ -44,7 +44,7 @@ def test_the_beginning_may_be_there_already(store, tmp_path):
     assert found[1:] == (len(store.study.participants[0].turns) - 1, 1, '')
 
 
-def test_forged_files_are_refused(store, tmp_path):
+def test_forged_files_are_rejected(store, tmp_path):
     study = store.study
     tokens = [each.token for each in study.participants]
     good = json.loads(write_file(store, tmp_path / 'good.json').read_text())
@@ -87,15 +87,15 @@ def test_forged_files_are_refused(store, tmp_path):
     assert 'signature' in reasons['changed.json']
     assert 'signature' in reasons['key.json']
     assert 'another study' in reasons['study.json']
-    assert 'another order' in reasons['double.json']
+    assert 'duplicate' in reasons['double.json']
 
 
-def test_a_folder_of_pages_is_not_listed(store):
+def test_index_page_does_not_list_participant_pages(store):
     index = (store.path.parent / 'site/index.html').read_text()
     assert not any(each.token in index for each in store.study.participants)
 
 
-def test_a_page_has_its_own_key_alone(store):
+def test_page_contains_only_its_own_token_and_key(store):
     keys = {each.token: store.study.signing_key(each.token) for each in store.study.participants}
     for token in keys:
         page = (store.path.parent / f'site/{token}.html').read_text()

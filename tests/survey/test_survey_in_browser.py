@@ -10,14 +10,14 @@ from tests.survey.conftest import PARTICIPANTS
 from tests.survey.helpers import CLIPS, METHODS, NUM_FRAMES, image_of, names_in
 
 playwright = pytest.importorskip('playwright.sync_api', reason='Playwright is not installed')
-from tests.survey.visitor import OPEN  # noqa: E402  (it needs Playwright)
+from tests.survey.visitor import OPEN  # noqa: E402  (requires Playwright)
 
 expect = playwright.expect
 
 pytestmark = pytest.mark.slow
 
 
-def test_all_participants_hold_the_whole_study(serve, visit):
+def test_multiple_participants_complete_study(serve, visit):
     running = serve('browser')
     study, rng = running.study, np.random.default_rng(7)
     bodies = []
@@ -49,7 +49,7 @@ def test_all_participants_hold_the_whole_study(serve, visit):
 
 
 def shown_on_screen(page, side):
-    """What is on the screen where the picture of a side lies: an image (h, w, 3) in pixels of the screen, BGR."""
+    """Return a BGR screenshot (h, w, 3) of the image on side A or B, in device pixels."""
     box, ratio = page.evaluate(
         f"""() => {{
           const box = document.querySelector('#pane-{side} img').getBoundingClientRect();
@@ -57,7 +57,7 @@ def shown_on_screen(page, side):
         }}"""
     )
     left, top, width, height = (value * ratio for value in box)
-    assert (left, top) == pytest.approx((round(left), round(top)), abs=0.05)  # on a pixel of the screen
+    assert (left, top) == pytest.approx((round(left), round(top)), abs=0.05)  # aligned to the device pixel grid
     left, top, width, height = map(round, (left, top, width, height))
     content = np.frombuffer(page.screenshot(scale='device'), np.uint8)
     screen = cv2.imdecode(content, cv2.IMREAD_COLOR)
@@ -71,7 +71,7 @@ def expected_image(visitor, turn, side):
 
 
 @pytest.mark.parametrize(('width', 'ratio'), [(999, 1), (1001, 1.25), (390, 3)])
-def test_the_screen_shows_the_pixels_of_the_files(serve, visit, width, ratio):
+def test_images_are_rendered_pixel_exact(serve, visit, width, ratio):
     running = serve('browser')
     visitor = visit(running, width=width, height=844, device_scale_factor=ratio)
     visitor.agree()
@@ -94,7 +94,7 @@ def test_the_screen_shows_the_pixels_of_the_files(serve, visit, width, ratio):
     assert seen == {'toggle': 1, 'side': 1}
 
 
-def test_clips_play_in_step(serve, visit):
+def test_clips_play_in_sync(serve, visit):
     running = serve('clips')
     visitor = visit(running)
     visitor.agree()
@@ -115,7 +115,7 @@ def test_clips_play_in_step(serve, visit):
             frames += [each for each in range(NUM_FRAMES) if np.array_equal(image, image_of(owner, clip, each))]
         found.append(tuple(frames))
     assert all(len(frames) == 2 and frames[0] == frames[1] for frames in found), found
-    assert len(set(found)) > 2  # they move
+    assert len(set(found)) > 2  # playback advances
     visitor.page.keyboard.press('p')
     visitor.page.wait_for_timeout(200)
     still = visitor.page.locator('#pane-a img').get_attribute('src')
@@ -127,14 +127,14 @@ def test_clips_play_in_step(serve, visit):
     assert ['pause', 'key'] in events
 
 
-def test_a_reload_goes_on_where_it_was(serve, visit):
+def test_reload_resumes_at_current_turn(serve, visit):
     running = serve('browser')
     visitor = visit(running)
     visitor.agree()
     visitor.go_on(0)
     visitor.wait_for(1)
     visitor.page.reload()
-    visitor.go_on(1)  # without being asked for consent again
+    visitor.go_on(1)  # consent is not requested again
     visitor.wait_for(2)
     visitor.page.goto('about:blank')
     visitor.page.go_back()
@@ -143,7 +143,7 @@ def test_a_reload_goes_on_where_it_was(serve, visit):
     assert [each.turn for each in running.store.read()] == [0, 1, 2]
 
 
-def test_a_double_click_is_one_answer(serve, visit):
+def test_double_click_submits_one_answer(serve, visit):
     running = serve('browser')
     visitor = visit(running)
     visitor.agree()
@@ -159,7 +159,7 @@ def test_a_double_click_is_one_answer(serve, visit):
     assert [each.choice for each in running.store.read()] == ['a'] * 4
 
 
-def test_a_lost_connection_loses_nothing(serve, visit):
+def test_answers_survive_lost_connection(serve, visit):
     running = serve('browser')
     visitor = visit(running)
     visitor.agree()
@@ -171,7 +171,7 @@ def test_a_lost_connection_loses_nothing(serve, visit):
     visitor.wait_for(1)
     expect(visitor.page.locator('#notice')).to_be_hidden()
     assert [(each.turn, each.choice) for each in running.store.read()] == [(0, 'b')]
-    # The answer arrives, its acknowledgement does not: it is sent again, and counts once.
+    # The answer arrives but the acknowledgment is lost. The answer is resent and counted only once.
     lost = []
 
     def lose_first(route):
@@ -186,7 +186,7 @@ def test_a_lost_connection_loses_nothing(serve, visit):
     visitor.wait_for(2)
     assert lost[0].status == 200
     assert [(each.turn, each.choice) for each in running.store.read()] == [(0, 'b'), (1, 'a')]
-    # The page is closed before the server is back: the answer is kept, and sent when the page is opened again.
+    # The page is closed before the server is back. The answer is saved locally and sent when the page is reopened.
     running.stop()
     visitor.answer(2, 'b')
     expect(visitor.page.locator('#notice')).to_contain_text('No connection')
@@ -198,7 +198,7 @@ def test_a_lost_connection_loses_nothing(serve, visit):
     assert [(each.turn, each.choice) for each in running.store.read()] == [(0, 'b'), (1, 'a'), (2, 'b')]
 
 
-def test_two_tabs_are_one_participant(serve, visit):
+def test_two_tabs_share_participant_progress(serve, visit):
     running = serve('browser')
     one = visit(running)
     one.agree()
@@ -207,7 +207,7 @@ def test_two_tabs_are_one_participant(serve, visit):
     other.wait_for(0)
     other.answer(0, 'b')
     other.wait_for(1)
-    one.answer(0, 'a')  # its view is an old one
+    one.answer(0, 'a')  # this tab is out of date
     expect(one.page.locator('#notice')).to_contain_text('another tab')
     one.wait_for(1)
     one.answer(1, 'a')
@@ -215,7 +215,7 @@ def test_two_tabs_are_one_participant(serve, visit):
     assert [(each.turn, each.choice) for each in running.store.read()] == [(0, 'b'), (1, 'a')]
 
 
-def test_what_is_recorded(serve, visit):
+def test_interactions_and_display_details_are_recorded(serve, visit):
     running = serve('browser')
     visitor = visit(running, width=390, height=844, has_touch=True, device_scale_factor=3, locale='de-DE')
     expect(visitor.page.locator('#agree')).to_have_text('Ich bin einverstanden, beginnen')
@@ -243,10 +243,10 @@ def test_what_is_recorded(serve, visit):
     assert (record['switches'], record['means'], record['language']) == (3, 'button', 'de')
     assert record['screen']['window_width'] == 390
     assert record['screen']['pixel_ratio'] == 3
-    assert record['view']['scale'] == pytest.approx(4.5)  # three screen pixels for a pixel, and once more by 1.5
+    assert record['view']['scale'] == pytest.approx(4.5)  # device pixel ratio 3 times one zoom step of 1.5
 
 
-def test_by_keyboard_alone(serve, visit):
+def test_study_is_keyboard_accessible(serve, visit):
     running = serve('browser')
     page = visit(running).page
     page.locator('#agree').focus()
@@ -256,7 +256,7 @@ def test_by_keyboard_alone(serve, visit):
     page.locator('[data-choice="b"]').focus()
     page.keyboard.press('Enter')
     page.wait_for_selector(OPEN.format(1))
-    expect(page.locator('#stage')).to_be_focused()  # Space does not press the button of the last answer
+    expect(page.locator('#stage')).to_be_focused()  # so Space does not press the previous answer button again
     assert [each.choice for each in running.store.read()] == ['b']
     names = page.locator('#trial button:visible').evaluate_all(
         'buttons => buttons.map(each => each.getAttribute("aria-label") || each.textContent)'

@@ -12,7 +12,7 @@ PAIRS, CLIPS = (('Ours', 'Base'),), ('walk', 'city', 'foliage', 'calendar')
 
 
 def change(study, answers, kind, number, *, choice=None, **changes):
-    """Change the answers to comparisons of a kind, of the first participants."""
+    """Modify the answers of the first ``number`` participants for comparisons of the given kind."""
     tokens = [each.token for each in study.participants[:number]]
     turns = {each.token: each.turns for each in study.participants}
     changed = []
@@ -25,7 +25,7 @@ def change(study, answers, kind, number, *, choice=None, **changes):
     return changed
 
 
-def test_counts_are_those_of_the_answers():
+def test_vote_counts_match_answers():
     study = plain_study(PAIRS, CLIPS)
     answers = simulate(study, lambda comparison: float(comparison.clip in CLIPS[:2]), seed=0)
     group = count_answers(study, answers).groups[0]
@@ -34,7 +34,7 @@ def test_counts_are_those_of_the_answers():
     assert sorted(group.questions()) == [(0, 30)] * 6 + [(30, 0)] * 6
 
 
-def test_excluded_by_reason():
+def test_excluded_answers_are_counted_by_reason():
     study = plain_study(PAIRS, CLIPS, rules=Rules(min_switches=2, min_seconds=2, max_failed_checks=0))
     answers = simulate(study, lambda _: 1.0, seed=0)
     answers = change(study, answers, 'trial', 3, switches=1)
@@ -47,7 +47,7 @@ def test_excluded_by_reason():
     assert (tally.num_started, tally.num_finished, tally.num_failed) == (30, 30, 1)
 
 
-def test_failed_checks_that_are_allowed():
+def test_failed_checks_within_limit_do_not_exclude_participant():
     study = plain_study(PAIRS, CLIPS, rules=Rules(max_failed_checks=1))
     answers = simulate(study, lambda _: 1.0, seed=0)
     answers = change(study, answers, 'bicubic', 4, choice=lambda turn: 'a' if turn.swapped else 'b')
@@ -67,7 +67,7 @@ def test_no_difference_is_neither_a_vote_nor_excluded():
     assert count_answers(study, seen).same == (0, 5)
 
 
-def test_side_by_side_needs_no_switch():
+def test_side_by_side_mode_does_not_require_switching():
     study = plain_study(PAIRS, CLIPS)
     study = replace(study, comparisons=tuple(replace(each, mode='side') for each in study.comparisons))
     tally = count_answers(study, simulate(study, lambda _: 1.0, seed=0, switches=0))
@@ -75,14 +75,14 @@ def test_side_by_side_needs_no_switch():
     assert tally.groups[0].mode == 'side'
 
 
-def test_who_stopped_early_counts_as_far_as_they_went():
+def test_answers_from_unfinished_participants_are_counted():
     study = plain_study(PAIRS, CLIPS, checks=0)
     answers = [each for each in simulate(study, lambda _: 1.0, seed=0) if each.turn < 5]
     tally = count_answers(study, answers)
     assert (tally.num_started, tally.num_finished, tally.groups[0].count()) == (30, 0, (150, 150))
 
 
-def test_the_interval_of_participants_is_wider_where_tastes_differ():
+def test_bootstrap_interval_is_wider_than_exact_when_participants_disagree():
     study = plain_study(PAIRS, CLIPS, participants=40, checks=0)
     answers = simulate(study, lambda _: 0.5, seed=0)
     first = {each.token for each in study.participants[:20]}
@@ -92,16 +92,16 @@ def test_the_interval_of_participants_is_wider_where_tastes_differ():
         for each in answers
     ]
     group = count_answers(study, split).groups[0]
-    exact, drawn = exact_interval(*group.count()), group.interval_of_participants()
-    # Half of the participants prefer one always: the share is known as well as by 40 throws of a coin.
-    assert drawn.high - drawn.low == pytest.approx(2 * 1.96 * 0.5 / 40**0.5, rel=0.1)
-    assert drawn.high - drawn.low > 3 * (exact.high - exact.low)
+    exact, bootstrap = exact_interval(*group.count()), group.interval_of_participants()
+    # Each half of the participants always prefers a different method, so the precision matches 40 coin flips.
+    assert bootstrap.high - bootstrap.low == pytest.approx(2 * 1.96 * 0.5 / 40**0.5, rel=0.1)
+    assert bootstrap.high - bootstrap.low > 3 * (exact.high - exact.low)
 
 
-def test_methods_that_meet():
+def test_count_wins_groups_connected_methods():
     pairs = (('A', 'B'), ('C', 'D'), ('B', 'E'))
     study = plain_study(pairs, ('walk',), participants=10, checks=0)
     tally = count_answers(study, simulate(study, lambda each: float(each.pair != 2), seed=0))
     [(names, wins)] = count_wins(tally)
-    assert names == ['A', 'B', 'E']  # C and D meet nobody else
+    assert names == ['A', 'B', 'E']  # C and D are compared only with each other
     assert wins.tolist() == [[0, 30, 0], [0, 0, 0], [0, 30, 0]]

@@ -1,4 +1,4 @@
-"""A participant in a browser."""
+"""Browser automation that simulates a study participant."""
 
 from playwright.sync_api import expect
 
@@ -6,12 +6,12 @@ OPEN = '#trial:visible[data-turn="{}"] [data-choice="a"]:enabled'
 
 
 class Visitor:
-    """A participant at a page."""
+    """A simulated participant who has the study page open."""
 
     def __init__(self, context, address, *, study, participant=0):
         self.page, self.study, self.participant = context.new_page(), study, study.participants[participant]
-        self.complaints = []
-        self.page.on('pageerror', lambda error: self.complaints.append(str(error)))
+        self.errors = []
+        self.page.on('pageerror', lambda error: self.errors.append(str(error)))
         self.page.goto(address)
 
     @property
@@ -31,7 +31,7 @@ class Visitor:
         return 'b' if self.participant.turns[turn].swapped else 'a'
 
     def answer(self, turn, choice):
-        """Look at both pictures, and answer by a key."""
+        """View both images, then answer with the keyboard."""
         if self.comparison(turn).mode == 'toggle':
             self.page.keyboard.press(' ')
         self.page.keyboard.press({'a': '1', 'b': '2'}[choice])

@@ -1,4 +1,4 @@
-"""``dlvr survey collect``: merge files of answers into a study."""
+"""``dlvr survey collect``: merge participants' answer files into a user study."""
 
 import argparse
 from pathlib import Path
@@ -9,21 +9,21 @@ from dlvr_plugin.options.arguments import input_path
 
 
 def add_parser(commands: Any) -> None:
-    """Add the subcommand to those of ``dlvr survey``."""
+    """Register the ``dlvr survey collect`` subcommand."""
     parser = commands.add_parser(
         'collect',
-        help='merge answers that participants sent as files',
-        description='Merge answers that participants of a study on plain files sent. A file that was changed, or that '
-        'says something else than what is there, is refused; the others are merged.',
+        help='merge the answer files sent in by participants',
+        description='Merge the answer files from a user study that was hosted as static pages. Files that were '
+        'modified or that conflict with stored answers are rejected. All other files are merged.',
     )
-    parser.add_argument('study', type=input_path, help='folder that dlvr survey make wrote')
+    parser.add_argument('study', type=input_path, help='study folder created by dlvr survey make')
     parser.add_argument(
-        'files', type=input_path, nargs='+', metavar='FILE', help='files of answers, or folders of them'
+        'files', type=input_path, nargs='+', metavar='FILE', help='answer files, or folders that contain them'
     )
 
 
 def run(args: argparse.Namespace) -> int:
-    """Merge the files, say what became of each, and return 1 where one was refused."""
+    """Merge the answer files and log the outcome for each. Return 1 if any file was rejected, and 0 otherwise."""
     from dlvr_plugin.survey.answers import AnswerStore
     from dlvr_plugin.survey.static_pages import collect_files
 
@@ -32,12 +32,12 @@ def run(args: argparse.Namespace) -> int:
     store.close()
     for each in collected:
         if each.refused:
-            LOG.error(f'{each.file}: refused, {each.refused}.')
+            LOG.error(f'Rejected {each.file}: {each.refused}.')
         else:
-            LOG.info(f'{each.file}: {each.num_stored} answers are new, {each.num_known} were there already.')
-    num_refused = sum(bool(each.refused) for each in collected)
-    LOG.info(f'{len(collected) - num_refused} files merged, {num_refused} refused.')
-    return int(num_refused > 0)
+            LOG.info(f'{each.file}: {each.num_stored} new answers, {each.num_known} already stored.')
+    num_rejected = sum(bool(each.refused) for each in collected)
+    LOG.info(f'{len(collected) - num_rejected} files merged, {num_rejected} rejected.')
+    return int(num_rejected > 0)
 
 
 def _list_files(paths: list[Path]) -> list[Path]:

@@ -1,4 +1,4 @@
-"""``dlvr survey serve``: the pages of a study on a small web server."""
+"""``dlvr survey serve``: host a user study on a lightweight web server."""
 
 import argparse
 import ipaddress
@@ -10,19 +10,23 @@ from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.options.arguments import input_path
 
 _SHOWN_LINKS = 3
-_GRACE_SECONDS = 5  # for requests that are being answered when the server is told to stop
+_GRACE_SECONDS = 5  # time for in-flight requests to finish at shutdown
 
 
 def add_parser(commands: Any) -> None:
-    """Add the subcommand to those of ``dlvr survey``."""
+    """Register the ``dlvr survey serve`` subcommand."""
     parser = commands.add_parser(
         'serve',
-        help='serve the pages of a study, and take its answers',
-        description='Serve the pages of a study by a small web server, and store answers as they come.',
+        help='host a user study and record the answers',
+        description='Host a user study on a lightweight web server, and save each answer as it arrives.',
     )
-    parser.add_argument('study', type=input_path, help='folder that dlvr survey make wrote')
-    parser.add_argument('--host', default='127.0.0.1', metavar='ADDRESS', help='to listen at (default: 127.0.0.1)')
-    parser.add_argument('--port', type=int, default=8000, metavar='N', help='(default: 8000; 0: any that is free)')
+    parser.add_argument('study', type=input_path, help='study folder created by dlvr survey make')
+    parser.add_argument(
+        '--host', default='127.0.0.1', metavar='ADDRESS', help='address to listen on (default: 127.0.0.1)'
+    )
+    parser.add_argument(
+        '--port', type=int, default=8000, metavar='N', help='port to listen on; 0 picks a free port (default: 8000)'
+    )
     parser.add_argument(
         '--proxy',
         metavar='ADDRESS',
@@ -31,7 +35,7 @@ def add_parser(commands: Any) -> None:
 
 
 def run(args: argparse.Namespace) -> None:
-    """Serve until it is interrupted."""
+    """Run the server until it is interrupted."""
     import asyncio
 
     from dlvr_plugin.core.folder_lock import FolderLock, lock_inside
@@ -43,26 +47,30 @@ def run(args: argparse.Namespace) -> None:
         from dlvr_plugin.survey.server import SurveyServer
     except ModuleNotFoundError as error:
         raise DataError(
-            f"The server needs the package {error.name}, which is not installed: pip install 'dlvr_plugin[survey]'."
+            f'The server requires the package {error.name}, which is not installed. '
+            "Install it with: pip install 'dlvr_plugin[survey]'."
         ) from error
     if not 0 <= args.port <= 65535:
-        raise InvalidValueError(f'--port must be 0 to 65535, got {args.port}.')
+        raise InvalidValueError(f'--port must be between 0 and 65535, got {args.port}.')
     with FolderLock(lock_inside(args.study), args.study, 'Stop that server first.'):
         store = AnswerStore(args.study)
         listener = _listen(args.host, args.port)
         host, port = listener.getsockname()[:2]
         address = f'http://{f"[{host}]" if ":" in host else host}:{port}'
         if not ipaddress.ip_address(host.split('%')[0]).is_loopback:
-            LOG.warning(f'Whoever reaches {address} may load the pages by their links. Use https in front of it.')
+            LOG.warning(
+                f'Anyone who can reach {address} and has a participant link can open the study. '
+                'Run the server behind an HTTPS proxy.'
+            )
         tokens = [each.token for each in store.study.participants]
         for token in tokens[:_SHOWN_LINKS]:
             LOG.info(f'{address}/{token}.html')
-        LOG.info(f'{len(tokens)} links in all, see links.txt. Ctrl-C stops the server.')
+        LOG.info(f'All {len(tokens)} participant links are listed in links.txt. Press Ctrl-C to stop the server.')
         config = uvicorn.Config(
             SurveyServer(args.study, store).app,
-            log_config=None,  # uvicorn's would close the handlers of all other logs
+            log_config=None,  # uvicorn's default config would close the handlers of all other loggers
             log_level='warning',
-            access_log=False,  # addresses of pages let in, and those of people are nobody's business
+            access_log=False,  # an access log would expose participant tokens and IP addresses
             server_header=False,
             proxy_headers=args.proxy is not None,
             forwarded_allow_ips=args.proxy or '',
@@ -84,5 +92,7 @@ def _listen(host: str, port: int) -> socket.socket:
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         listener.bind((host, port))
     except (OSError, OverflowError, UnicodeError) as error:
-        raise OSError(f'Cannot listen at {host}, port {port}: {error}. Choose others by --host and --port.') from error
+        raise OSError(
+            f'Cannot listen on {host}, port {port}: {error}. Choose a different address with --host or --port.'
+        ) from error
     return listener

@@ -1,4 +1,4 @@
-"""``dlvr survey table``: what the answers of a study say."""
+"""``dlvr survey table``: summarize the results of a user study."""
 
 import argparse
 import sys
@@ -10,18 +10,19 @@ from dlvr_plugin.options.arguments import input_path
 
 
 def add_parser(commands: Any) -> None:
-    """Add the subcommand to those of ``dlvr survey``."""
+    """Register the ``dlvr survey table`` subcommand."""
     parser = commands.add_parser(
         'table',
-        help='print and write what the answers say',
-        description='Print preferences with intervals and tests, and write them as Markdown, LaTeX, CSV and a figure.',
+        help='print and save the results of a user study',
+        description='Print the preference rates with confidence intervals and significance tests, and save the results '
+        'as Markdown, LaTeX, CSV and a figure.',
     )
-    parser.add_argument('study', type=input_path, help='folder that dlvr survey make wrote')
-    parser.add_argument('--out', type=Path, metavar='DIR', help='folder to write (default: STUDY/table)')
+    parser.add_argument('study', type=input_path, help='study folder created by dlvr survey make')
+    parser.add_argument('--out', type=Path, metavar='DIR', help='output folder (default: STUDY/table)')
 
 
 def run(args: argparse.Namespace) -> None:
-    """Print the tables, and write them."""
+    """Print the result tables and save them to the output folder."""
     from dlvr_plugin.core.outputs import has_manifest, write_outputs
     from dlvr_plugin.report.figure_style import save_figure
     from dlvr_plugin.survey.answers import AnswerStore
@@ -44,4 +45,4 @@ def run(args: argparse.Namespace) -> None:
     is_older = args.out is None and not has_manifest(out)
     write_outputs({out / name: text.encode() for name, text in texts.items()}, keep_aside=is_older)
     save_figure(draw_preferences(tally), out / 'preferences', keep_aside=is_older)
-    LOG.info(f'{out}: table.md, table.tex, answers.csv, preferences.png and .pdf are written.')
+    LOG.info(f'Wrote table.md, table.tex, answers.csv, preferences.png and preferences.pdf to {out}.')

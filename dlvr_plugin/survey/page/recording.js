@@ -1,4 +1,4 @@
-// What is recorded with an answer: what was done, when, by what means, and on what screen.
+// Metadata recorded with each answer: user actions, their timing and input method, and the screen size.
 
 const MOST_EVENTS = 1000;
 const recording = {start: 0, events: [], switches: 0, scale: 0};
@@ -7,7 +7,7 @@ function startRecording() {
   Object.assign(recording, {start: performance.now(), events: [], switches: 0, scale: layOut().scale});
 }
 
-/** Note an event with its time; of those that come in numbers, zoom and pan, two a second at most. */
+/** Record a timestamped event. Frequent events (zoom and pan) are limited to two per second. */
 function note(what, means = '') {
   const now = Math.round(performance.now() - recording.start);
   const last = recording.events.at(-1);

@@ -1,7 +1,7 @@
-// Where answers go: to the server that the page came from, or into a file that the participant sends.
+// Answer storage backends: the server that delivered the page, or a file that the participant downloads and sends in.
 //
-// A store tells by load() how far the participant is, {consented, answered}; consent() and save(answer) return the same.
-// They throw a StoreError whose name is that of a text, and whose "retry" says whether to try the same thing again.
+// load(), consent() and save(answer) all return the participant's progress as {consented, answered}. On failure, they
+// throw a StoreError. Its name is the key of the message to display, and its retry flag is true for temporary errors.
 
 class StoreError extends Error {
   constructor(name, retry, progress = null) {
@@ -45,7 +45,7 @@ const fileStore = {
     return writeStored({...stored, language: stored.language ?? language});
   },
   save(answer) {
-    const stored = readStored(); // another tab may have gone on
+    const stored = readStored(); // another tab may have added answers
     const turn = data.clips[stored.answers.length]?.id;
     if (stored.answers.some((each) => each.submission === answer.submission)) return progressOf(stored);
     if (turn !== answer.turn) throw new StoreError('elsewhere', false, progressOf(stored));
@@ -58,8 +58,8 @@ function progressOf(stored) {
 }
 
 /**
- * A page from disk may run before Chromium has noted its address. If it touches localStorage then, it gets an empty one
- * for good, which is never saved. A question about locks is answered only after that; the answer does not matter.
+ * A local page may start running before Chromium has registered its URL. If it accesses localStorage at that point, it
+ * is left with an empty storage that is never saved. A lock query resolves only after registration, so wait for one.
  */
 async function untilStorageIsReady() {
   await navigator.locks?.query().catch(() => {});
@@ -90,7 +90,7 @@ function toHex(buffer) {
   return [...new Uint8Array(buffer)].map((byte) => byte.toString(16).padStart(2, '0')).join('');
 }
 
-/** The file of all answers: its payload as text, signed with the key of the participant. */
+/** Build the answer file: a JSON payload string and its HMAC signature, computed with the participant's key. */
 async function signedFile() {
   const payload = JSON.stringify({study: data.study, participant: data.token, ...readStored()});
   const algorithm = {name: 'HMAC', hash: 'SHA-256'};
@@ -100,14 +100,14 @@ async function signedFile() {
 }
 
 const store = data.key ? fileStore : serverStore;
-const PENDING = `${STORED}/pending`; // an answer that was not acknowledged yet
+const PENDING = `${STORED}/pending`; // storage key for an answer that has not been acknowledged yet
 
 function keepPending(answer) {
   try {
     if (answer) localStorage.setItem(PENDING, JSON.stringify(answer));
     else localStorage.removeItem(PENDING);
   } catch {
-    // Without storage, an answer that is not acknowledged is lost with the page, and its turn asked again.
+    // Without storage, an unacknowledged answer is lost when the page closes, and the comparison is shown again.
   }
 }
 
@@ -119,7 +119,7 @@ function readPending() {
   }
 }
 
-/** Do something with the store until it is done; what cannot be done is thrown. */
+/** Retry a storage action with exponential backoff until it succeeds. Permanent errors are rethrown. */
 async function untilDone(action) {
   for (let pause = 500; ; pause = Math.min(2 * pause, 8000)) {
     try {

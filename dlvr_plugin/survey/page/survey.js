@@ -1,9 +1,9 @@
-// What ties the page of a study together: consent, one comparison after another, the end.
+// Main script of the user study page: the consent screen, the sequence of comparisons and the final screen.
 
-const REST = 400; // milliseconds that a comparison is shown before it can be answered: a double click is one answer
-const HAS_KEYS = !matchMedia('(pointer: coarse)').matches; // a phone has none
+const REST = 400; // milliseconds before a new comparison accepts answers, so that a double click counts only once
+const HAS_KEYS = !matchMedia('(pointer: coarse)').matches; // assume that touch devices have no keyboard
 const CHOICES = {1: 'a', 2: 'b', 3: 'none'};
-let isOpen = false; // for an answer
+let isOpen = false; // true while a comparison is displayed and unanswered
 let startZoom = 1;
 
 function describePicture(side) {
@@ -26,7 +26,7 @@ function afterPlacing(left, top, scale) {
   if (isOpen) noteView(scale);
 }
 
-/** Show each pixel by a whole number of the screen's: as large as pictures are on other pages, if that fits. */
+/** Zoom to an integer number of device pixels per image pixel, as close to the normal CSS size as fits. */
 function zoomToExact() {
   const {fit} = layOut();
   const largest = Math.max(Math.floor(fit * devicePixelRatio + 1e-9), 1);
@@ -66,7 +66,7 @@ function showPart(id) {
   for (const part of ['welcome', 'trial', 'end']) byId(part).hidden = part !== id;
 }
 
-/** Load all pictures of a comparison, however often that takes. */
+/** Load all images for a comparison, retrying until they succeed. */
 async function loadPictures(index) {
   const frames = data.clips[index].frames.map((_, frame) => frame);
   while (index === state.clip) {
@@ -107,7 +107,7 @@ async function showTurn(index) {
   zoomToExact();
   startRecording();
   isOpen = true;
-  byId('stage').focus({preventScroll: true}); // not a button: the next press of Space is to switch
+  byId('stage').focus({preventScroll: true}); // so that Space switches images instead of pressing a button
   if (clip().frames.length > 1) togglePlay();
   await wait(REST);
   if (index === state.clip && isOpen) openAnswers(true);
@@ -117,7 +117,7 @@ async function showTurn(index) {
 function preloadTurn(index) {
   const frames = data.clips[index]?.frames.length ?? 0;
   for (let frame = 0; frame < Math.min(frames, 4); frame++) {
-    for (const side of SIDES) loadImage(side, state[side], frame, index).catch(() => {}); // told when it is shown
+    for (const side of SIDES) loadImage(side, state[side], frame, index).catch(() => {}); // reported on display
   }
 }
 
@@ -138,7 +138,7 @@ async function answer(choice, means) {
   await deliver(record);
 }
 
-/** Store an answer, and go on from where the participant then is. */
+/** Save an answer and show the participant's next turn. */
 async function deliver(record) {
   try {
     const progress = await untilDone(() => store.save(record));
@@ -149,7 +149,7 @@ async function deliver(record) {
   }
 }
 
-/** Go on after something was refused: from where the participant is, and with a word about it. */
+/** Handle a rejected request: show the error message and jump to the participant's current turn, if known. */
 async function recover(error) {
   if (!(error instanceof StoreError)) throw error;
   keepPending(null);
@@ -193,7 +193,7 @@ async function agree() {
   }
 }
 
-/** Another tab or window may have gone on while this one was out of sight. */
+/** Sync with any progress that was made in another tab or window while this one was hidden. */
 async function catchUp() {
   if (document.hidden || byId('trial').hidden || !isOpen) return;
   const {answered} = await Promise.resolve(store.load()).catch(() => ({answered: state.clip}));

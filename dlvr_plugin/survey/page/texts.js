@@ -1,13 +1,13 @@
-// The texts of the page, in the language of the participant.
+// Localization of the study page.
 
 let language = '';
 
-/** A text, with what stands for its places in braces. */
+/** Return a localized string with its {placeholders} filled in. */
 function text(name, places = {}) {
   return data.texts[language][name].replace(/{(\w+)}/g, (place, key) => places[key] ?? place);
 }
 
-/** The language that was chosen before, or that the browser asks for, or the first one. */
+/** Return the previously chosen language, else the browser's preferred language, else the first available one. */
 function firstLanguage(chosen) {
   const known = Object.keys(data.texts);
   const wanted = [chosen, ...navigator.languages, ...navigator.languages.map((each) => each.split('-')[0])];
@@ -38,7 +38,7 @@ function setUpLanguages() {
   select.value = languages.indexOf(language);
 }
 
-/** Tell what went wrong; without a name, that all is well again. */
+/** Show the error message with the given key, or hide the message if the key is null. */
 function notify(name) {
   byId('notice').hidden = !name;
   byId('notice').textContent = name ? text(name) : '';

@@ -1,43 +1,43 @@
 language: en
 language_name: English
-title: Which picture looks better?
+title: Which image looks better?
 consent_title: Before you begin
 consent: |-
-  You will see pairs of pictures or short clips, A and B, and say which one looks better to you. There is no right answer: what counts is what you see.
+  You will see pairs of images or short clips, labeled A and B, and choose the one that looks better to you. There are no right or wrong answers. We are interested in your own impression.
 
-  What is stored: your answers, when you gave them, how often you switched between A and B, the size of your screen and how far you zoomed. Nothing else about you is stored, and no cookies are set. You may stop at any time by closing the page; what you answered until then is kept, and the same link goes on from there.
-agree: I agree, begin
-question: Which one looks more realistic, with fewer disturbing errors?
-hint_toggle: Press Space or click the picture to switch between A and B, which lie in the same place.
-hint_toggle_touch: Tap the picture to switch between A and B, which lie in the same place.
-hint_side: A is on the left, B on the right. Both move and zoom together.
-hint_keys: "Keys: Space switches, 1 answers A, 2 answers B, 3 no difference where that is offered, + - 0 zoom, P pauses a clip."
-hint_part: Only a part is shown at full size. Drag the picture to see the rest.
-picture: Picture {side}
+  We store your answers, when you gave them, how often you switched between A and B, your screen size and how far you zoomed. Nothing else about you is stored, and no cookies are set. You can stop at any time by closing the page. Your answers so far will be kept, and you can use the same link to continue where you left off.
+agree: Agree and start
+question: Which one looks more realistic and has fewer distracting flaws?
+hint_toggle: Press Space or click the image to switch between A and B. Both are shown in the same position.
+hint_toggle_touch: Tap the image to switch between A and B. Both are shown in the same position.
+hint_side: A is on the left and B is on the right. They move and zoom together.
+hint_keys: "Keys: Space to switch, 1 to choose A, 2 to choose B, 3 for no difference (if offered), + - 0 to zoom, P to pause a clip."
+hint_part: Only part of the image is visible at this size. Drag it to see the rest.
+picture: Image {side}
 show_a: Show A
 show_b: Show B
-shown: "Shown: {side}"
+shown: "Showing {side}"
 both_shown: "A on the left, B on the right"
 choose_a: A is better
 choose_b: B is better
 choose_none: I see no difference
-practice: Practice {index} of {count}, which does not count
+practice: Practice {index} of {count} (not counted)
 progress: "{index} of {count}"
 loading: Loading …
-loading_failed: A picture could not be loaded. Trying again …
-offline: No connection. Your answer is kept on this device and sent again and again.
-elsewhere: This study went on in another tab or window. Here is where it stands.
-too_fast: Too many requests at once. Trying again in a moment.
-refused: The answer was refused. Please load the page again; if this goes on, tell whoever invited you.
+loading_failed: An image could not be loaded. Retrying …
+offline: No connection. Your answer is saved on this device and will be sent when the connection is restored.
+elsewhere: You continued this study in another tab or window. This page now shows your current progress.
+too_fast: Too many requests. Retrying in a moment.
+refused: Your answer was not accepted. Please reload the page. If the problem persists, contact the person who invited you.
 play: Play
 pause: Pause
 zoom_in: Zoom in
 zoom_out: Zoom out
-zoom_fit: Whole picture
+zoom_fit: Fit to window
 zoom_actual: Full size
 done_title: Thank you
-done: All answers are stored. You may close this page.
-done_file: "One step is left: save the file of your answers and send it to whoever invited you."
-save_file: Save the file
-insecure: This page cannot sign your answers. Open it by https, or as a file.
-no_storage: This browser keeps nothing for this page. Allow storage for it, or leave its private mode.
+done: All your answers have been saved. You can now close this page.
+done_file: "One last step: download your answer file and send it to the person who invited you."
+save_file: Download answer file
+insecure: This page cannot digitally sign your answers. Please open it over HTTPS or as a local file.
+no_storage: Your browser is not allowing this page to save data. Please allow site storage or turn off private browsing.
