@@ -16,16 +16,16 @@ from dlvr_plugin.weights.checkpoint import (
 
 
 def blend(first_path: Path, second_path: Path, share: float) -> bytes:
-    """Return a checkpoint between two of one network.
+    """Interpolate between two checkpoints of the same architecture and return the serialized result.
 
     Raises:
-        CheckpointError: They cannot be read, or hold different networks.
+        CheckpointError: A checkpoint cannot be read, or the architectures differ.
 
-    Source: network interpolation of ESRGAN (Wang et al., 2018).
+    Source: network interpolation in ESRGAN (Wang et al., 2018).
     """
     contents = [(path, read_checkpoint(path)) for path in (first_path, second_path)]
     first, second = (weights_in(each, path, key_to_restore_with(each, path)) for path, each in contents)
-    check_weights(second, first, where=str(second_path), network=f'that of {first_path}')
+    check_weights(second, first, where=str(second_path), network=f'the network in {first_path}')
     blended = {
         name: torch.lerp(first[name], own, share) if own.is_floating_point() else own for name, own in second.items()
     }

@@ -1,8 +1,8 @@
-"""Checkpoints: written atomically, described by their metadata, and read without executing code.
+"""Atomic checkpoint saving, safe loading without code execution, and checkpoint metadata.
 
-A checkpoint of networks is a dictionary: weights by name below ``params`` (and ``params_ema``), and below
-``description`` what they are weights of. A safetensors file has the weights of one key, and the description as JSON in
-its metadata.
+A network checkpoint is a dictionary with a state dict under ``params`` (and optionally ``params_ema``) and a
+description of the network under ``description``. A safetensors file contains a single state dict and stores the
+description as JSON in its metadata.
 """
 
 import errno
@@ -32,17 +32,17 @@ from dlvr_plugin.core.version import __version__
 DESCRIPTION = 'description'  # key of the description in a checkpoint, and in the metadata of a safetensors file
 
 _SAFETENSORS = '.safetensors'
-# As other programs call them, too. The first that is there is taken.
-_KEYS_OF_WEIGHTS = ('params_ema', 'params', 'params-ema', 'state_dict', 'model_state_dict', 'model', 'net')
+# State dict keys in order of preference, including the names that other frameworks use.
+_STATE_DICT_KEYS = ('params_ema', 'params', 'params-ema', 'state_dict', 'model_state_dict', 'model', 'net')
 
-_MOST_MEMBERS = 100_000  # one a tensor; the largest training states have some thousands
+_MAX_MEMBERS = 100_000  # one zip member per tensor; the largest training states have a few thousand
 _LOCAL_HEADER = struct.Struct('<4s22xHH')  # signature, then the lengths of name and extra field
 _IS_ENCRYPTED = 1
-_ALWAYS_UNPACKED, _MOST_GROWTH = 2**26, 20  # trained weights compress by a factor of 1 to 2
+_ALWAYS_UNPACKED, _MAX_COMPRESSION_RATIO = 2**26, 20  # trained weights compress by a factor of 1 to 2
 
 
 def checkpoint_bytes(content: Mapping[str, Any]) -> bytes:
-    """Return the file of a checkpoint (.pth, .state)."""
+    """Serialize a checkpoint (.pth or .state) to bytes."""
     buffer = io.BytesIO()
     torch.save(dict(content), buffer)
     return buffer.getvalue()
@@ -52,33 +52,34 @@ def write_checkpoint(path: Path, content: Mapping[str, Any]) -> str:
     """Write a checkpoint and return its SHA-256.
 
     Raises:
-        OSError: It cannot be written; the file that had this name, and all others, are as they were.
+        OSError: The file cannot be written. Existing files, including any at this path, are left unchanged.
     """
     data = checkpoint_bytes(content)
     try:
         write_atomic(path, data)
     except OSError as error:
         raise OSError(
-            f'{path} cannot be written: {error.strerror}. The checkpoints before it are intact: fix this, and go on '
+            f'{path} cannot be written: {error.strerror}. Earlier checkpoints are intact. Fix the problem, then resume '
             'with --auto_resume.'
         ) from error
     return hashlib.sha256(data).hexdigest()
 
 
 def read_checkpoint(path: str | Path) -> dict[str, Any]:
-    """Read a checkpoint (.pth, .state or .safetensors) to the CPU; nothing in it is executed.
+    """Load a checkpoint (.pth, .state or .safetensors) onto the CPU without executing any code from it.
 
     Returns:
-        Its content; that of a safetensors file is its weights below ``params``, and the description where it has one.
+        The checkpoint contents. For a safetensors file, the weights are under ``params``, and the description is
+        included if present.
 
     Raises:
-        CheckpointError: It is missing, no regular file, may not be read, is cut off, takes more room when it is
-            unpacked, or holds other things than tensors and plain values.
+        CheckpointError: The file is missing, unreadable, truncated or not a regular file, exceeds the unpacked size
+            limit, or contains objects other than tensors and plain values.
     """
     path = Path(path)
     if path.suffix.lower() == _SAFETENSORS:
-        check_regular(path, error=CheckpointError)  # the library opens it by its name
-        with _telling_damage(path):
+        check_regular(path, error=CheckpointError)  # safetensors opens the file by path
+        with _wrap_read_errors(path):
             return _read_safetensors(path)
     with open_regular(path, error=CheckpointError) as file:
         return _read_open(file, path)
@@ -100,48 +101,48 @@ def is_own_weight_file(path: Path) -> bool:
 
 
 def read_hashed_checkpoint(path: str | Path, *, expected: str | None = None) -> tuple[dict[str, Any], str]:
-    """Read a checkpoint (.pth) and its SHA-256, hexadecimal, of one and the same open file.
+    """Load a checkpoint (.pth) and compute its SHA-256 hex digest from the same open file.
 
-    What is ``expected`` of the SHA-256 are all 64 digits or the first; nothing is read of another file.
+    ``expected`` is the full 64-digit digest or a prefix of it. The file is not deserialized if the digest differs.
 
     Raises:
-        CheckpointError: As ``read_checkpoint``; or it is another file.
+        CheckpointError: The digest differs, or the file cannot be loaded (see ``read_checkpoint``).
     """
     path = Path(path)
     with open_regular(path, error=CheckpointError) as file:
         digest = hash_open(file)
         if expected is not None and not digest.startswith(expected):
             raise CheckpointError(
-                f'{path} has the SHA-256 {digest}, expected {expected}{"..." * (len(expected) < 64)}.'
+                f'SHA-256 mismatch: {path} has {digest}, expected {expected}{"..." * (len(expected) < 64)}.'
             )
         return _read_open(file, path), digest
 
 
 @contextmanager
-def _telling_damage(path: Path) -> Iterator[None]:
-    """Raise a CheckpointError for whatever the readers of checkpoints raise, which is of many kinds."""
+def _wrap_read_errors(path: Path) -> Iterator[None]:
+    """Convert the many exception types that checkpoint readers raise into a CheckpointError."""
     try:
         yield
     except CheckpointError:
         raise
     except Exception as error:
-        # Invalid is the place in the file that the reader was led to, not the file.
+        # EINVAL means that corrupt data sent the reader to an invalid offset, so it is not an I/O problem.
         if isinstance(error, OSError) and error.errno != errno.EINVAL:
             raise CheckpointError(f'{path} cannot be read: {error.strerror or error}.') from error
         raise CheckpointError(
-            f'{path} cannot be read as a checkpoint ({type(error).__name__}). It is damaged or cut off, of '
-            'another kind, or holds code, which is never run.'
+            f'{path} cannot be read as a checkpoint ({type(error).__name__}). The file is corrupt or truncated, has '
+            'a different format, or contains pickled code, which is never executed.'
         ) from error
 
 
 def _read_open(file: BinaryIO, path: Path) -> dict[str, Any]:
-    with _telling_damage(path):
+    with _wrap_read_errors(path):
         if zipfile.is_zipfile(file):
             file = check_archive(file, path)
         file.seek(0)
         content = torch.load(file, map_location='cpu', weights_only=True)
     if not isinstance(content, dict):
-        raise CheckpointError(f'{path} is no checkpoint: it holds {_name_kind(content)}.')
+        raise CheckpointError(f'{path} is not a checkpoint: it contains {_name_kind(content)} instead of a dict.')
     return content
 
 
@@ -155,30 +156,32 @@ def _read_safetensors(path: Path) -> dict[str, Any]:
         if DESCRIPTION in metadata:
             content[DESCRIPTION] = json.loads(metadata[DESCRIPTION])
     except ValueError as error:
-        raise SafetensorError(f'the description in its metadata is no JSON: {error}') from error
+        raise SafetensorError(f'the description in the metadata is not valid JSON: {error}') from error
     return content
 
 
 def read_weights(path: str | Path, param_key: str | None = 'params') -> dict[str, Tensor]:
-    """Read the weights of a network, without the prefix that parallel processing puts in front of their names.
+    """Load a state dict from a checkpoint and strip the ``module.`` prefix added by data-parallel wrappers.
 
-    Without ``param_key`` the file is the weights themselves. As in the framework, ``params`` stands in for a key that
-    is not there, which is logged. A safetensors file has one set of weights, whatever the key.
+    If ``param_key`` is None, the file must be a bare state dict. As in BasicSR, a missing key falls back to ``params``
+    with a log message. The key is ignored for safetensors files, which contain a single state dict.
 
     Raises:
-        CheckpointError: As ``read_checkpoint``; or there is no such key, or it holds no weights.
+        CheckpointError: The file cannot be loaded (see ``read_checkpoint``), or the key is missing or does not contain
+            a state dict.
     """
     return weights_in(read_checkpoint(path), path, param_key)
 
 
 def key_to_restore_with(content: Mapping[str, Any], path: str | Path) -> str | None:
-    """Return the key of the weights to restore and test with, where none is asked for: the averaged ones first.
+    """Return the default state dict key for inference and testing, preferring the EMA weights.
 
-    None where the file is the weights themselves, as most are that people share. The log says where there was a choice.
+    Return None for a bare state dict, which is the format of most community checkpoints. The choice is logged if the
+    checkpoint contains both ``params_ema`` and ``params``.
     """
-    keys = [key for key in _KEYS_OF_WEIGHTS if isinstance(content.get(key), Mapping)]
+    keys = [key for key in _STATE_DICT_KEYS if isinstance(content.get(key), Mapping)]
     if keys[:2] == ['params_ema', 'params']:
-        get_logger().info(f'{path}: the averaged weights, params_ema, are taken, not params, the last ones.')
+        get_logger().info(f'{path}: using the EMA weights (params_ema) instead of the latest weights (params).')
     if len(content) == 1 and all(isinstance(value, Mapping) for value in content.values()):
         keys = list(content)  # the only key, whatever its name, such as 'generator'
     is_plain = all(isinstance(value, Tensor) for value in content.values())
@@ -186,51 +189,51 @@ def key_to_restore_with(content: Mapping[str, Any], path: str | Path) -> str | N
 
 
 def weights_in(content: Mapping[str, Any], path: str | Path, param_key: str | None = 'params') -> dict[str, Tensor]:
-    """Return the weights in what ``read_checkpoint`` returned, as ``read_weights`` does.
+    """Extract a state dict from the result of ``read_checkpoint``, following the rules of ``read_weights``.
 
     Raises:
-        CheckpointError: There is no such key, or it holds no weights: other things than plain tensors by name.
+        CheckpointError: The key is missing, or its value is not a mapping from names to plain tensors.
     """
     path, found = Path(path), content
     if path.suffix.lower() == _SAFETENSORS:
         found = content['params']
     elif param_key is not None:
         if param_key not in content and 'params' in content:
-            get_logger().info(f'Loading: {param_key} does not exist in {path}, use params.')
+            get_logger().info(f'The key {param_key} does not exist in {path}. Loading params instead.')
             param_key = 'params'
         if param_key in content:
             found = content[param_key]
         elif content and all(isinstance(value, Tensor) for value in content.values()):
-            param_key = None  # the file is the weights themselves, as most are that people share
+            param_key = None  # a bare state dict, like most community checkpoints
         else:
             known = ', '.join(map(_shorten, list(content)[:3]))
             raise CheckpointError(
-                f'{path} has no key {param_key!r}, only {known}{", ..." if len(content) > 3 else ""}. Set param_key_* '
-                'to one of them.'
+                f'{path} has no key {param_key!r}. Available keys: {known}{", ..." if len(content) > 3 else ""}. Set '
+                'param_key_* to one of them.'
             )
-    where = str(path) if param_key is None or path.suffix.lower() == _SAFETENSORS else f'{path}, key {param_key},'
+    where = str(path) if param_key is None or path.suffix.lower() == _SAFETENSORS else f'{path} (key {param_key})'
     if not isinstance(found, Mapping):
-        raise CheckpointError(f'{where} holds no tensors by name, and so no weights: it is {_name_kind(found)}.')
+        raise CheckpointError(f'{where} is not a state dict: expected named tensors, got {_name_kind(found)}.')
     for name, value in found.items():
         if problem := _find_weight_problem(name, value):
-            raise CheckpointError(f'{where} holds no weights of a network: {problem}.')
+            raise CheckpointError(f'{where} is not a valid state dict: {problem}.')
     return {name.removeprefix('module.'): value for name, value in found.items()}
 
 
 def _find_weight_problem(name: Any, value: Any) -> str | None:
     if not isinstance(name, str):
-        return f'the name {_shorten(name)} is {_name_kind(name)}, not text'
+        return f'the name {_shorten(name)} is {_name_kind(name)}, not a string'
     if not isinstance(value, Tensor):
         return f'{_shorten(name)} is {_name_kind(value)}, not a tensor'
-    for is_odd, what in (
-        (value.is_meta, 'a meta tensor, a shape without values'),
+    for is_unsupported, kind in (
+        (value.is_meta, 'a meta tensor (a shape without data)'),
         (value.is_nested, 'a nested tensor'),
         (value.is_quantized, 'a quantized tensor'),
         (value.layout != torch.strided, 'a sparse tensor'),
-        (value.is_complex(), 'a tensor of complex numbers'),
+        (value.is_complex(), 'a complex tensor'),
     ):
-        if is_odd:
-            return f'{_shorten(name)} is {what}; expected a plain one'
+        if is_unsupported:
+            return f'{_shorten(name)} is {kind}, which is not supported'
     return None
 
 
@@ -256,18 +259,18 @@ def check_weights(
     is_strict: bool = True,
     option: str | None = None,
 ) -> None:
-    """Compare names and shapes of weights with those of a network: all must fit, or where not strict, at least one.
+    """Check that the tensor names and shapes in a loaded state dict match a network.
 
     Args:
-        found: Tensors of the weights, by name.
-        wanted: Tensors of the network, by name.
-        where: File of the weights, for the error.
-        network: Name of the network, for the error.
-        is_strict: Whether all must fit.
-        option: Name of the option that says so, where there is one, for the error.
+        found: State dict loaded from the file.
+        wanted: State dict of the network.
+        where: File name to show in the error message.
+        network: Network name to show in the error message.
+        is_strict: If True, all tensors must match. Otherwise, at least one must match.
+        option: Name of the option that controls strict loading, if any. The error message suggests disabling it.
 
     Raises:
-        CheckpointError: They belong to another network; names the first tensor that differs.
+        CheckpointError: The weights belong to a different network. The message names the first mismatched tensor.
     """
     found_shapes, wanted_shapes = (
         {name: tuple(value.shape) for name, value in each.items() if hasattr(value, 'shape')}
@@ -278,19 +281,20 @@ def check_weights(
     if (wrong or extra) if is_strict else len(wrong) == len(wanted_shapes):
         first = (wrong or extra)[0]
         fitting = len(wanted_shapes) - len(wrong)
-        remedy = f' To load the {fitting} that fit, and train the others anew, set {option}: false.'
+        remedy = f' To load the {fitting} matching tensors and train the rest from scratch, set {option}: false.'
         raise CheckpointError(
-            f'{where} holds another network than {network}: {len(wrong)} of {len(wanted_shapes)} tensors are missing '
-            f'or of another shape, {len(extra)} are unknown. {first} is {found_shapes.get(first, "missing")} in the '
-            f'file and {wanted_shapes.get(first, "missing")} in the network.' + (remedy if option and fitting else '')
+            f'{where} does not match {network}: {len(wrong)} of {len(wanted_shapes)} tensors are missing or have a '
+            f'different shape, and {len(extra)} are unexpected. For example, {first} is '
+            f'{found_shapes.get(first, "missing")} in the file and {wanted_shapes.get(first, "missing")} in the '
+            'network.' + (remedy if option and fitting else '')
         )
 
 
 def load_weights(net: nn.Module, path: str | Path, *, param_key: str | None = 'params') -> None:
-    """Load the weights of a network from a checkpoint of it, as the framework or ``dlvr export`` writes it.
+    """Load a checkpoint written by BasicSR or ``dlvr export`` into a network.
 
     Raises:
-        CheckpointError: As ``read_weights``; or they are those of another network.
+        CheckpointError: The weights cannot be read (see ``read_weights``) or do not match the network.
     """
     weights = read_weights(path, param_key)
     check_weights(weights, net.state_dict(), where=str(path), network=type(net).__name__)
@@ -298,9 +302,9 @@ def load_weights(net: nn.Module, path: str | Path, *, param_key: str | None = 'p
 
 
 def describe_network(opt: Mapping[str, Any], label: str) -> dict[str, Any] | None:
-    """Return what a checkpoint says about ``net_g``, ``net_t`` or ``net_d`` of a run; None where the options do not.
+    """Return the checkpoint metadata for ``net_g``, ``net_t`` or ``net_d``, or None if the options do not define it.
 
-    That is, in plain values, ``network`` (the section that builds it), ``scale``, ``run`` and ``version``.
+    The metadata contains only plain values: ``network`` (its option section), ``scale``, ``run`` and ``version``.
     """
     network = opt.get(label.replace('net_', 'network_'))
     if not isinstance(network, Mapping):
@@ -314,21 +318,23 @@ def describe_network(opt: Mapping[str, Any], label: str) -> dict[str, Any] | Non
 
 
 def description_in(content: Mapping[str, Any], path: str | Path) -> dict[str, Any] | None:
-    """Return the description in what ``read_checkpoint`` returned, as ``describe_network`` made it.
+    """Extract the description created by ``describe_network`` from the result of ``read_checkpoint``.
 
-    None in a checkpoint of the framework, or of an older version.
+    Return None for checkpoints without a description, such as files written by BasicSR or by older versions.
 
     Raises:
-        CheckpointError: It is of another form.
+        CheckpointError: The description has an unsupported format.
     """
     found = content.get(DESCRIPTION)
-    is_fit = found is None or (isinstance(found, dict) and isinstance(found.get('network'), dict))
+    is_valid = found is None or (isinstance(found, dict) and isinstance(found.get('network'), dict))
     try:
         json.dumps(found)
-    except (TypeError, ValueError, RecursionError):  # tensors, for example: it goes into metadata as JSON
-        is_fit = False
-    if not is_fit:
-        raise CheckpointError(f'{path} holds a description of another form. Name the network in an option file.')
+    except (TypeError, ValueError, RecursionError):  # tensors, for example, cannot be stored as JSON metadata
+        is_valid = False
+    if not is_valid:
+        raise CheckpointError(
+            f'{path} has a network description in an unsupported format. Specify the network in an option file.'
+        )
     return found
 
 
@@ -339,29 +345,31 @@ def check_archive(file: BinaryIO, path: Path) -> BinaryIO:
     archive that was zipped again is accepted if it unpacks to at most 64 MiB or 20 times its size.
 
     Raises:
-        CheckpointError: Members are encrypted, overlap, unpack beyond the limit, or are too many.
+        CheckpointError: The archive has encrypted, overlapping or too many members, or exceeds the size limit.
         zipfile.BadZipFile: The archive is corrupt.
     """
     with zipfile.ZipFile(file) as archive:
         members = archive.infolist()
-        if len(members) > _MOST_MEMBERS:
-            raise CheckpointError(f'{path} is no checkpoint: it has {len(members)} members, over {_MOST_MEMBERS}.')
+        if len(members) > _MAX_MEMBERS:
+            raise CheckpointError(
+                f'{path} is not a checkpoint: the archive has {len(members)} members, but the limit is {_MAX_MEMBERS}.'
+            )
         _check_compression(members, file.seek(0, io.SEEK_END), path)
         end = 0
         for member in sorted(members, key=lambda member: member.header_offset):
             if member.header_offset < end:
                 raise CheckpointError(
-                    f'{path} is no checkpoint as torch writes it: {member.filename!r:.60} in it overlaps another '
-                    'member. Nothing was unpacked.'
+                    f'{path} is not a valid PyTorch checkpoint: the archive member {member.filename!r:.60} overlaps '
+                    'another member. Nothing was unpacked.'
                 )
             end = member.header_offset + _local_size(file, member)
         if end > archive.start_dir:
-            raise zipfile.BadZipFile('a member reaches into the directory')
+            raise zipfile.BadZipFile('a member extends into the central directory')
         if any(member.compress_type != zipfile.ZIP_STORED for member in members):
             return _repacked(archive, path)
-        archive.filelist = [member for member in members if member.CRC]  # all are 0 where torch was told to write none
+        archive.filelist = [member for member in members if member.CRC]  # all 0 if saved with checksums disabled
         if archive.testzip() is not None:
-            raise zipfile.BadZipFile('a checksum differs')
+            raise zipfile.BadZipFile('checksum mismatch')
     return file
 
 
@@ -371,10 +379,10 @@ def _check_compression(members: list[zipfile.ZipInfo], size: int, path: Path) ->
         is_stored = member.compress_type == zipfile.ZIP_STORED and member.compress_size == member.file_size
         if not (is_stored or member.compress_type == zipfile.ZIP_DEFLATED) or member.flag_bits & _IS_ENCRYPTED:
             raise CheckpointError(
-                f'{path}: {member.filename!r:.60} in it is encrypted or uses an unsupported compression. Nothing was '
-                'unpacked. Use the original file, or zip it with the default Deflate method.'
+                f'{path}: the archive member {member.filename!r:.60} is encrypted or uses an unsupported compression '
+                'method. Nothing was unpacked. Use the original file, or zip it with the default Deflate method.'
             )
-    unpacked, limit = sum(member.file_size for member in members), max(_ALWAYS_UNPACKED, _MOST_GROWTH * size)
+    unpacked, limit = sum(member.file_size for member in members), max(_ALWAYS_UNPACKED, _MAX_COMPRESSION_RATIO * size)
     if unpacked > limit:
         raise CheckpointError(f'{path} would unpack to {unpacked} bytes, above the limit of {limit}. {advice}')
 
@@ -397,10 +405,10 @@ def _repacked(archive: zipfile.ZipFile, path: Path) -> BinaryIO:
 
 
 def _local_size(file: BinaryIO, member: zipfile.ZipInfo) -> int:
-    """Return the bytes of a member with the header in front of it."""
+    """Return the size of a zip member in bytes, including its local header."""
     file.seek(member.header_offset)
     header = file.read(_LOCAL_HEADER.size)
     if len(header) < _LOCAL_HEADER.size or not header.startswith(b'PK\3\4'):
-        raise zipfile.BadZipFile('a member without its header')
+        raise zipfile.BadZipFile('a member is missing its local header')
     _, name_length, extra_length = _LOCAL_HEADER.unpack(header)
     return _LOCAL_HEADER.size + int(name_length) + int(extra_length) + member.compress_size

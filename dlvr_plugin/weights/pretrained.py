@@ -1,4 +1,4 @@
-"""Published weights of networks for images, in the cache of torch.hub: known by their hash, never executed."""
+"""Download, hash verification and safe loading of pretrained image networks in the torch.hub cache."""
 
 import socket
 from collections.abc import Callable, Iterator, Mapping
@@ -14,8 +14,8 @@ from torch import Tensor, nn
 from dlvr_plugin.core.errors import CheckpointError, DataError, InvalidValueError, UserError
 from dlvr_plugin.weights.checkpoint import read_hashed_checkpoint, weights_in
 
-# SHA-256 of files of torchvision and of DISTS. Of others the eight digits in their names must do, which somebody with
-# time can forge; nothing in a file is executed all the same.
+# Full SHA-256 of torchvision and DISTS files. Other files are checked only against the eight digits in their names,
+# which can be forged with enough effort. No code from a file is executed in either case.
 _DIGESTS = {
     'alexnet-owt-7be5be79.pth': '7be5be791159472b1fbf3c69796f7cb30dca7ad8466c2df70058c37116cdee02',
     'vgg16-397923af.pth': '397923af8e79cdbb6a7127f12361acd7a2f83e06b05044ddf496e83de57a5bf0',
@@ -23,16 +23,16 @@ _DIGESTS = {
     'DISTS_weights-f5e65c96.pth': 'f5e65c96230b7f6ca995691647d482237e4cab8a50c5c4a5784f219ef0748218',
 }
 
-_LONGEST_SILENCE = 30.0  # seconds without a byte, of a download
+_DOWNLOAD_TIMEOUT = 30.0  # seconds without data before a download fails
 
 
 def cached_path(url: str) -> Path:
-    """Return where torch.hub keeps a file that it has downloaded."""
+    """Return the path at which torch.hub caches the file downloaded from ``url``."""
     return Path(torch.hub.get_dir()) / 'checkpoints' / Path(urlparse(url).path).name
 
 
 def published_digest(url: str) -> str:
-    """Return what the SHA-256 of a published file begins with: all of it where it is known, else eight digits.
+    """Return the SHA-256 of a published file if it is known, or else the eight-digit prefix in its file name.
 
     >>> published_digest('https://download.pytorch.org/models/vgg19-dcbb9e9d.pth')
     'dcbb9e9d'
@@ -42,36 +42,38 @@ def published_digest(url: str) -> str:
 
 
 def read_published(url: str) -> Mapping[str, Tensor]:
-    """Read published weights from the cache, where they are downloaded to if they are not there.
+    """Load published weights from the cache, downloading them first if necessary.
 
     Raises:
-        DataError: They cannot be downloaded. CheckpointError: The cached file cannot be read, or is another one.
+        DataError: The weights cannot be downloaded.
+        CheckpointError: The cached file cannot be read or has the wrong hash.
     """
     path, digest = cached_path(url), published_digest(url)
     if not path.exists():
         try:
             path.parent.mkdir(parents=True, exist_ok=True)
-            with _waiting_at_most(_LONGEST_SILENCE):
+            with _socket_timeout(_DOWNLOAD_TIMEOUT):
                 torch.hub.download_url_to_file(url, str(path), hash_prefix=digest)
         except (URLError, OSError, RuntimeError) as error:
             raise DataError(
-                f'The weights {path.name} cannot be downloaded ({error}). Where there is a network, fetch {url}, then '
-                f'put the file into {path.parent}.'
+                f'The weights {path.name} cannot be downloaded ({error}). Download {url} on a machine with internet '
+                f'access and copy the file to {path.parent}.'
             ) from error
     try:
         content, _ = read_hashed_checkpoint(path, expected=digest)
     except CheckpointError as error:
         raise CheckpointError(
-            f'{error} It is not the published {path.name}, or damaged: remove it, and it is downloaded anew from {url}.'
+            f'{error} The file is corrupt or is not the published {path.name}. Delete it so that it is downloaded '
+            f'again from {url}.'
         ) from error
     return weights_in(content, path, None)
 
 
 class NamedWeights(NamedTuple):
-    """Weights, and what they are."""
+    """A state dict and its origin."""
 
-    weights: Mapping[str, Tensor]  # by the names in the published file
-    origin: str  # where they come from, for people
+    weights: Mapping[str, Tensor]  # keyed by the names in the published file
+    origin: str  # human-readable source of the weights
     is_published: bool
 
 
@@ -83,17 +85,18 @@ def read_file_or_published(
     argument: str,
     is_known: Callable[[Mapping[str, Tensor]], bool] = lambda weights: False,
 ) -> NamedWeights:
-    """Read the weights of a network from a file, or without one the published ones.
+    """Load weights from a file, or load the published weights if no file is given.
 
     Args:
-        path: The file; None for ``read_published``.
-        url: Of the published ones.
-        label: What an error calls the network.
-        argument: That of the command line that names a file.
-        is_known: As for ``read_file``.
+        path: Path to the weights file. If None, ``read_published`` is used.
+        url: URL of the published weights.
+        label: Network name to show in error messages.
+        argument: Command-line flag for passing a weights file, to suggest in error messages.
+        is_known: See ``read_file``.
 
     Raises:
-        DataError: They cannot be downloaded. CheckpointError: A file that is missing, damaged or another one.
+        DataError: The weights cannot be downloaded.
+        CheckpointError: The file is missing or corrupt, or the cached file has the wrong hash.
     """
     if path is not None:
         return read_file(path, url, is_known)
@@ -101,16 +104,17 @@ def read_file_or_published(
         return NamedWeights(read_published(url), cached_path(url).name, True)
     except UserError as error:
         raise type(error)(
-            f'{label}: {error} Or name a file of weights: {argument} FILE, in an option file weights: FILE.'
+            f'{label}: {error} Alternatively, pass a weights file with {argument} FILE, or set weights: FILE in the '
+            'option file.'
         ) from error
 
 
 def read_file(
     path: str | Path, url: str, is_known: Callable[[Mapping[str, Tensor]], bool] = lambda weights: False
 ) -> NamedWeights:
-    """Read the weights of a network from a file, which may be the published ones of a URL.
+    """Load weights from a file and check whether they are the weights published at ``url``.
 
-    Those of another file may be these all the same, as ``is_known`` tells.
+    A file with a different hash also counts as published if ``is_known`` returns True for its state dict.
     """
     content, digest = read_hashed_checkpoint(path)
     weights = weights_in(content, Path(path), None)
@@ -124,41 +128,42 @@ def read_file(
 def load_weights(
     network: nn.Module, found: NamedWeights, label: str, name_of: Callable[[str], str] = lambda name: name
 ) -> None:
-    """Load weights into a network; what else they hold is left out.
+    """Load weights into a network, ignoring any extra tensors.
 
-    ``label`` is what an error calls the network, ``name_of`` returns the name that one of its weights has in the file.
+    ``label`` is the network name for error messages. ``name_of`` maps a parameter name to its name in the file.
 
     Raises:
-        CheckpointError: A weight is missing, or of another shape.
+        CheckpointError: A tensor is missing or has the wrong shape.
     """
     state = {}
     for name, value in network.state_dict().items():
         source = name_of(name)
         if source not in found.weights or found.weights[source].shape != value.shape:
             raise CheckpointError(
-                f'The weights of {label}, {found.origin}, lack {source} of shape {tuple(value.shape)}.'
+                f'The {label} weights from {found.origin} are missing the tensor {source} with shape '
+                f'{tuple(value.shape)}.'
             )
         state[name] = found.weights[source]
     network.load_state_dict(state)
 
 
 def missing_published(url: str, label: str) -> str | None:
-    """Return what has to be downloaded for a network, None where its published weights are in the cache."""
+    """Return a message about the download that a network requires, or None if its weights are already cached."""
     cached = cached_path(url)
     if cached.exists():
         return None
-    return f'{label} needs {url}, which is not in {cached.parent} yet; it is downloaded when it is first used.'
+    return f'{label} needs {url}, which is not in {cached.parent} yet. It will be downloaded on first use.'
 
 
 def check_one_source(label: str, weights: str | Path | None, random_weights: bool) -> None:
-    """Refuse both a file of weights and random ones."""
+    """Raise an error if both a weights file and random weights are requested."""
     if weights and random_weights:
-        raise InvalidValueError(f'Give {label} a file of weights or ask for random ones, not both.')
+        raise InvalidValueError(f'{label} accepts either a weights file or random weights, not both.')
 
 
 @contextmanager
-def _waiting_at_most(seconds: float) -> Iterator[None]:
-    """Let connections that are opened meanwhile fail where nothing comes for a while; torch.hub would wait forever."""
+def _socket_timeout(seconds: float) -> Iterator[None]:
+    """Set a timeout for sockets opened inside the context. By default, torch.hub would wait forever."""
     before = socket.getdefaulttimeout()
     socket.setdefaulttimeout(seconds)
     try:

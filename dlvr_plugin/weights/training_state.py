@@ -1,4 +1,4 @@
-"""Training states ``<iter>.state`` and the networks saved with them: which there are, and which to go on from."""
+"""Listing, pruning and resuming from training states (``<iter>.state``) and their network checkpoints."""
 
 import re
 from collections.abc import Callable
@@ -14,15 +14,15 @@ from dlvr_plugin.weights.checkpoint import read_checkpoint, write_checkpoint
 
 
 def states_in(folder: Path) -> list[Path]:
-    """Return the training states ``<iter>.state`` in a folder, the highest iteration first."""
+    """Return the training states (``<iter>.state``) in a folder, sorted from the highest iteration to the lowest."""
     states = [path for path in folder.glob('*.state') if path.stem.isdigit()]
     return sorted(states, key=lambda path: int(path.stem), reverse=True)
 
 
 def remove_old_states(opt: dict[str, Any], keep_last: int) -> None:
-    """Remove all numbered checkpoints but the newest: first the states, then networks older than those that stay.
+    """Delete all but the newest ``keep_last`` training states, then all network checkpoints older than those states.
 
-    That takes the networks, too, of a run that was killed between them and their state.
+    This also deletes orphaned network checkpoints from a run that was killed before it could save the state.
     """
     states = states_in(Path(opt['path']['training_states']))
     for path in states[keep_last:]:
@@ -41,7 +41,7 @@ def _remove_networks(opt: dict[str, Any], is_selected: Callable[[int], bool]) ->
 
 
 def best_metrics_of(model: Any) -> dict[str, dict[str, dict[str, Any]]]:
-    """Return the best metrics of a model in plain values, by data set and metric."""
+    """Return a model's best metrics as plain Python values, keyed by dataset and metric name."""
     return {
         set_name: {metric: {**best, 'val': float(best['val'])} for metric, best in record.items()}
         for set_name, record in getattr(model, 'best_metric_results', {}).items()
@@ -49,37 +49,37 @@ def best_metrics_of(model: Any) -> dict[str, dict[str, dict[str, Any]]]:
 
 
 def add_validation(opt: dict[str, Any], model: Any, iteration: int) -> None:
-    """Note in the state of an iteration that it was validated, and the best metrics since; all else stays."""
+    """Mark the training state of an iteration as validated and update its best metrics. Other entries are unchanged."""
     path = Path(opt['path']['training_states']) / f'{iteration}.state'
     found = {'best_metric_results': best_metrics_of(model), 'validated': iteration}
     write_checkpoint(path, {**read_checkpoint(path), **found})
 
 
 def remove_state(opt: dict[str, Any], iteration: int) -> None:
-    """Remove the checkpoint of an iteration: the state first, so that none is ever without its networks."""
+    """Delete the checkpoint of an iteration. The state is deleted first so that it never outlives its networks."""
     remove_own(Path(opt['path']['training_states']) / f'{iteration}.state', is_plain_file)
     _remove_networks(opt, lambda each: each == iteration)
 
 
 def advise_new_run(file: Path, iteration: int) -> str:
-    """Return how a new run begins from the weights saved with a state, for messages about one that cannot go on."""
+    """Return advice on starting a new run from a state's weights, for errors about a run that cannot be resumed."""
     weights = file.resolve().parent.with_name('models') / f'net_g_{iteration}.pth'
     return (
-        'begin a new run with what fits of its weights: another name, neither --auto_resume nor path.resume_state, '
-        f'and path.pretrain_network_g: {weights}'
+        'start a new run from the compatible weights: choose a new name, omit --auto_resume and path.resume_state, '
+        f'and set path.pretrain_network_g: {weights}'
     )
 
 
 def read_complete_state(path: Path, models: Path) -> dict[str, Any]:
-    """Read a training state to the CPU, and make sure that the networks saved with it are in a folder, unchanged.
+    """Load a training state onto the CPU and verify that its network checkpoints are in ``models`` and unmodified.
 
     Raises:
-        CheckpointError: The state cannot be read, or a network that it names is missing or another one.
+        CheckpointError: The state cannot be read, or one of its network checkpoints is missing or has the wrong hash.
     """
     state = read_checkpoint(path)
     if missing := {'iter', 'epoch', 'optimizers', 'schedulers'} - set(state):
-        raise CheckpointError(f'{path} is no training state: it has no {", ".join(sorted(missing))}.')
-    for name, digest in state.get('networks', {}).items():  # states of the host name none
+        raise CheckpointError(f'{path} is not a training state. Missing keys: {", ".join(sorted(missing))}.')
+    for name, digest in state.get('networks', {}).items():  # states written by plain BasicSR do not list networks
         network = models / name
         if not network.is_file():
             raise CheckpointError(f'{network}, saved with {path.name}, is missing.')
@@ -87,7 +87,7 @@ def read_complete_state(path: Path, models: Path) -> dict[str, Any]:
             found = hash_open(file)
         if found != digest:
             raise CheckpointError(
-                f'{network} is not what was saved with {path.name}: it is damaged, or of another run.'
+                f'{network} differs from the file saved with {path.name}. It is corrupt or belongs to a different run.'
             )
     return state
 
@@ -95,22 +95,22 @@ def read_complete_state(path: Path, models: Path) -> dict[str, Any]:
 def load_resume_state(
     opt: dict[str, Any], check: Callable[[dict[str, Any], Path], None] | None = None
 ) -> dict[str, Any] | None:
-    """Load the training state to resume from to the CPU, and point the options at the networks saved with it.
+    """Load the training state to resume from onto the CPU, and point the options at its network checkpoints.
 
-    With ``auto_resume`` it is the newest complete one of this experiment; ``left_out`` in it says, for the log, which
-    newer ones are not complete. Without, or where there is none yet, it is that of ``path.resume_state``, which may be
-    of another experiment. As in the host, the paths of the networks in ``opt['path']`` are set to those of that state.
+    With ``auto_resume``, the newest complete state of this experiment is used, and its ``left_out`` entry lists log
+    messages about newer, incomplete states. Otherwise, or if the experiment has no state yet, ``path.resume_state`` is
+    used, which may belong to a different experiment. As in BasicSR, the network paths in ``opt['path']`` are updated.
 
     Args:
         opt: Parsed options.
-        check: Refuses a state and its file, by raising, before anything depends on it.
+        check: Callback that receives the state and its path before they are used. It may raise to reject the state.
 
     Returns:
-        The state, or None where training starts anew.
+        The training state, or None if there is nothing to resume.
 
     Raises:
-        CheckpointError: There are states, but none is complete; or the one that is named is not, or the run would
-            overwrite states of this experiment that do not lead to it.
+        CheckpointError: None of the existing states is complete, the requested state is incomplete, or resuming from
+            it would overwrite other states of this experiment.
     """
     state = _newest_complete(opt) if opt['auto_resume'] else None
     if state is None and not opt['path'].get('resume_state'):
@@ -125,33 +125,36 @@ def load_resume_state(
     paths, ignored = {**opt['path'], 'models': str(models)}, opt['path'].get('ignore_resume_networks') or ()
     check_resume({**opt, 'path': paths}, state['iter'])
     saved = [f'param_key_{key[-1]}' for key in opt if key.startswith('network_') and key not in ignored]
-    # The files that are loaded instead have keys of their own, whatever those of the options have.
+    # The checkpoints saved with the state use the key 'params', regardless of the param_key options.
     paths.update({key: 'params' if key in saved else given for key, given in opt['path'].items() if 'param_key' in key})
     opt['path'].update({**paths, 'models': opt['path']['models']})
     for key, value in opt['path'].items():
         if key.startswith('pretrain_network_') and value and not Path(value).is_file():
             raise CheckpointError(
-                f'path.{key}: {value}, saved with iteration {state["iter"]}, is missing. Resume from another state.'
+                f'path.{key}: {value}, saved at iteration {state["iter"]}, is missing. Resume from a different state.'
             )
     return state
 
 
 def _networks_of(file: Path, opt: dict[str, Any]) -> Path:
-    """Return the folder of the networks saved with a state: those of another experiment are beside its states."""
-    own, beside = Path(opt['path']['models']), file.resolve().parent.with_name('models')
-    is_of_another = file.parent != Path(opt['path']['training_states']) and any(beside.glob(f'net_*_{file.stem}.pth'))
-    return beside if is_of_another else own
+    """Return the folder with a state's network checkpoints. For another experiment, it is next to the state folder."""
+    own, sibling = Path(opt['path']['models']), file.resolve().parent.with_name('models')
+    is_other_run = file.parent != Path(opt['path']['training_states']) and any(sibling.glob(f'net_*_{file.stem}.pth'))
+    return sibling if is_other_run else own
 
 
 def _check_nothing_is_overwritten(folder: Path, file: Path, iteration: int) -> None:
-    """Refuse a state that is named where a run's folder holds later ones, or, if it is of another run, any."""
+    """Raise an error if resuming from this state would overwrite existing checkpoints.
+
+    Resuming from one of the run's own states overwrites only later states. A state from another run may overwrite any.
+    """
     is_own = file.resolve().parent == folder.resolve()
     others = [path for path in states_in(folder) if not is_own or int(path.stem) > iteration]
     if others:
         raise CheckpointError(
-            f'path.resume_state: a run that goes on from {file} would overwrite {others[0]} and what was saved with '
-            'it. Go on from that one with --auto_resume, give this run another name, or move the later checkpoints '
-            'away.'
+            f'path.resume_state: resuming from {file} would overwrite {others[0]} and its network checkpoints. '
+            'Resume from that state with --auto_resume, give this run a different name, or move the later checkpoints '
+            'elsewhere.'
         )
 
 
@@ -161,18 +164,18 @@ def _newest_complete(opt: dict[str, Any]) -> dict[str, Any] | None:
         try:
             state = read_complete_state(path, Path(opt['path']['models']))
         except CheckpointError as error:
-            left_out.append(f'{path.name} is left out: {error}')
+            left_out.append(f'{path.name} was skipped: {error}')
             continue
         opt['path']['resume_state'] = str(path)
         return {**state, 'left_out': left_out}
     if paths:
         raise CheckpointError(
-            f'--auto_resume: none of the {len(paths)} states in {paths[0].parent} is complete. {left_out[0]} Start '
-            'anew without --auto_resume; the folder is then kept under another name.'
+            f'--auto_resume: none of the {len(paths)} states in {paths[0].parent} is complete. {left_out[0]} To start '
+            'from scratch, run without --auto_resume. The existing folder will be renamed and kept.'
         )
     return None
 
 
 def learned_losses_of(model: Any) -> dict[str, Any]:
-    """Return the losses of a model that train themselves, by attribute name. Their state is needed for resuming."""
+    """Return a model's self-training losses, keyed by attribute name. Their state is needed to resume training."""
     return {name: each for name, each in vars(model).items() if getattr(type(each), 'trains_itself', False)}

@@ -1,4 +1,4 @@
-"""Writes checkpoints as TensorFlow's BundleWriter does, from its description of the format alone."""
+"""A checkpoint writer equivalent to TensorFlow's BundleWriter, based only on the format specification."""
 
 import struct
 from pathlib import Path
@@ -18,7 +18,7 @@ def varint(number: int) -> bytes:
 
 
 def field(number: int, value) -> bytes:
-    """A field of a message; zeros are left out, as protocol buffers do."""
+    """Encode a protobuf field. Zero values are omitted, as in protocol buffers."""
     if isinstance(value, bytes):
         return varint(number << 3 | 2) + varint(len(value)) + value
     return varint(number << 3) + varint(value) if value else b''
@@ -54,14 +54,14 @@ def table(pairs, block_pairs=20) -> bytes:
 
     for start in range(0, len(pairs), block_pairs):
         some = pairs[start : start + block_pairs]
-        handles.append((some[-1][0] + b'\xff', add(block(some))))  # a key that separates it from the next
+        handles.append((some[-1][0] + b'\xff', add(block(some))))  # separator key between this block and the next
     statistics = add(block([]))
     footer = statistics + add(block(handles, restart_interval=1))
     return bytes(out) + footer.ljust(40, b'\0') + struct.pack('<Q', 0xDB4775248B80FB57)
 
 
 def write(prefix: Path, variables: dict[str, np.ndarray], *, header: bytes | None = None) -> Path:
-    """Write both files, and return the index."""
+    """Write the data and index files and return the path of the index."""
     data, pairs = bytearray(), []
     for name, array in sorted(variables.items()):
         pairs.append((name.encode(), entry(array, len(data))))

@@ -1,4 +1,4 @@
-"""Checkpoints: whole or absent, executed never, and errors that fit on a screen."""
+"""Tests for atomic checkpoint saving, safe loading and concise error messages."""
 
 import os
 import pickle
@@ -35,13 +35,13 @@ def model(tmp_path):
 
 @pytest.mark.parametrize('zipped', [True, False])
 @pytest.mark.parametrize('environment', [None, 'TORCH_FORCE_NO_WEIGHTS_ONLY_LOAD'])
-def test_malicious_checkpoint_is_refused(model, tmp_path, monkeypatch, zipped, environment):
+def test_malicious_checkpoint_is_rejected(model, tmp_path, monkeypatch, zipped, environment):
     if environment:
         monkeypatch.setenv(environment, '1')
     path = tmp_path / 'net.pth'
     torch.save({'params': Payload(tmp_path / 'executed')}, path, _use_new_zipfile_serialization=zipped)
     for read in (lambda: read_checkpoint(path), lambda: model.load_network(nn.Linear(2, 2), path)):
-        with pytest.raises(ValueError, match='net.pth cannot be read as a checkpoint .* never run'):
+        with pytest.raises(ValueError, match='net.pth cannot be read.*code'):
             read()
     assert not (tmp_path / 'executed').exists()
     with path.open('wb') as file:
@@ -50,21 +50,21 @@ def test_malicious_checkpoint_is_refused(model, tmp_path, monkeypatch, zipped, e
         read_checkpoint(path)
     assert not (tmp_path / 'executed').exists()
     pickle.loads(path.read_bytes())
-    assert (tmp_path / 'executed').exists()  # it would have been
+    assert (tmp_path / 'executed').exists()  # confirms that an unsafe load does run the payload
 
 
-def test_flipped_bit_of_a_weight_is_seen(tmp_path):
+def test_flipped_bit_in_weights_is_detected(tmp_path):
     path = tmp_path / 'net.pth'
     write_checkpoint(path, {'params': {'weight': torch.full((64,), 1.5)}})
     content = bytearray(path.read_bytes())
     content[content.index(torch.full((2,), 1.5).numpy().tobytes()) + 3] ^= 1
     path.write_bytes(content)
     assert not torch.equal(torch.load(path, weights_only=True)['params']['weight'], torch.full((64,), 1.5))
-    with pytest.raises(ValueError, match='is damaged'):
+    with pytest.raises(ValueError, match='net.pth.*corrupt'):
         read_checkpoint(path)
 
 
-def test_a_failed_write_leaves_the_file_before(tmp_path, monkeypatch):
+def test_failed_write_preserves_previous_file(tmp_path, monkeypatch):
     path = tmp_path / 'net.pth'
     write_checkpoint(path, {'a': torch.ones(3)})
     before = path.read_bytes()
@@ -73,13 +73,13 @@ def test_a_failed_write_leaves_the_file_before(tmp_path, monkeypatch):
         raise OSError(28, 'No space left on device')
 
     monkeypatch.setattr('os.fsync', full)
-    with pytest.raises(OSError, match='net.pth cannot be written: No space left on device.*intact'):
+    with pytest.raises(OSError, match='net.pth.*No space left on device.*--auto_resume'):
         write_checkpoint(path, {'a': torch.zeros(3)})
     assert path.read_bytes() == before
     assert [each.name for each in tmp_path.iterdir()] == ['net.pth']
 
 
-def test_save_and_load(model, tmp_path):
+def test_network_round_trips_and_mismatches_are_reported(model, tmp_path):
     net, other = nn.Linear(2, 3), nn.Linear(2, 3)
     model.save_network([net, other], 'net_g', -1, param_key=['params', 'params_ema'])
     loaded = nn.Linear(2, 3)
@@ -87,29 +87,29 @@ def test_save_and_load(model, tmp_path):
     model.load_network(loaded, path, param_key='params_ema')
     assert torch.equal(loaded.weight, other.weight)
     torch.save({'weights': net.state_dict()}, tmp_path / 'net.pth')
-    with pytest.raises(ValueError, match="net.pth has no key 'params', only weights"):
+    with pytest.raises(ValueError, match="net.pth.*'params'.*weights"):
         model.load_network(loaded, tmp_path / 'net.pth')
     model.net_g_ema = nn.Linear(4, 3)
-    with pytest.raises(ValueError, match=r'another network than Linear: 1 of 2 .* weight is \(3, 2\) in the file') as e:
+    with pytest.raises(ValueError, match=r'Linear: 1 of 2 .* weight is \(3, 2\)') as e:
         model.load_network(model.net_g_ema, path)
-    assert 'To load the 1 that fit, and train the others anew, set path.strict_load_g: false.' in str(e.value)
+    assert 'path.strict_load_g: false' in str(e.value)
 
 
 @pytest.mark.parametrize(
     ('is_train', 'keys', 'paths', 'asked', 'expected'),
     [
-        (False, ['params', 'params_ema'], {}, 'params', 'params_ema'),  # as validation, restoration and export take it
+        (False, ['params', 'params_ema'], {}, 'params', 'params_ema'),  # as in validation, inference and export
         (False, ['params', 'params_ema'], {'param_key_g': 'params'}, 'params', 'params'),
         (False, ['params'], {}, 'params', 'params'),
         (False, [None], {}, 'params', None),
         (True, ['params', 'params_ema'], {}, 'params', 'params'),
         (True, ['params', 'params_ema'], {}, 'params_ema', 'params_ema'),
-        # The average of a run that begins with published weights.
+        # The EMA network of a run that starts from pretrained weights.
         (True, [None], {'param_key_g': None}, 'params_ema', None),
         (True, ['state_dict'], {'param_key_g': 'state_dict'}, 'params_ema', 'state_dict'),
     ],
 )
-def test_which_weights_are_loaded(model, tmp_path, is_train, keys, paths, asked, expected):
+def test_load_network_selects_expected_param_key(model, tmp_path, is_train, keys, paths, asked, expected):
     nets = {key: nn.Linear(2, 3) for key in keys}
     weights = {key: net.state_dict() for key, net in nets.items()}
     torch.save(weights.get(None, weights), tmp_path / 'net.pth')
@@ -119,7 +119,7 @@ def test_which_weights_are_loaded(model, tmp_path, is_train, keys, paths, asked,
     assert torch.equal(loaded.weight, nets[expected].weight)
 
 
-def test_state_names_its_networks_and_the_best_metrics(model, tmp_path):
+def test_training_state_records_networks_and_best_metrics(model, tmp_path):
     model.save_network(nn.Linear(2, 3), 'net_g', 10)
     model.save_network(nn.Linear(2, 3), 'net_g', 'best')
     model.best_metric_results = {'Vid4': {'psnr': {'better': 'higher', 'val': 30.5, 'iter': 5}}}
@@ -131,7 +131,7 @@ def test_state_names_its_networks_and_the_best_metrics(model, tmp_path):
     assert fresh.best_metric_results == model.best_metric_results
 
 
-def test_load_weights(tmp_path, host_log):
+def test_load_weights_accepts_supported_formats_and_rejects_bad_files(tmp_path, host_log):
     net, other, path = nn.Linear(2, 3), nn.Linear(2, 3), tmp_path / 'net_t.pth'
     torch.save({'params': {f'module.{name}': value for name, value in net.state_dict().items()}}, path)
     load_weights(other, path)
@@ -139,18 +139,18 @@ def test_load_weights(tmp_path, host_log):
 
     with pytest.raises(CheckpointError, match='nowhere.pth does not exist'):
         load_weights(net, tmp_path / 'nowhere.pth')
-    with pytest.raises(CheckpointError, match='is a folder, not a file'):
+    with pytest.raises(CheckpointError, match='is a (folder|directory)'):
         load_weights(net, tmp_path)
-    load_weights(other, path, param_key='params_ema')  # as the framework does
+    load_weights(other, path, param_key='params_ema')  # falls back to params, as BasicSR does
     assert 'params_ema does not exist' in host_log[-1]
     torch.save(net.state_dict(), path)
-    for key in (None, 'params', 'params_ema'):  # which published files do without
+    for key in (None, 'params', 'params_ema'):  # published files are often bare state dicts
         load_weights(nn.Linear(2, 3), path, param_key=key)
     torch.save({'net': net.state_dict()}, path)
-    with pytest.raises(CheckpointError, match="no key 'params', only net. Set param_key_"):
+    with pytest.raises(CheckpointError, match="'params'.*net.*param_key_"):
         load_weights(net, path)
     torch.save({'params': nn.Linear(4, 4, bias=False).state_dict()}, path)
-    with pytest.raises(CheckpointError, match='holds another network than Linear: 2 of 2 tensors .* 0 are unknown'):
+    with pytest.raises(CheckpointError, match='Linear: 2 of 2 tensors .* 0 are unexpected'):
         load_weights(net, path)
     save_file(net.state_dict(), tmp_path / 'net.safetensors')
     for key in (None, 'params', 'params_ema'):
@@ -158,7 +158,7 @@ def test_load_weights(tmp_path, host_log):
         assert torch.equal(loaded.weight, net.weight)
 
 
-def test_checkpoints_without_checksums(tmp_path):
+def test_checkpoint_without_checksums_is_loaded(tmp_path):
     torch.serialization.set_crc32_options(False)
     try:
         torch.save({'params': {'a': torch.arange(3)}}, tmp_path / 'net_g.pth')
@@ -168,37 +168,37 @@ def test_checkpoints_without_checksums(tmp_path):
 
 
 @pytest.mark.parametrize('legacy', [False, True])
-def test_wherever_a_checkpoint_is_cut_off_it_is_told_as_damage(tmp_path, legacy):
+def test_checkpoint_truncated_at_any_offset_is_rejected(tmp_path, legacy):
     path = tmp_path / 'net_g.pth'
     torch.save({'params': nn.Linear(200, 200).state_dict()}, path, _use_new_zipfile_serialization=not legacy)
     whole = path.read_bytes()
     for length in (*range(0, len(whole), 4001), len(whole) - 1):
         path.write_bytes(whole[:length])
-        with pytest.raises(CheckpointError, match='net_g.pth cannot be read as a checkpoint .* damaged or cut off'):
+        with pytest.raises(CheckpointError, match='net_g.pth.*truncated'):
             read_checkpoint(path)
 
 
 @pytest.mark.parametrize(
     ('content', 'message'),
     [
-        (torch.ones(3), 'net.pth is no checkpoint: it holds a Tensor'),
-        ([torch.ones(3)], 'net.pth is no checkpoint: it holds a list'),
-        ({'params': [torch.ones(3)]}, 'net.pth, key params, holds no tensors by name, .* it is a list'),
-        ({'params': {0: torch.ones(3)}}, 'net.pth, key params, .* the name 0 is an int, not text'),
-        ({'params': {'a': [1, 2]}}, 'net.pth, key params, .* a is a list, not a tensor'),
-        ({'params': {'a': torch.eye(3).to_sparse()}}, 'net.pth, key params, .* a is a sparse tensor'),
-        ({'params': {'a': torch.empty(3, device='meta')}}, 'net.pth, key params, .* a is a meta tensor'),
-        ({'params': {'a': torch.ones(3, dtype=torch.cfloat)}}, 'net.pth, key params, .* a is a tensor of complex'),
+        (torch.ones(3), 'net.pth is not a checkpoint.*Tensor'),
+        ([torch.ones(3)], 'net.pth is not a checkpoint.*list'),
+        ({'params': [torch.ones(3)]}, 'net.pth.*params.*state dict.*list'),
+        ({'params': {0: torch.ones(3)}}, 'net.pth.*params.* 0 is an int'),
+        ({'params': {'a': [1, 2]}}, 'net.pth.*params.* a is a list'),
+        ({'params': {'a': torch.eye(3).to_sparse()}}, 'net.pth.*params.* a is a sparse'),
+        ({'params': {'a': torch.empty(3, device='meta')}}, 'net.pth.*params.* a is a meta'),
+        ({'params': {'a': torch.ones(3, dtype=torch.cfloat)}}, 'net.pth.*params.* a is a complex'),
     ],
 )
-def test_files_without_weights_are_named(tmp_path, content, message):
+def test_file_without_valid_state_dict_is_rejected(tmp_path, content, message):
     torch.save(content, tmp_path / 'net.pth')
     with pytest.raises(CheckpointError, match=message):
         read_weights(tmp_path / 'net.pth')
 
 
 def write_archive(path, data, num_members, *, shared, compression):
-    """Write a zip archive by hand, of members with the same data; ``shared``: these lie in the file once."""
+    """Build a zip archive whose members all contain the same data. If ``shared``, the data is stored only once."""
     packer = zlib.compressobj(9, zlib.DEFLATED, -15)
     packed = packer.compress(data) + packer.flush() if compression else data
     sizes = struct.pack('<3L', zlib.crc32(data), len(packed), len(data))
@@ -218,7 +218,7 @@ def write_archive(path, data, num_members, *, shared, compression):
     ('shared', 'compression', 'message'),
     [(True, zlib.DEFLATED, 'above the limit'), (False, zlib.DEFLATED, 'above the limit'), (True, 0, 'overlaps')],
 )
-def test_archives_that_unpack_to_more_are_refused_at_once(tmp_path, shared, compression, message):
+def test_zip_bomb_is_rejected_quickly(tmp_path, shared, compression, message):
     data = bytes(2**26 if compression else 2**18)
     num_members = 200 if shared else 3
     write_archive(tmp_path / 'net.pth', data, num_members, shared=shared, compression=compression)
@@ -229,29 +229,29 @@ def test_archives_that_unpack_to_more_are_refused_at_once(tmp_path, shared, comp
     assert time.monotonic() - start < 1
 
 
-def test_checkpoints_of_many_tensors_are_read(tmp_path):
+def test_checkpoint_with_many_tensors_is_loaded(tmp_path):
     torch.save({'params': {f'a.{index}': torch.full((2,), index) for index in range(2000)}}, tmp_path / 'net.pth')
     assert read_weights(tmp_path / 'net.pth')['a.1999'].tolist() == [1999, 1999]
 
 
 @pytest.mark.parametrize('name', ['net.pth', 'net.safetensors'])
-def test_a_fifo_is_refused_at_once(tmp_path, name):
+def test_fifo_is_rejected_without_blocking(tmp_path, name):
     os.mkfifo(tmp_path / name)
-    with pytest.raises(CheckpointError, match=f'{name} is a FIFO, not a file'):
+    with pytest.raises(CheckpointError, match=f'{name}.*FIFO'):
         read_checkpoint(tmp_path / name)
 
 
-def test_a_checkpoint_of_another_hash_is_not_read(tmp_path):
+def test_checkpoint_with_wrong_hash_is_rejected(tmp_path):
     path = tmp_path / 'net.pth'
     digest = write_checkpoint(path, {'a': torch.ones(3)})
     content, found = read_hashed_checkpoint(path, expected=digest[:8])
     assert found == digest
     assert content['a'].tolist() == [1, 1, 1]
-    with pytest.raises(CheckpointError, match=f'net.pth has the SHA-256 {digest}, expected 0123...'):
+    with pytest.raises(CheckpointError, match=f'net.pth.*{digest}.*0123'):
         read_hashed_checkpoint(path, expected='0123')
 
 
-def test_checkpoints_say_what_they_hold(model, tmp_path):
+def test_checkpoint_stores_network_description(model, tmp_path):
     model.opt.update(name='mine', scale=4, network_g={'type': 'EDVR', 'num_feat': 8, 'layers': (1, 2)})
     model.save_network(nn.Linear(2, 3), 'net_g', 5)
     path = tmp_path / 'models/net_g_5.pth'
@@ -259,8 +259,8 @@ def test_checkpoints_say_what_they_hold(model, tmp_path):
     expected = {'version': __version__, 'run': 'mine', 'scale': 4, 'network': network}
     assert description_in(read_checkpoint(path), path) == expected
     assert list(read_weights(path)) == ['weight', 'bias']
-    torch.save({'params': {}}, path)  # of the framework, or of an older version
+    torch.save({'params': {}}, path)  # as written by BasicSR or by an older version
     assert description_in(read_checkpoint(path), path) is None
     torch.save({'params': {}, 'description': 'EDVR'}, path)
-    with pytest.raises(CheckpointError, match='a description of another form'):
+    with pytest.raises(CheckpointError, match='net_g_5.pth.*description'):
         description_in(read_checkpoint(path), path)

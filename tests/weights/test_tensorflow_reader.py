@@ -1,4 +1,4 @@
-"""Checkpoints that an independent writer made are read, and damaged ones are refused."""
+"""Tests for the TensorFlow checkpoint reader, using valid and corrupt files from an independent writer."""
 
 import random
 
@@ -12,7 +12,7 @@ from tests.weights import tensorflow_writer as writer
 
 
 def make_variables():
-    """Many names with long beginnings in common, so that there are several blocks and restarts."""
+    """Return many variables with long common name prefixes, so that the index has several blocks and restart points."""
     rng = np.random.default_rng(0)
     names = [f'generator/unit/resblock_{i}/conv_{j}/{kind}' for i in range(30) for j in (1, 2) for kind in ('w', 'b')]
     variables = {name: rng.normal(size=(3, 3, 2, 4) if name[-1] == 'w' else 4).astype(np.float32) for name in names}
@@ -29,7 +29,7 @@ def read(path, wanted=lambda name: name != 'global_step'):
 
 
 @pytest.mark.parametrize('end', ['', '.index', '.data-00000-of-00001'])
-def test_reads_what_was_written(tmp_path, end):
+def test_tensorflow_checkpoint_round_trip(tmp_path, end):
     variables = make_variables()
     writer.write(tmp_path / 'model.ckpt-900', variables)
     found = read(tmp_path / f'model.ckpt-900{end}')
@@ -41,8 +41,8 @@ def test_reads_what_was_written(tmp_path, end):
     assert len(some) == 4
 
 
-def test_any_changed_byte_is_found(tmp_path):
-    """Of the index wherever it is, and of the data; none ends in another error, or in other numbers."""
+def test_corrupt_byte_at_any_offset_is_detected(tmp_path):
+    """Corrupting any byte of the index or the data never causes an unexpected exception or wrong values."""
     variables = {'a/weights': np.ones((2, 3), np.float32), 'a/biases': np.arange(3, dtype=np.float32)}
     index = writer.write(tmp_path / 'model', variables)
     for path in (index, tmp_path / 'model.data-00000-of-00001'):
@@ -55,24 +55,24 @@ def test_any_changed_byte_is_found(tmp_path):
                 continue
             not_found.append(position)
             assert all(np.array_equal(found[name].numpy(), value) for name, value in variables.items())
-        # The statistics, which are not read, their place, and the padding of the last 48 bytes.
+        # Only unused bytes go undetected: the statistics block, its handle, and the padding in the 48-byte footer.
         assert all(path == index and position >= len(content) - 100 for position in not_found)
         path.write_bytes(content)
 
 
-def test_cut_off_at_any_byte(tmp_path):
+def test_file_truncated_at_any_offset_is_rejected(tmp_path):
     index = writer.write(tmp_path / 'model', {'a/weights': np.ones((2, 3), np.float32)})
     for path in (index, tmp_path / 'model.data-00000-of-00001'):
         content = path.read_bytes()
         for length in range(len(content)):
             path.write_bytes(content[:length])
-            with pytest.raises(CheckpointError, match='damaged, cut off, or of another kind'):
+            with pytest.raises(CheckpointError, match='truncated'):
                 read(index)
         path.write_bytes(content)
 
 
-def test_random_bytes_with_right_checksums(tmp_path):
-    """Messages and blocks that nobody wrote: an error that names the file, and nothing else."""
+def test_random_bytes_with_valid_checksums_are_rejected(tmp_path):
+    """Random messages and blocks always raise a CheckpointError that names the file."""
     rng = random.Random(0)
     index = tmp_path / 'model.index'
     (tmp_path / 'model.data-00000-of-00001').write_bytes(bytes(100))
@@ -90,7 +90,7 @@ def test_random_bytes_with_right_checksums(tmp_path):
 
 
 def entry(**changes):
-    """A message of a variable of six floats, with fields changed."""
+    """Encode the index entry of a variable with six floats, overriding the given fields."""
     fields = {'dtype': 1, 'shape': (2, 3), 'shard': 0, 'offset': 0, 'size': 24, **changes}
     shape = b''.join(writer.field(2, writer.field(1, side)) for side in fields['shape'])
     numbers = [(1, fields['dtype']), (2, shape), (3, fields['shard']), (4, fields['offset']), (5, fields['size'])]
@@ -101,14 +101,14 @@ def entry(**changes):
 @pytest.mark.parametrize(
     ('message', 'error'),
     [
-        (entry(size=2**62), 'it has 24 bytes, fewer than its variables'),
-        (entry(size=20), r'a has 20 bytes, which its shape \(2, 3\) is not'),
-        (entry(offset=1), 'it ends before a'),
-        (entry(dtype=3), 'of a type other than float'),
-        (entry(shard=1), 'in parts'),
+        (entry(size=2**62), '24 bytes, fewer'),
+        (entry(size=20), r'20 bytes.*\(2, 3\)'),
+        (entry(offset=1), 'past the end'),
+        (entry(dtype=3), 'floating-point'),
+        (entry(shard=1), 'partitioned'),
     ],
 )
-def test_entries_that_cannot_be(tmp_path, message, error):
+def test_invalid_index_entries_are_rejected(tmp_path, message, error):
     (tmp_path / 'model.data-00000-of-00001').write_bytes(bytes(24))
     index = tmp_path / 'model.index'
     index.write_bytes(writer.table([(b'', writer.field(1, 1)), (b'a', entry())]))
@@ -118,22 +118,22 @@ def test_entries_that_cannot_be(tmp_path, message, error):
         read(index)
 
 
-def test_data_that_are_read_again_and_again(tmp_path):
-    """Variables in one place are not more than the file has."""
+def test_overlapping_variables_are_rejected(tmp_path):
+    """Variables that share an offset cannot add up to more than the file size."""
     (tmp_path / 'model.data-00000-of-00001').write_bytes(bytes(24))
     index = tmp_path / 'model.index'
     index.write_bytes(writer.table([(b'', writer.field(1, 1)), (b'a', entry()), (b'b', entry())]))
-    with pytest.raises(CheckpointError, match='fewer than its variables'):
+    with pytest.raises(CheckpointError, match='24 bytes, fewer'):
         read(index)
 
 
-def test_data_in_several_files(tmp_path):
+def test_sharded_checkpoint_is_rejected(tmp_path):
     index = writer.write(tmp_path / 'model', {'a': np.ones(2, np.float32)}, header=writer.field(1, 2))
-    with pytest.raises(CheckpointError, match=r'model\.index has its data in 2 files, which is not supported'):
+    with pytest.raises(CheckpointError, match=r'model\.index.*2 files.*not supported'):
         read(index)
 
 
-def test_missing_files(tmp_path):
+def test_missing_index_or_data_file_is_reported(tmp_path):
     with pytest.raises(CheckpointError, match=r'model\.index does not exist'):
         read(tmp_path / 'model')
     index = writer.write(tmp_path / 'model', {'a': np.ones(2, np.float32)})

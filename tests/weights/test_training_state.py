@@ -1,4 +1,4 @@
-"""Resuming: the newest complete state, wherever the command is started, and clear errors."""
+"""Tests for resuming from the newest complete training state, from any working directory."""
 
 import hashlib
 
@@ -15,7 +15,7 @@ def options(folder, **path):
 
 
 def write_state(folder, iteration):
-    """Write networks and the state that names them."""
+    """Write two network checkpoints and a training state that lists them."""
     networks = {}
     for label in ('g', 't'):
         name = f'net_{label}_{iteration}.pth'
@@ -25,13 +25,13 @@ def write_state(folder, iteration):
     write_checkpoint(folder / f'{iteration}.state', state)
 
 
-def damage(path):
+def corrupt(path):
     content = bytearray(path.read_bytes())
     content[content.index(b'optimizers' if path.suffix == '.state' else b'params') + 2] ^= 1
     path.write_bytes(content)
 
 
-def cut_off(path):
+def truncate(path):
     path.write_bytes(path.read_bytes()[:-200])
 
 
@@ -42,26 +42,26 @@ def test_states_are_ordered_by_iteration(tmp_path):
     assert [path.name for path in states_in(tmp_path)] == ['1000.state', '900.state', '80.state']
 
 
-def test_networks_of_the_state_are_loaded(tmp_path, monkeypatch):
+def test_resume_points_options_at_saved_networks(tmp_path, monkeypatch):
     write_state(tmp_path, 20)
-    monkeypatch.chdir('/')  # from any folder
-    opt = options(tmp_path, param_key_g=None)  # of published weights that the run began with
+    monkeypatch.chdir('/')  # the working directory must not matter
+    opt = options(tmp_path, param_key_g=None)  # set for the pretrained weights that the run started from
     assert load_resume_state(opt)['iter'] == 20
     assert opt['path']['pretrain_network_g'] == str(tmp_path / 'net_g_20.pth')
     assert opt['path']['param_key_g'] == 'params'
     assert opt['path']['pretrain_network_t'] == str(tmp_path / 'net_t_20.pth')
 
 
-def test_nothing_to_resume(tmp_path):
+def test_load_resume_state_returns_none_without_states(tmp_path):
     opt = options(tmp_path)
     assert load_resume_state(opt) is None
     assert opt['path']['pretrain_network_g'] == 'old'
     assert load_resume_state({**opt, 'auto_resume': False}) is None
 
 
-@pytest.mark.parametrize('harm', [damage, cut_off, lambda path: path.unlink()])
+@pytest.mark.parametrize('harm', [corrupt, truncate, lambda path: path.unlink()])
 @pytest.mark.parametrize('name', ['30.state', 'net_g_30.pth', 'net_t_30.pth'])
-def test_damaged_states_are_left_out(tmp_path, harm, name):
+def test_auto_resume_skips_incomplete_states(tmp_path, harm, name):
     for iteration in (10, 20, 30):
         write_state(tmp_path, iteration)
     harm(tmp_path / name)
@@ -69,31 +69,31 @@ def test_damaged_states_are_left_out(tmp_path, harm, name):
     state = load_resume_state(opt)
     assert state['iter'] == 20
     assert opt['path']['pretrain_network_t'] == str(tmp_path / 'net_t_20.pth')
-    left_out = ['30.state is left out'] if (tmp_path / '30.state').exists() else []
-    assert [message[:20] for message in state['left_out']] == left_out
+    skipped = ['30.state'] if (tmp_path / '30.state').exists() else []
+    assert [message.split()[0] for message in state['left_out']] == skipped
 
 
-def test_none_is_complete(tmp_path):
+def test_auto_resume_fails_if_no_state_is_complete(tmp_path):
     write_state(tmp_path, 5)
     (tmp_path / 'net_t_5.pth').unlink()
-    with pytest.raises(ValueError, match='none of the 1 states in .* is complete'):
+    with pytest.raises(ValueError, match='--auto_resume.*complete.*net_t_5.pth'):
         load_resume_state(options(tmp_path))
 
 
-def test_named_state_that_is_missing_or_cut_off(tmp_path):
+def test_missing_or_invalid_resume_state_is_rejected(tmp_path):
     opt = {**options(tmp_path, resume_state=str(tmp_path / '5.state')), 'auto_resume': False}
     with pytest.raises(ValueError, match='5.state does not exist'):
         load_resume_state(opt)
     write_state(tmp_path, 5)
-    cut_off(tmp_path / '5.state')
+    truncate(tmp_path / '5.state')
     with pytest.raises(ValueError, match='5.state cannot be read as a checkpoint'):
         load_resume_state(opt)
     torch.save({'params': {}}, tmp_path / '5.state')
-    with pytest.raises(ValueError, match='5.state is no training state: it has no epoch, iter'):
+    with pytest.raises(ValueError, match='5.state is not a training state.*epoch, iter'):
         load_resume_state(opt)
 
 
-def test_a_named_state_does_not_lead_over_checkpoints_that_are_there(tmp_path):
+def test_resume_state_cannot_overwrite_existing_checkpoints(tmp_path):
     own, another = tmp_path / 'own', tmp_path / 'another'
     for folder in (own, another):
         folder.mkdir()
@@ -101,29 +101,29 @@ def test_a_named_state_does_not_lead_over_checkpoints_that_are_there(tmp_path):
     opt = {**options(own, resume_state=str(own / '20.state')), 'auto_resume': False}
     assert load_resume_state(opt)['iter'] == 20
     write_state(own, 30)
-    with pytest.raises(ValueError, match=r'from .*own/20.state would overwrite .*own/30.state .* --auto_resume, give'):
+    with pytest.raises(ValueError, match=r'own/20.state.*overwrite.*own/30.state.*--auto_resume'):
         load_resume_state(opt)
-    with pytest.raises(ValueError, match=r'from .*another/20.state would overwrite .*own/30.state'):
+    with pytest.raises(ValueError, match=r'another/20.state.*overwrite.*own/30.state'):
         load_resume_state({**options(own, resume_state=str(another / '20.state')), 'auto_resume': False})
     assert load_resume_state({**opt, 'auto_resume': True})['iter'] == 30
 
 
-def test_state_of_the_framework_alone(tmp_path):
-    """It names no networks, so that only their absence can be told."""
+def test_plain_basicsr_state_can_be_resumed(tmp_path):
+    """BasicSR states do not record network hashes, so only missing checkpoints can be detected."""
     torch.save({'iter': 7, 'epoch': 0, 'optimizers': [], 'schedulers': []}, tmp_path / '7.state')
     torch.save({}, tmp_path / 'net_g_7.pth')
-    with pytest.raises(ValueError, match='path.pretrain_network_t: .*net_t_7.pth, saved with iteration 7, is missing'):
+    with pytest.raises(ValueError, match='path.pretrain_network_t: .*net_t_7.pth.*missing'):
         load_resume_state(options(tmp_path))
     torch.save({}, tmp_path / 'net_t_7.pth')
     assert load_resume_state(options(tmp_path))['iter'] == 7
 
 
-def test_networks_of_a_run_that_was_killed_before_their_state_are_removed_as_they_age(tmp_path):
+def test_old_orphaned_network_checkpoints_are_removed(tmp_path):
     for iteration in (10, 20, 30):
         write_state(tmp_path, iteration)
     others = ('net_g_latest.pth', 'net_g_best.pth', 'net_g_9.pth.bak', 'other_9.pth', 'net_g_9.safetensors')
     orphans = ('net_g_15.pth', 'net_t_15.pth', 'net_g_8.pth')
-    newer = ('net_g_25.pth', 'net_g_40.pth')  # a run is about to write their state, or was killed a moment ago
+    newer = ('net_g_25.pth', 'net_g_40.pth')  # their state is about to be written, or the run was just killed
     for name in (*others, *orphans, *newer):
         (tmp_path / name).touch()
     remove_old_states(options(tmp_path), 2)
@@ -132,7 +132,7 @@ def test_networks_of_a_run_that_was_killed_before_their_state_are_removed_as_the
     assert left == {*others, *newer, *kept}
 
 
-def test_what_is_not_loaded_anew_keeps_its_key(tmp_path):
+def test_ignored_network_keeps_its_param_key_on_resume(tmp_path):
     write_state(tmp_path, 20)
     opt = options(tmp_path, param_key_g='params_ema', param_key_t='params_ema')
     opt['path'].update(ignore_resume_networks=['network_g'], pretrain_network_g=str(tmp_path / 'net_g_20.pth'))
