@@ -1,1 +1,1 @@
-"""Tensor operators and an optimizer that several packages share."""
+"""Tensor operators and an optimizer that are shared by several packages."""

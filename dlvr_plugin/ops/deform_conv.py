@@ -1,12 +1,11 @@
-"""Modulated deformable convolution out of PyTorch's own operators: sampling, a product, a matrix product.
+"""Modulated deformable convolution implemented with native PyTorch operators (grid sampling and matrix products).
 
-B    batch                               C       channels of the input
-G    groups of channels that share       Ho, Wo  size of the output
-     offsets                             N       its positions, Ho * Wo
-K    positions of the kernel, kh * kw
+B       batch size                              C       input channels
+G       number of offset groups                 Ho, Wo  output height and width
+K       number of kernel positions, kh * kw     N       number of output positions, Ho * Wo
 
-Source: Zhu et al., Deformable ConvNets v2: More Deformable, Better Results; arguments, and sampling with zeros beyond
-    the border, as in ``torchvision.ops.deform_conv2d``.
+Source: Zhu et al., Deformable ConvNets v2: More Deformable, Better Results. The arguments and the zero padding outside
+    the image follow ``torchvision.ops.deform_conv2d``.
 """
 
 import functools
@@ -21,11 +20,11 @@ from torch import Tensor
 
 from dlvr_plugin.core.errors import InvalidValueError
 
-# Types of devices on which sampling is faster than torchvision's operator. Measured on a CPU, and nowhere else.
+# Device types on which grid sampling is faster than torchvision's operator. Only CPUs have been benchmarked.
 SAMPLED_ON = frozenset({'cpu'})
 
-_CHUNK_ELEMENTS = 2**20  # of sampled features that are held at a time, but at least those of a group of a sample
-_OUTSIDE = 3.0  # a coordinate of ``F.grid_sample`` that is outside images of any size
+_CHUNK_ELEMENTS = 2**20  # sampled values in memory at a time; a chunk contains at least one group of one sample
+_OUTSIDE = 3.0  # an ``F.grid_sample`` coordinate that is outside the image for any image size
 
 Pair = tuple[int, int]
 
@@ -42,64 +41,65 @@ def modulated_deform_conv(
     *,
     sampled: bool | None = None,
 ) -> Tensor:
-    """Return the convolution (B, Cout, Ho, Wo) of features sampled at positions that offsets move.
+    """Apply a modulated deformable convolution and return the output (B, Cout, Ho, Wo).
 
     Args:
         x: Features (B, C, H, W).
-        offset: (B, 2 * G * K, Ho, Wo) in pixels; for each group and position of the kernel, the one down, then the
-            one to the right. Where it is no number, zero is sampled.
-        weight: (Cout, C / groups, kh, kw).
-        bias: (Cout,).
-        stride: Pixels between the positions of the output; one number, or one for each axis.
-        padding: Zeros at each border.
-        dilation: Pixels between the positions of the kernel.
-        mask: Factors of the samples (B, G * K, Ho, Wo); None for ones.
-        sampled: Whether ``F.grid_sample`` samples, with positions of at least 32 bits and products in the type of ``x``
-            and ``weight``, or torchvision's operator, in at least 32 bits; None for the faster way on this device.
+        offset: Offsets (B, 2 * G * K, Ho, Wo) in pixels. Each group and kernel position has a vertical offset followed
+            by a horizontal offset. A NaN offset samples zero.
+        weight: Convolution weights (Cout, C / groups, kh, kw).
+        bias: Bias (Cout,).
+        stride: Stride of the convolution, either one integer or one per axis.
+        padding: Zero padding on each side.
+        dilation: Spacing between kernel elements.
+        mask: Modulation mask (B, G * K, Ho, Wo). None is equivalent to all ones.
+        sampled: If True, use ``F.grid_sample``, with coordinates in at least float32 and products in the dtype of
+            ``x`` and ``weight``. If False, use torchvision's operator in at least float32. If None, use the faster
+            implementation for the device.
 
     Raises:
-        InvalidValueError: The groups do not divide the channels.
+        InvalidValueError: The number of channels is not divisible by the number of offset groups.
     """
     num_groups = offset.shape[1] // (2 * math.prod(weight.shape[2:]))
     if num_groups and x.shape[1] % num_groups:
         raise InvalidValueError(
-            f'deformable_groups must divide the {x.shape[1]} channels of what is aligned, got {num_groups}.'
+            f'deformable_groups must divide the {x.shape[1]} channels of the aligned features, got {num_groups}.'
         )
-    places = _pair(stride), _pair(padding), _pair(dilation)
+    geometry = _pair(stride), _pair(padding), _pair(dilation)
     if sampled is None:
         sampled = x.device.type in SAMPLED_ON
     if sampled:
-        return _convolve_samples(x, offset, weight, bias, mask, *places)
-    dtype = torch.promote_types(x.dtype, torch.float32)  # it takes no 16 bits
-    offset = offset.to(dtype).nan_to_num(nan=torch.finfo(dtype).max)  # not a number: a segmentation fault
+        return _convolve_samples(x, offset, weight, bias, mask, *geometry)
+    dtype = torch.promote_types(x.dtype, torch.float32)  # torchvision's operator does not support half precision
+    offset = offset.to(dtype).nan_to_num(nan=torch.finfo(dtype).max)  # NaN would cause a segmentation fault
     bias, mask = (None if part is None else part.to(dtype) for part in (bias, mask))
-    return torchvision.ops.deform_conv2d(x.to(dtype), offset, weight.to(dtype), bias, *places, mask)
+    return torchvision.ops.deform_conv2d(x.to(dtype), offset, weight.to(dtype), bias, *geometry, mask)
 
 
 def _convolve_samples(
-    x: Tensor, offset: Tensor, weight: Tensor, bias: Tensor | None, mask: Tensor | None, *places: Pair
+    x: Tensor, offset: Tensor, weight: Tensor, bias: Tensor | None, mask: Tensor | None, *geometry: Pair
 ) -> Tensor:
     num_positions = math.prod(weight.shape[2:])
     num_offset_groups = offset.shape[1] // (2 * num_positions)
     if mask is None:
         mask = x.new_ones(()).expand(len(x), num_offset_groups * num_positions, *offset.shape[2:])
     parts = 1
-    if weight.shape[1] == x.shape[1]:  # the output is the sum of what each group of channels gives
+    if weight.shape[1] == x.shape[1]:  # the output is the sum of the contributions of all channel groups
         elements = x.shape[1] * num_positions * math.prod(offset.shape[2:])
         parts = max(1, min(num_offset_groups, math.ceil(elements / _CHUNK_ELEMENTS)))
         while num_offset_groups % parts:
             parts += 1
     tensors = (x.chunk(parts, 1), offset.chunk(parts, 1), weight.chunk(parts, 1), mask.chunk(parts, 1))
-    outs = (_convolve_at_once(*part, *places) for part in zip(*tensors, strict=True))
+    outs = (_convolve_at_once(*part, *geometry) for part in zip(*tensors, strict=True))
     out = functools.reduce(torch.add, outs)
     if bias is not None:
         out = out + bias.to(out.dtype).view(-1, 1, 1)
-    # Memory formats of the input are those of the output, as in PyTorch's own convolutions.
+    # Preserve the memory format of the input, as PyTorch's built-in convolutions do.
     is_channels_last = x.is_contiguous(memory_format=torch.channels_last) and not x.is_contiguous()
     return out.contiguous(memory_format=torch.channels_last) if is_channels_last else out
 
 
-def _convolve_at_once(x: Tensor, offset: Tensor, weight: Tensor, mask: Tensor, *places: Pair) -> Tensor:
+def _convolve_at_once(x: Tensor, offset: Tensor, weight: Tensor, mask: Tensor, *geometry: Pair) -> Tensor:
     (batch, channels, *_), (out_channels, group_channels, *kernel) = x.shape, weight.shape
     out_size = offset.shape[2:]
     num_positions = kernel[0] * kernel[1]
@@ -107,11 +107,11 @@ def _convolve_at_once(x: Tensor, offset: Tensor, weight: Tensor, mask: Tensor, *
     rows = batch * offset.shape[1] // (2 * num_positions)
     convolve = _convolve if torch.onnx.is_in_onnx_export() else _SampledConv.apply  # ONNX has no gradients
     out = convolve(
-        x.contiguous().reshape(rows, -1, *x.shape[2:]),  # rows apart from one another are sampled faster
+        x.contiguous().reshape(rows, -1, *x.shape[2:]),  # sampling is faster when each row is contiguous
         offset.reshape(rows, num_positions, 2, *out_size),
         mask.reshape(rows, 1, num_positions * out_size[0], out_size[1]),
         weight.reshape(num_groups, out_channels // num_groups, group_channels * num_positions),
-        _Geometry(batch, (kernel[0], kernel[1]), *places),
+        _Geometry(batch, (kernel[0], kernel[1]), *geometry),
     )
     return out.view(batch, out_channels, *out_size)
 
@@ -129,7 +129,7 @@ class _Geometry(NamedTuple):
 
 
 class _SampledConv(torch.autograd.Function):
-    """The convolution (B, groups, Cout / groups, N); its backward pass samples anew instead of keeping samples.
+    """Deformable convolution with output (B, groups, Cout / groups, N). The backward pass resamples to save memory.
 
     x       (B * G, C / G, H, W)            mask    (B * G, 1, K * Ho, Wo)
     offset  (B * G, K, 2, Ho, Wo)           weight  (groups, Cout / groups, C / groups * K)
@@ -166,7 +166,7 @@ def _convolve(x: Tensor, offset: Tensor, mask: Tensor, weight: Tensor, geometry:
 
 
 def _chunks(geometry: _Geometry, *tensors: Tensor) -> Iterator[tuple[Tensor, ...]]:
-    """Yield the tensors, whose first axis is the batch or a multiple, for so much of the batch as may be held."""
+    """Split the tensors into chunks that fit the memory budget. Their first axis is a multiple of the batch size."""
     x, offset = tensors[:2]
     per_sample = offset.numel() // 2 * x.shape[1] // geometry.batch
     size = max(1, _CHUNK_ELEMENTS // max(1, per_sample))
@@ -178,7 +178,7 @@ def _join(parts: Any) -> Tensor:
 
 
 def _dot(a: Tensor, b: Tensor) -> Tensor:
-    """Return the sums (R, 1, h, w) over the channels of products of (R, C, h, w), which are not held."""
+    """Return the channel-wise dot product (R, 1, h, w) of two (R, C, h, w) tensors without storing the full product."""
     total = a[:, :1] * b[:, :1]
     for channel in range(1, a.shape[1]):
         total.addcmul_(a[:, channel : channel + 1], b[:, channel : channel + 1])
@@ -186,7 +186,7 @@ def _dot(a: Tensor, b: Tensor) -> Tensor:
 
 
 def _columns(samples: Tensor, weight: Tensor, geometry: _Geometry) -> Tensor:
-    """View samples (B * G, C / G, K * Ho, Wo) as (B, groups, C / groups * K, N), in the type of the weights."""
+    """Reshape samples (B * G, C / G, K * Ho, Wo) to (B, groups, C / groups * K, N) and cast to the weight dtype."""
     num_outputs = samples[0, 0].numel() // math.prod(geometry.kernel)
     return samples.view(-1, weight.shape[0], weight.shape[2], num_outputs).to(weight.dtype)
 
@@ -203,7 +203,7 @@ def _sample(x: Tensor, offset: Tensor, geometry: _Geometry) -> tuple[Tensor, Ten
 
 
 def _positions(x: Tensor, offset: Tensor, geometry: _Geometry, axis: int) -> Tensor:
-    """Return the positions along an axis without offsets, (K, Ho, 1) or (K, 1, Wo); images reach from -1 to 1."""
+    """Return the base sampling coordinates along an axis, (K, Ho, 1) or (K, 1, Wo). The image spans [-1, 1]."""
     taps, outputs = (
         torch.arange(length, device=offset.device, dtype=offset.dtype)
         for length in (geometry.kernel[axis], offset.shape[3 + axis])
@@ -216,12 +216,12 @@ def _positions(x: Tensor, offset: Tensor, geometry: _Geometry, axis: int) -> Ten
 
 
 def _pixel(x: Tensor, axis: int) -> float:
-    """Return the length of a pixel along an axis, 0 down and 1 right, of images that reach from -1 to 1."""
+    """Return the pixel size along an axis (0 is vertical, 1 is horizontal) in normalized [-1, 1] coordinates."""
     return 2 / x.shape[2 + axis]
 
 
 def _gradient_in_pixels(grad_grid: Tensor, offset: Tensor, x: Tensor) -> Tensor:
-    """Return the gradient of offsets (B * G, K, 2, Ho, Wo) from that of positions (B * G, K * Ho, Wo, 2)."""
+    """Convert the grid gradient (B * G, K * Ho, Wo, 2) to the offset gradient (B * G, K, 2, Ho, Wo)."""
     grad_grid = grad_grid.view(*offset.shape[:2], *offset.shape[3:], 2)
     gradients = [grad_grid[..., 1 - axis] * _pixel(x, axis) for axis in (0, 1)]
     return torch.stack(gradients, dim=2).to(offset.dtype)

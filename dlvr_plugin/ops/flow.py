@@ -1,4 +1,4 @@
-"""Optical flow without weights, and warping along it, in operators that every device and ONNX support."""
+"""Parameter-free optical flow estimation and warping, using only operators supported by all devices and ONNX."""
 
 from typing import Literal
 
@@ -6,21 +6,21 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
-_NUM_LEVELS = 4  # each finds about a pixel of its own size
-_DAMPING = 3e-5  # squared gradient below which a window keeps the flow of the coarser level
+_NUM_LEVELS = 4  # each pyramid level recovers about one pixel of motion at its own resolution
+_DAMPING = 3e-5  # windows with a smaller squared gradient keep the flow from the coarser level
 
 
 def warp(frames: Tensor, flow: Tensor, *, mode: Literal['bilinear', 'bicubic'] = 'bilinear') -> Tensor:
-    """Return frames sampled at (x + dx, y + dy); beyond the border the nearest pixel counts.
+    """Warp frames by sampling them at (x + dx, y + dy). Positions outside the frame use the nearest border pixel.
 
     Args:
         frames: Frames (B, C, h, w).
-        flow: (B, 2, h, w) in pixels, dx to the right and dy down. It leads from each pixel of the result to where that
-            lies in ``frames``.
-        mode: Interpolation; bicubic blurs less what is warped again and again.
+        flow: Backward flow (B, 2, h, w) in pixels, with dx pointing right and dy pointing down. It maps each output
+            pixel to its position in ``frames``.
+        mode: Interpolation mode. Bicubic causes less blur when a frame is warped repeatedly.
 
     Returns:
-        Frames (B, C, h, w), in the type of ``frames``; positions have at least 32 bits.
+        Warped frames (B, C, h, w) with the dtype of ``frames``. Coordinates are computed in at least float32.
 
     >>> frame = torch.arange(4.0).view(1, 1, 1, 4)
     >>> right = torch.stack((torch.ones(1, 1, 4), torch.zeros(1, 1, 4)), dim=1)
@@ -42,19 +42,19 @@ def warp(frames: Tensor, flow: Tensor, *, mode: Literal['bilinear', 'bicubic'] =
 
 @torch.no_grad()
 def estimate_flow(frames: Tensor, previous: Tensor) -> Tensor:
-    """Return the flow with which ``warp`` lays the previous frames onto these; it follows up to about 10 pixels.
+    """Estimate the flow that ``warp`` needs to align ``previous`` with ``frames``, for motion up to about 10 pixels.
 
     Args:
         frames: Frames (B, C, h, w) in [0, 1], of any size.
-        previous: Those before them.
+        previous: The preceding frames, with the same shape.
 
     Returns:
-        (B, 2, h, w) in pixels, float32, without a gradient.
+        Flow (B, 2, h, w) in pixels, as float32 and without gradients.
 
-    Source: Lucas and Kanade, An iterative image registration technique (1981), from coarse to fine.
+    Source: Lucas and Kanade, An iterative image registration technique (1981), applied coarse to fine.
     """
     with torch.autocast(frames.device.type, enabled=False):
-        pyramid = [torch.stack((frames.float().mean(1), previous.float().mean(1)), dim=1)]  # pairs of grey frames
+        pyramid = [torch.stack((frames.float().mean(1), previous.float().mean(1)), dim=1)]  # grayscale frame pairs
         for _ in range(_NUM_LEVELS - 1):
             pyramid.append(_halve(pyramid[-1]))
         flow = torch.zeros_like(pyramid[-1])
@@ -64,7 +64,7 @@ def estimate_flow(frames: Tensor, previous: Tensor) -> Tensor:
 
 
 def _refine(pair: Tensor, flow: Tensor) -> Tensor:
-    """Return for each window the one flow that explains it best, with the frames linearised at a flow."""
+    """Return the least-squares flow for each window, with the frames linearized around the given flow."""
     frame, warped = pair[:, :1], warp(pair[:, 1:], flow)
     both = F.pad(frame + warped, (1, 1, 1, 1), mode='replicate')
     dx, dy = (both[:, :, 1:-1, 2:] - both[:, :, 1:-1, :-2]) / 4, (both[:, :, 2:, 1:-1] - both[:, :, :-2, 1:-1]) / 4

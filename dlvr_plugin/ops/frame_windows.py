@@ -6,9 +6,9 @@ Padding = Literal['replicate', 'reflection', 'reflection_circle', 'circle']
 
 
 def window_indices(center: int, length: int, num_frame: int, padding: Padding) -> list[int]:
-    """Return the indices of an odd number of frames around a frame of a clip.
+    """Return the indices of a window of ``num_frame`` frames (an odd number) centered on one frame of a clip.
 
-    The result equals BasicSR's ``generate_frame_indices``, which single-image forks delete.
+    The result matches BasicSR's ``generate_frame_indices``, which single-image forks of BasicSR have removed.
 
     >>> window_indices(0, 10, 5, 'reflection_circle')
     [4, 3, 0, 1, 2]

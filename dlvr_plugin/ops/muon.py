@@ -1,4 +1,4 @@
-"""The optimizer Muon for convolutional networks; PyTorch's own takes matrices only, and came with version 2.9."""
+"""The Muon optimizer for convolutional networks. PyTorch's version supports only matrices and requires PyTorch 2.9."""
 
 from collections.abc import Callable, Iterable
 from typing import Any
@@ -7,18 +7,18 @@ import torch
 from torch import Tensor
 from torch.optim import Optimizer
 
-_ADAM_STEP = 0.2  # root mean square of a usual step of Adam at a learning rate of 1
+_ADAM_STEP = 0.2  # RMS of a typical Adam update at a learning rate of 1
 
 
 class Muon(Optimizer):
-    """Nesterov momentum, orthogonalised: small networks learn in fewer iterations than by Adam.
+    """Optimizer with orthogonalized Nesterov momentum. Small networks converge in fewer iterations than with Adam.
 
-    A kernel counts as a matrix with a row for each filter, a bias as one column.
+    A convolution kernel is treated as a matrix with one row per filter, and a bias as a single column.
 
     Args:
-        params: Weights, or groups of them.
-        lr: Learning rate; steps are about as large as Adam's at the same one.
-        momentum: Decay of the mean of gradients.
+        params: Parameters or parameter groups to optimize.
+        lr: Learning rate. Updates are about as large as Adam's at the same learning rate.
+        momentum: Decay rate of the moving average of the gradients.
 
     Source: Jordan et al., Muon: An optimizer for hidden layers in neural networks (2024).
     """
@@ -27,7 +27,7 @@ class Muon(Optimizer):
         super().__init__(params, {'lr': lr, 'momentum': momentum})
 
     def step(self, closure: Callable[[], float] | None = None) -> Any:
-        """Move the weights that have a gradient; return the loss of the closure, where there is one."""
+        """Update all parameters that have a gradient. Return the loss from ``closure``, if given."""
         loss = closure and closure()
         for group in self.param_groups:
             for weight in group['params']:
@@ -39,14 +39,14 @@ class Muon(Optimizer):
     def _move(self, weight: Tensor, gradient: Tensor, lr: float, momentum: float) -> None:
         mean = self.state[weight].setdefault('momentum_buffer', torch.zeros_like(weight)).lerp_(gradient, 1 - momentum)
         direction = torch.atleast_1d(gradient.lerp(mean, momentum))
-        matrix = _orthogonalise(direction.reshape(len(direction), -1))
+        matrix = _orthogonalize(direction.reshape(len(direction), -1))
         weight.sub_(matrix.reshape(weight.shape), alpha=lr * _ADAM_STEP * max(matrix.shape) ** 0.5)
 
 
-def _orthogonalise(matrix: Tensor) -> Tensor:
-    """Bring all singular values near 1, by Newton-Schulz iterations."""
+def _orthogonalize(matrix: Tensor) -> Tensor:
+    """Move all singular values close to 1 using Newton-Schulz iterations."""
     if matrix.shape[0] > matrix.shape[1]:
-        return _orthogonalise(matrix.T).T
+        return _orthogonalize(matrix.T).T
     matrix = matrix / (matrix.norm() + 1e-12)
     for _ in range(5):
         gram = matrix @ matrix.T

@@ -1,4 +1,4 @@
-"""Tensors inside tuples, lists and dicts, as networks take and give them."""
+"""Utilities for tensors nested in tuples, lists and dicts, such as network inputs and outputs."""
 
 from collections.abc import Callable
 from typing import Any
@@ -7,7 +7,7 @@ from torch import Tensor
 
 
 def for_each_tensor(value: Any, function: Callable[[Tensor], Any]) -> Any:
-    """Apply a function to a tensor, or to all in tuples, named or not, lists and dicts; leave anything else.
+    """Apply a function to every tensor in nested tuples, named tuples, lists and dicts. Other values are unchanged.
 
     >>> import torch
     >>> for_each_tensor({'frame': (torch.ones(2), None)}, lambda tensor: len(tensor))

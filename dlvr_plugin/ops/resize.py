@@ -1,4 +1,4 @@
-"""Bicubic resampling as MATLAB's ``imresize`` does it, and what other ways to make frames smaller share with it."""
+"""MATLAB-compatible bicubic resizing (``imresize``) and utilities shared with the other downsampling methods."""
 
 import functools
 import math
@@ -11,23 +11,23 @@ from torch import Tensor
 
 from dlvr_plugin.core.errors import InvalidValueError
 
-BICUBIC_REACH = 3  # bicubic downsampling reaches 2 pixels of the result beyond a pixel, and half a one
+BICUBIC_REACH = 3  # radius of the bicubic downsampling kernel in output pixels (2.5, rounded up)
 
 
 def bicubic_downsample(frames: Tensor, scale: int = 4) -> Tensor:
-    """Downsample by MATLAB's ``imresize``: antialiased bicubic, the frame mirrored at its borders.
+    """Downsample frames like MATLAB's ``imresize``, with an antialiased bicubic kernel and mirrored borders.
 
     Args:
-        frames: Frames (..., C, H, W), float; H and W multiples of ``scale``.
-        scale: Factor, at least 1.
+        frames: Floating-point frames (..., C, H, W). H and W must be multiples of ``scale``.
+        scale: Downsampling factor, at least 1.
 
     Returns:
         Frames (..., C, H / scale, W / scale), neither clamped nor rounded.
 
     Raises:
-        InvalidValueError: H or W is no multiple of the scale, or the frame is smaller than the kernel reaches.
+        InvalidValueError: H or W is not a multiple of the scale, or is smaller than the kernel radius.
 
-    Source: the degradation called BI in video super-resolution; the kernel is that of the host's ``imresize``.
+    Source: the BI degradation in video super-resolution. The kernel matches BasicSR's ``imresize``.
     """
     check_sides(frames, scale, minimum=BICUBIC_REACH * scale)
     if scale == 1:
@@ -38,14 +38,14 @@ def bicubic_downsample(frames: Tensor, scale: int = 4) -> Tensor:
 
 @functools.lru_cache
 def bicubic_kernel(scale: int) -> tuple[Tensor, int]:
-    """Return the weights (4 * scale,) of MATLAB's bicubic downsampling, and on which pixel the first one falls.
+    """Return MATLAB's bicubic downsampling kernel (4 * scale,) and the input index of its first tap.
 
-    That holds for the first pixel of the result; for the next ones it shifts by ``scale``.
+    The index applies to the first output pixel and increases by ``scale`` for each subsequent pixel.
     """
-    # Output pixel i is centred on input position scale * (i + 0.5) - 0.5: pixels are squares.
-    centre = (scale - 1) / 2
-    first = math.floor(centre) - 2 * scale + 1
-    distance = ((torch.arange(4 * scale, dtype=torch.float64) + first - centre) / scale).abs()
+    # Output pixel i is centered on input position scale * (i + 0.5) - 0.5, because pixels are treated as squares.
+    center = (scale - 1) / 2
+    first = math.floor(center) - 2 * scale + 1
+    distance = ((torch.arange(4 * scale, dtype=torch.float64) + first - center) / scale).abs()
     near = 1.5 * distance**3 - 2.5 * distance**2 + 1
     far = -0.5 * distance**3 + 2.5 * distance**2 - 4 * distance + 2
     kernel = torch.where(distance <= 1, near, torch.where(distance <= 2, far, 0))
@@ -53,12 +53,12 @@ def bicubic_kernel(scale: int) -> tuple[Tensor, int]:
 
 
 def enlarge_image(image: np.ndarray, scale: int) -> np.ndarray:
-    """Enlarge an image (h, w, 3), uint8, as MATLAB's ``imresize`` does: bicubic, the image mirrored at its borders."""
+    """Upscale a uint8 image (h, w, 3) like MATLAB's ``imresize``, with a bicubic kernel and mirrored borders."""
     if scale == 1:
         return image
     padded = np.pad(image, ((BICUBIC_REACH, BICUBIC_REACH), (BICUBIC_REACH, BICUBIC_REACH), (0, 0)), mode='symmetric')
     frame = torch.from_numpy(padded).permute(2, 0, 1)[None].float()  # (h, w, 3) -> (1, 3, h, w)
-    # The kernel of torch is MATLAB's with antialiasing alone, which changes nothing else where images become larger.
+    # PyTorch uses MATLAB's kernel only with antialias=True, which has no other effect when upscaling.
     larger = F.interpolate(frame, scale_factor=scale, mode='bicubic', antialias=True)
     border = BICUBIC_REACH * scale
     inside = larger[0, :, border:-border, border:-border].clamp_(0, 255).round_().byte()
@@ -68,26 +68,27 @@ def enlarge_image(image: np.ndarray, scale: int) -> np.ndarray:
 def round_to_eight_bits(frames: Tensor) -> Tensor:
     """Clamp frames to [0, 1] and round them to multiples of 1/255.
 
-    The kernels' simple fractions often give values that lie half-way. They are found first, by rounding to a finer
-    grid, so that errors in the last digit do not decide: a crop and its whole frame come out the same.
+    The kernel weights are simple fractions, so values often fall exactly halfway between two levels. Rounding to a
+    finer grid first keeps floating-point errors from breaking these ties, so a crop matches the full frame.
     """
     return frames.clamp(0, 1).mul_(255 * 4096).round_().div_(4096).round_().div_(255)
 
 
 def check_sides(frames: Tensor, scale: int, minimum: int) -> None:
-    """Demand frames (..., H, W) whose sides are multiples of the scale, and no less than the minimum."""
+    """Raise an error unless the frame height and width are multiples of ``scale`` and at least ``minimum``."""
     height, width = frames.shape[-2:]
     if height % scale or width % scale or min(height, width) < minimum:
         raise InvalidValueError(
-            f'Downsampling by {scale} needs frames of at least {minimum}x{minimum} pixels, sides multiples of {scale}, '
-            f'got {height}x{width}.'
+            f'Downsampling by {scale} requires frames of at least {minimum}x{minimum} pixels whose height and width '
+            f'are multiples of {scale}, got {height}x{width}.'
         )
 
 
 def decimate(frames: Tensor, kernel: Tensor, *, first: int, scale: int, repeat_border: bool) -> Tensor:
-    """Filter rows and columns of frames (..., H, W) by a kernel (K,) and keep every ``scale``-th pixel.
+    """Filter the rows and columns of frames (..., H, W) with a kernel (K,) and keep every ``scale``-th pixel.
 
-    The kernel starts at the pixel ``first``, 0 or less. Borders are mirrored, with or without the border pixel itself.
+    The first tap is at pixel ``first`` (0 or negative). Borders are mirrored, including the border pixel itself if
+    ``repeat_border`` is True.
     """
     height, width = frames.shape[-2:]
     planes = frames.reshape(-1, height, width)
@@ -104,11 +105,11 @@ def decimate(frames: Tensor, kernel: Tensor, *, first: int, scale: int, repeat_b
 
 @dataclass(frozen=True)
 class _Decimation:
-    """Filters the rows of a matrix and keeps every ``scale``-th; see ``decimate``.
+    """Filters a matrix along its first axis and keeps every ``scale``-th row. See ``decimate``.
 
-    That is a product with weights (length / scale, length), zero but for a band, which inside the matrix just shifts
-    by ``scale`` from row to row. There groups of output rows are all made of their input rows by one small matrix, in
-    one batched product; only the rows at the ends, where the band is mirrored, are made apart.
+    This is a multiplication by a banded weight matrix (length / scale, length). Away from the borders, the band shifts
+    by ``scale`` per row, so all groups of output rows share one small matrix and are computed in one batched product.
+    Only the rows at both ends, where the band is mirrored, are computed separately.
     """
 
     kernel: tuple[float, ...]
@@ -121,7 +122,7 @@ class _Decimation:
         """Fill ``out`` (n / scale, m) from a matrix (n, m)."""
         weights = _weights(self, matrix.dtype, matrix.device)
         taps, step = len(self.kernel), num_grouped * self.scale
-        head = math.ceil(-self.first / self.scale)  # output rows that see the first border
+        head = math.ceil(-self.first / self.scale)  # output rows affected by the first border
         start, span = head * self.scale + self.first, step - self.scale + taps
         num_groups = max((self.length - start - span) // step + 1, 0)
         tail = head + num_groups * num_grouped

@@ -24,7 +24,7 @@ def make_tensors(
     dtype=torch.float64,
     **places,
 ) -> dict[str, Tensor]:
-    """Random arguments whose offsets reach from inside the image to outside of it, and are no whole pixels."""
+    """Return random arguments with non-integer offsets that point both inside and outside the image."""
     stride, padding, dilation = (
         places.get(name, default) for name, default in (('stride', 1), ('padding', 0), ('dilation', 1))
     )
@@ -50,7 +50,7 @@ def _pair(value):
 
 
 def run(function, tensors, **places):
-    """The output, and the gradients of a sum with weights of its own for each element."""
+    """Return the output and the gradients of a weighted sum that gives each output element a different weight."""
     out = function(**tensors, **places)
     factors = torch.linspace(-1, 1, out.numel(), dtype=out.dtype).view_as(out)
     return {
@@ -69,10 +69,10 @@ def assert_equals_torchvision(tensors, tolerance=1e-9, **places):
 CASES = {
     'EDVR': ((12, 15), {'padding': 1}),
     'stride': ((11, 14), {'stride': 2, 'padding': 1}),
-    'axes apart': ((13, 10), {'stride': (2, 1), 'padding': (0, 2), 'dilation': (1, 3)}),
+    'per-axis settings': ((13, 10), {'stride': (2, 1), 'padding': (0, 2), 'dilation': (1, 3)}),
     'groups': ((9, 9), {'padding': 1, 'groups': 2, 'offset_groups': 4}),
-    'more groups of weights than of offsets': ((9, 8), {'padding': 1, 'groups': 2, 'offset_groups': 1}),
-    'kernel of one': ((5, 7), {'kernel': (1, 1)}),
+    'more weight groups than offset groups': ((9, 8), {'padding': 1, 'groups': 2, 'offset_groups': 1}),
+    '1x1 kernel': ((5, 7), {'kernel': (1, 1)}),
     'long kernel': ((9, 12), {'kernel': (1, 5), 'padding': (0, 2)}),
     'one pixel': ((1, 1), {'padding': 1}),
     'one row': ((1, 16), {'padding': 1}),
@@ -81,7 +81,7 @@ CASES = {
 
 @pytest.mark.parametrize(('dtype', 'tolerance'), [(torch.float32, 1e-4), (torch.float64, 1e-9)])
 @pytest.mark.parametrize('case', CASES)
-def test_equals_the_operator_of_torchvision(case, dtype, tolerance):
+def test_deform_conv_matches_torchvision(case, dtype, tolerance):
     size, settings = CASES[case]
     places = {name: settings[name] for name in ('stride', 'padding', 'dilation') if name in settings}
     tensors = make_tensors(size, dtype=dtype, **settings)
@@ -91,7 +91,7 @@ def test_equals_the_operator_of_torchvision(case, dtype, tolerance):
 
 
 @pytest.mark.parametrize('scale', [0.1, 5.0, 30.0, 1e30], ids=['inside', 'border', 'outside', 'far outside'])
-def test_offsets_of_every_size(scale):
+def test_small_and_large_offsets_match_torchvision(scale):
     tensors = make_tensors((10, 12), padding=1)
     with torch.no_grad():
         tensors['offset'].copy_(torch.rand_like(tensors['offset']).add_(0.01).mul_(scale))
@@ -100,10 +100,10 @@ def test_offsets_of_every_size(scale):
 
 @pytest.mark.parametrize('device_types', [frozenset(), frozenset({'cpu'})], ids=['torchvision', 'sampled'])
 @pytest.mark.parametrize('bad', [math.nan, math.inf, -math.inf])
-def test_where_an_offset_is_no_number_nothing_is_sampled(bad, device_types, monkeypatch):
+def test_non_finite_offset_samples_zero(bad, device_types, monkeypatch):
     monkeypatch.setattr(deform_conv, 'SAMPLED_ON', device_types)
     tensors = make_tensors((8, 9), padding=1, dtype=torch.float32)
-    place = (1, 4, 3, 5)  # of group 0 position 2 down
+    place = (1, 4, 3, 5)  # vertical offset of group 0, kernel position 2
     with torch.no_grad():
         tensors['offset'][place] = bad
     results = run(modulated_deform_conv, tensors, padding=1)
@@ -117,7 +117,7 @@ def test_where_an_offset_is_no_number_nothing_is_sampled(bad, device_types, monk
     assert all(result.isfinite().all() for result in results.values())
 
 
-def test_chunks_give_the_same(monkeypatch):
+def test_chunk_size_does_not_affect_result(monkeypatch):
     tensors = make_tensors((8, 9), batch=5, padding=1)
     expected = run(sampled_deform_conv, tensors, padding=1)
     per_sample = 8 * 9 * 8 * 9
@@ -128,7 +128,7 @@ def test_chunks_give_the_same(monkeypatch):
 
 
 @pytest.mark.parametrize('dtype', [torch.bfloat16, torch.float16])
-def test_sixteen_bits(dtype):
+def test_half_precision_is_close_to_float32(dtype):
     tensors = make_tensors((12, 40), padding=1, dtype=torch.float32)
     expected = run(sampled_deform_conv, tensors, padding=1)
     halves = {
@@ -142,8 +142,8 @@ def test_sixteen_bits(dtype):
         assert difference < (0.02 if dtype == torch.bfloat16 else 0.004), name
 
 
-def test_compiles_in_one_graph(monkeypatch):
-    monkeypatch.setattr(torchvision.ops, 'deform_conv2d', None)  # it is sampled there, too
+def test_deform_conv_compiles_without_graph_breaks(monkeypatch):
+    monkeypatch.setattr(torchvision.ops, 'deform_conv2d', None)  # compiled code must also use grid sampling
     tensors = make_tensors((8, 9), padding=1, dtype=torch.float32)
     explained = torch._dynamo.explain(modulated_deform_conv)(**tensors, padding=1)
     assert explained.graph_break_count == 0

@@ -1,4 +1,4 @@
-"""The flow is the motion by which frames were made."""
+"""Tests for optical flow estimation on frames with known motion."""
 
 import cv2
 import numpy as np
@@ -15,12 +15,12 @@ def view(right, down):
 
 
 @pytest.mark.parametrize('motion', [(0, 0), (0.3, -0.4), (-2.5, 1), (9, -4)])
-def test_a_pan_is_found(motion):
+def test_estimate_flow_recovers_translation(motion):
     flow = estimate_flow(view(*motion), view(0, 0))[0, :, 16:-16, 16:-16]
     assert (flow - torch.tensor(motion).view(2, 1, 1)).norm(dim=0).quantile(0.8) < 0.1
 
 
 @pytest.mark.parametrize('size', [(1, 1), (2, 7), (33, 20)])
-def test_flat_frames_stand_still_whatever_the_light_does(size):
+def test_flat_frames_have_zero_flow_despite_brightness_change(size):
     flow = estimate_flow(torch.ones(2, 3, *size), torch.zeros(2, 3, *size))
     torch.testing.assert_close(flow, torch.zeros(2, 2, *size))

@@ -1,4 +1,4 @@
-"""Muon moves kernels and biases as PyTorch's moves the matrices that they are."""
+"""Tests that Muon updates kernels and biases the way PyTorch's Muon updates the equivalent matrices."""
 
 import pytest
 import torch
@@ -6,9 +6,9 @@ import torch
 from dlvr_plugin.ops.muon import Muon
 
 
-@pytest.mark.skipif(not hasattr(torch.optim, 'Muon'), reason='PyTorch has Muon from 2.9 on')
+@pytest.mark.skipif(not hasattr(torch.optim, 'Muon'), reason='torch.optim.Muon requires PyTorch 2.9 or later')
 @pytest.mark.parametrize(('shape', 'rows'), [((8, 4, 3, 3), 8), ((24, 4, 1, 1), 24), ((8,), 8), ((), 1)])
-def test_steps_are_those_of_pytorch(shape, rows):
+def test_muon_updates_match_pytorch(shape, rows):
     weight, frozen = torch.zeros(shape), torch.zeros(2)
     matrix = weight.reshape(rows, -1).clone()
     ours = Muon([weight, frozen], lr=0.1)

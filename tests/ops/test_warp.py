@@ -1,4 +1,4 @@
-"""Warping against bilinear sampling written out."""
+"""Tests that compare warping with a reference implementation of bilinear sampling."""
 
 import pytest
 import torch
@@ -7,7 +7,7 @@ from dlvr_plugin.ops.flow import warp
 
 
 def sampled(frame, flow):
-    """Frame (h, w) at positions that are moved by flow (2, h, w), pixel by pixel."""
+    """Sample a frame (h, w) pixel by pixel at positions displaced by the flow (2, h, w)."""
     height, width = frame.shape
     out = torch.empty_like(frame)
     for y in range(height):
@@ -23,7 +23,7 @@ def sampled(frame, flow):
 
 
 @pytest.mark.parametrize('size', [(5, 7), (1, 6), (6, 1), (1, 1)], ids=str)
-def test_samples_bilinearly_and_repeats_the_border(size):
+def test_warp_samples_bilinearly_with_border_padding(size):
     frames = torch.rand(2, 3, *size)
     flow = torch.randn(2, 2, *size) * 3
     expected = torch.stack(
@@ -32,14 +32,14 @@ def test_samples_bilinearly_and_repeats_the_border(size):
     torch.testing.assert_close(warp(frames, flow), expected, rtol=0, atol=1e-5)
 
 
-def test_gradients_against_finite_differences():
+def test_warp_gradients_match_finite_differences():
     frames = torch.rand(1, 2, 4, 5, dtype=torch.float64, requires_grad=True)
     flow = torch.rand(1, 2, 4, 5, dtype=torch.float64) * 0.8 + 0.1
-    flow[:, 0, :, -1] = flow[:, 1, -1] = -0.5  # away from the border and from whole pixels, where the gradient jumps
+    flow[:, 0, :, -1] = flow[:, 1, -1] = -0.5  # the gradient is discontinuous at the border and at integer positions
     assert torch.autograd.gradcheck(warp, (frames, flow.requires_grad_()))
 
 
-def test_types():
+def test_warp_preserves_dtype_and_coordinate_precision():
     frames, flow = torch.rand(1, 1, 3, 300), torch.full((1, 2, 3, 300), 0.25)
     assert warp(frames.bfloat16(), flow).dtype == torch.bfloat16
     torch.testing.assert_close(warp(frames, flow.bfloat16()), warp(frames, flow))  # positions stay exact
