@@ -1,4 +1,4 @@
-"""Registered datasets, degradations, and the clips of the demo."""
+"""Registered datasets, degradations and the demo clips."""
 
 from dlvr_plugin.data.clip_dataset import ClipDataset
 from dlvr_plugin.data.clip_test_dataset import ClipTestDataset

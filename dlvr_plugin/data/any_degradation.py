@@ -1,4 +1,4 @@
-"""The degradation that an option describes, of either kind."""
+"""Parsing and logging of the ``degradation`` option, which selects a deterministic or a realistic degradation."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -12,13 +12,14 @@ AnyDegradation = Degradation | RealisticDegradation
 
 
 def read_degradation(options: str | Mapping[str, Any], *, scale: int, name: str = 'degradation') -> AnyDegradation:
-    """Read 'realistic', a section of ``RealisticOptions``, or what ``Degradation.from_options`` takes.
+    """Build a degradation from 'realistic', a ``RealisticOptions`` section, or ``Degradation.from_options`` input.
 
     Raises:
-        InvalidValueError: An unknown key, or a value out of range. InvalidTypeError: a value of the wrong type.
+        InvalidValueError: A key is unknown or a value is out of range.
+        InvalidTypeError: A value has the wrong type.
     """
     if not isinstance(options, str | Mapping):
-        raise InvalidTypeError(f'{name} must be a type, or a section with a type, got {options!r}.')
+        raise InvalidTypeError(f'{name} must be a type name or a section with a type key, got {options!r}.')
     section = {'type': options} if isinstance(options, str) else options
     if section.get('type') == 'realistic':
         return RealisticDegradation.from_options(section, scale=scale, name=name)

@@ -1,7 +1,7 @@
-"""How training samples are varied: each function treats the low-quality frames and their ground truth alike.
+"""Training augmentations that apply the same transform to low-quality frames and their ground truth.
 
-All draw from the module ``random``, whose state belongs to the sample. Shape legend: T frames of a sample, H, W size of
-the ground truth, h, w of the low-quality frames.
+All randomness comes from the ``random`` module, which is seeded per sample. Shapes: T is the number of frames, H and W
+are the ground-truth size, and h and w are the low-quality size.
 """
 
 import random
@@ -15,25 +15,28 @@ from torchvision.transforms import functional
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, Range, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 
-Frames = tuple[Tensor, Tensor]  # low-quality ones (T, 3, h, w) and their ground truth (T, 3, H, W)
+Frames = tuple[Tensor, Tensor]  # low-quality frames (T, 3, h, w) and their ground truth (T, 3, H, W)
 
 Change = Callable[[Tensor], Tensor]
 
 
 @dataclass(frozen=True, kw_only=True)
 class ColorJitter:
-    """How much colours vary from sample to sample.
+    """Random color augmentation, sampled once per training sample.
 
     Attributes:
-        brightness: Factors are drawn from 1 - brightness, at least 0, to 1 + brightness.
-        contrast: The same for the distance from the mean grey of the ground truth.
-        saturation: The same for the distance from the grey of the pixel.
-        hue: Angles are drawn from -hue to hue, in parts of a full turn.
+        brightness: The brightness factor is sampled from [max(0, 1 - brightness), 1 + brightness].
+        contrast: The contrast factor is sampled from [max(0, 1 - contrast), 1 + contrast]. It scales the distance from
+            the mean gray level of the ground truth.
+        saturation: The saturation factor is sampled from [max(0, 1 - saturation), 1 + saturation]. It scales each
+            pixel's distance from its gray value.
+        hue: The hue shift is sampled from [-hue, hue], as a fraction of a full turn.
 
     Raises:
-        InvalidValueError: A value out of range. InvalidTypeError: of the wrong type.
+        InvalidValueError: A value is out of range.
+        InvalidTypeError: A value has the wrong type.
 
-    Source: torchvision's ``ColorJitter``; STFAN trains with 0.2, 0.15, 0.3 and 0.1.
+    Source: torchvision's ``ColorJitter``. STFAN trains with 0.2, 0.15, 0.3 and 0.1.
     """
 
     brightness: Annotated[float, NOT_NEGATIVE] = 0.0
@@ -43,24 +46,24 @@ class ColorJitter:
 
     @classmethod
     def from_options(cls, options: Mapping[str, Any], name: str = 'color_jitter') -> 'ColorJitter':
-        """Read the section of an option file; errors call it by its name."""
+        """Build the augmentation from an option section. ``name`` identifies the section in error messages."""
         known = [field.name for field in fields(cls)]
         if not isinstance(options, Mapping) or not options.keys() <= set(known):
-            raise InvalidValueError(f'{name} must be a section with some of {", ".join(known)}, got {options}.')
+            raise InvalidValueError(f'{name} must be a section with any of the keys {", ".join(known)}, got {options}.')
         check_arguments(cls, options, name)
         return cls(**options)
 
     def __call__(self, lq: Tensor, gt: Tensor) -> Frames:
-        """Change the colours of all frames of a sample, RGB in [0, 1], alike, in an order that is drawn, too."""
-        # Frame by frame, torchvision would change the contrast of a clip in time, and of both by other amounts.
-        grey = functional.rgb_to_grayscale(gt).mean()
+        """Apply the same color changes, in random order, to all frames of a sample (RGB in [0, 1])."""
+        # torchvision adjusts contrast around each frame's own mean, which would vary over time and between LQ and GT.
+        gray = functional.rgb_to_grayscale(gt).mean()
         brightness, contrast, saturation = map(_draw_factor, (self.brightness, self.contrast, self.saturation))
         hue = random.uniform(-self.hue, self.hue)
         changes: list[Change] = []
         if self.brightness:
             changes.append(lambda frames: functional.adjust_brightness(frames, brightness))
         if self.contrast:
-            changes.append(lambda frames: (grey + contrast * (frames - grey)).clamp(0, 1))
+            changes.append(lambda frames: (gray + contrast * (frames - gray)).clamp(0, 1))
         if self.saturation:
             changes.append(lambda frames: functional.adjust_saturation(frames, saturation))
         if self.hue:
@@ -76,7 +79,7 @@ def _draw_factor(spread: float) -> float:
 
 
 def flip_and_transpose(lq: Tensor, gt: Tensor, *, use_hflip: bool, use_rot: bool) -> Frames:
-    """Flip and transpose at random, drawing as the host's ``augment`` does."""
+    """Randomly flip and transpose the frames, consuming random numbers in the same order as BasicSR's ``augment``."""
     hflip = use_hflip and random.random() < 0.5
     vflip = use_rot and random.random() < 0.5
     rot90 = use_rot and random.random() < 0.5
@@ -88,15 +91,15 @@ def flip_and_transpose(lq: Tensor, gt: Tensor, *, use_hflip: bool, use_rot: bool
 
 
 def permute_channels(lq: Tensor, gt: Tensor) -> Frames:
-    """Put the three channels of all frames into an order that is drawn."""
+    """Apply the same random permutation to the three color channels of all frames."""
     order = random.sample(range(3), 3)
     return lq[..., order, :, :], gt[..., order, :, :]
 
 
 def draw_walk(num_steps: int, first: int, *, largest_step: int, last: int, unit: int = 1) -> list[int]:
-    """Return the places (num_steps + 1) of something that wanders along a line, from ``first``, between 0 and ``last``.
+    """Return the ``num_steps + 1`` positions of a random walk that starts at ``first`` and stays within [0, last].
 
-    Each step is drawn alike from those between ``-largest_step`` and ``largest_step``; all are multiples of ``unit``.
+    Steps are sampled uniformly from [-largest_step, largest_step]. All positions are multiples of ``unit``.
     """
     reach, last = largest_step // unit, last // unit
     places = [first // unit]

@@ -1,6 +1,7 @@
-"""Training samples from clips of any length, size and image format.
+"""A training dataset for clips of any length, resolution and image format.
 
-Shape legend: T frames of a sample, H, W size of the ground-truth crop, h, w of the low-quality crop.
+Shapes: T is the number of frames per sample, H and W are the ground-truth crop size, and h and w are the low-quality
+crop size.
 """
 
 import random
@@ -27,20 +28,22 @@ from dlvr_plugin.data.realistic import RealisticDegradation
 
 @register_in(DATASET_REGISTRY)
 class ClipDataset(Dataset):
-    """Samples ``lq`` (T, 3, h, w), ``gt`` (T, 3, H, W) and ``key``, RGB in [0, 1], for any training model.
+    """Training dataset of random clip crops that works with any training model.
 
-    There is one sample a frame. It starts at that frame, or, where the clip ends too early, at a random one.
+    Each sample contains ``lq`` (T, 3, h, w) and ``gt`` (T, 3, H, W), both RGB in [0, 1], and a ``key``. There is one
+    sample per frame. A sample starts at its frame, or at a random frame if too few frames remain in the clip.
 
-    With ``gt_frames: middle``, ``gt`` is (3, H, W), and with one frame ``lq`` (3, h, w). Of a raw record no more is
-    read than the crop. Without ``dataroot_lq`` ground-truth frames count without the rows and columns at the bottom and
-    right that exceed a multiple of the scale.
+    With ``gt_frames: middle``, ``gt`` is (3, H, W), and ``lq`` is (3, h, w) if ``num_frame`` is 1. For raw LMDB
+    records, only the crop is read. Without ``dataroot_lq``, ground-truth frames are cropped at the bottom and right to
+    a multiple of the scale.
 
     Args:
-        opt: Section of the data set, see ``ClipDatasetOptions``, with the ``scale`` of the whole file.
+        opt: Dataset options (see ``ClipDatasetOptions``), including the top-level ``scale``.
 
     Raises:
-        DataError: A clip or a frame that is missing, too short, too small or damaged; the message names it.
-        InvalidValueError: An option out of range. InvalidTypeError: of the wrong type.
+        DataError: A clip or frame is missing, too short, too small or corrupt.
+        InvalidValueError: An option is out of range.
+        InvalidTypeError: An option has the wrong type.
     """
 
     Options: ClassVar = ClipDatasetOptions
@@ -48,7 +51,7 @@ class ClipDataset(Dataset):
 
     def __init__(self, opt: Mapping[str, Any]) -> None:
         if opt.get('phase', self.of_phase) != self.of_phase:
-            raise InvalidValueError('type must be ClipTestDataset for own clips in validation and tests.')
+            raise InvalidValueError('type must be ClipTestDataset for validation and test sets of custom clips.')
         self.opt = opt
         self.options = options = ClipDatasetOptions.from_options(opt, self._name)
         self.scale, self.gt_size = options.scale, options.gt_size
@@ -78,7 +81,8 @@ class ClipDataset(Dataset):
             return degradation
         if options:
             raise InvalidValueError(
-                f'{self._name}.degradation makes the frames that dataroot_lq holds already. Set one of both.'
+                f'{self._name}.degradation cannot be combined with dataroot_lq, which already provides the low-quality '
+                'frames. Set only one of them.'
             )
         return None
 
@@ -87,47 +91,48 @@ class ClipDataset(Dataset):
         if blurs and self.gt_store.has_single_images:
             raise InvalidValueError(
                 f'{self._name}.degradation: motion_blur averages consecutive frames, but {self.gt_store.root} contains '
-                'single images. Set another degradation, or dataroot_lq.'
+                'single images. Choose a different degradation or set dataroot_lq.'
             )
         if self.options.moving_first_frame and blurs:
             raise InvalidValueError(
-                f'{self._name}.moving_first_frame: frames that stand still are not blurred by motion. Leave it out, or '
-                'store blurred frames: dlvr data prepare --degradation motion_blur, and dataroot_lq.'
+                f'{self._name}.moving_first_frame is not supported with on-the-fly motion_blur, because averaging a '
+                'repeated frame produces no blur. Remove the option, or generate blurred frames with dlvr data prepare '
+                '--degradation motion_blur and set dataroot_lq.'
             )
 
     def _choose_clips(self) -> dict[str, Clip]:
-        """Return the ground-truth clips to use, their lengths and sizes checked."""
+        """Select and validate the ground-truth clips to train on."""
         available, meta_info_file = self.gt_store.clips, self.options.meta_info_file
         info = read_meta_info(meta_info_file) if meta_info_file else None
         excluded = dict.fromkeys(str(name) for name in self.options.exclude_clips or ())
         unknown = [name for name in excluded if name not in available]
         if unknown:
             hint = nearest(unknown[0], available)
-            raise DataError(f'{self._name}.exclude_clips: {unknown[0]} is no clip of {self.gt_store.root}.{hint}')
+            raise DataError(f'{self._name}.exclude_clips: {unknown[0]} is not a clip in {self.gt_store.root}.{hint}')
         clips = {}
         for name in info if info is not None else available:
             if name in excluded:
                 continue
             if name not in available:
-                raise DataError(f'{meta_info_file} names clip {name}, which {self.gt_store.root} does not hold.')
+                raise DataError(f'{meta_info_file} lists clip {name}, which does not exist in {self.gt_store.root}.')
             clip = available[name]
             if info is not None:
                 num_frames, size = info[name]
                 if len(clip.frames) != num_frames:
                     names = ', '.join(missing_frames(clip)[:5])
                     raise DataError(
-                        f'Clip {name} of {self.gt_store.root} has {len(clip.frames)} frames, but {meta_info_file} '
-                        f'says {num_frames}.' + (f' Missing: {names}.' if names else '')
+                        f'Clip {name} in {self.gt_store.root} has {len(clip.frames)} frames, but {meta_info_file} '
+                        f'specifies {num_frames}.' + (f' Missing: {names}.' if names else '')
                     )
                 clip = replace(clip, size=size)
             if missing := missing_frames(clip):
-                raise DataError(f'Clip {name} of {self.gt_store.root} has a gap: {", ".join(missing[:5])} is missing.')
+                raise DataError(f'Clip {name} in {self.gt_store.root} is missing frames: {", ".join(missing[:5])}.')
             self._check_length(clip)
             for lq_store in self.lq_stores:
                 check_pair(self.gt_store, lq_store, name)
             clips[name] = clip
         if not clips:
-            raise DataError(f'{self._name}: no clip is left of {self.gt_store.root}.')
+            raise DataError(f'{self._name}: no clips in {self.gt_store.root} remain after filtering.')
         return clips
 
     def _check_length(self, clip: Clip) -> None:
@@ -136,12 +141,12 @@ class ClipDataset(Dataset):
         if len(clip.frames) < needed and self.gt_store.has_single_images:
             raise DataError(
                 f'{self.gt_store.root} contains single images, but num_frame is {self.num_frame}. Set num_frame to 1. '
-                'If the images are the frames of one clip, use the folder above.'
+                'If the images are the frames of one clip, use the parent folder.'
             )
         if len(clip.frames) < needed:
             raise DataError(
-                f'Clip {clip.name} of {self.gt_store.root} has {len(clip.frames)} frames, but num_frame '
-                f'{self.num_frame} at interval {interval} needs {needed}. Leave it out by exclude_clips, or lower '
+                f'Clip {clip.name} in {self.gt_store.root} has {len(clip.frames)} frames, but num_frame '
+                f'{self.num_frame} at interval {interval} needs {needed}. Add the clip to exclude_clips, or reduce '
                 'num_frame or interval_list.'
             )
 
@@ -155,15 +160,15 @@ class ClipDataset(Dataset):
         middle = self.num_frame // 2
         kept = slice(None) if self.gt_frames == 'all' else slice(middle, middle + 1)  # frames with ground truth
         windows = self._windows(frames, len(clip.frames))
-        needed = sorted({*frames[kept], *(neighbour for window in windows for neighbour in window)})
+        needed = sorted({*frames[kept], *(neighbor for window in windows for neighbor in window)})
         images = dict(zip(needed, self.gt_store.read_frames(clip, needed), strict=True))
         gt_images = [images[frame] for frame in frames[kept]]
-        height, width = (side // self.scale for side in gt_images[0].shape[:2])  # of the low-quality frames
+        height, width = (side // self.scale for side in gt_images[0].shape[:2])  # low-quality frame size
         lq_size = self.gt_size // self.scale
         if min(height, width) < lq_size:
             raise DataError(
-                f'gt_size must be at most {min(height, width) * self.scale}, for clip {name} of {self.gt_store.root} '
-                f'has frames of {gt_images[0].shape[0]}x{gt_images[0].shape[1]} pixels; got {self.gt_size}.'
+                f'gt_size must be at most {min(height, width) * self.scale}, got {self.gt_size}. The frames of clip '
+                f'{name} in {self.gt_store.root} are only {gt_images[0].shape[0]}x{gt_images[0].shape[1]} pixels.'
             )
         corners = self._choose_corners(frames, height - lq_size, width - lq_size)
         gt = self._crop_all(gt_images, corners[kept], self.gt_size)
@@ -185,7 +190,7 @@ class ClipDataset(Dataset):
         return {'lq': lq, 'gt': gt, 'key': f'{name}/{clip.frame_name(start)}'}
 
     def _windows(self, frames: list[int], num_frames: int) -> list[list[int]]:
-        """Return which frames of a clip each low-quality frame is made of; none where it is stored."""
+        """Return the source frame indices of each low-quality frame, or an empty list if LQ is read from disk."""
         if isinstance(self.degradation, Degradation):
             return [self.degradation.window(frame, num_frames) for frame in frames]
         return [[frame] for frame in frames] if self.degradation else []
@@ -193,7 +198,7 @@ class ClipDataset(Dataset):
     def _degrade(
         self, images: Mapping[int, np.ndarray], windows: list[list[int]], corners: list[tuple[int, int]]
     ) -> Tensor:
-        """Make the low-quality crops (T, 3, h, w) of whole images, by their place in the clip."""
+        """Generate the low-quality crops (T, 3, h, w) from full ground-truth images, keyed by frame index."""
         if isinstance(self.degradation, RealisticDegradation):
             clip = [images[frame] for (frame,) in windows]
             return degrade_clip_crop(self.degradation, clip, corners, self.gt_size)
@@ -214,15 +219,16 @@ class ClipDataset(Dataset):
         frames = list(range(start, start + self.num_frame * interval, interval))
         if self.options.random_reverse and random.random() < 0.5:
             frames.reverse()
-        share = self.options.moving_first_frame
-        if share and random.random() < share:
+        probability = self.options.moving_first_frame
+        if probability and random.random() < probability:
             frames = frames[:1] * self.num_frame
         return frames
 
     def _choose_corners(self, frames: list[int], last_row: int, last_column: int) -> list[tuple[int, int]]:
-        """Return the top left corner of the crop of each frame, in pixels of the ground truth.
+        """Return the top-left corner of each frame's crop, in ground-truth pixels.
 
-        It moves over a frame that stands still. The last row and column that it may reach are of low-quality frames.
+        If the sample repeats a single frame, the crop follows a random walk. ``last_row`` and ``last_column`` are the
+        largest allowed corner coordinates, in low-quality pixels.
         """
         top, left = random.randint(0, last_row) * self.scale, random.randint(0, last_column) * self.scale
         if len(frames) == 1 or len(set(frames)) > 1:
@@ -241,14 +247,14 @@ class ClipDataset(Dataset):
         return list(zip(rows, columns, strict=True))
 
     def _crop_all(self, images: list[np.ndarray], corners: list[tuple[int, int]], size: int) -> Tensor:
-        """Crop each image at its corner to frames (T, 3, size, size), RGB, uint8."""
+        """Crop each image at its corner and return uint8 RGB frames (T, 3, size, size)."""
         if len(set(corners)) == 1:
             return crop_frames(images, *corners[0], size, size)
         crops = [crop_frames([image], *corner, size, size) for image, corner in zip(images, corners, strict=True)]
         return torch.cat(crops)
 
     def _augment(self, lq: Tensor, gt: Tensor) -> tuple[Tensor, Tensor]:
-        """Vary both alike: (T, 3, h, w) and (T, 3, H, W), bytes or in [0, 1]; return them in [0, 1]."""
+        """Augment LQ (T, 3, h, w) and GT (T, 3, H, W) identically. Inputs may be uint8, outputs are in [0, 1]."""
         options = self.options
         lq, gt = flip_and_transpose(lq, gt, use_hflip=options.use_hflip, use_rot=options.use_rot)
         lq, gt = to_float(lq), to_float(gt)

@@ -1,4 +1,4 @@
-"""What the section of a ``ClipDataset`` says."""
+"""Option parsing and validation for ``ClipDataset``."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -17,32 +17,34 @@ GTFrames = Literal['all', 'middle']
 
 @dataclass(frozen=True, kw_only=True)
 class ClipDatasetOptions:
-    """What the section of a ``ClipDataset`` says, beside what its loader reads.
+    """Options of a ``ClipDataset`` section, excluding the data loader options.
 
     Attributes:
-        dataroot_gt: Ground truth, a folder of clip folders or an LMDB of PNG or raw records.
-        dataroot_lq: Low-quality frames, with the same clips and frame names, or a list of several versions of them, one
-            of which is drawn for each sample; None makes them on the fly.
-        degradation: How low-quality frames are made on the fly; by default BI, or motion_blur where the scale is 1.
-        io_backend: How frames are read, disk or lmdb.
-        meta_info_file: File of lines 'clip frames (h,w,c)', the clips to use; None takes all.
-        exclude_clips: Clips to leave out, those kept for validation.
-        num_frame: Frames of a sample.
-        gt_frames: Ground truth of all frames, or of the middle one alone, as the framework's own sliding-window models
-            take it; with a num_frame of 1, lq is a single image, too, as its models of images take it.
-        gt_size: Side of the ground-truth crop in pixels, a multiple of the scale.
-        scale: Factor between ground truth and low quality.
-        interval_list: Steps in time to choose from.
-        random_reverse: Whether to reverse time at random.
-        use_hflip: Whether to flip left and right at random.
-        use_rot: Whether to flip top and bottom, and swap height and width, at random.
-        moving_first_frame: Share of samples that show their first frame alone, over which the crop wanders, so that
-            motion is known. TecoGAN trains with 0.3. Not where frames are blurred on the fly.
-        moving_first_frame_step: How far it moves at most from frame to frame, in pixels of the ground truth, along each
-            axis. Of stored low-quality frames it moves by whole pixels.
-        palindrome: Whether samples go there and back, 2 * num_frame - 1 frames, for a ping-pong loss.
-        color_jitter: How much colours vary from sample to sample.
-        permute_channels: Whether to exchange red, green and blue at random.
+        dataroot_gt: Path to the ground truth, either a folder of clip folders or an LMDB with PNG or raw records.
+        dataroot_lq: Path to the low-quality frames, with the same clip and frame names as the ground truth. If a list
+            of paths is given, each sample picks one at random. If None, the frames are generated on the fly.
+        degradation: Degradation used to generate low-quality frames on the fly. The default is BI (bicubic), or
+            motion_blur if the scale is 1.
+        io_backend: Storage backend for the frames, disk or lmdb.
+        meta_info_file: File that lists the clips to use, one 'clip frames (h,w,c)' line per clip. None uses all clips.
+        exclude_clips: Clips to exclude, such as clips held out for validation.
+        num_frame: Number of frames per sample.
+        gt_frames: Return the ground truth for all frames, or only for the middle frame as BasicSR's sliding-window
+            models expect. With middle and a num_frame of 1, lq is also a single image, as single-image models expect.
+        gt_size: Size of the square ground-truth crop in pixels. Must be a multiple of the scale.
+        scale: Scale factor between the ground truth and the low-quality frames.
+        interval_list: Temporal strides to sample from.
+        random_reverse: Whether to randomly reverse the frame order.
+        use_hflip: Whether to apply random horizontal flips.
+        use_rot: Whether to apply random vertical flips and transposes.
+        moving_first_frame: Probability that a sample repeats its first frame with a randomly moving crop, which gives
+            known motion. TecoGAN trains with 0.3. Not supported with on-the-fly motion blur.
+        moving_first_frame_step: Maximum crop movement per frame along each axis, in ground-truth pixels. With
+            dataroot_lq, the crop moves in whole low-quality pixels.
+        palindrome: Whether to play each sample forward and then backward (2 * num_frame - 1 frames), for the ping-pong
+            loss.
+        color_jitter: Random color augmentation, sampled once per training sample.
+        permute_channels: Whether to randomly permute the RGB channels.
     """
 
     dataroot_gt: str | Path
@@ -67,21 +69,22 @@ class ClipDatasetOptions:
 
     @property
     def lq_roots(self) -> list[Path]:
-        """The versions of the low-quality frames; none where they are made on the fly."""
+        """Paths of all low-quality versions. Empty if the frames are generated on the fly."""
         return list_roots(self.dataroot_lq)
 
     @classmethod
     def from_options(cls, opt: Mapping[str, Any], name: str) -> 'ClipDatasetOptions':
-        """Read the section of a data set, with keys of others, too.
+        """Parse and validate a dataset section, ignoring keys that belong to the data loader.
 
         Raises:
-            InvalidValueError: A value out of range, or one that is missing. InvalidTypeError: of the wrong type.
+            InvalidValueError: A value is missing or out of range.
+            InvalidTypeError: A value has the wrong type.
         """
         for key in ('dataroot_gt', 'io_backend', 'num_frame', 'gt_size'):
             if opt.get(key) is None:
                 raise InvalidValueError(f'{name}.{key} is missing.')
         given = {key: opt[key] for key in cls.__annotations__ if key in opt}
-        # A degradation is checked where it is read, with the scale.
+        # The degradation is validated when it is built, because that requires the scale.
         plain = {key: value for key, value in given.items() if key not in ('degradation', 'color_jitter')}
         check_arguments(cls, plain, name)
         if given.get('color_jitter') is not None:
@@ -89,7 +92,7 @@ class ClipDatasetOptions:
         options = cls(**given)
         for root in options.lq_roots:
             if options.lq_roots.count(root) > 1:
-                raise InvalidValueError(f'{name}.dataroot_lq names {root} twice.')
+                raise InvalidValueError(f'{name}.dataroot_lq: {root} is listed twice.')
         if options.gt_size % options.scale:
             below = options.gt_size // options.scale * options.scale
             raise InvalidValueError(
@@ -97,14 +100,14 @@ class ClipDatasetOptions:
                 f'{below or options.scale} or {below + options.scale}.'
             )
         if options.palindrome and options.gt_frames == 'middle':
-            raise InvalidValueError(f'{name}.palindrome goes with gt_frames: all; a middle frame is that of one clip.')
+            raise InvalidValueError(f'{name}.palindrome requires gt_frames: all, got gt_frames: middle.')
         if options.gt_frames == 'middle' and options.num_frame % 2 == 0:
             raise InvalidValueError(f'{name}.num_frame must be odd with gt_frames: middle, got {options.num_frame}.')
         return options
 
 
 def list_roots(dataroot_lq: Any) -> list[Path]:
-    """Return the paths that an option names, one or several; none for nothing."""
+    """Convert an option value (a path, a list of paths or None) to a list of paths."""
     if not dataroot_lq:
         return []
     return [Path(root) for root in ([dataroot_lq] if isinstance(dataroot_lq, str | Path) else dataroot_lq)]

@@ -1,6 +1,7 @@
 """Validation and test sets of custom clips, with any name, length, size and file format.
 
-Shape legend: T frames of a clip or a window, H, W size of the ground truth, h, w of the low-quality frames.
+Shapes: T is the number of frames in a clip or window, H and W are the ground-truth size, and h and w are the
+low-quality size.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -25,14 +26,14 @@ from dlvr_plugin.ops.frame_windows import window_indices
 Padding = Literal['replicate', 'reflection', 'reflection_circle', 'circle']
 
 WHOLE_CLIPS = -1
-"""The value of ``num_frame`` for networks that take clips of any length."""
+"""The ``num_frame`` value for networks that accept whole clips of any length."""
 
 
 class RecentFrames:
-    """Reads frames of any kind of clip by their numbers, and keeps the last ones.
+    """Reads frames by index from any kind of clip and caches the most recent frames.
 
-    Windows that move forward read each frame once, and a video is decoded once, from its beginning; going back further
-    than what is kept decodes it again.
+    As long as a window moves forward, each frame is read once and a video is decoded only once. Requesting an earlier
+    frame that is no longer cached decodes the video again from the start.
     """
 
     def __init__(self, reader: ClipReader, num_kept: int) -> None:
@@ -44,13 +45,13 @@ class RecentFrames:
         self._kept: dict[int, np.ndarray] = {}
         self._size: tuple[int, ...] | None = None
         self._video: Iterator[np.ndarray] | None = None
-        self._position = 0  # of the next frame of the video
+        self._position = 0  # index of the next frame to decode
 
     def read(self, clip: str, indices: Iterable[int]) -> dict[int, np.ndarray]:
-        """Return frames of a clip by number: images (h, w, 3), BGR, uint8.
+        """Return the requested frames of a clip as uint8 BGR images (h, w, 3), keyed by index.
 
         Raises:
-            DataError: A frame is missing, damaged, or of another size than its clip.
+            DataError: A frame is missing or corrupt, or its size differs from the rest of the clip.
         """
         if clip != self._clip:
             self._start(clip)
@@ -65,13 +66,15 @@ class RecentFrames:
         return self._kept[index]
 
     def _decode(self, index: int) -> None:
-        """Decode a video as far as a frame."""
+        """Decode the video up to and including the given frame."""
         if self._video is None or index < self._position:
             self._video, self._position = self.reader.read_frames(self._clip), 0
         while self._position <= index:
             image = next(self._video, None)
             if image is None:
-                raise DataError(f'{self.reader.where(self._clip, self._position)} cannot be decoded: the video ends.')
+                raise DataError(
+                    f'{self.reader.where(self._clip, self._position)} cannot be decoded: the video ends too early.'
+                )
             self._keep(self._position, image)
             self._position += 1
 
@@ -87,7 +90,7 @@ class RecentFrames:
             del self._kept[next(iter(self._kept))]
 
     def __getstate__(self) -> dict[str, object]:
-        """Leave frames and open videos here: a spawned worker opens its own."""
+        """Exclude cached frames and open videos from pickling. A spawned worker opens the videos itself."""
         return {'reader': self.reader, 'num_kept': self.num_kept}
 
     def __setstate__(self, state: dict[str, object]) -> None:
@@ -97,22 +100,25 @@ class RecentFrames:
 
 @dataclass(frozen=True, kw_only=True)
 class ClipTestOptions:
-    """What a section of a test set says.
+    """Options of a ``ClipTestDataset`` section.
 
     Attributes:
-        dataroot_gt: Ground truth: a folder of clip folders, an LMDB, a folder of videos or a video. None where there
-            is none, and no metric that needs it.
-        dataroot_lq: The same for the low-quality frames. None makes them of the ground truth.
-        degradation: How they are made of it, see ``Degradation``; 'BI', or 'motion_blur' where the scale is 1.
-        clips: Names of the clips to take; None takes all.
-        exclude_clips: Names of clips to leave out.
-        num_frame: Frames of the window that the network takes, odd; 1 for a network of single frames; -1 gives whole
-            clips, for recurrent networks.
-        padding: What stands for frames beyond the ends of a clip, as in the framework's own test sets.
-        allow_cut_videos: Whether a video that ends before the frames that its file announces is taken as it is.
+        dataroot_gt: Path to the ground truth, which can be a folder of clip folders, an LMDB, a folder of videos or a
+            video file. May be None if no metric requires ground truth.
+        dataroot_lq: Path to the low-quality frames, in any format that dataroot_gt supports. If None, they are
+            generated from the ground truth.
+        degradation: Degradation used to generate the low-quality frames (see ``Degradation``). The default is 'BI', or
+            'motion_blur' if the scale is 1.
+        clips: Names of the clips to use. None uses all clips.
+        exclude_clips: Names of the clips to exclude.
+        num_frame: Window size of the network, which must be odd. Use 1 for single-image networks, or -1 to pass whole
+            clips to recurrent networks.
+        padding: Padding mode for frames beyond the ends of a clip, as in BasicSR's test datasets.
+        allow_cut_videos: Whether to accept truncated videos, which have fewer frames than their header specifies.
 
     Raises:
-        InvalidValueError: A value out of range, or nothing to restore. InvalidTypeError: of the wrong type.
+        InvalidValueError: A value is out of range, or neither data root is set.
+        InvalidTypeError: A value has the wrong type.
     """
 
     dataroot_gt: str | None = None
@@ -126,15 +132,15 @@ class ClipTestOptions:
 
     @classmethod
     def from_options(cls, opt: Mapping[str, Any], where: str) -> 'ClipTestOptions':
-        """Read a section; what belongs to the framework's loader is not looked at."""
+        """Parse and validate a dataset section, ignoring keys that belong to BasicSR's data loader."""
         names = [item.name for item in fields(cls)]
         given = {name: opt[name] for name in names if name in opt}
-        for name in ('dataroot_gt', 'dataroot_lq'):  # a program may give a Path
+        for name in ('dataroot_gt', 'dataroot_lq'):  # Python callers may pass a Path
             given[name] = None if given.get(name) is None else str(given[name])
         if opt.get('phase') == 'train':
-            raise InvalidValueError('type must be ClipDataset for own clips in the training.')
+            raise InvalidValueError('type must be ClipDataset for a training set of custom clips.')
         options = cls(**given)
-        # A degradation is checked where it is read, with the scale.
+        # The degradation is validated when it is built, because that requires the scale.
         check_arguments(cls, {name: value for name, value in given.items() if name != 'degradation'}, where)
         if options.num_frame != WHOLE_CLIPS and options.num_frame % 2 == 0:
             raise InvalidValueError(
@@ -144,31 +150,33 @@ class ClipTestOptions:
             raise InvalidValueError(f'{where} has no frames: set dataroot_lq, dataroot_gt or both.')
         if options.dataroot_lq is not None and options.degradation:
             raise InvalidValueError(
-                f'{where}.degradation makes the frames that dataroot_lq holds already. Set one of both.'
+                f'{where}.degradation cannot be combined with dataroot_lq, which already provides the low-quality '
+                'frames. Set only one of them.'
             )
         return options
 
 
 @register_in(DATASET_REGISTRY)
 class ClipTestDataset(Dataset):
-    """Clips to restore and measure: a window around each frame in turn, or whole clips.
+    """Validation and test dataset that returns either a sliding window around each frame or whole clips.
 
-    Samples are those of the framework's ``VideoTestDataset`` (``lq`` (T, 3, h, w) and ``gt`` (3, H, W)) and, with
-    ``num_frame: -1``, of its ``VideoRecurrentTestDataset`` (``lq`` (T, 3, h, w) and ``gt`` (T, 3, H, W)), RGB in
-    [0, 1], with ``folder``, ``idx``, ``border`` and ``lq_path``. Where ``num_frame`` is 1, ``lq`` is (3, h, w).
-    Ground-truth frames count without the rows and columns at the bottom and right that exceed a multiple of the scale.
-    Only the frames of a sample are in memory.
+    Samples match BasicSR's ``VideoTestDataset``, with ``lq`` (T, 3, h, w) and ``gt`` (3, H, W). With ``num_frame: -1``
+    they match ``VideoRecurrentTestDataset``, with ``gt`` (T, 3, H, W). If ``num_frame`` is 1, ``lq`` is (3, h, w).
+    Frames are RGB in [0, 1], and samples also contain ``folder``, ``idx``, ``border`` and ``lq_path``. Ground-truth
+    frames are cropped at the bottom and right to a multiple of the scale. Only the frames for the current sample are
+    held in memory.
 
     Args:
-        opt: Options of the set, see ``ClipTestOptions``; ``name`` and, set by the framework, ``scale``.
+        opt: Dataset options (see ``ClipTestOptions``), plus ``name`` and the ``scale`` that BasicSR adds.
 
     Attributes:
         folders: Names of the clips.
-        data_info: Clip, number and file of each frame, in lists, as the framework has them.
+        data_info: Lists with the clip name, index and path of each frame, in BasicSR's format.
 
     Raises:
-        DataError: A clip or a frame that is missing, damaged, or of another size or length than its partner.
-        InvalidValueError: An option out of range. InvalidTypeError: of the wrong type.
+        DataError: A clip or frame is missing or corrupt, or LQ and GT do not match in size or length.
+        InvalidValueError: An option is out of range.
+        InvalidTypeError: An option has the wrong type.
     """
 
     Options: ClassVar = ClipTestOptions
@@ -208,7 +216,7 @@ class ClipTestDataset(Dataset):
 
     @property
     def _source(self) -> RecentFrames:
-        """Where the low-quality frames come from."""
+        """The reader from which the low-quality frames are read or generated."""
         source = self._lq or self._gt
         assert source is not None  # checked by the options
         return source
@@ -223,22 +231,22 @@ class ClipTestDataset(Dataset):
             for name in names:
                 if name not in available:
                     raise DataError(
-                        f'{self.name}.{key}: {name} is no clip of {readers[0].root}.{nearest(name, available)}'
+                        f'{self.name}.{key}: {name} is not a clip in {readers[0].root}.{nearest(name, available)}'
                     )
         found = [name for name in available if (not chosen or name in chosen) and name not in excluded]
         if not found:
-            raise DataError(f'{self.name}: no clip is left of {readers[0].root}.')
+            raise DataError(f'{self.name}: no clips in {readers[0].root} remain after filtering.')
         for name in found:
             for reader in readers:
                 if name not in reader.names:
                     raise DataError(
-                        f'{self.name}: clip {name} is missing in {reader.root}. Add it there, or leave it out by '
+                        f'{self.name}: clip {name} is missing from {reader.root}. Add the clip, or list it in '
                         'exclude_clips.'
                     )
         return found
 
     def _check_clip(self, clip: str) -> int:
-        """Return the length of a clip, after a look at what is needed of it."""
+        """Check that a clip has equal LQ and GT lengths and enough frames for the window, and return its length."""
         length = self._source.reader.num_frames(clip)
         if self._gt is not None and self._gt.reader.num_frames(clip) != length:
             raise DataError(
@@ -249,19 +257,19 @@ class ClipTestDataset(Dataset):
             reached = {index for frame in range(length) for index in self._window(frame, length)}
             if min(reached) < 0 or max(reached) >= length:
                 raise DataError(
-                    f'{self.name}: clip {clip} of {self._source.reader.root} has {length} frames, too few for '
-                    f'num_frame {self.num_frame} with padding {self.options.padding}. Take padding: replicate, or '
-                    'leave it out by exclude_clips.'
+                    f'{self.name}: clip {clip} in {self._source.reader.root} has {length} frames, too few for '
+                    f'num_frame {self.num_frame} with padding {self.options.padding}. Set padding: replicate, or '
+                    'add the clip to exclude_clips.'
                 )
         return length
 
     def _first_missing(self, clip: str) -> str:
-        """Return which frame one of the two roots lacks; empty where frames have no names."""
+        """Return a sentence naming the first frame that is missing from LQ or GT, or '' if frames are unnamed."""
         names = [reader.frame_names(clip) for reader in self._readers]
         for reader, own, other in zip(self._readers, names, reversed(names), strict=True):
             for name in other or ():
                 if own is not None and name not in own:
-                    return f' {name} is missing in {reader.root}.'
+                    return f' Frame {name} is missing from {reader.root}.'
         return ''
 
     def _list_frames(self) -> dict[str, list[Any]]:
@@ -298,10 +306,10 @@ class ClipTestDataset(Dataset):
         return window_indices(frame, length, self.num_frame, padding=self.options.padding)
 
     def _read(self, clip: str, lq_frames: list[int], gt_frames: list[int]) -> dict[str, Tensor]:
-        """Read low-quality frames (T, 3, h, w) and, where there is any, ground truth (K, 3, H, W)."""
+        """Read the low-quality frames (T, 3, h, w) and, if available, the ground truth (K, 3, H, W)."""
         lq: dict[int, np.ndarray] = {}
         gt: dict[int, np.ndarray] = {}
-        for frame in sorted({*lq_frames, *gt_frames}):  # in the order of time, so that a video is decoded once
+        for frame in sorted({*lq_frames, *gt_frames}):  # in temporal order, so that a video is decoded only once
             if frame in lq_frames:
                 lq[frame] = self._read_lq(clip, frame)
             if frame in gt_frames and self._gt is not None:
@@ -315,7 +323,7 @@ class ClipTestDataset(Dataset):
         return tensors
 
     def _read_lq(self, clip: str, frame: int) -> np.ndarray:
-        """Read a low-quality frame (h, w, 3), or make it; those made last are kept."""
+        """Read or generate a low-quality frame (h, w, 3). Recently generated frames are cached."""
         if self.degradation is None:
             return self._source.read(clip, [frame])[frame]
         if (clip, frame) not in self._degraded:
@@ -330,5 +338,5 @@ class ClipTestDataset(Dataset):
         return self._degraded[clip, frame]
 
     def __getstate__(self) -> dict[str, Any]:
-        """Leave the frames that are kept here."""
+        """Exclude the cached frames from pickling."""
         return {**self.__dict__, '_degraded': {}}

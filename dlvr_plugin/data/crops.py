@@ -1,6 +1,7 @@
-"""Crops of clips, and their low-quality versions without the rest of the frames.
+"""Cropping of clips, and degradation of crops without processing the full frames.
 
-Shape legend: T frames of a sample, H, W size of whole images, h, w of the low-quality crop.
+Shapes: T is the number of frames per sample, H and W are the full image size, and h and w are the low-quality crop
+size.
 """
 
 import random
@@ -15,25 +16,25 @@ from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data.degradations import Degradation
 from dlvr_plugin.data.realistic import RealisticDegradation
 
-Corner = tuple[int, int]  # top left pixel of a crop
+Corner = tuple[int, int]  # top-left pixel of a crop
 
 
 def check_scale(where: str, lq: np.ndarray, gt: np.ndarray, scale: int) -> None:
-    """Demand of a low-quality image and its ground truth that their sizes have a factor between them.
+    """Check that a ground-truth image is ``scale`` times the size of its low-quality image.
 
     Raises:
-        DataError: They have another one, or none.
+        DataError: The sizes do not match the scale.
     """
     lq_size, gt_size = lq.shape[:2], gt.shape[:2]
     if tuple(side // scale for side in gt_size) != lq_size:
         raise DataError(
-            f'{where}: LQ frames are {lq_size[0]}x{lq_size[1]} pixels (h x w), GT frames {gt_size[0]}x{gt_size[1]}, '
-            f'which is not scale {scale} times as much. Set scale, or fix the clip.'
+            f'{where}: LQ frames are {lq_size[0]}x{lq_size[1]} pixels (h x w) and GT frames are '
+            f'{gt_size[0]}x{gt_size[1]}, which does not match scale {scale}. Correct the scale option or fix the clip.'
         )
 
 
 def crop_frames(images: list[np.ndarray], top: int, left: int, height: int, width: int) -> Tensor:
-    """Crop images (H, W, 3), BGR, uint8, to frames (T, 3, height, width), RGB, uint8."""
+    """Crop uint8 BGR images (H, W, 3) and stack them into uint8 RGB frames (T, 3, height, width)."""
     crops = [image[top : top + height, left : left + width] for image in images]
     if not images[0].flags.owndata:  # raw frames that may still be on disk
         prefetch(crops)
@@ -46,10 +47,11 @@ def crop_frames(images: list[np.ndarray], top: int, left: int, height: int, widt
 def degrade_crop(
     degradation: Degradation, images: list[np.ndarray], windows: Tensor, corner: Corner, gt_size: int
 ) -> Tensor:
-    """Degrade just what the low-quality crop depends on, as if from whole images (H, W, 3), BGR, uint8.
+    """Return the low-quality version of a crop by degrading only the image region that it depends on.
 
-    Each low-quality frame is made of those of the images that its row of ``windows`` (T, N) names. Where the corner is
-    no multiple of the scale, low-quality pixels lie between those of the whole frames.
+    The result is the same as degrading the full uint8 BGR images (H, W, 3) and cropping afterward. Each row of
+    ``windows`` (T, N) lists the images that form one low-quality frame. If the corner is not a multiple of the scale,
+    the low-quality pixels fall between the pixels of the full low-quality frame.
 
     Returns:
         Frames (T, 3, h, w) in [0, 1], RGB.
@@ -70,10 +72,10 @@ def degrade_crop(
 def degrade_clip_crop(
     degradation: RealisticDegradation, images: list[np.ndarray], corners: list[Corner], gt_size: int
 ) -> Tensor:
-    """Degrade the crops (gt_size, gt_size) of a clip's images, and what lies around them, as a clip of their own.
+    """Apply a realistic degradation to the (gt_size, gt_size) crops of a clip, including a margin around them.
 
-    What is done is drawn from the module ``random``, and so is how much of the surroundings lies on which side, so that
-    the blocks of codecs fall anywhere in the crops.
+    The degradation is sampled with the ``random`` module. The margin is also split randomly between opposite sides, so
+    that codec block boundaries can fall anywhere in the crop.
 
     Returns:
         Frames (T, 3, h, w) in [0, 1], RGB.
@@ -95,12 +97,12 @@ def degrade_clip_crop(
 
 
 def _draw_margins(margin: int, room_before: int, room_after: int) -> tuple[int, int]:
-    """Return how many pixels to take on both sides, twice the margin in all where there is room for that."""
+    """Sample the margins before and after a crop. They add up to ``2 * margin`` pixels if the image is large enough."""
     before = min(random.randint(margin // 2, margin + margin // 2), room_before)
     after = min(2 * margin - before, room_after)
     return min(2 * margin - after, room_before), after
 
 
 def to_float(frames: Tensor) -> Tensor:
-    """Return frames, uint8 or in [0, 1], as floats in [0, 1]."""
+    """Convert uint8 frames to floats in [0, 1]. Floating-point frames are returned unchanged."""
     return frames.float().div_(255) if frames.dtype == torch.uint8 else frames

@@ -1,4 +1,4 @@
-"""Degradations that make low-quality frames, as pure functions, and their description in options."""
+"""Deterministic degradations (bicubic, Gaussian and motion blur) and their options."""
 
 import functools
 import math
@@ -25,28 +25,28 @@ ComputedType = Annotated[
     DegradationType,
     Refused(
         'realistic',
-        'Realistic frames of validation and tests are stored first, so that they stay the same: dlvr data prepare '
-        'CLIPS FOLDER --degradation realistic --preset NAME. Set dataroot_lq to the result.',
+        'Realistic degradations for validation and testing must be generated in advance so that they stay fixed. Run '
+        'dlvr data prepare CLIPS FOLDER --degradation realistic --preset NAME, and set dataroot_lq to the result.',
     ),
 ]
 
 
 def gaussian_downsample(frames: Tensor, scale: int = 4, *, sigma: float = 1.5) -> Tensor:
-    """Blur by a Gaussian and keep every ``scale``-th pixel, from the first on.
+    """Apply a Gaussian blur and keep every ``scale``-th pixel, starting with the first.
 
     Args:
-        frames: Frames (..., C, H, W), float; H and W multiples of ``scale``.
-        scale: Factor, at least 1.
-        sigma: Standard deviation in pixels; the kernel reaches 3 of them, 9 x 9 pixels by default.
+        frames: Floating-point frames (..., C, H, W). H and W must be multiples of ``scale``.
+        scale: Downsampling factor, at least 1.
+        sigma: Standard deviation in pixels. The kernel radius is 3 sigma, which gives a 9 x 9 kernel by default.
 
     Returns:
-        Frames (..., C, H / scale, W / scale); pixel (i, j) lies on pixel (scale i, scale j) of the input. At the
-        borders the frame is reflected, the border pixel not repeated.
+        Frames (..., C, H / scale, W / scale). Pixel (i, j) is centered on input pixel (scale * i, scale * j). Borders
+        use reflection padding without repeating the border pixel.
 
     Raises:
-        InvalidValueError: H or W is no multiple of the scale, or the frame is smaller than the kernel.
+        InvalidValueError: H or W is not a multiple of the scale, or the frame is smaller than the kernel.
 
-    Source: the degradation called BD in video super-resolution, as TecoGAN and its PyTorch port make it.
+    Source: the BD degradation in video super-resolution, as implemented by TecoGAN and its PyTorch port.
     """
     kernel, first = gaussian_kernel(sigma)
     check_sides(frames, scale, minimum=len(kernel))
@@ -55,7 +55,7 @@ def gaussian_downsample(frames: Tensor, scale: int = 4, *, sigma: float = 1.5) -
 
 @functools.lru_cache
 def gaussian_kernel(sigma: float) -> tuple[Tensor, int]:
-    """Return the weights of a Gaussian as far as 3 sigma, and on which pixel the first one falls for the first one."""
+    """Return a 1D Gaussian kernel truncated at 3 sigma, and the offset of its first tap from the center."""
     reach = int(3 * sigma)
     offsets = torch.arange(-reach, reach + 1, dtype=torch.float64)
     kernel = torch.exp(-(offsets**2) / (2 * sigma**2))
@@ -63,16 +63,16 @@ def gaussian_kernel(sigma: float) -> tuple[Tensor, int]:
 
 
 def motion_blur(frames: Tensor, *, linear_light: bool = False) -> Tensor:
-    """Average frames that follow one another, as a longer exposure would.
+    """Average consecutive frames to simulate a longer exposure.
 
     Args:
         frames: Frames (..., T, C, H, W) in [0, 1].
-        linear_light: Average light rather than sRGB values.
+        linear_light: Average in linear light instead of sRGB.
 
     Returns:
         Frames (..., C, H, W).
 
-    Source: the synthetic blur of the deblurring sets DVD, GoPro and REDS; IEC 61966-2-1 for sRGB.
+    Source: the synthetic blur in the DVD, GoPro and REDS deblurring datasets. sRGB follows IEC 61966-2-1.
     """
     if not linear_light:
         return frames.mean(dim=-4)
@@ -82,14 +82,16 @@ def motion_blur(frames: Tensor, *, linear_light: bool = False) -> Tensor:
 
 @dataclass(frozen=True, kw_only=True)
 class Degradation:
-    """A degradation as options describe it.
+    """A deterministic degradation that generates low-quality frames.
 
     Attributes:
-        type: 'BI', bicubic downsampling; 'BD', Gaussian blur and decimation; 'motion_blur', which keeps the size.
-        scale: Factor between the sizes.
-        sigma: Standard deviation of the Gaussian of 'BD', in pixels.
-        num_frame: Frames that 'motion_blur' averages, odd; beyond the ends of a clip its last frame counts again.
-        linear_light: Whether 'motion_blur' averages light rather than values.
+        type: 'BI' for bicubic downsampling, 'BD' for Gaussian blur followed by subsampling, or 'motion_blur' for
+            frame averaging without resizing.
+        scale: Downsampling factor.
+        sigma: Standard deviation of the Gaussian blur for 'BD', in pixels.
+        num_frame: Number of frames that 'motion_blur' averages, which must be odd. The first and last frames are
+            repeated at the ends of a clip.
+        linear_light: Whether 'motion_blur' averages in linear light instead of sRGB.
     """
 
     type: ComputedType = 'BI'
@@ -100,10 +102,11 @@ class Degradation:
 
     @classmethod
     def from_options(cls, options: str | Mapping[str, Any], *, scale: int, name: str = 'degradation') -> 'Degradation':
-        """Read an option: the type alone, or a section with ``type`` and what belongs to it.
+        """Build a degradation from a type name, or from a section with ``type`` and its parameters.
 
         Raises:
-            InvalidValueError: An unknown key, or a value out of range. InvalidTypeError: a value of the wrong type.
+            InvalidValueError: A key is unknown or a value is out of range.
+            InvalidTypeError: A value has the wrong type.
         """
         section = {'type': options} if isinstance(options, str) else {'type': None, **options}
         check_arguments(cls, section, name)
@@ -116,26 +119,26 @@ class Degradation:
         if degradation.num_frame % 2 == 0:
             raise InvalidValueError(f'{name}.num_frame must be odd, got {degradation.num_frame}.')
         if kind == 'motion_blur' and scale != 1:
-            raise InvalidValueError(f'{name}: motion_blur keeps the size of frames, so scale must be 1, got {scale}.')
+            raise InvalidValueError(f'{name}: motion_blur does not resize frames, so scale must be 1, got {scale}.')
         return degradation
 
     @property
     def radius(self) -> int:
-        """Frames before and after a frame that its low-quality version depends on."""
+        """Number of neighboring frames on each side that a low-quality frame depends on."""
         return self.num_frame // 2 if self.type == 'motion_blur' else 0
 
     @property
     def margin(self) -> int:
-        """Low-quality pixels beyond a crop that it depends on."""
+        """Context required around a crop, in low-quality pixels."""
         return {'BI': BICUBIC_REACH, 'BD': math.ceil(int(3 * self.sigma) / self.scale), 'motion_blur': 0}[self.type]
 
     def window(self, index: int, num_frames: int) -> list[int]:
-        """Return the frames of a clip that the low-quality version of a frame is made of."""
+        """Return the indices of the frames needed to generate the low-quality frame at ``index``."""
         around = range(index - self.radius, index + self.radius + 1)
-        return [min(max(neighbour, 0), num_frames - 1) for neighbour in around]
+        return [min(max(neighbor, 0), num_frames - 1) for neighbor in around]
 
     def __call__(self, windows: Tensor) -> Tensor:
-        """Degrade frames (..., N, C, H, W) in [0, 1], N those of ``window``, and round them to 8 bits."""
+        """Degrade windows of N frames (..., N, C, H, W) in [0, 1] and round the result to 8 bits. See ``window``."""
         if self.type == 'motion_blur':
             frames = motion_blur(windows, linear_light=self.linear_light)
         elif self.type == 'BI':
@@ -146,18 +149,18 @@ class Degradation:
 
 
 def degrade_images(images: list[np.ndarray], degradation: Degradation) -> np.ndarray:
-    """Degrade the images (H, W, 3), uint8, of one window to one (H // scale, W // scale, 3)."""
+    """Degrade a window of uint8 images (H, W, 3) into a single image (H // scale, W // scale, 3)."""
     return to_images(degradation(to_frames(images, degradation.scale))[None])[0]
 
 
 def to_frames(images: Sequence[np.ndarray], scale: int) -> Tensor:
-    """Return images (H, W, 3), uint8, as frames (T, 3, h, w) in [0, 1], cropped to multiples of a scale."""
+    """Convert uint8 images (H, W, 3) to frames (T, 3, h, w) in [0, 1], cropped to a multiple of ``scale``."""
     height, width = (side // scale * scale for side in images[0].shape[:2])
     clip = np.stack([image[:height, :width] for image in images])
     return torch.from_numpy(clip).permute(0, 3, 1, 2).float().div_(255)  # (T, H, W, C) -> (T, C, H, W)
 
 
 def to_images(frames: Tensor) -> list[np.ndarray]:
-    """Return frames (T, 3, H, W) in [0, 1], which may be changed, as images (H, W, 3), uint8."""
+    """Convert frames (T, 3, H, W) in [0, 1] to uint8 images (H, W, 3). The input tensor is modified in place."""
     clip = frames.mul_(255).round_().byte().permute(0, 2, 3, 1).contiguous().numpy()
     return list(clip)

@@ -1,6 +1,7 @@
-"""Let BasicSR's datasets read raw records, of which they copy no more than the crop, and lists as people save them.
+"""Support for raw LMDB records and hand-edited meta files in BasicSR's datasets.
 
-This is no repair: samples are the same as from PNG records. ``import dlvr_plugin`` installs it.
+Only the crop is copied from a raw record. This is an extension rather than a bug fix: the samples are identical to
+samples from PNG records. It is installed by ``import dlvr_plugin``.
 """
 
 import functools
@@ -20,8 +21,8 @@ from dlvr_plugin.core.replacing import replace_everywhere
 reds_dataset, img_util = from_basicsr('data.reds_dataset'), from_basicsr('utils.img_util')
 LmdbBackend = from_basicsr('utils.file_client', 'LmdbBackend')
 
-# Modules that a fork has added may read other kinds of text files.
-_READING_LISTS = (
+# Only these modules are patched, because modules added by a fork may read other kinds of text files.
+_META_FILE_READERS = (
     'data_util',
     *(
         f'{name}_dataset'
@@ -32,35 +33,35 @@ _installed = False
 
 
 def install() -> None:
-    """Let BasicSR's datasets take raw records and edited lists; a second call changes nothing."""
+    """Enable raw records and hand-edited meta files in BasicSR's datasets. Calling this again has no effect."""
     global _installed
     if not _installed:
         _installed = True
         if not is_missing(LmdbBackend) and hasattr(img_util, 'imfrombytes'):
-            _read_where_records_lie()
+            _map_lmdb_records()
             _decode_raw_records()
         if hasattr(reds_dataset, 'paired_random_crop'):
-            _convert_crops_alone()
+            _convert_after_cropping()
         _read_edited_lists()
 
 
-def _read_where_records_lie() -> None:
-    host_init, host_get = LmdbBackend.__init__, LmdbBackend.get
+def _map_lmdb_records() -> None:
+    original_init, original_get = LmdbBackend.__init__, LmdbBackend.get
 
-    @functools.wraps(host_init)
+    @functools.wraps(original_init)
     def init(self: Any, *args: Any, **kwargs: Any) -> None:
-        host_init(self, *args, **kwargs)
+        original_init(self, *args, **kwargs)
         self.record_maps = {name: RecordMap(Path(env.path()) / 'data.mdb') for name, env in self._client.items()}
 
-    @functools.wraps(host_get)
+    @functools.wraps(original_get)
     def get(self: Any, filepath: Any, client_key: str) -> Any:
         content = self.record_maps[client_key].get(str(filepath).encode())
         if content is None:
-            content = host_get(self, filepath, client_key)
+            content = original_get(self, filepath, client_key)
         if content is not None and is_raw(content):
             folder = dict(zip(self._client, self.db_paths, strict=True))[client_key]
             return RawRecord(content, f'key {filepath} of {folder}')
-        if isinstance(content, memoryview):  # in the map of the LMDB, and read whole in a moment
+        if isinstance(content, memoryview):  # a view into the memory-mapped LMDB that is about to be read in full
             prefetch([np.frombuffer(content, np.uint8)])
             return bytes(content)
         return content
@@ -69,32 +70,32 @@ def _read_where_records_lie() -> None:
 
 
 def _decode_raw_records() -> None:
-    host_imfrombytes = img_util.imfrombytes
+    original_imfrombytes = img_util.imfrombytes
 
-    @functools.wraps(host_imfrombytes)
+    @functools.wraps(original_imfrombytes)
     def imfrombytes(content: Any, flag: str = 'color', float32: bool = False) -> np.ndarray:
         if not isinstance(content, RawRecord):
-            return host_imfrombytes(content, flag, float32)
+            return original_imfrombytes(content, flag, float32)
         if flag == 'grayscale':
-            raise DataError(f'{content.source} is a raw record, a frame in colour; expected one in {flag}.')
+            raise DataError(f'{content.source} is a raw record with a color frame and cannot be read as {flag}.')
         image = content.decode()
         return _to_float(image) if float32 else image
 
-    replace_everywhere(host_imfrombytes, imfrombytes)
+    replace_everywhere(original_imfrombytes, imfrombytes)
 
 
-def _convert_crops_alone() -> None:
-    """Turn raw frames of the REDS datasets into floats after they are cropped."""
-    host_crop = reds_dataset.paired_random_crop
+def _convert_after_cropping() -> None:
+    """Patch the REDS datasets to convert raw frames to float after cropping instead of before."""
+    original_crop = reds_dataset.paired_random_crop
 
     @functools.wraps(img_util.imfrombytes)
     def imfrombytes(content: Any, flag: str = 'color', float32: bool = False) -> np.ndarray:
-        # Looked up at each call, because it may have been repaired since.
+        # Look the function up on every call, because it may have been patched in the meantime.
         return img_util.imfrombytes(content, flag, float32 and not isinstance(content, RawRecord))
 
-    @functools.wraps(host_crop)
+    @functools.wraps(original_crop)
     def paired_random_crop(*args: Any, **kwargs: Any) -> tuple[Any, Any]:
-        crops = host_crop(*args, **kwargs)
+        crops = original_crop(*args, **kwargs)
         prefetch([crop for images in crops for crop in _as_list(images) if crop.dtype == np.uint8])
         gt, lq = ([_to_float(image) for image in _as_list(images)] for images in crops)
         return gt if isinstance(crops[0], list) else gt[0], lq if isinstance(crops[1], list) else lq[0]
@@ -103,14 +104,14 @@ def _convert_crops_alone() -> None:
 
 
 def _read_edited_lists() -> None:
-    """Read lists of clips and frames, the only text that these datasets open, as the rest of the plugin does."""
+    """Make BasicSR's datasets parse meta files with ``read_list``. They do not open any other text files."""
 
     def open_list(path: Any, mode: str = 'r', **kwargs: Any) -> Any:
         if mode != 'r':
             return open(path, mode, **kwargs)
         return io.StringIO(''.join(f'{line}\n' for line in read_list(path).values()))
 
-    for name in _READING_LISTS:
+    for name in _META_FILE_READERS:
         if (module := sys.modules.get(f'basicsr.data.{name}')) is not None:
             vars(module)['open'] = open_list
 

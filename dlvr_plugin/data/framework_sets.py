@@ -1,7 +1,7 @@
-"""Build data sets of option files; of those of BasicSR, what they take for granted is checked first.
+"""Dataset construction, with up-front checks of the assumptions that BasicSR's datasets make.
 
-They read frames by numbers that they compute, and pair clips and frames by their position: what does not fit would end
-a run after hours, or be measured against the wrong frame.
+BasicSR's datasets compute frame numbers and pair clips and frames by position. Without these checks, mismatched data
+would abort a run after hours or be evaluated against the wrong frame.
 """
 
 from collections.abc import Callable, Mapping
@@ -21,11 +21,12 @@ _TEST_SET_NAMES = ('vid4', 'reds4', 'redsofficial')
 
 
 def build_checked_dataset(options: Mapping[str, Any]) -> Any:
-    """Build a data set.
+    """Validate the data of a dataset section and build the dataset.
 
     Raises:
-        DataError: What it names cannot be used. InvalidValueError: An option does not fit the data. Exception: What
-            BasicSR's classes raise, of any kind.
+        DataError: The files that the section refers to are unusable.
+        InvalidValueError: An option does not match the data.
+        Exception: Any error raised by BasicSR's dataset classes.
     """
     if (check := _CHECKS.get(options['type'])) is not None:
         check(options)
@@ -33,42 +34,44 @@ def build_checked_dataset(options: Mapping[str, Any]) -> Any:
 
 
 def _check_reds(options: Mapping[str, Any]) -> None:
-    """Demand clips of 100 frames that hold a crop, as ``REDSDataset`` and ``REDSRecurrentDataset`` compute with."""
+    """Check that all clips have 100 frames and fit the crop, as ``REDSDataset`` and ``REDSRecurrentDataset`` assume."""
     kind, num_frame, gt_size = (options[name] for name in ('type', 'num_frame', 'gt_size'))
     step = max(options.get('interval_list') or [1])
     reach = (num_frame - 1) * step + 1 if kind == 'REDSDataset' else num_frame * step
     if reach > _REDS_LENGTH:
         raise InvalidValueError(
-            f'num_frame must be lower: {num_frame} frames at interval {step} reach over {reach}, and {kind} takes '
-            f'clips of {_REDS_LENGTH}.'
+            f'num_frame must be lower: {num_frame} frames at interval {step} span {reach} frames, but {kind} uses '
+            f'clips of {_REDS_LENGTH} frames.'
         )
     for clip, (length, size) in read_meta_info(options['meta_info_file']).items():
         if length < _REDS_LENGTH:
             raise DataError(
-                f'Clip {clip} has {length} frames, but {kind} takes clips of {_REDS_LENGTH}. Take type: ClipDataset.'
+                f'Clip {clip} has {length} frames, but {kind} requires {_REDS_LENGTH}. Use type: ClipDataset instead.'
             )
         if min(size) < gt_size:
             raise InvalidValueError(
-                f'gt_size must be at most {min(size)}, because clip {clip} has frames of {size[0]}x{size[1]} pixels '
-                f'(h x w); got {gt_size}.'
+                f'gt_size must be at most {min(size)}, got {gt_size}. The frames of clip {clip} are only '
+                f'{size[0]}x{size[1]} pixels (h x w).'
             )
     roots = [Path(root).resolve() for name in ('gt', 'lq', 'flow') if (root := options.get(f'dataroot_{name}'))]
     if options['io_backend']['type'] == 'lmdb' and len(set(roots)) < len(roots):
-        raise InvalidValueError(f'dataroot_gt and dataroot_lq must be two LMDBs, which {kind} opens once each.')
+        raise InvalidValueError(
+            f'dataroot_gt and dataroot_lq must be different LMDBs, because {kind} cannot open the same LMDB twice.'
+        )
 
 
 def _check_test_clips(options: Mapping[str, Any]) -> None:
-    """Demand pairs of clips, each long enough for a window and its padding."""
+    """Check that the LQ and GT clips are paired and long enough for a padded window."""
     if options['name'].lower() not in _TEST_SET_NAMES:
         raise InvalidValueError(
-            f'name must be one of {", ".join(_TEST_SET_NAMES)} for {options["type"]}, got {options["name"]!r}. Or take '
-            'type: ClipTestDataset.'
+            f'name must be one of {", ".join(_TEST_SET_NAMES)} for {options["type"]}, got {options["name"]!r}. For '
+            'other names, use type: ClipTestDataset.'
         )
     for name in ('dataroot_gt', 'dataroot_lq'):
         if (Path(options[name]) / 'data.mdb').is_file():
             raise DataError(
-                f'{options[name]} is an LMDB, and {options["type"]} takes folders of frames alone. Take type: '
-                'ClipTestDataset.'
+                f'{options[name]} is an LMDB, but {options["type"]} supports only folders of frames. Use type: '
+                'ClipTestDataset instead.'
             )
     gt_store, lq_store = (
         ClipStore(options[name], is_lmdb=False, allow_images=False) for name in ('dataroot_gt', 'dataroot_lq')
@@ -77,43 +80,43 @@ def _check_test_clips(options: Mapping[str, Any]) -> None:
     clips = list(read_meta_info(meta_info_file) if meta_info_file else {**gt_store.clips, **lq_store.clips})
     if not meta_info_file and any('/' in clip for clip in clips):
         raise DataError(
-            f'{gt_store.root} has its clips further down, and {options["type"]} looks right below it. Take type: '
-            'ClipTestDataset.'
+            f'{gt_store.root} has clips in nested folders, but {options["type"]} searches only its direct subfolders. '
+            'Use type: ClipTestDataset instead.'
         )
     for clip in clips:
         numbers = {len(store.clips[clip].frames) if clip in store.clips else 0 for store in (gt_store, lq_store)}
-        if len(numbers) > 1 or 0 in numbers:  # frames of one number may have other names, say with a suffix
+        if len(numbers) > 1 or 0 in numbers:  # if the counts match, the names may differ, for example by a suffix
             check_pair(gt_store, lq_store, clip)
         for store in (gt_store, lq_store):
             for frame in store.clips[clip].frames:
-                check_regular(store.root / frame)  # the framework leaves out what is none, without a word
+                check_regular(store.root / frame)  # BasicSR silently skips anything that is not a regular file
         length = len(gt_store.clips[clip].frames)
         if padding and num_frame % 2 and _pads_beyond(length, num_frame, padding):
             raise InvalidValueError(
-                f'num_frame must be smaller for clip {clip}, which has {length} frames: padding {padding} reaches '
-                f'beyond them; got {num_frame}. Or set padding: replicate.'
+                f'num_frame must be smaller, got {num_frame}. Clip {clip} has {length} frames, too few for padding '
+                f'{padding}. Reduce num_frame or set padding: replicate.'
             )
 
 
 def _check_pair_names(options: Mapping[str, Any]) -> None:
-    """Name the images without a partner. BasicSR reports only that the folders differ in their number of files."""
+    """Raise an error that lists unpaired images. BasicSR reports only that the file counts differ."""
     if options['io_backend']['type'] != 'disk' or options.get('meta_info_file') or options.get('meta_info'):
         return
     gt_root, lq_root = Path(options['dataroot_gt']), Path(options['dataroot_lq'])
     template = options.get('filename_tmpl') or '{}'
     partners = {template.format(Path(name).stem) + Path(name).suffix: name for name in scandir(str(gt_root))}
     lq_names = set(scandir(str(lq_root)))
-    alone = [gt_root / partners[name] for name in partners.keys() - lq_names]
-    alone += [lq_root / name for name in lq_names - partners.keys()]
-    if alone:
+    unpaired = [gt_root / partners[name] for name in partners.keys() - lq_names]
+    unpaired += [lq_root / name for name in lq_names - partners.keys()]
+    if unpaired:
         raise DataError(
-            f'{len(alone)} file(s) have no partner in the other folder: {", ".join(map(str, sorted(alone)[:10]))}'
-            f'{", ..." * (len(alone) > 10)}. Remove them, or set filename_tmpl if the LQ names have a suffix.'
+            f'{len(unpaired)} file(s) have no match in the other folder: {", ".join(map(str, sorted(unpaired)[:10]))}'
+            f'{", ..." * (len(unpaired) > 10)}. Remove them, or set filename_tmpl if the LQ names have a suffix.'
         )
 
 
 def _pads_beyond(length: int, num_frame: int, padding: Padding) -> bool:
-    """Tell whether a window at an end of a clip has frames that the clip has not."""
+    """Return True if a padded window at either end of a clip refers to frames outside the clip."""
     ends = {*range(min(length, num_frame)), *range(max(length - num_frame, 0), length)}
     reached = {index for end in ends for index in window_indices(end, length, num_frame, padding)}
     return bool(reached) and (min(reached) < 0 or max(reached) >= length)

@@ -1,4 +1,4 @@
-"""Checks BasicSR's datasets of single images and image pairs by reading every sample, as a run would."""
+"""Validation of BasicSR's single-image and paired-image datasets by reading every sample."""
 
 import copy
 from collections.abc import Iterator, Mapping
@@ -17,7 +17,7 @@ IMAGE_DATASETS = ('PairedImageDataset', 'RealESRGANPairedDataset', 'SingleImageD
 
 
 def check_image_set(where: str, options: Mapping[str, Any], *, num_workers: int = 0) -> tuple[int, list[Finding]]:
-    """Return the number of samples of a dataset section, and an error for each sample that would abort a run."""
+    """Return the number of samples in a dataset section, and an error for each sample that would abort a run."""
     try:
         dataset = build_checked_dataset(copy.deepcopy(dict(options)))
     except KeyError as error:
@@ -32,7 +32,7 @@ def check_image_set(where: str, options: Mapping[str, Any], *, num_workers: int 
 
 
 class _Problems(Dataset[str]):
-    """The problem of each sample of a dataset, or an empty string."""
+    """Wraps a dataset and returns each sample's error message, or an empty string if the sample is valid."""
 
     def __init__(self, dataset: Any, scale: int) -> None:
         self._dataset, self._scale = dataset, scale
@@ -45,7 +45,7 @@ class _Problems(Dataset[str]):
             sample = read_sample(self._dataset, index)
         except UserError as error:
             return str(error).partition(' Fix or remove the sample.')[0]
-        # Only training samples are cropped, which compares their sizes.
+        # BasicSR compares LQ and GT sizes only when cropping, which is done only for training samples.
         if 'gt' in sample and tuple(sample['gt'].shape[-2:]) != tuple(
             self._scale * side for side in sample['lq'].shape[-2:]
         ):

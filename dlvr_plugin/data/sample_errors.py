@@ -1,4 +1,4 @@
-"""Turns the errors of a dataset's samples into errors that name the files."""
+"""Error messages that name the files of a dataset sample that failed to load."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -6,11 +6,11 @@ from typing import Any
 from dlvr_plugin.core.errors import DataError, UserError
 from dlvr_plugin.core.names import shorten
 
-_LONGEST_MESSAGE = 300
+_MAX_MESSAGE_LENGTH = 300
 
 
 def read_sample(dataset: Any, index: int) -> Any:
-    """Return a sample of any dataset.
+    """Return ``dataset[index]``, converting unexpected exceptions into a DataError.
 
     Raises:
         DataError: The sample cannot be read or cropped. The message names its files, if the dataset lists them.
@@ -22,15 +22,15 @@ def read_sample(dataset: Any, index: int) -> Any:
     except Exception as error:
         # BasicSR raises ValueError with a tuple of sentence parts.
         has_parts = error.args and all(isinstance(part, str) for part in error.args)
-        text = shorten(' '.join((' '.join(error.args) if has_parts else str(error)).split()), _LONGEST_MESSAGE)
+        text = shorten(' '.join((' '.join(error.args) if has_parts else str(error)).split()), _MAX_MESSAGE_LENGTH)
         raise DataError(
             f'{name_sample(dataset, index)} cannot be used ({type(error).__name__}: {text.rstrip(".")}). Fix or remove '
-            'the sample. dlvr data check OPTION_FILE lists all unusable samples.'
+            'the sample. Run dlvr data check OPTION_FILE to list all unusable samples.'
         ) from error
 
 
 def name_sample(dataset: Any, index: int) -> str:
-    """Return the files or the key of a sample, as BasicSR's datasets list them, or else its index."""
+    """Return a sample's file paths or key if the dataset lists them as BasicSR does, or else its index."""
     for attribute in ('paths', 'keys'):
         entries = getattr(dataset, attribute, None)
         if isinstance(entries, Sequence) and len(entries) == len(dataset):

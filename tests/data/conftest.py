@@ -1,4 +1,4 @@
-"""What tests of data sets share."""
+"""Shared helpers for the dataset tests."""
 
 import random
 
@@ -22,7 +22,7 @@ def options(root, **changes):
 
 
 def draw(dataset, index, seed):
-    """Return a sample as a seed gives it."""
+    """Seed the ``random`` module and return the sample at ``index``."""
     random.seed(seed)
     return dataset[index]
 
@@ -38,5 +38,5 @@ def assert_same(samples, others):
 
 
 def read_frame(path):
-    """Return a file as a frame (3, h, w), RGB in [0, 1]."""
+    """Read an image file as an RGB frame (3, h, w) in [0, 1]."""
     return torch.from_numpy(cv2.imread(str(path))[..., ::-1].copy()).movedim(-1, 0) / 255

@@ -19,33 +19,33 @@ def jitter(seed=0, **spreads):
 
 
 def drawn(seed):
-    """Where between their limits brightness, contrast, saturation and hue are drawn."""
+    """Return the uniform samples that determine brightness, contrast, saturation and hue for a seed."""
     random.seed(seed)
     return [random.random() for _ in range(4)]
 
 
-def grey_of(clip):
+def gray_of(clip):
     return (clip * torch.tensor([0.2989, 0.587, 0.114])[:, None, None]).sum(1, keepdim=True)
 
 
 @pytest.mark.parametrize(
-    ('change', 'place', 'centre_of'),
+    ('change', 'place', 'center_of'),
     [
         ('brightness', 0, lambda clip: 0),
-        ('contrast', 1, lambda clip: grey_of(frames()).mean()),  # of the ground truth, for both
-        ('saturation', 2, grey_of),
+        ('contrast', 1, lambda clip: gray_of(frames()).mean()),  # LQ also uses the ground-truth mean
+        ('saturation', 2, gray_of),
     ],
 )
 @pytest.mark.parametrize('seed', range(3))
-def test_colours_move_away_from_their_centre(seed, change, place, centre_of):
+def test_color_jitter_scales_distance_from_reference_value(seed, change, place, center_of):
     factor = 0.6 + 0.8 * drawn(seed)[place]
     for found, before in zip(jitter(seed, **{change: 0.4}), (frames(2, 2, 1), frames()), strict=True):
-        centre = centre_of(before)
-        torch.testing.assert_close(found, (centre + factor * (before - centre)).clamp(0, 1), rtol=0, atol=1e-4)
+        center = center_of(before)
+        torch.testing.assert_close(found, (center + factor * (before - center)).clamp(0, 1), rtol=0, atol=1e-4)
 
 
 @pytest.mark.parametrize('seed', range(3))
-def test_hue_turns_the_colour_circle(seed):
+def test_hue_jitter_matches_hsv_rotation(seed):
     angle = 0.6 * drawn(seed)[3] - 0.3
     _, gt = jitter(seed, hue=0.3)
     for before, after in zip(
@@ -55,7 +55,7 @@ def test_hue_turns_the_colour_circle(seed):
         assert after == pytest.approx(colorsys.hsv_to_rgb((hue + angle) % 1, saturation, value), abs=1e-4)
 
 
-def test_the_order_of_the_changes_varies():
+def test_color_jitter_varies_with_seed():
     found = {round(float(jitter(seed, brightness=0.9, contrast=0.9)[1].sum()), 3) for seed in range(20)}
     assert len(found) == 20
 
@@ -63,17 +63,17 @@ def test_the_order_of_the_changes_varies():
 @pytest.mark.parametrize(
     ('options', 'error', 'message'),
     [
-        ({'hue': 0.6}, InvalidValueError, 'jitter.hue must be .*at most 0.5'),
-        ({'gamma': 1}, InvalidValueError, 'jitter must be a section with some of brightness, .*, got {.gamma.: 1}'),
-        (0.2, InvalidValueError, 'jitter must be a section .* got 0.2'),
+        ({'hue': 0.6}, InvalidValueError, r'jitter.hue.*0\.5'),
+        ({'gamma': 1}, InvalidValueError, 'jitter.*brightness.*gamma'),
+        (0.2, InvalidValueError, 'jitter.*section.*got 0.2'),
     ],
 )
-def test_unusable_options_are_refused(options, error, message):
+def test_invalid_color_jitter_options_are_rejected(options, error, message):
     with pytest.raises(error, match=message):
         ColorJitter.from_options(options, 'jitter')
 
 
-def test_channels_are_exchanged_alike():
+def test_channel_permutation_is_same_for_lq_and_gt():
     seen = set()
     for seed in range(40):
         random.seed(seed)
@@ -85,7 +85,7 @@ def test_channels_are_exchanged_alike():
     assert len(seen) == 6
 
 
-def test_a_walk_stays_inside_and_takes_every_step():
+def test_random_walk_stays_in_bounds_and_uses_all_step_sizes():
     random.seed(0)
     places = draw_walk(5000, 4, largest_step=4, last=40)
     assert min(places) == 0

@@ -24,7 +24,7 @@ def lmdb_options(root, codec='raw', **changes):
 
 
 @pytest.mark.parametrize('make_options', [options, lmdb_options])
-def test_samples_hold_the_frames_of_the_files(clip_root, make_options):
+def test_samples_match_source_frames(clip_root, make_options):
     dataset = ClipDataset(make_options(clip_root))
     assert len(dataset) == 3 * 7
     item = draw(dataset, 7 + 2, seed=5)
@@ -40,7 +40,7 @@ def test_samples_hold_the_frames_of_the_files(clip_root, make_options):
 
 @pytest.mark.slow
 @pytest.mark.parametrize('backend', ['disk', 'lmdb'])
-def test_equals_the_hosts_reds_dataset(tmp_path, backend):
+def test_clip_dataset_matches_basicsr_reds_dataset(tmp_path, backend):
     gt, lq, meta = tmp_path / 'GT', tmp_path / 'X4', tmp_path / 'meta.txt'
     for clip in range(3):
         make_clip(gt / f'{clip:03d}', 100, (48, 64), seed=clip)
@@ -59,7 +59,7 @@ def test_equals_the_hosts_reds_dataset(tmp_path, backend):
 
     indices = (0, 57, 98, 99, 150, 199)
     expected = [draw(theirs, index, seed=index) for index in indices]
-    del theirs  # an LMDB can be open once in a process
+    del theirs  # an LMDB can be opened only once per process
     found = [draw(ours, index, seed=index) for index in indices]
     assert [each['key'] for each in found] == [each['key'] for each in expected]
     assert_same(found, expected)
@@ -74,7 +74,7 @@ OPTIONS = {
 
 @pytest.mark.parametrize('codec', ['raw', 'png'])
 @pytest.mark.parametrize('changes', OPTIONS.values(), ids=OPTIONS.keys())
-def test_stores_give_the_samples_of_the_files(clip_root, codec, changes):
+def test_lmdb_and_folder_give_identical_samples(clip_root, codec, changes):
     samples = []
     for opt in (options(clip_root), lmdb_options(clip_root, codec)):
         random.seed(11)
@@ -87,7 +87,7 @@ def test_stores_give_the_samples_of_the_files(clip_root, codec, changes):
     ('scale', 'degradation'),
     [(4, None), (4, 'BD'), (1, {'type': 'motion_blur', 'num_frame': 5, 'linear_light': True})],
 )
-def test_degradations_on_the_fly_equal_those_of_whole_frames(clip_root, scale, degradation):
+def test_on_the_fly_degradation_matches_full_frame_degradation(clip_root, scale, degradation):
     processing = Processing(codec='png', degradation=Degradation.from_options(degradation or 'BI', scale=scale))
     prepare_store(clip_root / 'GT', clip_root / 'LQ', processing=processing)
     stored = ClipDataset(options(clip_root, scale=scale, dataroot_lq=str(clip_root / 'LQ')))
@@ -97,21 +97,21 @@ def test_degradations_on_the_fly_equal_those_of_whole_frames(clip_root, scale, d
 
 
 @pytest.mark.parametrize('num_frame', [1, 3])
-def test_the_middle_frame_alone(clip_root, num_frame):
+def test_gt_frames_middle_returns_only_center_frame(clip_root, num_frame):
     opt = options(clip_root, num_frame=num_frame)
     whole, middle = (draw(ClipDataset({**opt, 'gt_frames': kept}), 3, seed=1) for kept in ('all', 'middle'))
     assert torch.equal(middle['gt'], whole['gt'][num_frame // 2])
     assert torch.equal(middle['lq'], whole['lq'] if num_frame > 1 else whole['lq'][0])  # a single image
 
 
-def test_starts_too_late_move_into_the_clip_and_intervals_are_kept(clip_root):
+def test_late_start_is_moved_back_and_interval_is_preserved(clip_root):
     dataset = ClipDataset(options(clip_root, interval_list=[3], num_frame=3))
     for start in range(7):
         frames = dataset._choose_frames(dataset.clips['000'], start)
         assert frames == [0, 3, 6]
 
 
-def test_any_extension_and_different_lengths(tmp_path):
+def test_clips_may_differ_in_format_and_length(tmp_path):
     make_clip(tmp_path / 'GT' / 'a', 3, (64, 64), suffix='.jpg')
     make_clip(tmp_path / 'GT' / 'b', 9, (48, 80), suffix='.bmp')
     dataset = ClipDataset(options(tmp_path, dataroot_lq=None))
@@ -120,15 +120,15 @@ def test_any_extension_and_different_lengths(tmp_path):
 
 
 @pytest.mark.parametrize(('context', 'codec'), [('fork', 'png'), ('spawn', 'raw')])
-def test_works_in_workers(clip_root, context, codec):
+def test_lmdb_dataset_loads_in_worker_processes(clip_root, context, codec):
     opt = lmdb_options(clip_root, codec)
     dataset = ClipDataset(opt)
-    assert dataset[0]['gt'].shape == ClipDataset(opt)[0]['gt'].shape  # an open reader hinders no other, and no worker
+    assert dataset[0]['gt'].shape == ClipDataset(opt)[0]['gt'].shape  # an open reader must not block other readers
     loader = DataLoader(dataset, batch_size=2, num_workers=1, multiprocessing_context=context)
     assert next(iter(loader))['lq'].shape == (2, 3, 3, 8, 8)
 
 
-def test_meta_file_and_excluded_clips_choose(clip_root):
+def test_meta_file_and_exclude_clips_select_clips(clip_root):
     make_meta_info(clip_root / 'GT', clip_root / 'meta.txt')
     assert (clip_root / 'meta.txt').read_text().splitlines()[0] == '000 7 (64,80,3)'
     meta = str(clip_root / 'meta.txt')
@@ -136,24 +136,24 @@ def test_meta_file_and_excluded_clips_choose(clip_root):
     assert list(dataset.clips) == ['000', '002']
 
 
-def test_missing_frame_is_named(clip_root):
+def test_frame_missing_from_meta_file_count_is_reported(clip_root):
     make_meta_info(clip_root / 'GT', clip_root / 'meta.txt')
     (clip_root / 'GT' / '001' / '00000003.png').unlink()
-    with pytest.raises(DataError, match='Clip 001 .* 6 frames, but .*meta.txt says 7. Missing: 00000003'):
+    with pytest.raises(DataError, match='001 .* 6 frames.*meta.txt.* 7.*00000003'):
         ClipDataset(options(clip_root, meta_info_file=str(clip_root / 'meta.txt')))
 
 
-def test_a_gap_is_named_without_a_meta_file_and_an_even_step_is_none(tmp_path):
+def test_numbering_gap_is_reported_but_constant_stride_is_accepted(tmp_path):
     make_clip(tmp_path / 'GT' / '000', 9, (64, 64))
     for index in (1, 3, 5, 7):
         (tmp_path / 'GT' / '000' / f'{index:08d}.png').unlink()
     assert len(ClipDataset(options(tmp_path, dataroot_lq=None))) == 5
     (tmp_path / 'GT' / '000' / '00000004.png').unlink()
-    with pytest.raises(DataError, match='Clip 000 of .* has a gap: 00000004 is missing'):
+    with pytest.raises(DataError, match='000 .*missing.*00000004'):
         ClipDataset(options(tmp_path, dataroot_lq=None))
 
 
-def test_unpadded_numbers_are_in_the_order_of_time(tmp_path):
+def test_unpadded_frame_numbers_are_sorted_numerically(tmp_path):
     make_clip(tmp_path / 'GT' / '000', 12, (64, 64))
     for index in range(12):
         (tmp_path / 'GT' / '000' / f'{index:08d}.png').rename(tmp_path / 'GT' / '000' / f'frame{index}.png')
@@ -161,52 +161,52 @@ def test_unpadded_numbers_are_in_the_order_of_time(tmp_path):
     assert [clip.frame_name(index) for index in range(12)] == [f'frame{index}' for index in range(12)]
 
 
-def test_low_quality_frames_may_have_a_suffix(clip_root):
+def test_lq_frame_names_may_have_suffix(clip_root):
     expected = ClipDataset(options(clip_root))[3]['lq'].mean()
     for path in list(clip_root.glob('X4/*/*.png')):
         path.rename(path.with_name(f'{path.stem}x4.png'))
     assert draw(ClipDataset(options(clip_root)), 3, seed=0)['lq'].mean() == expected
 
 
-def test_missing_lq_frame_and_clip_are_named(clip_root):
+def test_missing_lq_frame_or_clip_is_reported(clip_root):
     (clip_root / 'X4' / '001' / '00000003.png').unlink()
-    with pytest.raises(DataError, match='Frame 001/00000003 is missing in .*X4'):
+    with pytest.raises(DataError, match='001/00000003.*X4'):
         ClipDataset(options(clip_root))
     shutil.rmtree(clip_root / 'X4' / '001')
-    with pytest.raises(DataError, match='Clip 001 is missing in .*X4'):
+    with pytest.raises(DataError, match='[Cc]lip 001 .*X4'):
         ClipDataset(options(clip_root))
 
 
 @pytest.mark.parametrize(
     ('changes', 'error', 'message'),
     [
-        ({'num_frame': 9}, DataError, 'Clip 000 .* has 7 frames, but num_frame 9 at interval 1 needs 9'),
-        ({'interval_list': [1, 4]}, DataError, 'at interval 4 needs 9'),
-        ({'gt_size': 30}, ValueError, 'gt_size must be a multiple of the scale 4, got 30. Use 28 or 32'),
-        ({'gt_size': 80}, DataError, 'gt_size must be at most 64.* frames of 64x80 pixels; got 80'),
-        ({'scale': 2}, DataError, 'Clip 000: LQ frames are 16x20 .* GT frames 64x80, which is not scale 2 times'),
-        ({'num_frame': 4, 'gt_frames': 'middle'}, ValueError, 'must be odd'),
-        ({'exclude_clips': ['00 1']}, DataError, 'exclude_clips: 00 1 is no clip of .*GT. Did you mean 001'),
+        ({'num_frame': 9}, DataError, '000 .* 7 frames.*num_frame 9'),
+        ({'interval_list': [1, 4]}, DataError, 'interval 4.* 9'),
+        ({'gt_size': 30}, ValueError, 'gt_size.*got 30.*28 or 32'),
+        ({'gt_size': 80}, DataError, 'gt_size.*64, got 80.*64x80'),
+        ({'scale': 2}, DataError, '000.*16x20.*64x80.*scale 2'),
+        ({'num_frame': 4, 'gt_frames': 'middle'}, ValueError, 'num_frame.*odd'),
+        ({'exclude_clips': ['00 1']}, DataError, 'exclude_clips: 00 1 .*GT.*Did you mean 001'),
         ({'meta_info_file': 'nowhere.txt'}, DataError, 'nowhere.txt does not exist'),
         ({'gt_size': None}, ValueError, 'clips.gt_size is missing'),
         ({'dataroot_gt': 'nowhere'}, DataError, 'nowhere does not exist'),
-        ({'degradation': 'BI'}, ValueError, 'degradation makes the frames that dataroot_lq holds'),
+        ({'degradation': 'BI'}, ValueError, 'degradation.*dataroot_lq'),
     ],
 )
-def test_unusable_options_are_refused(clip_root, changes, error, message):
+def test_invalid_clip_dataset_options_are_rejected(clip_root, changes, error, message):
     with pytest.raises(error, match=message):
         ClipDataset(options(clip_root, **changes))[0]
 
 
-def test_bad_meta_line_is_named(clip_root):
+def test_malformed_meta_file_line_is_reported(clip_root):
     (clip_root / 'meta.txt').write_text('000 7 (64,80,3)\n001 seven\n')
-    with pytest.raises(DataError, match=r'meta.txt, line 2: expected "clip frames \(h,w,c\)", got .001 seven.'):
+    with pytest.raises(DataError, match=r'meta.txt.*line 2.*001 seven'):
         ClipDataset(options(clip_root, meta_info_file=str(clip_root / 'meta.txt')))
 
 
 @pytest.mark.parametrize('encoding', ['utf-8-sig', 'utf-16'])
-def test_lists_are_read_as_people_save_them(clip_root, encoding):
-    """By this plugin and by the framework."""
+def test_meta_files_with_bom_crlf_and_spaces_are_parsed(clip_root, encoding):
+    """Both ClipDataset and BasicSR's datasets accept hand-edited meta files."""
     (meta := clip_root / 'meta.txt').write_text('000 7 (64, 80, 3)\r\n001 7 (64, 80, 3)\r\n\r\n', encoding=encoding)
     assert list(ClipDataset(options(clip_root, meta_info_file=str(meta))).clips) == ['000', '001']
     opt = {'dataroot_flow': None, 'num_frame': 3, 'val_partition': 'REDS4', 'interval_list': [1]}

@@ -1,4 +1,4 @@
-"""Own clips as a test set: the samples of the framework's sets, from every kind of file, with errors that name."""
+"""Tests for ClipTestDataset: parity with BasicSR's test datasets, input formats and error messages."""
 
 import pickle
 import shutil
@@ -23,13 +23,13 @@ def options(root, **changes):
     return {**opt, 'dataroot_gt': str(root / 'GT'), 'dataroot_lq': str(root / 'X4'), **changes}
 
 
-def framework_set(root, **changes):
+def basicsr_dataset(root, **changes):
     return build_dataset({**video_test_set(root, 5), 'phase': 'val', 'scale': 4, **changes})
 
 
 @pytest.fixture
 def videos(clip_root):
-    """The clips as videos without loss."""
+    """Encode the clips as lossless videos and return their data roots."""
     for name in ('GT', 'X4'):
         folder = clip_root / f'{name}_videos'
         folder.mkdir()
@@ -40,9 +40,9 @@ def videos(clip_root):
 
 
 @pytest.mark.parametrize('padding', ['replicate', 'reflection', 'reflection_circle', 'circle'])
-def test_windows_are_those_of_the_framework(clip_root, padding):
+def test_windows_match_basicsr_video_test_dataset(clip_root, padding):
     own = ClipTestDataset(options(clip_root, num_frame=5, padding=padding))
-    host = framework_set(clip_root, padding=padding)
+    host = basicsr_dataset(clip_root, padding=padding)
     assert list_frames(own) == list_frames(host)
     assert own.data_info['border'] == host.data_info['border']
     samples = read(own)
@@ -53,9 +53,9 @@ def test_windows_are_those_of_the_framework(clip_root, padding):
     assert samples[8]['lq_path'] == '001/00000001.png'
 
 
-def test_whole_clips_are_those_of_the_framework(clip_root):
+def test_whole_clips_match_basicsr_recurrent_test_dataset(clip_root):
     own = ClipTestDataset(options(clip_root))
-    host = framework_set(clip_root, type='VideoRecurrentTestDataset', cache_data=True, num_frame=-1)
+    host = basicsr_dataset(clip_root, type='VideoRecurrentTestDataset', cache_data=True, num_frame=-1)
     assert len(own) == 3
     assert list_frames(own) == list_frames(host) == [('000', 0, 7), ('001', 0, 7), ('002', 0, 7)]
     assert_same(read(own), read(host))
@@ -64,7 +64,7 @@ def test_whole_clips_are_those_of_the_framework(clip_root):
 
 @pytest.mark.parametrize('num_frame', [-1, 1, 5])
 @pytest.mark.parametrize('kind', ['raw', 'png', 'videos'])
-def test_every_kind_of_file_gives_the_same(clip_root, videos, num_frame, kind):
+def test_lmdbs_and_videos_give_same_samples_as_folders(clip_root, videos, num_frame, kind):
     roots = videos
     if kind != 'videos':
         for name in ('GT', 'X4'):
@@ -79,7 +79,7 @@ def test_every_kind_of_file_gives_the_same(clip_root, videos, num_frame, kind):
     assert own[0]['lq'].shape == {-1: (7, 3, 16, 20), 1: (3, 16, 20), 5: (5, 3, 16, 20)}[num_frame]
 
 
-def test_videos_are_decoded_once_and_few_frames_kept(clip_root, videos, monkeypatch):
+def test_videos_are_decoded_once_with_bounded_cache(clip_root, videos, monkeypatch):
     own = ClipTestDataset(options(clip_root, num_frame=3, padding='reflection', **videos))
     number, host_read = 0, clip_test_dataset.ClipReader.read_frames
 
@@ -100,7 +100,7 @@ def test_videos_are_decoded_once_and_few_frames_kept(clip_root, videos, monkeypa
     [(4, None), (4, 'BI'), (2, {'type': 'BD', 'sigma': 1.0}), (1, None), (1, {'type': 'motion_blur', 'num_frame': 3})],
 )
 @pytest.mark.parametrize('num_frame', [-1, 3])
-def test_low_quality_made_on_the_fly(clip_root, videos, scale, degradation, num_frame):
+def test_lq_frames_are_generated_on_the_fly(clip_root, videos, scale, degradation, num_frame):
     changes = {'scale': scale, 'dataroot_lq': None, 'degradation': degradation, 'num_frame': num_frame}
     own = ClipTestDataset(options(clip_root, **changes))
     made = Degradation.from_options(degradation or ('motion_blur' if scale == 1 else 'BI'), scale=scale)
@@ -113,21 +113,21 @@ def test_low_quality_made_on_the_fly(clip_root, videos, scale, degradation, num_
     assert_same(read(from_videos), read(own))
 
 
-def test_any_length_size_and_name(tmp_path):
+def test_clips_may_have_any_length_size_and_name(tmp_path):
     for clip, length, size in (('long.take 1', 6, (66, 50)), ('short', 2, (48, 48))):
         make_clip(tmp_path / 'GT' / clip, length, size)
     own = ClipTestDataset(options(tmp_path, dataroot_lq=None, num_frame=5))
     assert [each for each in list_frames(own) if each[0] == 'short'] == [('short', 0, 2), ('short', 1, 2)]
     assert {tuple(sample['lq'].shape) for sample in read(own)} == {(5, 3, 16, 12), (5, 3, 12, 12)}
     assert {tuple(sample['gt'].shape) for sample in read(own)} == {(3, 64, 48), (3, 48, 48)}
-    with pytest.raises(DataError, match='clip short of .*GT has 2 frames, too few for num_frame 5 with padding circle'):
+    with pytest.raises(DataError, match='short .*GT.* 2 frames.*num_frame 5.*circle'):
         ClipTestDataset(options(tmp_path, dataroot_lq=None, num_frame=5, padding='circle'))
     one = ClipTestDataset(options(tmp_path, dataroot_lq=None, num_frame=5, padding='circle', exclude_clips=['short']))
     assert one.folders == ['long.take 1']
     assert ClipTestDataset(options(tmp_path, dataroot_lq=None, clips=['short'])).folders == ['short']
 
 
-def test_names_of_files_are_kept(tmp_path):
+def test_frame_file_names_are_preserved(tmp_path):
     make_clip(tmp_path / 'GT/a', 3, (48, 48))
     for index, path in enumerate(sorted((tmp_path / 'GT/a').iterdir())):
         path.rename(path.with_name(f'take.{index + 9}.png'))
@@ -135,7 +135,7 @@ def test_names_of_files_are_kept(tmp_path):
     assert own[0]['lq_path'] == ['a/take.9.png', 'a/take.10.png', 'a/take.11.png']  # 10 after 9
 
 
-def test_without_ground_truth(clip_root, videos):
+def test_ground_truth_is_optional(clip_root, videos):
     for num_frame in (-1, 3):
         opt = options(clip_root, dataroot_gt=None, num_frame=num_frame)
         sample = ClipTestDataset(opt)[0]
@@ -150,35 +150,33 @@ def test_without_ground_truth(clip_root, videos):
 @pytest.mark.parametrize(
     ('changes', 'error', 'message'),
     [
-        ({'num_frame': 4}, InvalidValueError, 'mine.num_frame must be odd, or -1 for whole clips, got 4'),
-        ({'num_frame': '5'}, InvalidTypeError, 'mine.num_frame must be a whole number'),
-        ({'dataroot_gt': None, 'dataroot_lq': None}, InvalidValueError, 'mine has no frames: set dataroot_lq'),
-        ({'degradation': 'BI'}, InvalidValueError, 'makes the frames that dataroot_lq holds already'),
-        ({'clips': ['003']}, DataError, 'mine.clips: 003 is no clip of .*GT. Did you mean'),
-        ({'exclude_clips': ['000', '001', '002']}, DataError, 'no clip is left'),
+        ({'num_frame': 4}, InvalidValueError, 'mine.num_frame.*odd.*got 4'),
+        ({'num_frame': '5'}, InvalidTypeError, "mine.num_frame.*'5'"),
+        ({'dataroot_gt': None, 'dataroot_lq': None}, InvalidValueError, 'mine .*dataroot_lq.*dataroot_gt'),
+        ({'degradation': 'BI'}, InvalidValueError, 'mine.degradation.*dataroot_lq'),
+        ({'clips': ['003']}, DataError, 'mine.clips: 003 .*GT.*Did you mean'),
+        ({'exclude_clips': ['000', '001', '002']}, DataError, 'no clips.*GT'),
         ({'dataroot_gt': 'nowhere'}, DataError, 'nowhere does not exist'),
     ],
 )
-def test_options_that_cannot_be_used(clip_root, changes, error, message):
+def test_invalid_test_dataset_options_are_rejected(clip_root, changes, error, message):
     with pytest.raises(error, match=message):
         ClipTestDataset(options(clip_root, **changes))
 
 
-def test_clips_that_do_not_fit_are_named(clip_root, tmp_path):
-    with pytest.raises(
-        DataError, match='clip 000: LQ frames are 16x20 pixels .* GT frames 64x80, which is not scale 2 times'
-    ):
+def test_mismatched_lq_and_gt_clips_are_reported(clip_root, tmp_path):
+    with pytest.raises(DataError, match='clip 000.*16x20.*64x80.*scale 2'):
         ClipTestDataset(options(clip_root, scale=2))[0]
     (clip_root / 'X4/001/00000003.png').unlink()
-    with pytest.raises(DataError, match='clip 001 has 6 frames in .*X4, but 7 in .*GT. 00000003 is missing in .*X4'):
+    with pytest.raises(DataError, match='clip 001 .*6 frames.*X4.* 7 .*GT.*00000003.*X4'):
         ClipTestDataset(options(clip_root))
     shutil.rmtree(clip_root / 'X4/001')
-    with pytest.raises(DataError, match=r'clip 001 is missing in .*X4. Add it there, or leave it out by exclude_clips'):
+    with pytest.raises(DataError, match=r'clip 001 .*missing.*X4.*exclude_clips'):
         ClipTestDataset(options(clip_root))
     assert ClipTestDataset(options(clip_root, exclude_clips=['001'])).folders == ['000', '002']
 
 
-def test_damaged_frames_are_named(clip_root):
+def test_corrupt_or_wrongly_sized_frames_are_reported(clip_root):
     path = clip_root / 'X4/000/00000002.png'
     own = ClipTestDataset(options(clip_root))
     path.write_bytes(path.read_bytes()[:-50])
@@ -186,18 +184,18 @@ def test_damaged_frames_are_named(clip_root):
         own[0]
     make_lq(clip_root / 'GT', clip_root / 'again')
     cv2.imwrite(str(clip_root / 'again/000/00000002.png'), np.zeros((8, 20, 3), np.uint8))
-    with pytest.raises(DataError, match='again/000/00000002.png .* is 8x20 pixels .*, but its clip is 16x20'):
+    with pytest.raises(DataError, match='again/000/00000002.png.*8x20.*16x20'):
         ClipTestDataset(options(clip_root, dataroot_lq=str(clip_root / 'again')))[0]
     small = clip_root / 'small'
     make_clip(small / 'a', 2, (8, 8))
-    with pytest.raises(DataError, match=r'small/a/00000000.png .*needs frames of at least 12x12'):
+    with pytest.raises(DataError, match=r'small/a/00000000.png.*12x12'):
         ClipTestDataset(options(clip_root, dataroot_gt=str(small), dataroot_lq=None))[0]
 
 
-def test_frames_that_8_bit_rgb_cannot_hold_are_named_before_they_are_read(clip_root):
+def test_16_bit_frames_are_rejected_at_construction(clip_root):
     path = clip_root / 'GT/001/00000004.png'
     cv2.imwrite(str(path), cv2.imread(str(path), cv2.IMREAD_GRAYSCALE))
     assert read(ClipTestDataset(options(clip_root)))[1]['gt'].shape == (7, 3, 64, 80)
     cv2.imwrite(str(path), cv2.imread(str(path)).astype(np.uint16) * 257)
-    with pytest.raises(DataError, match=r'00000004.png \(clip 001, frame 4\) has 16 bits a channel. Convert it'):
+    with pytest.raises(DataError, match=r'001/00000004.png.*16.bit'):
         ClipTestDataset(options(clip_root))

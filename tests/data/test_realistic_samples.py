@@ -1,4 +1,4 @@
-"""Samples of a ClipDataset whose low-quality frames are drawn from realistic degradations."""
+"""Tests for ClipDataset with on-the-fly realistic degradations."""
 
 import random
 
@@ -13,7 +13,7 @@ from tests.data.conftest import assert_same, draw, options
 from tests.helpers import tiny_options
 from tests.options.checking import refusal
 
-AREA_ALONE = {
+AREA_ONLY = {
     'type': 'realistic',
     'first': None,
     'second': None,
@@ -26,7 +26,7 @@ def dataset_of(clip_root, degradation, **changes):
 
 
 @pytest.mark.parametrize('preset', ['real_esrgan', 'real_basicvsr', 'phone', 'dvd', 'web'])
-def test_samples_of_each_preset(clip_root, preset):
+def test_each_preset_gives_valid_reproducible_samples(clip_root, preset):
     dataset = dataset_of(clip_root, {'type': 'realistic', 'preset': preset}, use_hflip=True, use_rot=True)
     for index in (0, 9, 20):
         sample = draw(dataset, index, seed=index)
@@ -38,10 +38,10 @@ def test_samples_of_each_preset(clip_root, preset):
         assert (sample['lq'] - torch.nn.functional.avg_pool2d(sample['gt'], 4)).abs().mean() < 0.25
 
 
-def test_the_crop_is_that_of_the_ground_truth(clip_root):
-    """With nothing but the mean of each pixel's area, the result is known, at the borders and between them."""
-    still = dataset_of(clip_root, AREA_ALONE, use_hflip=True, use_rot=True, random_reverse=True)
-    moving = dataset_of(clip_root, AREA_ALONE, moving_first_frame=1.0, num_frame=5)
+def test_lq_crop_is_aligned_with_gt_crop(clip_root):
+    """With only area downsampling, the expected LQ crop is known both at the borders and in the interior."""
+    still = dataset_of(clip_root, AREA_ONLY, use_hflip=True, use_rot=True, random_reverse=True)
+    moving = dataset_of(clip_root, AREA_ONLY, moving_first_frame=1.0, num_frame=5)
     for dataset in (still, moving):
         for seed in range(30):
             sample = draw(dataset, seed % len(dataset), seed)
@@ -49,7 +49,7 @@ def test_the_crop_is_that_of_the_ground_truth(clip_root):
             assert (sample['lq'] - expected).abs().max() <= 0.5001 / 255
 
 
-def test_the_number_of_workers_and_a_later_start_do_not_matter(clip_root):
+def test_samples_are_independent_of_worker_count_and_resume_point(clip_root):
     dataset = dataset_of(clip_root, {'type': 'realistic', 'preset': 'web'})
     order = DataOrder(num_samples=len(dataset), enlarge_ratio=1, batch_size=3, seed=1)
 
@@ -60,16 +60,16 @@ def test_the_number_of_workers_and_a_later_start_do_not_matter(clip_root):
 
     whole = load(0, 0)
     for start, workers in ((0, 2), (2, 0), (2, 2)):
-        random.seed(start + workers)  # the history of the process
+        random.seed(start + workers)  # the prior random state of the process must not matter
         resumed = load(start, workers)
         assert len(resumed) == 4 - start
         assert all(torch.equal(a, b) for a, b in zip(resumed, whole[start:], strict=True))
 
 
-def test_what_is_no_degradation(clip_root):
-    with pytest.raises(InvalidTypeError, match='clips.degradation must be a type, or a section with a type, got 3'):
+def test_invalid_degradation_type_is_rejected(clip_root):
+    with pytest.raises(InvalidTypeError, match='clips.degradation.*got 3'):
         dataset_of(clip_root, 3)
-    with pytest.raises(InvalidValueError, match='degradation.type must be one of BI, BD, motion_blur'):
+    with pytest.raises(InvalidValueError, match='degradation.type.*BI, BD, motion_blur'):
         dataset_of(clip_root, {'type': 'BX'})
 
 
@@ -77,12 +77,12 @@ def test_what_is_no_degradation(clip_root):
     ('degradation', 'problem'),
     [
         ({'type': 'realistic', 'first': {'blur': {'sigm': 1}}}, 'degradation.first.blur.sigm: unknown option'),
-        ({'type': 'realistic', 'last': {'jpeg': {'quality': [0, 5]}}}, 'quality[0]: expected a whole number'),
+        ({'type': 'realistic', 'last': {'jpeg': {'quality': [0, 5]}}}, 'jpeg.quality[0]'),
         ({'type': 'realistic', 'preset': 'phone', 'second': None}, None),
         ('realistic', None),
     ],
 )
-def test_the_check_of_option_files_names_the_key(clip_root, degradation, problem):
+def test_option_check_reports_invalid_degradation_key(clip_root, degradation, problem):
     opt = tiny_options(clip_root)
     opt['datasets']['train'].update(dataroot_lq=None, degradation=degradation)
     assert problem in refusal(opt) if problem else refusal(opt) == ''

@@ -1,4 +1,4 @@
-"""Several versions of the low-quality frames, one of which each sample takes."""
+"""Tests for datasets with several low-quality versions, one of which is picked per sample."""
 
 import shutil
 
@@ -15,14 +15,14 @@ from tests.data.conftest import assert_same, draw, options
 
 @pytest.fixture
 def versions(clip_root):
-    """Paths of the bicubic frames, and of black ones in their place."""
+    """Return the paths of two LQ versions: the bicubic frames and an all-black copy."""
     shutil.copytree(clip_root / 'X4', clip_root / 'black')
     for path in (clip_root / 'black').rglob('*.png'):
         cv2.imwrite(str(path), 0 * cv2.imread(str(path)))
     return [str(clip_root / 'X4'), str(clip_root / 'black')]
 
 
-def test_each_sample_takes_one_of_them(clip_root, versions):
+def test_each_sample_picks_random_lq_version(clip_root, versions):
     dataset, bicubic = (ClipDataset(options(clip_root, dataroot_lq=roots)) for roots in (versions, versions[0]))
     black = []
     for seed in range(60):
@@ -34,17 +34,17 @@ def test_each_sample_takes_one_of_them(clip_root, versions):
     assert_same([draw(one_listed, 3, seed=0)], [draw(bicubic, 3, seed=0)])
 
 
-def test_versions_that_cannot_be_used(clip_root, versions):
-    with pytest.raises(InvalidValueError, match='clips.dataroot_lq names .*black twice'):
+def test_invalid_lq_version_lists_are_rejected(clip_root, versions):
+    with pytest.raises(InvalidValueError, match='clips.dataroot_lq.*black.*twice'):
         ClipDataset(options(clip_root, dataroot_lq=[versions[1]] * 2))
-    with pytest.raises(InvalidTypeError, match='clips.dataroot_lq must be text'):
+    with pytest.raises(InvalidTypeError, match='clips.dataroot_lq must be'):
         ClipDataset(options(clip_root, dataroot_lq=[]))
     next((clip_root / 'black' / '001').glob('*.png')).unlink()
     with pytest.raises(DataError, match='black.*001|001.*black'):
         ClipDataset(options(clip_root, dataroot_lq=versions))
 
 
-def test_commands_look_at_all_of_them(clip_root, versions, tmp_path, capsys):
+def test_data_check_and_show_use_all_lq_versions(clip_root, versions, tmp_path, capsys):
     file = tmp_path / 'train.yml'
     dataset = {**options(clip_root, dataroot_lq=versions), 'num_worker_per_gpu': 0, 'batch_size_per_gpu': 1}
     dataset = {key: value for key, value in dataset.items() if key not in ('phase', 'scale')}

@@ -1,1 +1,1 @@
-"""Builds and checks the datasets of ``dlvr data prepare``."""
+"""Dataset building and integrity checks for the ``dlvr data`` commands."""

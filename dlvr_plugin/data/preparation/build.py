@@ -1,4 +1,4 @@
-"""Prepare clips on disk: stores for training, test sets, and the demo's clips. What is there already is kept."""
+"""Resumable building of training datasets, test datasets and the demo clips. Existing data is preserved."""
 
 import json
 import os
@@ -39,29 +39,31 @@ def prepare_store(
     named_like: Path | None = None,
     **selection: Any,
 ) -> None:
-    """Make a store of clips or videos: an LMDB with its meta files, or a folder of PNG frames.
+    """Build a dataset from clips or videos, either as an LMDB with meta files or as a folder of PNG frames.
 
-    It may be killed at any time; called again with the same arguments, it goes on. A store has its name only when it
-    is complete.
+    The process can be killed at any time, and calling this function again with the same arguments resumes it. The
+    target path appears only once the dataset is complete.
 
     Args:
-        root: Folder of clip folders, LMDB, folder of video files, or video file.
-        target: ``NAME.lmdb`` for an LMDB, any other name for a folder of clip folders.
-        processing: What happens to a frame; by default 'raw' for an LMDB, 'png' for a folder, and nothing else.
-        num_workers: Worker processes; 0 works in this one.
-        force: Replace a finished target, and begin anew what was begun with other arguments.
-        allow_cut_videos: As for ``find_source``; the store keeps a warning.
-        lossy: Take 8 of 16 bits a channel, and transparent pixels as opaque ones, which are an error otherwise.
-        named_like: A store with the same clips, whose way to name them is taken.
-        **selection: What to take of the root, see ``find_source``.
+        root: Source folder of clip folders, LMDB, folder of video files, or video file.
+        target: ``NAME.lmdb`` for an LMDB, or any other name for a folder of clip folders.
+        processing: Per-frame processing. By default, frames are stored unchanged, as 'raw' in an LMDB or as 'png' in a
+            folder.
+        num_workers: Number of worker processes. With 0, all work is done in the main process.
+        force: Overwrite a finished target, and discard a partial target that was started with different arguments.
+        allow_cut_videos: Accept truncated videos and record a warning in the dataset. See ``find_source``.
+        lossy: Reduce 16-bit images to 8 bits and treat transparent pixels as opaque instead of raising an error.
+        named_like: An existing dataset with the same clips, whose clip naming scheme is reused.
+        **selection: Clip selection options. See ``find_source``.
 
     Raises:
-        FileExistsError: The target exists. DataError: A source that cannot be used; or the target was begun
-        otherwise, or is being made. OSError: It cannot be written, or will not fit.
+        FileExistsError: The target already exists.
+        DataError: The source is unusable, or the target was started with different arguments or is being written.
+        OSError: The target cannot be written, or there is not enough disk space.
     """
     processing = processing or Processing(codec='raw' if target.suffix == '.lmdb' else 'png')
     if processing.codec == 'raw' and target.suffix != '.lmdb':
-        raise InvalidValueError(f'{target}: raw records need an LMDB, a target named NAME.lmdb.')
+        raise InvalidValueError(f'{target}: raw records require an LMDB. Use a target named NAME.lmdb.')
     check_not_input(target, [root])
     description = describe_store(root, target, processing, **selection)
     adopt_begun(target)
@@ -77,38 +79,38 @@ def prepare_store(
     )
     with closing(StoreWriter(target, description, force=force)) as writer:
         writer.keep(source.is_current)
-        writer.warnings.update({warning: warning for warning in read_warnings(root)})  # of a store that this is made of
+        writer.warnings.update({warning: warning for warning in read_warnings(root)})  # inherited from the source
         source.skip(set(writer.records), set(writer.ended))
         _check_space(target, source, len(writer.records))
         _fill(writer, source, num_workers)
         writer.flush()
-        left_out = _describe_left_out(writer, selection.get('min_frames', 1))
+        skipped = _describe_skipped(writer, selection.get('min_frames', 1))
         if not writer.records:
-            raise DataError(f'Nothing of {root} went into {target}.{left_out}')
+            raise DataError(f'No frames from {root} were written to {target}.{skipped}')
         writer.finish(source.keys(writer.records))
     get_root_logger().info(f'{target} is complete: {len(writer.records)} frames.')
-    if left_out:
-        get_root_logger().warning(f'{target} is without some frames.{left_out}')
+    if skipped:
+        get_root_logger().warning(f'{target} does not include all frames.{skipped}')
     for warning in writer.warnings.values():
-        get_root_logger().warning(f'{warning}. {target} keeps this as a warning.')
+        get_root_logger().warning(f'{warning}. This warning is recorded in {target}.')
 
 
-def _describe_left_out(writer: StoreWriter, min_frames: int) -> str:
-    """Return which frames of short scenes were left out, and how to keep them; empty where there are none."""
-    left_out = {stamp.rsplit(' ', 1)[0]: number for stamp, number in writer.ended.items() if number}
-    if not left_out:
+def _describe_skipped(writer: StoreWriter, min_frames: int) -> str:
+    """Return a message about the frames that were skipped because their scenes are too short, or '' if none were."""
+    skipped = {stamp.rsplit(' ', 1)[0]: number for stamp, number in writer.ended.items() if number}
+    if not skipped:
         return ''
-    listed = ', '.join(f'{number} of {video}' for video, number in list(left_out.items())[:5])
+    listed = ', '.join(f'{number} from {video}' for video, number in list(skipped.items())[:5])
     return (
-        f' {sum(left_out.values())} frames of scenes shorter than {min_frames} frames were left out: {listed}'
-        f'{", ..." if len(left_out) > 5 else ""}. --min-frames 1 --force keeps them.'
+        f' Skipped {sum(skipped.values())} frames in scenes shorter than {min_frames} frames: {listed}'
+        f'{", ..." if len(skipped) > 5 else ""}. Use --min-frames 1 --force to keep them.'
     )
 
 
 def describe_store(root: Path, target: Path, processing: Processing, **selection: Any) -> dict[str, Any]:
-    """Return what tells stores apart that are made in different ways, in JSON's types.
+    """Return a JSON-compatible record of the settings with which a dataset is built.
 
-    The source is told as seen from the store, so that both may move together.
+    The source path is relative to the dataset's parent folder, so that the two can be moved together.
     """
     chosen = {key: list(value) if isinstance(value, list | tuple) else value for key, value in selection.items()}
     source = os.path.relpath(root.resolve(), target.resolve().parent)
@@ -117,30 +119,30 @@ def describe_store(root: Path, target: Path, processing: Processing, **selection
 
 
 def _check_space(target: Path, source: ClipFrames | VideoFrames, num_done: int) -> None:
-    """Print the need, and demand that it is met."""
+    """Log the estimated dataset size, and raise an error if there is not enough free disk space."""
     needed = source.num_bytes * (1 - num_done / max(source.num_frames, 1))
     free = shutil.disk_usage(target.parent).free
     message = (
         f'{target}: {source.num_frames} frames, about {source.num_bytes / 1e9:.2f} GB'
-        + (f', {num_done} of them done' if num_done else '')
-        + f'; {free / 1e9:.2f} GB are free.'
+        + (f', {num_done} frames already written' if num_done else '')
+        + f', {free / 1e9:.2f} GB free on disk.'
     )
     if needed > free and source.may_be_fewer:
-        get_root_logger().warning(f'{message} Of videos, all frames are counted, not the chosen scenes alone.')
+        get_root_logger().warning(f'{message} The estimate counts all video frames, not only the selected scenes.')
     elif needed > free:
         hint = ''
         if source.processing.codec == 'raw' and (as_png := source.estimate('png')) <= free:
-            force = ' --force' * (num_done > 0)  # what is done is raw
-            hint = f' Or use --codec png{force}, which takes about {as_png / 1e9:.2f} GB, and more time in training.'
+            force = ' --force' * (num_done > 0)  # the frames written so far are raw
+            hint = f' Or use --codec png{force}, which needs about {as_png / 1e9:.2f} GB but slows down training.'
         if isinstance(source, VideoFrames):
-            hint += ' Or take parts of the videos, such as by --seconds-per-minute 2.'
-        raise OSError(f'{message} Make room, or choose another disk.{hint}')
+            hint += ' You can also use only part of each video, for example with --seconds-per-minute 2.'
+        raise OSError(f'{message} Not enough disk space. Free up space or choose a different disk.{hint}')
     else:
         get_root_logger().info(message)
 
 
 def _fill(writer: StoreWriter, source: ClipFrames | VideoFrames, num_workers: int) -> None:
-    """Write all frames of a source that the store has not."""
+    """Write all source frames that are not yet in the dataset."""
     loader = load_items(source, num_workers)
     with progress_bar(
         total=source.num_frames, initial=len(writer.records), desc=writer.target.name, unit='frame', smoothing=0.1
@@ -157,31 +159,32 @@ def _fill(writer: StoreWriter, source: ClipFrames | VideoFrames, num_workers: in
             if 'DataLoader worker' not in str(error):
                 raise
             raise OSError(
-                'A worker process was killed, most often for lack of memory. The same command goes on; fewer --jobs '
-                'need less.'
+                'A worker process was killed, most likely because the system ran out of memory. Run the same command '
+                'again to resume, with fewer --jobs to reduce memory use.'
             ) from error
 
 
 def write_clip(folder: Path, frames: Iterable[np.ndarray]) -> None:
-    """Write frames (h, w, 3), BGR, uint8, as ``00000000.png`` and so on."""
+    """Write uint8 BGR frames (h, w, 3) to a folder as ``00000000.png``, ``00000001.png`` and so on."""
     folder.mkdir(parents=True)
     for index, frame in enumerate(frames):
         write_image(folder / f'{index:08d}.png', frame)
 
 
 def make_demo_clips(root: Path, *, num_frames: int = 100, size: tuple[int, int] = (192, 256)) -> None:
-    """Make the demo clips in the layout of REDS: ``train_sharp``, ``train_sharp_bicubic/X4`` and meta files.
+    """Generate the demo clips in the REDS layout: ``train_sharp``, ``train_sharp_bicubic/X4`` and meta files.
 
     Args:
-        root: Folder to make.
-        num_frames: Frames of a clip; the host's REDS datasets take 100.
-        size: Height and width, multiples of 4.
+        root: Folder to create.
+        num_frames: Number of frames per clip. BasicSR's REDS datasets require 100.
+        size: Frame height and width, which must be multiples of 4.
 
     Raises:
-        InvalidValueError: Another size. FileExistsError: The folder exists.
+        InvalidValueError: The height or width is not a multiple of 4.
+        FileExistsError: The folder already exists.
     """
     if size[0] % 4 or size[1] % 4:
-        raise InvalidValueError(f'size must be multiples of 4, got {size[0]}x{size[1]}.')
+        raise InvalidValueError(f'size must have a height and width that are multiples of 4, got {size[0]}x{size[1]}.')
     with atomic_folder(root) as partial:
         for name, (photograph, motion) in progress_bar(DEMO_CLIPS.items(), desc='Demo clips', unit='clip'):
             photo = cv2.cvtColor(load_photograph(photograph), cv2.COLOR_RGB2BGR)
@@ -198,13 +201,14 @@ def make_demo_clips(root: Path, *, num_frames: int = 100, size: tuple[int, int] 
 
 
 def make_meta_info(root: Path, target: Path) -> None:
-    """Write the meta file of a folder of clips, lines ``clip frames (h,w,c)``; the size is that of the first frame.
+    """Write a meta file with one ``clip frames (h,w,c)`` line per clip, using the size of each clip's first frame.
 
     Raises:
-        DataError: A frame cannot be read. FileExistsError: The target exists.
+        DataError: A frame cannot be read.
+        FileExistsError: The target already exists.
     """
     store = ClipStore(root, is_lmdb=False)
     if os.path.lexists(target):
-        raise FileExistsError(f'{target} exists already. Remove it, or choose another name.')
+        raise FileExistsError(f'{target} already exists. Remove it or choose a different name.')
     lines = [format_meta_line(name, len(clip.frames), store.read(clip, 0).shape) for name, clip in store.clips.items()]
     write_atomic(target, ''.join(lines).encode())

@@ -1,4 +1,4 @@
-"""Small clips with real texture and known motion, from photographs that come with scikit-image."""
+"""Small synthetic clips with real texture and known motion, rendered from scikit-image's sample photographs."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -10,15 +10,15 @@ from skimage import data as photographs
 
 @dataclass(frozen=True, kw_only=True)
 class Motion:
-    """Motion of the camera between two frames."""
+    """Camera motion between consecutive frames."""
 
-    pan: tuple[float, float] = (0.0, 0.0)  # pixels (x, y) that the view moves over the photograph
-    zoom: float = 1.0  # factor by which it grows, e.g. 1.002
-    rotation: float = 0.0  # degrees that it turns, counter-clockwise
-    foreground: tuple[float, float] | None = None  # pixels (x, y) that a disc of it moves; None for no disc
+    pan: tuple[float, float] = (0.0, 0.0)  # movement (x, y) of the view over the photograph, in pixels
+    zoom: float = 1.0  # zoom factor, e.g. 1.002
+    rotation: float = 0.0  # counterclockwise rotation in degrees
+    foreground: tuple[float, float] | None = None  # movement (x, y) of a foreground disc in pixels, or None for no disc
 
 
-# Clip 000 is one of the four that the REDS4 partition keeps for validation.
+# Clip 000 is one of the four clips that the REDS4 partition holds out for validation.
 DEMO_CLIPS: dict[str, tuple[str, Motion]] = {
     '000': ('coffee', Motion(pan=(0.9, 0.4), rotation=0.05, foreground=(0.8, -0.5))),
     '001': ('astronaut', Motion(pan=(1.3, 0.6))),
@@ -40,33 +40,33 @@ def load_photograph(name: str) -> np.ndarray:
 
 
 def view_matrix(motion: Motion, frame: int, num_frames: int, size: tuple[int, int], photo: np.ndarray) -> np.ndarray:
-    """Return the affine map (2, 3) from pixels (x, y) of a frame to pixels of the photograph.
+    """Return the affine matrix (2, 3) that maps frame coordinates (x, y) to photograph coordinates.
 
-    The view is centred on the photograph in the middle of the clip, and starts at a scale at which one pixel of the
-    frame is one of the photograph, so that motion never aliases.
+    The view is centered on the photograph halfway through the clip. It starts at a 1:1 pixel scale, so that the motion
+    never causes aliasing.
     """
     time = frame - (num_frames - 1) / 2
     scale = motion.zoom**-frame
     angle = np.deg2rad(motion.rotation * time)
     turn = scale * np.array([[np.cos(angle), np.sin(angle)], [-np.sin(angle), np.cos(angle)]])
-    frame_centre = np.array([(size[1] - 1) / 2, (size[0] - 1) / 2])
-    photo_centre = np.array([(photo.shape[1] - 1) / 2, (photo.shape[0] - 1) / 2])
-    shift = photo_centre + time * np.array(motion.pan) - turn @ frame_centre
+    frame_center = np.array([(size[1] - 1) / 2, (size[0] - 1) / 2])
+    photo_center = np.array([(photo.shape[1] - 1) / 2, (photo.shape[0] - 1) / 2])
+    shift = photo_center + time * np.array(motion.pan) - turn @ frame_center
     return np.column_stack((turn, shift))
 
 
 def render_clip(photo: np.ndarray, motion: Motion, *, num_frames: int, size: tuple[int, int]) -> Iterator[np.ndarray]:
-    """Yield the frames (h, w, 3) of a clip of a photograph (H, W, 3), uint8, in its order of channels.
+    """Yield the frames (h, w, 3) of a clip rendered from a uint8 photograph (H, W, 3), in the same channel order.
 
-    Where the view leaves the photograph, it is mirrored.
+    The photograph is mirrored wherever the view extends beyond its borders.
     """
     for frame in range(num_frames):
         matrix = view_matrix(motion, frame, num_frames, size, photo)
         view = _sample(photo, matrix, size)
         if motion.foreground is not None:
             time = frame - (num_frames - 1) / 2
-            centre = np.array([size[1] / 2, size[0] / 2]) + time * np.array(motion.foreground)
-            view = _paste_disc(view, photo, centre, radius=min(size) / 6)
+            center = np.array([size[1] / 2, size[0] / 2]) + time * np.array(motion.foreground)
+            view = _paste_disc(view, photo, center, radius=min(size) / 6)
         yield view
 
 
@@ -75,13 +75,13 @@ def _sample(photo: np.ndarray, matrix: np.ndarray, size: tuple[int, int]) -> np.
     return cv2.warpAffine(photo, matrix, size[::-1], flags=flags, borderMode=cv2.BORDER_REFLECT_101)
 
 
-def _paste_disc(view: np.ndarray, photo: np.ndarray, centre: np.ndarray, radius: float) -> np.ndarray:
-    """Paste a disc of mirrored photograph, with a soft edge, that moves rigidly with its centre (x, y)."""
+def _paste_disc(view: np.ndarray, photo: np.ndarray, center: np.ndarray, radius: float) -> np.ndarray:
+    """Paste a soft-edged disc, textured with the flipped photograph, that moves rigidly with its center (x, y)."""
     height, width = view.shape[:2]
     flipped = np.ascontiguousarray(photo[::-1, ::-1])
-    shift = np.array([photo.shape[1] / 3, photo.shape[0] / 3]) - centre
+    shift = np.array([photo.shape[1] / 3, photo.shape[0] / 3]) - center
     texture = _sample(flipped, np.column_stack((np.eye(2), shift)), (height, width))
     rows, columns = np.mgrid[:height, :width]
-    distance = np.hypot(columns - centre[0], rows - centre[1])
+    distance = np.hypot(columns - center[0], rows - center[1])
     alpha = np.clip(radius - distance + 0.5, 0, 1)[..., None]
     return np.rint(alpha * texture + (1 - alpha) * view).astype(np.uint8)

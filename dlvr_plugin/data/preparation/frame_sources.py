@@ -1,4 +1,4 @@
-"""What stores are made of: clips of frames, and video files."""
+"""Frame sources for dataset preparation: clip folders, LMDBs and video files."""
 
 import hashlib
 import re
@@ -30,16 +30,17 @@ from dlvr_plugin.data.preparation.video_source import SceneChoice, VideoFrames
 
 
 class ClipFrames(Dataset[list[Item]]):
-    """Frames of clips, each made into a frame of a store by itself or with those around it.
+    """A source that reads frames from clips and processes them individually or together with their neighbors.
 
-    ``lossy`` takes of frames what 8-bit RGB can hold; ``in_ascii`` names clips as older versions did.
+    ``lossy`` converts frames to 8-bit RGB even if information is lost. ``in_ascii`` restricts clip names to ASCII, as
+    older versions did.
 
     Attributes:
-        num_bytes: About how much they take in a store.
-        may_be_fewer: Whether these are upper bounds.
+        num_bytes: Estimated size of the frames in the output dataset.
+        may_be_fewer: Whether the frame count and the size are only upper bounds.
 
     Raises:
-        DataError: A clip that the store has not, two names that become one, or a frame that cannot be read.
+        DataError: A clip does not exist, two names collide, or a frame cannot be read.
     """
 
     may_be_fewer = False
@@ -62,7 +63,7 @@ class ClipFrames(Dataset[list[Item]]):
         self._runs: list[list[str]] = []
         for name in clips:
             if missing := missing_frames(store.clips[name]):
-                raise DataError(f'Clip {name} of {store.root} has a gap: {", ".join(missing[:5])} is missing.')
+                raise DataError(f'Clip {name} in {store.root} is missing frames: {", ".join(missing[:5])}.')
             self._add_clip(store.clips[name], names[name])
         self._todo = self._runs
         self._done: Container[str] = ()
@@ -71,7 +72,7 @@ class ClipFrames(Dataset[list[Item]]):
         self.num_bytes = self.estimate(processing.codec)
 
     def estimate(self, codec: Codec) -> int:
-        """Return about how many bytes the frames take in a store of a codec."""
+        """Estimate the dataset size in bytes for the given codec."""
         return estimate_bytes(replace(self.processing, codec=codec), self._lengths, self._sample())
 
     def _add_clip(self, clip: Clip, name: str) -> None:
@@ -80,18 +81,18 @@ class ClipFrames(Dataset[list[Item]]):
             keys = [f'{name}/{name}']
         length = self.processing.run_length(len(keys), self._size(clip))
         if length > 1:
-            clip = replace(clip, size=self._size(clip))  # so that reading demands it of the whole run
+            clip = replace(clip, size=self._size(clip))  # makes reading check that all frames in a run have this size
         for index, key in enumerate(keys):
             if key in self._frames:
-                raise DataError(f'Clip {clip.name} of {self.store.root} has two frames named {key.rsplit("/", 1)[1]}.')
+                raise DataError(f'Clip {clip.name} in {self.store.root} has two frames named {key.rsplit("/", 1)[1]}.')
             self._frames[key] = (clip, index)
         for first in range(0, len(keys), length):
             run = keys[first : first + length]
             self._runs.append(run)
             stamps = [self._stamp(clip, first + index) for index in range(len(run))]
-            if length > 1:  # what becomes of a frame depends on those beside it, and on how many there are
-                told = f'{len(keys)} {" ".join(stamps)}'
-                stamps = [hashlib.sha256(told.encode()).hexdigest()[:16]] * len(run)
+            if length > 1:  # each output frame depends on the other frames in its run and on the clip length
+                combined = f'{len(keys)} {" ".join(stamps)}'
+                stamps = [hashlib.sha256(combined.encode()).hexdigest()[:16]] * len(run)
             self._stamps.update(zip(run, stamps, strict=True))
 
     def _stamp(self, clip: Clip, index: int) -> str:
@@ -107,16 +108,16 @@ class ClipFrames(Dataset[list[Item]]):
             yield self.store.read(clip, index)
 
     def is_current(self, key: str, stamp: str) -> bool:
-        """Tell whether a frame of the store is made of what is there now."""
+        """Return True if the source of an already written frame is unchanged."""
         return self._stamps.get(key) == stamp
 
     def skip(self, keys: Container[str], ended: Container[str]) -> None:
-        """Leave out frames that the store has already."""
+        """Skip the frames that are already in the dataset."""
         self._done = keys
         self._todo = [run for run in self._runs if any(key not in keys for key in run)]
 
     def keys(self, records: Iterable[str]) -> list[str]:
-        """Return the keys that the finished store has."""
+        """Return the keys of the finished dataset."""
         return list(self._frames)
 
     def __len__(self) -> int:
@@ -152,23 +153,24 @@ def find_source(
     in_ascii: bool = False,
     seconds_per_minute: float | None = None,
 ) -> ClipFrames | VideoFrames:
-    """Find out what a path holds: an LMDB, clip folders, video files or one of these.
+    """Detect whether a path is an LMDB, a folder of clips, a folder of videos or a video, and return its frame source.
 
     Args:
-        root: The path.
-        processing: What happens to the frames.
-        subfolder: Where frames lie below a clip's folder.
-        clips: Clips, videos or scenes of videos (``VIDEO_000``), by name, to take; all by default.
-        exclude_clips: Those to leave out.
-        scene_threshold: For videos, see ``split_scenes``.
-        min_frames: For videos, see ``split_scenes``.
-        allow_cut_videos: Take a video that ends before the frames that its file announces as it is.
-        lossy: As for ``ClipFrames``.
-        in_ascii: The same.
-        seconds_per_minute: For videos, what is taken of each minute, as a clip of its own; None for all.
+        root: Source path.
+        processing: Processing to apply to the frames.
+        subfolder: Subfolder of each clip that contains its frames.
+        clips: Names of the clips, videos or video scenes (``VIDEO_000``) to use. All are used by default.
+        exclude_clips: Names of the clips, videos or video scenes to exclude.
+        scene_threshold: Scene cut threshold for videos. See ``split_scenes``.
+        min_frames: Minimum scene length for videos. See ``split_scenes``.
+        allow_cut_videos: Accept truncated videos, which have fewer frames than their header specifies.
+        lossy: See ``ClipFrames``.
+        in_ascii: See ``ClipFrames``.
+        seconds_per_minute: For videos, the length of the clip to extract from each minute. None uses all frames.
 
     Raises:
-        DataError: It holds none of these, or not what was chosen. InvalidValueError: An option for videos, of others.
+        DataError: The path is not a supported source, or a selected clip does not exist.
+        InvalidValueError: A video-only option is used with a source that is not a video.
     """
     check_name(root)
     videos = list_videos(root) if root.is_dir() else [root] if root.exists() else []
@@ -189,8 +191,8 @@ def find_source(
         )
     if seconds_per_minute is not None:
         raise InvalidValueError(
-            f'{root} holds frames, of which nobody knows how long they are shown: leave out '
-            '--seconds-per-minute, which is for videos.'
+            f'--seconds-per-minute applies only to videos, but {root} contains frames without a frame rate. Remove '
+            'the option.'
         )
     store = ClipStore(root, subfolder=subfolder)
     return ClipFrames(
@@ -201,17 +203,20 @@ def find_source(
 def _choose(names: Sequence[str], clips: Sequence[str], exclude_clips: Sequence[str], root: Path) -> list[str]:
     unknown = [name for name in (*clips, *exclude_clips) if name not in names]
     if unknown:
-        raise DataError(f'{root} has no {unknown[0]}. It has: {", ".join(names[:20])}{" ..." * (len(names) > 20)}')
+        raise DataError(
+            f'{root} has no clip named {unknown[0]}. Available clips: {", ".join(names[:20])}'
+            f'{" ..." * (len(names) > 20)}'
+        )
     chosen = [name for name in names if (not clips or name in clips) and name not in exclude_clips]
     if not chosen:
-        raise DataError(f'Nothing is left of {root}.')
+        raise DataError(f'No clips in {root} remain after filtering.')
     return chosen
 
 
 def _choose_scenes(
     videos: Sequence[Path], clips: Sequence[str], exclude_clips: Sequence[str], root: Path, *, are_split: bool
 ) -> dict[Path, SceneChoice]:
-    """Return the videos to read, and which of their scenes to take, by names of videos and of scenes."""
+    """Resolve video and scene names, and return the scene selection for each video to read."""
     by_name = {safe_name(video.stem, in_ascii=True): video for video in videos}  # as older versions named them
     by_name |= {safe_name(video.stem): video for video in videos} | {video.stem: video for video in videos}
 
@@ -222,8 +227,11 @@ def _choose_scenes(
         if match and match[1] in by_name:
             return by_name[match[1]], int(match[2])
         known = [video.stem for video in videos]
-        hint = f' Scenes of {known[0]} are {known[0]}_000, {known[0]}_001 and so on.' if are_split else ''
-        raise DataError(f'{root} has no {name}. It has: {", ".join(known[:20])}{" ..." * (len(known) > 20)}.{hint}')
+        hint = f' Scenes of {known[0]} are named {known[0]}_000, {known[0]}_001 and so on.' if are_split else ''
+        raise DataError(
+            f'{root} has no video or scene named {name}. Available videos: {", ".join(known[:20])}'
+            f'{" ..." * (len(known) > 20)}.{hint}'
+        )
 
     chosen, excluded = [find(name) for name in clips], [find(name) for name in exclude_clips]
     taken = {}
@@ -235,5 +243,5 @@ def _choose_scenes(
         without = frozenset(scene for each, scene in excluded if each == video and scene is not None)
         taken[video] = SceneChoice(numbers, without)
     if not taken:
-        raise DataError(f'Nothing is left of {root}.')
+        raise DataError(f'No videos in {root} remain after filtering.')
     return taken

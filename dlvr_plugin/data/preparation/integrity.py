@@ -25,52 +25,53 @@ from dlvr_plugin.core.workers import load_items
 from dlvr_plugin.data.degradations import gaussian_kernel
 from dlvr_plugin.ops.resize import bicubic_kernel
 
-_PATCH = 48  # side of the low-quality patches that are compared
-_REACH = 2  # low-quality pixels up to which a shift is looked for
-_SAME_CONTENT = 0.5  # correlation below which two patches show different things
-_BETTER = 0.5  # a shift counts where it leaves less than this part of the squared error
+_PATCH = 48  # size of the low-quality patches that are compared
+_REACH = 2  # largest shift to search for, in low-quality pixels
+_SAME_CONTENT = 0.5  # two patches with a lower correlation are considered to show different content
+_BETTER = 0.5  # a shift is reported only if it reduces the squared error to less than this fraction
 
 Level = Literal['error', 'warning', 'note']
 
 
 @dataclass(frozen=True)
 class PatchAlignment:
-    """How a patch of a low-quality frame lies on its ground truth."""
+    """The alignment of a low-quality patch with its ground truth."""
 
-    offset: tuple[int, int]  # shift (down, right) in ground-truth pixels; (0, 0) where none is clearly better
-    degradation: str  # 'BI' or 'BD', the fresh downscale that agrees better there
-    psnr: float  # of that, in dB
-    correlation: float  # of the two, -1 to 1
+    offset: tuple[int, int]  # shift (down, right) in ground-truth pixels, or (0, 0) if no shift is clearly better
+    degradation: str  # 'BI' or 'BD', whichever downscaling matches the patch better
+    psnr: float  # PSNR against that downscaling, in dB
+    correlation: float  # correlation with that downscaling, from -1 to 1
 
     @property
     def shows_the_same(self) -> bool:
-        """Whether both show the same thing at all."""
+        """Whether the low-quality and ground-truth patches show the same content."""
         return self.correlation >= _SAME_CONTENT
 
 
 def align_frames(gt: np.ndarray, lq: np.ndarray, scale: int) -> list[PatchAlignment]:
-    """Compare a low-quality frame (h, w, 3) with fresh downscales of its ground truth (H, W, 3), at every small shift.
+    """Estimate the shift between a low-quality frame (h, w, 3) and its ground truth (H, W, 3).
 
-    Both are uint8, h = H // scale, w = W // scale.
+    The ground truth is downscaled at every small shift and compared with the low-quality frame. Both images are uint8,
+    with h = H // scale and w = W // scale.
 
     Returns:
-        The most textured patch of each quarter; fewer where a quarter is flat or too small.
+        The alignment of the most textured patch in each quadrant. Flat or very small quadrants are skipped.
     """
-    gt_grey, lq_grey = (cv2.cvtColor(image, cv2.COLOR_BGR2GRAY).astype(np.float32) for image in (gt, lq))
+    gt_gray, lq_gray = (cv2.cvtColor(image, cv2.COLOR_BGR2GRAY).astype(np.float32) for image in (gt, lq))
     filtered = {}
     for name, (kernel, first) in {'BI': bicubic_kernel(scale), 'BD': gaussian_kernel(1.5)}.items():
         if scale == 1 and name == 'BD':
             continue
-        # Rows and columns at which the downscale would sample, and all others: every shift is a slice.
+        # Filter at full resolution, so that the downscaled image for every shift is just a strided slice.
         weights = kernel.numpy()
-        filtered[name] = cv2.sepFilter2D(gt_grey, -1, weights, weights, anchor=(-first, -first))
-    corners = _textured_corners(lq_grey)
-    found = (_align_patch(filtered, lq_grey, corner, scale) for corner in corners)
+        filtered[name] = cv2.sepFilter2D(gt_gray, -1, weights, weights, anchor=(-first, -first))
+    corners = _textured_corners(lq_gray)
+    found = (_align_patch(filtered, lq_gray, corner, scale) for corner in corners)
     return [alignment for alignment in found if alignment is not None]
 
 
 def _textured_corners(lq: np.ndarray) -> list[tuple[int, int]]:
-    """Return the top left corner of the most textured patch of each quarter."""
+    """Return the top-left corner of the most textured patch in each quadrant."""
     side = min(_PATCH, *(length // 2 - 2 * _REACH for length in lq.shape))
     if side < 8:
         return []
@@ -90,7 +91,7 @@ def _align_patch(
 ) -> PatchAlignment | None:
     side = min(_PATCH, *(length // 2 - 2 * _REACH for length in lq.shape))
     patch = lq[corner[0] : corner[0] + side, corner[1] : corner[1] + side]
-    if patch.std() < 2:  # flat: any shift would do
+    if patch.std() < 2:  # a flat patch matches any shift
         return None
     reach = _REACH * scale
     errors: dict[tuple[str, int, int], float] = {}
@@ -117,34 +118,34 @@ def _sample(image: np.ndarray, corner: tuple[int, int], side: int, scale: int, d
 
 @dataclass(frozen=True)
 class Finding:
-    """One thing that a check found."""
+    """A single error, warning or note from a dataset check."""
 
-    level: Level  # 'error' breaks a run, 'warning' may be meant, 'note' is worth knowing
-    where: str  # store, clip or frame
+    level: Level  # 'error' would break a run, 'warning' may be intentional, 'note' is informational
+    where: str  # dataset, clip or frame
     what: str
-    clip: str | None = None  # name of the clip that it concerns, None for a whole store
+    clip: str | None = None  # name of the affected clip, or None if the whole dataset is affected
 
 
 @dataclass
 class StoreReport:
-    """What a check of one store found."""
+    """The results of checking one dataset."""
 
     root: Path
-    store: ClipStore | None = None  # its clips, None where it cannot be opened
+    store: ClipStore | None = None  # the opened dataset, or None if it cannot be opened
     findings: list[Finding] = field(default_factory=list)
     digests: dict[str, list[int | None]] = field(default_factory=dict)  # checksum of each frame's pixels, by clip
 
     def add(self, level: Level, what: str, clip: str | None = None, *, part: str | None = None) -> None:
-        """Add a finding: of the whole store, of a clip, or of a part of either, which is named."""
+        """Add a finding for the whole dataset or for one clip. ``part`` narrows it down, for example to a frame."""
         place = ', '.join(each for each in (f'clip {clip}' if clip else None, part) if each)
         self.findings.append(Finding(level, f'{self.root}: {place}' if place else str(self.root), what, clip))
 
 
 def check_store(root: Path, *, num_workers: int = 0) -> StoreReport:
-    """Check a store, a folder of clip folders or an LMDB: structure, meta files, and every frame."""
+    """Check the structure, meta files and every frame of an LMDB or a folder of clip folders."""
     report = StoreReport(root)
     if (root / 'data.mdb').exists():
-        # Before the library that reads LMDBs touches the file: a damaged one can kill the process.
+        # Verify the file before the lmdb library opens it, because a corrupt file can crash the process.
         for problem in _verify_lmdb(root):
             report.add('error', problem, part='data.mdb')
         if report.findings:
@@ -155,7 +156,7 @@ def check_store(root: Path, *, num_workers: int = 0) -> StoreReport:
         report.add('error', str(error))
         return report
     for warning in read_warnings(root):
-        report.add('warning', f'was made with --allow-cut-videos: {warning}')
+        report.add('warning', f'was prepared with --allow-cut-videos: {warning}')
     _check_keys(report, store)
     _check_frames(report, store, num_workers)
     _check_repeated(report)
@@ -174,21 +175,21 @@ def _verify_lmdb(root: Path) -> list[str]:
         return [str(error)]
     except (VerifyError, OSError) as error:
         return [f'cannot be read: {error}']
-    return [f'is damaged: {problem}' for problem in problems[:3]]
+    return [f'is corrupt: {problem}' for problem in problems[:3]]
 
 
 def _check_keys(report: StoreReport, store: ClipStore) -> None:
-    """Compare the records with the meta file, and look for gaps in numbering."""
+    """Report gaps in the frame numbering, and LMDB records that are not listed in the meta file."""
     for clip in store.clips.values():
         if missing := missing_frames(clip):
-            report.add('error', f'has a gap: {", ".join(missing[:5])} missing', clip.name)
+            report.add('error', f'is missing frames: {", ".join(missing[:5])}', clip.name)
     if not store.is_lmdb:
         return
     known = {frame for clip in store.clips.values() for frame in clip.frames}
     with lmdb.open(str(store.root), readonly=True, lock=False) as env, env.begin() as transaction:
         keys = {key.decode(errors='replace') for key in transaction.cursor().iternext(values=False)}
     if unlisted := sorted(keys - known):
-        report.add('warning', f'{len(unlisted)} records are not in meta_info.txt', part=f'key {unlisted[0]}')
+        report.add('warning', f'{len(unlisted)} record(s) not listed in meta_info.txt', part=f'key {unlisted[0]}')
 
 
 @dataclass(frozen=True)
@@ -202,7 +203,7 @@ class _FrameReport:
 
 
 class _FrameChecks(Dataset[_FrameReport]):
-    """Decodes frame after frame."""
+    """A dataset that decodes and checks one frame per item."""
 
     def __init__(self, store: ClipStore) -> None:
         self.store = store
@@ -224,24 +225,24 @@ class _FrameChecks(Dataset[_FrameReport]):
         if isinstance(content, RawRecord):
             expected = self.checksums.get(clip.frames[frame])
             if expected and f'{zlib.crc32(content.content):08x}' != expected:
-                problem = f'{self.store.where(clip, frame)} has changed since it was written: its checksum differs'
+                problem = f'{self.store.where(clip, frame)} has changed since it was written (checksum mismatch)'
         elif content[:4] == b'\x89PNG' and (damage := find_png_damage(content)):
             problem = f'{self.store.where(clip, frame)} {damage}'
         return _FrameReport(clip.name, frame, digest, image.shape[:2], problem, ' and '.join(losses))
 
 
 def find_png_damage(content: bytes) -> str | None:
-    """Return what is wrong with the chunks of a PNG, which carry checksums, None for nothing."""
+    """Verify the chunk checksums of a PNG and describe the first problem, or return None if it is intact."""
     position = 8  # after the signature
     while position + 12 <= len(content):
         length = int.from_bytes(content[position : position + 4], 'big')
         checksum = content[position + 8 + length : position + 12 + length]
         if zlib.crc32(content[position + 4 : position + 8 + length]).to_bytes(4, 'big') != checksum:
-            return f'is damaged: the checksum of its part at byte {position} differs'
+            return f'is corrupt: checksum mismatch in the chunk at byte {position}'
         if content[position + 4 : position + 8] == b'IEND':
             return None
         position += 12 + length
-    return 'is cut off'
+    return 'is truncated'
 
 
 def _check_frames(report: StoreReport, store: ClipStore, num_workers: int) -> None:
@@ -253,7 +254,7 @@ def _check_frames(report: StoreReport, store: ClipStore, num_workers: int) -> No
     for frame in progress_bar(loader, desc=store.root.name, unit='frame', total=len(frames)):
         report.digests[frame.clip][frame.index] = frame.digest
         if frame.size is not None and frame.size != sizes.setdefault(frame.clip, frame.size):
-            problem = f'is {frame.size} (h, w), the frames before it are {sizes[frame.clip]}'
+            problem = f'is {frame.size} (h, w), but the previous frames are {sizes[frame.clip]}'
             report.add('error', problem, frame.clip, part=f'frame {frame.index}')
         if frame.problem:
             report.add('error', frame.problem, frame.clip, part=f'frame {frame.index}')
@@ -266,7 +267,7 @@ def _check_frames(report: StoreReport, store: ClipStore, num_workers: int) -> No
 
 
 def _check_repeated(report: StoreReport) -> None:
-    """Look for frames that stand still, and for clips that hold the same frame."""
+    """Report runs of identical frames, and frames that occur in more than one clip."""
     seen: dict[int, str] = {}
     for name, digests in report.digests.items():
         position = 0
@@ -277,29 +278,29 @@ def _check_repeated(report: StoreReport) -> None:
             position += length
         twins = sorted({seen[digest] for digest in digests if digest is not None and digest in seen})
         if twins:
-            report.add('warning', f'holds frames of clip {twins[0]}, too', name)
+            report.add('warning', f'shares frames with clip {twins[0]}', name)
         seen.update({digest: name for digest in digests if digest is not None})
 
 
 def _hint_at_cache(report: StoreReport, store: ClipStore) -> None:
     if not store.is_lmdb:
-        report.add('note', 'single files: an LMDB of raw records (dlvr data prepare) reads faster')
+        report.add('note', 'frames are individual files; a raw LMDB (dlvr data prepare) is faster to read')
         return
     num_bytes = (store.root / 'data.mdb').stat().st_size
     memory = os.sysconf('SC_PAGE_SIZE') * os.sysconf('SC_PHYS_PAGES') if hasattr(os, 'sysconf') else None
     if memory and num_bytes > 0.8 * memory:
-        what = f'{num_bytes / 1e9:.1f} GB against {memory / 1e9:.1f} GB of memory: reads come from disk, use an SSD'
+        what = f'{num_bytes / 1e9:.1f} GB is too large to cache in {memory / 1e9:.1f} GB of RAM, so use an SSD'
         report.add('note', what)
     if any(record.suffix == 'png' for record in read_records(store.root)):
-        report.add('note', 'PNG records: each sample decodes whole frames; raw records need no decoding')
+        report.add('note', 'PNG records require decoding full frames for every sample; raw records need no decoding')
 
 
 def check_meta_info(info: Mapping[str, tuple[int, tuple[int, int]]], store: ClipStore, path: str) -> Iterator[Finding]:
-    """Compare the clips of a meta file, as ``read_meta_info`` gives them, with a store."""
+    """Compare the clips listed in a meta file (the result of ``read_meta_info``) with the dataset."""
     for name, (num_frames, size) in info.items():
         clip = store.clips.get(name)
         if clip is None:
-            yield Finding('error', path, f'names clip {name}, which {store.root} does not hold', name)
+            yield Finding('error', path, f'lists clip {name}, which does not exist in {store.root}', name)
         elif len(clip.frames) != num_frames:
             yield Finding('error', path, f'clip {name} has {len(clip.frames)} frames, not {num_frames}', name)
         elif (found := _size_of(store, clip)) not in (None, size):
@@ -307,7 +308,7 @@ def check_meta_info(info: Mapping[str, tuple[int, tuple[int, int]]], store: Clip
 
 
 def _size_of(store: ClipStore, clip: Clip) -> tuple[int, int] | None:
-    """Return the size of a clip's first frame, None where it cannot be read, which is found elsewhere."""
+    """Return the size of a clip's first frame, or None if it is unreadable. The frame check reports that error."""
     try:
         height, width = store.read(clip, 0).shape[:2]
     except DataError:
@@ -316,9 +317,9 @@ def _size_of(store: ClipStore, clip: Clip) -> tuple[int, int] | None:
 
 
 def check_pairs(gt_store: ClipStore, lq_store: ClipStore, scale: int | None) -> Iterator[Finding]:
-    """Compare low-quality clips with their ground truth: names, lengths, sizes, and what they show where.
+    """Check that low-quality clips match their ground truth in names, lengths, sizes, content and alignment.
 
-    Without a scale, that of the first clip's sizes is taken.
+    If ``scale`` is None, it is inferred from the first clip.
     """
     lq_store.name_images_like(gt_store.clips)
     for name in sorted({**gt_store.clips, **lq_store.clips}):
@@ -334,7 +335,7 @@ def check_pairs(gt_store: ClipStore, lq_store: ClipStore, scale: int | None) -> 
             continue
         scale = scale or max(round(gt_size[0] / lq_size[0]), 1)
         if tuple(side // scale for side in gt_size) != lq_size:
-            what = f'LQ frames are {lq_size} (h, w), GT frames {gt_size}, which is not {scale} times as much'
+            what = f'LQ frames are {lq_size} (h, w) and GT frames are {gt_size}, which does not match scale {scale}'
             yield Finding('error', where, what, name)
             continue
         for index in sorted({0, len(gt_clip.frames) // 2}):
@@ -352,13 +353,13 @@ def _check_alignment(gt_store: ClipStore, lq_store: ClipStore, name: str, index:
 
 
 def describe_misalignment(patches: list[PatchAlignment]) -> str | None:
-    """Say in words what is wrong with how a low-quality frame lies on its ground truth, None for nothing."""
+    """Describe how a low-quality frame is misaligned with its ground truth, or return None if it is aligned."""
     offsets = sorted({patch.offset for patch in patches})
     mean_psnr = float(np.mean([patch.psnr for patch in patches]))
     if not any(patch.shows_the_same for patch in patches):
-        return f'LQ shows something else than GT ({mean_psnr:.1f} dB): another clip, frame, part or scale'
+        return f'LQ and GT show different content (PSNR {mean_psnr:.1f} dB): check the clip, frame, crop and scale'
     if len(offsets) == 1 and offsets[0] != (0, 0):
-        return f'LQ is shifted against GT by {offsets[0]} ground-truth pixels (down, right)'
+        return f'LQ is shifted relative to GT by {offsets[0]} ground-truth pixels (down, right)'
     if np.ptp(np.array(offsets), axis=0).max() > 1:
-        return f'parts of LQ are shifted differently, {" ".join(map(str, offsets))}: another scale, or another frame'
+        return f'the LQ shift varies across the frame, {" ".join(map(str, offsets))}: wrong scale or wrong frame'
     return None

@@ -1,4 +1,4 @@
-"""Frames of video files, for stores."""
+"""The video file source for dataset preparation."""
 
 from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -26,18 +26,18 @@ from dlvr_plugin.video.reader import count_frames, read_frame_rate, read_video, 
 
 @dataclass(frozen=True)
 class SceneChoice:
-    """Which scenes of a video are taken."""
+    """A selection of scenes from one video."""
 
-    chosen: frozenset[int] = frozenset()  # their numbers; empty for all
-    excluded: frozenset[int] = frozenset()  # numbers of those that are left out
+    chosen: frozenset[int] = frozenset()  # indices of the scenes to use; empty selects all
+    excluded: frozenset[int] = frozenset()  # indices of the scenes to skip
 
     def takes(self, scene: int) -> bool:
-        """Tell whether a scene is taken."""
+        """Return True if the scene is selected."""
         return (not self.chosen or scene in self.chosen) and scene not in self.excluded
 
 
 class _Part(NamedTuple):
-    """So many frames of every so many."""
+    """Selects the first ``length`` frames out of every ``period`` frames."""
 
     length: int
     period: int
@@ -56,17 +56,17 @@ class _Part(NamedTuple):
 
 
 class VideoFrames(IterableDataset[list[Item]]):
-    """Frames of video files, a clip for each scene; arguments are those of ``find_source``.
+    """A source that reads video files and splits them into one clip per scene. See ``find_source`` for the arguments.
 
-    Worker processes take whole files.
+    Each video file is processed by a single worker.
 
     Attributes:
-        num_frames: How many the files announce, of those that are taken.
-        may_be_fewer: Whether these are upper bounds, because scenes were chosen.
+        num_frames: Number of frames to extract, according to the file headers.
+        may_be_fewer: Whether the frame count and the size are only upper bounds, because scenes were selected.
 
     Raises:
-        DataError: A file that cannot be opened or is cut, two names that become one, or a chosen scene that there is
-            not. InvalidValueError: Clips as a whole would have to be known.
+        DataError: A file cannot be opened or is truncated, two names collide, or a selected scene does not exist.
+        InvalidValueError: The degradation is realistic, which requires whole clips.
     """
 
     def __init__(
@@ -83,7 +83,9 @@ class VideoFrames(IterableDataset[list[Item]]):
         self.processing, self.scene_threshold, self.min_frames = processing, scene_threshold, min_frames
         self.allow_cut = allow_cut
         if isinstance(processing.degradation, StoredCopy):
-            raise InvalidValueError('Realistic degradations need whole clips. Make a store of the videos first.')
+            raise InvalidValueError(
+                'Realistic degradations require whole clips. Convert the videos to a dataset first, then degrade it.'
+            )
         names = unique_names([video.stem for video in videos], in_ascii=in_ascii)
         self._videos = {f'{video.name} {file_stamp(video)}': (video, names[video.stem]) for video in videos}
         self._choices = dict(videos)
@@ -101,20 +103,20 @@ class VideoFrames(IterableDataset[list[Item]]):
         self._ended: Container[str] = ()
 
     def estimate(self, codec: Codec) -> int:
-        """Return about how many bytes the frames take in a store of a codec."""
+        """Estimate the dataset size in bytes for the given codec."""
         first_frames = (next(read_video(video)) for video in list(self._choices)[:SAMPLED_FRAMES])
         return estimate_bytes(replace(self.processing, codec=codec), self._lengths, first_frames)
 
     def is_current(self, key: str, stamp: str) -> bool:
-        """Tell whether a frame of the store is made of what is there now."""
+        """Return True if the source video of an already written frame is unchanged."""
         return stamp in self._videos
 
     def skip(self, keys: Container[str], ended: Container[str]) -> None:
-        """Leave out videos that have ended, and do not encode frames again that the store has already."""
+        """Skip finished videos, and avoid re-encoding frames that are already in the dataset."""
         self._done, self._ended = keys, ended
 
     def keys(self, records: Iterable[str]) -> list[str]:
-        """Return the keys that the finished store has."""
+        """Return the keys of the finished dataset."""
         return list(records)
 
     def __iter__(self) -> Iterator[list[Item]]:
@@ -152,8 +154,9 @@ class VideoFrames(IterableDataset[list[Item]]):
                 image = self.processing.make([frame].__getitem__, range(1), clip=name, num_frames=1)[0]
                 yield [encode_frame(image, codec=self.processing.codec, key=key, stamp=stamp)]
         if missing := sorted(scene for scene in choice.chosen | choice.excluded if scene >= num_scenes):
-            there = f'It has {video.stem}_000 to {video.stem}_{num_scenes - 1:03d}' if num_scenes else 'It has none'
+            available = f'{video.stem}_000 to {video.stem}_{num_scenes - 1:03d}' if num_scenes else 'none'
             raise DataError(
-                f'{video} has no scene {video.stem}_{missing[0]:03d}. {there}, of at least {self.min_frames} frames.'
+                f'{video} has no scene {video.stem}_{missing[0]:03d}. Available scenes with at least '
+                f'{self.min_frames} frames: {available}.'
             )
         yield [SourceEnd(stamp, num_frames - num_split, ' '.join(cuts))]

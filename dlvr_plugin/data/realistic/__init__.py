@@ -1,4 +1,4 @@
-"""Realistic degradations of clips for training: blur, resizing, noise, JPEG and video codecs, drawn at random."""
+"""Randomized realistic degradations for training: blur, resizing, noise, JPEG and video compression."""
 
 from dlvr_plugin.data.realistic.degradation import Chain, RealisticDegradation
 

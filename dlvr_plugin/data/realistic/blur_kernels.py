@@ -1,6 +1,6 @@
-"""Kernels of blur, one a frame, and what they do to frames.
+"""Per-frame blur kernels and their application to frames.
 
-Shape legend: N kernels, K their odd side, T frames, H, W their size.
+Shapes: N is the number of kernels, K the (odd) kernel size, T the number of frames, and H and W the frame size.
 """
 
 import math
@@ -26,17 +26,20 @@ def blur_kernels(
     angle: Sequence[float],
     beta: Sequence[float],
 ) -> Tensor:
-    """Return kernels (N, K, K) of the squared distance d from the centre, in standard deviations along turned axes.
+    """Return anisotropic, rotated blur kernels (N, K, K).
+
+    Each kernel is a function of the squared distance d from the center, in standard deviations along the rotated axes.
 
     Args:
-        shape: 'gaussian', exp(-d^beta / 2), or 'plateau', 1 / (1 + d^beta), with a flat top.
-        size: Side K in pixels, odd.
-        sigma_x: Standard deviation along the first axis, in pixels, where beta is 1.
-        sigma_y: The same along the second axis.
-        angle: From the rows to the first axis, in radians.
-        beta: 1 is the normal distribution, less has a peak and long tails, more a flat top.
+        shape: 'gaussian' for exp(-d^beta / 2), or 'plateau' for the flat-topped 1 / (1 + d^beta).
+        size: Kernel size K in pixels, which must be odd.
+        sigma_x: Standard deviation along the first axis in pixels (for beta = 1).
+        sigma_y: Standard deviation along the second axis in pixels (for beta = 1).
+        angle: Rotation of the first axis from the horizontal, in radians.
+        beta: Shape parameter. 1 gives a normal distribution, smaller values give a sharp peak with long tails, and
+            larger values give a flat top.
 
-    Source: Real-ESRGAN, section 3.1; Pascal et al. 2013 for the generalised distribution.
+    Source: Real-ESRGAN, section 3.1, and Pascal et al. 2013 for the generalized distribution.
     """
     x = torch.arange(size, dtype=torch.float64) - size // 2
     y = x[:, None]
@@ -47,14 +50,14 @@ def blur_kernels(
 
 
 def sinc_kernels(*, size: int, cutoff: Sequence[float]) -> Tensor:
-    """Return circular low-pass kernels (N, K, K), which ring and overshoot.
+    """Return circular low-pass (sinc) kernels (N, K, K), which cause ringing and overshoot artifacts.
 
     Args:
-        size: Side K in pixels, odd.
-        cutoff: Where the filter ends, in parts of the highest frequency that the grid holds (half a period a pixel).
+        size: Kernel size K in pixels, which must be odd.
+        cutoff: Cutoff frequency as a fraction of the Nyquist frequency (half a cycle per pixel).
 
-    Source: Real-ESRGAN, section 3.3, equation 2: w / (2 pi r) J1(w r), J1 the Bessel function and w the cutoff in
-    radians a pixel; w^2 / (4 pi) at the centre, its limit.
+    Source: Real-ESRGAN, section 3.3, equation 2: w / (2 pi r) J1(w r), where J1 is the Bessel function and w is the
+    cutoff in radians per pixel. The center value is the limit w^2 / (4 pi).
     """
     offsets = torch.arange(size, dtype=torch.float64) - size // 2
     radius = torch.hypot(offsets[:, None], offsets)
@@ -64,13 +67,13 @@ def sinc_kernels(*, size: int, cutoff: Sequence[float]) -> Tensor:
 
 
 def blur(frames: Tensor, kernels: Tensor) -> Tensor:
-    """Filter each frame by its kernel; at the borders it is reflected, the border pixel not repeated.
+    """Convolve each frame with its own kernel, using reflection padding without repeating the border pixel.
 
-    What a kernel holds less than a hundred-thousandth of on its outer rings is left out, which is much faster.
+    Outer rings of a kernel whose total weight is below 1e-5 are skipped, which is much faster.
 
     Args:
         frames: Frames (T, C, H, W), float32.
-        kernels: Kernels (T, K, K), float32, symmetric around their centre.
+        kernels: Kernels (T, K, K), float32, symmetric about their center.
     """
     frames = frames.contiguous()
     result = torch.empty_like(frames)
@@ -82,11 +85,11 @@ def blur(frames: Tensor, kernels: Tensor) -> Tensor:
 
 
 def _trimmed(kernel: np.ndarray) -> np.ndarray:
-    """Return a kernel (K, K) without the outer rings that together hold nearly nothing."""
+    """Remove the outer rings of a kernel (K, K) whose total weight is negligible."""
     offsets = np.abs(np.arange(len(kernel)) - len(kernel) // 2)
     rings = np.maximum(offsets[:, None], offsets)
     weights = np.bincount(rings.ravel(), np.abs(kernel).ravel())
-    dropped = int((weights[::-1].cumsum(axis=0) < _NEGLIGIBLE).sum())  # of the outermost ring, the two outermost, ...
+    dropped = int((weights[::-1].cumsum(axis=0) < _NEGLIGIBLE).sum())  # cumulative weight from the outside in
     return np.ascontiguousarray(kernel[dropped : len(kernel) - dropped, dropped : len(kernel) - dropped])
 
 

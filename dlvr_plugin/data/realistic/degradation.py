@@ -1,4 +1,4 @@
-"""Realistic degradations of clips: drawn from ranges, then applied."""
+"""Sampling and application of realistic degradation chains."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -17,27 +17,28 @@ from dlvr_plugin.data.realistic.stages import Place, Stage
 
 @dataclass(frozen=True, kw_only=True)
 class Chain:
-    """What happens to a clip, everything drawn: a pure function of frames and their place in the clip."""
+    """A fully sampled degradation chain for one clip. The output depends only on the frames and their indices."""
 
     scale: int
     num_frames: int
     stages: tuple[Stage, ...]
 
     def __call__(self, frames: Tensor, *, first: int = 0) -> Tensor:
-        """Degrade frames (T, 3, H, W), RGB, float32 in [0, 1], that follow one another in the clip from ``first`` on.
+        """Degrade consecutive float32 RGB frames (T, 3, H, W) in [0, 1], starting at index ``first`` of the clip.
 
-        The same frames become the same bytes, multiples of 1/255. A frame's noise, kernels and qualities depend on its
-        index in the clip alone; codecs see the frames of one call as a clip of its own.
+        The output is deterministic and quantized to multiples of 1/255. A frame's noise, kernels and quality settings
+        depend only on its index in the clip. Video codecs encode the frames of each call as a separate clip.
 
         Raises:
-            InvalidValueError: H or W is no multiple of the scale, or the clip has no such frames.
+            InvalidValueError: H or W is not a multiple of the scale, or the frame indices are outside the clip.
         """
         height, width = frames.shape[-2:]
         if height % self.scale or width % self.scale:
-            raise InvalidValueError(f'Frames must have sides that are multiples of {self.scale}, got {height}x{width}.')
+            raise InvalidValueError(f'Frame height and width must be multiples of {self.scale}, got {height}x{width}.')
         if not 0 <= first <= self.num_frames - len(frames):
             raise InvalidValueError(
-                f'Strengths were drawn for {self.num_frames} frames, got frames {first} to {first + len(frames) - 1}.'
+                f'The degradation was sampled for {self.num_frames} frames, got frames {first} to '
+                f'{first + len(frames) - 1}.'
             )
         place = Place(first=first, size=(height // self.scale, width // self.scale))
         for stage in self.stages:
@@ -47,7 +48,7 @@ class Chain:
 
 @dataclass(frozen=True, kw_only=True)
 class RealisticDegradation:
-    """Blur, resizing, noise, JPEG and video codecs in one or two rounds, drawn anew for each clip.
+    """One or two rounds of blur, resizing, noise, JPEG and video compression, resampled for each clip.
 
     Source: Real-ESRGAN, Wang et al. 2021, section 3; RealBasicVSR, Chan et al. 2022, section 4.1.
 
@@ -59,31 +60,31 @@ class RealisticDegradation:
     """
 
     options: RealisticOptions
-    scale: int  # factor between the sizes
+    scale: int  # downsampling factor
 
     @classmethod
     def from_options(
         cls, section: Mapping[str, Any], *, scale: int, name: str = 'degradation'
     ) -> 'RealisticDegradation':
-        """Read a section; given keys replace those of its preset, key by key.
+        """Build the degradation from an option section. Each key in the section overrides the preset's value.
 
         Raises:
-            InvalidValueError: An unknown key, a value out of range, or a codec that cannot be had. InvalidTypeError: a
-                value of the wrong type.
+            InvalidValueError: A key is unknown, a value is out of range, or a codec is unavailable.
+            InvalidTypeError: A value has the wrong type.
         """
         return cls(options=read_options(section, name), scale=scale)
 
     @property
     def margin(self) -> int:
-        """Low-quality pixels beyond a crop that a chain should see.
+        """Context to include around a crop, in low-quality pixels.
 
-        Kernels rarely reach further than that; what lies beyond is reflected. Eight are also a block of JPEG, so that
-        crops lie on its grid as whole frames do. Real-ESRGAN degrades 400 pixels for a crop of 256, RealBasicVSR none
-        beyond the crop.
+        Kernels rarely extend further than this, and anything beyond it is reflected. Eight pixels is also the JPEG
+        block size, so crops align with the block grid as full frames do. For comparison, Real-ESRGAN degrades 400
+        pixels for a 256-pixel crop, and RealBasicVSR uses no margin.
         """
         return 8
 
     def draw(self, rng: RandomSource, *, num_frames: int) -> Chain:
-        """Draw what happens to a clip: all from a ``random.Random``, or from the module ``random``."""
+        """Sample the degradation chain for a clip, using only ``rng`` (a ``random.Random`` or the module itself)."""
         draw = Draw(rng=rng, num_frames=num_frames, change=self.options.change)
         return Chain(scale=self.scale, num_frames=num_frames, stages=draw_stages(self.options, draw))

@@ -1,4 +1,4 @@
-"""Draw numbers, kinds and strengths that change slowly, all from one source."""
+"""Sampling of numbers, categories and slowly varying strengths from a single random source."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -8,54 +8,53 @@ Limits = tuple[float, float]
 
 
 class RandomSource(Protocol):
-    """What numbers are drawn from: a ``random.Random``, or the module ``random`` itself."""
+    """A random number generator, either a ``random.Random`` instance or the ``random`` module."""
 
     def random(self) -> float:
-        """Return a number in [0, 1)."""
+        """Return a random float in [0, 1)."""
 
     def getrandbits(self, k: int, /) -> int:
-        """Return a number of k bits."""
+        """Return an integer with k random bits."""
 
 
 @dataclass(frozen=True)
 class Draw:
-    """Draws what holds for a clip."""
+    """Samples the random degradation parameters for one clip."""
 
     rng: RandomSource
     num_frames: int
-    change: float  # factor of the steps of what changes slowly
+    change: float  # multiplier for the per-frame step of slowly varying strengths
 
     def chance(self, probability: float) -> bool:
-        """Tell whether something happens."""
+        """Return True with the given probability."""
         return self.rng.random() < probability
 
     def number(self, limits: Limits) -> float:
-        """Return a number between two, all alike."""
+        """Sample a float uniformly between the limits."""
         return limits[0] + (limits[1] - limits[0]) * self.rng.random()
 
     def whole(self, limits: tuple[int, int], *, step: int = 1) -> int:
-        """Return one of the numbers from the first to the last, ``step`` apart, all alike."""
+        """Sample an integer uniformly between the limits (inclusive), in increments of ``step``."""
         low, high = limits
         return low + step * int(self.rng.random() * ((high - low) // step + 1))
 
     def kind(self, weights: Mapping[str, float]) -> Any:
-        """Return one of the names, by their weights; the caller knows which ``Literal`` they are."""
+        """Sample a name according to its weight. The return type is Any so that callers can use it as a Literal."""
         left = self.rng.random() * sum(weights.values())
         for name, weight in weights.items():
             left -= weight
             if left < 0:
                 return name
-        return name  # after rounding
+        return name  # reached only through rounding errors
 
     def seed(self) -> int:
-        """Return a number to seed others with."""
+        """Return a random seed for another generator."""
         return self.rng.getrandbits(63)
 
     def walk(self, limits: Limits, *, step: float, start: float | None = None) -> tuple[float, ...]:
-        """Return a strength for each frame, which wanders between two limits.
+        """Sample one strength per frame from a random walk between the limits.
 
-        From frame to frame it moves by ``step`` at most where ``change`` is 1. Unless ``start`` is given, that is
-        drawn.
+        The value changes by at most ``step * change`` per frame. The initial value is random unless ``start`` is given.
         """
         place = self.number(limits) if start is None else start
         reach = step * self.change

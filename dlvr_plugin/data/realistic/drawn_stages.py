@@ -1,4 +1,4 @@
-"""Draw stages of a chain from their options."""
+"""Sampling of the stages of a degradation chain from their options."""
 
 import math
 from collections.abc import Iterator
@@ -18,7 +18,7 @@ from dlvr_plugin.data.realistic.options import (
 from dlvr_plugin.data.realistic.stages import Blur, Jpeg, Noise, Resize, ResizeToResult, Sinc, Stage, Strengths, Video
 from dlvr_plugin.data.realistic.video_codecs import VideoCompression
 
-# The farthest that strengths move from frame to frame in RealBasicVSR (configuration realbasicvsr_wogan).
+# Maximum per-frame change of each strength in RealBasicVSR (configuration realbasicvsr_wogan).
 _SIGMA_STEP = 0.02
 _ANGLE_STEP = math.pi / 10
 _GENERALIZED_BETA_STEP = 0.05
@@ -28,13 +28,13 @@ _NOISE_STEP = 0.1
 _POISSON_STEP = 0.005
 _QUALITY_STEP = 3
 
-_SMALL_KERNEL = 13  # below which Real-ESRGAN's sinc filters end at a third of the highest frequency or above
+_SMALL_KERNEL = 13  # for smaller kernels, Real-ESRGAN uses a sinc cutoff of at least 1/3 of the Nyquist frequency
 
 _Options = TypeVar('_Options')
 
 
 def draw_stages(options: RealisticOptions, draw: Draw) -> tuple[Stage, ...]:
-    """Return the stages of a clip, in their order."""
+    """Sample the degradation stages for a clip and return them in the order they are applied."""
     rounds = (each for each in (options.first, options.second) if each is not None)
     stages = [stage for each in rounds if draw.chance(each.probability) for stage in _round(each, draw)]
     return (*stages, *_last(options.last, draw))
@@ -66,7 +66,7 @@ def _compression(options: OrderOptions | LastOptions, draw: Draw) -> Iterator[St
 
 
 def _happens(options: _Options | None, draw: Draw) -> TypeGuard[_Options]:
-    """Tell whether a stage is there, and drawn."""
+    """Return True if a stage is enabled and is randomly selected according to its probability."""
     section: Any = options
     return section is not None and draw.chance(section.probability)
 
@@ -82,7 +82,7 @@ def _blur(options: BlurOptions, draw: Draw) -> Stage:
     if 'aniso' in kind:
         sigma_y = draw.walk(options.sigma, step=_SIGMA_STEP)
         start = draw.number((-math.pi, math.pi))
-        angle = draw.walk((-math.inf, math.inf), step=_ANGLE_STEP, start=start)  # it may go on turning
+        angle = draw.walk((-math.inf, math.inf), step=_ANGLE_STEP, start=start)  # the rotation is unbounded
     beta = (1.0,) * draw.num_frames
     if kind.startswith('generalized'):
         beta = _shape(options.generalized_beta, _GENERALIZED_BETA_STEP, draw)
@@ -93,7 +93,7 @@ def _blur(options: BlurOptions, draw: Draw) -> Stage:
 
 
 def _shape(limits: Limits, step: float, draw: Draw) -> Strengths:
-    """Return shapes of kernels: where limits lie on both sides of 1, half of them start on each, as in BasicSR."""
+    """Sample per-frame kernel betas. As in BasicSR, if the range spans 1, both sides of 1 are equally likely."""
     low, high = limits
     if low < 1 < high:
         start = draw.number((low, 1) if draw.chance(0.5) else (1, high))
@@ -123,7 +123,7 @@ def _noise(options: NoiseOptions, draw: Draw) -> Noise:
 
 
 def _video(options: VideoOptions, draw: Draw) -> VideoCompression:
-    """Return the compression of a clip, which has one codec and one quality, as a file has."""
+    """Sample the video compression for a clip. Like a real file, the clip has one codec and one quality setting."""
     codec = draw.kind(options.codecs.as_mapping())
     bits_per_pixel, quality = None, None
     if draw.chance(options.by_bit_rate):

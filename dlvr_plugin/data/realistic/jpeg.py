@@ -1,4 +1,4 @@
-"""Compression of single frames by JPEG."""
+"""Per-frame JPEG compression."""
 
 from collections.abc import Sequence
 
@@ -9,9 +9,9 @@ from dlvr_plugin.data.degradations import to_frames, to_images
 
 
 def compress_jpeg(frames: Tensor, qualities: Sequence[int]) -> Tensor:
-    """Code each frame as JPEG of its quality, 1 to 100, with half the resolution of colours (4:2:0), and decode it.
+    """Encode and decode each frame as a JPEG with its own quality (1 to 100) and 4:2:0 chroma subsampling.
 
-    Frames (T, 3, H, W) are clamped to [0, 1], and become multiples of 1/255.
+    The input frames (T, 3, H, W) are clamped to [0, 1], and the output values are multiples of 1/255.
     """
     result = []
     for image, quality in zip(to_images(frames.clamp(0, 1)), qualities, strict=True):

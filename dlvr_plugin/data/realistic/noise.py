@@ -1,4 +1,4 @@
-"""Noise of a frame, fresh in each: Gaussian, or that of counted photons."""
+"""Gaussian and Poisson (shot) noise, sampled independently for each frame."""
 
 import random
 
@@ -6,19 +6,19 @@ import torch
 from torch import Tensor
 
 PEAK = 256
-"""Photons that white stands for where the scale of Poisson noise is 1."""
+"""Photon count of a white pixel when the Poisson noise scale is 1."""
 
-_FEW = 16  # photons, below which the distribution is drawn exactly
-_LUMA = (0.299, 0.587, 0.114)  # of red, green and blue, BT.601
+_FEW = 16  # mean photon count below which the exact Poisson distribution is sampled
+_LUMA = (0.299, 0.587, 0.114)  # BT.601 weights for red, green and blue
 
 
 def generator_of(seed: int, index: int) -> torch.Generator:
-    """Return the generator of a frame's noise, which depends on the seed and the frame's index alone."""
+    """Return the noise generator for a frame, which depends only on the seed and the frame index."""
     return torch.Generator().manual_seed(random.Random(f'{seed}/{index}').getrandbits(63))
 
 
 def add_gaussian_noise(frame: Tensor, *, sigma: float, is_grey: bool, generator: torch.Generator) -> Tensor:
-    """Add white Gaussian noise of a standard deviation in grey levels of 255 to a frame (3, H, W), without clamping.
+    """Add white Gaussian noise to a frame (3, H, W) without clamping. ``sigma`` is on the 0 to 255 scale.
 
     Source: Real-ESRGAN, section 3.1.
     """
@@ -27,12 +27,12 @@ def add_gaussian_noise(frame: Tensor, *, sigma: float, is_grey: bool, generator:
 
 
 def add_poisson_noise(frame: Tensor, *, scale: float, is_grey: bool, generator: torch.Generator) -> Tensor:
-    """Add the noise of counted photons, whose variance grows with the signal, to a frame (3, H, W), without clamping.
+    """Add signal-dependent Poisson (shot) noise to a frame (3, H, W) without clamping.
 
-    With ``scale`` the variance is scale^2 x / 256 where the signal is x. Grey noise is that of the luma.
+    The noise variance at intensity x is scale^2 * x / 256. Gray noise is computed from the luma.
 
-    Source: Real-ESRGAN, section 3.1. Its code counts as many photons as a frame has different values, rounded up to a
-    power of two, mostly 256. Here it is always 256, so that noise does not change with what a frame shows.
+    Source: Real-ESRGAN, section 3.1. Its code sets the peak photon count to the number of distinct values in the frame,
+    rounded up to a power of two, which is usually 256. Here it is always 256, so that it does not vary with content.
     """
     signal = frame.clamp(0, 1)
     if is_grey:
@@ -43,11 +43,11 @@ def add_poisson_noise(frame: Tensor, *, scale: float, is_grey: bool, generator: 
 
 
 def draw_poisson(mean: Tensor, generator: torch.Generator) -> Tensor:
-    """Draw from Poisson distributions, about seven times as fast as ``torch.poisson`` where means are large.
+    """Sample from Poisson distributions, about seven times faster than ``torch.poisson`` for large means.
 
-    From a mean of 16 on a normal variable z becomes m + sqrt(m - 5/36) z + (z^2 - 1) / 6, rounded: mean, variance (to
-    which rounding adds 1/12 and the last term 1/18) and third moment are those of the distribution. Source: Cornish and
-    Fisher's expansion.
+    For a mean m of 16 or more, a standard normal variable z is mapped to round(m + sqrt(m - 5/36) z + (z^2 - 1) / 6).
+    This matches the mean, variance and third moment of the Poisson distribution. The 5/36 compensates for the variance
+    added by rounding (1/12) and by the last term (1/18). Source: the Cornish-Fisher expansion.
     """
     z = torch.empty_like(mean).normal_(generator=generator)
     counts = (mean - 5 / 36).clamp_(min=0).sqrt_().mul_(z).add_(mean).add_((z * z).sub_(1), alpha=1 / 6).round_()

@@ -1,6 +1,6 @@
-"""Ranges that realistic degradations are drawn from, as options describe them.
+"""Options that define the parameter ranges of realistic degradations.
 
-Defaults are those of Real-ESRGAN (of a stage by itself, those of its first round) and, for what only videos have, of
+The defaults follow Real-ESRGAN, and individual stages default to its first round. Video-specific defaults follow
 RealBasicVSR.
 """
 
@@ -31,10 +31,10 @@ _BFrames = Annotated[int, Range(minimum=0, maximum=3)]
 
 @dataclass(frozen=True, kw_only=True)
 class Weights:
-    """How often each of some kinds is drawn, relative to one another; a kind that is not named has a weight of 0."""
+    """Relative sampling weights for a set of choices. Choices that are not specified have a weight of 0."""
 
     def as_mapping(self) -> Mapping[str, float]:
-        """Return the kinds that can be drawn."""
+        """Return the choices that have a nonzero weight."""
         return {name: weight for name, weight in dataclasses.asdict(self).items() if weight}
 
     def __str__(self) -> str:
@@ -43,16 +43,16 @@ class Weights:
 
 @dataclass(frozen=True, kw_only=True)
 class KernelWeights(Weights):
-    """Kernels of blur.
+    """Sampling weights of the blur kernel types.
 
     Attributes:
-        iso: Gaussian, alike along all axes.
-        aniso: Gaussian, of two widths and any direction.
-        generalized_iso: Generalised Gaussian with a sharper peak or a flatter top, alike along all axes.
-        generalized_aniso: The same of two widths and any direction.
-        plateau_iso: With a flat top, alike along all axes.
-        plateau_aniso: The same of two widths and any direction.
-        sinc: Low-pass filter that rings and overshoots.
+        iso: Isotropic Gaussian.
+        aniso: Anisotropic Gaussian with a random rotation.
+        generalized_iso: Isotropic generalized Gaussian, which has a sharper peak or a flatter top.
+        generalized_aniso: Anisotropic generalized Gaussian with a random rotation.
+        plateau_iso: Isotropic plateau (flat-topped) kernel.
+        plateau_aniso: Anisotropic plateau kernel with a random rotation.
+        sinc: Sinc low-pass filter, which causes ringing and overshoot.
     """
 
     iso: Weight = 0.0
@@ -66,12 +66,12 @@ class KernelWeights(Weights):
 
 @dataclass(frozen=True, kw_only=True)
 class DirectionWeights(Weights):
-    """Whether frames become larger.
+    """Sampling weights of the resize directions.
 
     Attributes:
-        up: Larger, by a factor from 1 to the end of the range.
-        down: Smaller, by a factor from the start of the range to 1.
-        keep: A factor of 1.
+        up: Upscale by a factor between 1 and the upper end of the range.
+        down: Downscale by a factor between the lower end of the range and 1.
+        keep: Use a factor of 1.
     """
 
     up: Weight = 0.0
@@ -81,12 +81,12 @@ class DirectionWeights(Weights):
 
 @dataclass(frozen=True, kw_only=True)
 class ModeWeights(Weights):
-    """Interpolations.
+    """Sampling weights of the interpolation modes.
 
     Attributes:
-        area: Mean of the pixels that a pixel covers.
-        bilinear: Of the 2 x 2 nearest pixels.
-        bicubic: Of the 4 x 4 nearest pixels.
+        area: Area interpolation, which averages the input pixels that an output pixel covers.
+        bilinear: Bilinear interpolation over the nearest 2 x 2 pixels.
+        bicubic: Bicubic interpolation over the nearest 4 x 4 pixels.
     """
 
     area: Weight = 0.0
@@ -96,11 +96,11 @@ class ModeWeights(Weights):
 
 @dataclass(frozen=True, kw_only=True)
 class NoiseWeights(Weights):
-    """Kinds of noise.
+    """Sampling weights of the noise types.
 
     Attributes:
-        gaussian: The same everywhere.
-        poisson: That of counted photons, stronger where it is bright.
+        gaussian: Gaussian noise, which is independent of the signal.
+        poisson: Poisson (shot) noise, which is stronger in bright regions.
     """
 
     gaussian: Weight = 0.0
@@ -109,14 +109,14 @@ class NoiseWeights(Weights):
 
 @dataclass(frozen=True, kw_only=True)
 class CodecWeights(Weights):
-    """Video codecs.
+    """Sampling weights of the video codecs.
 
     Attributes:
-        h264: H.264, AVC.
-        h265: H.265, HEVC.
-        mpeg2: MPEG-2, of DVDs.
-        mpeg4: MPEG-4 part 2.
-        vp9: VP9 of WebM files.
+        h264: H.264 (AVC).
+        h265: H.265 (HEVC).
+        mpeg2: MPEG-2, as used on DVDs.
+        mpeg4: MPEG-4 Part 2.
+        vp9: VP9, as used in WebM files.
     """
 
     h264: Weight = 0.0
@@ -135,7 +135,7 @@ PUBLISHED_KERNELS = KernelWeights(
     plateau_aniso=0.027,
     sinc=0.1,
 )
-"""Nine in ten of Real-ESRGAN's weights, and one in ten sinc."""
+"""Real-ESRGAN's kernel weights scaled by 0.9, plus a weight of 0.1 for sinc."""
 
 ANY_MODE = ModeWeights(area=1.0, bilinear=1.0, bicubic=1.0)
 _PUBLISHED_DIRECTIONS = DirectionWeights(up=0.2, down=0.7, keep=0.1)
@@ -145,16 +145,18 @@ _PUBLISHED_CODECS = CodecWeights(h264=2.0, mpeg4=1.0)
 
 @dataclass(frozen=True, kw_only=True)
 class BlurOptions:
-    """Blur of lens, motion or processing.
+    """Blur that simulates lenses, motion or image processing.
 
     Attributes:
-        probability: Share of clips that have it.
-        kinds: Weights of the kernels.
-        size: Sides of the kernels in pixels, odd.
-        sigma: Standard deviations in pixels of the frames at this stage.
-        generalized_beta: Shapes of the generalised Gaussian; half of them are below 1, where the range goes there.
-        plateau_beta: Shapes of plateaus.
-        sinc_cutoff: Where sinc filters end, in parts of the highest frequency; with sides below 13 from 1/3 on.
+        probability: Probability of blurring a clip.
+        kinds: Sampling weights of the kernel types.
+        size: Range of kernel sizes in pixels. Both ends must be odd.
+        sigma: Range of standard deviations, in pixels at the resolution of this stage.
+        generalized_beta: Range of the generalized Gaussian's shape parameter. If the range spans 1, half of the
+            sampled values are below 1.
+        plateau_beta: Range of the plateau kernel's shape parameter.
+        sinc_cutoff: Range of sinc cutoffs as a fraction of the Nyquist frequency. Kernels smaller than 13 pixels use
+            a cutoff of at least 1/3.
 
     Source: Real-ESRGAN, sections 3.1 and 4.1; option file train_realesrgan_x4plus.
     """
@@ -170,14 +172,15 @@ class BlurOptions:
 
 @dataclass(frozen=True, kw_only=True)
 class ResizeOptions:
-    """Another size, that of all frames of a clip.
+    """Random resizing, with the same size for all frames of a clip.
 
     Attributes:
-        probability: Share of clips that have it.
-        directions: Weights of larger, smaller and the same.
-        factor: Factors of the sides; no side becomes shorter than 16 pixels.
-        factor_of: What factors count from, the size of the frames at this stage, or that of the low-quality result.
-        modes: Weights of the interpolations.
+        probability: Probability of resizing a clip.
+        directions: Sampling weights of upscaling, downscaling and keeping the size.
+        factor: Range of resize factors. Frames are never downscaled below 16 pixels in height or width.
+        factor_of: Reference size for the factor, either the current frame size (frames) or the final low-quality size
+            (result).
+        modes: Sampling weights of the interpolation modes.
 
     Source: Real-ESRGAN, sections 3.1 and 4.1; option file train_realesrgan_x4plus.
     """
@@ -191,14 +194,15 @@ class ResizeOptions:
 
 @dataclass(frozen=True, kw_only=True)
 class NoiseOptions:
-    """Noise, fresh in each frame.
+    """Noise, sampled independently for each frame.
 
     Attributes:
-        probability: Share of clips that have it.
-        kinds: Weights of the kinds.
-        grey: Share of them whose channels have the same noise.
-        sigma: Standard deviations of Gaussian noise, in grey levels of 255.
-        poisson_scale: Factors of Poisson noise; with 1, white is 256 photons and its noise 16 grey levels.
+        probability: Probability of adding noise to a clip.
+        kinds: Sampling weights of the noise types.
+        grey: Probability of gray noise, which is identical in all channels.
+        sigma: Range of standard deviations for Gaussian noise, on the 0 to 255 scale.
+        poisson_scale: Range of scale factors for Poisson noise. At 1, white corresponds to 256 photons and has a
+            standard deviation of 16 on the 0 to 255 scale.
 
     Source: Real-ESRGAN, sections 3.1 and 4.1; option file train_realesrgan_x4plus.
     """
@@ -212,11 +216,11 @@ class NoiseOptions:
 
 @dataclass(frozen=True, kw_only=True)
 class JpegOptions:
-    """JPEG of each frame.
+    """Per-frame JPEG compression.
 
     Attributes:
-        probability: Share of clips that have it.
-        quality: Qualities, 1 to 100.
+        probability: Probability of applying JPEG compression to a clip.
+        quality: Range of JPEG quality settings, from 1 to 100.
 
     Source: Real-ESRGAN, sections 3.1 and 4.1; option file train_realesrgan_x4plus.
     """
@@ -227,23 +231,23 @@ class JpegOptions:
 
 @dataclass(frozen=True, kw_only=True)
 class VideoOptions:
-    """Compression of the clip by a video codec.
+    """Compression of the clip with a video codec.
 
     Attributes:
-        probability: Share of clips that have it.
-        codecs: Weights of the codecs.
-        by_bit_rate: Share of clips that are given bits rather than a quality.
-        bits_per_pixel: Bits for each pixel of each frame.
-        h264_crf: Qualities of H.264, 0 to 51, the largest being the worst.
-        h265_crf: Qualities of H.265, 0 to 51.
-        vp9_crf: Qualities of VP9, 0 to 63.
-        mpeg_quantizer: Quantisers of MPEG-2 and MPEG-4, 2 to 31, the largest being the worst.
-        gop: Frames from key frame to key frame.
-        b_frames: Frames between two others that are predicted from both; VP9 has none.
+        probability: Probability of applying video compression to a clip.
+        codecs: Sampling weights of the codecs.
+        by_bit_rate: Probability of encoding at a target bit rate instead of a constant quality.
+        bits_per_pixel: Range of target bit rates, in bits per pixel per frame.
+        h264_crf: Range of the H.264 constant rate factor (CRF), from 0 to 51. Higher values give lower quality.
+        h265_crf: Range of the H.265 CRF, from 0 to 51.
+        vp9_crf: Range of the VP9 CRF, from 0 to 63.
+        mpeg_quantizer: Range of the MPEG-2 and MPEG-4 quantizer, from 2 to 31. Higher values give lower quality.
+        gop: Range of key frame intervals (GOP sizes), in frames.
+        b_frames: Range of the number of consecutive B-frames. VP9 has no B-frames.
 
-    Source: RealBasicVSR, section 4.1 and its configuration: 10000 to 100000 bits a frame, the codecs H.264 (by two
-    names) and MPEG-4. In frames of the mean area after its first resizing, 0.69 times 256 x 256, that is 0.22 to 2.2
-    bits a pixel. The qualities go from hardly visible to strong compression; they are not published.
+    Source: RealBasicVSR, section 4.1, and its configuration, which uses 10000 to 100000 bits per frame with H.264
+    (listed under two names) and MPEG-4. At the mean frame area after its first resize, 0.69 * 256 * 256 pixels, this is
+    0.22 to 2.2 bits per pixel. The quality ranges are not from the paper and span barely visible to strong compression.
     """
 
     probability: Probability = 1.0
@@ -260,12 +264,12 @@ class VideoOptions:
 
 @dataclass(frozen=True, kw_only=True)
 class SincOptions:
-    """Ringing and overshoot at the end.
+    """A final sinc filter that adds ringing and overshoot artifacts.
 
     Attributes:
-        probability: Share of clips that have it.
-        size: Sides of the kernels in pixels, odd.
-        cutoff: Where the filters end, in parts of the highest frequency.
+        probability: Probability of applying the filter to a clip.
+        size: Range of kernel sizes in pixels. Both ends must be odd.
+        cutoff: Range of cutoffs as a fraction of the Nyquist frequency.
 
     Source: Real-ESRGAN, section 3.3; option file train_realesrgan_x4plus.
     """
@@ -276,23 +280,23 @@ class SincOptions:
 
 
 SECOND_BLUR = BlurOptions(probability=0.8, sigma=(0.2, 1.5))
-"""Of the second round, as published."""
+"""The published blur settings for the second round."""
 
 SECOND_NOISE = NoiseOptions(sigma=(1.0, 25.0), poisson_scale=(0.05, 2.5))
-"""Of the second round, as published."""
+"""The published noise settings for the second round."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class OrderOptions:
-    """One round of degradations, in this order; None leaves one out.
+    """One round of degradations, applied in the order listed. Set a stage to None to disable it.
 
     Attributes:
-        probability: Share of clips that have the round.
-        blur: Blur of lens, motion or processing.
-        resize: Another size.
-        noise: Noise of sensor or film.
-        jpeg: JPEG of each frame.
-        video: Compression by a video codec.
+        probability: Probability of applying this round to a clip.
+        blur: Blur that simulates lenses, motion or image processing.
+        resize: Random resizing.
+        noise: Sensor noise or film grain.
+        jpeg: Per-frame JPEG compression.
+        video: Compression with a video codec.
     """
 
     probability: Probability = 1.0
@@ -304,7 +308,7 @@ class OrderOptions:
 
 
 def _second_round() -> OrderOptions:
-    """Return Real-ESRGAN's second round; its JPEG belongs to how clips come to their final size."""
+    """Return Real-ESRGAN's second round. Its JPEG stage is part of ``LastOptions``."""
     directions = DirectionWeights(up=0.3, down=0.4, keep=0.3)
     return OrderOptions(
         blur=SECOND_BLUR,
@@ -316,14 +320,14 @@ def _second_round() -> OrderOptions:
 
 @dataclass(frozen=True, kw_only=True)
 class LastOptions:
-    """How a clip comes to its final size; None leaves a stage out.
+    """The final stages, which resize a clip to its output size. Set a stage to None to disable it.
 
     Attributes:
-        modes: Weights of the interpolations to the final size.
-        sinc: Ringing and overshoot, at the final size.
-        jpeg: JPEG of each frame.
-        video: Compression by a video codec, after JPEG.
-        resize_last: Share of clips that are compressed before they come to the final size; the others after it.
+        modes: Sampling weights of the interpolation modes for the final resize.
+        sinc: Sinc filter that adds ringing and overshoot, applied at the output size.
+        jpeg: Per-frame JPEG compression.
+        video: Compression with a video codec, applied after JPEG.
+        resize_last: Probability of compressing a clip before the final resize instead of after it.
 
     Source: Real-ESRGAN, section 3.3; option file train_realesrgan_x4plus.
     """
@@ -337,15 +341,16 @@ class LastOptions:
 
 @dataclass(frozen=True, kw_only=True)
 class RealisticOptions:
-    """What a section ``degradation`` of type 'realistic' says; keys that are not given are those of the preset.
+    """Options of a ``degradation`` section with type 'realistic'. Omitted keys take their values from the preset.
 
     Attributes:
-        type: 'realistic'.
-        preset: Ranges to begin with.
-        change: How fast strengths change within a clip: 0 keeps them, 1 changes them as fast as RealBasicVSR does.
-        first: The first round; None leaves it out.
-        second: The second round; None leaves it out.
-        last: How a clip comes to its final size.
+        type: Must be 'realistic'.
+        preset: Preset that provides the default parameter ranges.
+        change: Rate at which degradation strengths vary within a clip. 0 keeps them constant, and 1 matches
+            RealBasicVSR.
+        first: The first round of degradations. None disables it.
+        second: The second round of degradations. None disables it.
+        last: The final resize, sinc filter and compression.
     """
 
     type: Literal['realistic'] = 'realistic'

@@ -1,4 +1,4 @@
-"""Ranges of realistic degradations: two that are published, and three kinds of footage."""
+"""Realistic degradation presets: Real-ESRGAN, RealBasicVSR, and phone, DVD and web footage."""
 
 from collections.abc import Mapping
 
@@ -21,12 +21,12 @@ from dlvr_plugin.data.realistic.options import (
     VideoOptions,
 )
 
-# Sensors and good scalers take the mean of what a pixel covers; the others let steps of oblique edges through.
+# Sensors and good scalers average over each pixel's area. The other modes cause aliasing on diagonal edges.
 _MOSTLY_AREA = ModeWeights(area=0.7, bilinear=0.15, bicubic=0.15)
 
 
 def _real_basicvsr() -> RealisticOptions:
-    """Videos of unknown origin: Real-ESRGAN's ranges, and a codec after each round.
+    """Return the preset for videos of unknown origin: Real-ESRGAN's ranges with video compression after each round.
 
     Source: RealBasicVSR, section 4.1; configuration realbasicvsr_wogan.
     """
@@ -50,19 +50,19 @@ def _recorded(
     blur: BlurOptions | None = None,
     resize: ResizeOptions | None = None,
 ) -> RealisticOptions:
-    """Return ranges of footage that is coded last, after a blur or a resizing."""
+    """Return a preset whose second round is an optional blur or resize followed by video compression."""
     second = OrderOptions(blur=blur, resize=resize, noise=None, jpeg=None, video=video)
     return RealisticOptions(preset=preset, first=first, second=second, last=LastOptions(sinc=None, jpeg=None))
 
 
 def _phone() -> RealisticOptions:
-    """Clips of a phone: a small lens, a small sensor, denoising, H.264 or H.265.
+    """Return the preset for phone footage: a small lens and sensor, denoising, and H.264 or H.265 compression.
 
-    Blur is small, because a sensor resolves about what its lens does; one in three is drawn out by shake. Sensors count
-    photons, so noise is mostly Poisson, and of each colour by itself; denoising leaves a part of it, and takes detail:
-    a blur of less than a pixel after it. Qualities lie around the default 23 of x264, and what is as good for x265:
-    from recordings as they are to files that were made small for sending. One clip in four was recorded larger and came
-    to its size after coding.
+    Blur is mild, because the sensor resolution roughly matches the lens. One clip in three has directional blur from
+    camera shake. Sensor noise is mostly Poisson and independent per channel. Denoising leaves some noise and removes
+    detail, which is modeled as a subpixel blur after the noise. The CRF ranges surround x264's default of 23 and its
+    x265 equivalent, covering both original recordings and files compressed for sharing. One clip in four is encoded at
+    a higher resolution and downscaled afterward.
     """
     video = VideoOptions(
         codecs=CodecWeights(h264=0.6, h265=0.4),
@@ -97,13 +97,13 @@ def _phone() -> RealisticOptions:
 
 
 def _dvd() -> RealisticOptions:
-    """Films and television on DVD: soft pictures, grain, MPEG-2.
+    """Return the preset for film and television on DVD: soft images, grain and MPEG-2 compression.
 
-    Transfers of that time are softer than their grid, so blur reaches further than that of new cameras; one in three
-    was sharpened or filtered steeply and has a halo (a sinc filter). Grain is weak and mostly grey. Discs spend 3 to 8
-    Mbit/s on 720 x 576 x 25 or 720 x 480 x 30 pixels, 10.4 million a second: 0.3 to 0.8 bits a pixel; encoders of a
-    constant quality use quantisers of 2 to 10 for that. Key frames come every 12 to 18 frames, with two B-frames, as
-    the format allows. Interlacing is not simulated.
+    DVD-era transfers are softer than their resolution allows, so the blur is wider than for modern cameras. One clip in
+    three has halos from sharpening or steep filtering, modeled with a sinc filter. Grain is weak and mostly gray. Discs
+    use 3 to 8 Mbit/s for 720 x 576 at 25 fps or 720 x 480 at 30 fps (10.4 million pixels per second), which is 0.3 to
+    0.8 bits per pixel, or a constant quantizer of 2 to 10. As the format allows, key frames occur every 12 to 18
+    frames, with two B-frames. Interlacing is not simulated.
     """
     video = VideoOptions(
         codecs=CodecWeights(mpeg2=1.0),
@@ -133,11 +133,11 @@ def _dvd() -> RealisticOptions:
 
 
 def _web() -> RealisticOptions:
-    """Videos of the web: coded when they were made, then made smaller and coded again at a low rate.
+    """Return the preset for web videos, which are encoded once, then downscaled and re-encoded at a low bit rate.
 
-    The first file is of a moderate quality and often larger; what a site stores of it lies, at the CRF that such
-    sites' encodings amount to, where blocks and lost detail show, mostly at the size that is watched, else at half to
-    all of it, enlarged by the player. Some pictures were JPEG once, as those of slide shows and screen shots.
+    The uploaded file has moderate quality and often a higher resolution. The site re-encodes it at a typical streaming
+    CRF, at which blocking and loss of detail are visible. It is usually stored at the playback size, and otherwise at
+    half to full size and upscaled by the player. Some clips have JPEG artifacts, as in slideshows and screenshots.
     """
     upload = VideoOptions(
         probability=0.9, codecs=CodecWeights(h264=1.0), by_bit_rate=0.0, h264_crf=(17, 26), gop=(30, 250)
@@ -172,8 +172,8 @@ PRESETS: Mapping[RealisticPreset, RealisticOptions] = {
     'dvd': _dvd(),
     'web': _web(),
 }
-"""The presets by name.
+"""All presets, keyed by name.
 
-Source: 'real_esrgan' is that of Real-ESRGAN, section 4.1, option file train_realesrgan_x4plus, for pictures of unknown
-origin; those of the others stand in the functions that make them.
+Source: 'real_esrgan', for images of unknown origin, follows Real-ESRGAN, section 4.1, and its option file
+train_realesrgan_x4plus. The other presets are documented in the functions that build them.
 """

@@ -1,4 +1,4 @@
-"""Resizing without antialiasing but that of 'area', as programs of every quality do it."""
+"""Resizing that imitates common software of varying quality. Only the 'area' mode is antialiased."""
 
 import cv2
 from torch import Tensor
@@ -6,18 +6,18 @@ from torch import Tensor
 from dlvr_plugin.core.choices import ResizeMode
 
 SMALLEST_SIDE = 16
-"""To which intermediate frames are made smaller at most; a macroblock of a codec."""
+"""Minimum height and width to which intermediate frames are downscaled, equal to one codec macroblock."""
 
 _INTERPOLATION = {'area': cv2.INTER_AREA, 'bilinear': cv2.INTER_LINEAR, 'bicubic': cv2.INTER_CUBIC}
 
 
 def resize(frames: Tensor, size: tuple[int, int], mode: ResizeMode) -> Tensor:
-    """Resize frames (T, C, H, W), float32, to a size (height, width).
+    """Resize float32 frames (T, C, H, W) to ``size`` (height, width).
 
-    'bilinear' and 'bicubic' (a = -0.75) see 2 and 4 pixels along an axis, whatever the factor; 'area' takes the mean of
-    the pixels that a pixel of the result covers, and is much like 'bilinear' where it enlarges.
+    'bilinear' and 'bicubic' (a = -0.75) use 2 and 4 taps per axis regardless of the factor. 'area' averages the input
+    pixels that each output pixel covers, and is similar to 'bilinear' when upscaling.
 
-    Source: Real-ESRGAN, section 3.1; RealBasicVSR takes OpenCV's functions, too.
+    Source: Real-ESRGAN, section 3.1. RealBasicVSR also uses OpenCV's functions.
     """
     if tuple(frames.shape[-2:]) == size:
         return frames
@@ -30,9 +30,9 @@ def resize(frames: Tensor, size: tuple[int, int], mode: ResizeMode) -> Tensor:
 
 
 def scaled_size(size: tuple[int, int], factor: float, of: tuple[int, int]) -> tuple[int, int]:
-    """Return the size that frames get, ``factor`` times ``of``, rounded down, its shorter side at least 16 pixels.
+    """Return the size ``of`` multiplied by ``factor`` and rounded down, with a shorter side of at least 16 pixels.
 
-    Frames whose shorter side is smaller already are not made smaller.
+    Frames whose shorter side is already below 16 pixels are not downscaled further.
 
     >>> scaled_size((64, 96), 0.5, of=(64, 96)), scaled_size((64, 96), 0.1, of=(64, 96))
     ((32, 48), (16, 24))

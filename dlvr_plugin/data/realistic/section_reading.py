@@ -1,4 +1,4 @@
-"""Read a section of an option file over a preset: what is given replaces what the preset says, key by key."""
+"""Merging of a realistic degradation section into its preset, with validation."""
 
 import dataclasses
 from collections.abc import Mapping
@@ -22,11 +22,12 @@ _Options = TypeVar('_Options')
 
 
 def read_options(section: Mapping[str, Any], name: str) -> RealisticOptions:
-    """Read a section of ``RealisticOptions``; weights are replaced as a whole, sections key by key.
+    """Merge an option section into its preset. Subsections are merged key by key, but weights are replaced entirely.
 
     Raises:
-        InvalidValueError: An unknown key, kind or preset, a value out of range, a reversed range, a codec that cannot
-            be had. InvalidTypeError: a value of the wrong type.
+        InvalidValueError: A key or preset is unknown, a value is out of range, a range is reversed, or a codec is
+            unavailable.
+        InvalidTypeError: A value has the wrong type.
 
     >>> options = read_options({'preset': 'dvd', 'first': {'noise': None, 'blur': {'sigma': [1, 2]}}}, 'degradation')
     >>> options.first.noise, options.first.blur.sigma, str(options.first.blur.kinds)
@@ -45,7 +46,7 @@ def _merged(options: _Options, given: Any, name: str) -> _Options:
         raise InvalidTypeError(f'{name} must be a section, got {given!r}.')
     for key in given:
         if key not in declared:
-            hint = nearest(key, declared) or f' The options are {", ".join(declared)}.'
+            hint = nearest(key, declared) or f' Valid options are {", ".join(declared)}.'
             raise InvalidValueError(f'{name}.{key}: unknown option.{hint}')
     values = {**vars(options), **given}
     for key, value in values.items():
@@ -63,36 +64,36 @@ def _merged(options: _Options, given: Any, name: str) -> _Options:
 
 
 def _section_in(annotation: Any) -> type[Any] | None:
-    """Return the dataclass that an annotation names, alone or beside None."""
+    """Return the dataclass in an annotation of the form ``X`` or ``X | None``, or None if there is no dataclass."""
     classes = (each for each in (annotation, *get_args(annotation)) if isinstance(each, type))
     return next((each for each in classes if dataclasses.is_dataclass(each)), None)
 
 
 def _checked(name: str, value: Any, annotation: Any) -> Any:
-    """Return a valid value. A range becomes a tuple, and must have its lower end first."""
+    """Validate and return a value. A range must be in ascending order and is converted to a tuple."""
     check_value(name, value, annotation)
     if get_origin(annotation) is not tuple:
         return value
     low, high = value
     if low > high:
-        raise InvalidValueError(f'{name} must have the lower end first: [{high}, {low}], not [{low}, {high}].')
+        raise InvalidValueError(f'{name} must be in ascending order, got [{low}, {high}]. Use [{high}, {low}].')
     return low, high
 
 
 def _check(options: Any, name: str) -> None:
-    """Check what options of a section say together."""
+    """Check that the options in a section are consistent with each other."""
     if isinstance(options, Weights) and not options.as_mapping():
         known = ', '.join(field.name for field in dataclasses.fields(options))
-        raise InvalidValueError(f'{name} must give one of {known} a weight above 0.')
+        raise InvalidValueError(f'{name} must have a positive weight for at least one of {known}.')
     if isinstance(options, (BlurOptions, SincOptions)) and not all(side % 2 for side in options.size):
-        raise InvalidValueError(f'{name}.size must have odd ends, got {list(options.size)}.')
+        raise InvalidValueError(f'{name}.size must be a range of odd numbers, got {list(options.size)}.')
     if isinstance(options, ResizeOptions):
         low, high = options.factor
         for direction, fits in (('up', high >= 1), ('down', low <= 1)):
             if getattr(options.directions, direction) and not fits:
                 raise InvalidValueError(
-                    f'{name}.directions.{direction} must be 0 where all factors are on the other side of 1, got factor '
-                    f'{list(options.factor)}.'
+                    f'{name}.directions.{direction} must be 0, because the factor range {list(options.factor)} does '
+                    f'not allow {direction}scaling.'
                 )
     if isinstance(options, VideoOptions):
         for codec in options.codecs.as_mapping():

@@ -1,4 +1,4 @@
-"""Stages of a chain, everything drawn: each makes frames of frames, and nothing else."""
+"""The stages of a degradation chain. Each stage is a pure function of frames with all parameters already sampled."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -15,23 +15,23 @@ from dlvr_plugin.data.realistic.resizing import resize, scaled_size
 from dlvr_plugin.data.realistic.video_codecs import VideoCompression
 
 Strengths = tuple[float, ...]
-"""One a frame of the clip."""
+"""One value per frame of the clip."""
 
 
 class Place(NamedTuple):
-    """Where frames stand: the index in the clip of the first of them, and height and width of the result."""
+    """The index of the first input frame within the clip, and the final output height and width."""
 
     first: int
     size: tuple[int, int]
 
 
 Stage = Callable[[Tensor, Place], Tensor]
-"""Returns frames (T, 3, H, W), not always in [0, 1], as frames (T, 3, H', W')."""
+"""Maps frames (T, 3, H, W) to frames (T, 3, H', W'). Values may fall outside [0, 1]."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Blur:
-    """Blur by a kernel with two axes; see ``blur_kernels`` for what its numbers mean."""
+    """An anisotropic blur stage. See ``blur_kernels`` for the parameters."""
 
     shape: KernelShape
     size: int
@@ -41,7 +41,7 @@ class Blur:
     beta: Strengths
 
     def __call__(self, frames: Tensor, place: Place) -> Tensor:
-        """Blur each frame by its kernel."""
+        """Blur each frame with its own kernel."""
         sigma_x, sigma_y, angle, beta = (
             _of_frames(each, frames, place) for each in (self.sigma_x, self.sigma_y, self.angle, self.beta)
         )
@@ -51,26 +51,26 @@ class Blur:
 
 @dataclass(frozen=True, kw_only=True)
 class Sinc:
-    """A low-pass filter; see ``sinc_kernels`` for what its numbers mean."""
+    """A sinc low-pass filter stage. See ``sinc_kernels`` for the parameters."""
 
     size: int
     cutoff: Strengths
 
     def __call__(self, frames: Tensor, place: Place) -> Tensor:
-        """Filter each frame by its kernel."""
+        """Filter each frame with its own kernel."""
         return blur(frames, sinc_kernels(size=self.size, cutoff=_of_frames(self.cutoff, frames, place)))
 
 
 @dataclass(frozen=True, kw_only=True)
 class Resize:
-    """Another size, ``factor`` times that of the frames or of the result."""
+    """A stage that resizes frames to ``factor`` times their current size or the final output size."""
 
     factor: float
     factor_of: SizeReference
     mode: ResizeMode
 
     def __call__(self, frames: Tensor, place: Place) -> Tensor:
-        """Resize all frames alike."""
+        """Resize all frames to the same scaled size."""
         height, width = frames.shape[-2:]
         of = (height, width) if self.factor_of == 'frames' else place.size
         return resize(frames, scaled_size((height, width), self.factor, of), self.mode)
@@ -78,18 +78,18 @@ class Resize:
 
 @dataclass(frozen=True, kw_only=True)
 class ResizeToResult:
-    """The size of the result."""
+    """A stage that resizes frames to the final output size."""
 
     mode: ResizeMode
 
     def __call__(self, frames: Tensor, place: Place) -> Tensor:
-        """Resize all frames alike."""
+        """Resize all frames to the output size."""
         return resize(frames, place.size, self.mode)
 
 
 @dataclass(frozen=True, kw_only=True)
 class Noise:
-    """Noise whose frames depend on the seed and their place in the clip; ``strength`` is a sigma or a scale."""
+    """A noise stage, seeded by ``seed`` and the frame index. ``strength`` is the Gaussian sigma or Poisson scale."""
 
     kind: Literal['gaussian', 'poisson']
     strength: Strengths
@@ -97,7 +97,7 @@ class Noise:
     seed: int
 
     def __call__(self, frames: Tensor, place: Place) -> Tensor:
-        """Add it to each frame and clamp."""
+        """Add noise to each frame and clamp the result to [0, 1]."""
         noisy = []
         for index, (frame, strength) in enumerate(
             zip(frames, _of_frames(self.strength, frames, place), strict=True), place.first
@@ -112,23 +112,23 @@ class Noise:
 
 @dataclass(frozen=True, kw_only=True)
 class Jpeg:
-    """JPEG of each frame."""
+    """A per-frame JPEG compression stage."""
 
     quality: Strengths
 
     def __call__(self, frames: Tensor, place: Place) -> Tensor:
-        """Code and decode each frame."""
+        """Encode and decode each frame."""
         return compress_jpeg(frames, [round(each) for each in _of_frames(self.quality, frames, place)])
 
 
 @dataclass(frozen=True, kw_only=True)
 class Video:
-    """Compression by a video codec, the first of the frames being a key frame."""
+    """A video compression stage. The first input frame is always a key frame."""
 
     compression: VideoCompression
 
     def __call__(self, frames: Tensor, place: Place) -> Tensor:
-        """Code and decode the frames as a clip."""
+        """Encode and decode the frames as one clip."""
         return self.compression(frames)
 
 

@@ -1,4 +1,4 @@
-"""Copies of clips that are degraded realistically to be stored: drawn once for a clip, made run by run."""
+"""Offline realistic degradation. Parameters are sampled once per clip and applied in runs of consecutive frames."""
 
 import math
 import random
@@ -14,38 +14,38 @@ from dlvr_plugin.data.degradations import to_frames, to_images
 from dlvr_plugin.data.realistic.degradation import Chain, RealisticDegradation
 
 _LONGEST_RUN, _SHORTEST_RUN = 24, 6
-_MOST_PIXELS = 2**24  # of a run: 200 MB as RGB in 32 bits, of which a chain holds a few at a time
+_MAX_PIXELS = 2**24  # per run: 200 MB as float32 RGB, and a chain holds a few such tensors at a time
 
 
 @dataclass(frozen=True, kw_only=True)
 class StoredCopy:
-    """A degraded copy of clips; the same seed, copy and clip give the same bytes."""
+    """A degraded copy of a dataset. The output is bit-exact for a given seed, copy index and clip."""
 
-    degradation: RealisticDegradation  # what each clip's own degradation is drawn from
+    degradation: RealisticDegradation  # the ranges from which each clip's degradation is sampled
     seed: int = 0
-    copy: int = 0  # number of the copy; each is drawn anew
+    copy: int = 0  # index of the copy; each copy is sampled independently
 
     @property
     def scale(self) -> int:
-        """Factor between the sizes."""
+        """The downsampling factor."""
         return self.degradation.scale
 
     def run_length(self, num_frames: int, size: tuple[int, int]) -> int:
-        """Return how many frames of a clip, of a height and width, are degraded at once.
+        """Return the number of frames to degrade at a time for a clip of the given length and frame size.
 
-        There are fewer of large ones, for the memory, and about as many in the last run as in the others. Noise and
-        strengths belong to the index of a frame in its clip, so that runs join. A video codec begins each run by a key
+        Larger frames use shorter runs to limit memory, and all runs have about the same length. Noise and strengths
+        depend on the frame index within the clip, so runs join seamlessly. Video codecs start each run with a key
         frame.
         """
-        most = min(max(_MOST_PIXELS // (size[0] * size[1]), _SHORTEST_RUN), _LONGEST_RUN)
+        most = min(max(_MAX_PIXELS // (size[0] * size[1]), _SHORTEST_RUN), _LONGEST_RUN)
         return math.ceil(num_frames / math.ceil(num_frames / most))
 
     def draw(self, clip: str, num_frames: int) -> Chain:
-        """Draw what happens to a clip."""
+        """Sample the degradation chain for a clip."""
         return self.degradation.draw(random.Random(f'{self.seed} {self.copy} {clip}'), num_frames=num_frames)
 
     def __call__(self, images: Sequence[np.ndarray], *, clip: str, first: int, num_frames: int) -> list[np.ndarray]:
-        """Degrade images (H, W, 3), BGR, uint8, that follow one another in a clip from the index ``first`` on.
+        """Degrade consecutive uint8 BGR images (H, W, 3), starting at index ``first`` of the clip.
 
         They are cropped at the bottom and right to multiples of the scale.
         """
@@ -57,7 +57,7 @@ class StoredCopy:
 
 @contextmanager
 def _one_thread() -> Iterator[None]:
-    """Let torch work in one thread, as worker processes do: sums of several may differ in their last digit."""
+    """Limit PyTorch to one thread, as in worker processes. Multithreaded sums can differ in the last bit."""
     number = torch.get_num_threads()
     torch.set_num_threads(1)
     try:

@@ -1,4 +1,4 @@
-"""Compression of clips by real video codecs, in memory: frames are encoded, and the packets decoded again."""
+"""In-memory encoding and decoding of clips with real video codecs."""
 
 import functools
 from collections.abc import Mapping, Sequence
@@ -19,30 +19,30 @@ from dlvr_plugin.video.color import FrameDecoder, FrameEncoder
 from dlvr_plugin.video.encoder import REPRODUCIBLE_X264
 
 FRAME_RATE = 25
-"""Frames a second that encoders are told of; bit rates are counted by it."""
+"""Frame rate passed to the encoders, in frames per second. Bit rates are computed from it."""
 
-_LEAST_SIDE = 16  # x265 takes no smaller frames
+_MIN_SIDE = 16  # x265 does not accept smaller frames
 _MATRIX, _CHROMA = 'smpte170m', 'left'
 
 
 @dataclass(frozen=True, kw_only=True)
 class _Format:
-    """How FFmpeg encodes and decodes a codec."""
+    """FFmpeg encoder and decoder settings for a codec."""
 
     encoder: str
     decoder: str
     worst: int
     best: int = 0
-    constant: tuple[str, ...] = ('crf',)  # names of the options that hold the quality
-    bit_rate: tuple[str, ...] = ()  # names of options that are the bits of a second beside the bit rate itself
-    frame_bits: tuple[str, ...] = ()  # names of options that are the bits of a frame where a bit rate is asked for
+    constant: tuple[str, ...] = ('crf',)  # options that are set to the quality value
+    bit_rate: tuple[str, ...] = ()  # additional options that are set to the bit rate
+    frame_bits: tuple[str, ...] = ()  # options that are set to the bits per frame when a bit rate is requested
     has_b_frames: bool = True
-    options: Mapping[str, str] = field(default_factory=dict)  # what the encoder is told besides
+    options: Mapping[str, str] = field(default_factory=dict)  # other encoder options
 
 
-# Equal bounds of the quantiser hold it: what FFmpeg's own -qscale sets in each frame, PyAV does not hand on. The rate
-# control of FFmpeg's MPEG encoders strays for seconds unless its tolerance is small. 'bitexact' takes the transforms
-# that are the same on all processors.
+# The quantizer is fixed with equal bounds, because PyAV does not pass on the per-frame value that FFmpeg's -qscale
+# sets. The rate control of FFmpeg's MPEG encoders misses its target for seconds unless the tolerance is small.
+# 'bitexact' selects transforms that give identical results on all processors.
 _MPEG2 = _Format(
     encoder='mpeg2video',
     decoder='mpeg2video',
@@ -53,16 +53,16 @@ _MPEG2 = _Format(
     options={'flags': '+bitexact'},
 )
 _FORMATS: dict[RealisticCodec, _Format] = {
-    # The fastest preset with all that shapes the artefacts of common H.264: deblocking, CABAC, B-frames, weights.
-    # 'ultrafast' has none of these.
+    # The fastest preset with all features that shape typical H.264 artifacts: deblocking, CABAC, B-frames and weighted
+    # prediction. 'ultrafast' has none of these.
     'h264': _Format(
         encoder='libx264',
         decoder='h264',
         worst=51,
         options={'preset': 'veryfast', **REPRODUCIBLE_X264},
     ),
-    # 'superfast', with the sample-adaptive offsets that it leaves out: they cost little, and are what H.265 smooths by.
-    # 'cutree' must be off: in frames up to 48 pixels wide, x265 writes beyond its buffers there, and the process dies.
+    # 'superfast' with sample-adaptive offset (SAO) re-enabled, which is cheap and gives H.265 its typical smoothing.
+    # 'cutree' must be off, because it makes x265 overrun its buffers and crash on frames up to 48 pixels wide.
     'h265': _Format(
         encoder='libx265',
         decoder='hevc',
@@ -74,7 +74,7 @@ _FORMATS: dict[RealisticCodec, _Format] = {
     ),
     'mpeg2': _MPEG2,
     'mpeg4': replace(_MPEG2, encoder='mpeg4', decoder='mpeg4'),
-    # As calls and live streams are encoded; 'good' takes three times as long.
+    # Real-time settings, as used for video calls and live streams. 'good' takes three times as long.
     'vp9': _Format(
         encoder='libvpx-vp9',
         decoder='vp9',
@@ -88,20 +88,21 @@ _FORMATS: dict[RealisticCodec, _Format] = {
 
 @dataclass(frozen=True, kw_only=True)
 class VideoCompression:
-    """Compression by a video codec: 8 bits, 4:2:0, BT.601, limited range; one thread, the same bytes each time.
+    """Deterministic, single-threaded video compression (8-bit, 4:2:0, BT.601, limited range).
 
     Attributes:
-        codec: The codec.
-        quality: For H.264 and H.265 the constant rate factor, 0 to 51; for VP9 the same, 0 to 63; for MPEG-2 and
-            MPEG-4 the quantiser, 2 to 31. Lower is better.
-        bits_per_pixel: What to aim at instead, over the whole clip. Encoders count whole kilobits a second and start
-            by a guess, so that clips of a few frames may miss it by a factor of two.
-        gop: Frames from one key frame to the next, at most.
-        b_frames: Frames in a row, at most, that are predicted from later ones, too. VP9 has none.
+        codec: Name of the codec.
+        quality: Constant rate factor for H.264 and H.265 (0 to 51) and VP9 (0 to 63), or quantizer for MPEG-2 and
+            MPEG-4 (2 to 31). Lower is better.
+        bits_per_pixel: Target average bit rate, as an alternative to ``quality``. Encoders round to whole kbit/s and
+            start from an estimate, so very short clips may miss the target by a factor of two.
+        gop: Maximum key frame interval, in frames.
+        b_frames: Maximum number of consecutive B-frames. VP9 has no B-frames.
 
     Raises:
-        InvalidValueError: A value out of range, both or neither of quality and bits per pixel, or the codec is
-            missing in this build. InvalidTypeError: A value of another type.
+        InvalidValueError: A value is out of range, both or neither of ``quality`` and ``bits_per_pixel`` are set, or
+            the codec is missing from this FFmpeg build.
+        InvalidTypeError: A value has the wrong type.
     """
 
     codec: RealisticCodec
@@ -115,29 +116,29 @@ class VideoCompression:
         check_codec(self.codec, 'codec')
         if (self.quality is None) == (self.bits_per_pixel is None):
             raise InvalidValueError(
-                f'Video compression takes either quality or bits_per_pixel, got {self.quality} and '
+                f'Video compression requires exactly one of quality and bits_per_pixel, got {self.quality} and '
                 f'{self.bits_per_pixel}.'
             )
         best, worst = quality_range(self.codec)
         if self.quality is not None and not best <= self.quality <= worst:
-            raise InvalidValueError(f'quality must be {best} to {worst} for {self.codec}, got {self.quality}.')
+            raise InvalidValueError(f'quality must be between {best} and {worst} for {self.codec}, got {self.quality}.')
 
     def __call__(self, frames: Tensor) -> Tensor:
-        """Compress frames (T, 3, H, W), RGB, clamped to [0, 1], and return what is left of them, multiples of 1/255."""
+        """Encode and decode RGB frames (T, 3, H, W). The input is clamped to [0, 1], the output quantized to 8 bits."""
         height, width = frames.shape[-2:]
         images = self.decode(self.encode(frames))
         if len(images) != len(frames):
-            raise RuntimeError(f'{self}: {len(frames)} frames were encoded and {len(images)} decoded.')
+            raise RuntimeError(f'{self}: encoded {len(frames)} frames but decoded {len(images)}.')
         clip = torch.from_numpy(np.stack(images)[:, :height, :width])  # (T, H, W, 3)
         return clip.permute(0, 3, 1, 2).contiguous().float().div_(255)
 
     def encode(self, frames: Tensor) -> list[Packet]:
         """Encode frames (T, 3, H, W), RGB in [0, 1].
 
-        Their last rows and columns are repeated as far as codecs need: to even sides of 16 pixels or more.
+        The last row and column are repeated to reach an even height and width of at least 16 pixels, as codecs require.
         """
         height, width = frames.shape[-2:]
-        rows, columns = (max(side + side % 2, _LEAST_SIDE) for side in (height, width))
+        rows, columns = (max(side + side % 2, _MIN_SIDE) for side in (height, width))
         images = frames.detach().permute(0, 2, 3, 1).numpy()
         images = np.pad(images, ((0, 0), (0, rows - height), (0, columns - width), (0, 0)), mode='edge')
         convert = FrameEncoder(pixel_format='yuv420p', matrix=_MATRIX, is_full_range=False, chroma_location=_CHROMA)
@@ -150,7 +151,7 @@ class VideoCompression:
         return packets + encoder.encode(None)
 
     def decode(self, packets: Sequence[Packet]) -> list[np.ndarray]:
-        """Decode packets to images (H, W, 3), RGB, uint8, in the order in which they are shown."""
+        """Decode packets to uint8 RGB images (H, W, 3) in display order."""
         decoder = _make_context(_FORMATS[self.codec].decoder, 'r')
         decoder.options = {'flags': '+bitexact'}
         convert = FrameDecoder(matrix=_MATRIX, is_full_range=False, chroma_location=_CHROMA, num_bits=8)
@@ -181,29 +182,29 @@ class VideoCompression:
 def _make_context(name: str, mode: Literal['r', 'w']) -> av.VideoCodecContext:
     context = av.CodecContext.create(name, mode)
     assert isinstance(context, av.VideoCodecContext)
-    context.thread_count = 1  # loaders have a process for each core
+    context.thread_count = 1  # data loaders already run one process per core
     return context
 
 
 def quality_range(codec: RealisticCodec) -> tuple[int, int]:
-    """Return the best and the worst number of quality of a codec, of which the lower is better."""
+    """Return a codec's best and worst quality settings. Lower values mean better quality."""
     return _FORMATS[codec].best, _FORMATS[codec].worst
 
 
 def check_codec(codec: str, name: str) -> None:
-    """Demand that the FFmpeg in PyAV can encode and decode a codec of ``RealisticCodec``.
+    """Check that PyAV's FFmpeg build can encode and decode a ``RealisticCodec``.
 
     Raises:
-        InvalidValueError: It is none of these, or the build cannot do it; the error calls the option by its name.
+        InvalidValueError: The codec is unknown or unavailable. ``name`` identifies the option in the message.
     """
-    there = [each for each in get_args(RealisticCodec) if _is_there(each)]
-    if codec not in there:
-        what = 'the FFmpeg that PyAV comes with cannot do that' if codec in _FORMATS else 'there is no such codec'
-        raise InvalidValueError(f'{name}: got {codec}, but {what}. Take one of {", ".join(there)}.')
+    available = [each for each in get_args(RealisticCodec) if _is_available(each)]
+    if codec not in available:
+        problem = "is not supported by PyAV's FFmpeg build" if codec in _FORMATS else 'is not a known codec'
+        raise InvalidValueError(f'{name}: {codec} {problem}. Use one of {", ".join(available)}.')
 
 
 @functools.cache
-def _is_there(codec: RealisticCodec) -> bool:
+def _is_available(codec: RealisticCodec) -> bool:
     try:
         av.Codec(_FORMATS[codec].encoder, 'w')
         av.Codec(_FORMATS[codec].decoder, 'r')

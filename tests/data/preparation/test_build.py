@@ -1,6 +1,7 @@
 import io
 import json
 import os
+import re
 import resource
 import shutil
 import signal
@@ -32,7 +33,7 @@ from tests.helpers import make_lmdb, make_lq
 
 
 def read_records(root: Path) -> dict[bytes, bytes]:
-    """Return all records, read from a copy: a process may have an LMDB open once."""
+    """Return all records of an LMDB. A copy is read, because a process can open each LMDB only once."""
     with tempfile.TemporaryDirectory() as folder:
         shutil.copy(root / 'data.mdb', folder)
         with lmdb.open(folder, readonly=True, lock=False) as env, env.begin() as transaction:
@@ -43,19 +44,19 @@ def read_meta(root: Path) -> list[str]:
     return [(root / name).read_text() for name in ('meta_info.txt', 'meta_info_clips.txt')]
 
 
-def test_sizes_that_do_not_divide_are_cropped(tmp_path):
+def test_frames_are_cropped_to_multiple_of_scale(tmp_path):
     make_clip(tmp_path / 'GT' / 'a', 1, (50, 63))
     make_lq(tmp_path / 'GT', tmp_path / 'X4')
     assert cv2.imread(str(tmp_path / 'X4/a/00000000.png')).shape == (12, 15, 3)
     opt = {'name': 'odd', 'scale': 4, 'dataroot_gt': tmp_path / 'GT', 'dataroot_lq': tmp_path / 'X4'}
     dataset = ClipDataset({**opt, 'io_backend': {'type': 'disk'}, 'num_frame': 1, 'gt_size': 48})
-    item = dataset[0]  # the pair fits: rows from 48 on are left out
+    item = dataset[0]  # LQ and GT match because rows 48 and up are ignored
     assert (torch.nn.functional.avg_pool2d(item['gt'][0], 4) - item['lq'][0]).abs().mean() < 0.03
 
 
 @pytest.mark.parametrize('codec', ['raw', 'png'])
 @pytest.mark.parametrize('num_workers', [0, 2])
-def test_stores_hold_the_same_pixels(clip_root, codec, num_workers):
+def test_lmdb_pixels_match_source_folder(clip_root, codec, num_workers):
     prepare_store(clip_root / 'GT', clip_root / 'GT.lmdb', processing=Processing(codec=codec), num_workers=num_workers)
     folder, store = ClipStore(clip_root / 'GT'), ClipStore(clip_root / 'GT.lmdb')
     assert list(folder.clips) == list(store.clips)
@@ -71,13 +72,13 @@ def test_stores_hold_the_same_pixels(clip_root, codec, num_workers):
 
 
 def contents(root: Path):
-    """Return all that a store holds, of either kind."""
+    """Return the full contents of an LMDB or folder dataset."""
     if root.suffix == '.lmdb':
         return read_records(root), read_meta(root)
     return {path.relative_to(root): path.read_bytes() for path in root.glob('*/*')}
 
 
-def test_a_png_store_is_what_the_framework_makes(clip_root):
+def test_png_lmdb_is_identical_to_basicsr_lmdb(clip_root):
     from basicsr.utils.lmdb_util import make_lmdb_from_imgs
 
     make_lmdb(clip_root / 'GT', clip_root / 'GT.lmdb', 'png')
@@ -88,10 +89,10 @@ def test_a_png_store_is_what_the_framework_makes(clip_root):
     assert (clip_root / 'GT.lmdb/meta_info.txt').read_text() == (clip_root / 'host.lmdb/meta_info.txt').read_text()
 
 
-def test_what_exists_is_kept_unless_forced(clip_root):
+def test_existing_dataset_is_overwritten_only_with_force(clip_root):
     make_lmdb(clip_root / 'GT', clip_root / 'GT.lmdb')
     before = read_records(clip_root / 'GT.lmdb')
-    with pytest.raises(FileExistsError, match='GT.lmdb exists already. --force replaces it'):
+    with pytest.raises(FileExistsError, match='GT.lmdb.*--force'):
         make_lmdb(clip_root / 'X4', clip_root / 'GT.lmdb')
     assert read_records(clip_root / 'GT.lmdb') == before
     prepare_store(clip_root / 'X4', clip_root / 'GT.lmdb', force=True)
@@ -99,14 +100,14 @@ def test_what_exists_is_kept_unless_forced(clip_root):
     assert not [path for path in clip_root.iterdir() if path.name.startswith('.')]
 
 
-def test_force_replaces_stores_only(clip_root):
+def test_force_does_not_overwrite_unrelated_folder(clip_root):
     (clip_root / 'X4/.prepare.json').unlink()
-    with pytest.raises(DataError, match='X4 already exists and is not a dataset'):
+    with pytest.raises(DataError, match='X4 already exists.*dataset'):
         prepare_store(clip_root / 'GT', clip_root / 'X4', force=True)
     assert len(list(clip_root.glob('X4/*/*.png'))) == 21
 
 
-def test_force_does_not_replace_an_lmdb_of_another_program(clip_root):
+def test_force_does_not_overwrite_third_party_lmdb(clip_root):
     make_lmdb(clip_root / 'GT', clip_root / 'GT.lmdb')
     (clip_root / 'GT.lmdb/.prepare.json').unlink()
     with pytest.raises(DataError, match='GT.lmdb'):
@@ -114,7 +115,7 @@ def test_force_does_not_replace_an_lmdb_of_another_program(clip_root):
     assert ClipStore(clip_root / 'GT.lmdb').clips['000'].size == (64, 80)
 
 
-def test_force_keeps_a_frame_folder_of_an_older_version_under_another_name(clip_root):
+def test_force_backs_up_frame_folder_from_older_version(clip_root):
     description = json.loads((clip_root / 'X4/.prepare.json').read_text())
     del description['stamped']
     (clip_root / 'X4/.prepare.json').write_text(json.dumps(description))
@@ -124,7 +125,7 @@ def test_force_keeps_a_frame_folder_of_an_older_version_under_another_name(clip_
     assert (clip_root / 'X4_kept/000/00000000.png').read_bytes() == b'no stamp'
 
 
-def test_a_store_that_is_read_is_not_written_to(clip_root):
+def test_reading_lmdb_does_not_modify_it(clip_root):
     make_lmdb(clip_root / 'GT', clip_root / 'GT.lmdb')
     before = {path.name: path.stat().st_mtime_ns for path in (clip_root / 'GT.lmdb').iterdir()}
     store = ClipStore(clip_root / 'GT.lmdb')
@@ -133,21 +134,21 @@ def test_a_store_that_is_read_is_not_written_to(clip_root):
     assert sorted(before) == ['.prepare.json', 'data.mdb', 'meta_info.txt', 'meta_info_clips.txt']
 
 
-def test_a_failing_replacement_leaves_the_old_store(clip_root):
+def test_failed_overwrite_preserves_old_dataset(clip_root):
     make_lmdb(clip_root / 'GT', clip_root / 'GT.lmdb')
     before = read_records(clip_root / 'GT.lmdb')
     (clip_root / 'X4/001/00000003.png').write_bytes(b'no image')
-    with pytest.raises(DataError, match='00000003.png cannot be decoded'):
+    with pytest.raises(DataError, match='00000003.png.*decoded'):
         prepare_store(clip_root / 'X4', clip_root / 'GT.lmdb', force=True)
     assert read_records(clip_root / 'GT.lmdb') == before
 
 
 @pytest.mark.parametrize('target', ['GT.lmdb', 'copy'])
-def test_goes_on_where_it_stopped_when_the_source_is_mended(clip_root, target):
+def test_prepare_resumes_after_source_is_fixed(clip_root, target):
     bad = clip_root / 'GT/001/00000005.png'
     good = bad.read_bytes()
     cv2.imwrite(str(bad), cv2.imread(str(bad))[:60])
-    with pytest.raises(DataError, match=r'Frame 001/00000005 is \(60, 80\) \(h, w\), but 001/00000000 is \(64, 80\)'):
+    with pytest.raises(DataError, match=r'001/00000005.*60\D+80.*64\D+80'):
         prepare_store(clip_root / 'GT', clip_root / target)
     assert not (clip_root / target).exists()
     partial = store_writer.partial_path(clip_root / target)
@@ -159,14 +160,14 @@ def test_goes_on_where_it_stopped_when_the_source_is_mended(clip_root, target):
         patch.setattr(ClipStore, 'read', lambda *args, **kwargs: read.append(args[1:3]) or original(*args, **kwargs))
         prepare_store(clip_root / 'GT', clip_root / target)
     assert len(read) >= 21 - 12
-    assert len([clip for clip, _ in read if clip.name == '000']) <= 2  # a sample for the size of PNGs, nothing more
+    assert len([clip for clip, _ in read if clip.name == '000']) <= 2  # read only to estimate the PNG size
     prepare_store(clip_root / 'GT', clip_root / f'other_{target}')
     assert contents(clip_root / target) == contents(clip_root / f'other_{target}')
 
 
-def test_a_source_that_changed_meanwhile_is_read_again_and_one_that_went_is_dropped(clip_root):
+def test_resume_rereads_changed_frames_and_drops_deleted_frames(clip_root):
     (clip_root / 'GT/002/00000006.png').write_bytes(b'no image')
-    with pytest.raises(DataError, match='00000006.png cannot be decoded'):
+    with pytest.raises(DataError, match='00000006.png.*decoded'):
         make_lmdb(clip_root / 'GT', clip_root / 'GT.lmdb')
     shutil.rmtree(clip_root / 'GT/001')
     (clip_root / 'GT/002/00000006.png').unlink()
@@ -179,20 +180,20 @@ def test_a_source_that_changed_meanwhile_is_read_again_and_one_that_went_is_drop
     assert np.array_equal(store.read(store.clips['000'], 3), changed)
 
 
-def test_other_arguments_do_not_go_on(clip_root):
+def test_resume_with_different_arguments_is_rejected(clip_root):
     (clip_root / 'GT/002/00000006.png').write_bytes(b'no image')
-    with pytest.raises(DataError, match='cannot be decoded'):
+    with pytest.raises(DataError, match='decoded'):
         make_lmdb(clip_root / 'GT', clip_root / 'GT.lmdb', 'raw')
-    with pytest.raises(DataError, match=r'was begun with other arguments \(codec\)'):
+    with pytest.raises(DataError, match=r'GT.lmdb.*codec'):
         make_lmdb(clip_root / 'GT', clip_root / 'GT.lmdb', 'png')
     shutil.rmtree(clip_root / 'GT/002')
     prepare_store(clip_root / 'GT', clip_root / 'GT.lmdb', processing=Processing(codec='png'), force=True)
     assert all(record.startswith(b'\x89PNG') for record in read_records(clip_root / 'GT.lmdb').values())
 
 
-def test_two_processes_do_not_make_one_store(clip_root):
+def test_concurrent_prepare_of_same_target_is_rejected(clip_root):
     target = clip_root / 'GT.lmdb'
-    with FolderLock(lock_beside(target), target), pytest.raises(InUseError, match=r'GT.lmdb is in use: process \d+ on'):
+    with FolderLock(lock_beside(target), target), pytest.raises(InUseError, match=r'GT.lmdb is in use.*process \d+'):
         make_lmdb(clip_root / 'GT', target)
     assert sorted(path.name for path in clip_root.iterdir()) == ['GT', 'X4']
     make_lmdb(clip_root / 'GT', target)
@@ -201,10 +202,10 @@ def test_two_processes_do_not_make_one_store(clip_root):
 
 @pytest.mark.parametrize('largest', [1000, 20_000, 60_000])
 @pytest.mark.parametrize('target', ['GT.lmdb', 'GT_png'])
-def test_a_full_disk_is_named_and_the_same_command_goes_on(clip_root, target, largest, monkeypatch):
-    """The limit stands for the disk: it leaves room for nothing, for the head of an LMDB, or for some frames.
+def test_full_disk_is_reported_and_prepare_resumes(clip_root, target, largest, monkeypatch):
+    """A file size limit simulates a full disk, with room for nothing, for the LMDB header, or for a few frames.
 
-    What is printed goes to memory: pytest would catch it in a file, which the limit would hold for, too.
+    Output is redirected to memory, because pytest would capture it in a file that is subject to the same limit.
     """
     monkeypatch.setattr(sys, 'stderr', io.StringIO())
     monkeypatch.setattr(get_root_logger(), 'disabled', True)
@@ -221,7 +222,7 @@ def test_a_full_disk_is_named_and_the_same_command_goes_on(clip_root, target, la
 
 
 @pytest.mark.parametrize('target', ['GT.lmdb', 'GT_png'])
-def test_links_in_place_of_what_is_begun_or_replaced_are_not_followed(clip_root, target):
+def test_symlink_at_partial_path_is_not_followed(clip_root, target):
     precious = clip_root / 'precious'
     precious.mkdir()
     (precious / 'file').touch()
@@ -234,18 +235,18 @@ def test_links_in_place_of_what_is_begun_or_replaced_are_not_followed(clip_root,
 
 
 @pytest.mark.parametrize(('free', 'is_enough'), [(1000, False), (300_000, True)])
-def test_too_little_space_is_said_before_anything_is_read(clip_root, monkeypatch, free, is_enough):
+def test_insufficient_disk_space_is_reported_before_writing(clip_root, monkeypatch, free, is_enough):
     monkeypatch.setattr(prepare_module.shutil, 'disk_usage', lambda path: shutil._ntuple_diskusage(10, 10, free))
-    with pytest.raises(OSError, match='21 frames, about 0.00 GB; 0.00 GB are free. Make room, or choose') as caught:
+    with pytest.raises(OSError, match='21 frames.*0.00 GB.*disk space') as caught:
         make_lmdb(clip_root / 'GT', clip_root / 'GT.lmdb')
-    assert ('Or use --codec png, which takes about 0.00 GB' in str(caught.value)) == is_enough
+    assert ('--codec png' in str(caught.value)) == is_enough
     assert sorted(path.name for path in clip_root.iterdir()) == ['GT', 'X4']
     if is_enough:
         make_lmdb(clip_root / 'GT', clip_root / 'GT.lmdb', 'png')
 
 
-def test_what_a_refused_command_has_left_binds_no_other(clip_root):
-    """Older versions kept the description of a store that has nothing yet."""
+def test_empty_partial_dataset_does_not_block_different_settings(clip_root):
+    """Older versions left the settings file behind even if no frames had been written."""
     partial = store_writer.partial_path(clip_root / 'GT.lmdb')
     partial.mkdir()
     (partial / '.prepare.json').write_text('{"codec": "raw"}')
@@ -255,41 +256,42 @@ def test_what_a_refused_command_has_left_binds_no_other(clip_root):
     assert b'\x89PNG' in (clip_root / 'GT.lmdb/data.mdb').read_bytes()
 
 
-def test_frames_that_would_lose_something_are_refused(clip_root):
+def test_16_bit_frames_are_rejected_without_lossy(clip_root):
     cv2.imwrite(str(clip_root / 'GT/001/00000002.png'), np.zeros((64, 80, 3), np.uint16))
-    message = r'00000002.png \(clip 001, frame 2\) has 16 bits a channel\. Convert it to 8-bit'
+    message = r'001/00000002.png.*16.bit'
     with pytest.raises(DataError, match=message):
         make_lmdb(clip_root / 'GT', clip_root / 'GT.lmdb')
 
 
 @pytest.mark.parametrize('target', ['GT.lmdb', 'GT_png'])
-def test_names_stay_but_for_what_is_in_the_way_of_keys(tmp_path, host_log, target):
+def test_clip_names_are_sanitized_but_keep_non_ascii_letters(tmp_path, host_log, target):
     names = {'上海': '上海', 'Поездка на море': 'Поездка_на_море', 'हिन्दी': 'हिन्दी', 'my clip.v2': 'my_clip_v2'}
     for name in names:
         make_clip(tmp_path / 'GT' / name, 2, (16, 16))
     prepare_store(tmp_path / 'GT', tmp_path / target)
     assert list(ClipStore(tmp_path / target).clips) == sorted(names.values())
-    assert host_log[0] == ('In the store, my clip.v2 is named my_clip_v2, Поездка на море is named Поездка_на_море.')
+    assert re.search('my clip.v2.*my_clip_v2.*Поездка на море.*Поездка_на_море', host_log[0])
+    assert '上海' not in host_log[0]
     make_clip(tmp_path / 'GT' / 'my_clip_v2', 2, (16, 16))
-    with pytest.raises(DataError, match='my clip.v2 and my_clip_v2 would both be named my_clip_v2'):
+    with pytest.raises(DataError, match='my clip.v2 and my_clip_v2'):
         prepare_store(tmp_path / 'GT', tmp_path / f'other_{target}')
 
 
-def test_many_names_take_no_longer_each():
+def test_unique_names_is_fast_for_many_clips():
     names = [f'clip {number}' for number in range(20_000)]
     start = time.process_time()
     assert unique_names(names)['clip 19999'] == 'clip_19999'
     assert time.process_time() - start < 1
 
 
-def test_stores_that_older_versions_began_keep_their_names(tmp_path):
-    """These named clips in ASCII alone."""
+def test_resuming_dataset_from_older_version_keeps_ascii_names(tmp_path):
+    """Older versions restricted clip names to ASCII."""
     for name in ('café', 'fin'):
         make_clip(tmp_path / 'GT' / name, 2, (16, 16))
     (tmp_path / 'GT/fin/00000001.png').write_bytes(b'no image')
     (tmp_path / 'old.lmdb').mkdir()
     (tmp_path / 'old.lmdb/.prepare.json').write_text('{}')
-    with pytest.raises(DataError, match='cannot be decoded'):
+    with pytest.raises(DataError, match='decoded'):
         prepare_store(tmp_path / 'GT', tmp_path / 'GT.lmdb', named_like=tmp_path / 'old.lmdb')
     partial = store_writer.partial_path(tmp_path / 'GT.lmdb') / '.prepare.json'
     partial.write_text(partial.read_text().replace('"any_script": true', '"warnings": []'))
@@ -300,7 +302,7 @@ def test_stores_that_older_versions_began_keep_their_names(tmp_path):
         assert list(ClipStore(tmp_path / target).clips) == ['caf_', 'fin']
 
 
-def test_clips_further_down_keep_their_names(tmp_path):
+def test_nested_clip_names_are_preserved(tmp_path):
     make_clip(tmp_path / 'sequences/00001/0002', 2, (16, 16))
     prepare_store(tmp_path / 'sequences', tmp_path / 'GT')
     prepare_store(tmp_path / 'GT', tmp_path / 'GT.lmdb')
@@ -308,23 +310,23 @@ def test_clips_further_down_keep_their_names(tmp_path):
         assert list(ClipStore(tmp_path / target).clips) == ['00001/0002']
 
 
-def test_subfolders_and_chosen_clips(tmp_path):
+def test_subfolder_and_clip_selection_are_applied(tmp_path):
     for clip in ('a', 'b', 'c'):
         make_clip(tmp_path / 'scenes' / clip / 'GT', 2, (16, 16), suffix='.jpg')
     prepare_store(tmp_path / 'scenes', tmp_path / 'GT', subfolder='GT', clips=['a', 'c'])
     found = sorted(path.relative_to(tmp_path / 'GT').as_posix() for path in (tmp_path / 'GT').glob('*/*'))
     assert found == ['a/00000000.png', 'a/00000001.png', 'c/00000000.png', 'c/00000001.png']
-    with pytest.raises(DataError, match='scenes has no d. It has: a, b, c'):
+    with pytest.raises(DataError, match=r'scenes .* d\..*a, b, c'):
         prepare_store(tmp_path / 'scenes', tmp_path / 'other', subfolder='GT', exclude_clips=['d'])
 
 
-def test_videos_beside_folders_of_frames_are_not_left_out_in_silence(clip_root):
+def test_source_with_both_videos_and_frame_folders_is_rejected(clip_root):
     (clip_root / 'GT/film.mp4').touch()
-    with pytest.raises(DataError, match=r'holds video files and folders of frames \(000\). Which are the clips'):
+    with pytest.raises(DataError, match=r'GT .*video.*000'):
         find_source(clip_root / 'GT', Processing())
 
 
-def test_downscaling_and_degrading(clip_root):
+def test_prepare_applies_downscaling_and_motion_blur(clip_root):
     halved = Processing(codec='raw', downscale=2)
     prepare_store(clip_root / 'GT', clip_root / 'half.lmdb', processing=halved)
     assert ClipStore(clip_root / 'half.lmdb').clips['000'].size == (32, 40)
@@ -336,16 +338,16 @@ def test_downscaling_and_degrading(clip_root):
     assert np.abs(difference).max() <= 0.501
 
 
-def test_raw_records_need_an_lmdb(clip_root):
-    with pytest.raises(ValueError, match='raw records need an LMDB'):
+def test_raw_codec_requires_lmdb_target(clip_root):
+    with pytest.raises(ValueError, match='raw.*LMDB'):
         prepare_store(clip_root / 'GT', clip_root / 'copy', processing=Processing(codec='raw'))
 
 
-def begin_and_kill(root: Path, target: Path, seconds: float, **options) -> bool:
-    """Make a store in another process, kill that after some seconds, and return whether it is half made."""
+def start_and_kill(root: Path, target: Path, seconds: float, **options) -> bool:
+    """Build a dataset in a child process, kill it after ``seconds``, and return True if a partial dataset remains."""
     pid = os.fork()
     if pid == 0:
-        tqdm.set_lock(threading.RLock())  # the bars' own lock would stay taken in this process, too
+        tqdm.set_lock(threading.RLock())  # otherwise the kill could leave tqdm's lock held in the parent as well
         prepare_store(root, target, num_workers=2, **options)
         os._exit(0)
     time.sleep(seconds)
@@ -355,24 +357,24 @@ def begin_and_kill(root: Path, target: Path, seconds: float, **options) -> bool:
 
 
 def kill_often(folder: Path, target: str, number: int, **options) -> int:
-    """Kill the making of a store at several moments, and go on each time; return how many were half made."""
+    """Kill and resume a dataset build at several points in time, and return how many kills left a partial dataset."""
     start = time.perf_counter()
     prepare_store(folder / 'GT', folder / 'whole' / target, num_workers=2, **options)
     duration = time.perf_counter() - start
-    begun = 0
+    num_partial = 0
     for index in range(number):
         place = folder / str(index) / target
-        begun += begin_and_kill(folder / 'GT', place, duration * (index + 1) / (number + 1), **options)
+        num_partial += start_and_kill(folder / 'GT', place, duration * (index + 1) / (number + 1), **options)
         if not place.exists():
             prepare_store(folder / 'GT', place, num_workers=index % 3, **options)
         assert contents(place) == contents(folder / 'whole' / target)
-    return begun
+    return num_partial
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize('target', ['GT.lmdb', 'GT_png'])
-def test_a_kill_at_any_moment_loses_nothing(tmp_path, monkeypatch, target):
+def test_dataset_is_identical_after_kill_and_resume(tmp_path, monkeypatch, target):
     monkeypatch.setattr(store_writer, '_COMMIT_BYTES', 2**18)
     for clip in range(4):
         make_clip(tmp_path / 'GT' / f'{clip:03d}', 15, (160, 240), seed=clip)
-    assert kill_often(tmp_path, target, 6) >= 3  # most were killed in the middle
+    assert kill_often(tmp_path, target, 6) >= 3  # most builds were killed midway

@@ -7,27 +7,27 @@ from dlvr_plugin.data.preparation.demo_clips import DEMO_CLIPS, Motion, load_pho
 
 
 @pytest.mark.parametrize('pan', [(1.5, 0.0), (-0.5, 2.0)])
-def test_pan_is_what_phase_correlation_measures(pan):
+def test_pan_matches_phase_correlation(pan):
     photo = load_photograph('coffee')
     first, second = render_clip(photo, Motion(pan=pan), num_frames=2, size=(128, 160))
     grey = [cv2.cvtColor(frame, cv2.COLOR_RGB2GRAY).astype(np.float64) for frame in (first, second)]
     (dx, dy), _ = cv2.phaseCorrelate(*grey, cv2.createHanningWindow((160, 128), cv2.CV_64F))
-    # The view moves over the photograph, so the picture moves the other way.
+    # The view moves over the photograph, so the image content moves in the opposite direction.
     assert (-dx, -dy) == pytest.approx(pan, abs=0.15)
 
 
-def test_foreground_moves_apart_from_the_background():
+def test_foreground_moves_independently_of_background():
     photo = load_photograph('coffee')
     still = list(render_clip(photo, Motion(), num_frames=3, size=(96, 96)))
     moved = list(render_clip(photo, Motion(foreground=(4.0, 0.0)), num_frames=3, size=(96, 96)))
     assert all(np.array_equal(frame, still[0]) for frame in still)
     changed = [np.argwhere((a != b).any(axis=-1)) for a, b in zip(still, moved, strict=True)]
-    centres = [points.mean(axis=0) for points in changed]
-    assert centres[2][1] - centres[0][1] == pytest.approx(8.0, abs=1.5)
-    assert centres[2][0] == pytest.approx(centres[0][0], abs=1.0)
+    centers = [points.mean(axis=0) for points in changed]
+    assert centers[2][1] - centers[0][1] == pytest.approx(8.0, abs=1.5)
+    assert centers[2][0] == pytest.approx(centers[0][0], abs=1.0)
 
 
-def test_layout_of_reds(tmp_path):
+def test_demo_clips_use_reds_layout(tmp_path):
     make_demo_clips(tmp_path / 'demo', num_frames=3, size=(48, 64))
     names = list(DEMO_CLIPS)
     gt = cv2.imread(str(tmp_path / 'demo/train_sharp/007/00000002.png'))
@@ -36,7 +36,7 @@ def test_layout_of_reds(tmp_path):
     meta = (tmp_path / 'demo/meta_info_demo_GT.txt').read_text().splitlines()
     assert meta == [f'{name} 3 (48,64,3)' for name in names]
     assert (tmp_path / 'demo/meta_info_demo_val_GT.txt').read_text() == '000 3 (48,64,3)\n'
-    with pytest.raises(FileExistsError, match='exists already'):
+    with pytest.raises(FileExistsError, match='demo.*exists'):
         make_demo_clips(tmp_path / 'demo', num_frames=3, size=(48, 64))
     with pytest.raises(ValueError, match='multiples of 4, got 50x64'):
         make_demo_clips(tmp_path / 'odd', num_frames=3, size=(50, 64))

@@ -36,16 +36,16 @@ def change_record(root, key, change):
 
 def flip(position):
     def change(content):
-        damaged = bytearray(content)
-        damaged[position] ^= 1
-        return bytes(damaged)
+        corrupt = bytearray(content)
+        corrupt[position] ^= 1
+        return bytes(corrupt)
 
     return change
 
 
 @pytest.mark.parametrize('store', ['raw', 'png'], indirect=True)
 @pytest.mark.parametrize('num_workers', [0, 2])
-def test_a_good_store_has_no_findings_but_notes(store, num_workers):
+def test_valid_dataset_has_no_errors_or_warnings(store, num_workers):
     report = check_store(store, num_workers=num_workers)
     assert [finding for finding in report.findings if finding.level != 'note'] == []
     assert len(report.digests) == 3
@@ -55,7 +55,7 @@ def training(store):
     return ClipDataset(lmdb_options(store.parent))
 
 
-def test_a_file_that_was_cut_off(store):
+def test_truncated_lmdb_is_detected(store):
     file = store / 'data.mdb'
     content = file.read_bytes()
     file.write_bytes(content[: len(content) // 2])
@@ -66,107 +66,100 @@ def test_a_file_that_was_cut_off(store):
 
 @pytest.mark.parametrize('store', ['png'], indirect=True)
 @pytest.mark.parametrize('position', [3, 200, 2000, -20, -1])
-def test_any_flipped_byte_of_a_png(store, position):
+def test_corrupt_byte_in_png_record_is_detected(store, position):
     change_record(store, b'001/00000004', flip(position))
     (found,) = errors(check_store(store).findings)
     assert '001/00000004' in found
-    if abs(position) > 6:  # behind the picture, where a byte changes nothing, training goes on
-        with pytest.raises(DataError, match='key 001/00000004 of .*GT.lmdb'):
+    if abs(position) > 6:  # corruption outside the image data does not affect training
+        with pytest.raises(DataError, match='001/00000004.*GT.lmdb'):
             read(training(store))
 
 
 @pytest.mark.parametrize('store', ['raw'], indirect=True)
 @pytest.mark.parametrize('position', [3, 60, 200, 5000, -1])
-def test_any_flipped_byte_of_a_raw_record(store, position):
+def test_corrupt_byte_in_raw_record_is_detected(store, position):
     change_record(store, b'001/00000004', flip(position))
     (found,) = errors(check_store(store).findings)
     assert '001/00000004' in found
 
 
 @pytest.mark.parametrize('store', ['raw', 'png'], indirect=True)
-def test_a_missing_key_and_one_that_is_not_listed(store):
+def test_missing_and_unlisted_keys_are_reported(store):
     change_record(store, b'001/00000004', lambda content: None)
     change_record(store, b'001/00000099', lambda content: b'surplus')
     findings = check_store(store).findings
-    assert [re.sub(' of .*', '', found) for found in errors(findings)] == [
-        f'{store}: clip 001, frame 4: key 001/00000004'
-    ]
-    assert errors(findings, 'warning') == [f'{store}: key 001/00000099: 1 records are not in meta_info.txt']
-    with pytest.raises(DataError, match='key 001/00000004 of .*GT.lmdb is missing'):
+    (error,), (warning,) = errors(findings), errors(findings, 'warning')
+    assert re.search('clip 001, frame 4: .*001/00000004', error)
+    assert re.search('001/00000099: 1 .*meta_info.txt', warning)
+    with pytest.raises(DataError, match='001/00000004.*GT.lmdb.*(missing|does not exist)'):
         read(training(store))
 
 
 @pytest.mark.parametrize('store', ['raw', 'png'], indirect=True)
-def test_a_wrong_shape_in_the_meta_file(store):
+def test_wrong_shape_in_meta_file_is_reported(store):
     meta = store / 'meta_info.txt'
     meta.write_text(re.sub(r'(001/.*)\(64,80,3\)', r'\1(80,64,3)', meta.read_text()))
     found = errors(check_store(store).findings)
     assert len(found) == 7
-    assert 'key 001/00000000' in found[0]
-    assert 'is 64x80 pixels (h x w), but its clip is 80x64' in found[0]
-    with pytest.raises(DataError, match='key 001/0000000. of .* is 64x80'):
+    assert re.search('001/00000000.*64x80.*80x64', found[0])
+    with pytest.raises(DataError, match='001/0000000.*64x80'):
         read(training(store))
 
 
-def test_a_wrong_type(store):
+def test_raw_record_with_wrong_dtype_is_reported(store):
     import io
 
     wide = io.BytesIO()
     np.save(wide, np.zeros((64, 80, 3), np.uint16))
     change_record(store, b'002/00000001', lambda content: wide.getvalue())
     (found,) = errors(check_store(store).findings)
-    assert 'key 002/00000001' in found
-    assert 'holds uint16 (64, 80, 3)' in found
-    with pytest.raises(DataError, match=r'key 002/00000001 of .* holds uint16 \(64, 80, 3\)'):
+    assert re.search(r'002/00000001.*uint16.*\(64, 80, 3\)', found)
+    with pytest.raises(DataError, match=r'002/00000001.*uint16.*\(64, 80, 3\)'):
         read(training(store))
 
 
-def test_an_unfinished_store(store):
+def test_lmdb_without_meta_file_is_reported(store):
     (store / 'meta_info.txt').unlink()
     (found,) = errors(check_store(store).findings)
-    assert 'meta_info.txt is missing' in found
+    assert re.search('meta_info.txt (is missing|does not exist)', found)
 
 
-def test_a_meta_file_that_names_what_is_not_there(store, tmp_path):
+def test_meta_file_mismatches_are_reported(store, tmp_path):
     meta = tmp_path / 'meta.txt'
     meta.write_text('000 7 (64,80,3)\n001 9 (64,80,3)\n002 7 (80,64,3)\n007 7 (64,80,3)\n')
     found = errors(check_meta_info(read_meta_info(meta), check_store(store).store, 'meta.txt'))
-    assert found == [
-        'meta.txt: clip 001 has 7 frames, not 9',
-        'meta.txt: clip 002 is (64, 80) (h, w), not (80, 64)',
-        f'meta.txt: names clip 007, which {store} does not hold',
-    ]
-    with pytest.raises(DataError, match='Clip 001 of .* has 7 frames, but .* says 9'):
+    expected = ['clip 001 .*7 frames.* 9', r'clip 002 .*\(64, 80\).*\(80, 64\)', 'clip 007.*GT.lmdb']
+    for message, pattern in zip(found, expected, strict=True):
+        assert re.match(f'meta.txt: .*{pattern}', message)
+    with pytest.raises(DataError, match='Clip 001 .* 7 frames.*meta.txt.* 9'):
         ClipDataset(lmdb_options(store.parent, meta_info_file=str(meta)))
 
 
-def test_folders_with_gaps_odd_sizes_and_damage(clip_root):
+def test_missing_wrongly_sized_and_corrupt_frames_are_reported(clip_root):
     (clip_root / 'GT/000/00000003.png').unlink()
     cv2.imwrite(str(clip_root / 'GT/001/00000005.png'), np.zeros((60, 80, 3), np.uint8))
     (clip_root / 'GT/002/00000002.png').write_bytes(b'no image')
     found = errors(check_store(clip_root / 'GT').findings)
-    assert found[0] == f'{clip_root}/GT: clip 000: has a gap: 00000003 missing'
-    assert found[1] == f'{clip_root}/GT: clip 001, frame 5: is (60, 80) (h, w), the frames before it are (64, 80)'
-    assert 'clip 002, frame 2' in found[2]
-    assert '00000002.png cannot be decoded' in found[2]
+    assert re.search('GT: clip 000: .*missing.*00000003', found[0])
+    assert re.search(r'GT: clip 001, frame 5: .*\(60, 80\).*\(64, 80\)', found[1])
+    assert re.search('clip 002, frame 2.*00000002.png.*decoded', found[2])
 
 
-def test_frozen_and_repeated_frames(clip_root):
+def test_frozen_and_duplicate_frames_cause_warnings(clip_root):
     for index in (3, 4):
         shutil.copy(clip_root / 'GT/000/00000002.png', clip_root / f'GT/000/{index:08d}.png')
     shutil.copy(clip_root / 'GT/001/00000000.png', clip_root / 'GT/002/00000005.png')
-    assert errors(check_store(clip_root / 'GT').findings, 'warning') == [
-        f'{clip_root}/GT: clip 000: frames 2 to 4 are identical',
-        f'{clip_root}/GT: clip 002: holds frames of clip 001, too',
-    ]
+    frozen, duplicate = errors(check_store(clip_root / 'GT').findings, 'warning')
+    assert re.search('GT: clip 000: .*2 to 4.*identical', frozen)
+    assert re.search('GT: clip 002: .*clip 001', duplicate)
 
 
-def test_frames_that_8_bit_rgb_cannot_hold(clip_root):
+def test_16_bit_frames_are_reported_and_grayscale_is_accepted(clip_root):
     cv2.imwrite(str(clip_root / 'GT/000/00000003.png'), np.full((64, 80, 3), 500, np.uint16))
-    cv2.imwrite(str(clip_root / 'GT/001/00000003.png'), np.zeros((64, 80), np.uint8))  # is nothing to say
+    cv2.imwrite(str(clip_root / 'GT/001/00000003.png'), np.zeros((64, 80), np.uint8))  # grayscale is not reported
     (found,) = errors(check_store(clip_root / 'GT').findings)
-    assert found.startswith(f'{clip_root}/GT: clip 000: has 16 bits a channel in 1 of 7 frames. Convert it to')
-    with pytest.raises(DataError, match=r'00000003.png \(clip 000, frame 3\) has 16 bits a channel. Convert it'):
+    assert re.search('GT: clip 000: .*16.bit.*1 of 7 frames', found)
+    with pytest.raises(DataError, match=r'000/00000003.png.*16.bit'):
         ClipDataset(options(clip_root))
 
 
@@ -174,19 +167,18 @@ def pairs(gt_root, lq_root, scale=None):
     return errors(check_pairs(check_store(gt_root).store, check_store(lq_root).store, scale))
 
 
-def test_pairs_that_differ_in_names_lengths_and_sizes(clip_root):
+def test_pair_mismatches_in_names_lengths_and_sizes_are_reported(clip_root):
     shutil.rmtree(clip_root / 'X4/000')
     (clip_root / 'X4/001/00000006.png').unlink()
     for path in (clip_root / 'X4/002').iterdir():
         cv2.imwrite(str(path), cv2.imread(str(path))[:15])
     found = pairs(clip_root / 'GT', clip_root / 'X4', 4)
-    assert found[0] == f'{clip_root}/X4: clip 000: Clip 000 is missing in {clip_root}/X4.'
-    assert found[1] == f'{clip_root}/X4: clip 001: Frame 001/00000006 is missing in {clip_root}/X4.'
-    what = 'LQ frames are (15, 20) (h, w), GT frames (64, 80), which is not 4 times as much'
-    assert found[2] == f'{clip_root}/X4: clip 002: {what}'
+    assert re.search('X4: clip 000: .*[Cc]lip 000 .*X4', found[0])
+    assert re.search('X4: clip 001: .*001/00000006.*X4', found[1])
+    assert re.search(r'X4: clip 002: .*\(15, 20\).*\(64, 80\).*scale 4', found[2])
 
 
-def test_pairs_of_which_one_is_shifted(tmp_path):
+def test_shifted_lq_clip_is_reported(tmp_path):
     from dlvr_plugin.data.preparation.build import make_demo_clips
 
     make_demo_clips(tmp_path / 'demo', num_frames=3)
@@ -195,13 +187,11 @@ def test_pairs_of_which_one_is_shifted(tmp_path):
     for path in (lq / '001').iterdir():
         cv2.imwrite(str(path), np.roll(cv2.imread(str(path)), 1, axis=1))
     found = pairs(gt, lq)
-    assert found == [
-        f'{lq}: clip 001, frame {index}: LQ is shifted against GT by (0, -4) ground-truth pixels (down, right)'
-        for index in (0, 1)
-    ]
+    for index, message in zip((0, 1), found, strict=True):
+        assert re.search(rf'X4: clip 001, frame {index}: .*shifted.*\(0, -4\)', message)
 
 
-def test_raw_stores_of_the_pair_may_be_png_and_raw(clip_root):
+def test_pair_may_mix_raw_and_png_records(clip_root):
     make_lmdb(clip_root / 'GT', clip_root / 'GT.lmdb', 'raw')
     make_lmdb(clip_root / 'X4', clip_root / 'X4.lmdb', 'png')
     assert pairs(clip_root / 'GT.lmdb', clip_root / 'X4.lmdb') == []

@@ -26,7 +26,7 @@ def clip(num_frames: int = 5, height: int = 96, width: int = 128) -> torch.Tenso
 
 
 @pytest.mark.parametrize('preset', PRESETS)
-def test_the_picture_is_still_there(preset):
+def test_degraded_frames_stay_correlated_with_source(preset):
     least = {'real_esrgan': 0.6, 'real_basicvsr': 0.4}.get(preset, 0.8)
     frames = F.interpolate(clip(1, 48, 64), scale_factor=2).expand(3, -1, -1, -1)  # squares of 16 x 16 pixels
     clean = F.avg_pool2d(frames, 4)
@@ -38,22 +38,22 @@ def test_the_picture_is_still_there(preset):
 
 @pytest.mark.parametrize('scale', [1, 2, 3, 4])
 @pytest.mark.parametrize(('num_frames', 'height', 'width'), [(1, 96, 72), (3, 96, 72), (2, 24, 12), (2, 48, 48)])
-def test_other_scales_single_frames_and_tiny_ones_pass_every_stage(scale, num_frames, height, width):
+def test_chain_supports_all_scales_single_frames_and_tiny_frames(scale, num_frames, height, width):
     frames, rng = clip(num_frames, 96, 96)[..., :height, :width], random.Random(0)
     for _ in range(3):
         lq = make(scale=scale, preset='real_basicvsr').draw(rng, num_frames=num_frames)(frames)
         assert lq.shape == (num_frames, 3, height // scale, width // scale)
 
 
-def test_without_stages_it_is_the_resize_alone():
+def test_chain_without_stages_only_resizes():
     frames = clip()
     lq = make(first=None, second=None, last=ONLY_RESIZE).draw(random.Random(0), num_frames=5)(frames)
     expected = F.avg_pool2d(frames, 4).mul(255).round().div(255)
-    torch.testing.assert_close(lq, expected, atol=1.01 / 255, rtol=0)  # values half-way
+    torch.testing.assert_close(lq, expected, atol=1.01 / 255, rtol=0)  # ties may be rounded differently
     assert (lq - expected).abs().gt(1e-4).float().mean() < 0.01
 
 
-def test_the_state_of_torch_and_numpy_does_not_matter():
+def test_degradation_is_independent_of_torch_rng_state():
     degradation, frames = make(), clip()
     random.seed(5)
     torch.manual_seed(1)
@@ -67,7 +67,7 @@ def test_the_state_of_torch_and_numpy_does_not_matter():
 
 
 def digest() -> str:
-    """Return a hash of what one chain of each preset makes."""
+    """Return a hash of the output of one sampled chain per preset."""
     digest, rng = hashlib.sha256(), random.Random(11)
     for preset in PRESETS:
         lq = make(preset=preset).draw(rng, num_frames=5)(clip())
@@ -76,7 +76,7 @@ def digest() -> str:
 
 
 @pytest.mark.slow
-def test_another_process_makes_the_same_bytes():
+def test_degradation_is_bit_exact_across_processes():
     code = 'from tests.data.realistic.test_degradation import digest; print(digest())'
     run = run_python(['-c', code], cwd=REPOSITORY)
     assert run.stdout.strip() == digest()
@@ -84,7 +84,7 @@ def test_another_process_makes_the_same_bytes():
 
 
 def per_frame(preset: str) -> list[Chain]:
-    """Return chains of a preset without codecs, which see neighbours."""
+    """Return chains from a preset without the video codec stages, which depend on neighboring frames."""
     chains, rng = [], random.Random(2)
     for _ in range(4):
         chain = make(preset=preset).draw(rng, num_frames=8)
@@ -94,7 +94,7 @@ def per_frame(preset: str) -> list[Chain]:
 
 
 @pytest.mark.parametrize('preset', PRESETS)
-def test_runs_of_frames_join_without_a_seam(preset):
+def test_chunked_degradation_matches_whole_clip(preset):
     frames = clip(8)
     for chain in per_frame(preset):
         whole = chain(frames)
@@ -102,7 +102,7 @@ def test_runs_of_frames_join_without_a_seam(preset):
         assert torch.equal(whole, parts)
 
 
-def test_noise_is_fresh_in_each_frame():
+def test_noise_is_independent_across_frames():
     noise = Noise(kind='gaussian', strength=(20.0,) * 6, is_grey=False, seed=9)
     chain = Chain(scale=1, num_frames=6, stages=(noise,))
     frames = torch.full((3, 3, 64, 64), 0.5)
@@ -112,11 +112,11 @@ def test_noise_is_fresh_in_each_frame():
         assert abs(torch.corrcoef(torch.stack((a.flatten(), b.flatten())))[0, 1]) < 0.05
 
 
-def test_frames_that_do_not_fit_are_refused():
+def test_chain_rejects_invalid_frame_size_and_range():
     chain = Chain(scale=4, num_frames=5, stages=(ResizeToResult(mode='area'),))
     with pytest.raises(InvalidValueError, match='multiples of 4, got 98x128'):
         chain(torch.rand(5, 3, 98, 128))
-    with pytest.raises(InvalidValueError, match='drawn for 5 frames, got frames 3 to 7'):
+    with pytest.raises(InvalidValueError, match='5 frames.*3 to 7'):
         chain(torch.rand(5, 3, 96, 128), first=3)
-    with pytest.raises(InvalidValueError, match='drawn for 5 frames, got frames -1 to 1'):
+    with pytest.raises(InvalidValueError, match='5 frames.*-1 to 1'):
         chain(torch.rand(3, 3, 96, 128), first=-1)

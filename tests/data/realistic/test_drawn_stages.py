@@ -26,13 +26,13 @@ LAST_ONLY = {'sinc': None, 'jpeg': None, 'video': None}
 
 
 def only(stage: str, options: dict, number: int = 600, num_frames: int = 1):
-    """Draw chains with one stage, and return those stages."""
+    """Sample chains with only one stage enabled, and return the sampled instances of that stage."""
     first = {**dict.fromkeys(('blur', 'resize', 'noise', 'jpeg', 'video')), stage: options}
     chains = drawn(number, num_frames=num_frames, first=first, second=None, last=LAST_ONLY)
     return [stages[0] for stages in chains if len(stages) == 2]
 
 
-def test_rounds_have_their_order_and_the_last_one_has_two():
+def test_stage_order_is_fixed_except_for_final_resize():
     chains = drawn(300, preset='real_basicvsr')
     names = Counter(' '.join(type(stage).__name__ for stage in stages) for stages in chains)
     second = 'Resize Noise Jpeg '
@@ -49,16 +49,16 @@ def test_rounds_have_their_order_and_the_last_one_has_two():
 
 @pytest.mark.parametrize('probability', [0.0, 0.3, 1.0])
 @pytest.mark.parametrize('stage', ['blur', 'resize', 'noise', 'jpeg', 'video'])
-def test_a_stage_is_drawn_as_often_as_it_says(stage, probability):
+def test_stage_frequency_matches_probability(stage, probability):
     assert len(only(stage, {'probability': probability})) / 600 == pytest.approx(probability, abs=0.07)
 
 
-def test_a_round_is_drawn_as_often_as_it_says():
+def test_round_frequency_matches_probability():
     chains = drawn(400, second={'probability': 0.25})
     assert sum(len(stages_of([stages], Noise)) == 2 for stages in chains) / 400 == pytest.approx(0.25, abs=0.07)
 
 
-def test_kernels_come_by_their_weights_and_ranges():
+def test_sampled_kernels_follow_weights_and_ranges():
     stages = only('blur', {}, number=3000)
     shares = Counter(
         'sinc' if isinstance(each, Sinc) else (each.shape, each.beta[0] != 1, each.sigma_x != each.sigma_y)
@@ -100,14 +100,14 @@ def test_strengths_change_slowly_within_a_clip():
     assert max(abs(a - b) for a, b in pairwise(noise.strength)) <= 0.1 + 1e-9
 
 
-def test_without_change_strengths_stay():
+def test_strengths_are_constant_if_change_is_zero():
     stages = drawn(20, num_frames=9, change=0, preset='real_basicvsr')
     for stage in stages_of(stages, (Blur, Noise, Jpeg, Sinc)):
         for values in vars(stage).values():
             assert not isinstance(values, tuple) or len(set(values)) == 1
 
 
-def test_factors_come_by_their_directions():
+def test_resize_factors_follow_direction_weights():
     stages = only('resize', {'directions': {'up': 1, 'down': 2, 'keep': 1}, 'factor': [0.5, 1.5]}, number=1500)
     factors = [each.factor for each in stages]
     assert min(factors) >= 0.5
@@ -117,7 +117,7 @@ def test_factors_come_by_their_directions():
     assert {each.mode for each in stages} == {'area', 'bilinear', 'bicubic'}
 
 
-def test_noise_comes_by_its_kinds():
+def test_sampled_noise_follows_weights_and_ranges():
     stages = only('noise', {'kinds': {'gaussian': 1, 'poisson': 3}, 'grey': 0.2}, number=1000)
     assert sum(each.kind == 'poisson' for each in stages) / 1000 == pytest.approx(0.75, abs=0.05)
     assert sum(each.is_grey for each in stages) / 1000 == pytest.approx(0.2, abs=0.05)
@@ -126,7 +126,7 @@ def test_noise_comes_by_its_kinds():
     assert len({each.seed for each in stages}) == 1000
 
 
-def test_codecs_have_a_quality_or_bits():
+def test_sampled_compression_uses_either_quality_or_bit_rate():
     codecs = {'h264': 1, 'h265': 1, 'mpeg2': 1, 'mpeg4': 1, 'vp9': 1}
     options = {'codecs': codecs, 'by_bit_rate': 0.5, 'h264_crf': [18, 20], 'vp9_crf': [40, 41], 'gop': [3, 4]}
     compressions = [each.compression for each in only('video', options)]
@@ -151,7 +151,7 @@ def test_codecs_have_a_quality_or_bits():
     ('h264', 'h264_crf'), ('h265', 'h265_crf'), ('vp9', 'vp9_crf'), ('mpeg2', 'mpeg_quantizer'),
     ('mpeg4', 'mpeg_quantizer'),
 ])  # fmt: skip
-def test_every_quality_that_options_take_can_be_compressed_with(codec, field):
+def test_quality_option_limits_match_codec_limits(codec, field):
     best, worst = quality_range(codec)
     options = {'codecs': {codec: 1}, 'by_bit_rate': 0, field: [best, worst]}
     assert {each.compression.quality for each in only('video', options)} == set(range(best, worst + 1))
@@ -160,7 +160,7 @@ def test_every_quality_that_options_take_can_be_compressed_with(codec, field):
             only('video', {**options, field: beyond})
 
 
-def test_the_ends_of_other_ranges_can_be_compressed_with():
+def test_maximum_bit_rate_gop_and_b_frames_are_accepted():
     (stage,) = only('video', {'bits_per_pixel': [24, 24], 'gop': [600, 600], 'b_frames': [3, 3]}, number=1)
     assert (stage.compression.gop, stage.compression.b_frames) == (600, 3)
     assert stage.compression.bits_per_pixel == pytest.approx(24)

@@ -18,7 +18,7 @@ def smooth_frames(num_frames: int = 2, height: int = 50, width: int = 61) -> tor
 
 
 @pytest.mark.parametrize('quality', [10, 50, 95])
-def test_equals_pillow(quality):
+def test_jpeg_compression_matches_pillow(quality):
     frames = smooth_frames()
     actual = compress_jpeg(frames, [quality] * 2)
     for frame, decoded in zip(frames, actual, strict=True):
@@ -27,11 +27,11 @@ def test_equals_pillow(quality):
         image.save(file, 'jpeg', quality=quality, subsampling='4:2:0')
         expected = np.asarray(Image.open(file)).astype(int)
         difference = np.abs(decoded.mul(255).round().permute(1, 2, 0).numpy() - expected)
-        assert difference.max() <= 2  # another implementation of the same transforms
+        assert difference.max() <= 2  # Pillow implements the same transforms differently
         assert difference.mean() < 0.1
 
 
-def test_each_frame_has_its_quality():
+def test_jpeg_quality_is_applied_per_frame():
     frames = smooth_frames(1).expand(3, -1, -1, -1)
     decoded = compress_jpeg(frames, [10, 50, 95])
     errors = (decoded - frames).square().mean((1, 2, 3)).tolist()

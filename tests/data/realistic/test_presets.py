@@ -34,8 +34,8 @@ def noise_of(options: NoiseOptions) -> dict:
 
 
 @pytest.mark.parametrize('preset', ['real_esrgan', 'real_basicvsr'])
-def test_published_ranges_are_those_of_the_option_file(preset):
-    """Of Real-ESRGAN's train_realesrgan_x4plus, by the names there; RealBasicVSR takes the same."""
+def test_published_presets_match_real_esrgan_option_file(preset):
+    """The names and values come from Real-ESRGAN's train_realesrgan_x4plus. RealBasicVSR uses the same values."""
     options = PRESETS[preset]
     kernels = {
         'kernel_prob': [0.45, 0.25, 0.12, 0.03, 0.12, 0.03],

@@ -1,4 +1,4 @@
-"""Stores of realistically degraded clips: the bytes that a chain gives, however the work is cut."""
+"""Tests that realistically degraded datasets are bit-exact regardless of how the work is split or interrupted."""
 
 import json
 import random
@@ -20,7 +20,7 @@ from tests.conftest import make_clip
 from tests.data.preparation.test_build import kill_often, read_meta, read_records
 from tests.helpers import write_video
 
-# Noise that no two frames share, and a codec that sees them together.
+# Always apply noise, which differs per frame, and a video codec, which processes frames together.
 SECTION = {'preset': 'phone', 'first': {'noise': {'probability': 1.0}}, 'last': {'video': {'probability': 1.0}}}
 
 
@@ -37,14 +37,14 @@ def read_clip(root, name):
 
 
 def by_hand(images, rng, runs):
-    """Return what a chain makes of images (T, h, w, 3), BGR, run by run."""
+    """Apply a sampled chain directly to BGR images (T, h, w, 3), one run of frames at a time."""
     chain = DEGRADATION.draw(rng, num_frames=len(images))
     frames = torch.from_numpy(np.ascontiguousarray(images[..., ::-1])).permute(0, 3, 1, 2).float() / 255
     made = torch.cat([chain(frames[run.start : run.stop], first=run.start) for run in runs])
     return (made * 255).round().byte().permute(0, 2, 3, 1).numpy()[..., ::-1]
 
 
-def test_frames_are_those_of_the_chain_run_by_run(clip_root, monkeypatch):
+def test_stored_frames_match_directly_applied_chain(clip_root, monkeypatch):
     monkeypatch.setattr(stored_copies, '_LONGEST_RUN', 4)
     prepare_store(clip_root / 'GT', clip_root / 'lq', processing=processing(seed=3, copy=1))
     runs = [range(4), range(4, 7)]
@@ -54,7 +54,7 @@ def test_frames_are_those_of_the_chain_run_by_run(clip_root, monkeypatch):
 
 
 @pytest.mark.parametrize('codec', ['raw', 'png'])
-def test_workers_make_the_same_bytes(clip_root, monkeypatch, codec):
+def test_output_is_independent_of_worker_count(clip_root, monkeypatch, codec):
     monkeypatch.setattr(stored_copies, '_LONGEST_RUN', 4)
     num_threads = torch.get_num_threads()
     for num_workers in (0, 2):
@@ -65,7 +65,7 @@ def test_workers_make_the_same_bytes(clip_root, monkeypatch, codec):
     assert read_meta(clip_root / '0.lmdb') == read_meta(clip_root / '2.lmdb')
 
 
-def test_copies_and_seeds_differ(clip_root):
+def test_different_copies_and_seeds_give_different_frames(clip_root):
     made = {}
     for seed, copy in ((0, 0), (0, 1), (1, 0)):
         target = clip_root / f'{seed}_{copy}'
@@ -77,28 +77,28 @@ def test_copies_and_seeds_differ(clip_root):
             assert np.abs(first.astype(int) - second).mean() > 0.5
 
 
-def test_sizes_that_do_not_divide_are_cropped(tmp_path):
+def test_frames_are_cropped_to_multiple_of_scale(tmp_path):
     make_clip(tmp_path / 'GT' / 'a', 2, (66, 83))
     prepare_store(tmp_path / 'GT', tmp_path / 'lq', processing=processing())
     expected = by_hand(read_clip(tmp_path / 'GT', 'a')[:, :64, :80], random.Random('0 0 a'), [range(2)])
     assert np.array_equal(read_clip(tmp_path / 'lq', 'a'), expected)
 
 
-def test_the_store_tells_what_it_was_drawn_from(clip_root):
+def test_dataset_records_degradation_settings(clip_root):
     prepare_store(clip_root / 'GT', clip_root / 'lq.lmdb', processing=processing('raw', seed=5, copy=2))
-    told = json.loads((clip_root / 'lq.lmdb/.prepare.json').read_text())['degradation']
-    assert (told['seed'], told['copy'], told['degradation']['scale']) == (5, 2, 4)
-    assert told['degradation']['options']['preset'] == 'phone'
-    assert told['degradation']['options']['first']['noise']['probability'] == 1.0
+    recorded = json.loads((clip_root / 'lq.lmdb/.prepare.json').read_text())['degradation']
+    assert (recorded['seed'], recorded['copy'], recorded['degradation']['scale']) == (5, 2, 4)
+    assert recorded['degradation']['options']['preset'] == 'phone'
+    assert recorded['degradation']['options']['first']['noise']['probability'] == 1.0
 
 
 @pytest.mark.parametrize('change', ['a frame', 'the number of frames'])
-def test_what_a_changed_source_touches_is_made_anew_as_a_whole(clip_root, monkeypatch, change):
+def test_resume_regenerates_runs_affected_by_source_change(clip_root, monkeypatch, change):
     monkeypatch.setattr(stored_copies, '_LONGEST_RUN', 3)
     bad = clip_root / 'GT/002/00000005.png'
     good = bad.read_bytes()
     bad.write_bytes(b'no image')
-    with pytest.raises(DataError, match='00000005.png cannot be decoded'):
+    with pytest.raises(DataError, match='00000005.png.*decoded'):
         prepare_store(clip_root / 'GT', clip_root / 'lq', processing=processing())
     bad.write_bytes(good)
     if change == 'a frame':
@@ -111,7 +111,7 @@ def test_what_a_changed_source_touches_is_made_anew_as_a_whole(clip_root, monkey
         assert np.array_equal(read_clip(clip_root / 'lq', name), read_clip(clip_root / 'other', name))
 
 
-def test_frames_of_a_run_that_are_there_are_not_written_again(clip_root, monkeypatch):
+def test_resume_does_not_rewrite_frames_of_partial_run(clip_root, monkeypatch):
     put = store_writer.StoreWriter.put
 
     def fail_at_the_third(writer, frame):
@@ -134,16 +134,16 @@ def test_frames_of_a_run_that_are_there_are_not_written_again(clip_root, monkeyp
     assert np.array_equal(read_clip(clip_root / 'lq', '000'), read_clip(clip_root / 'other', '000'))
 
 
-def test_videos_are_refused(tmp_path):
+def test_realistic_degradation_rejects_video_sources(tmp_path):
     write_video(tmp_path / 'v.avi', [np.zeros((32, 32, 3), np.uint8)] * 3)
-    with pytest.raises(InvalidValueError, match='need whole clips. Make a store of the videos first'):
+    with pytest.raises(InvalidValueError, match='whole clips'):
         prepare_store(tmp_path / 'v.avi', tmp_path / 'lq', processing=processing())
 
 
 @pytest.mark.slow
-def test_a_kill_at_any_moment_changes_no_byte(tmp_path, monkeypatch):
+def test_output_is_bit_exact_after_kill_and_resume(tmp_path, monkeypatch):
     monkeypatch.setattr(store_writer, '_COMMIT_BYTES', 2**15)
     monkeypatch.setattr(stored_copies, '_LONGEST_RUN', 8)
     for clip in range(4):
         make_clip(tmp_path / 'GT' / f'{clip:03d}', 20, (128, 160), seed=clip)
-    assert kill_often(tmp_path, 'lq.lmdb', 5, processing=processing('raw')) >= 2  # most were killed in the middle
+    assert kill_often(tmp_path, 'lq.lmdb', 5, processing=processing('raw')) >= 2  # killed midway through the build

@@ -1,4 +1,4 @@
-"""Compression by video codecs: against ffmpeg's own encoders, and what can be worked out by hand."""
+"""Tests for video compression, compared with the ffmpeg command line and with known results."""
 
 from typing import get_args
 
@@ -15,7 +15,7 @@ from tests.video.ffmpeg_videos import ffmpeg, pictures
 
 CODECS = get_args(RealisticCodec)
 MIDDLE = {'h264': 28, 'h265': 28, 'mpeg2': 8, 'mpeg4': 8, 'vp9': 40}
-# As a person would call ffmpeg for the same result.
+# Equivalent ffmpeg command-line arguments for each codec.
 FFMPEG = {
     'h264': '-c:v libx264 -preset veryfast -x264-params cpu-independent=1 -crf {quality}',
     'h265': '-c:v libx265 -preset superfast -crf {quality} '
@@ -27,7 +27,7 @@ FFMPEG = {
 
 
 def clip(number=7, size=(64, 80)):
-    """Return smooth noise that moves (T, 3, h, w), in multiples of 1/255."""
+    """Return a clip (T, 3, h, w) of smooth moving noise, quantized to multiples of 1/255."""
     return torch.from_numpy(pictures(number, size)).permute(0, 3, 1, 2).float() / 255
 
 
@@ -40,7 +40,7 @@ def num_bits(compression, frames):
 
 
 def through_ffmpeg(frames, codec, *, quality, gop, b_frames):
-    """Return what ffmpeg leaves of frames; only the colours are converted by the package."""
+    """Encode and decode frames with the ffmpeg program. Only the color conversion is done by dlvr_plugin."""
     height, width = frames.shape[-2:]
     layout = {'matrix': 'smpte170m', 'is_full_range': False, 'chroma_location': 'left'}
     encoder, decoder = FrameEncoder(pixel_format='yuv420p', **layout), FrameDecoder(num_bits=8, **layout)
@@ -56,18 +56,18 @@ def through_ffmpeg(frames, codec, *, quality, gop, b_frames):
 
 
 @pytest.mark.parametrize('codec', CODECS)
-def test_frames_are_those_of_ffmpeg_at_the_same_settings(codec):
+def test_compression_matches_ffmpeg_with_same_settings(codec):
     frames = clip()
     settings = {'quality': MIDDLE[codec], 'gop': 5, 'b_frames': 2}
     ours = VideoCompression(codec=codec, **settings)(frames)
     theirs = through_ffmpeg(frames, codec, **settings)
     assert ours.shape == frames.shape
-    assert psnr(ours, frames) < 45  # something was lost
+    assert psnr(ours, frames) < 45  # the compression is lossy
     torch.testing.assert_close(ours, theirs, rtol=0, atol=1.01 / 255)
 
 
 @pytest.mark.parametrize('codec', CODECS)
-def test_worse_quality_loses_more_and_takes_fewer_bits(codec):
+def test_lower_quality_reduces_psnr_and_size(codec):
     frames = clip(5)
     best, worst = quality_range(codec)
     made = [VideoCompression(codec=codec, quality=int(q)) for q in np.linspace(best, worst, 5)[1:]]
@@ -80,16 +80,16 @@ def test_worse_quality_loses_more_and_takes_fewer_bits(codec):
 @pytest.mark.slow
 @pytest.mark.parametrize('codec', CODECS)
 @pytest.mark.parametrize('bits_per_pixel', [0.4, 1.0])
-def test_bits_per_pixel_are_near_what_is_asked_for(codec, bits_per_pixel):
+def test_bit_rate_is_close_to_target(codec, bits_per_pixel):
     noise = torch.randn(150, 3, 64, 80, generator=torch.Generator().manual_seed(0))
-    frames = torch.cat([clip(15), clip(15).flip(0)] * 5) + 0.04 * noise  # noise takes bits in each frame
+    frames = torch.cat([clip(15), clip(15).flip(0)] * 5) + 0.04 * noise  # noise costs bits in every frame
     bits = num_bits(VideoCompression(codec=codec, bits_per_pixel=bits_per_pixel, gop=50, b_frames=2), frames)
     assert bits / frames[:, 0].numel() == pytest.approx(bits_per_pixel, rel=0.25)
 
 
 @pytest.mark.parametrize('codec', CODECS)
 @pytest.mark.parametrize(('gop', 'b_frames', 'number'), [(1, 2, 3), (4, 3, 9), (250, 8, 9), (12, 2, 1)])
-def test_frames_keep_their_order_and_number(codec, gop, b_frames, number):
+def test_compression_preserves_frame_order_and_count(codec, gop, b_frames, number):
     levels = torch.arange(number) * 0.08 + 0.1
     frames = levels[:, None, None, None].expand(-1, 3, 32, 48)
     result = VideoCompression(codec=codec, quality=MIDDLE[codec], gop=gop, b_frames=b_frames)(frames)
@@ -97,7 +97,7 @@ def test_frames_keep_their_order_and_number(codec, gop, b_frames, number):
 
 
 @pytest.mark.parametrize('codec', CODECS)
-def test_key_frames_and_b_frames_are_made_where_asked_for(codec):
+def test_key_frames_and_b_frames_follow_settings(codec):
     frames = clip(9)
     for b_frames in (0, 2) if codec != 'vp9' else (0,):
         packets = VideoCompression(codec=codec, quality=MIDDLE[codec], gop=4, b_frames=b_frames).encode(frames)
@@ -109,7 +109,7 @@ def test_key_frames_and_b_frames_are_made_where_asked_for(codec):
 
 @pytest.mark.parametrize('codec', CODECS)
 @pytest.mark.parametrize('size', [(17, 33), (16, 16), (1, 5), (63, 40)])
-def test_any_size_comes_back(codec, size):
+def test_compression_preserves_odd_and_tiny_frame_sizes(codec, size):
     frames = clip(3, size)
     result = VideoCompression(codec=codec, quality=quality_range(codec)[0] + 2)(frames)
     assert result.shape == frames.shape
@@ -118,13 +118,13 @@ def test_any_size_comes_back(codec, size):
 
 @pytest.mark.parametrize('codec', CODECS)
 @pytest.mark.parametrize('color', [(255, 0, 0), (0, 255, 0), (0, 0, 255), (255, 255, 255), (0, 0, 0), (200, 120, 40)])
-def test_flat_colors_are_kept(codec, color):
+def test_compression_preserves_flat_colors(codec, color):
     frames = (torch.tensor(color) / 255)[:, None, None].expand(2, 3, 32, 32)
     result = VideoCompression(codec=codec, quality=quality_range(codec)[0])(frames)
     torch.testing.assert_close(result, frames, rtol=0, atol=3 / 255)
 
 
-def test_results_are_multiples_of_a_code_and_beyond_the_range_is_cut_off():
+def test_input_is_clamped_and_output_is_quantized_to_8_bits():
     frames = clip(2) * 2 - 0.5
     compress = VideoCompression(codec='h264', quality=20)
     result = compress(frames)
@@ -136,14 +136,14 @@ def test_results_are_multiples_of_a_code_and_beyond_the_range_is_cut_off():
 @pytest.mark.parametrize(
     ('wrong', 'error', 'text'),
     [
-        ({'quality': 52}, InvalidValueError, 'quality must be 0 to 51 for h264, got 52'),
-        ({'quality': 1, 'codec': 'mpeg2'}, InvalidValueError, 'quality must be 2 to 31 for mpeg2, got 1'),
-        ({'quality': 20, 'bits_per_pixel': 0.1}, InvalidValueError, 'either quality or bits_per_pixel'),
-        ({}, InvalidValueError, 'either quality or bits_per_pixel'),
-        ({'quality': 20, 'b_frames': 9}, InvalidValueError, 'b_frames must be .*at most 8'),
-        ({'quality': 20, 'codec': 'h266'}, InvalidValueError, 'codec must be one of h264, h265'),
+        ({'quality': 52}, InvalidValueError, 'quality.*51.*h264.*got 52'),
+        ({'quality': 1, 'codec': 'mpeg2'}, InvalidValueError, 'quality.*2.*31.*mpeg2.*got 1'),
+        ({'quality': 20, 'bits_per_pixel': 0.1}, InvalidValueError, 'quality.*bits_per_pixel'),
+        ({}, InvalidValueError, 'quality.*bits_per_pixel'),
+        ({'quality': 20, 'b_frames': 9}, InvalidValueError, 'b_frames.*8.*got 9'),
+        ({'quality': 20, 'codec': 'h266'}, InvalidValueError, 'codec.*h264, h265'),
     ],
 )
-def test_wrong_values_are_named(wrong, error, text):
+def test_invalid_compression_settings_are_rejected(wrong, error, text):
     with pytest.raises(error, match=text):
         VideoCompression(**{'codec': 'h264', **wrong})
