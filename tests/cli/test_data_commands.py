@@ -1,4 +1,5 @@
 import json
+import re
 import shutil
 import subprocess
 
@@ -24,11 +25,11 @@ def check(*arguments):
 
 @pytest.fixture
 def errors(host_log):
-    """Lines of the log; what the commands print for people goes there."""
+    """Return the captured log lines, which include the commands' error messages."""
     return host_log
 
 
-def test_a_pair_that_is_given(clip_root, errors):
+def test_prepare_converts_existing_gt_and_lq_pair(clip_root, errors):
     arguments = ('--lq-source', clip_root / 'X4', '--lq-target', clip_root / 'lq.lmdb')
     assert prepare(clip_root / 'GT', clip_root / 'gt.lmdb', *arguments) == 0
     assert ClipStore(clip_root / 'gt.lmdb').clips['001'].size == (64, 80)
@@ -45,13 +46,13 @@ def test_a_pair_that_is_given(clip_root, errors):
     ],
 )
 @pytest.mark.parametrize('suffix', ['.lmdb', ''])
-def test_a_pair_that_is_made(clip_root, flags, name, size, suffix):
+def test_prepare_generates_lq_with_degradation(clip_root, flags, name, size, suffix):
     assert prepare(clip_root / 'GT', clip_root / f'gt{suffix}', *flags) == 0
     store = ClipStore(clip_root / f'{name}{suffix}')
     assert store.read(store.clips['002'], 6).shape[:2] == size
 
 
-def test_the_same_command_again_changes_nothing_and_makes_what_is_missing(clip_root, errors):
+def test_rerunning_prepare_builds_only_missing_datasets(clip_root, errors):
     arguments = (clip_root / 'GT', clip_root / 'gt.lmdb', '--degradation', 'BI')
     assert prepare(*arguments) == 0
     before = (clip_root / 'gt.lmdb/data.mdb').stat().st_mtime_ns
@@ -59,7 +60,7 @@ def test_the_same_command_again_changes_nothing_and_makes_what_is_missing(clip_r
     assert prepare(*arguments) == 0
     assert (clip_root / 'gt.lmdb/data.mdb').stat().st_mtime_ns == before
     assert len(ClipStore(clip_root / 'gt_BIx4.lmdb').clips) == 3
-    assert any('gt.lmdb is complete already' in line for line in errors)
+    assert any('gt.lmdb' in line and 'already complete' in line for line in errors)
     assert prepare(clip_root / 'GT', clip_root / 'gt.lmdb', '--codec', 'png') == 1
     assert 'gt.lmdb already exists' in errors[-1]
     assert '--force' in errors[-1]
@@ -70,65 +71,62 @@ def test_the_same_command_again_changes_nothing_and_makes_what_is_missing(clip_r
 @pytest.mark.parametrize(
     ('flags', 'message'),
     [
-        (['--lq-source', 'X4'], '--lq-source needs --lq-target'),
-        (['--lq-target', 'y'], '--lq-target needs --lq-source or --degradation'),
-        (['--lq-source', 'X4', '--degradation', 'BI'], 'Use one of both'),
-        (
-            ['--lq-source', 'X4', '--lq-target', 'y', '--downscale', '2'],
-            '--downscale would change the ground truth alone',
-        ),
-        (['--downscale', '0'], '--downscale must be at least 1, got 0'),
-        (['--clips', '009'], 'GT has no 009. It has: 000, 001, 002'),
-        (['--degradation', 'BD', '--sigma', '-1'], '--degradation.sigma must be a number above 0'),
+        (['--lq-source', 'X4'], '--lq-source.*--lq-target'),
+        (['--lq-target', 'y'], '--lq-target.*--lq-source.*--degradation'),
+        (['--lq-source', 'X4', '--degradation', 'BI'], '--lq-source.*--degradation'),
+        (['--lq-source', 'X4', '--lq-target', 'y', '--downscale', '2'], '--downscale.*--lq-source'),
+        (['--downscale', '0'], '--downscale.*got 0'),
+        (['--clips', '009'], 'GT.*009.*000, 001, 002'),
+        (['--degradation', 'BD', '--sigma', '-1'], '--degradation.sigma.*got -1'),
     ],
 )
-def test_arguments_that_do_not_fit_are_said_before_anything_is_made(clip_root, monkeypatch, errors, flags, message):
+def test_prepare_rejects_invalid_arguments_before_writing(clip_root, monkeypatch, errors, flags, message):
     monkeypatch.chdir(clip_root)
     assert prepare('GT', 'out.lmdb', *flags) == 1
-    assert message in errors[-1]
+    assert re.search(message, errors[-1])
     assert not (clip_root / 'out.lmdb').exists()
 
 
-def test_pairs_that_do_not_belong_together_are_said_before_anything_is_made(clip_root, errors):
+def test_prepare_rejects_mismatched_pairs_before_writing(clip_root, errors):
     (clip_root / 'X4/001/00000003.png').unlink()
     target = clip_root / 'gt.lmdb'
     assert prepare(clip_root / 'GT', target, '--lq-source', clip_root / 'X4', '--lq-target', clip_root / 'l.lmdb') == 1
-    assert 'Frame 001/00000003 is missing' in errors[-1]
+    assert re.search('001/00000003.*X4', errors[-1])
     assert not target.exists()
 
 
-def test_missing_sources_are_named(tmp_path, errors):
+def test_missing_or_empty_source_is_reported(tmp_path, errors):
     assert prepare(tmp_path / 'nowhere', tmp_path / 'x.lmdb') == 1
     assert 'nowhere does not exist' in errors[-1]
     (tmp_path / 'empty').mkdir()
     assert prepare(tmp_path / 'empty', tmp_path / 'x.lmdb') == 1
-    assert 'empty holds no clips' in errors[-1]
+    assert re.search('empty .*clips', errors[-1])
     assert check(tmp_path / 'nowhere') == 1
     assert 'nowhere does not exist' in errors[-1]
 
 
-def test_check_prints_one_table_and_fixes_without_touching_sources(clip_root, capsys):
+def test_check_fix_lists_usable_clips_without_modifying_sources(clip_root, capsys):
     (clip_root / 'GT/001/00000002.png').write_bytes(b'no image')
     before = {path: path.read_bytes() for path in clip_root.glob('*/*/*')}
     assert check(clip_root / 'GT', '--lq', clip_root / 'X4', '--fix', clip_root / 'usable.txt') == 1
     lines = capsys.readouterr().out.splitlines()
-    assert lines[0].split() == ['level', 'where', 'what']
-    assert any(line.startswith('error') and '00000002.png cannot be decoded' in line for line in lines)
-    assert lines[-1].endswith('2 of 3 clips are usable.')
+    assert lines[0].split() == ['level', 'location', 'message']
+    assert any(re.match('error.*00000002.png.*decoded', line) for line in lines)
+    assert '2 of 3 clips' in lines[-1]
     assert (clip_root / 'usable.txt').read_text() == '000 7 (64,80,3)\n002 7 (64,80,3)\n'
     assert {path: path.read_bytes() for path in clip_root.glob('*/*/*')} == before
-    assert check(clip_root / 'GT', '--fix', clip_root / 'usable.txt') == 1  # it exists already
+    assert check(clip_root / 'GT', '--fix', clip_root / 'usable.txt') == 1  # the file already exists
     (clip_root / 'GT/000/00000006.png').unlink()
     assert check(clip_root / 'GT', '--fix', clip_root / 'long.txt', '--num-frame', 7) == 1
-    assert 'has 6 frames; a sample takes 7' in capsys.readouterr().out
+    assert re.search('clip 000 .*6 frames.* 7', capsys.readouterr().out)
     assert (clip_root / 'long.txt').read_text() == '002 7 (64,80,3)\n'
 
 
-def test_check_and_show_take_option_files(clip_root, capsys, errors):
+def test_check_and_show_accept_option_files(clip_root, capsys, errors):
     opt = tiny_options(clip_root)
     path = write_options(opt, clip_root / 'good.yml')
     assert check(path, '--fix', clip_root / 'usable.txt') == 1
-    assert '--fix takes a store or a folder, not an option file' in errors[-1]
+    assert re.search('--fix.*option file', errors[-1])
     assert capsys.readouterr().out == ''
     assert check(path) == 0
     assert 'checked' in capsys.readouterr().out
@@ -139,11 +137,11 @@ def test_check_and_show_take_option_files(clip_root, capsys, errors):
     assert 'datasets.train.dataroot_lq' in capsys.readouterr().out
     opt['datasets']['train'].update(dataroot_lq=str(clip_root / 'X4'))
     assert check(write_options(opt, clip_root / 'bad.yml')) == 1
-    assert 'has 7 frames; ClipDataset takes 9' in capsys.readouterr().out
+    assert re.search('7 frames.*ClipDataset.* 9', capsys.readouterr().out)
 
 
-def test_option_files_are_read_as_those_of_a_run(clip_root, monkeypatch, capsys, errors):
-    """``~`` is the home folder; keys and values that a run refuses are refused; what else is wrong does not matter."""
+def test_check_and_show_parse_option_files_like_training(clip_root, monkeypatch, capsys, errors):
+    """``~`` is expanded and invalid dataset options are rejected, but errors in other sections are ignored."""
     monkeypatch.setenv('HOME', str(clip_root))
     opt = tiny_options(clip_root)
     opt['datasets']['train'].update(dataroot_gt='~/GT', dataroot_lq='~/X4')
@@ -158,11 +156,11 @@ def test_option_files_are_read_as_those_of_a_run(clip_root, monkeypatch, capsys,
     for command in (['check', '--jobs', '1'], ['show']):
         assert main(['data', *command, str(path)]) == 1
         assert 'datasets.train.gt_sise: unknown option. Did you mean gt_size?' in errors[-1]
-        assert "datasets.train.num_frame: expected a whole number of at least 1, got '3'" in errors[-1]
+        assert re.search("datasets.train.num_frame.*'3'", errors[-1])
         assert 'total_itre' not in errors[-1]
 
 
-def test_sets_that_share_a_store_are_checked_once(clip_root, capsys):
+def test_lmdb_shared_by_two_datasets_is_checked_once(clip_root, capsys):
     opt = tiny_options(clip_root)
     assert prepare(clip_root / 'GT', clip_root / 'gt.lmdb', '--degradation', 'BI') == 0
     roots = {'dataroot_gt': str(clip_root / 'gt.lmdb'), 'dataroot_lq': str(clip_root / 'gt_BIx4.lmdb')}
@@ -176,7 +174,7 @@ REALISTIC = ['--degradation', 'realistic', '--preset', 'dvd']
 
 
 @pytest.mark.parametrize('flags', [[], ['--degradation', 'BD'], ['--lq', 'X4'], ['--scale', '1'], REALISTIC])
-def test_show_draws_what_the_trainer_sees(clip_root, monkeypatch, flags):
+def test_show_renders_reproducible_contact_sheet(clip_root, monkeypatch, flags):
     monkeypatch.chdir(clip_root)
     assert main(['data', 'show', 'GT', '--gt-size', '32', '--num-frame', '3', '--samples', '3', *flags]) == 0
     sheet = cv2.imread('GT_samples.png')
@@ -186,14 +184,14 @@ def test_show_draws_what_the_trainer_sees(clip_root, monkeypatch, flags):
     assert np.array_equal(cv2.imread('b.png'), sheet)
 
 
-def test_show_names_what_cannot_be(clip_root, errors, tmp_path):
+def test_show_reports_invalid_arguments(clip_root, errors, tmp_path):
     assert main(['data', 'show', str(clip_root / 'GT'), '--gt-size', '128']) == 1
-    assert 'gt_size must be at most 64' in errors[-1]
+    assert re.search('gt_size.*64.*128', errors[-1])
     assert main(['data', 'show', str(clip_root / 'GT'), '--preset', 'dvd']) == 1
-    assert '--preset belongs to --degradation realistic' in errors[-1]
+    assert re.search('--preset.*--degradation realistic', errors[-1])
     flags = ['--gt-size', '32', '--out', str(tmp_path / 'nowhere' / 'x.png')]
     assert main(['data', 'show', str(clip_root / 'GT'), *flags]) == 1
-    assert 'x.png cannot be written' in errors[-1]
+    assert 'nowhere/x.png' in errors[-1]
 
 
 def run_script(name, *arguments):
@@ -209,7 +207,7 @@ def run_script(name, *arguments):
 
 
 @pytest.mark.slow
-def test_script_for_reds(tmp_path):
+def test_reds_scripts_build_training_and_test_sets(tmp_path):
     for clip in ('000', '001', '011', '015', '020'):
         make_clip(tmp_path / 'REDS/train_sharp' / clip, 3, (96, 96), seed=int(clip))
         make_clip(tmp_path / 'REDS/train_blur' / clip, 3, (96, 96), seed=int(clip))
@@ -224,7 +222,7 @@ def test_script_for_reds(tmp_path):
 
 
 @pytest.mark.slow
-def test_script_for_dvd(tmp_path):
+def test_dvd_script_splits_training_and_test_scenes(tmp_path):
     test_scenes = ['720p_240fps_2', *(f'IMG_{number:04d}' for number in (3, 21, 30, 31, 32, 33, 37, 39, 49))]
     for scene in [*test_scenes, '720p_240fps_1', 'IMG_0001']:
         for part in ('GT', 'input'):
@@ -239,7 +237,7 @@ def test_script_for_dvd(tmp_path):
 
 
 @pytest.mark.slow
-def test_script_for_vid4(tmp_path):
+def test_vid4_script_builds_gt_bi_and_bd_sets(tmp_path):
     make_clip(tmp_path / 'source/calendar', 2, (48, 64))
     assert run_script('prepare_vid4.sh', tmp_path / 'source', tmp_path / 'Vid4') == 0
     for name in ('GT', 'BIx4', 'BDx4'):

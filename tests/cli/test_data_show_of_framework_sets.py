@@ -1,4 +1,4 @@
-"""``dlvr data show`` draws samples of the framework's own datasets from raw records, in a process of its own."""
+"""Tests that ``dlvr data show``, run in a fresh process, can read raw LMDB records through BasicSR's datasets."""
 
 import cv2
 import pytest
@@ -9,13 +9,13 @@ from tests.warm_python import run_python
 
 
 @pytest.mark.slow
-def test_raw_records_of_a_reds_dataset(tmp_path):
+def test_show_reads_raw_records_through_reds_dataset(tmp_path):
     make_clip(tmp_path / 'GT' / '001', 100, (48, 64))
     make_lq(tmp_path / 'GT', tmp_path / 'LQ')
     for name in ('GT', 'LQ'):
         make_lmdb(tmp_path / name, tmp_path / f'{name}.lmdb')
     opt = read_options(REPOSITORY / 'options/demo/1_pretrain.yml')
-    for key in ('exclude_clips', 'gt_frames'):  # of ClipDataset
+    for key in ('exclude_clips', 'gt_frames'):  # specific to ClipDataset
         del opt['datasets']['train'][key]
     opt['datasets']['train'] |= {
         'type': 'REDSRecurrentDataset',

@@ -1,6 +1,7 @@
-"""``dlvr data prepare --degradation realistic``."""
+"""Tests for ``dlvr data prepare --degradation realistic``."""
 
 import json
+import re
 
 import numpy as np
 import pytest
@@ -21,12 +22,12 @@ def read_clip(root):
     return np.stack(list(store.read_frames(store.clips['001'])))
 
 
-def told(root):
+def recorded(root):
     return json.loads((root / '.prepare.json').read_text())['degradation']
 
 
 @pytest.mark.parametrize('suffix', ['.lmdb', ''])
-def test_one_copy_has_no_number_and_more_have(clip_root, host_log, suffix):
+def test_copies_are_numbered_only_if_there_are_several(clip_root, host_log, suffix):
     arguments = (clip_root / 'GT', clip_root / f'gt{suffix}', *REALISTIC, '--preset', 'phone')
     assert prepare(*arguments) == 0
     assert prepare(*arguments, '--copies', 3) == 0
@@ -41,24 +42,24 @@ def test_one_copy_has_no_number_and_more_have(clip_root, host_log, suffix):
                  '--jobs', '1']) == 0  # fmt: skip
 
 
-def test_more_copies_are_added_to_those_that_are_there(clip_root, host_log):
+def test_increasing_copies_preserves_existing_copies(clip_root, host_log):
     arguments = (clip_root / 'GT', clip_root / 'gt.lmdb', *REALISTIC, '--lq-target', clip_root / 'bad.lmdb')
     assert prepare(*arguments, '--copies', 2) == 0
     before = (clip_root / 'bad_1.lmdb/data.mdb').stat().st_mtime_ns
     assert prepare(*arguments, '--copies', 3) == 0
     assert (clip_root / 'bad_1.lmdb/data.mdb').stat().st_mtime_ns == before
-    assert [told(clip_root / f'bad_{copy}.lmdb')['copy'] for copy in range(3)] == [0, 1, 2]
+    assert [recorded(clip_root / f'bad_{copy}.lmdb')['copy'] for copy in range(3)] == [0, 1, 2]
     assert prepare(*arguments, '--copies', 3, '--seed', 1) == 1
     assert 'bad_0.lmdb already exists' in host_log[-1]
-    assert told(clip_root / 'bad_0.lmdb')['seed'] == 0
+    assert recorded(clip_root / 'bad_0.lmdb')['seed'] == 0
 
 
-def test_options_of_a_file_replace_those_of_the_preset(clip_root):
+def test_degradation_options_file_overrides_preset(clip_root):
     file = clip_root / 'own.yml'
     file.write_text('first:\n  noise: ~\nlast:\n  video: {probability: 0.25}\n')
     arguments = ('--preset', 'dvd', '--scale', 2, '--degradation-options', file)
     assert prepare(clip_root / 'GT', clip_root / 'gt.lmdb', *REALISTIC, *arguments) == 0
-    degradation = told(clip_root / 'gt_realisticx2.lmdb')['degradation']
+    degradation = recorded(clip_root / 'gt_realisticx2.lmdb')['degradation']
     expected = section_reading.read_options(
         {'preset': 'dvd', 'first': {'noise': None}, 'last': {'video': {'probability': 0.25}}}, 'expected'
     )
@@ -72,26 +73,20 @@ def test_options_of_a_file_replace_those_of_the_preset(clip_root):
 @pytest.mark.parametrize(
     ('flags', 'message'),
     [
-        ([*REALISTIC, '--copies', '0'], '--copies must be at least 1, got 0'),
-        (['--degradation', 'BI', '--copies', '2'], '--copies belongs to --degradation realistic'),
-        (['--degradation', 'BD', '--seed', '0'], '--seed belongs to --degradation realistic'),
-        (['--preset', 'dvd'], '--preset belongs to --degradation realistic'),
-        (['--degradation-options', 'own.yml'], '--degradation-options belongs to --degradation realistic'),
-        ([*REALISTIC, '--lq-source', 'X4'], 'Use one of both'),
+        ([*REALISTIC, '--copies', '0'], '--copies.*got 0'),
+        (['--degradation', 'BI', '--copies', '2'], '--copies.*--degradation realistic'),
+        (['--degradation', 'BD', '--seed', '0'], '--seed.*--degradation realistic'),
+        (['--preset', 'dvd'], '--preset.*--degradation realistic'),
+        (['--degradation-options', 'own.yml'], '--degradation-options.*--degradation realistic'),
+        ([*REALISTIC, '--lq-source', 'X4'], '--lq-source.*--degradation'),
         ([*REALISTIC, '--degradation-options', 'none.yml'], 'none.yml does not exist'),
-        ([*REALISTIC, '--degradation-options', 'typo.yml'], 'typo.yml: degradation.first.blurr: unknown option. Did'),
-        ([*REALISTIC, '--degradation-options', 'range.yml'], 'range.yml: degradation.first.blur.sigma must have the'),
-        (
-            [*REALISTIC, '--degradation-options', 'type.yml'],
-            "type.yml: type must be realistic, or left out, got 'BI'",
-        ),
-        (
-            [*REALISTIC, '--degradation-options', 'preset.yml', '--preset', 'dvd'],
-            'preset.yml has a preset, web',
-        ),
+        ([*REALISTIC, '--degradation-options', 'typo.yml'], 'typo.yml: degradation.first.blurr: unknown option'),
+        ([*REALISTIC, '--degradation-options', 'range.yml'], r'range.yml: degradation.first.blur.sigma.*\[2, 1\]'),
+        ([*REALISTIC, '--degradation-options', 'type.yml'], "type.yml: type.*'BI'"),
+        ([*REALISTIC, '--degradation-options', 'preset.yml', '--preset', 'dvd'], 'preset.yml.*web.*--preset'),
     ],
 )
-def test_what_does_not_fit_is_said_before_anything_is_made(clip_root, monkeypatch, host_log, flags, message):
+def test_invalid_realistic_arguments_are_rejected_before_writing(clip_root, monkeypatch, host_log, flags, message):
     monkeypatch.chdir(clip_root)
     for name, text in {
         'own': 'first: ~', 'typo': 'first: {blurr: ~}',
@@ -99,19 +94,19 @@ def test_what_does_not_fit_is_said_before_anything_is_made(clip_root, monkeypatc
     }.items():  # fmt: skip
         (clip_root / f'{name}.yml').write_text(text)
     assert prepare('GT', 'out.lmdb', *flags) == 1
-    assert message in host_log[-1]
+    assert re.search(message, host_log[-1])
     assert not list(clip_root.glob('*out*'))
 
 
-def test_a_target_is_not_made_of_itself(clip_root, host_log):
+def test_lq_target_must_differ_from_gt_target(clip_root, host_log):
     target = clip_root / 'gt.lmdb'
     for flags in (['--degradation', 'BI'], REALISTIC):
         assert prepare(clip_root / 'GT', target, *flags, '--lq-target', clip_root / 'GT/../gt.lmdb', '--force') == 1
-        assert 'gt.lmdb would be the target of both. Choose another --lq-target' in host_log[-1]
+        assert re.search('gt.lmdb.*--lq-target', host_log[-1])
         assert not target.exists()
 
 
-def test_an_unknown_preset_is_refused(clip_root, capsys):
+def test_unknown_preset_is_rejected(clip_root, capsys):
     with pytest.raises(SystemExit):
         prepare(clip_root / 'GT', clip_root / 'out.lmdb', *REALISTIC, '--preset', 'vhs')
     assert "invalid choice: 'vhs'" in capsys.readouterr().err

@@ -1,4 +1,4 @@
-"""``dlvr data check``: find what would break a training run, before it does."""
+"""``dlvr data check``: find dataset problems before they break a training run."""
 
 import argparse
 import os
@@ -20,44 +20,47 @@ _LEVELS = ('error', 'warning', 'note')
 
 
 def add_parser(commands: Any) -> None:
-    """Add the subcommand to those of ``dlvr data``."""
+    """Register the ``dlvr data check`` subcommand."""
     parser = commands.add_parser(
         'check',
-        help='check stores, folders of clips, or the data of an option file',
-        description='Check every frame of stores or folders of clips. The exit code is 1 where there are errors.',
+        help='check an LMDB, a folder of clips, or the datasets of an option file',
+        description='Check every frame of an LMDB or a folder of clips. Exits with code 1 if any errors are found.',
     )
     parser.add_argument('source', type=input_path, help='LMDB, folder of clip folders or images, or option file (.yml)')
-    parser.add_argument('--lq', type=input_path, help='low-quality clips that belong to SOURCE')
-    parser.add_argument('--scale', type=int, help='factor between the two (default: by their sizes)')
-    parser.add_argument('--meta-info', type=Path, help='meta file of SOURCE (default: that of an LMDB)')
-    parser.add_argument('--num-frame', type=int, metavar='N', help='frames that clips need (default: any number)')
+    parser.add_argument('--lq', type=input_path, help='low-quality clips paired with SOURCE')
+    parser.add_argument('--scale', type=int, help='scale factor between SOURCE and --lq (default: inferred from sizes)')
+    parser.add_argument('--meta-info', type=Path, help="meta info file for SOURCE (default: the LMDB's own file)")
+    parser.add_argument('--num-frame', type=int, metavar='N', help='minimum frames per clip (default: no minimum)')
     add_jobs(parser)
     parser.add_argument(
         '--fix',
         type=Path,
         metavar='FILE',
-        help='write a meta file of the clips without errors; sources stay as they are',
+        help='write a meta info file that lists only the error-free clips (the dataset is not modified)',
     )
     add_import_flag(parser)
 
 
 def run(args: argparse.Namespace) -> int:
-    """Check, print one table, and return 1 where there are errors."""
+    """Run the checks, print the findings as a table, and return 1 if there are errors."""
     from dlvr_plugin import host
     from dlvr_plugin.cli.data.set_checks import SetChecks, check_use
     from dlvr_plugin.data.clip_dataset_options import list_roots
 
     if args.fix and os.path.lexists(args.fix):
-        raise FileExistsError(f'--fix: {args.fix} exists already. Choose another name.')
+        raise FileExistsError(f'--fix: {args.fix} already exists. Choose a different name.')
     check_least(args, 1, 'scale')
     if not args.source.exists():
         raise DataError(f'{args.source} does not exist.')
     if args.fix and args.source.is_file():
-        raise InvalidValueError('--fix takes a store or a folder, not an option file; give --num-frame as it has it.')
+        raise InvalidValueError(
+            '--fix requires an LMDB or a folder, not an option file. Pass the dataset path, and set --num-frame to '
+            'the value from the option file.'
+        )
     checks = SetChecks(args.jobs if args.jobs > 1 else 0)
     if args.source.is_file():
         reject_unused(args, 'lq scale meta_info num_frame', 'the option file specifies the datasets')
-        host.apply()  # BasicSR's datasets then name the files that they cannot decode
+        host.apply()  # makes BasicSR's datasets report which files they cannot decode
         checks.check_options(args.source, args.imports)
     else:
         checks.check_set(args.source, list_roots(args.lq), args.scale, args.meta_info)
@@ -81,8 +84,8 @@ def _print_findings(findings: 'list[Finding]', reports: 'list[StoreReport]', ima
     for finding in sorted(findings, key=lambda finding: _LEVELS.index(finding.level)):
         rows.append((finding.level, finding.where, finding.what))
     counts = [sum(finding.level == level for finding in findings) for level in _LEVELS]
-    rows.append(('in all', '', f'{counts[0]} errors, {counts[1]} warnings, {counts[2]} notes'))
-    sys.stdout.write(format_table(('level', 'where', 'what'), rows) + '\n')
+    rows.append(('total', '', f'{counts[0]} errors, {counts[1]} warnings, {counts[2]} notes'))
+    sys.stdout.write(format_table(('level', 'location', 'message'), rows) + '\n')
 
 
 def _write_usable(path: Path, report: 'StoreReport', findings: 'list[Finding]') -> None:
@@ -90,7 +93,7 @@ def _write_usable(path: Path, report: 'StoreReport', findings: 'list[Finding]') 
 
     broken = {finding.clip for finding in findings if finding.level == 'error'}
     if report.store is None or None in broken:
-        raise DataError(f'--fix: {report.root} is broken as a whole; no clip can be told to be usable.')
+        raise DataError(f'--fix: {report.root} has errors that affect the whole dataset, so no clips can be selected.')
     usable = [clip for name, clip in report.store.clips.items() if name not in broken]
     sizes = [clip.size or report.store.read(clip, 0).shape for clip in usable]
     lines = [format_meta_line(clip.name, len(clip.frames), size) for clip, size in zip(usable, sizes, strict=True)]

@@ -1,4 +1,4 @@
-"""``dlvr data prepare``: make training stores and test sets of clips or videos."""
+"""``dlvr data prepare``: build training and test datasets from clips or videos."""
 
 import argparse
 import shlex
@@ -16,9 +16,9 @@ if TYPE_CHECKING:
     from dlvr_plugin.data.realistic.degradation import RealisticDegradation
 
 _EPILOG = """
-A TARGET named NAME.lmdb becomes an LMDB with its meta files (meta_info_clips.txt is what meta_info_file takes); any
-other name a folder of PNG frames, as test sets have it. The command may be interrupted at any time: the same command
-goes on, and a store has its name only when it is complete. What is complete already is left as it is.
+If TARGET ends in .lmdb, an LMDB is written along with its meta files (use meta_info_clips.txt as meta_info_file).
+Otherwise, TARGET is a folder of PNG frames, which is the usual format for test sets. You can interrupt the command at
+any time and run it again to resume. TARGET appears only once it is complete, and complete datasets are skipped.
 
 examples:
   dlvr data prepare datasets/REDS/train_sharp datasets/REDS/train_sharp.lmdb \\
@@ -30,89 +30,114 @@ examples:
 
 
 def add_parser(commands: Any) -> None:
-    """Add the subcommand to those of ``dlvr data``."""
+    """Register the ``dlvr data prepare`` subcommand."""
     parser = commands.add_parser(
         'prepare',
-        help='make training stores and test sets of clips or videos',
-        description='Make training stores and test sets of clips of frames or of video files.',
+        help='build training and test datasets from clips or videos',
+        description='Build training and test datasets from folders of frames or from video files.',
         epilog=_EPILOG,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument(
         'source', type=input_path, help='folder of clip folders, videos or images, an LMDB, or a video file'
     )
-    parser.add_argument('target', type=Path, help='NAME.lmdb, or a folder to make')
+    parser.add_argument('target', type=Path, help='output LMDB (NAME.lmdb) or output folder')
     parser.add_argument(
         '--codec',
         choices=get_args(Codec),
-        help="of an LMDB: raw (default) for speed, png for the framework's own readers",
+        help="LMDB record format: raw for speed, or png for compatibility with BasicSR's readers (default: raw)",
     )
-    parser.add_argument('--downscale', type=int, default=1, metavar='N', help='shrink by N, against compression noise')
-    parser.add_argument('--subfolder', default='', metavar='NAME', help="where frames lie below a clip's folder")
+    parser.add_argument(
+        '--downscale', type=int, default=1, metavar='N', help='downscale frames by N to reduce compression artifacts'
+    )
+    parser.add_argument(
+        '--subfolder', default='', metavar='NAME', help='subfolder of each clip that contains its frames'
+    )
     parser.add_argument(
         '--clips',
         nargs='+',
         default=[],
         metavar='NAME',
-        help='use only these clips; scenes of videos are named VIDEO_000',
+        help='use only these clips (video scenes are named VIDEO_000, VIDEO_001, ...)',
     )
-    parser.add_argument('--exclude-clips', nargs='+', default=[], metavar='NAME', help='leave these out')
+    parser.add_argument('--exclude-clips', nargs='+', default=[], metavar='NAME', help='skip these clips')
     parser.add_argument('--lossy', action='store_true', help='convert 16-bit and transparent images to 8-bit RGB')
     add_jobs(parser)
     parser.add_argument('--force', action='store_true', help='overwrite datasets that this command wrote earlier')
-    videos = parser.add_argument_group('videos')
+    videos = parser.add_argument_group('video options')
     videos.add_argument(
         '--scene-threshold',
         type=float,
         default=27.0,
         metavar='X',
-        help='mean change of a pixel, 0 to 255, that starts a new clip (default: 27; 0: never)',
+        help='mean pixel difference (0 to 255) at which a scene cut starts a new clip; 0 disables this (default: 27)',
     )
     videos.add_argument(
-        '--min-frames', type=int, default=15, metavar='N', help='leave out shorter scenes (default: 15)'
+        '--min-frames', type=int, default=15, metavar='N', help='skip scenes shorter than N frames (default: 15)'
     )
     videos.add_argument(
         '--seconds-per-minute',
         type=float,
         metavar='S',
-        help='take S seconds of each minute, as a clip of its own: enough of large collections (default: all)',
+        help='extract one S-second clip from each minute of video, to subsample large collections (default: use all)',
     )
     videos.add_argument(
         '--allow-cut-videos',
         action='store_true',
-        help='use the readable part of truncated videos; the store keeps a warning',
+        help='use the readable part of truncated videos and record a warning in the dataset',
     )
-    lq = parser.add_argument_group('low-quality frames, given or made; else they are made while training')
-    lq.add_argument('--lq-source', type=input_path, help='as SOURCE, with the same clips and frames')
-    lq.add_argument('--lq-subfolder', metavar='NAME', help='default: that of --subfolder')
-    lq.add_argument(
-        '--degradation', choices=get_args(AnyDegradationType), help='make low-quality frames from the ground truth'
+    lq = parser.add_argument_group(
+        'low-quality (LQ) frame options', 'If no LQ frames are prepared, they are generated on the fly during training.'
     )
-    lq.add_argument('--lq-target', type=Path, help='default with --degradation: TARGET_BIx4 or the like')
-    lq.add_argument('--scale', type=int, default=4, metavar='N', help='factor of BI, BD and realistic (default: 4)')
+    lq.add_argument('--lq-source', type=input_path, help='existing LQ frames, with the same clips and frames as SOURCE')
     lq.add_argument(
-        '--sigma', type=float, default=1.5, help='sigma of the Gaussian blur of BD, in pixels (default: 1.5)'
+        '--lq-subfolder',
+        metavar='NAME',
+        help='subfolder of each LQ clip that contains its frames (default: --subfolder)',
     )
     lq.add_argument(
-        '--blur-frames', type=int, default=7, metavar='N', help='frames that motion_blur averages (default: 7)'
+        '--degradation',
+        choices=get_args(AnyDegradationType),
+        help='generate LQ frames from the ground truth with this degradation',
     )
-    lq.add_argument('--linear-light', action='store_true', help='average linear light in motion_blur, not pixel values')
-    realistic = parser.add_argument_group('low-quality frames of --degradation realistic, drawn once for each clip')
-    realistic.add_argument('--preset', choices=get_args(RealisticPreset), help='kind of footage (default: real_esrgan)')
+    lq.add_argument(
+        '--lq-target', type=Path, help='output path for the LQ frames (default with --degradation: e.g. TARGET_BIx4)'
+    )
+    lq.add_argument(
+        '--scale', type=int, default=4, metavar='N', help='downscaling factor for BI, BD and realistic (default: 4)'
+    )
+    lq.add_argument('--sigma', type=float, default=1.5, help='Gaussian blur sigma for BD, in pixels (default: 1.5)')
+    lq.add_argument(
+        '--blur-frames',
+        type=int,
+        default=7,
+        metavar='N',
+        help='number of frames to average for motion_blur (default: 7)',
+    )
+    lq.add_argument('--linear-light', action='store_true', help='compute motion_blur in linear light instead of sRGB')
+    realistic = parser.add_argument_group(
+        'realistic degradation options', 'With --degradation realistic, the parameters are sampled once per clip.'
+    )
     realistic.add_argument(
-        '--degradation-options', type=Path, metavar='FILE.yml', help='file with ranges that replace those of the preset'
+        '--preset', choices=get_args(RealisticPreset), help='type of footage to simulate (default: real_esrgan)'
+    )
+    realistic.add_argument(
+        '--degradation-options',
+        type=Path,
+        metavar='FILE.yml',
+        help="YAML file that overrides the preset's parameter ranges",
     )
     realistic.add_argument(
         '--copies',
         type=int,
         metavar='N',
-        help='stores to make, each drawn anew: TARGET_realisticx4_0 and so on (default: 1)',
+        help='number of independently degraded copies, named TARGET_realisticx4_0 and so on (default: 1)',
     )
-    realistic.add_argument('--seed', type=int, help='seed of the random choices (default: 0)')
+    realistic.add_argument('--seed', type=int, help='random seed (default: 0)')
 
 
 def run(args: argparse.Namespace) -> None:
-    """Make the stores."""
+    """Build the ground-truth dataset and any low-quality datasets."""
     from dlvr_plugin.clips.store_writer import StoreWriter, check_replaceable
     from dlvr_plugin.core.outputs import check_not_input
     from dlvr_plugin.data.preparation.build import describe_store, prepare_store
@@ -120,11 +145,16 @@ def run(args: argparse.Namespace) -> None:
     check_least(args, 1, 'downscale', 'jobs', 'min_frames', 'scale')
     if _has_single_images(args):
         if args.degradation == 'motion_blur':
-            raise InvalidValueError(f'--degradation motion_blur averages frames, but {args.source} has single images.')
-        LOG.info(f'{args.source} contains single images. If they are the frames of one clip, use the folder above.')
+            raise InvalidValueError(
+                f'--degradation motion_blur averages consecutive frames, but {args.source} contains single images.'
+            )
+        LOG.info(f'{args.source} contains single images. If they are the frames of one clip, use the parent folder.')
     jobs = [_gt_job(args), *_lq_jobs(args)]
     if any(target.resolve() == args.target.resolve() for _, target, *_ in jobs[1:]):
-        raise InvalidValueError(f'{args.target} would be the target of both. Choose another --lq-target.')
+        raise InvalidValueError(
+            f'The ground truth and the LQ frames would both be written to {args.target}. Choose a different '
+            '--lq-target.'
+        )
     for _, target, *_ in jobs:
         check_not_input(target, [args.source, args.lq_source])
     finished = [] if args.force else [job for job in jobs if job[1].exists()]
@@ -134,7 +164,7 @@ def run(args: argparse.Namespace) -> None:
             raise FileExistsError(
                 f'{target} already exists and was created with different settings. Use --force to overwrite it.'
             )
-        LOG.info(f'{target} is complete already. --force makes it anew.')
+        LOG.info(f'{target} is already complete. Use --force to rebuild it.')
     try:
         for root, target, processing, selection in [job for job in jobs if job not in finished]:
             prepare_store(
@@ -149,20 +179,20 @@ def run(args: argparse.Namespace) -> None:
                 **selection,
             )
     except KeyboardInterrupt:
-        LOG.warning('Finished work is kept: the same command goes on.')
+        LOG.warning('Progress has been saved. Run the same command again to resume.')
         raise
     if args.target.suffix == '.lmdb' and len(finished) < len(jobs):
         LOG.info(f'Next: dlvr options new my_options --gt {shlex.quote(str(args.target))}')
 
 
 _ONLY_REALISTIC = ('preset', 'degradation_options', 'copies', 'seed')
-_Job: TypeAlias = 'tuple[Path, Path, Processing, dict[str, Any]]'  # source, target, what happens between, what is taken
+_Job: TypeAlias = 'tuple[Path, Path, Processing, dict[str, Any]]'  # source, target, processing, clip selection
 
 
-def _processing(args: argparse.Namespace, target: Path, **what: Any) -> 'Processing':
+def _processing(args: argparse.Namespace, target: Path, **settings: Any) -> 'Processing':
     from dlvr_plugin.data.preparation.items import Processing
 
-    return Processing(codec=args.codec or ('raw' if target.suffix == '.lmdb' else 'png'), **what)
+    return Processing(codec=args.codec or ('raw' if target.suffix == '.lmdb' else 'png'), **settings)
 
 
 def _gt_job(args: argparse.Namespace) -> _Job:
@@ -180,7 +210,7 @@ def _gt_job(args: argparse.Namespace) -> _Job:
 def _check_degradation_flags(args: argparse.Namespace) -> None:
     for name in _ONLY_REALISTIC:
         if getattr(args, name) is not None and args.degradation != 'realistic':
-            raise InvalidValueError(f'--{name.replace("_", "-")} belongs to --degradation realistic.')
+            raise InvalidValueError(f'--{name.replace("_", "-")} requires --degradation realistic.')
     for names, kind in (('sigma', 'BD'), ('blur_frames linear_light', 'motion_blur')):
         if args.degradation != kind:
             reject_unused(args, names, f'it applies only to --degradation {kind}')
@@ -192,13 +222,15 @@ def _lq_jobs(args: argparse.Namespace) -> list[_Job]:
     _check_degradation_flags(args)
     if args.lq_source and args.degradation:
         raise InvalidValueError(
-            '--lq-source gives the low-quality frames that --degradation would make. Use one of both.'
+            '--lq-source cannot be combined with --degradation, because both provide the LQ frames. Use only one.'
         )
     if args.lq_source:
         if not args.lq_target:
-            raise InvalidValueError('--lq-source needs --lq-target.')
+            raise InvalidValueError('--lq-source requires --lq-target.')
         if args.downscale > 1:
-            raise InvalidValueError('--downscale would change the ground truth alone, not what --lq-source gives.')
+            raise InvalidValueError(
+                '--downscale cannot be combined with --lq-source, because it would resize only the ground truth.'
+            )
         subfolder = args.subfolder if args.lq_subfolder is None else args.lq_subfolder
         _check_pairs(args, subfolder)
         selection = {**_gt_job(args)[3], 'subfolder': subfolder}
@@ -216,10 +248,10 @@ def _lq_jobs(args: argparse.Namespace) -> list[_Job]:
         degradation = Degradation.from_options(section, scale=scale, name='--degradation')
         suffix = f'{args.degradation}x{scale}' if scale > 1 else args.degradation
         target = args.lq_target or _with_suffix(args.target, suffix)
-        # It is made of the store that was just made.
+        # The LQ frames are generated from the ground-truth dataset that the first job writes.
         return [(args.target, target, _processing(args, target, degradation=degradation), {})]
     if args.lq_target:
-        raise InvalidValueError('--lq-target needs --lq-source or --degradation.')
+        raise InvalidValueError('--lq-target requires --lq-source or --degradation.')
     return []
 
 
@@ -233,7 +265,7 @@ def _has_single_images(args: argparse.Namespace) -> bool:
 
 
 def _realistic_jobs(args: argparse.Namespace) -> list[_Job]:
-    """Return the jobs that make copies, each of the store that was just made."""
+    """Return one job per degraded copy. Each job reads the ground-truth dataset that the first job writes."""
     from dlvr_plugin.data.realistic.stored_copies import StoredCopy
 
     check_least(args, 1, 'copies')
@@ -255,9 +287,11 @@ def _read_realistic(args: argparse.Namespace) -> 'RealisticDegradation':
     if path is not None:
         section, name = read_file(path).value, f'{path}: degradation'
         if section.get('type', 'realistic') != 'realistic':
-            raise InvalidValueError(f'{path}: type must be realistic, or left out, got {section["type"]!r}.')
+            raise InvalidValueError(f'{path}: type must be realistic or omitted, got {section["type"]!r}.')
         if args.preset and 'preset' in section:
-            raise InvalidValueError(f'{path} has a preset, {section["preset"]}. Leave out --preset, or that.')
+            raise InvalidValueError(
+                f'{path} already specifies the preset {section["preset"]}. Remove it from the file or omit --preset.'
+            )
     if args.preset:
         section = {'preset': args.preset, **section}
     return RealisticDegradation.from_options(section, scale=args.scale, name=name)
@@ -268,7 +302,7 @@ def _with_suffix(target: Path, suffix: str) -> Path:
 
 
 def _check_pairs(args: argparse.Namespace, lq_subfolder: str) -> None:
-    """Demand, before hours of work, that two folders of clips have the same clips and frames."""
+    """Check that the GT and LQ sources have the same clips and frames before starting hours of work."""
     from dlvr_plugin.clips.clip_store import ClipStore, check_pair
 
     gt_store = ClipStore(args.source, subfolder=args.subfolder)

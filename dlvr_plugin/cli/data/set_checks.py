@@ -1,4 +1,4 @@
-"""Checks of data sets, which ``dlvr data check`` makes."""
+"""The dataset checks run by ``dlvr data check``."""
 
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -15,7 +15,7 @@ from dlvr_plugin.options.datasets_of_files import read_datasets
 
 
 class SetChecks:
-    """Checks of several sets, which may share stores."""
+    """Collects the findings for several datasets, checking each shared data root only once."""
 
     def __init__(self, num_workers: int) -> None:
         self.num_workers = num_workers
@@ -24,14 +24,14 @@ class SetChecks:
         self.image_sets: dict[str, int] = {}  # number of samples, by section
 
     def check_once(self, root: Path) -> StoreReport:
-        """Check a store, unless that is done."""
+        """Check a data root and return its report, reusing the report if the root was already checked."""
         if root not in self.reports:
             self.reports[root] = check_store(root, num_workers=self.num_workers)
             self.findings += self.reports[root].findings
         return self.reports[root]
 
     def check_set(self, gt_root: Path, lq_roots: Sequence[Path], scale: int | None, meta_info: Path | None) -> None:
-        """Check ground truth and the versions of its low-quality clips."""
+        """Check a ground-truth dataset and each of its low-quality versions."""
         gt_store = self.check_once(gt_root).store
         lq_stores = [self.check_once(root).store for root in lq_roots]
         if meta_info is None and (gt_root / 'meta_info_clips.txt').is_file():
@@ -46,7 +46,7 @@ class SetChecks:
                 self.findings += check_pairs(gt_store, lq_store, scale)
 
     def check_options(self, path: Path, imports: Sequence[str] = ()) -> None:
-        """Check the data sets of an option file."""
+        """Check all datasets in an option file."""
         for phase, scale, dataset in read_datasets(path, imports):
             roots = {key: list_roots(dataset.get(key)) for key in ('dataroot_gt', 'dataroot_lq')}
             missing = [(key, root) for key, each in roots.items() for root in each if not root.exists()]
@@ -67,7 +67,7 @@ class SetChecks:
             self.findings += check_use(phase, dataset, self.check_once(gt_roots[0]).store)
 
     def _check_test_set(self, phase: str, scale: int, dataset: dict[str, Any], roots: list[Path]) -> None:
-        """Check a set of own clips as it will be built, and every frame that is not in a video."""
+        """Check that a ``ClipTestDataset`` can be built, and check all of its frames except those in video files."""
         try:
             ClipTestDataset({**dataset, 'scale': scale})
         except UserError as error:
@@ -79,16 +79,19 @@ class SetChecks:
 
 
 def check_use(phase: str, dataset: dict[str, Any], store: ClipStore | None) -> Iterator[Finding]:
-    """Compare what a data set takes of its clips with what they have."""
+    """Yield an error for each clip that is too short or too small for the dataset options."""
     needed = 100 if str(dataset.get('type', '')).startswith('REDS') else dataset.get('num_frame')
     for clip in store.clips.values() if store is not None else ():
         if clip.name in [str(name) for name in dataset.get('exclude_clips') or ()]:
             continue
         if isinstance(needed, int) and len(clip.frames) < needed:
-            what = f'has {len(clip.frames)} frames; {dataset.get("type")} takes {needed}'
+            what = f'has {len(clip.frames)} frames, but {dataset.get("type")} requires {needed}'
             yield Finding('error', f'{phase}: clip {clip.name}', what, clip.name)
         gt_size = dataset.get('gt_size')
         if isinstance(gt_size, int) and clip.size is not None and min(clip.size) < gt_size:
             yield Finding(
-                'error', f'{phase}: clip {clip.name}', f'is {clip.size} (h, w), below gt_size {gt_size}', clip.name
+                'error',
+                f'{phase}: clip {clip.name}',
+                f'is {clip.size} (h, w), smaller than gt_size {gt_size}',
+                clip.name,
             )

@@ -1,4 +1,4 @@
-"""``dlvr data show``: a contact sheet of samples as the trainer sees them."""
+"""``dlvr data show``: render a contact sheet of cropped and augmented training samples."""
 
 import argparse
 import random
@@ -17,28 +17,29 @@ if TYPE_CHECKING:
 
 
 def add_parser(commands: Any) -> None:
-    """Add the subcommand to those of ``dlvr data``."""
+    """Register the ``dlvr data show`` subcommand."""
     parser = commands.add_parser(
         'show',
-        help='draw a contact sheet of training samples',
-        description='Draw samples as the trainer sees them, cropped and augmented: LQ above, GT below.',
+        help='render a contact sheet of training samples',
+        description='Render training samples after cropping and augmentation, with the low-quality (LQ) frames above '
+        'the ground truth (GT).',
     )
     parser.add_argument('source', type=input_path, help='LMDB, folder of clip folders, or option file (.yml)')
     parser.add_argument(
-        '--lq', type=input_path, help='low-quality clips that belong to SOURCE (default: made on the fly)'
+        '--lq', type=input_path, help='low-quality clips paired with SOURCE (default: generated on the fly)'
     )
-    parser.add_argument('--out', type=Path, help='PNG to write (default: NAME_samples.png in the current folder)')
-    parser.add_argument('--samples', type=int, default=4, metavar='N', help='how many (default: 4)')
-    parser.add_argument('--seed', type=int, default=0, help='seed of the random choices (default: 0)')
-    parser.add_argument('--num-frame', type=int, default=5, metavar='N', help='frames of a sample (default: 5)')
-    parser.add_argument('--gt-size', type=int, default=128, metavar='N', help='side of the crop (default: 128)')
-    parser.add_argument('--scale', type=int, default=4, metavar='N', help='factor between LQ and GT (default: 4)')
+    parser.add_argument('--out', type=Path, help='output PNG file (default: NAME_samples.png in the current folder)')
+    parser.add_argument('--samples', type=int, default=4, metavar='N', help='number of samples to show (default: 4)')
+    parser.add_argument('--seed', type=int, default=0, help='random seed (default: 0)')
+    parser.add_argument('--num-frame', type=int, default=5, metavar='N', help='frames per sample (default: 5)')
+    parser.add_argument('--gt-size', type=int, default=128, metavar='N', help='GT crop size in pixels (default: 128)')
+    parser.add_argument('--scale', type=int, default=4, metavar='N', help='scale factor from LQ to GT (default: 4)')
     parser.add_argument(
         '--degradation',
         choices=get_args(AnyDegradationType),
-        help='how LQ is made on the fly; motion_blur with --scale 1 (default: BI)',
+        help='degradation for generating LQ frames on the fly (default: BI, or motion_blur with --scale 1)',
     )
-    parser.add_argument('--preset', choices=get_args(RealisticPreset), help='of --degradation realistic')
+    parser.add_argument('--preset', choices=get_args(RealisticPreset), help='preset for --degradation realistic')
     add_import_flag(parser)
 
 
@@ -52,7 +53,7 @@ def run(args: argparse.Namespace) -> None:
 
     check_least(args, 1, 'samples')
     if args.preset and args.degradation != 'realistic':
-        raise InvalidValueError('--preset belongs to --degradation realistic.')
+        raise InvalidValueError('--preset requires --degradation realistic.')
     if args.source.is_file():
         reject_unused(args, 'lq num_frame gt_size scale degradation', 'the option file specifies the samples')
     dataset: Any = _build_from_file(args.source, args.imports) if args.source.is_file() else _build_from_store(args)
@@ -67,11 +68,11 @@ def run(args: argparse.Namespace) -> None:
     out = args.out or Path(f'{args.source.stem}_samples.png')
     check_outside(out, roots)
     write_outputs({out: image_bytes(out, sheet)})
-    LOG.info(f'{out}: {len(indices)} of {len(dataset)} samples of {args.source}.')
+    LOG.info(f'Wrote {out} with {len(indices)} of {len(dataset)} samples from {args.source}.')
 
 
 def _build_from_file(path: Path, imports: Sequence[str]) -> Any:
-    """Build the training set of an option file, which may be one of the framework's over raw records."""
+    """Build the training dataset of an option file. It may be a BasicSR dataset that reads raw LMDB records."""
     from basicsr.data import build_dataset
 
     from dlvr_plugin import host
