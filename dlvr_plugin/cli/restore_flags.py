@@ -57,7 +57,7 @@ def read_request(args: argparse.Namespace) -> RestoreRequest:
 
 
 def read_options(args: argparse.Namespace) -> RestoreOptions:
-    """Return how inputs are restored."""
+    """Validate the arguments and convert them to ``RestoreOptions``."""
     if args.outscale is not None and not (math.isfinite(args.outscale) and 0 < args.outscale <= 16):
         raise InvalidValueError(f'--outscale must be above 0 and at most 16, got {args.outscale}.')
     if not (math.isfinite(args.scene_threshold) and args.scene_threshold >= 0):
@@ -91,15 +91,15 @@ def read_options(args: argparse.Namespace) -> RestoreOptions:
 
 def _quality(text: str | None) -> Quality | None:
     if text is None or text == 'lossless':
-        return text  # type: ignore[return-value]  # mypy takes it for any text
+        return text  # type: ignore[return-value]  # mypy does not narrow str to the literal
     try:
         return float(text)
     except ValueError as error:
-        raise InvalidValueError(f'--quality takes a number or lossless, got {text!r}.') from error
+        raise InvalidValueError(f'--quality must be a number or "lossless", got {text!r}.') from error
 
 
 def read_devices(text: str | None) -> list[str]:
-    """Return the devices of ``--devices``, which are all there."""
+    """Parse ``--devices`` and check that every device is available."""
     if text is None:
         return ['cuda' if torch.cuda.is_available() else 'cpu']
     names = text.split(',')
@@ -108,21 +108,23 @@ def read_devices(text: str | None) -> list[str]:
         if kind not in ('cpu', 'cuda') or (
             ':' in name and not (kind == 'cuda' and number.isascii() and number.isdigit())
         ):
-            raise InvalidValueError(f'--devices takes cpu, cuda or cuda:N, with commas between several, got {name!r}.')
+            raise InvalidValueError(f'--devices must be a comma-separated list of cpu, cuda or cuda:N, got {name!r}.')
         if kind == 'cuda' and int(number or 0) >= torch.cuda.device_count():
-            raise InvalidValueError(f'--devices {name}: there are {torch.cuda.device_count()} GPUs here.')
+            raise InvalidValueError(
+                f'--devices {name} is not available: this machine has {torch.cuda.device_count()} GPU(s).'
+            )
     return names
 
 
 def read_share(text: str | None) -> tuple[int, int]:
-    """Return the number of a part from 0, and the number of parts."""
+    """Parse ``--share`` into the zero-based index of this part and the number of parts."""
     if text is None:
         return 0, 1
     number, _, count = text.partition('/')
     if not (number.isascii() and number.isdigit() and count.isascii() and count.isdigit()):
-        raise InvalidValueError(f'--share takes I/N, such as 1/2 and 2/2, got {text!r}.')
+        raise InvalidValueError(f'--share must have the form I/N, such as 1/2 or 2/2, got {text!r}.')
     if not 1 <= int(number) <= int(count):
-        raise InvalidValueError(f'--share {text}: the first number must be 1 to {count}.')
+        raise InvalidValueError(f'The first number of --share must be between 1 and {count}, got {text}.')
     return int(number) - 1, int(count)
 
 
@@ -130,16 +132,16 @@ def _kinds(text: str | None) -> tuple[Kind, ...]:
     names = text.split(',') if text else []
     for name in names:
         if name not in KINDS:
-            raise InvalidValueError(f'--without takes {", ".join(KINDS)}, with commas between several, got {name!r}.')
+            raise InvalidValueError(f'--without must be a comma-separated list of {", ".join(KINDS)}, got {name!r}.')
     return tuple(kind for kind in KINDS if kind in names)
 
 
 def read_frame_rate(text: str) -> Fraction:
-    """Return the frames a second of ``--fps``."""
+    """Parse ``--fps`` into frames per second."""
     try:
         rate = Fraction(text)
     except (ValueError, ZeroDivisionError) as error:
-        raise InvalidValueError(f'--fps takes a number such as 24, 29.97 or 30000/1001, got {text!r}.') from error
+        raise InvalidValueError(f'--fps must be a number such as 24, 29.97 or 30000/1001, got {text!r}.') from error
     if not 0 < rate <= 1000:
         raise InvalidValueError(f'--fps must be above 0 and at most 1000, got {text}.')
     return rate

@@ -1,1 +1,1 @@
-"""From a model and low-quality frames to restored frames, for validation, tests and commands."""
+"""The ``dlvr restore`` job: input discovery, planning, resumable processing and output."""

@@ -1,4 +1,4 @@
-"""What is measured on the first frames of a video before it is restored: tiles that fit, and what cutting costs."""
+"""Measurements on the first frames of a video: tile size, tile overlap, speed, and the error caused by chunking."""
 
 import ctypes
 import math
@@ -20,23 +20,23 @@ from dlvr_plugin.inference.tiling import ALIGNMENT
 from dlvr_plugin.restoration.scan import Scan
 from dlvr_plugin.restoration.sources import FrameSource
 
-_ALWAYS_WHOLE = 2**16  # pixels of frames that are not worth a measurement
-_PROBE = 128  # side of what is restored to learn how much memory a pixel takes
-_USED_PART = 0.7  # of the memory that is free
-_OVERLAPS, _CENTRE, _LARGEST_OVERLAP = (16, 32, 48), 32, 64
-_NEGLIGIBLE = 1.0  # grey levels of 255
-_CHUNK_PROBE = 96  # side of the frames on which chunks are compared with the whole clip
+_ALWAYS_WHOLE = 2**16  # frames with up to this many pixels are never tiled automatically
+_PROBE = 128  # size of the crop that is used to measure memory per pixel
+_MEMORY_FRACTION = 0.7  # fraction of the free memory to use
+_OVERLAPS, _CENTER, _LARGEST_OVERLAP = (16, 32, 48), 32, 64
+_NEGLIGIBLE = 1.0  # in gray levels out of 255
+_CHUNK_PROBE = 96  # size of the crop on which chunked and whole-clip inference are compared
 
 
 def choose_tiles(
     engine: Engine, source: FrameSource, scan: Scan, *, tile: int | None, overlap: int | None
 ) -> tuple[int, int]:
-    """Return the side of tiles, 0 for whole frames, and their overlap.
+    """Return the tile size (0 for no tiling) and the tile overlap.
 
-    A side of None becomes what fits into the memory that is free, an overlap of None what the network needs.
+    If ``tile`` is None, the size is chosen to fit the free memory. If ``overlap`` is None, it is measured.
 
     Raises:
-        InvalidValueError: The side that was asked for leaves nothing beside the overlap.
+        InvalidValueError: The requested tile size is too small for the overlap.
     """
     largest = max(scan.size)
     if tile == 0 or (tile is not None and tile >= largest):
@@ -48,35 +48,35 @@ def choose_tiles(
     if overlap is None:
         overlap, difference = measure_overlap(engine, _first_images(engine, source, scan))
         get_root_logger().info(
-            f'{source.name}: frames are restored in tiles of {tile} pixels, which fit into memory. At their borders, '
-            f'grey levels differ by at most {difference:.2f} of 255.'
+            f'{source.name}: using tiles of {tile} pixels to fit in memory. At the tile borders, the output differs '
+            f'from untiled inference by at most {difference:.2f}/255.'
         )
-    engine.tiles(scan.size, tile, overlap)  # what does not go is refused before the work is begun
+    engine.tiles(scan.size, tile, overlap)  # reject an invalid combination before processing starts
     return tile, overlap
 
 
 def _first_images(engine: Engine, source: FrameSource, scan: Scan) -> list[np.ndarray]:
-    """Return the frames that the first three of a scene need."""
+    """Return the input frames that are needed to restore the first three frames of the first scene."""
     part = ScenePart(0, scan.scenes[1], 0, min(3, scan.scenes[1]))
     count = len(engine.restorer(scan.size).needed(part))
     return [frame.image for frame in islice(source.read(scan.times[0]), count)]
 
 
 def _restore(engine: Engine, images: list[np.ndarray]) -> torch.Tensor:
-    """Return the first three frames, or fewer, restored as a scene."""
+    """Treat the images as one scene, and restore up to three frames from its start."""
     part = ScenePart(0, len(images), 0, min(3, len(images)))
     restorer = engine.restorer(images[0].shape[:2])
     return torch.cat(list(engine.restore(restorer, iter(images), part)))
 
 
 def measure_overlap(engine: Engine, images: list[np.ndarray]) -> tuple[int, float]:
-    """Return the smallest overlap with which a tile shows no difference, and the largest difference with it.
+    """Return the smallest tile overlap that leaves no visible seam, and the maximum error at that overlap.
 
-    The middle of the frames is restored with more and with less around it; offsets that a network learns have no hard
-    border, so that this cannot be told from its layers. Differences are in grey levels of 255.
+    The center of the frames is restored with different amounts of context. The overlap cannot be derived from the
+    layers, because learned offsets have no fixed receptive field. The error is in gray levels out of 255.
     """
     height, width = images[0].shape[:2]
-    reach = _LARGEST_OVERLAP + _CENTRE // 2
+    reach = _LARGEST_OVERLAP + _CENTER // 2
     top, left = ((max(side // 2 - reach, 0)) // ALIGNMENT * ALIGNMENT for side in (height, width))
     region = [image[top : top + 2 * reach, left : left + 2 * reach] for image in images]
     whole = _restore(engine, region).clamp(0, 1)
@@ -85,7 +85,7 @@ def measure_overlap(engine: Engine, images: list[np.ndarray]) -> tuple[int, floa
         (top, bottom), (left, right) = spans = [_middle(side, overlap) for side in region[0].shape[:2]]
         part = _restore(engine, [image[top:bottom, left:right] for image in region]).clamp(0, 1)
         expected = whole[..., top * scale : bottom * scale, left * scale : right * scale]
-        # What is nearer to an edge inside the frame than three quarters of the overlap has no weight in a tile.
+        # Pixels within three quarters of the overlap from an inner tile edge have zero blending weight.
         rows, columns = (
             slice(3 * overlap // 4 * scale * (begin > 0), (end - begin - 3 * overlap // 4 * (end < side)) * scale)
             for (begin, end), side in zip(spans, region[0].shape[:2], strict=True)
@@ -97,22 +97,22 @@ def measure_overlap(engine: Engine, images: list[np.ndarray]) -> tuple[int, floa
 
 
 def _middle(side: int, overlap: int) -> tuple[int, int]:
-    """Return where the middle of a side begins and ends, with an overlap around it as far as there is so much."""
-    begin = max(side // 2 - _CENTRE // 2 - overlap, 0) // ALIGNMENT * ALIGNMENT
-    return begin, min(side // 2 + _CENTRE // 2 + overlap, side)
+    """Return the start and end of the center crop along one axis, extended by the overlap and clipped to the frame."""
+    begin = max(side // 2 - _CENTER // 2 - overlap, 0) // ALIGNMENT * ALIGNMENT
+    return begin, min(side // 2 + _CENTER // 2 + overlap, side)
 
 
 def _side_that_fits(engine: Engine, source: FrameSource, scan: Scan) -> int:
-    """Return the side of tiles that fit into the memory that is free, 0 where the whole frame does."""
+    """Return the tile size that fits in the free memory, or 0 if the whole frame fits."""
     height, width = scan.size
     free = _free_bytes(engine.options.device)
     if height * width <= _ALWAYS_WHOLE or free is None:
         return 0
     part = _largest_part(engine, scan)
-    bytes_a_pixel = _bytes_a_pixel(engine, next(source.read(scan.times[0])).image[:_PROBE, :_PROBE], part)
-    if bytes_a_pixel is None:
+    bytes_per_pixel = _bytes_per_pixel(engine, next(source.read(scan.times[0])).image[:_PROBE, :_PROBE], part)
+    if bytes_per_pixel is None:
         return 0
-    pixels = _USED_PART * free / bytes_a_pixel
+    pixels = _MEMORY_FRACTION * free / bytes_per_pixel
     if pixels >= height * width:
         return 0
     if engine.way == 'chunks' and torch.device(engine.options.device).type == 'cpu':
@@ -123,7 +123,7 @@ def _side_that_fits(engine: Engine, source: FrameSource, scan: Scan) -> int:
                 f'{source.name}: one restored chunk needs {waiting / 2**30:.1f} GiB, but {free / 2**30:.1f} GiB are '
                 'free. Use a smaller --chunk.'
             )
-        pixels = max(pixels - waiting / bytes_a_pixel, 0)
+        pixels = max(pixels - waiting / bytes_per_pixel, 0)
     return max(int(math.sqrt(pixels)) // ALIGNMENT * ALIGNMENT, 2 * _LARGEST_OVERLAP + 4 * ALIGNMENT)
 
 
@@ -144,7 +144,7 @@ def _restore_repeated(engine: Engine, image: np.ndarray, part: ScenePart) -> Non
         deque(engine.restore(restorer, repeat(image, len(restorer.needed(part))), part), maxlen=0)
 
 
-def _bytes_a_pixel(engine: Engine, crop: np.ndarray, part: ScenePart) -> float | None:
+def _bytes_per_pixel(engine: Engine, crop: np.ndarray, part: ScenePart) -> float | None:
     """Return the peak memory per input pixel while a part is restored, or None if the system does not report it."""
     is_gpu = torch.device(engine.options.device).type == 'cuda'
     if is_gpu:
@@ -175,7 +175,7 @@ def _status_bytes(name: str) -> int:
 
 
 def _reset_peak() -> bool:
-    """Let the peak of this process's memory begin anew; tell whether the system does that."""
+    """Reset the peak memory counter of this process. Return False if the system does not support it."""
     try:
         Path('/proc/self/clear_refs').write_text('5')
     except OSError:
@@ -184,7 +184,7 @@ def _reset_peak() -> bool:
 
 
 def _trim() -> None:
-    """Give freed memory back, so that what is taken next shows."""
+    """Release freed memory to the operating system, so that new allocations show up in the resident size."""
     trim = getattr(ctypes.CDLL(None), 'malloc_trim', None) if sys.platform == 'linux' else None
     if trim is not None:
         trim(0)
@@ -201,11 +201,11 @@ def measure_seconds(engine: Engine, source: FrameSource, plan: Scan) -> float:
     images = [image if is_gpu else image[:_PROBE, :_PROBE] for image in _first_images(engine, source, plan)]
     seconds = 0.0
     for _ in range(2):  # the first pass includes one-time set-up
-        began = time.perf_counter()
+        started = time.perf_counter()
         count = len(_restore(engine, images))
         if is_gpu:
             torch.cuda.synchronize(device)
-        seconds = (time.perf_counter() - began) / count
+        seconds = (time.perf_counter() - started) / count
     if engine.way == 'chunks':  # the probe and the real chunks differ in how many extra frames they restore
         part = _largest_part(engine, plan)
         seconds *= count / len(images) * len(engine.restorer(plan.size).needed(part)) / (part.stop - part.start)
@@ -213,9 +213,10 @@ def measure_seconds(engine: Engine, source: FrameSource, plan: Scan) -> float:
 
 
 def measure_chunks(engine: Engine, source: FrameSource, scan: Scan) -> float | None:
-    """Say by how much chunks differ from the whole clip, on the middle of the first frames of the longest scene.
+    """Log and return the maximum difference between chunked and whole-clip inference, in gray levels out of 255.
 
-    Return it in grey levels of 255, None where no scene is longer than a chunk.
+    It is measured on a center crop of the first frames of the longest scene. Return None if every scene fits in one
+    chunk.
     """
     options = engine.options
     begin, end = max(zip(scan.scenes[:-1], scan.scenes[1:], strict=True), key=lambda scene: scene[1] - scene[0])
@@ -230,8 +231,8 @@ def measure_chunks(engine: Engine, source: FrameSource, scan: Scan) -> float | N
         frames.append(engine.prepare(frame.image[top : top + _CHUNK_PROBE, left : left + _CHUNK_PROBE]))
     difference = difference_of_chunks(chunks, engine.chunks(count, 0), torch.stack(frames, dim=1))
     get_root_logger().info(
-        f'{source.name}: chunks of {options.chunk_frames} frames with {options.chunk_overlap} on each side differ by '
-        f'at most {difference:.2f}/255 from the clip as a whole, measured on {count} frames of '
-        f'{frames[0].shape[-1]}x{frames[0].shape[-2]} pixels.'
+        f'{source.name}: chunks of {options.chunk_frames} frames with an overlap of {options.chunk_overlap} on each '
+        f'side differ from whole-clip inference by at most {difference:.2f}/255 (measured on {count} frames of '
+        f'{frames[0].shape[-1]}x{frames[0].shape[-2]} pixels).'
     )
     return difference

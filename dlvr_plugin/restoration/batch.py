@@ -50,7 +50,7 @@ class RestoreRequest:
     force: bool
     without: tuple[Kind, ...]
     devices: Sequence[str]
-    share: tuple[int, int]  # the number of this part, from 0, and the number of parts
+    share: tuple[int, int]  # the zero-based index of this part, and the number of parts
     preview: int | None  # the number of frames to preview instead of restoring the inputs
     check_jobs: Callable[[Sequence[VideoRestoration], NetworkSpec | None], None]  # rejects flags that have no effect
     write_page: Callable[..., object]  # writes the HTML page of a preview, given its frames and a title
@@ -88,10 +88,10 @@ def restore(request: RestoreRequest) -> int:
             except (UserError, FileExistsError, PermissionError) as problem:
                 if len(jobs) == 1 and not problems:
                     raise
-                get_root_logger().error(f'{job.source.path} is not restored: {problem}')
+                get_root_logger().error(f'Could not restore {job.source.path}: {problem}')
                 problems.append(problem)
     if problems:
-        get_root_logger().error(f'{len(problems)} inputs are not restored; the errors above say why.')
+        get_root_logger().error(f'{len(problems)} input(s) could not be restored. See the errors above.')
     return len(problems)
 
 
@@ -145,13 +145,13 @@ def _run_job(job: VideoRestoration, model: LoadedModel, earlier: Path | None, re
     frames = write_preview(
         job.source, job.targets, job.options, model, device=request.devices[0], count=request.preview, on_frame=write
     )
-    page, pictures = frames[0].before.with_name(PAGE), ', '.join(frame.both.name for frame in frames)
-    return f'{page}: before and after. Pictures: {pictures}.\n'
+    page, images = frames[0].before.with_name(PAGE), ', '.join(frame.both.name for frame in frames)
+    return f'{page}: before/after comparison. Images: {images}.\n'
 
 
 @contextmanager
 def _explaining_failures(job: VideoRestoration, request: RestoreRequest) -> Iterator[None]:
-    """Add the flags that help to errors from the network, the memory and the output folder."""
+    """Add advice about helpful flags to non-finite output, out-of-memory and permission errors."""
     try:
         with _suggesting_another_folder():
             yield
@@ -159,21 +159,21 @@ def _explaining_failures(job: VideoRestoration, request: RestoreRequest) -> Iter
         start, (number,) = job.options.start or Position(frame=0), error.args
         frame = f'frame {start.frame + number}' if start.frame is not None else f'frame {number} after --start'
         advice = (
-            'Run again without --bf16 and with --force'
+            'Run the command without --bf16 and with --force'
             if job.options.engine.bf16
-            else 'Try another model, with --force'
+            else 'Try another model, and add --force'
         )
         raise DataError(
             f'{job.source.path}: the model {request.model} returned NaN or infinity for '
             + ('a preview frame. ' if request.preview else f'{frame}. The finished segments are saved. ')
-            + f'{advice} to start again.'
+            + f'{advice} to start over.'
         ) from error
     except Exception as error:
         if not is_out_of_memory(error):
             raise
         raise InvalidValueError(
-            f'{job.source.path}: out of memory. Close other programs and run the same command to resume. Or use a '
-            'smaller --tile or, for whole-clip models, a smaller --chunk, together with --force to start again.'
+            f'{job.source.path}: out of memory. Close other programs and run the same command again to resume. Or '
+            'start over with --force and a smaller --tile (or, for whole-clip models, a smaller --chunk).'
         ) from error
 
 
@@ -189,12 +189,12 @@ def _suggesting_another_folder() -> Iterator[None]:
 
 
 def without_results(jobs: Sequence[VideoRestoration], model: LoadedModel) -> list[VideoRestoration]:
-    """Leave out inputs that are results themselves, such as ``holiday_x4.mp4`` beside ``holiday.mp4``.
+    """Exclude inputs that are themselves restored outputs, such as ``holiday_x4.mp4`` next to ``holiday.mp4``.
 
-    Results of other commands are restored where nothing else was named: they may be a first pass.
+    If all inputs are outputs that were made with other options, they are treated as a first pass and restored again.
 
     Raises:
-        DataError: Nothing is left.
+        DataError: All inputs were excluded.
     """
     owners = {target.resolve(): job for job in jobs for target in job.targets if target is not None}
     marks = [read_mark(job.source.path) for job in jobs]
@@ -204,16 +204,16 @@ def without_results(jobs: Sequence[VideoRestoration], model: LoadedModel) -> lis
     left = []
     for job, mark in zip(jobs, marks, strict=True):
         path = job.source.path.resolve()
-        if path in owners:  # of which it is said whether they are done
+        if path in owners:  # reported later, by without_finished
             is_result = mark is not None or looks_restored(path, owners[path], model)
         else:
             is_result = mark is not None and not is_first_pass
             if is_result:
-                sys.stdout.write(f'{job.source.path}: left out, as the result of a restoration.\n')
+                sys.stdout.write(f'{job.source.path}: skipped, because it is an output of dlvr restore.\n')
         if not is_result:
             left.append(job)
     if not left:
-        raise DataError('All inputs are results of such a command. Name one alone to restore it again.')
+        raise DataError('All inputs are outputs of dlvr restore. To restore one of them again, pass it on its own.')
     return left
 
 
@@ -223,34 +223,35 @@ def without_finished(
     on_problem: Callable[[DataError], None],
     earlier: Path | None = None,
 ) -> list[VideoRestoration]:
-    """Leave out videos whose results are there; say which.
+    """Exclude and report the jobs whose outputs are already complete.
 
-    One whose result would have the name of another file is left out, too, and ``on_problem`` gets the error.
-    Results of ``earlier``, the network that had the model's name before, are done unless they are to be replaced.
+    A job whose output would overwrite another file is also excluded, and its error is passed to ``on_problem``.
+    ``earlier`` is the checkpoint that the model name used to refer to. Its outputs count as complete unless the job
+    has ``replaces`` set.
     """
     inputs, left, taken = {job.source.path.resolve() for job in jobs}, [], dict[Path, Path]()
     for job in jobs:
         first, source = job.targets.first, job.source.path
-        there = [target for target in job.targets if target is not None and target.exists()]
+        found = [target for target in job.targets if target is not None and target.exists()]
         if first in taken:
             on_problem(
                 DataError(
-                    f'{source} and {taken[first]} would have results of one name, {first}. Restore {source.name} by a '
-                    'command of its own, with another name by -o.'
+                    f'{source} and {taken[first]} would both be written to {first}. Restore {source.name} in a '
+                    'separate command, and choose a different path with -o.'
                 )
             )
-        elif not there or (RestoreJournal(first).exists() and inputs.isdisjoint(each.resolve() for each in there)):
+        elif not found or (RestoreJournal(first).exists() and inputs.isdisjoint(each.resolve() for each in found)):
             left.append(job)
         elif done := _why_done(job, model) or (earlier and not job.replaces and _why_done(job, load_earlier(earlier))):
             sys.stdout.write(f'{first}: {done}\n')
-        elif (replaceable := _is_replaceable(job, there, inputs)) and job.replaces:
+        elif (replaceable := _is_replaceable(job, found, inputs)) and job.replaces:
             left.append(job)
         else:
             on_problem(
                 DataError(
-                    f'{there[0]} exists already, and is not what this command makes of {source} as it is now. It '
-                    'stays, and the input is not restored. Choose another place with -o'
-                    + (', or replace it with --force.' if replaceable else ', or move it away.')
+                    f'{found[0]} already exists and does not match the current options or the contents of {source}, '
+                    'so this input is skipped. Choose a different path with -o'
+                    + (', or overwrite the output with --force.' if replaceable else ', or move the existing output.')
                 )
             )
         taken.setdefault(first, source)
@@ -271,11 +272,11 @@ def _mark_of(job: VideoRestoration, model: LoadedModel) -> Mark:
 
 
 def _why_done(job: VideoRestoration, model: LoadedModel) -> str:
-    """Return in words why a video is finished, nothing where it is not."""
+    """Return a message that explains why a job counts as finished, or an empty string if it does not."""
     results = [target for target in job.targets if target is not None]
     marks = {read_mark(result) for result in results}
     if marks == {_mark_of(job, model)}:
-        return 'done already.'
+        return 'already done.'
     if marks == {None} and not job.replaces and all(looks_restored(result, job, model) for result in results):
-        return 'taken for done by an older version, by its size and length. Move it away to restore it again.'
+        return 'skipped, because its size and length match the output of an older version. Move it to restore again.'
     return ''

@@ -23,54 +23,54 @@ from dlvr_plugin.video.decoder import FieldOrder
 from dlvr_plugin.video.probe import open_video
 from dlvr_plugin.video.reader import VIDEO_SUFFIXES
 
-_OF_SYSTEMS = ('$RECYCLE.BIN', '@eaDir', 'lost+found', 'System Volume Information')  # what their programs hide
-_BESIDE_VIDEOS = 24  # so many pictures in a row are frames, even where videos lie beside them
-_MOST_NAMED = 3
+_SYSTEM_FOLDERS = ('$RECYCLE.BIN', '@eaDir', 'lost+found', 'System Volume Information')  # hidden by file managers
+_MIN_SEQUENCE = 24  # this many consecutively numbered images count as frames even if there are also videos
+_MAX_LISTED = 3
 
 
 class Contents(NamedTuple):
-    """What was found."""
+    """The videos, frame folders and skipped entries that were found in a folder."""
 
     videos: list[Path]
     frames: list[Path]  # folders of frames
-    left_out: list[Path]  # what is neither
+    left_out: list[Path]  # everything else
 
 
 class _Folder(NamedTuple):
     path: Path
     videos: list[Path]
-    pictures: list[Path]
+    images: list[Path]
     others: list[Path]
 
 
 def look_into(folder: Path) -> Contents:
-    """Return what of a folder is to be restored.
+    """Find the videos and frame folders to restore in a folder and its subfolders.
 
-    Pictures are frames where no video lies beside them, or where they are numbered without a gap for a second or more.
+    Images count as frames if there is no video next to them, or if at least 24 of them are numbered without gaps.
     """
     top, *below = _walk(folder)
     has_videos = any(each.videos for each in (top, *below))
-    if top.pictures and (
-        _are_numbered(top.pictures, _BESIDE_VIDEOS)
+    if top.images and (
+        _are_numbered(top.images, _MIN_SEQUENCE)
         if has_videos
-        else _are_numbered(top.pictures) or not any(_are_numbered(each.pictures) for each in below)
+        else _are_numbered(top.images) or not any(_are_numbered(each.images) for each in below)
     ):
         subfolders = [each.path for each in below if each.path.parent == folder]
         return Contents([], [folder], [*top.videos, *top.others, *subfolders])
     found = Contents([], [], [])
     for each in (top, *below):
         found.videos.extend(each.videos)
-        is_clip = each is not top and not each.videos and (not has_videos or _are_numbered(each.pictures))
-        if each.pictures and is_clip:
+        is_clip = each is not top and not each.videos and (not has_videos or _are_numbered(each.images))
+        if each.images and is_clip:
             found.frames.append(each.path)
         else:
-            found.left_out.extend(each.pictures)
+            found.left_out.extend(each.images)
         found.left_out.extend(each.others)
     return found
 
 
 def _walk(top: Path) -> Iterator[_Folder]:
-    """Return a folder and all below it, each in front of its own; a link that leads back is not followed."""
+    """Yield a folder and its subfolders, parents first. Symlink loops are not followed."""
     waiting, seen = [top], set()
     while waiting:
         path = waiting.pop(0)
@@ -80,31 +80,31 @@ def _walk(top: Path) -> Iterator[_Folder]:
         found = _Folder(path, [], [], [])
         below = []
         names = sorted((entry.name for entry in list_visible(path)), key=by_number)
-        for each in (path / name for name in names if name not in _OF_SYSTEMS):
+        for each in (path / name for name in names if name not in _SYSTEM_FOLDERS):
             if each.is_dir() and each.suffix != '.lmdb':
                 below.append(each)
             elif each.suffix.lower() in VIDEO_SUFFIXES:
                 found.videos.append(each)
             else:
-                (found.pictures if each.suffix.lower() in IMAGE_SUFFIXES else found.others).append(each)
+                (found.images if each.suffix.lower() in IMAGE_SUFFIXES else found.others).append(each)
         waiting[:0] = [each for each in below if not is_preview(each)]
         yield found
 
 
-def _are_numbered(pictures: Sequence[Path], at_least: int = 2) -> bool:
-    numbers = _numbers([each.stem for each in pictures])
+def _are_numbered(images: Sequence[Path], at_least: int = 2) -> bool:
+    numbers = _numbers([each.stem for each in images])
     steps = {after - before for before, after in pairwise(numbers)}
     return len(numbers) >= at_least and len(steps) == 1 and min(steps) > 0
 
 
 def _numbers(names: Sequence[str]) -> list[int]:
-    """Return the last number of each name; none at all where a name has none."""
+    """Return the last number in each name, or an empty list if any name has no number."""
     found = [re.findall(r'[0-9]+', name) for name in names]
     return [int(each[-1]) for each in found] if all(found) else []
 
 
 def missing_numbers(names: Sequence[str]) -> str:
-    """Return which numbers are missing in the names of frames, in words; nothing where they do not count.
+    """Describe the gaps in the numbering of frame names. Return an empty string if the numbering is irregular.
 
     >>> missing_numbers(['f1', 'f2', 'f3', 'f6', 'f7', 'f9'])
     '4 to 5, 8'
@@ -123,14 +123,14 @@ def missing_numbers(names: Sequence[str]) -> str:
 
 
 def name_some(paths: Sequence[Path]) -> str:
-    """Return names of files, or how many there are of each kind where they are many.
+    """List the file names, or summarize them as counts per extension if there are many.
 
     >>> name_some([Path('a/folder.jpg'), Path('a/notes.txt')])
     'folder.jpg, notes.txt'
     >>> name_some([Path(f'{number}.jpg') for number in range(4)])
     '4 x .jpg'
     """
-    if len(paths) <= _MOST_NAMED:
+    if len(paths) <= _MAX_LISTED:
         return ', '.join(path.name for path in paths)
     kinds = Counter(path.suffix.lower() or path.name for path in paths)
     return ', '.join(f'{count} x {kind}' for kind, count in kinds.most_common())
@@ -146,19 +146,19 @@ def find_sources(
     field_order: FieldOrder | None = None,
     on_problem: Callable[[DataError], None] | None = None,
 ) -> list[FrameSource]:
-    """Return what is to be restored, in order; the log says what of folders and patterns is not.
+    """Return the sources to restore, in order, and log the files that were skipped in folders and patterns.
 
     Args:
-        words: Paths or patterns.
-        frame_rate: Frames a second of folders and LMDBs.
-        deinterlace: Make frames of the fields of interlaced videos.
-        allow_cut: Take videos that are cut off or damaged as they are.
-        tonemap: Convert videos of high dynamic range to standard range.
-        field_order: The order of the fields for ``deinterlace``, or None to detect it.
-        on_problem: Takes the error of an input that cannot be restored, and the others are returned; None raises it.
+        words: Paths or glob patterns.
+        frame_rate: The frames per second to assume for frame folders and LMDB datasets.
+        deinterlace: Deinterlace interlaced videos.
+        allow_cut: Accept truncated or corrupt videos, and use their readable frames.
+        tonemap: Tone-map HDR videos to standard dynamic range.
+        field_order: The field order for ``deinterlace``, or None to detect it.
+        on_problem: Called with the error for each unusable input, which is then skipped. If None, the error is raised.
 
     Raises:
-        DataError: A path does not exist, is named twice, or holds nothing that can be restored.
+        DataError: A path does not exist, is passed twice, or contains nothing to restore.
     """
     video = partial(VideoSource, deinterlace=deinterlace, allow_cut=allow_cut, tonemap=tonemap, field_order=field_order)
     images = partial(ImageSource, frame_rate=frame_rate)
@@ -174,27 +174,27 @@ def find_sources(
                 on_problem(error)
                 continue
             if (source.path, source.name) in found:
-                raise DataError(f'{source.path} is named twice. Name it once.')
+                raise DataError(f'{source.path} was passed twice. Remove the duplicate input.')
             found[source.path, source.name] = source
     return list(found.values())
 
 
 def _expand(words: Sequence[str]) -> list[Path]:
-    """Return the paths that words name: of several files, all pictures, or those that are videos."""
+    """Expand glob patterns. If several files match and not all are images, keep only videos and folders."""
     paths: list[Path] = []
     for word in words:
         matches = [word] if Path(word).exists() else sorted(glob.glob(word, recursive=True), key=by_number)
         if not matches:
             raise DataError(f'{word} does not exist.{nearest_beside(Path(word))}')
         paths += map(Path, matches)
-    if len(paths) == 1 or all(_is_picture(path) for path in paths):
+    if len(paths) == 1 or all(_is_image(path) for path in paths):
         return paths
     left_out = [path for path in paths if not path.is_dir() and not _is_video(path)]
-    _tell_left_out('Left out, as no videos', left_out)
+    _log_skipped('Skipping files that are not videos', left_out)
     return [path for path in paths if path not in left_out]
 
 
-def _is_picture(path: Path) -> bool:
+def _is_image(path: Path) -> bool:
     return path.is_file() and path.suffix.lower() in IMAGE_SUFFIXES
 
 
@@ -209,16 +209,16 @@ def _is_video(path: Path) -> bool:
         return False
 
 
-def _tell_left_out(what: str, paths: Sequence[Path]) -> None:
+def _log_skipped(prefix: str, paths: Sequence[Path]) -> None:
     if paths:
-        get_root_logger().info(f'{what}: {name_some(paths)}.')
+        get_root_logger().info(f'{prefix}: {name_some(paths)}.')
 
 
 def _sources_in(
     path: Path, video: partial[VideoSource], images: partial[ImageSource]
 ) -> Iterator[Callable[[], FrameSource]]:
     if not path.is_dir():
-        yield partial(images if _is_picture(path) else video, path)
+        yield partial(images if _is_image(path) else video, path)
         return
     if (path / 'data.mdb').exists() or path.suffix == '.lmdb':
         for clip in ClipReader(path).names:
@@ -227,17 +227,17 @@ def _sources_in(
     contents = look_into(path)
     if not contents.videos and not contents.frames:
         raise DataError(
-            f'{path} holds neither frames ({", ".join(IMAGE_SUFFIXES)}), nor folders of frames, nor video files '
-            f'({", ".join(VIDEO_SUFFIXES[:4])} and the like).'
-            + (f' Convert what is there ({name_some(contents.left_out)}) to PNG.' if contents.left_out else '')
+            f'{path} contains no frames ({", ".join(IMAGE_SUFFIXES)}), frame folders or video files '
+            f'({", ".join(VIDEO_SUFFIXES[:4])}, etc.).'
+            + (f' Convert its files ({name_some(contents.left_out)}) to PNG.' if contents.left_out else '')
         )
-    _tell_left_out(f'Left out of {path}', contents.left_out)
+    _log_skipped(f'Skipping other files in {path}', contents.left_out)
     for each in sorted([*contents.videos, *contents.frames], key=lambda each: by_number(str(each))):
         yield partial(_named_below, path, partial(video if each in contents.videos else images, each))
 
 
 def _named_below(folder: Path, make: Callable[[], FrameSource]) -> FrameSource:
-    """Make a source; one from a subfolder has the subfolder in its name, so that results of one name do not meet."""
+    """Create a source, and prefix its name with its subfolder so that output names do not collide."""
     source = make()
     if source.path != folder:
         source.name = '_'.join([*source.path.relative_to(folder).parent.parts, source.name])
@@ -245,7 +245,7 @@ def _named_below(folder: Path, make: Callable[[], FrameSource]) -> FrameSource:
         names = [source.frame_name(index, index) for index in range(source.announced)]
         if missing := missing_numbers(names):
             get_root_logger().warning(
-                f'{source.path}: frames are missing, by the numbers in their names: {missing}. The others are restored '
-                'as if they followed one another.'
+                f'{source.path}: these frame numbers are missing from the file names: {missing}. The remaining frames '
+                'are treated as consecutive.'
             )
     return source

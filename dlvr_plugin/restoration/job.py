@@ -15,43 +15,43 @@ from dlvr_plugin.restoration.sources import FrameSource, VideoSource
 
 @dataclass(frozen=True, kw_only=True)
 class RestoreOptions:
-    """What the result of a restoration depends on, beside input and network."""
+    """The options that affect the output of a restoration job, apart from the input and the network."""
 
     engine: EngineOptions = field(default_factory=EngineOptions)
-    tile: int | None = None  # side of a tile in low-quality pixels, 0 for none, None for what the memory allows
-    tile_overlap: int | None = None  # pixels beyond a seam, None for what the network needs
-    start: Position | None = None  # first frame, None for that of the video
-    end: Position | None = None  # frame after the last one, None for all
+    tile: int | None = None  # tile size in input pixels; 0 for no tiling, None to fit the free memory
+    tile_overlap: int | None = None  # pixels that a tile extends past a seam; None to measure it
+    start: Position | None = None  # the first frame; None for the start of the video
+    end: Position | None = None  # the end (exclusive); None for the end of the video
     scene_threshold: float = 27.0
-    outscale: float | None = None  # factor between the sizes of result and input, None for the network's
-    frame_bits: Literal[8, 16] = 8  # of frames that are written as images
+    outscale: float | None = None  # output size divided by input size; None for the network's scale
+    frame_bits: Literal[8, 16] = 8  # bit depth of PNG frames
     segment_frames: int = 100
     video: VideoOptions = field(default_factory=VideoOptions)
 
 
 @dataclass(frozen=True, kw_only=True)
 class VideoRestoration:
-    """A video to restore."""
+    """A restoration job for one input."""
 
     source: FrameSource
     targets: Targets
     options: RestoreOptions
-    replaces: bool = False  # whether results that exist are replaced, and work that was begun is thrown away
-    without: tuple[Kind, ...] = ()  # kinds of streams of the source that the video is not to have
+    replaces: bool = False  # overwrite existing outputs, and discard saved progress that does not match
+    without: tuple[Kind, ...] = ()  # stream types of the source to omit from the output video
 
 
 def parameters_of(job: VideoRestoration, model: LoadedModel) -> dict[str, Any]:
-    """Return what the results depend on, by name, in plain values."""
+    """Return the parameters that determine a job's output, as a JSON-compatible dict."""
     section = model.generator.description.get('network')
     section = section and {name: value for name, value in section.items() if name != 'path'}
-    network = json.dumps(section, sort_keys=True, default=str)  # wherever the file lies
+    network = json.dumps(section, sort_keys=True, default=str)  # independent of the checkpoint's location
     given = {name: value for name, value in asdict(job.options).items() if name != 'engine'}
     engine = {
         name: value
         for name, value in asdict(job.options.engine).items()
-        if 'tile' not in name and name not in ('device', 'runtime')  # which change no more than the last bits
+        if 'tile' not in name and name not in ('device', 'runtime')  # these affect only rounding
     }
-    if engine['strength'] == 1:  # which older versions do not say
+    if engine['strength'] == 1:  # older versions did not record it
         del engine['strength']
     values = {
         **given,

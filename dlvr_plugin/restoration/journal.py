@@ -27,7 +27,7 @@ from dlvr_plugin.restoration.segments import Segment
 
 ENDING = '.restoring'
 PLAN, _FORMAT, _SCAN, _FINISHING = 'plan.json', 1, 'scan.json', 'finishing'
-_NAMES = {  # what people call parameters that are no flags of their own name
+_NAMES = {  # how error messages refer to parameters whose name is not also a flag
     'model': 'the model',
     'network': 'the network',
     'input': 'the input',
@@ -42,52 +42,52 @@ _NAMES = {  # what people call parameters that are no flags of their own name
     'deinterlace': '--deinterlace or --field-order',
 }
 _WORK_FILE = re.compile(r'\d{6,}\.\w+|(plan|scan)\.(json|lock)|finishing|frames|joined\.\w+|\..+\.partial')
-_NOT_TOLD = ('model', 'network', 'input', 'video', 'start', 'end')  # hashes, and values of several parts
+_VALUES_NOT_SHOWN = ('model', 'network', 'input', 'video', 'start', 'end')  # hashes and compound values
 
 
 @dataclass(frozen=True)
 class Plan(Scan):
-    """How a video is restored; the same command makes the same plan."""
+    """The segments and tiling of a restoration job. The same command always produces the same plan."""
 
-    parameters: Mapping[str, Any]  # what the result depends on, by name, in plain values
-    segments: list[Segment]  # what is restored at a time
-    tile: int  # side of a tile in low-quality pixels, 0 for none
+    parameters: Mapping[str, Any]  # the result of ``parameters_of``
+    segments: list[Segment]  # the units in which frames are restored and saved
+    tile: int  # tile size in input pixels, 0 for no tiling
     tile_overlap: int
-    has_old_times: bool = True  # whether ``times`` are those that older versions found, whose plans do not say it
+    has_old_times: bool = True  # whether ``times`` were computed by an older version, whose plans omit this field
     # Plans up to version 0.3 keep odd --outscale sizes and a fixed HDR peak, so that all their segments match.
     has_old_output: bool = True
 
     @property
     def num_frames(self) -> int:
-        """Frames that are restored."""
+        """The number of frames to restore."""
         return self.scenes[-1]
 
     def goes_on(self, number: int) -> bool:
-        """Tell whether there is a segment of a number, and it needs the state of the one before."""
+        """Return True if segment ``number`` exists and needs the hidden state of the previous segment."""
         return 0 < number < len(self.segments) and self.segments[number - 1].chain == self.segments[number].chain
 
 
 def write_state(path: Path, state: SavedState) -> None:
-    """Write a hidden state."""
+    """Save the hidden state of a recurrent network to a file."""
     content = io.BytesIO()
     torch.save(state, content)
     write_atomic(path, content.getvalue())
 
 
 def read_state(path: Path) -> SavedState:
-    """Return a hidden state; one that is missing or damaged is a DataError."""
+    """Load a saved hidden state. Raise DataError if the file is missing or corrupt."""
     try:
         state: SavedState = torch.load(io.BytesIO(read_regular(path)), map_location='cpu', weights_only=True)
     except (RuntimeError, ValueError, EOFError, pickle.UnpicklingError) as error:
-        raise DataError(f'{path} cannot be used: {error}. To begin anew, repeat the command with --force.') from error
+        raise DataError(f'Cannot load {path}: {error}. Run the command again with --force to start over.') from error
     return state
 
 
 class RestoreJournal:
-    """The folder ``.RESULT.restoring``.
+    """The saved progress of a job, stored in the folder ``.RESULT.restoring`` next to the output.
 
-    Where the result lies in another folder than its source, a link beside the source leads to the work: so it is found
-    for a result of another name.
+    If the output is in a different folder than the source, a symlink next to the source points to this folder. The
+    progress can then be found even if the output path changes.
     """
 
     def __init__(self, result: Path, source: Path | None = None) -> None:
@@ -98,70 +98,70 @@ class RestoreJournal:
             self._link = source.with_name(f'.{result.name}.{place}{ENDING}')
 
     def exists(self) -> bool:
-        """Tell whether a restoration was begun."""
+        """Return True if the job has been started, which means that its plan is saved."""
         return (self.folder / PLAN).exists()
 
     def read_plan(self) -> Plan:
-        """Return the plan; one that is damaged, or of another version, is a DataError."""
+        """Load the plan. Raise DataError if it is corrupt or has an unsupported format version."""
         path = self.folder / PLAN
         content = read_json(path)
         try:
             if content.pop('format') != _FORMAT:
-                raise ValueError('it is of another version of this program')
+                raise ValueError('it was written by an incompatible version of dlvr')
             segments = [Segment(*map(int, each)) for each in content.pop('segments')]
             height, width = content.pop('size')
             return Plan(segments=segments, size=(int(height), int(width)), **content)
         except (AttributeError, KeyError, TypeError, ValueError) as error:
             raise DataError(
-                f'{path} cannot be used: {error}. To begin anew, repeat the command with --force.'
+                f'Cannot load {path}: {error}. Run the command again with --force to start over.'
             ) from error
 
     def write_plan(self, plan: Plan) -> None:
-        """Begin."""
+        """Save the plan, which marks the job as started."""
         make_folder(self.folder)
         write_atomic(self.folder / PLAN, json.dumps({'format': _FORMAT, **asdict(plan)}).encode())
         if self._link is not None:
-            with suppress(OSError):  # a source may lie where nobody may write; then the work is found beside the result
-                # Relative, so that it holds where both are moved together.
+            with suppress(OSError):  # the source folder may be read-only; the progress is still found by output path
+                # A relative link stays valid if both folders are moved together.
                 target = os.path.relpath(self.folder.resolve(), self._link.parent.resolve())
                 self._link.symlink_to(target, target_is_directory=True)
 
     def check_parameters(self, plan: Plan, parameters: Mapping[str, Any]) -> None:
-        """Demand that a command goes on with what was begun; if not, it is an InvalidValueError."""
+        """Raise InvalidValueError if the parameters differ from the ones that the job was started with."""
         known = plan.parameters
         for name in differing(known, parameters):
             then, now = ('the default' if each.get(name) is None else each[name] for each in (known, parameters))
-            values = f' ({then} then, {now} now)' if name not in _NOT_TOLD else ''
+            values = f' (was {then}, now {now})' if name not in _VALUES_NOT_SHOWN else ''
             raise InvalidValueError(
-                f'{self.folder} holds the work of another command, with another value of '
-                f'{_NAMES.get(name, "--" + name.replace("_", "-"))}{values}. Give the same command to go on, or '
-                '--force to begin anew.'
+                f'{self.folder} contains an unfinished job that was started with a different value for '
+                f'{_NAMES.get(name, "--" + name.replace("_", "-"))}{values}. Run the original command to resume it, '
+                'or add --force to start over.'
             )
 
     def is_done(self, segment: Segment) -> bool:
-        """Tell whether a segment is finished."""
+        """Return True if a segment is finished."""
         return (self.folder / f'{segment.number:06d}.done').exists()
 
     def mark_done(self, segment: Segment) -> None:
-        """Remember that a segment is finished: all of its files are whole."""
+        """Record that a segment is finished and all of its files are complete."""
         write_atomic(self.folder / f'{segment.number:06d}.done', b'')
 
     def state_after(self, number: int) -> Path:
-        """Return the file of the hidden state that a segment leaves to the next one."""
+        """Return the path of the hidden state that a segment passes to the next segment."""
         return self.folder / f'{number:06d}.state'
 
     def lock(self, chain: int) -> FolderLock:
-        """Return what keeps other processes from a chain of segments while it is entered."""
+        """Return a context manager that locks a chain of segments against other processes."""
         return FolderLock(
-            self.folder / f'{chain:06d}.lock', self.folder, 'Wait until it ends, or share the work by --share.'
+            self.folder / f'{chain:06d}.lock', self.folder, 'Wait for it to finish, or split the job with --share.'
         )
 
     def write_scan(self, parameters: Mapping[str, Any], part: PartOfScan) -> None:
-        """Keep how far a look through a long video has come, in the place of the plan that is to be made."""
+        """Save the progress of scanning a long video, before the plan exists."""
         write_atomic(self.folder / _SCAN, json.dumps({'parameters': parameters, **asdict(part)}).encode())
 
     def read_scan(self, parameters: Mapping[str, Any]) -> PartOfScan | None:
-        """Return what a command with the same parameters has kept, None for nothing; looking again costs time alone."""
+        """Return the scan progress saved for the same parameters, or None if it is missing or unusable."""
         try:
             content = read_json(self.folder / _SCAN)
             if differing(content.pop('parameters'), parameters):
@@ -172,15 +172,15 @@ class RestoreJournal:
             return None
 
     def begin_finishing(self) -> None:
-        """Remember that all is put together: from here on, what is missing has its name already."""
+        """Record that the outputs are assembled. From now on, a missing work file has been moved into place."""
         (self.folder / _FINISHING).touch()
 
     def is_finishing(self) -> bool:
-        """Tell whether results are about to get their names, or were when the command was stopped."""
+        """Return True if the outputs are being moved into place, or if the job was interrupted during that step."""
         return (self.folder / _FINISHING).exists()
 
     def remove(self) -> None:
-        """Remove all that was kept."""
+        """Delete the saved progress and its symlink."""
         remove_own(self.folder, self._is_work_file)
         if self._link is not None:
             remove_own(self._link, Path.is_symlink)
@@ -197,7 +197,7 @@ class RestoreJournal:
 
 
 def differing(known: Mapping[str, Any], wanted: Mapping[str, Any]) -> list[str]:
-    """Return the names of parameters by which results would differ; of their places only whether there are any."""
+    """Return the names of the parameters that differ. Output paths are compared only by whether they are set."""
     return [
         name
         for name in {**wanted, **known}
@@ -210,27 +210,27 @@ def differing(known: Mapping[str, Any], wanted: Mapping[str, Any]) -> list[str]:
 
 
 def take_over(journal: RestoreJournal, source: Path, parameters: Mapping[str, Any]) -> None:
-    """Look for work with the same parameters that nobody is at, and move it here."""
+    """Find an idle, unfinished job with the same parameters, and move its saved progress into ``journal``."""
     for found, known in find_work(journal, source):
         place = found.resolve()
         if place == journal.folder.resolve() or differing(known, parameters):
             continue
         if not _journal_in(place).is_finishing() and _is_idle(place):
-            get_root_logger().info(f'{journal.folder}: goes on with the work in {place}.')
+            get_root_logger().info(f'{journal.folder}: resuming from the progress saved in {place}.')
             _move(place, journal.folder)
             remove_own(found, Path.is_symlink)
             return
 
 
 def find_work(journal: RestoreJournal, source: Path) -> Iterator[tuple[Path, Mapping[str, Any]]]:
-    """Yield the folders of work beside the source and the result, or links to them, each with its parameters."""
+    """Yield the progress folders (or symlinks to them) next to the source and the output, with their parameters."""
     for folder in dict.fromkeys((source.absolute().parent, journal.folder.absolute().parent)):
         for found in sorted(folder.glob(f'.*{ENDING}')):
-            if not found.resolve().name.endswith(ENDING):  # a link to any other folder
+            if not found.resolve().name.endswith(ENDING):  # a symlink to an unrelated folder
                 continue
             try:
                 plan = _journal_in(found.resolve()).read_plan()
-            except UserError:  # nothing was begun there, or it cannot be used
+            except UserError:  # the plan is missing or unusable
                 continue
             yield found, plan.parameters
 
@@ -240,7 +240,7 @@ def _journal_in(folder: Path) -> RestoreJournal:
 
 
 def _is_idle(folder: Path) -> bool:
-    """Tell whether no process works in a folder."""
+    """Return True if no process holds a lock on a progress folder."""
     for path in (*folder.glob('*.lock'), lock_beside(folder)):
         if path.exists():
             try:
@@ -252,7 +252,7 @@ def _is_idle(folder: Path) -> bool:
 
 
 def _move(folder: Path, new: Path) -> None:
-    """Move what is kept, to another disk, too; the plan goes last, so that after a stop the rest is found again."""
+    """Move saved progress, possibly across disks. The plan is moved last, so that an interrupted move can resume."""
     files = [path for path in folder.rglob('*') if path.is_file() and path.suffix != '.lock']
     for path in sorted(files, key=lambda path: path.name == PLAN):
         target = new / path.relative_to(folder)

@@ -35,27 +35,27 @@ from dlvr_plugin.video.encoder import (
 from dlvr_plugin.video.probe import VideoInfo
 
 WRITABLE = ('.mp4', '.mkv', '.mov')
-"""Kinds of files that a video can be restored into."""
+"""The container formats that are supported for output videos."""
 
-_ANY_SIZE = (64, 64)  # of small frames, as containers take all sizes
+_ANY_SIZE = (64, 64)  # a small probe size, because container support does not depend on the frame size
 
 _FRAMES = 'frames'
 
 
 @dataclass(frozen=True, kw_only=True)
 class VideoOptions:
-    """How a video is encoded; None for what fits the source, see ``choose_encoding``."""
+    """Video encoding options. None selects a value that suits the source (see ``choose_encoding``)."""
 
     codec: VideoCodec | None = None
-    quality: Quality | None = None  # its constant rate factor, or 'lossless'
+    quality: Quality | None = None  # the constant rate factor (CRF), or 'lossless'
     pixel_format: str | None = None  # FFmpeg's name of the pixel format
 
 
 class VideoSegments:
-    """Writes segments with frames of size (H, W), one after the other.
+    """Encodes frames of size (H, W) into video segments, one segment at a time.
 
     Raises:
-        InvalidValueError: The encoder does not take such frames, or the container of the result not such video.
+        InvalidValueError: The encoder does not support the frames, or the container does not support the codec.
     """
 
     def __init__(
@@ -72,7 +72,7 @@ class VideoSegments:
         self._encoding = _encoding(self._info, size, options)
         kept = check_container(self._info, target, self._encoding, size=size, without=self.without)
         self.changes = kept.changes
-        """What of the source is left out or encoded, in words."""
+        """Descriptions of the source streams that are dropped or re-encoded."""
         self.has_widened_chroma = not options.pixel_format and chroma_of_encoding(self._encoding) > chroma_of_source(
             self._info
         )
@@ -82,19 +82,19 @@ class VideoSegments:
         self._writer: VideoWriter | None = None
 
     def write(self, path: Path, image: np.ndarray, pts: int, duration: int, *, is_last: bool = False) -> None:
-        """Write a frame (H, W, 3), RGB, of the segment with this file; the last one of the video is to be named so."""
+        """Append an RGB frame (H, W, 3) to the segment at ``path``. Set ``is_last`` for the video's final frame."""
         if self._writer is None:
             self._writer = VideoWriter(path, self._info, size=self._size, encoding=self._encoding)
         self._writer.write(image, pts, duration, is_last=is_last)
 
     def end(self) -> None:
-        """Make the file of the segment whole."""
+        """Finalize the file of the current segment."""
         writer, self._writer = self._writer, None
         if writer is not None:
             writer.close()
 
     def abort(self) -> None:
-        """Remove what is not whole."""
+        """Discard the incomplete segment, if there is one."""
         writer, self._writer = self._writer, None
         if writer is not None:
             writer.discard()
@@ -102,21 +102,21 @@ class VideoSegments:
     def join(
         self, parts: Sequence[Path], joined: Path, cut: Cut | None = None, *, last_duration: int = 0, mark: str = ''
     ) -> None:
-        """Join the segments, see ``join_segments``; of a video that was restored, all other streams go with them."""
-        # Frames have no file whose other streams could be copied: the first segment stands for it.
+        """Concatenate the segments with ``join_segments``, and copy the other streams if the source is a video."""
+        # A frame folder has no streams to copy, so the first segment stands in for the source file.
         info = self._info if self._source.info is not None else replace(self._info, path=parts[0])
         kept = join_segments(parts, info, joined, cut, without=self.without, last_duration=last_duration, mark=mark)
         self.changes = kept.changes
 
 
 def choose_container(source: FrameSource, base: Path, *, options: VideoOptions, without: Collection[Kind] = ()) -> Path:
-    """Name a result after the first kind of file that holds what the source has, else after that which holds most.
+    """Append the extension of the first container that can store all source streams unchanged to ``base``.
 
-    Data alone, such as that of a camera, is no reason for another kind of file than the source's own. The base is the
-    name without its suffix.
+    If there is no such container, choose the one that requires the fewest changes. Data streams, such as camera
+    telemetry, are never a reason to switch from the source's container.
 
     Raises:
-        InvalidValueError: No kind holds such video.
+        InvalidValueError: No container supports the video codec.
     """
     own = source.path.suffix.lower()
     first = own if source.info is not None and own in WRITABLE else WRITABLE[0]
@@ -154,7 +154,7 @@ def _encoding(info: VideoInfo, size: tuple[int, int], options: VideoOptions) -> 
 
 
 def _info_of_frames(source: FrameSource) -> VideoInfo:
-    """Return what a video of frames is to say of itself: colours as players expect them, and their clock."""
+    """Return the stream properties for a video made from images: standard BT.709 color and the source's time base."""
     return VideoInfo(
         path=source.path,
         size=(0, 0),
@@ -178,21 +178,21 @@ def _info_of_frames(source: FrameSource) -> VideoInfo:
 
 
 class Targets(NamedTuple):
-    """Where results go."""
+    """The output paths of a job."""
 
     video: Path | None
-    frames: Path | None  # folder of the frames, or PNG file of a picture; None for none
+    frames: Path | None  # the frame folder, or the PNG file for a single image; None if no PNG is written
 
     @property
     def first(self) -> Path:
-        """The one beside which the work is kept."""
+        """The primary output path, next to which progress is saved."""
         found = self.video or self.frames
         assert found is not None
         return found
 
 
 class Results:
-    """Writes restored frames of size (H, W); entered, it removes what an error leaves of a segment."""
+    """Writes restored frames of size (H, W). As a context manager, it discards an incomplete segment on exit."""
 
     def __init__(
         self,
@@ -213,11 +213,11 @@ class Results:
         self._mark = str(mark_of(plan.parameters, video.without if video is not None else ()))
 
     def write(self, segment: Segment, index: int, image: np.ndarray) -> None:
-        """Write a frame (H, W, 3), RGB, of ``bits``."""
+        """Write an RGB frame (H, W, 3) whose bit depth is ``bits``."""
         profile = self.source.color_profile(self.plan.times[index])
         if self._video is not None:
             times = self.plan.times[index], self._duration(index)
-            shown = to_srgb(image, profile)  # a video has no place for other profiles
+            shown = to_srgb(image, profile)  # a video cannot store an ICC profile
             self._video.write(self._part(segment), shown, *times, is_last=index + 1 == self.plan.num_frames)
         if self.targets.frames is not None:
             make_folder(self._frames)
@@ -240,12 +240,12 @@ class Results:
         return self.journal.folder / f'{segment.number:06d}{SEGMENT_SUFFIX}'
 
     def end_segment(self) -> None:
-        """Make the files of the segment whole that was written last."""
+        """Finalize the files of the current segment."""
         if self._video is not None:
             self._video.end()
 
     def discard_parts(self, segments: Iterable[Segment]) -> None:
-        """Remove what a process that was ended has left of segments that are not whole."""
+        """Delete the partial segment files that a terminated process left behind."""
         if self._video is not None:
             for segment in segments:
                 remove_own(partial_path(self._part(segment)))
@@ -260,10 +260,10 @@ class Results:
             self._video.abort()
 
     def finish(self, *, replaces: bool) -> None:
-        """Put all segments together, give the results their names, and remove what was kept.
+        """Concatenate the segments, move the outputs into place, and delete the saved progress.
 
         Raises:
-            FileExistsError: There is a result of an earlier command, and it is not to be replaced.
+            FileExistsError: An earlier output exists and ``replaces`` is False.
         """
         joined, frames = None, self._frames
         if self.source.is_picture:
@@ -287,11 +287,11 @@ class Results:
 
     @property
     def changes(self) -> tuple[str, ...]:
-        """What of the source the video does not hold as it was, in words."""
+        """Descriptions of the source streams that are dropped or re-encoded in the output video."""
         return () if self._video is None else self._video.changes
 
     def _cut(self) -> Cut:
-        """Return which part of the source is restored."""
+        """Return the time range of the source that is restored."""
         plan, clock = self.plan, self.source.time_base
         begin = plan.times[0] * clock if plan.parameters['start'] is not None else None
         last = len(plan.times) - 1

@@ -28,7 +28,7 @@ def earlier_frames(folder: Path, source: FrameSource) -> list[Path]:
 def check_targets(
     targets: Iterable[Path | None], journal: RestoreJournal, source: FrameSource, *, replaces: bool
 ) -> None:
-    """Check that the results of a job can be written without destroying an input or a foreign file.
+    """Check that the outputs of a job can be written without overwriting an input or an unrelated file.
 
     Args:
         targets: The video and the frame folder (or the image), each of which can be None.
@@ -38,7 +38,7 @@ def check_targets(
 
     Raises:
         DataError: A result would replace the input or be inside it.
-        FileExistsError: A path is taken by a foreign file, or by an earlier result and ``replaces`` is False.
+        FileExistsError: An unrelated file exists at a path, or an earlier result does and ``replaces`` is False.
     """
     if journal.folder.is_symlink():
         raise foreign_file_error(journal.folder)
@@ -58,7 +58,7 @@ def check_targets(
 
 
 def _check_frame_folder(folder: Path, source: FrameSource) -> None:
-    """Check that no frame would get the name of a foreign file, or of a file that the input links to."""
+    """Check that no output frame would overwrite an unrelated file, or a file that the input links to."""
     if not folder.is_dir():
         if os.path.lexists(folder):
             raise foreign_file_error(folder)

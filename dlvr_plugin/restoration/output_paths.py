@@ -47,7 +47,7 @@ class OutputPaths:
             raise InvalidValueError('-o -: writing to a pipe is not supported. Pass a file or a folder.')
         suffix = out.suffix.lower() if out is not None and not out.is_dir() else ''
         if source.is_picture:
-            return self._picture(source, suffix if self.is_one else '')
+            return self._image_targets(source, suffix if self.is_one else '')
         self._check_suffix(suffix)
         kind = 'video' if source.info is not None else 'frames'
         default = f'{source.path.stem if source.info else source.name}{self.ending}'
@@ -68,10 +68,11 @@ class OutputPaths:
 
     def _check_suffix(self, suffix: str) -> None:
         if not self.is_one and suffix in VIDEO_SUFFIXES:
-            raise InvalidValueError(f'{self.out}: of several inputs, -o names the folder of all results, not a video.')
+            raise InvalidValueError(f'With multiple inputs, -o must be a folder, got the video name {self.out}.')
         if suffix in (*VIDEO_SUFFIXES, *IMAGE_SUFFIXES, *_OTHER_FILES) and suffix not in WRITABLE:
             raise InvalidValueError(
-                f'{self.out}: videos are written as {", ".join(WRITABLE)}. For PNG frames, pass a folder name.'
+                f'{self.out}: this output format is not supported. Use one of {", ".join(WRITABLE)} for a video, or '
+                'pass a folder name for PNG frames.'
             )
 
     def _is_frame_folder(self, folder: Path, source: FrameSource) -> bool:
@@ -85,11 +86,13 @@ class OutputPaths:
         wants_frames = self.write == 'frames' or (self.write is None and (source.info is None or self.force))
         return wants_frames and not any(folder.iterdir()) and os.access(folder.absolute().parent, os.W_OK)
 
-    def _picture(self, source: FrameSource, suffix: str) -> Targets:
+    def _image_targets(self, source: FrameSource, suffix: str) -> Targets:
         if self.write in ('video', 'both'):
-            raise InvalidValueError(f'{source.path} is a picture, and becomes one. Leave out --write {self.write}.')
+            raise InvalidValueError(
+                f'{source.path} is a single image and cannot be written as a video. Remove --write {self.write}.'
+            )
         if suffix not in ('', '.png'):
-            raise InvalidValueError(f'{self.out}: pictures are written as .png.')
+            raise InvalidValueError(f'The output path for a single image must end in .png, got {self.out}.')
         if self.out is not None and suffix:
             return Targets(None, self.out)
         folder = source.path.parent if self.out is None else self.out

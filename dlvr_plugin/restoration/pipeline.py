@@ -1,4 +1,4 @@
-"""Restore one video as a command asks for it: plan or go on, do the work, make the result, and sum up."""
+"""Restores one video: plans or resumes the job, processes its segments, and assembles the output."""
 
 import gc
 import math
@@ -31,22 +31,23 @@ from dlvr_plugin.restoration.segments import plan_segments, share_of
 from dlvr_plugin.restoration.workers import work_in_processes
 
 _WAIT_SECONDS = 1.0
-_LONG_PIXELS = 2 * 10**7  # of all frames, ten of 1080p: what has fewer is done soon
-_PIXELS_OF_GRAPH = 10**6  # of all frames, from which on OpenVINO gains more time than it takes to begin
+_LONG_PIXELS = 2 * 10**7  # total pixels (ten 1080p frames) below which no time estimate is logged
+_MIN_OPENVINO_PIXELS = 10**6  # total pixels above which OpenVINO's speedup outweighs its startup time
 
 
 def restore_video(job: VideoRestoration, model: LoadedModel, *, devices: Sequence[str], share: tuple[int, int]) -> str:
-    """Restore a video, or go on with it, by a process for each device, and return a summary, a line or more.
+    """Restore a video or resume its job, with one process per device, and return a summary for the user.
 
-    Of several commands, each restores a share: its number, from 0, and how many there are.
+    ``share`` splits the job across several commands. It is the zero-based index of this part and the number of parts.
 
     Raises:
-        UserError: Something cannot be used. OSError: Something cannot be written.
+        UserError: The input, the model or an option is invalid.
+        OSError: A file cannot be written.
     """
-    began = time.perf_counter()
+    started = time.perf_counter()
     journal = RestoreJournal(job.targets.first, job.source.path)
 
-    # Check everything that can be checked before the long work.
+    # Validate as much as possible before the slow steps.
     check_targets(job.targets, journal, job.source, replaces=job.replaces)
     job.source.log_warnings()
     for target in filter(None, job.targets):
@@ -69,14 +70,14 @@ def restore_video(job: VideoRestoration, model: LoadedModel, *, devices: Sequenc
     except KeyboardInterrupt:
         count = count_kept(results.plan, results.plan.segments, engine.restorer(plan.size), journal)
         get_root_logger().warning(
-            f'{job.targets.first}: {count} of {plan.num_frames} frames are kept. Give the same command again to go on.'
+            f'{job.targets.first}: {count} of {plan.num_frames} frames are saved. Run the same command again to resume.'
         )
         raise
 
     # Finish.
     if remaining := _finish(job, plan, journal, results):
-        return f'{job.targets.first}: this share is done; {remaining} of {len(plan.segments)} segments remain.\n'
-    return _summary(job, plan, size, time.perf_counter() - began, devices) + _told(results.changes)
+        return f'{job.targets.first}: this part is done; {remaining} of {len(plan.segments)} segments remain.\n'
+    return _summary(job, plan, size, time.perf_counter() - started, devices) + _describe_changes(results.changes)
 
 
 def _run(
@@ -90,13 +91,13 @@ def _run(
 ) -> None:
     """Restore the unfinished segments. After an out-of-memory error, retry with smaller tiles if ``tile`` is auto."""
     runtime = job.options.engine.runtime
-    if runtime == 'auto' and results.plan.num_frames * math.prod(results.plan.size) < _PIXELS_OF_GRAPH:
+    if runtime == 'auto' and results.plan.num_frames * math.prod(results.plan.size) < _MIN_OPENVINO_PIXELS:
         runtime = 'torch'
     while True:
         plan = results.plan
         try:
             engine = engine.configured(tile=plan.tile, tile_overlap=plan.tile_overlap, runtime=runtime)
-            _tell_size_and_time(job, plan, engine, results.size, devices)
+            _log_estimate(job, plan, engine, results.size, devices)
             with frame_progress(plan.num_frames, f'Restoring {job.source.name}', devices[0]) as on_frame:
                 if len(devices) == 1:
                     restore_segments(results, share_of(plan.segments, *share), engine=engine, on_frame=on_frame)
@@ -115,10 +116,10 @@ def _run(
         torch.cuda.empty_cache()
 
 
-def _tell_size_and_time(
+def _log_estimate(
     job: VideoRestoration, plan: Plan, engine: Engine, size: tuple[int, int], devices: Sequence[str]
 ) -> None:
-    """Say before long work how large the result becomes, and how long it takes."""
+    """Log the output size and the estimated run time of a long job."""
     if plan.num_frames * math.prod(plan.size) < _LONG_PIXELS:
         return
     tell_size_and_time(
@@ -132,14 +133,14 @@ def _tell_size_and_time(
 
 
 def _video(job: VideoRestoration, size: tuple[int, int]) -> VideoSegments | None:
-    """Return what writes the video; what it cannot hold is found and told before the work, not after it."""
+    """Create the video writer, and warn up front about streams or formats that cannot be preserved."""
     if job.targets.video is None:
         return None
     video = VideoSegments(
         job.source, size=size, target=job.targets.video, options=job.options.video, without=job.without
     )
     if video.changes:
-        get_root_logger().warning(f'{job.targets.video}: {_told(video.changes)}'.rstrip())
+        get_root_logger().warning(f'{job.targets.video}: {_describe_changes(video.changes)}'.rstrip())
     if video.has_widened_chroma:
         get_root_logger().warning(
             f'{job.targets.video}: the odd size {size[1]}x{size[0]} requires {video.pixel_format}, which many players '
@@ -148,16 +149,16 @@ def _video(job: VideoRestoration, size: tuple[int, int]) -> VideoSegments | None
     return video
 
 
-def _told(changes: Sequence[str]) -> str:
-    return f'Not as in the source: {"; ".join(changes)}.\n' if changes else ''
+def _describe_changes(changes: Sequence[str]) -> str:
+    return f'Changes from the source: {"; ".join(changes)}.\n' if changes else ''
 
 
 def _finish(job: VideoRestoration, plan: Plan, journal: RestoreJournal, results: Results) -> int:
-    """Make the result where all segments are there, and return how many are not; of several processes, one makes it."""
+    """Return the number of unfinished segments. If there are none, exactly one process assembles the output."""
     while True:
         try:
-            with FolderLock(lock_beside(journal.folder), journal.folder):  # not in it: NFS would keep it
-                if not journal.exists():  # another process has made the result meanwhile
+            with FolderLock(lock_beside(journal.folder), journal.folder):  # an open file inside blocks removal on NFS
+                if not journal.exists():  # another process has already assembled the output
                     return 0
                 remaining = sum(not journal.is_done(segment) for segment in plan.segments)
                 if remaining == 0:
@@ -168,7 +169,7 @@ def _finish(job: VideoRestoration, plan: Plan, journal: RestoreJournal, results:
 
 
 def _plan(job: VideoRestoration, model: LoadedModel, engine: Engine, journal: RestoreJournal) -> Plan:
-    """Return the plan of the work that was begun, or begin it; of several processes, one does."""
+    """Load the plan of an unfinished job, or create a new plan. A lock ensures that only one process creates it."""
     parameters = parameters_of(job, model)
     while True:
         try:
@@ -186,7 +187,7 @@ def _plan(job: VideoRestoration, model: LoadedModel, engine: Engine, journal: Re
 
 
 def _known_plan(job: VideoRestoration, journal: RestoreJournal, parameters: dict[str, Any]) -> Plan | None:
-    """Return the plan of work that this command goes on with, None where there is none, or it is to be replaced."""
+    """Return the saved plan to resume from, or None if there is no plan or ``--force`` discards it."""
     if not journal.exists():
         return None
     try:
@@ -201,16 +202,16 @@ def _known_plan(job: VideoRestoration, journal: RestoreJournal, parameters: dict
 
 def _make_plan(job: VideoRestoration, engine: Engine, parameters: dict[str, Any], journal: RestoreJournal) -> Plan:
     options, source = job.options, job.source
-    begun = journal.read_scan(parameters)
+    resumed = journal.read_scan(parameters)
     with frame_progress(source.announced or None, f'Scanning {source.name}', None) as on_frame:
-        on_frame(begun.num_frames if begun else 0)
+        on_frame(resumed.num_frames if resumed else 0)
         scan = scan_video(
             source,
             start=options.start,
             end=options.end,
             threshold=options.scene_threshold,
             on_frame=lambda: on_frame(1),
-            begun=begun,
+            begun=resumed,
             on_part=partial(journal.write_scan, parameters),
         )
     restorer = engine.restorer(scan.size)
@@ -235,9 +236,9 @@ def _summary(job: VideoRestoration, plan: Plan, size: tuple[int, int], seconds: 
     names = ' and '.join(str(target) for target in job.targets if target is not None)
     scenes = 'one scene' if len(plan.scenes) == 2 else f'{len(plan.scenes) - 1} scenes'
     info = job.source.info
-    height, width = size[::-1] if info is not None and info.rotation % 180 else size  # as they are shown
+    height, width = size[::-1] if info is not None and info.rotation % 180 else size  # the displayed orientation
     what = f'{plan.num_frames} frames of {width}x{height} pixels in {scenes}'
     return (
         f'{names}: {f"{width}x{height} pixels" if job.source.is_picture else what}, '
-        f'in {timedelta(seconds=round(seconds))}, with {memory_taken(devices[0]):.1f} GiB of memory.\n'
+        f'took {timedelta(seconds=round(seconds))}, peak memory {memory_taken(devices[0]):.1f} GiB.\n'
     )

@@ -1,4 +1,4 @@
-"""A few frames of a video before and after, to look at before hours of work are spent."""
+"""Before/after previews of a few frames, for checking the settings before starting a long job."""
 
 import math
 import re
@@ -32,19 +32,19 @@ from dlvr_plugin.restoration.scan import Position, Scan, find_scenes
 from dlvr_plugin.restoration.sources import FrameSource, TimedImage
 
 MARK = '<meta name="generator" content="dlvr restore">'
-"""What the page of a preview begins with."""
+"""The tag near the start of an HTML page that identifies it as a preview."""
 
 PAGE = 'index.html'
 _DETAIL = 'detail.png'
 _OWN_NAME = re.compile(rf'(before|after|preview)_\d+\.png|{re.escape(_DETAIL)}|{re.escape(PAGE)}')
-_FRAMES_AROUND = 15  # that are read for a frame: what recurrent networks need to come to rest
-_LONG_SECONDS = 3  # for a frame; a detail is shown before it
-_DETAIL_SIDE = 192  # low-quality pixels
-_LINES_A_LABEL = 30  # heights of a label in the height of a picture
+_FRAMES_AROUND = 15  # context frames read per preview frame, enough for recurrent networks to warm up
+_LONG_SECONDS = 3  # if a frame takes longer, a center crop is written first
+_DETAIL_SIDE = 192  # size of that crop in input pixels
+_LABEL_RATIO = 30  # image height divided by label height
 
 
 class _Shown(NamedTuple):
-    """A frame to show, with those around it, which its restoration needs."""
+    """A preview frame with the neighboring frames that are needed to restore it."""
 
     around: list[TimedImage]
     number: int
@@ -59,21 +59,21 @@ class _Shown(NamedTuple):
         return Scan((height, width), [0, len(self.around)], [each.pts for each in self.around], 0)
 
     def middle(self, side: int) -> '_Shown':
-        """Return the middle of the frames, a square of pixels."""
+        """Return a copy in which every frame is center-cropped to ``side`` x ``side`` pixels."""
         tops = [max(0, whole // 2 - side // 2) for whole in self.scan.size]
         rows, columns = (slice(top, top + side) for top in tops)
         return _Shown([each._replace(image=each.image[rows, columns]) for each in self.around], self.number)
 
 
 class PreviewFrame(NamedTuple):
-    """A restored frame."""
+    """The image files and properties of one preview frame."""
 
-    seconds: float  # when it is shown
-    size: tuple[int, int]  # of both pictures, (H, W)
-    before: Path  # picture of the frame, enlarged by bicubic interpolation
-    after: Path  # picture of the restored frame
-    both: Path  # picture of both, before on the left
-    factor: float = 4  # between the sizes of the result and of the frame
+    seconds: float  # its time in the video
+    size: tuple[int, int]  # (H, W) of the before and after images
+    before: Path  # the input frame, upscaled with bicubic interpolation
+    after: Path  # the restored frame
+    both: Path  # both images side by side, with the input on the left
+    factor: float = 4  # output size divided by input size
 
 
 def write_preview(
@@ -86,13 +86,13 @@ def write_preview(
     count: int,
     on_frame: Callable[[Sequence[PreviewFrame]], object] = lambda _: None,
 ) -> list[PreviewFrame]:
-    """Restore frames from all over a video, and write pictures before and after beside where results would go.
+    """Restore evenly spaced frames of a video, and write before/after images next to the output path.
 
-    Where a frame takes long, a detail of the first one is there within seconds. After each frame, ``on_frame`` gets
-    those that are there.
+    If a frame is slow to restore, a center crop of the first frame is written first, within seconds. After each frame,
+    ``on_frame`` is called with the frames that are finished so far.
 
     Raises:
-        FileExistsError: The folder, ``NAME_preview``, holds something else than a preview.
+        FileExistsError: The folder ``NAME_preview`` contains files that are not part of a preview.
     """
     folder = targets.first.with_name(
         f'{targets.first.stem if targets.video or source.is_picture else targets.first.name}_preview'
@@ -116,7 +116,7 @@ def write_preview(
                 if device == 'cpu':  # after the detail, because choosing tiles takes a while on a CPU
                     engine = _with_tiles(engine, source, shown, options)
             before, after = _before_and_after(engine, source, shown, options)
-            if number == 0:  # till now, a preview that was there is whole
+            if number == 0:  # the previous preview stays intact until this point
                 for path in older:
                     remove_own(path, is_own)
             preview = PreviewFrame(
@@ -145,19 +145,19 @@ def _with_tiles(engine: Engine, source: FrameSource, shown: _Shown, options: Res
 def _begin(
     detail: Path, source: FrameSource, engine: Engine, shown: _Shown, options: RestoreOptions, num_frames: int
 ) -> bool:
-    """Say what the whole video takes, and show a detail where a frame takes long; tell whether that was so."""
+    """Log a time estimate for the whole video. If frames are slow, write a center crop first and return True."""
     size = shown.scan.size
     seconds = measure_seconds(engine, source, shown.scan)
-    wait = seconds * (shown.number + 1 if engine.way == 'steps' else 1)  # a state comes from the frames before
+    wait = seconds * (shown.number + 1 if engine.way == 'steps' else 1)  # the hidden state needs the earlier frames
     is_long = wait > _LONG_SECONDS and max(size) > _DETAIL_SIDE
     if is_long:
         pair = _before_and_after(engine, source, shown.middle(_DETAIL_SIDE), options)
         write_png(detail, _side_by_side(*pair), profile=source.color_profile(shown.frame.pts))
         get_root_logger().info(
-            f'{detail} shows the middle of the first frame before and after. Whole frames follow, each in about '
-            f'{timedelta(seconds=math.ceil(wait))}.'
+            f'{detail} shows a before/after center crop of the first frame. Full frames follow and take about '
+            f'{timedelta(seconds=math.ceil(wait))} each.'
         )
-    if num_frames > 1:  # else a picture, or a video that does not say its length
+    if num_frames > 1:  # otherwise it is a single image, or a video of unknown length
         tell_size_and_time(
             source.path.name,
             num_frames=num_frames,
@@ -171,23 +171,23 @@ def _begin(
 
 
 def _side_by_side(before: np.ndarray, after: np.ndarray) -> np.ndarray:
-    """Place two images of one size side by side, each under its name."""
+    """Place two images of the same size side by side, with a label above each."""
     labelled = []
     for text, image in (('before', before), ('after', after)):
-        label = draw_label(text, max(LABEL_HEIGHT, image.shape[0] // _LINES_A_LABEL))[:, : image.shape[1]]
+        label = draw_label(text, max(LABEL_HEIGHT, image.shape[0] // _LABEL_RATIO))[:, : image.shape[1]]
         missing = image.shape[1] - label.shape[1]
         labelled.append(np.vstack([np.pad(label, ((0, 0), (0, missing), (0, 0)), constant_values=255), image]))
     return line_up(labelled)
 
 
 def is_preview(folder: Path) -> bool:
-    """Tell whether a folder has the page of a preview."""
+    """Return True if a folder contains the HTML page of a preview."""
     page = folder / PAGE
     return page.is_file() and MARK in page.read_text(encoding='utf-8', errors='replace')[:1000]
 
 
 def _check_folder(folder: Path, source: FrameSource) -> Proof:
-    """Check that a folder is missing or contains only a preview, and return the proof for its files."""
+    """Check that a folder is absent or contains only a preview, and return a predicate that matches preview files."""
     page = folder / PAGE
     # Versions up to 0.3 did not stamp the images, but they wrote the page after them.
     written = page.stat().st_mtime if is_preview(folder) else -math.inf
@@ -199,13 +199,13 @@ def _check_folder(folder: Path, source: FrameSource) -> Proof:
     check_not_input(folder, [source.path])
     if next(foreign_files(folder, is_own), None) is not None:
         raise FileExistsError(
-            f'{folder} holds something else than a preview, and is not replaced. Choose another name with -o.'
+            f'{folder} already exists and contains files that are not part of a preview. Choose another name with -o.'
         )
     return is_own
 
 
 def _part(source: FrameSource, options: RestoreOptions) -> tuple[int, int]:
-    """Return about which frames are to be restored, as far as the source says how many there are."""
+    """Return the approximate range of frames to restore, based on the frame count that the source reports."""
     rate = 1 / source.time_base if source.info is None else source.info.frame_rate or Fraction(0)
 
     def number(position: Position | None, default: int) -> int:
@@ -216,13 +216,13 @@ def _part(source: FrameSource, options: RestoreOptions) -> tuple[int, int]:
     begin, end = number(options.start, 0), min(number(options.end, source.announced), source.announced)
     if source.announced and begin >= end:
         raise InvalidValueError(
-            f'{source.path} has no frame between --start and --end: it has {source.announced} frames.'
+            f'{source.path} has no frames between --start and --end: it has {source.announced} frames.'
         )
     return begin, end
 
 
 def _read_around(source: FrameSource, place: float, part: tuple[int, int]) -> _Shown:
-    """Return the frame at a place between 0, the begin of a part, and 1, its end."""
+    """Read a frame and its neighbors at a relative position from 0 (the start of ``part``) to 1 (its end)."""
     begin, end = part
     wanted = begin + round(place * (end - begin))
     first = max(begin, wanted - _FRAMES_AROUND // 2)
@@ -232,14 +232,14 @@ def _read_around(source: FrameSource, place: float, part: tuple[int, int]) -> _S
         start = source.info.start + int(first / source.info.frame_rate / source.time_base)
     frames = list(islice(source.read(start, nearby=True), count)) or list(islice(source.read(), count))
     if not frames:
-        raise DataError(f'{source.path} holds no frames.')
+        raise DataError(f'{source.path} contains no frames.')
     return _Shown(frames, min(wanted - first, len(frames) - 1) if end > first else len(frames) // 2)
 
 
 def _before_and_after(
     engine: Engine, source: FrameSource, shown: _Shown, options: RestoreOptions
 ) -> tuple[np.ndarray, np.ndarray]:
-    """Return pictures (H, W, 3), BGR and upright, of the frame, enlarged by bicubic interpolation, and restored."""
+    """Return the bicubically upscaled input frame and the restored frame as upright BGR images (H, W, 3)."""
     index, images = shown.number, [frame.image for frame in shown.around]
     scenes = find_scenes(images, threshold=options.scene_threshold)
     begin = max(start for start in scenes[:-1] if start <= index)

@@ -1,4 +1,4 @@
-"""What is said of the frames of a video while they are restored, and before: how far, how long, how much memory."""
+"""Progress bars, time estimates and memory reporting for restoration jobs."""
 
 import math
 from collections.abc import Callable, Iterator
@@ -13,14 +13,14 @@ from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.system import name_device, peak_memory
 
 _LONG_SECONDS = 300
-_LARGEST_SCREEN = 4096  # pixels in a row
+_LARGEST_SCREEN = 4096  # width in pixels
 
 
 @contextmanager
 def frame_progress(total: int | None, what: str, device: str | None) -> Iterator[Callable[[int], None]]:
-    """Show a bar on terminals, with the memory of the GPU or else of this process.
+    """Show a progress bar on a terminal, with the peak memory of the GPU or, on a CPU, of this process.
 
-    ``device`` is None for what takes no memory to speak of, ``total`` where the number of frames is not known.
+    Pass None for ``device`` to omit the memory, and None for ``total`` if the number of frames is unknown.
     """
     is_first = True
     with (
@@ -31,7 +31,7 @@ def frame_progress(total: int | None, what: str, device: str | None) -> Iterator
         def on_frame(count: int) -> None:
             nonlocal is_first
             if is_first and device is not None and count != 1:
-                bar.initial = count  # done before: it says nothing of the speed
+                bar.initial = count  # frames from an earlier run must not count toward the speed
                 bar.n += count
             else:
                 bar.update(count)
@@ -43,7 +43,7 @@ def frame_progress(total: int | None, what: str, device: str | None) -> Iterator
 
 
 def memory_taken(device: str) -> float:
-    """Return the largest memory taken so far, in GiB."""
+    """Return the peak memory usage so far, in GiB."""
     if torch.device(device).type == 'cuda':
         return torch.cuda.max_memory_allocated(device) / 2**30
     return (peak_memory() or 0) / 2**10
@@ -59,14 +59,14 @@ def tell_size_and_time(
     device: str,
     in_preview: bool = False,
 ) -> None:
-    """Say how large a result becomes, how long all of it takes, and what makes both less; sizes are (H, W)."""
+    """Log the output size and the estimated run time, with hints if either is large. Sizes are (H, W)."""
     (height, width), (new_height, new_width) = size, new_size
     text = (
-        f'{name}: {num_frames} frames of {width}x{height} pixels become {new_width}x{new_height}, '
-        f'which takes about {timedelta(seconds=math.ceil(seconds))} on {name_device(torch.device(device))}.'
+        f'{name}: restoring {num_frames} frames from {width}x{height} to {new_width}x{new_height} pixels '
+        f'will take about {timedelta(seconds=math.ceil(seconds))} on {name_device(torch.device(device))}.'
     )
     if max(new_size) > max(_LARGEST_SCREEN, *size):
-        text += ' --outscale 1 keeps the size, --outscale 2 doubles it.'
+        text += ' Use --outscale 1 to keep the input size, or --outscale 2 to double it.'
     if seconds > _LONG_SECONDS and not in_preview:
-        text += ' --preview 3 shows three frames first.'
+        text += ' Use --preview 3 to check three frames first.'
     get_root_logger().info(text)

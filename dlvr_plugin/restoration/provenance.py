@@ -1,7 +1,7 @@
-"""By what a result is known again: hashes of the input and of the options that it was made with, in the file itself.
+"""Marks that identify restored outputs: hashes of the input and the options, embedded in the output file.
 
-A video has them as the encoder of its video stream, the only place that MP4, MOV and Matroska share; a frame as its
-software.
+A video stores the mark in the encoder tag of its video stream, the only field that MP4, MOV and Matroska all support.
+A PNG frame stores it in the Software field.
 """
 
 import hashlib
@@ -15,29 +15,29 @@ from dlvr_plugin.clips.png_metadata import read_software
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.video.probe import open_video
 
-_MARK = re.compile(r'dlvr ([0-9a-f]{12}) ([0-9a-f]{12})')  # MP4 takes 31 characters
-_OF_INPUT = ('input', 'time_base')
-_PLACES = ('video_result', 'frames_result')
+_MARK = re.compile(r'dlvr ([0-9a-f]{12}) ([0-9a-f]{12})')  # MP4 allows 31 characters
+_INPUT_KEYS = ('input', 'time_base')
+_OUTPUT_KEYS = ('video_result', 'frames_result')
 
 
 class Mark(NamedTuple):
-    """What a result was made of.
+    """The hashes of the input and the options that produced an output.
 
     >>> str(Mark('0123456789ab', 'ba9876543210'))
     'dlvr 0123456789ab ba9876543210'
     """
 
     source: str  # hash of the input
-    options: str  # hash of all else that the result depends on, the network included
+    options: str  # hash of everything else that affects the output, including the network
 
     def __str__(self) -> str:
         return f'dlvr {self.source} {self.options}'
 
 
 def mark_of(parameters: Mapping[str, Any], without: Sequence[str] = ()) -> Mark:
-    """Return the mark of results by their parameters, see ``Plan``, and the kinds of streams that they do not have."""
-    of_input = {name: value for name, value in parameters.items() if name in _OF_INPUT}
-    options = {name: value for name, value in parameters.items() if name not in (*_OF_INPUT, *_PLACES)}
+    """Return the mark for a job's parameters (see ``Plan``) and the stream types that its output omits."""
+    of_input = {name: value for name, value in parameters.items() if name in _INPUT_KEYS}
+    options = {name: value for name, value in parameters.items() if name not in (*_INPUT_KEYS, *_OUTPUT_KEYS)}
     if without:
         options['without'] = list(without)
     return Mark(_hash(of_input), _hash(options))
@@ -48,7 +48,7 @@ def _hash(values: Mapping[str, Any]) -> str:
 
 
 def read_mark(path: Path) -> Mark | None:
-    """Return the mark of a video, a picture, or a folder of frames; None where it is no result of a restoration."""
+    """Return the mark of a video, an image or a frame folder, or None if ``dlvr restore`` did not write it."""
     if path.is_dir():
         text = next((read_software(each) for each in sorted(path.glob('[!.]*.png'))), None)
     else:
@@ -60,7 +60,7 @@ def read_mark(path: Path) -> Mark | None:
 def _encoder_of(path: Path) -> str | None:
     try:
         with open_video(path) as (_, stream):
-            facts = {name.lower(): text for name, text in stream.metadata.items()}  # Matroska has names in capitals
-    except DataError:  # no video, or a damaged one
+            facts = {name.lower(): text for name, text in stream.metadata.items()}  # Matroska uses uppercase tags
+    except DataError:  # not a video, or corrupt
         return None
     return facts.get('encoder')

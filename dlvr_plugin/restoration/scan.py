@@ -17,15 +17,15 @@ from dlvr_plugin.restoration.threads import made_ahead
 from dlvr_plugin.video.reader import split_scenes
 
 _READ_AHEAD = 8
-_PART_SECONDS = 30.0  # after which it is told how far a look has come
-_SEEN = 2  # frames before a cut that decide on it
+_PART_SECONDS = 30.0  # interval at which scan progress is saved
+_SEEN = 2  # number of preceding frames that cut detection uses
 _TIME = re.compile(r'(?:(?:(?P<hours>\d+):)?(?P<minutes>\d+):)?(?P<seconds>\d+(?:\.\d+)?)s?')
 
 
 def find_scenes(images: Iterable[np.ndarray], *, threshold: float) -> list[int]:
-    """Return the frames at which scenes begin, and the number of all frames at the end.
+    """Return the index of the first frame of each scene, followed by the total number of frames.
 
-    Images are (h, w, 3), RGB, uint8 or uint16; the threshold is that of ``split_scenes``.
+    Images are RGB (h, w, 3), uint8 or uint16. The threshold is passed to ``split_scenes``.
     """
     borders: list[int] = []
     count = 0
@@ -37,13 +37,13 @@ def find_scenes(images: Iterable[np.ndarray], *, threshold: float) -> list[int]:
 
 
 def _to_bgr(image: np.ndarray) -> np.ndarray:
-    """Return an image of 8 bits in the order of channels that the measure of cuts expects."""
+    """Convert an RGB image to the 8-bit BGR format that scene cut detection expects."""
     image = image if image.dtype == np.uint8 else (image >> 8).astype(np.uint8)
     return np.ascontiguousarray(image[..., ::-1])
 
 
 def parts_of(scenes: list[int], start: int, stop: int) -> Iterator[ScenePart]:
-    """Divide the frames from ``start`` to ``stop - 1`` by scenes, as ``find_scenes`` returns them.
+    """Split the frames ``start`` to ``stop - 1`` at the scene boundaries that ``find_scenes`` returned.
 
     >>> list(parts_of([0, 4, 10], 2, 6))
     [ScenePart(scene_start=0, scene_stop=4, start=2, stop=4), ScenePart(scene_start=4, scene_stop=10, start=4, stop=6)]
@@ -55,17 +55,17 @@ def parts_of(scenes: list[int], start: int, stop: int) -> Iterator[ScenePart]:
 
 @dataclass(frozen=True)
 class Position:
-    """A place in a video."""
+    """A position in a video, given as either a frame number or a time."""
 
-    frame: int | None = None  # number of a frame, from 0
-    seconds: Fraction | None = None  # time since the first frame, instead
+    frame: int | None = None  # zero-based frame number
+    seconds: Fraction | None = None  # time since the first frame
 
 
 def parse_position(text: str) -> Position:
-    """Return the position that a text names: a number of a frame, or a time.
+    """Parse a frame number or a time.
 
     Raises:
-        InvalidValueError: It is none.
+        InvalidValueError: The text is neither a frame number nor a time.
 
     >>> parse_position('1200')
     Position(frame=1200, seconds=None)
@@ -79,8 +79,7 @@ def parse_position(text: str) -> Position:
     match = _TIME.fullmatch(text)
     if match is None or not text.isascii():
         raise InvalidValueError(
-            f'{text!r} is no position in a video; expected the number of a frame (1200), or a time (90s, 1:30, '
-            '0:01:30.5).'
+            f'{text!r} is not a valid position. Pass a frame number (1200) or a time (90s, 1:30, 0:01:30.5).'
         )
     hours, minutes = (int(match[name] or 0) for name in ('hours', 'minutes'))
     return Position(seconds=Fraction(match['seconds']) + 60 * minutes + 3600 * hours)
@@ -88,22 +87,22 @@ def parse_position(text: str) -> Position:
 
 @dataclass(frozen=True)
 class Scan:
-    """What a look through a video has found of the frames that are wanted."""
+    """The size, scene boundaries and timestamps of the requested frames of a video."""
 
-    size: tuple[int, int]  # h and w
-    # The frames at which scenes begin, and the number of all frames; numbers count from the first one wanted.
+    size: tuple[int, int]  # (h, w)
+    # The first frame of each scene, followed by the total number of frames. Indices start at the first requested frame.
     scenes: list[int]
-    times: list[int]  # when each frame is shown, in ticks
-    last_duration: int  # how long the last one is, in ticks; 0 if unknown
+    times: list[int]  # the presentation timestamp of each frame, in time base units
+    last_duration: int  # the duration of the last frame, in time base units; 0 if unknown
 
 
 @dataclass(frozen=True)
 class PartOfScan:
-    """How far a look through a video has come."""
+    """The progress of an unfinished scan."""
 
     scan: Scan
-    first: int  # when the first frame of the video is shown, in ticks
-    num_frames: int  # frames that were read
+    first: int  # the timestamp of the first frame of the video, in time base units
+    num_frames: int  # the number of frames read so far
 
 
 def scan_video(
@@ -116,40 +115,41 @@ def scan_video(
     begun: PartOfScan | None = None,
     on_part: Callable[[PartOfScan], object] = lambda part: None,
 ) -> Scan:
-    """Look through a video, from the first frame that is wanted to the one before ``end``.
+    """Find the scenes and timestamps of the frames from ``start`` up to, but not including, ``end``.
 
-    A look that was stopped goes on from where it had come, ``begun``; this is told to ``on_part`` from time to time.
+    Progress is passed to ``on_part`` periodically. To resume an interrupted scan, pass that progress as ``begun``.
 
     Raises:
-        DataError: A frame cannot be read. InvalidValueError: No frame is left.
+        DataError: A frame cannot be read.
+        InvalidValueError: There are no frames between ``start`` and ``end``.
     """
-    looked = _Look(source, start, end, on_frame, begun)
+    scanner = _Scanner(source, start, end, on_frame, begun)
     scenes = begun.scan.scenes[:-1] if begun else []
-    with made_ahead(source.read(looked.place), _READ_AHEAD) as frames:
-        images = looked.wanted(frames)
-        seen = deque(islice(images, looked.num_again), _SEEN)
+    with made_ahead(source.read(scanner.place), _READ_AHEAD) as frames:
+        images = scanner.wanted(frames)
+        seen = deque(islice(images, scanner.num_again), _SEEN)
         while True:
-            before, offset = len(looked.times), len(looked.times) - len(seen)
+            before, offset = len(scanner.times), len(scanner.times) - len(seen)
             deadline = time.monotonic() + _PART_SECONDS
             part = _until(deadline, images, seen)
             found = find_scenes(chain(tuple(seen), part), threshold=threshold)
             scenes += [offset + each for each in found[:-1] if offset + each >= before]
-            if len(looked.times) == before:
+            if len(scanner.times) == before:
                 break
             if time.monotonic() > deadline:
-                on_part(looked.part([*scenes, len(looked.times)]))
-    if not looked.times:
+                on_part(scanner.part([*scenes, len(scanner.times)]))
+    if not scanner.times:
         if start is None and end is None:
-            raise DataError(f'{source.path} holds no frames.')
+            raise DataError(f'{source.path} contains no frames.')
         raise InvalidValueError(
-            f'{source.path} has no frame between --start and --end'
-            + ('.' if end is not None else f': it has {looked.num_frames} frames.')
+            f'{source.path} has no frames between --start and --end'
+            + ('.' if end is not None else f': it has {scanner.num_frames} frames.')
         )
-    return looked.part([*scenes, len(looked.times)]).scan
+    return scanner.part([*scenes, len(scanner.times)]).scan
 
 
 def _until(deadline: float, images: Iterator[np.ndarray], seen: deque[np.ndarray]) -> Iterator[np.ndarray]:
-    """Return images until a time; the last ones are put into ``seen``."""
+    """Yield images until the deadline passes, and record the most recent images in ``seen``."""
     for image in images:
         seen.append(image)
         yield image
@@ -157,8 +157,8 @@ def _until(deadline: float, images: Iterator[np.ndarray], seen: deque[np.ndarray
             return
 
 
-class _Look:
-    """Reads the frames that are wanted, and remembers their times."""
+class _Scanner:
+    """Selects the requested frames and records their timestamps."""
 
     def __init__(
         self,
@@ -166,22 +166,22 @@ class _Look:
         start: Position | None,
         end: Position | None,
         on_frame: Callable[[], object],
-        begun: PartOfScan | None,
+        resumed: PartOfScan | None,
     ) -> None:
         self._clock, self._start, self._end, self._on_frame = source.time_base, start, end, on_frame
         self.times: list[int] = []
         self._size, self._last_duration, self.num_frames = (0, 0), 0, 0
         self._first: int | None = None
         self.place: int | None = None
-        self.num_again = 0  # frames that are read again, by which a cut at the next one is told
-        if begun is not None:
-            times = begun.scan.times
-            self.num_again, self._first = min(_SEEN, len(times)), begun.first
+        self.num_again = 0  # frames that are re-read on resume, so that a cut at the next frame can be detected
+        if resumed is not None:
+            times = resumed.scan.times
+            self.num_again, self._first = min(_SEEN, len(times)), resumed.first
             self.times, self.place = times[: -self.num_again], times[-self.num_again]
-            self.num_frames = begun.num_frames - self.num_again
+            self.num_frames = resumed.num_frames - self.num_again
 
     def wanted(self, frames: Iterator[TimedImage]) -> Iterator[np.ndarray]:
-        """Return the images that are wanted."""
+        """Yield the images between the start and end positions."""
         for frame in frames:
             self._first = frame.pts if self._first is None else self._first
             number, seconds = self.num_frames, (frame.pts - self._first) * self._clock
@@ -195,13 +195,13 @@ class _Look:
                 yield frame.image
 
     def part(self, scenes: list[int]) -> PartOfScan:
-        """Return what was found so far."""
+        """Return the progress of the scan so far."""
         scan = Scan(self._size, scenes, list(self.times), self._last_duration)
         return PartOfScan(scan, self._first or 0, self.num_frames)
 
 
 def _is_at(position: Position, number: int, seconds: Fraction) -> bool:
-    """Tell whether a frame is at a position or after it."""
+    """Return True if a frame is at or after a position."""
     if position.frame is not None:
         return number >= position.frame
     assert position.seconds is not None

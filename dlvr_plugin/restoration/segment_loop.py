@@ -29,16 +29,16 @@ from dlvr_plugin.restoration.threads import done_behind, made_ahead
 
 _STATE = '.state'
 
-_READ_AHEAD, _WAITING = 8, 4  # frames in queues before and after the network
-_LONG_SECONDS = 20.0  # frames of segments that take longer are kept until their segment is whole
-_STATE_SECONDS = 30.0  # between hidden states that are kept with them
+_READ_AHEAD, _WAITING = 8, 4  # queue sizes before and after the network, in frames
+_LONG_SECONDS = 20.0  # if a segment takes longer, its frames are also saved individually until it is complete
+_STATE_SECONDS = 30.0  # interval at which the hidden state is saved with those frames
 
-_SHRINK = 0.7  # of the side, which halves the area
+_SHRINK = 0.7  # factor for the tile size, which halves the area
 _DEFAULT_OVERLAP = 32  # measuring the overlap would also need memory
 
 
 class KeptFrames:
-    """The frames that a stop would lose, since an encoder cannot go on with a segment that it has begun."""
+    """Saves the frames of unfinished segments as PNG files, because an encoder cannot resume a partial segment."""
 
     def __init__(self, journal: RestoreJournal) -> None:
         self._root = journal.folder
@@ -50,12 +50,12 @@ class KeptFrames:
         return self._folder(segment) / f'{index:08d}.png'
 
     def write(self, segment: Segment, index: int, image: np.ndarray) -> None:
-        """Keep a frame (H, W, 3), uint8 or uint16; those of a segment come in order."""
+        """Save a uint8 or uint16 frame (H, W, 3). The frames of a segment must be saved in order."""
         make_folder(self._folder(segment))
         write_atomic(self._frame(segment, index), cv2.imencode('.png', image)[1].tobytes())
 
     def write_state(self, segment: Segment, index: int, state: SavedState) -> None:
-        """Keep the hidden state with which a frame of the segment begins, when all before it are kept."""
+        """Save the hidden state for resuming at frame ``index``. All earlier frames must already be saved."""
         older = self._states(segment)
         write_state(self._folder(segment) / f'{index:08d}{_STATE}', state)
         for path in older:
@@ -65,7 +65,7 @@ class KeptFrames:
         return sorted(self._folder(segment).glob(f'*{_STATE}'))
 
     def next_frame(self, segment: Segment, restorer: SceneRestorer, scenes: list[int]) -> int:
-        """Return the frame with which a segment goes on: its first one, or one after those that are kept."""
+        """Return the index of the frame at which a segment resumes, or its first frame if nothing is saved."""
         if restorer.has_state:
             return max((int(path.stem) for path in self._states(segment)), default=segment.start)
         position = segment.start
@@ -78,37 +78,38 @@ class KeptFrames:
         return max([segment.start, *(start for start in starts if start <= position)])
 
     def read(self, segment: Segment, stop: int) -> Iterator[np.ndarray]:
-        """Return the frames of a segment up to one; one that is damaged is a DataError."""
+        """Yield the saved frames of a segment before frame ``stop``. Raise DataError if a frame is corrupt."""
         for index in range(segment.start, stop):
             path = self._frame(segment, index)
             try:
                 yield decode_image(read_regular(path), str(path), flag='unchanged')
             except DataError as error:
-                raise DataError(f'{error} Remove the folder {path.parent}, and give the same command again.') from error
+                raise DataError(f'{error} Delete the folder {path.parent} and run the same command again.') from error
 
     def read_state(self, segment: Segment) -> SavedState:
-        """Return the hidden state with which a segment goes on; see ``restore_journal.read_state``."""
+        """Load the most recent hidden state that was saved for a segment (see ``journal.read_state``)."""
         return read_state(self._states(segment)[-1])
 
     def drop(self, segment: Segment) -> None:
-        """Remove what is kept of a segment."""
+        """Delete the saved frames and hidden states of a segment."""
         remove_own(self._folder(segment))
 
 
 def restore_segments(
     results: Results, segments: Sequence[Segment], *, engine: Engine, on_frame: Callable[[int], None]
 ) -> None:
-    """Restore segments that are not finished yet; frames are decoded and encoded beside.
+    """Restore the unfinished segments. Frames are decoded and encoded in background threads.
 
     Args:
-        results: What writes frames.
-        segments: Those to restore: whole chains, in order.
-        engine: What restores.
-        on_frame: Called with the number of frames that were finished before, and 1 for each that is written.
+        results: The writer for the restored frames.
+        segments: The segments to restore, as complete chains in order.
+        engine: The inference engine.
+        on_frame: Called once with the number of frames that are already finished, then with 1 for each new frame.
 
     Raises:
-        DataError: A frame cannot be read. InUseError: Another process works on one of the segments. OSError: A file
-        cannot be written.
+        DataError: A frame cannot be read.
+        InUseError: Another process is working on one of the segments.
+        OSError: A file cannot be written.
     """
     plan, journal = results.plan, results.journal
     todo = [segment for segment in segments if not journal.is_done(segment)]
@@ -116,7 +117,7 @@ def restore_segments(
     begins = [kept.next_frame(segment, restorer, plan.scenes) for segment in todo]
     on_frame(count_kept(plan, segments, restorer, journal))
     for segment in set(segments).difference(todo):
-        kept.drop(segment)  # which a kill may have left
+        kept.drop(segment)  # a killed process may have left these frames behind
     parts = [part for each, begin in zip(todo, begins, strict=True) for part in _parts(plan, begin, each.stop)]
     images, writer = _images(results.source, plan, parts, restorer), _Writer(results, kept, on_frame)
     last: Segment | None = None
@@ -124,7 +125,7 @@ def restore_segments(
     with ExitStack() as locks, results, made_ahead(images, _READ_AHEAD) as frames, done_behind(_WAITING) as do:
         for segment, begin in zip(todo, begins, strict=True):
             if last is None or last.chain != segment.chain:
-                do(lock.close)  # when the last frames of the chain before are written
+                do(lock.close)  # runs after the last frames of the previous chain are written
                 lock = locks.enter_context(ExitStack())
                 lock.enter_context(journal.lock(segment.chain))
             for index, image in enumerate(kept.read(segment, begin), start=segment.start):
@@ -145,7 +146,7 @@ def restore_segments(
 
 
 def count_kept(plan: Plan, segments: Sequence[Segment], restorer: SceneRestorer, journal: RestoreJournal) -> int:
-    """Return how many frames of segments need not be restored again."""
+    """Return the number of frames in the segments that are saved and do not have to be restored again."""
     kept = KeptFrames(journal)
     ends = [each.stop if journal.is_done(each) else kept.next_frame(each, restorer, plan.scenes) for each in segments]
     return sum(end - segment.start for segment, end in zip(segments, ends, strict=True))
@@ -158,23 +159,23 @@ def _parts(plan: Plan, start: int, stop: int) -> list[ScenePart]:
 def _images(
     source: FrameSource, plan: Plan, parts: Sequence[ScenePart], restorer: SceneRestorer
 ) -> Iterator[np.ndarray]:
-    """Read the frames that parts need, one part after the other; what follows on is read on."""
+    """Yield the input frames for each scene part in order. Consecutive parts are read without seeking."""
     needs = [restorer.needed(part) for part in parts]
-    must_go_on = source.info is not None and not source.info.can_seek  # each reading would begin with the first frame
+    is_sequential = source.info is not None and not source.info.can_seek  # each new read would restart at frame 0
     frames: Iterator[TimedImage] = iter(())
-    position: int | None = None  # number of the frame that follows
+    position: int | None = None  # index of the next frame to be read
     kept: dict[int, np.ndarray] = {}
     for needed, following in zip(needs, [*needs[1:], range(0)], strict=True):
         for index in needed:
             if index not in kept:
-                if must_go_on and position is not None and position < index:
+                if is_sequential and position is not None and position < index:
                     deque(islice(frames, index - position), maxlen=0)
                 elif position != index:
                     frames = source.read(plan.times[index])
                 frame, position = next(frames, None), index + 1
                 if frame is None or frame.pts != plan.times[index]:
                     raise DataError(
-                        f'{source.path} has changed since its restoration began: frame {index} is another one.'
+                        f'{source.path} has changed since the job started: frame {index} no longer matches.'
                     )
                 kept[index] = frame.image
             yield kept[index]
@@ -188,13 +189,13 @@ def _restore(
     for part in parts:
         own = islice(frames, len(restorer.needed(part)))
         yield from engine.restore(restorer, own, part)
-        deque(own, maxlen=0)  # which the padding did not ask for
+        deque(own, maxlen=0)  # skip the frames that the padding mode did not use
 
 
 class _Writer:
-    """Writes what comes out of the network, in a thread of its own.
+    """Writes restored frames in a background thread.
 
-    An encoder cannot go on with a segment that it has begun. Where a segment takes long, its frames are kept beside.
+    An encoder cannot resume a partial segment, so the frames of a slow segment are also saved individually.
     """
 
     def __init__(self, results: Results, kept: KeptFrames, on_frame: Callable[[int], None]) -> None:
@@ -202,18 +203,18 @@ class _Writer:
         self._begin_segment()
 
     def _begin_segment(self) -> None:
-        self._began, self._num_new = time.monotonic(), 0
-        self._keeps = True  # False once a frame was not kept: those after it would be of no use
+        self._started, self._num_new = time.monotonic(), 0
+        self._keeps = True  # False once a frame was not saved, because later frames would be useless
 
     def write_again(self, segment: Segment, number: int, image: np.ndarray) -> None:
-        """Write a frame that was kept."""
+        """Write a frame that was saved before the job was interrupted."""
         self._results.write(segment, number, image)
-        self._began = time.monotonic()
+        self._started = time.monotonic()
 
     def write(self, segment: Segment, number: int, image: np.ndarray) -> None:
         self._num_new += 1
         total = segment.stop - number + self._num_new - 1
-        seconds = (time.monotonic() - self._began) / self._num_new * total
+        seconds = (time.monotonic() - self._started) / self._num_new * total
         self._keeps = self._keeps and seconds > _LONG_SECONDS
         if self._keeps:
             self._kept.write(segment, number, image)
@@ -221,12 +222,12 @@ class _Writer:
         self._on_frame(1)
 
     def keep_state(self, segment: Segment, number: int, state: SavedState) -> None:
-        """Keep the hidden state with which a frame begins."""
+        """Save the hidden state for resuming at frame ``number``."""
         if self._keeps:
             self._kept.write_state(segment, number, state)
 
     def end(self, segment: Segment, state: SavedState | None) -> None:
-        """Make a segment whole; the next one may need its state."""
+        """Finalize a segment, and save its hidden state if the next segment needs it."""
         journal = self._results.journal
         self._results.end_segment()
         if state is not None:

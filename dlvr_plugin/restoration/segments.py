@@ -1,4 +1,4 @@
-"""Segments of a video: what is restored and kept at a time, so that work can be stopped, resumed and shared."""
+"""Splits a video into segments, the units in which a job is saved, resumed and shared between workers."""
 
 from collections.abc import Callable, Sequence
 from itertools import pairwise
@@ -6,12 +6,12 @@ from typing import NamedTuple
 
 
 class Segment(NamedTuple):
-    """Frames ``start`` to ``stop - 1``."""
+    """The frames ``start`` to ``stop - 1`` of a video."""
 
-    number: int  # from 0
+    number: int  # zero-based
     start: int
-    stop: int  # the frame after the last one
-    # Segments of one chain have to be restored one after the other, each with the state that the one before has left.
+    stop: int  # exclusive
+    # Segments of the same chain must be restored in order, because each needs the previous segment's hidden state.
     chain: int
 
 
@@ -22,16 +22,16 @@ def plan_segments(
     starts: Callable[[range], range],
     has_state: bool,
 ) -> list[Segment]:
-    """Divide frames into segments of about a length.
+    """Split a video into segments of roughly ``length`` frames.
 
-    A segment ends where a scene does if one does between half and one and a half times the length; else within a scene,
-    where the next part of it may begin.
+    A segment ends at a scene cut if there is one between 0.5 and 1.5 times the length. Otherwise it ends inside the
+    scene, at the nearest frame that ``starts`` allows.
 
     Args:
-        scenes: The frames at which scenes begin, and the number of all frames at the end.
-        length: About how many frames a segment has.
-        starts: Where a part of a scene may begin.
-        has_state: Whether a segment that begins within a scene needs the state of the one before.
+        scenes: The first frame of each scene, followed by the total number of frames.
+        length: The target number of frames per segment.
+        starts: Returns the frames of a scene at which a segment may start.
+        has_state: Whether a segment that starts inside a scene needs the hidden state of the previous segment.
 
     >>> plan_segments([0, 8, 20], length=10, starts=lambda scene: scene, has_state=True)
     [Segment(number=0, start=0, stop=8, chain=0), Segment(number=1, start=8, stop=20, chain=1)]
@@ -65,7 +65,7 @@ def _next_border(
 
 
 def share_of(segments: Sequence[Segment], number: int, count: int) -> list[Segment]:
-    """Return the segments of one of ``count`` workers: whole chains, of about as many frames each."""
+    """Return the segments for worker ``number`` of ``count``. Workers get complete chains, balanced by frame count."""
     frames: dict[int, int] = {}
     for segment in segments:
         frames[segment.chain] = frames.get(segment.chain, 0) + segment.stop - segment.start

@@ -1,4 +1,4 @@
-"""What is restored: a video file, a folder of frames, or a clip of an LMDB, read from any frame on."""
+"""Seekable frame sources for restoration: video files, frame folders, single images and LMDB clips."""
 
 import hashlib
 import re
@@ -28,7 +28,7 @@ from dlvr_plugin.video.tonemap import ToneMapper
 
 
 class TimedImage(NamedTuple):
-    """A frame (h, w, 3), RGB, uint8 or uint16, and when and how long it is shown, in ticks."""
+    """An RGB frame (h, w, 3), uint8 or uint16, with its timestamp and duration in time base units."""
 
     image: np.ndarray
     pts: int
@@ -36,36 +36,38 @@ class TimedImage(NamedTuple):
 
 
 class FrameSource:
-    """Frames in the order of time."""
+    """Base class for a sequence of frames in presentation order."""
 
-    name: str  # what they are called, a name of a file without its suffix
+    name: str  # the base name for outputs, without an extension
     path: Path
-    info: VideoInfo | None = None  # what the file says, for a video
-    time_base: Fraction  # seconds of a tick
-    announced: int  # about how many frames there are; 0 where nothing says so
-    is_picture = False  # a single one
+    info: VideoInfo | None = None  # the stream properties, if the source is a video
+    time_base: Fraction  # seconds per timestamp unit
+    announced: int  # the approximate number of frames; 0 if unknown
+    is_picture = False  # whether the source is a single image
 
     def read(self, start: int | None = None, *, nearby: bool = False) -> Iterator[TimedImage]:
-        """Read frames from a timestamp on, None for the first one; with ``nearby``, from one that is quickly found.
+        """Yield frames from the timestamp ``start``, or from the first frame if it is None.
+
+        With ``nearby``, reading may start at a nearby frame that is faster to seek to.
 
         Raises:
-            DataError: A frame is missing, damaged, or of another size than the first one.
+            DataError: A frame is missing, is corrupt, or differs in size from the first frame.
         """
         raise NotImplementedError
 
     def log_warnings(self) -> None:
-        """Warn of properties of the input that harm the result."""
+        """Warn about properties of the input that degrade the result."""
 
     def fingerprint(self) -> str:
-        """Return the SHA-256 of all that is read, hexadecimal."""
+        """Return the SHA-256 hex digest of the input data."""
         raise NotImplementedError
 
     def frame_name(self, index: int, pts: int) -> str:
-        """Return how the file of a restored frame is to be called, without its suffix."""
+        """Return the file name for a restored frame, without an extension."""
         return f'{index:08d}'
 
     def has_frame_name(self, stem: str) -> bool:
-        """Return True if ``frame_name`` can return a name, ignoring case as some file systems do."""
+        """Return True if ``frame_name`` could return ``stem``, ignoring case as some file systems do."""
         return re.fullmatch('[0-9]{8}', stem) is not None
 
     @property
@@ -74,11 +76,11 @@ class FrameSource:
         return [self.path]
 
     def upright(self, image: np.ndarray) -> np.ndarray:
-        """Turn a frame (h, w, c), as it is read or restored, as it is to be shown."""
+        """Rotate an input or restored frame (h, w, c) to its display orientation."""
         return image
 
     def color_profile(self, pts: int) -> bytes | None:
-        """Return the ICC profile of a frame, None for none, as in videos and LMDBs."""
+        """Return the ICC profile of a frame, or None if it has none. Videos and LMDB clips never have one."""
         return None
 
 
@@ -86,13 +88,13 @@ class VideoSource(FrameSource):
     """A video file.
 
     Args:
-        deinterlace: Make frames of the fields of interlaced video.
-        field_order: The order of the fields, or None to detect it.
-        allow_cut: Take what can be read of a damaged file.
-        tonemap: Make frames of standard range, BT.709, of those of high dynamic range, instead of refusing them.
+        deinterlace: Deinterlace the video if it is interlaced.
+        field_order: The field order, or None to detect it.
+        allow_cut: Use the readable frames of a truncated or corrupt file.
+        tonemap: Tone-map HDR video to SDR (BT.709) instead of rejecting it.
 
     Raises:
-        DataError: It cannot be read, or is of high dynamic range.
+        DataError: The file cannot be read, or it is HDR and ``tonemap`` is False.
     """
 
     def __init__(
@@ -111,18 +113,18 @@ class VideoSource(FrameSource):
         self._map = None
         if info.is_hdr and not tonemap:
             raise DataError(
-                f'{path} is of high dynamic range (HDR, {info.transfer}), but networks learn from standard range. Add '
-                '--tonemap to convert it (SDR, BT.709).'
+                f'{path} is an HDR video ({info.transfer}), but the networks are trained on standard dynamic range. '
+                'Add --tonemap to convert it to SDR (BT.709).'
             )
         if info.is_hdr:
             self._map = ToneMapper(info.transfer, peak=info.peak_luminance)
             info = replace(info, matrix='bt709', transfer='bt709', primaries='bt709')
         self.info = info
         self.time_base, self.announced = info.time_base, info.num_frames
-        self._old_times = self._told_damage = False
+        self._old_times = self._has_warned = False
 
     def take_old_times(self) -> bool:
-        """Find times of frames as older versions did, to go on with their work; tell whether that changes ``info``."""
+        """Compute timestamps as older versions did, to resume their jobs. Return True if this changes ``info``."""
         known, self._old_times = self.info, True
         self.info = self._probed = probe_video(self.path, old_times=True)
         return self.info != known
@@ -160,12 +162,12 @@ class VideoSource(FrameSource):
             )
 
     def read(self, start: int | None = None, *, nearby: bool = False) -> Iterator[TimedImage]:
-        """Read frames from a timestamp on."""
+        """Yield decoded frames, starting at the timestamp ``start``."""
         frames = read_frames(
             self.path,
             start=start,
             deinterlace=self._deinterlace,
-            on_cut=self._tell_damage if self._allow_cut else None,
+            on_cut=self._warn_corrupt if self._allow_cut else None,
             num_bits=None if self._map is None else 16,
             nearby=nearby,
             old_times=self._old_times,
@@ -176,13 +178,13 @@ class VideoSource(FrameSource):
             rgb = frame.rgb if self._map is None else self._map(frame.rgb)
             yield TimedImage(rgb, frame.pts, frame.duration)
 
-    def _tell_damage(self, problem: str) -> None:
-        if not self._told_damage:  # a video is read several times
-            get_root_logger().warning(f'{problem}. What can be read is restored.')
-        self._told_damage = True
+    def _warn_corrupt(self, problem: str) -> None:
+        if not self._has_warned:  # a video is read several times
+            get_root_logger().warning(f'{problem}. Restoring the readable frames.')
+        self._has_warned = True
 
     def upright(self, image: np.ndarray) -> np.ndarray:
-        """Turn a frame as the phone was held."""
+        """Rotate a frame according to the video's rotation metadata."""
         return image if self.info is None else upright(image, self.info)
 
     def fingerprint(self) -> str:
@@ -191,7 +193,7 @@ class VideoSource(FrameSource):
 
 
 class ImageSource(FrameSource):
-    """Frames of a folder or of a clip of an LMDB, or a picture; a tick is the time of a frame."""
+    """A frame folder, an LMDB clip or a single image. The timestamp of a frame is its index."""
 
     def __init__(self, path: Path, *, frame_rate: Fraction, clip: str | None = None) -> None:
         self.path, self.time_base, self._clip = path, 1 / frame_rate, clip or ''
@@ -215,7 +217,7 @@ class ImageSource(FrameSource):
         self._folded_names = {name.casefold() for name in self._names}
 
     def read(self, start: int | None = None, *, nearby: bool = False) -> Iterator[TimedImage]:
-        """Read frames from a timestamp on."""
+        """Yield frames, starting at the index ``start``."""
         size: tuple[int, ...] | None = None
         for index in range(start or 0, self.announced):
             image = self._read(index)
@@ -223,8 +225,9 @@ class ImageSource(FrameSource):
             if image.shape != size:
                 where = self._reader.where(self._clip, index) if self._reader is not None else self._files[index]
                 raise DataError(
-                    f'{where} has {image.shape[1]}x{image.shape[0]} pixels, those before {size[1]}x{size[0]}. Frames '
-                    f'of one video must have one size; for photos, give a pattern: "{self.path}/*".'
+                    f'{where} has {image.shape[1]}x{image.shape[0]} pixels, but the previous frames have '
+                    f'{size[1]}x{size[0]}. All frames of a video must have the same size. To restore separate photos, '
+                    f'pass a pattern: "{self.path}/*".'
                 )
             yield TimedImage(image, index, 1)
 
@@ -237,17 +240,17 @@ class ImageSource(FrameSource):
         return cv2.cvtColor(image, cv2.COLOR_BGR2RGB)
 
     def _warn(self, loss: str) -> None:
-        """Say once that transparency is lost, which is all that frames of up to 16 bits can lose."""
+        """Warn once that transparency is dropped, which is the only possible loss for frames of up to 16 bits."""
         if not self._is_lossy:
             get_root_logger().warning(f'A frame of {self.path} {loss}. The result is opaque.')
         self._is_lossy = True
 
     def frame_name(self, index: int, pts: int) -> str:
-        """Return the name that the frame has."""
+        """Return the name of the corresponding input frame."""
         return self._names[pts]
 
     def has_frame_name(self, stem: str) -> bool:
-        """Return True if a frame has a name, ignoring case."""
+        """Return True if an input frame is named ``stem``, ignoring case."""
         return stem.casefold() in self._folded_names
 
     @property
@@ -270,11 +273,11 @@ class ImageSource(FrameSource):
 
 
 def _check_still(path: Path) -> None:
-    """Refuse an animation, of which one picture alone would be read."""
+    """Raise DataError for an animated WebP image, because only its first frame would be read."""
     try:
         with Image.open(path) as image:
-            count = getattr(image, 'n_frames', 1) if image.format == 'WEBP' else 1  # other formats keep pages
-    except (OSError, ValueError):  # which reading the frame explains
+            count = getattr(image, 'n_frames', 1) if image.format == 'WEBP' else 1  # other formats count pages
+    except (OSError, ValueError):  # reported later, when the frame is read
         return
     if count > 1:
-        raise DataError(f'{path} is an animation of {count} pictures. Save it as GIF, which is restored as a video.')
+        raise DataError(f'{path} is an animation with {count} frames. Convert it to GIF to restore it as a video.')

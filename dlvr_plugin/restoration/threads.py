@@ -1,4 +1,4 @@
-"""Work that goes on in a thread beside the one that restores, a few items ahead of it or behind."""
+"""Background threads with bounded queues, for prefetching inputs and writing outputs during inference."""
 
 from collections import deque
 from collections.abc import Callable, Generator, Iterator
@@ -12,7 +12,7 @@ _END: Any = object()
 
 @contextmanager
 def made_ahead(items: Iterator[_Item], size: int) -> Iterator[Iterator[_Item]]:
-    """Let a thread make up to ``size`` items ahead of those who take them; errors are raised where they are taken."""
+    """Prefetch up to ``size`` items in a background thread. Errors are re-raised in the consuming thread."""
     pool = ThreadPoolExecutor(1)
 
     def take() -> Iterator[_Item]:
@@ -26,23 +26,25 @@ def made_ahead(items: Iterator[_Item], size: int) -> Iterator[Iterator[_Item]]:
     finally:
         pool.shutdown(cancel_futures=True)
         if isinstance(items, Generator):
-            items.close()  # it may hold files
+            items.close()  # it may have open files
 
 
 @contextmanager
 def done_behind(size: int) -> Iterator[Callable[..., None]]:
-    """Let a thread do work, in its order, while other work is made; up to ``size`` calls wait.
+    """Run calls in order in a background thread, with up to ``size`` calls queued.
+
+    On exit, wait for all calls. If the caller raises an exception, the queued calls still run, so that finished work
+    is saved. After Ctrl-C, they are canceled.
 
     Yields:
-        What takes a function and its arguments; the error of an earlier call is raised there, or at the end, which
-        waits for all of them. If the caller fails, the waiting calls are still done, so that finished
-        work is saved. After Ctrl-C, they are cancelled.
+        A function that queues a callable with its arguments. An error in a queued call is re-raised by a later call
+        to this function, or on exit.
     """
     pool, waiting = ThreadPoolExecutor(1), deque[Future[None]]()
 
     def work(before: Future[None] | None, function: Callable[..., Any], *args: Any) -> None:
         if before is not None:
-            before.result()  # raises what ended the work
+            before.result()  # re-raises the error of an earlier call
         function(*args)
 
     def put(function: Callable[..., Any], *args: Any) -> None:

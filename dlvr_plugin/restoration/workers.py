@@ -1,4 +1,4 @@
-"""Processes that restore segments of one video, a device each."""
+"""Worker processes that restore the segments of one video on multiple devices."""
 
 import multiprocessing
 import signal
@@ -29,10 +29,13 @@ def work_in_processes(
     share: tuple[int, int],
     on_frame: Callable[[int], None],
 ) -> None:
-    """Restore a share of the segments in a process for each device.
+    """Restore this command's share of the segments, with one process per device.
+
+    Errors that ``restore_segments`` raises in a worker are re-raised in the calling process.
 
     Raises:
-        RuntimeError: A process has died. UserError: One could not go on; and what else ``restore_segments`` raises.
+        RuntimeError: A worker process died.
+        UserError: A worker failed because of an invalid input or option.
     """
     context = multiprocessing.get_context('spawn')
     messages: Any = context.SimpleQueue()
@@ -47,7 +50,7 @@ def work_in_processes(
         )
         for device, own in zip(devices, shares, strict=True)
     ]
-    previous = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})  # processes inherit it: Ctrl-C is for this one
+    previous = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})  # inherited, so only the parent gets Ctrl-C
     try:
         for process in processes:
             process.start()
@@ -67,7 +70,7 @@ def work_in_processes(
             for process in processes:
                 if process.exitcode:
                     raise RuntimeError(
-                        f'A process that restores has died with code {process.exitcode}; most often memory is short.'
+                        f'A worker process died with exit code {process.exitcode}. It probably ran out of memory.'
                     )
             time.sleep(_POLL_SECONDS)
     finally:
@@ -80,7 +83,7 @@ def work_in_processes(
 def _work(
     results: Results, options: EngineOptions, model: LoadedModel, device: str, share: tuple[int, int], messages: Any
 ) -> None:
-    """Restore a share in a process of its own, and tell the one that started it."""
+    """Restore a share of the segments in a worker process, and send progress and errors to the parent."""
     ignore_stop_signals()
     end_with_parent()
     try:

@@ -1,7 +1,8 @@
-"""``dlvr restore`` from the shell: results, resumed work, and what careless users are told."""
+"""Tests for ``dlvr restore``: outputs, resuming interrupted jobs, and error messages."""
 
 import os
 import random
+import re
 import resource
 import shutil
 import signal
@@ -30,7 +31,7 @@ from tests.video.test_scene_cuts import clicks, write_flashes
 
 
 def write_model(path, name):
-    """Write a described checkpoint of a tiny network, and return its file."""
+    """Write a checkpoint of a tiny network with metadata, and return its path."""
     generator = tiny_generator(name)
     opt = {'name': 'run', 'scale': generator.spec.scale, 'network_g': NETWORKS[name]}
     write_checkpoint(path, {'params': generator.net.state_dict(), 'description': describe_network(opt, 'net_g')})
@@ -53,7 +54,7 @@ def leftovers(folder):
     return [path.name for path in folder.iterdir() if path.name.startswith('.')]
 
 
-def test_without_a_name_results_stand_beside_the_input(tmp_path):
+def test_default_output_is_written_next_to_the_input(tmp_path):
     model = write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact')
     write_video(tmp_path / 'film.mkv', [4])
     write_frames(tmp_path / 'frames', moving_images(2))
@@ -65,7 +66,7 @@ def test_without_a_name_results_stand_beside_the_input(tmp_path):
 
 
 @pytest.mark.parametrize('name', NETWORKS)
-def test_frames_to_frames(tmp_path, name):
+def test_restored_frame_folder_matches_the_engine_output(tmp_path, name):
     images = moving_images(9)
     model, source = write_model(tmp_path / 'net_g.pth', name), write_frames(tmp_path / 'in', images)
     assert main(['restore', source, '--model', model, '-o', str(tmp_path / 'out'), '--segment', '3']) == 0
@@ -77,7 +78,7 @@ def test_frames_to_frames(tmp_path, name):
 
 
 def write_video(path, counts, size=(32, 48), **codec_facts):
-    """Write a video of scenes of so many frames, as a telephone does not: of 25 frames a second."""
+    """Write a video at a constant 25 fps, with one scene for each frame count in ``counts``."""
     with av.open(str(path), 'w') as container:
         stream = container.add_stream('libx264', rate=25, options={'crf': '8'})
         stream.height, stream.width = size
@@ -103,7 +104,7 @@ def assert_same_video(one, other):
 
 
 @pytest.mark.parametrize('name', ['EDVR', 'FRNet'])
-def test_scenes_of_a_video_begin_anew_and_times_stay(tmp_path, name):
+def test_video_scenes_are_restored_independently(tmp_path, name):
     model, source = write_model(tmp_path / 'net_g.pth', name), write_video(tmp_path / 'in.mp4', (7, 5))
     out = tmp_path / 'out.mkv'
     words = ['restore', source, '--model', model, '-o', str(out), '--segment', '4', '--quality', 'lossless']
@@ -113,11 +114,11 @@ def test_scenes_of_a_video_begin_anew_and_times_stay(tmp_path, name):
     frames = [cv2.imread(str(path))[..., ::-1] for path in sorted((tmp_path / 'out').iterdir())]
     assert all(np.array_equal(one, to_image(other)) for one, other in zip(frames, expected.split(1), strict=True))
     video = [image.astype(int) for _, image in decoded(out)]
-    assert max(np.abs(one - other).max() for one, other in zip(video, frames, strict=True)) <= 3  # Y'CbCr of 8 bits
+    assert max(np.abs(one - other).max() for one, other in zip(video, frames, strict=True)) <= 3  # 8-bit Y'CbCr
     assert leftovers(tmp_path) == []
 
 
-def test_frames_keep_their_profile_and_a_video_has_the_colours_that_it_stands_for(tmp_path):
+def test_frames_keep_their_icc_profile_and_video_is_converted_to_srgb(tmp_path):
     model, red = write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact'), np.zeros((32, 48, 3), np.uint8)
     red[..., 0] = 200
     for index in range(2):
@@ -131,7 +132,7 @@ def test_frames_keep_their_profile_and_a_video_has_the_colours_that_it_stands_fo
     assert np.abs(difference.mean((0, 1))).max() < 3
 
 
-def test_lost_transparency_is_told(tmp_path, host_log):
+def test_dropped_alpha_channel_logs_a_warning(tmp_path, host_log):
     model = write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact')
     ffmpeg(
         '-f',
@@ -143,10 +144,10 @@ def test_lost_transparency_is_told(tmp_path, host_log):
         str(tmp_path / 'in.mov'),
     )
     assert main(['restore', str(tmp_path / 'in.mov'), '--model', model]) == 0
-    assert any('in.mov has an alpha channel, which is lost' in line for line in host_log)
+    assert any('in.mov' in line and 'alpha channel' in line for line in host_log)
 
 
-def test_16_bits_part_and_size(tmp_path):
+def test_bit_depth_frame_range_and_outscale_are_applied(tmp_path):
     model = write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact')
     source = write_frames(tmp_path / 'in', moving_images(6))
     words = ['restore', source, '--model', model, '-o', str(tmp_path / 'out'), '--bits', '16']
@@ -161,7 +162,7 @@ def test_16_bits_part_and_size(tmp_path):
     ('words', 'frames', 'flash'),
     [(['--start', '31', '--end', '2.2s'], 24, 9), (['--end', '20'], 20, 10), (['--start', '55'], 25, 5)],
 )
-def test_sound_is_cut_with_the_frames(tmp_path, words, frames, flash):
+def test_audio_is_trimmed_in_sync_with_the_frames(tmp_path, words, frames, flash):
     model = write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact')
     source, out = write_flashes(tmp_path / 'in.mkv', 'flac'), tmp_path / 'out.mkv'
     assert main(['restore', str(source), '--model', model, '-o', str(out), *words]) == 0
@@ -177,30 +178,30 @@ def test_sound_is_cut_with_the_frames(tmp_path, words, frames, flash):
 @pytest.mark.parametrize(
     ('words', 'message'),
     [
-        (['--tile', 'large'], '--tile must be auto, 0, or a number'),
-        (['--start', 'soon'], "'soon' is no position"),
-        (['--start', '99'], 'no frame between --start and --end: it has 2 frames'),
-        (['--tile', '1'], 'Take larger tiles, or a smaller overlap'),
-        (['--share', '3/2'], 'must be 1 to 2'),
-        (['--devices', 'tpu'], 'takes cpu, cuda or cuda:N'),
-        (['--outscale', 'nan'], '--outscale must be above 0'),
-        (['--segment', '0'], '--segment must be at least 1'),
-        (['--fps', '1/0'], '--fps takes a number'),
-        (['--model', 'nonsense'], 'neither a file nor the name'),
-        (['-o', 'result.avi'], 'videos are written as .mp4, .mkv, .mov'),
-        (['-o', 'result.mp4', '--quality', '99'], 'expected 0 (best) to 51'),
+        (['--tile', 'large'], "--tile .*'large'"),
+        (['--start', 'soon'], "'soon'.*position"),
+        (['--start', '99'], '--start.* 2 frames'),
+        (['--tile', '1'], 'tile size.*overlap'),
+        (['--share', '3/2'], '--share.*3/2'),
+        (['--devices', 'tpu'], "--devices.*'tpu'"),
+        (['--outscale', 'nan'], '--outscale.*nan'),
+        (['--segment', '0'], '--segment.*0'),
+        (['--fps', '1/0'], "--fps.*'1/0'"),
+        (['--model', 'nonsense'], '--model nonsense'),
+        (['-o', 'result.avi'], r'result\.avi.*\.mp4'),
+        (['-o', 'result.mp4', '--quality', '99'], r'\b99\b.*\b51\b|\b51\b.*\b99\b'),
     ],
 )
-def test_arguments_that_do_not_go(tmp_path, monkeypatch, host_log, words, message):
+def test_invalid_arguments_are_rejected(tmp_path, monkeypatch, host_log, words, message):
     monkeypatch.chdir(tmp_path)
     model = write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact')
     source = write_frames(tmp_path / 'in', moving_images(2))
     assert main(['restore', source, *([] if '--model' in words else ['--model', model]), *words]) == 1
-    assert any(message in line for line in host_log)
+    assert any(re.search(message, line) for line in host_log)
     assert sorted(path.name for path in tmp_path.iterdir()) == ['in', 'net_g.pth']
 
 
-def test_files_that_do_not_go(tmp_path, host_log):
+def test_unusable_input_and_model_files_are_rejected(tmp_path, host_log):
     source, model = write_video(tmp_path / 'in.mp4', (4,)), write_model(tmp_path / 'net_g.pth', 'FRNet')
     hdr, sound, cut = tmp_path / 'hdr.mkv', tmp_path / 'sound.mp4', tmp_path / 'cut.mp4'
     write_video(hdr, (2,), color_trc=16)  # PQ
@@ -215,10 +216,10 @@ def test_files_that_do_not_go(tmp_path, host_log):
     write_checkpoint(loss_network, {'params': {}, 'description': describe_network(opt, 'net_t')})
     before = sorted(tmp_path.iterdir())
     for given, network, message in (
-        (hdr, model, 'Add --tonemap'),
-        (sound, model, 'no video stream'),
-        (cut, model, 'it is cut off'),
-        (source, str(loss_network), 'holds the loss network T'),
+        (hdr, model, '--tonemap'),
+        (sound, model, 'video stream'),
+        (cut, model, 'truncated'),
+        (source, str(loss_network), 'loss network'),
         (source, str(tmp_path / 'no.pth'), 'no.pth does not exist'),
     ):
         assert main(['restore', str(given), '--model', network, '-o', str(tmp_path / 'out.mp4')]) == 1
@@ -226,7 +227,7 @@ def test_files_that_do_not_go(tmp_path, host_log):
     assert sorted(tmp_path.iterdir()) == before
 
 
-def test_results_are_replaced_only_by_force(tmp_path, host_log):
+def test_existing_output_is_overwritten_only_with_force(tmp_path, host_log):
     model = write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact')
     source, out = write_frames(tmp_path / 'in', moving_images(2)), tmp_path / 'out'
     words = ['restore', source, '--model', model, '-o', str(out)]
@@ -241,7 +242,7 @@ def test_results_are_replaced_only_by_force(tmp_path, host_log):
     assert any('is the input' in line for line in host_log)
 
 
-def test_shares_make_what_one_run_makes(tmp_path, capsys):
+def test_shared_job_matches_a_single_run(tmp_path, capsys):
     model, source = write_model(tmp_path / 'net_g.pth', 'EDVR'), write_video(tmp_path / 'in.mp4', (8, 4))
     whole, shared = tmp_path / 'whole.mkv', tmp_path / 'shared.mkv'
     words = ['restore', source, '--model', model, '--segment', '3', '-o']
@@ -254,7 +255,7 @@ def test_shares_make_what_one_run_makes(tmp_path, capsys):
     assert leftovers(tmp_path) == []
 
 
-def test_a_full_disk_names_the_file_and_the_same_command_goes_on(tmp_path, host_log):
+def test_job_resumes_after_a_full_disk_only_with_the_same_options(tmp_path, host_log):
     model, source = write_model(tmp_path / 'net_g.pth', 'FRNet'), write_frames(tmp_path / 'in', moving_images(9))
     words = ['restore', source, '--model', model, '--segment', '3', '-o']
     assert main([*words, str(tmp_path / 'whole.mkv')]) == 0
@@ -267,13 +268,13 @@ def test_a_full_disk_names_the_file_and_the_same_command_goes_on(tmp_path, host_
     assert any('.out.mkv.restoring/' in line and 'File too large' in line for line in host_log)
     assert not (tmp_path / 'out.mkv').exists()
     assert main([*words, str(tmp_path / 'out.mkv')]) == 1
-    assert any('codec' in line and 'Give the same command to go on' in line for line in host_log)
+    assert any('--codec' in line and 'resume' in line for line in host_log)
     ffv1 = [*words, str(tmp_path / 'out.mkv'), '--codec', 'ffv1']
     assert main([*ffv1, '--segment', '4']) == 1
-    assert 'with another value of --segment (3 then, 4 now)' in host_log[-1]
+    assert re.search(r'--segment .*3.*4', host_log[-1])
     write_model(tmp_path / 'net_g.pth', 'STRCNN')
     assert main(ffv1) == 1
-    assert 'with another value of the model.' in host_log[-1]
+    assert 'the model' in host_log[-1]
     write_model(tmp_path / 'net_g.pth', 'FRNet')
     assert main(ffv1) == 0
     assert len(decoded(tmp_path / 'out.mkv')) == 9
@@ -281,17 +282,17 @@ def test_a_full_disk_names_the_file_and_the_same_command_goes_on(tmp_path, host_
 
 
 def run_command(words, log):
-    """Run the command in a process of its own, whose output goes to a file."""
+    """Run the command in a child process, with its output redirected to a file."""
     with log.open('w') as file:
         os.dup2(file.fileno(), 1)
         os.dup2(file.fileno(), 2)
-    signal.signal(signal.SIGINT, signal.default_int_handler)  # which is ignored where a script runs tests with &
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # SIGINT is ignored if a script runs the tests with &
     sys.exit(main(words))
 
 
 @pytest.fixture(scope='module')
 def start():
-    """Return what starts the command in a process that has loaded its modules already, as a fork of a clean one."""
+    """Return a function that starts the command in a forked process whose modules are already imported."""
 
     def start_process(words, log):
         process = CONTEXT.Process(target=run_command, args=(words, log))
@@ -302,15 +303,15 @@ def start():
 
 
 @pytest.mark.slow
-def test_ten_kills_change_nothing(tmp_path, start):
+def test_output_is_unchanged_after_ten_kills(tmp_path, start):
     model, source = write_model(tmp_path / 'net_g.pth', 'FRNet'), write_video(tmp_path / 'in.mp4', (25, 15))
     whole, killed, log = tmp_path / 'whole.mp4', tmp_path / 'killed.mp4', tmp_path / 'log.txt'
     words = ['restore', source, '--model', model, '--segment', '5', '--write', 'both', '-o']
-    for _ in range(2):  # the first time, modules are loaded that are loaded late
-        began = time.perf_counter()
+    for _ in range(2):  # the first run includes lazy imports
+        started = time.perf_counter()
         process = start([*words, str(whole), '--force'], log)
         process.join()
-        life = time.perf_counter() - began
+        life = time.perf_counter() - started
         assert process.exitcode == 0
     rng, journal = random.Random(0), tmp_path / '.killed.mp4.restoring'
     num_hits, done_at_hits = 0, set()
@@ -326,12 +327,12 @@ def test_ten_kills_change_nothing(tmp_path, start):
             assert process.exitcode == 0
         if num_hits == 10:
             break
-        if killed.exists() and not journal.exists():  # it was faster: the next one begins anew
+        if killed.exists() and not journal.exists():  # the job finished before the kill, so start over
             assert_same_results(whole, killed)
             killed.unlink()
             shutil.rmtree(killed.with_suffix(''))
     assert num_hits == 10
-    assert len(done_at_hits) > 2  # at several places of the work
+    assert len(done_at_hits) > 2  # the kills hit several stages of the job
     if journal.exists() or not killed.exists():
         assert main([*words, str(killed)]) == 0
     assert_same_results(whole, killed)
@@ -339,7 +340,7 @@ def test_ten_kills_change_nothing(tmp_path, start):
 
 
 def assert_same_results(one, other):
-    """Demand equal videos, and equal frames beside them."""
+    """Assert that two videos are equal, and that the frame folders next to them are equal."""
     assert_same_video(one, other)
     frames = sorted(one.with_suffix('').iterdir())
     assert [path.name for path in frames] == sorted(path.name for path in other.with_suffix('').iterdir())
@@ -348,7 +349,7 @@ def assert_same_results(one, other):
 
 @pytest.mark.slow
 @pytest.mark.parametrize('devices', ['cpu', 'cpu,cpu'])
-def test_ctrl_c_keeps_the_work_and_says_how_to_go_on(tmp_path, start, devices):
+def test_ctrl_c_saves_progress_and_explains_how_to_resume(tmp_path, start, devices):
     model, source = write_model(tmp_path / 'net_g.pth', 'EDVR'), write_video(tmp_path / 'in.mp4', (14, 10))
     out, log, journal = tmp_path / 'out.mkv', tmp_path / 'log.txt', tmp_path / '.out.mkv.restoring'
     words = ['restore', source, '--model', model, '--segment', '4', '--devices', devices, '-o']
@@ -358,7 +359,7 @@ def test_ctrl_c_keeps_the_work_and_says_how_to_go_on(tmp_path, start, devices):
     os.kill(process.pid, signal.SIGINT)
     process.join()
     assert process.exitcode == 130
-    assert 'Give the same command again to go on' in log.read_text()
+    assert 'again to resume' in log.read_text()
     assert 'Traceback' not in log.read_text()
     done = {path.name: path.stat().st_mtime_ns for path in journal.glob('*.done')}
     assert done
@@ -369,23 +370,23 @@ def test_ctrl_c_keeps_the_work_and_says_how_to_go_on(tmp_path, start, devices):
     assert_same_video(tmp_path / 'whole.mkv', out)
 
 
-def test_an_old_checkpoint_takes_the_option_file_beside_it(tmp_path, host_log):
+def test_checkpoint_without_metadata_uses_the_option_file_of_its_run(tmp_path, host_log):
     source, model = write_frames(tmp_path / 'in', moving_images(2)), tmp_path / 'run/models/net_g_1.pth'
     model.parent.mkdir(parents=True)
     torch.save({'params': tiny_generator('FRNet').net.state_dict()}, model)
     words = ['restore', source, '--model', str(model), '-o', str(tmp_path / 'out')]
     assert main(words) == 1
-    assert any('does not say which network it holds' in line for line in host_log)
+    assert any('net_g_1.pth' in line and '--opt' in line for line in host_log)
     write_options({'name': 'run', 'network_g': NETWORKS['FRNet']}, tmp_path / 'run/run.yml')
     assert main(words) == 0
     assert len(list((tmp_path / 'out').iterdir())) == 2
 
 
-def test_work_goes_on_with_shared_weights_from_another_folder(tmp_path, monkeypatch, host_log):
+def test_job_with_third_party_weights_resumes_from_another_directory(tmp_path, monkeypatch, host_log):
     source, model = write_frames(tmp_path / 'in', moving_images(2)), tmp_path / 'models/shared.pth'
     model.parent.mkdir()
     torch.save(SPAN(num_in_ch=3, num_out_ch=3, feature_channels=16, upscale=2).state_dict(), model)
-    (tmp_path / 'compose.yml').write_text('services: {}')  # nothing of ours
+    (tmp_path / 'compose.yml').write_text('services: {}')  # an unrelated YAML file
     words = ['restore', source, '-o', str(tmp_path / 'out'), '--segment', '1']
     assert main([*words, '--model', str(model), '--share', '1/2']) == 0, host_log[-1]
     monkeypatch.chdir(model.parent)

@@ -44,7 +44,7 @@ def files():
         ('Videos/clip/f0.png -o Videos/clip', ['Videos/clip/f0_x4.png']),
     ],
 )
-def test_existing_folder_is_written_into(restore, words, written):
+def test_output_is_written_into_an_existing_folder(restore, words, written):
     before = files()
     for extra in ('', ' --force'):  # the second run replaces the first result instead of adding one
         assert restore(words + extra) == 0

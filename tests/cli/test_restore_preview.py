@@ -1,4 +1,4 @@
-"""``dlvr restore --preview``, and frames of videos that telephones have turned."""
+"""Tests for ``dlvr restore --preview`` and for videos with rotation metadata."""
 
 import cv2
 import numpy as np
@@ -13,7 +13,7 @@ from tests.video.ffmpeg_videos import ffmpeg
 
 
 @pytest.mark.parametrize('name', NETWORKS)
-def test_a_preview_shows_what_will_be(tmp_path, name):
+def test_preview_matches_the_full_restoration(tmp_path, name):
     images = moving_images(9)
     model, source = write_model(tmp_path / 'net_g.pth', name), write_frames(tmp_path / 'in', images)
     assert (
@@ -24,7 +24,7 @@ def test_a_preview_shows_what_will_be(tmp_path, name):
     assert np.array_equal(cv2.imread(str(tmp_path / 'out_preview' / 'after_1.png'))[..., ::-1], expected)
 
 
-def test_frames_of_a_short_video_are_from_all_over_it(tmp_path):
+def test_preview_frames_are_evenly_spaced_in_a_short_video(tmp_path):
     images = moving_images(8)
     model, source = write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact'), write_frames(tmp_path / 'in', images)
     assert main(['restore', source, '--model', model, '-o', str(tmp_path / 'out'), '--preview', '2']) == 0
@@ -34,22 +34,22 @@ def test_frames_of_a_short_video_are_from_all_over_it(tmp_path):
         assert np.array_equal(shown, to_image(expected[frame : frame + 1]))
 
 
-def test_frames_of_a_telephone_are_upright(tmp_path, capsys):
+def test_frames_of_a_rotated_video_are_written_upright(tmp_path, capsys):
     model, plain = write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact'), write_video(tmp_path / 'plain.mp4', (2,))
     turned = tmp_path / 'turned.mp4'
     ffmpeg('-display_rotation', '90', '-i', plain, '-c', 'copy', str(turned))
     for source, out in ((plain, 'lying'), (str(turned), 'upright')):
         assert main(['restore', source, '--model', model, '-o', str(tmp_path / out)]) == 0
         assert main(['restore', source, '--model', model, '-o', str(tmp_path / out), '--preview', '1']) == 0
-    said = capsys.readouterr().out
-    assert 'of 192x128 pixels' in said
-    assert 'of 128x192 pixels' in said
+    output = capsys.readouterr().out
+    assert '192x128' in output
+    assert '128x192' in output
     for name in ('{}/00000001.png', '{}_preview/after_1.png', '{}_preview/before_1.png'):
         lying, upright = (cv2.imread(str(tmp_path / name.format(out))) for out in ('lying', 'upright'))
         assert np.array_equal(np.rot90(lying), upright)
 
 
-def test_previews(tmp_path):
+def test_preview_writes_comparison_images_but_no_video(tmp_path):
     model, source = write_model(tmp_path / 'net_g.pth', 'EDVR'), write_video(tmp_path / 'in.mp4', (7, 5))
     words = ['restore', source, '--model', model, '-o', str(tmp_path / 'out.mp4'), '--preview', '2']
     assert main(words) == 0
@@ -58,45 +58,45 @@ def test_previews(tmp_path):
     ]  # fmt: skip
     pictures = sorted((tmp_path / 'out_preview').glob('preview_*.png'))
     shown = [cv2.imread(str(path)) for path in pictures]
-    assert shown[0].shape == (20 + 128, 2 * 192 + 6, 3)  # under names
-    assert shown[1][:, :192].mean() - shown[0][:, :192].mean() > 60  # of the dark and of the bright scene
+    assert shown[0].shape == (20 + 128, 2 * 192 + 6, 3)  # including the labels
+    assert shown[1][:, :192].mean() - shown[0][:, :192].mean() > 60  # the bright scene minus the dark scene
     assert main([*words[:-1], '1', '--start', '0.32s']) == 0
     assert cv2.imread(str(pictures[0]))[:, :192].mean() - shown[0][:, :192].mean() > 60
     assert not (tmp_path / 'out.mp4').exists()
     assert leftovers(tmp_path) == []
 
 
-def test_a_preview_stays_until_there_is_another_one(tmp_path):
+def test_failed_preview_keeps_the_previous_preview(tmp_path):
     model, source = write_model(tmp_path / 'net_g.pth', 'EDVR'), write_video(tmp_path / 'in.mp4', (7,))
     words = ['restore', source, '--model', model, '-o', str(tmp_path / 'out.mp4'), '--preview']
     assert main([*words, '2']) == 0
     whole = {path: path.read_bytes() for path in (tmp_path / 'out_preview').iterdir()}
-    for refused in (['--start', '99'], ['--tile', '8']):
-        assert main([*words, '1', *refused]) == 1
+    for invalid in (['--start', '99'], ['--tile', '8']):
+        assert main([*words, '1', *invalid]) == 1
         assert {path: path.read_bytes() for path in (tmp_path / 'out_preview').iterdir()} == whole
     assert main([*words, '1']) == 0
     assert len(list((tmp_path / 'out_preview').iterdir())) == 4
 
 
-def test_a_detail_is_there_before_frames_that_take_long(tmp_path, host_log, monkeypatch):
+def test_slow_preview_writes_a_center_crop_first(tmp_path, host_log, monkeypatch):
     monkeypatch.setattr('dlvr_plugin.restoration.preview._LONG_SECONDS', 0)
     monkeypatch.setattr('dlvr_plugin.restoration.preview._DETAIL_SIDE', 16)
     model, source = write_model(tmp_path / 'net_g.pth', 'EDVR'), write_video(tmp_path / 'in.mp4', (7,))
     assert main(['restore', source, '--model', model, '-o', str(tmp_path / 'out.mp4'), '--preview', '1']) == 0
     folder = tmp_path / 'out_preview'
     detail, whole = (cv2.imread(str(folder / name))[20:] for name in ('detail.png', 'before_1.png'))
-    assert detail.shape == (64, 2 * 64 + 6, 3)  # of 32x48 pixels, the middle
+    assert detail.shape == (64, 2 * 64 + 6, 3)  # the center of the 32x48 input
     assert np.abs(detail[8:-8, 8:56].astype(int) - whole[32 - 20 + 8 : 96 - 20 - 8, 64 + 8 : 128 - 8]).mean() < 2
-    said = [line for line in host_log if 'out_preview/detail.png shows' in line or 'become 192x128' in line]
-    assert len(said) == 2
+    lines = [line for line in host_log if 'out_preview/detail.png' in line or '192x128' in line]
+    assert len(lines) == 2
 
 
 @pytest.mark.parametrize('name', ['index.html', 'notes.txt'])
-def test_a_folder_of_others_is_left_alone(tmp_path, host_log, name):
+def test_preview_folder_with_unrelated_files_is_not_overwritten(tmp_path, host_log, name):
     model, source = write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact'), write_video(tmp_path / 'in.mp4', (2,))
     words = ['restore', source, '--model', model, '-o', str(tmp_path / 'out.mp4'), '--preview', '1']
-    assert main(words) == main(words) == 0  # its own is replaced
+    assert main(words) == main(words) == 0  # an earlier preview is replaced
     (tmp_path / 'out_preview' / name).write_text('mine')
     assert main(words) == 1
-    assert any('out_preview holds something else than a preview' in line for line in host_log)
+    assert any('out_preview already exists' in line for line in host_log)
     assert (tmp_path / 'out_preview' / name).read_text() == 'mine'

@@ -1,4 +1,4 @@
-"""``dlvr restore`` gives no silently wrong result, and its videos play in common players."""
+"""Tests that ``dlvr restore`` never silently writes a wrong result, and that its videos suit common players."""
 
 import importlib.util
 import json
@@ -195,7 +195,7 @@ def test_flag_without_effect_is_rejected(restore, host_log, words, flag):
 
 
 @pytest.mark.parametrize('words', ['film.mp4 --fps 25 --chunk 30 --bits 8', 'film.mp4 frames --fps 50 --write video'])
-def test_flag_that_holds_for_one_input_is_accepted(restore, words):
+def test_flag_that_applies_to_at_least_one_input_is_accepted(restore, words):
     assert restore(words) == 0
 
 

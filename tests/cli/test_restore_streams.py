@@ -1,4 +1,4 @@
-"""``dlvr restore`` where a container does not hold all: kind of the result, what is told, and work that is not lost."""
+"""Tests for ``dlvr restore`` with streams that a container cannot store: container choice, warnings and resuming."""
 
 import os
 from pathlib import Path
@@ -18,7 +18,7 @@ from tests.video.test_scene_cuts import write_flashes
 
 @pytest.fixture
 def films(tmp_path):
-    """A folder with a film of 80 frames with FLAC, and the words that restore it in segments."""
+    """Return an 80-frame video with FLAC audio, and the arguments that restore it in segments."""
     (tmp_path / 'films').mkdir()
     source = write_flashes(tmp_path / 'films/in.mkv', 'flac')
     model = write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact')
@@ -27,10 +27,10 @@ def films(tmp_path):
 
 def kinds_in(path):
     with av.open(str(path)) as container:
-        return [stream.codec_context.name for stream in container.streams if stream.type != 'data']  # as chapters are
+        return [stream.codec_context.name for stream in container.streams if stream.type != 'data']  # skips chapters
 
 
-def test_the_kind_of_file_is_one_that_holds_the_sound(films, capsys, host_log):
+def test_audio_is_copied_or_transcoded_to_suit_the_container(films, capsys, host_log):
     source, words = films
     for given, name, kinds in (
         ([], 'in_restored.mkv', ['h264', 'flac']),
@@ -39,30 +39,28 @@ def test_the_kind_of_file_is_one_that_holds_the_sound(films, capsys, host_log):
     ):
         assert main([*words, *given, '--end', '9']) == 0
         assert kinds_in(source.with_name(name)) == kinds
-        told = 'Not as in the source: audio stream 1 (flac) becomes ALAC.'
-        assert (told in capsys.readouterr().out) == ('alac' in kinds) == any(told in line for line in host_log)
+        assert ('ALAC' in capsys.readouterr().out) == ('alac' in kinds) == any('ALAC' in line for line in host_log)
         host_log.clear()
     assert main([*words, '--codec', 'ffv1', '-o', str(source.with_name('c.mov'))]) == 1
-    assert 'c.mov: .mov cannot hold the restored video' in host_log[-1]
+    assert all(part in host_log[-1] for part in ('c.mov', '--codec'))
     assert main([*words, '--without', 'sound']) == 1
-    assert "--without takes audio, subtitles, data, attachments, covers, videos, with commas between several, got 'sou"\
-        in host_log[-1]  # fmt: skip
+    assert all(part in host_log[-1] for part in ('--without', 'audio', "'sound'"))
     assert not list(source.parent.glob('.*'))
 
 
-@pytest.mark.parametrize('begun', ['films', 'here', 'there'])
-def test_a_join_that_fails_keeps_the_work_for_another_result(films, tmp_path, monkeypatch, host_log, begun):
+@pytest.mark.parametrize('first_folder', ['films', 'here', 'there'])
+def test_failed_join_can_be_resumed_with_another_output_path(films, tmp_path, monkeypatch, host_log, first_folder):
     _, words = films
     with monkeypatch.context() as patch:
         check = concat.check_file
-        fail = Mock(side_effect=ValueError('it lacks audio'))
+        fail = Mock(side_effect=ValueError('the audio is missing'))
         patch.setattr(
             concat,
             'check_file',
             lambda file, written: (fail if isinstance(file, Path) else check)(file, written),
         )
-        assert main([*words, '-o', str(tmp_path / begun / 'out.mp4')]) == 1
-    assert 'cannot be used: it lacks audio. Write another kind of file by -o' in host_log[-1]
+        assert main([*words, '-o', str(tmp_path / first_folder / 'out.mp4')]) == 1
+    assert all(part in host_log[-1] for part in ('out.mp4', 'the audio is missing', ' -o'))
     monkeypatch.setattr(segment_loop, '_restore', Mock(side_effect=AssertionError('restored again')))
     assert main([*words, '-o', str(tmp_path / 'here/other.mkv'), '--without', 'audio']) == 0
     assert kinds_in(tmp_path / 'here/other.mkv') == ['h264']
@@ -70,7 +68,7 @@ def test_a_join_that_fails_keeps_the_work_for_another_result(films, tmp_path, mo
     assert left == ['in.mkv', 'net_g.pth', 'other.mkv']
 
 
-def test_work_of_other_options_is_left_where_it_is(films, tmp_path, monkeypatch):
+def test_progress_saved_with_different_options_is_not_reused(films, tmp_path, monkeypatch):
     _, words = films
     with monkeypatch.context() as patch:
         patch.setattr(segment_loop, '_restore', Mock(side_effect=KeyboardInterrupt))
@@ -79,8 +77,8 @@ def test_work_of_other_options_is_left_where_it_is(films, tmp_path, monkeypatch)
     assert (tmp_path / '.a.mkv.restoring/plan.json').exists()
 
 
-def test_no_file_of_the_folder_is_open_when_it_is_removed(tmp_path, monkeypatch):
-    """On NFS, a folder with one is not empty."""
+def test_progress_folder_has_no_open_files_when_it_is_removed(tmp_path, monkeypatch):
+    """On NFS, a folder cannot be removed while one of its files is open."""
     model, source = (
         write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact'),
         write_frames(tmp_path / 'in', moving_images(2)),

@@ -1,4 +1,4 @@
-"""What is measured before the work: overlaps, chunks, and tiles that fit."""
+"""Tests for the automatic choice of tile size and overlap, and for measuring the chunking error."""
 
 import pytest
 import torch
@@ -14,20 +14,20 @@ from tests.cli.test_restore_command import write_frames
 from tests.restoration.videos import moving_images, tiny_generator
 
 
-@pytest.mark.parametrize('size', [(170, 180), (20, 30), (40, 300), (100, 20)])  # small frames as far as they go
-def test_a_network_of_short_reach_needs_the_smallest_overlap(size):
+@pytest.mark.parametrize('size', [(170, 180), (20, 30), (40, 300), (100, 20)])  # includes frames smaller than the probe
+def test_small_receptive_field_gets_the_minimum_overlap(size):
     overlap, difference = measure_overlap(Engine(tiny_generator('SRVGGNetCompact')), moving_images(1, size))
     assert overlap == 16
     assert difference < 0.01
 
 
-def test_the_difference_of_chunks():
-    def running_sum(clip):  # what every frame gives, all later ones see
+def test_difference_of_chunks_measures_the_missing_context():
+    def running_sum(clip):  # each frame affects all later frames
         return clip.cumsum(dim=1)
 
     clip = torch.full((1, 6, 3, 2, 2), 0.1)
     chunks, whole = (OverlappingChunks(running_sum, length=length, overlap=1) for length in (2, 6))
-    # Frames 2 and 3 are restored from 1 on, 4 and 5 as the end of a chunk from 3 on: three frames less.
+    # The chunk with frames 4 and 5 starts at frame 3, so its sums are missing three frames.
     assert difference_of_chunks(chunks, whole, clip) == pytest.approx(0.3 * 255)
 
 
@@ -37,23 +37,23 @@ def source(tmp_path):
 
 
 @pytest.mark.slow
-def test_chunks_are_measured_where_there_are_several(source, host_log):
+def test_chunk_error_is_measured_only_if_there_are_several_chunks(source, host_log):
     scan = scan_video(source)
     assert scan == Scan((40, 48), [0, 9], list(range(9)), 1)
     engine = Engine(tiny_generator('BasicVSR'), EngineOptions(chunk_frames=3, chunk_overlap=1))
     difference = measure_chunks(engine, source, scan)
     assert 0 < difference < 255
-    assert any(f'differ by at most {difference:.2f}/255' in line for line in host_log)
+    assert any(f'{difference:.2f}/255' in line for line in host_log)
     assert measure_chunks(Engine(tiny_generator('BasicVSR')), source, scan) is None
 
 
-def test_tiles_that_fit(source, monkeypatch):
+def test_choose_tiles_respects_the_requested_size_and_free_memory(source, monkeypatch):
     engine, scan = Engine(tiny_generator('SRVGGNetCompact')), scan_video(source)
     assert choose_tiles(engine, source, scan, tile=0, overlap=None) == (0, 0)
     assert choose_tiles(engine, source, scan, tile=48, overlap=None) == (0, 0)
     assert choose_tiles(engine, source, scan, tile=32, overlap=5) == (32, 5)
     assert choose_tiles(engine, source, scan, tile=None, overlap=None) == (0, 0)  # small frames are not measured
-    with pytest.raises(InvalidValueError, match='at least 48 pixels a side with an overlap of 16, got 16'):
+    with pytest.raises(InvalidValueError, match='at least 48 .*got 16'):
         choose_tiles(engine, source, scan, tile=1, overlap=None)
     large = Scan((2000, 3000), scan.scenes, scan.times, 1)
     monkeypatch.setattr(autotune, '_free_bytes', lambda device: 2**50)

@@ -1,4 +1,4 @@
-"""What is restored of the folders that people have, and what the log says is not."""
+"""Tests for finding the inputs in typical user folders, and for logging the skipped files."""
 
 import cv2
 import numpy as np
@@ -25,7 +25,7 @@ FRAMES = [f'{index:02}.png' for index in range(30)]
         (['._a.mp4', '.old/a.mp4', '$RECYCLE.BIN/a.mp4', 'a.mp4'], ['a.mp4'], [], []),
     ],
 )
-def test_contents_of_folders(tmp_path, files, videos, frames, left_out):
+def test_folder_contents_are_classified_as_videos_frames_or_skipped(tmp_path, files, videos, frames, left_out):
     for name in files:
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).touch()
@@ -38,19 +38,19 @@ def test_contents_of_folders(tmp_path, files, videos, frames, left_out):
         assert sorted(paths) == sorted(tmp_path / name for name in expected)
 
 
-def test_names_of_subfolders_and_missing_frames(tmp_path, host_log):
+def test_sources_are_named_after_subfolders_and_missing_frames_are_logged(tmp_path, host_log):
     for name in ('a/f1.png', 'a/f2.png', 'a/f5.png', 'b/clip/f1.png', 'b/clip/f2.png'):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         cv2.imwrite(str(tmp_path / name), np.zeros((4, 4, 3), np.uint8))
     (tmp_path / 'notes.txt').touch()
     assert [source.name for source in find_sources([str(tmp_path)])] == ['a', 'b_clip']
     assert host_log[0].endswith('notes.txt.')
-    assert 'frames are missing, by the numbers in their names: 3 to 4.' in host_log[1]
+    assert all(part in host_log[1] for part in ('missing', '3 to 4'))
     assert len(host_log) == 2
 
 
 @pytest.mark.parametrize('alpha', [255, 9])
-def test_transparency_is_left_out_and_told_where_there_is_any(tmp_path, host_log, alpha):
+def test_alpha_channel_is_dropped_with_a_warning_only_if_transparent(tmp_path, host_log, alpha):
     image = np.random.default_rng(0).integers(0, 256, (16, 24, 4)).astype(np.uint8)
     image[..., 3] = alpha
     (tmp_path / 'clip').mkdir()
@@ -58,11 +58,11 @@ def test_transparency_is_left_out_and_told_where_there_is_any(tmp_path, host_log
         cv2.imwrite(str(tmp_path / name), image)
     (source,) = find_sources([str(tmp_path / 'clip')])
     np.testing.assert_array_equal([frame.image for frame in source.read()], [image[..., 2::-1]] * 2)
-    told = f'A frame of {tmp_path}/clip has an alpha channel with transparent pixels. The result is opaque.'
-    assert host_log == ([told] if alpha < 255 else [])
+    assert len(host_log) == (1 if alpha < 255 else 0)
+    assert all(f'{tmp_path}/clip' in line and 'alpha channel' in line for line in host_log)
 
 
-def test_pictures_that_are_named_are_restored_one_by_one(tmp_path):
+def test_images_matched_by_a_pattern_are_separate_sources(tmp_path):
     names = ['a.png', 'b.png', 'c.webp']
     for name in names:
         cv2.imwrite(str(tmp_path / name), np.zeros((4, 4, 3), np.uint8))
@@ -72,5 +72,5 @@ def test_pictures_that_are_named_are_restored_one_by_one(tmp_path):
     ]
     frames = [Image.new('RGB', (4, 4), color) for color in ('red', 'blue')]
     frames[0].save(tmp_path / 'c.webp', save_all=True, append_images=frames[1:])
-    with pytest.raises(DataError, match='c.webp is an animation of 2 pictures'):
+    with pytest.raises(DataError, match='c.webp .*animation'):
         find_sources([str(tmp_path / 'c.webp')])

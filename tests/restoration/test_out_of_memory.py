@@ -1,4 +1,4 @@
-"""Tile planning, timing and out-of-memory errors, with the documented behaviour of a GPU injected."""
+"""Tests for tile planning, timing and out-of-memory handling, with the documented GPU behavior simulated."""
 
 import weakref
 from pathlib import Path
@@ -22,7 +22,7 @@ SIZE = (40, 200)
 
 
 def limit_memory(monkeypatch, *, width, after=0):
-    """Let the network run out of memory on frames above a width, after a number of calls. Return the widths seen."""
+    """Simulate out-of-memory errors for frames wider than ``width`` after ``after`` calls. Return the widths seen."""
     run, widths = engine_module._run, []
 
     def limited(function, device_type, bf16, frames, *state):

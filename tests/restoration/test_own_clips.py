@@ -1,4 +1,4 @@
-"""Own clips restored and measured by the commands' own code, with the numbers of the framework's sets."""
+"""End-to-end tests for restoring custom clips with the test command and evaluating the output."""
 
 import shlex
 
@@ -15,7 +15,7 @@ from tests.options.test_clip_sets import own_clips
 
 @pytest.mark.slow
 @pytest.mark.parametrize('kind', ['window', 'clip', 'frame'])
-def test_a_video_of_any_size(clip_root, tmp_path, monkeypatch, host_log, kind):
+def test_video_of_arbitrary_size_is_restored_and_evaluated(clip_root, tmp_path, monkeypatch, host_log, kind):
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path / 'root'))
     make_clip(tmp_path / 'frames/a', 3, (62, 110))
     frames = [cv2.imread(str(path)) for path in sorted((tmp_path / 'frames/a').iterdir())]
@@ -37,7 +37,7 @@ def test_a_video_of_any_size(clip_root, tmp_path, monkeypatch, host_log, kind):
 
 
 @pytest.mark.parametrize(('key', 'clips'), [('clips', ['001']), ('exclude_clips', ['001'])])
-def test_the_next_command_measures_what_was_restored(clip_root, tmp_path, monkeypatch, host_log, key, clips):
+def test_suggested_command_evaluates_the_restored_clips(clip_root, tmp_path, monkeypatch, host_log, key, clips):
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path / 'root'))
     opt = own_clips(clip_root, 'frame', name='own', num_gpu=0)
     opt['network_g'].update(num_feat=8, num_block=1)

@@ -1,4 +1,4 @@
-"""Frames of segments that take long survive a stop; the result is that of an undisturbed run."""
+"""Tests that frames of slow segments survive an interruption, and that the output matches an uninterrupted run."""
 
 import contextlib
 import time
@@ -17,37 +17,37 @@ from tests.restoration.videos import moving_images, tiny_generator
 
 
 class Frames:
-    """Stands for ``Results``: remembers the frames of segments that were made whole."""
+    """A fake ``Results`` that records the frames of completed segments."""
 
     size, bits = (128, 192), 16
 
     def __init__(self, source, plan, journal):
         self.source, self.plan, self.journal = source, plan, journal
-        self.whole, self.begun = {}, {}
+        self.whole, self.pending = {}, {}
 
     def __enter__(self):
         return self
 
     def __exit__(self, *_):
-        self.begun = {}
+        self.pending = {}
 
     def write(self, segment, index, image):
-        assert index == segment.start + len(self.begun)  # as an encoder has to get them
-        self.begun[index] = image
+        assert index == segment.start + len(self.pending)  # an encoder needs the frames in order
+        self.pending[index] = image
 
     def end_segment(self):
-        self.whole |= self.begun
-        self.begun = {}
+        self.whole |= self.pending
+        self.pending = {}
 
 
 class Stop(BaseException):
-    """Ends the work at a frame."""
+    """Simulates an interruption of the job."""
 
 
 @pytest.mark.parametrize(
     ('name', 'seconds'), [('SRVGGNetCompact', 0.0), ('FRNet', 0.0), ('BasicVSR', 0.0), ('SRVGGNetCompact', 1e6)]
 )
-def test_what_was_restored_of_a_segment_is_kept_where_it_takes_long(tmp_path, monkeypatch, name, seconds):
+def test_frames_of_a_partial_segment_are_saved_only_if_it_is_slow(tmp_path, monkeypatch, name, seconds):
     monkeypatch.setattr(segment_loop, '_LONG_SECONDS', seconds)
     monkeypatch.setattr(segment_loop, '_STATE_SECONDS', 0.0)
     images, scenes = moving_images(12), [0, 2, 12]
@@ -84,16 +84,16 @@ def test_what_was_restored_of_a_segment_is_kept_where_it_takes_long(tmp_path, mo
             assert count_kept(plan, segments, restorer, journal) > before
     is_fast = seconds > 0
     assert not list(journal.folder.rglob('*.kept'))
-    assert (len(whole) < 12) == is_fast  # four frames at a time never make a segment whole, unless they add up
+    assert (len(whole) < 12) == is_fast  # runs of four frames complete a segment only if their frames are saved
     assert all(np.array_equal(image, expected.whole[index]) for index, image in whole.items())
 
 
 @pytest.mark.parametrize(('can_seek', 'starts'), [(True, [0, 11]), (False, [0])])
 def test_videos_without_an_index_are_read_once(can_seek, starts):
-    plan, begun = Plan((1, 1), [0, 20], list(range(20)), 1, {}, [], 0, 0), []
+    plan, reads = Plan((1, 1), [0, 20], list(range(20)), 1, {}, [], 0, 0), []
 
     def read(start):
-        begun.append(start)
+        reads.append(start)
         return (SimpleNamespace(image=number, pts=number) for number in range(start, 20))
 
     source = SimpleNamespace(path='video', info=SimpleNamespace(can_seek=can_seek), read=read)
@@ -101,11 +101,11 @@ def test_videos_without_an_index_are_read_once(can_seek, starts):
     parts = [ScenePart(0, 20, start, stop) for start, stop in ((0, 4), (4, 8), (12, 16))]
     expected = [number for part in parts for number in part.widened(1, 1)]
     assert list(segment_loop._images(source, plan, parts, restorer)) == expected
-    assert begun == starts
+    assert reads == starts
 
 
-def test_a_chain_is_locked_until_its_last_frame_is_written(tmp_path):
-    """Else another process restores the segment that is still being written."""
+def test_segment_chain_is_locked_until_its_last_frame_is_written(tmp_path):
+    """Without the lock, another process could restore a segment that is still being written."""
     segments = plan_segments([0, 6], length=2, starts=lambda scene: scene, has_state=False)
     assert len({segment.chain for segment in segments}) == 3
     plan = Plan((32, 48), [0, 6], list(range(6)), 1, {}, segments, 0, 0)

@@ -1,4 +1,4 @@
-"""A look through a video finds the same, however often it is stopped."""
+"""Tests that scanning a video gives the same result no matter how often it is interrupted."""
 
 from fractions import Fraction
 from types import SimpleNamespace
@@ -13,11 +13,11 @@ from dlvr_plugin.restoration.sources import TimedImage
 
 
 class Stop(BaseException):
-    """Ends a look."""
+    """Simulates an interruption of the scan."""
 
 
 @pytest.mark.parametrize('wanted', [{}, {'start': Position(frame=3), 'end': Position(seconds=Fraction(15))}])
-def test_a_look_goes_on_where_it_was_stopped(tmp_path, monkeypatch, wanted):
+def test_interrupted_scan_resumes_with_the_same_result(tmp_path, monkeypatch, wanted):
     rng = np.random.default_rng(0)
     levels = np.repeat([20, 200, 90, 160, 40], 4) + rng.integers(0, 40, 20)  # scenes that flicker
     frames = [TimedImage(np.full((8, 8, 3), level, np.uint8), 10 * index, 10) for index, level in enumerate(levels)]
@@ -28,7 +28,7 @@ def test_a_look_goes_on_where_it_was_stopped(tmp_path, monkeypatch, wanted):
     )
     expected = scan_video(source, **wanted)
     assert len(expected.scenes) >= 3
-    monkeypatch.setattr(scan, '_PART_SECONDS', -1.0)  # a frame a part
+    monkeypatch.setattr(scan, '_PART_SECONDS', -1.0)  # save progress after every frame
     assert scan_video(source, **wanted) == expected
     journal, parameters = RestoreJournal(tmp_path / 'out'), {'input': 'video'}
     (tmp_path / '.out.restoring').mkdir()

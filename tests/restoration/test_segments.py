@@ -1,4 +1,4 @@
-"""Segments cover all frames once, end at cuts where they can, and are shared by whole chains."""
+"""Tests for splitting a video into segments and distributing them among workers."""
 
 import random
 
@@ -34,7 +34,7 @@ def test_segments_cover_all_frames(way):
                 assert each.stop - each.start <= 30
 
 
-def test_shares_are_whole_chains_of_about_the_same_length():
+def test_workers_get_complete_chains_with_balanced_frame_counts():
     segments = plan_segments([0, 90, 100, 220, 260], length=20, starts=lambda scene: scene, has_state=True)
     shares = [share_of(segments, number, 2) for number in range(2)]
     assert sorted(shares[0] + shares[1]) == segments

@@ -1,4 +1,4 @@
-"""Threads beside the main one: order, bounds, errors and ends."""
+"""Tests for the background threads: ordering, queue limits, error propagation and shutdown."""
 
 import threading
 import time
@@ -9,7 +9,7 @@ from dlvr_plugin.restoration.threads import done_behind, made_ahead
 
 
 @pytest.mark.parametrize('error', [None, ValueError, KeyError])
-def test_items_are_made_ahead_but_not_without_bound(error):
+def test_prefetching_is_bounded_and_cleans_up_its_thread(error):
     before, made, closed = threading.active_count(), [], []
 
     def items():
@@ -27,7 +27,7 @@ def test_items_are_made_ahead_but_not_without_bound(error):
             assert next(taken) == 0
             time.sleep(0.3)
             assert 3 <= len(made) <= 6
-            if error is KeyError:  # of the one who takes
+            if error is KeyError:  # an error in the consumer
                 raise error
             assert list(taken) == list(range(1, 100))
 
@@ -40,7 +40,7 @@ def test_items_are_made_ahead_but_not_without_bound(error):
     assert threading.active_count() == before
 
 
-def test_nothing_is_done_after_an_error():
+def test_queued_calls_are_skipped_after_an_error():
     done = []
 
     def work(item):

@@ -1,4 +1,4 @@
-"""Tiny networks of every kind, and short videos for them."""
+"""Tiny networks for each inference strategy, and short synthetic clips to test them on."""
 
 from typing import Any
 
@@ -26,27 +26,27 @@ HOST_MODELS = {'frame': 'SRModel', 'window': 'EDVRModel', 'clip': 'VideoRecurren
 
 
 def host_model_of(network: dict[str, Any], model_type: str | None = None) -> SRModel:
-    """Return the framework's model that tests a network."""
+    """Build the BasicSR model that runs a network in test mode."""
     spec = spec_of(network)
     opt = {'name': 'x', 'model_type': model_type or HOST_MODELS[spec.takes], 'scale': spec.scale, 'num_gpu': 0}
     return build_model({**opt, 'dist': False, 'is_train': False, 'network_g': network, 'path': {}, 'val': {}})
 
 
 def tiny_generator(name: str, seed: int = 0) -> LoadedGenerator:
-    """Return a network with seeded random weights, large enough for every frame to matter to its neighbours."""
+    """Return a network with seeded random weights that are large enough for each frame to affect its neighbors."""
     torch.manual_seed(seed)
     network = NETWORKS[name]
     net = build_network(network).eval()
     for parameter in net.parameters():
-        if not parameter.any():  # such as offsets in the beginning
+        if not parameter.any():  # such as zero-initialized offsets
             torch.nn.init.normal_(parameter, std=0.1)
-    if name == 'STRCNN':  # which adds to no frame: it would give black ones
+    if name == 'STRCNN':  # it has no residual connection to the input, so its output would be black
         torch.nn.init.constant_(net.decoder.m2[-1].bias, 0.5)
     return LoadedGenerator(net, spec_of(network), {'network': network, 'scale': spec_of(network).scale})
 
 
 def moving_images(count: int, size: tuple[int, int] = (32, 48), seed: int = 0) -> list[np.ndarray]:
-    """Return frames (h, w, 3), RGB, uint8, of smooth noise that moves by a pixel a frame."""
+    """Return uint8 RGB frames (h, w, 3) of smooth noise that moves by one pixel per frame."""
     noise = np.random.default_rng(seed).integers(0, 256, (size[0] + 8, size[1] + count + 8, 3)).astype(np.uint8)
     texture = cv2.GaussianBlur(noise, (0, 0), 1.5)
     return [np.ascontiguousarray(texture[4 : 4 + size[0], 4 + t : 4 + t + size[1]]) for t in range(count)]
