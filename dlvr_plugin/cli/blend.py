@@ -1,4 +1,4 @@
-"""``dlvr blend``: a network between two of one kind, such as a pretrained one and what was trained on from it."""
+"""``dlvr blend``: interpolate between the weights of two checkpoints of the same architecture."""
 
 import argparse
 import sys
@@ -10,24 +10,28 @@ from dlvr_plugin.options.arguments import input_path
 
 
 def add_parser(groups: Any) -> None:
-    """Add the command to ``dlvr``."""
+    """Add the ``blend`` subcommand to the ``dlvr`` parser."""
     parser = groups.add_parser(
         'blend',
-        help='blend two checkpoints of one network, for a weaker effect',
-        description='Blend the weights of two checkpoints of one network, such as a pretrained one and what was '
-        'trained on from it. The result lies between the two in sharpness and in fidelity.',
+        help='interpolate between two checkpoints, for example to weaken the effect of fine-tuning',
+        description='Interpolate between two checkpoints of the same architecture, for example a pretrained model and '
+        'its fine-tuned version. The result is between the two in sharpness and fidelity.',
     )
-    parser.add_argument('first', type=input_path, help='checkpoint of a network')
-    parser.add_argument('second', type=input_path, help='another checkpoint of the same network')
+    parser.add_argument('first', type=input_path, help='first checkpoint, such as the pretrained model')
+    parser.add_argument('second', type=input_path, help='second checkpoint, with the same architecture')
     parser.add_argument(
-        '--share', type=float, default=0.65, metavar='S', help='share of the second checkpoint (default: 0.65)'
+        '--share',
+        type=float,
+        default=0.65,
+        metavar='S',
+        help='interpolation weight of the second checkpoint, from 0 to 1 (default: 0.65)',
     )
-    parser.add_argument('-o', '--out', type=Path, required=True, metavar='FILE', help='checkpoint to write (.pth)')
+    parser.add_argument('-o', '--out', type=Path, required=True, metavar='FILE', help='output checkpoint (.pth)')
     parser.add_argument('--force', action='store_true', help='overwrite the earlier output of this command')
 
 
 def run(args: argparse.Namespace) -> None:
-    """Write the checkpoint."""
+    """Interpolate between the two checkpoints and write the result."""
     from dlvr_plugin.core.files import make_folder, write_atomic
     from dlvr_plugin.core.outputs import check_output
     from dlvr_plugin.core.stamps import stamp
@@ -37,9 +41,9 @@ def run(args: argparse.Namespace) -> None:
     if not 0 <= args.share <= 1:
         raise InvalidValueError(f'--share must be between 0 and 1, got {args.share}.')
     if args.out.suffix != '.pth':
-        raise InvalidValueError(f'{args.out} must end in .pth.')
+        raise InvalidValueError(f'The output path must end in .pth, got {args.out}.')
     check_output(args.out, is_own_weight_file, force=args.force, inputs=[args.first, args.second])
     content = blend(args.first, args.second, args.share)
     make_folder(args.out.parent)
     write_atomic(args.out, stamp(content, '.pth'))
-    sys.stdout.write(f'{args.out}: {args.share:g} of {args.second}, the rest of {args.first}.\n')
+    sys.stdout.write(f'{args.out}: blended {args.second} (weight {args.share:g}) with {args.first}.\n')

@@ -1,4 +1,4 @@
-"""``dlvr convert``: published weights of a generator as a checkpoint that option files and ``dlvr`` take."""
+"""``dlvr convert``: convert third-party generator weights to a checkpoint for option files and ``dlvr`` commands."""
 
 import argparse
 import sys
@@ -12,27 +12,29 @@ from dlvr_plugin.core.errors import InvalidValueError
 
 
 def add_parser(groups: Any) -> None:
-    """Add the command to ``dlvr``."""
+    """Add the ``convert`` subcommand to the ``dlvr`` parser."""
     parser = groups.add_parser(
         'convert',
-        help='convert published weights of another program',
-        description='Make a checkpoint (.pth) of published weights: names, layout and order of colours as the network '
-        'here has them, and the options that build it. Nothing in the file is executed.',
+        help='convert pretrained weights from another codebase',
+        description='Convert pretrained weights from another codebase to a checkpoint (.pth). Parameter names, tensor '
+        'layouts and color channel order are adapted, and the network options are stored with the weights. No code '
+        'in the input file is executed.',
     )
     parser.add_argument(
         'original',
         choices=get_args(Original),
-        help="whose weights they are; ESRGAN's old names become those of RRDBNet, and the other way round",
+        help='format of the input weights; ESRGAN converts legacy ESRGAN parameter names to RRDBNet names, and RRDBNet '
+        'does the reverse',
     )
     parser.add_argument(
-        'file', type=Path, help='file with the weights; for TensorFlow the .index file, with its .data file beside it'
+        'file', type=Path, help='input weight file; for TensorFlow, the .index file, with the .data file next to it'
     )
-    parser.add_argument('target', type=Path, help='checkpoint to write (.pth)')
+    parser.add_argument('target', type=Path, help='output checkpoint (.pth)')
     parser.add_argument('--force', action='store_true', help='overwrite the earlier output of this command')
 
 
 def run(args: argparse.Namespace) -> None:
-    """Write the checkpoint, and say which network it holds."""
+    """Write the converted checkpoint and print its ``network_g`` section."""
     from dlvr_plugin.archs import spec_of
     from dlvr_plugin.archs.conversion import convert
     from dlvr_plugin.core.files import make_folder, write_atomic
@@ -42,17 +44,18 @@ def run(args: argparse.Namespace) -> None:
 
     if args.target.suffix != '.pth':
         raise InvalidValueError(
-            f'{args.target} must end in .pth. For a safetensors file, run dlvr export on what this command writes.'
+            f'The output path must end in .pth, got {args.target}. To get a safetensors file, run dlvr export on the '
+            'converted checkpoint.'
         )
     check_output(args.target, is_own_weight_file, force=args.force, inputs=[args.file])
     network, weights = convert(args.original, args.file)
     spec = spec_of(network)
     options = {'name': args.original, 'scale': spec.scale if spec else 1, 'network_g': network}
     content: dict[str, Any] = {'params': weights, DESCRIPTION: describe_network(options, 'net_g')}
-    if 'path' in network:  # known by its weights alone, and programs that want these names take nothing beside them
+    if 'path' in network:  # detected from its weights, and tools that use these names expect a plain state dict
         content, network = weights, {**network, 'path': str(args.target)}
     make_folder(args.target.parent)
     write_atomic(args.target, stamp(checkpoint_bytes(content), '.pth'))
     count = sum(value.numel() for value in weights.values())
     section = yaml.safe_dump({'network_g': network}, sort_keys=False)
-    sys.stdout.write(f'{args.target}: {len(weights)} tensors, {count:,d} values. In option files:\n\n{section}')
+    sys.stdout.write(f'{args.target}: {len(weights)} tensors, {count:,d} values. Use in option files:\n\n{section}')

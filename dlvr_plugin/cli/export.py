@@ -1,4 +1,4 @@
-"""``dlvr export``: a network's weights as a safetensors file, or the network as an ONNX file, for other tools."""
+"""``dlvr export``: export a checkpoint to safetensors or ONNX for use in other tools."""
 
 import argparse
 import json
@@ -12,51 +12,62 @@ from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
 from dlvr_plugin.core.user_modules import add_import_flag
 from dlvr_plugin.options.arguments import input_path
 
-_MOST_REPEATED = 2**28  # bytes of a tensor that takes less in its file
+_MAX_EXPANDED_BYTES = 2**28  # size limit for a tensor that is larger than its storage
 
 if TYPE_CHECKING:
     from torch import Tensor
 
 
 def add_parser(groups: Any) -> None:
-    """Add the command to ``dlvr``."""
+    """Add the ``export`` subcommand to the ``dlvr`` parser."""
     parser = groups.add_parser(
         'export',
-        help='write the weights of a checkpoint as a safetensors file, or the network as an ONNX file',
-        description='Write the weights of a checkpoint (net_g_*.pth) as a safetensors file: names and tensors as the '
-        'network has them, and nothing that a reader could run. Or the network as an ONNX file, which is compared with '
-        'torch before it gets its name, and a script for VapourSynth beside it.',
+        help='export a checkpoint to safetensors or ONNX',
+        description='Export the weights of a checkpoint (net_g_*.pth) to a safetensors file, which keeps the parameter '
+        'names and contains no executable code. With --onnx, export the network to an ONNX file instead. The ONNX '
+        'graph is verified against PyTorch before it is saved, and a VapourSynth script is written next to it.',
     )
     parser.add_argument(
-        'checkpoint', type=input_path, help='checkpoint of a network (.pth; --onnx also takes .safetensors)'
+        'checkpoint', type=input_path, help='checkpoint to export (.pth; --onnx also accepts .safetensors)'
     )
-    parser.add_argument('target', type=Path, nargs='?', help='the safetensors file (default: beside it, .safetensors)')
-    parser.add_argument('--safetensors', type=Path, metavar='FILE', help='the same')
-    parser.add_argument('--onnx', type=Path, metavar='FILE', help='write an ONNX file (.onnx) instead')
+    parser.add_argument(
+        'target',
+        type=Path,
+        nargs='?',
+        help='output safetensors file (default: the checkpoint path with the extension .safetensors)',
+    )
+    parser.add_argument('--safetensors', type=Path, metavar='FILE', help='output safetensors file (same as target)')
+    parser.add_argument('--onnx', type=Path, metavar='FILE', help='write an ONNX file (.onnx) instead of safetensors')
     parser.add_argument(
         '--opt',
         type=Path,
         metavar='YML',
-        help='ONNX: option file with network_g, if the checkpoint does not say which network it holds',
+        help='with --onnx: option file with a network_g section, needed if the architecture cannot be detected from '
+        'the checkpoint',
     )
     parser.add_argument(
-        '--size', type=_size, metavar='HEIGHTxWIDTH', help='ONNX: only for frames of this size (default: of any size)'
+        '--size',
+        type=_size,
+        metavar='HEIGHTxWIDTH',
+        help='with --onnx: export for a fixed input size (default: dynamic height and width)',
     )
     add_import_flag(parser)
-    parser.add_argument('--param-key', help='weights to take (default: params_ema where there are, else params)')
-    parser.add_argument('--half', action='store_true', help='safetensors: store float32 as float16')
+    parser.add_argument(
+        '--param-key', help='checkpoint key of the weights to export (default: params_ema if present, otherwise params)'
+    )
+    parser.add_argument('--half', action='store_true', help='store float32 weights as float16 (safetensors only)')
     parser.add_argument('--force', action='store_true', help='overwrite the earlier output of this command')
 
 
 def _size(text: str) -> tuple[int, int]:
     found = re.fullmatch(r'([1-9]\d{0,4})x([1-9]\d{0,4})', text, re.ASCII)
     if found is None:
-        raise argparse.ArgumentTypeError(f'{text!r} is no size: give height and width in pixels, such as 270x480.')
+        raise argparse.ArgumentTypeError(f'the size must be HEIGHTxWIDTH in pixels, such as 270x480, got {text!r}.')
     return int(found[1]), int(found[2])
 
 
 def run(args: argparse.Namespace) -> None:
-    """Write the file, and say what is in it."""
+    """Export the checkpoint and print a summary of the output file."""
     import torch
     from safetensors.torch import save
 
@@ -71,26 +82,28 @@ def run(args: argparse.Namespace) -> None:
     )
 
     if sum(each is not None for each in (args.target, args.safetensors, args.onnx)) > 1:
-        raise InvalidValueError('Give one file to write: --onnx FILE or --safetensors FILE.')
+        raise InvalidValueError('Only one output file can be written. Pass either --onnx FILE or --safetensors FILE.')
     if args.onnx is not None:
-        from dlvr_plugin.cli import export_onnx  # loads all of the networks
+        from dlvr_plugin.cli import export_onnx  # imports all architectures
 
         export_onnx.run(args)
         return
     for flag, value in (('--size', args.size), ('--opt', args.opt)):
         if value is not None:
-            raise InvalidValueError(f'{flag} goes with --onnx: a safetensors file holds weights alone.')
+            raise InvalidValueError(f'{flag} requires --onnx, because a safetensors file contains only weights.')
     target = args.target or args.safetensors or args.checkpoint.with_suffix('.safetensors')
     check_output(target, _is_export, force=args.force, inputs=[args.checkpoint])
     content = read_checkpoint(args.checkpoint)
     key = args.param_key or key_to_restore_with(content, args.checkpoint)
-    if key is not None and key not in content:  # what the framework would take instead is not what was asked for
-        raise CheckpointError(f'{args.checkpoint} has no key {key!r}, only {", ".join(map(str, content))[:200]}.')
-    found, of_key = weights_in(content, args.checkpoint, key), f' of {key}' if key else ''
+    if key is not None and key not in content:  # do not fall back to another key, as BasicSR would
+        raise CheckpointError(
+            f'{args.checkpoint} has no key {key!r}. Available keys: {", ".join(map(str, content))[:200]}.'
+        )
+    found, of_key = weights_in(content, args.checkpoint, key), f' from {key}' if key else ''
     if not found:
-        raise CheckpointError(f'{args.checkpoint}{f", key {key}," if key else ""} holds no weights: it is empty.')
+        raise CheckpointError(f'{args.checkpoint} contains no weights{f" under the key {key}" if key else ""}.')
     _check_sizes(found, args.checkpoint)
-    # Tensors that share their values, such as tied weights, become several: the format has no shared ones.
+    # Copy tensors that share storage, such as tied weights, because safetensors does not support sharing.
     weights = {name: value.clone(memory_format=torch.contiguous_format) for name, value in found.items()}
     if args.half:
         weights = {name: value.half() if value.dtype == torch.float32 else value for name, value in weights.items()}
@@ -115,11 +128,11 @@ def _is_export(path: Path) -> bool:
 
 
 def _check_sizes(weights: 'Mapping[str, Tensor]', path: Path) -> None:
-    """Refuse tensors that show a few values again and again: written out they can take any amount of memory."""
+    """Reject huge expanded views of a small storage, because materializing them could exhaust the memory."""
     for name, value in weights.items():
-        needed, there = value.numel() * value.element_size(), value.untyped_storage().nbytes()
-        if needed > max(_MOST_REPEATED, there):
+        needed, stored = value.numel() * value.element_size(), value.untyped_storage().nbytes()
+        if needed > max(_MAX_EXPANDED_BYTES, stored):
             raise CheckpointError(
-                f'{path}: {name} repeats {there} bytes so that they become {needed}, {tuple(value.shape)}. Save it '
-                'with .contiguous().'
+                f'{path}: the tensor {name} is a view that expands {stored} bytes to {needed} bytes, with shape '
+                f'{tuple(value.shape)}. Call .contiguous() on it before saving the checkpoint.'
             )

@@ -1,4 +1,4 @@
-"""``dlvr export --onnx``: a network as an ONNX file, and a script for VapourSynth beside it."""
+"""``dlvr export --onnx``: export a network to an ONNX file, with a VapourSynth script next to it."""
 
 import argparse
 import hashlib
@@ -23,20 +23,25 @@ from dlvr_plugin.inference.onnx_export import (
 )
 
 _SCRIPT = files('dlvr_plugin.inference') / 'templates' / 'restore.vpy'
-_OLDER_SCRIPTS = ('05490aed79e584fec841f4065bbdc324c77c6c2128cebf796520c6cb88101e5b',)  # SHA-256
+_OLDER_SCRIPTS = (  # SHA-256 hashes of earlier versions of the template
+    '05490aed79e584fec841f4065bbdc324c77c6c2128cebf796520c6cb88101e5b',
+    '35131ee1c2c27e15d310d8896ad15472aa928e0d9e0f38aa169946090d265c2b',
+)
 
 
 def run(args: argparse.Namespace) -> None:
-    """Write both files, and say how the network is called."""
+    """Write the ONNX file and the VapourSynth script, and print the graph's inputs and outputs."""
     if args.onnx.suffix != '.onnx':
-        raise InvalidValueError(f'{args.onnx} must end in .onnx.')
+        raise InvalidValueError(f'The --onnx path must end in .onnx, got {args.onnx}.')
     if args.half:
-        raise InvalidValueError('--half goes with a safetensors file. Tools that run ONNX files convert them.')
+        raise InvalidValueError(
+            '--half is not supported with --onnx. Remove it, and convert to float16 in the tool that runs the model.'
+        )
     script = args.onnx.with_suffix('.vpy')
     import_onnx()
     for path, proof in ((args.onnx, _is_export), (script, _is_unedited_script)):
         check_output(path, proof, force=args.force, inputs=[args.checkpoint, args.opt])
-    host.apply()  # deformable convolutions by operators that ONNX has
+    host.apply()  # implements deformable convolutions with standard ONNX operators
     loaded = load_model(args.checkpoint, option_file=args.opt, imports=args.imports, param_key=args.param_key).generator
     step = OnnxStep(loaded)
     sizes = [args.size] if args.size else [step.traced_at(), step.other_size()]
@@ -52,8 +57,8 @@ def run(args: argparse.Namespace) -> None:
     size = f'{args.size[0]}x{args.size[1]}' if args.size else 'any size'
     sys.stdout.write(
         f'{args.onnx}: {step.spec.arch} for frames of {size}, {", ".join(step.input_names)} -> '
-        f'{", ".join(step.output_names)}. Largest difference from torch {difference:.1e}.\n'
-        f'{script}: restores a video with it in VapourSynth.\n'
+        f'{", ".join(step.output_names)}. Maximum difference from PyTorch: {difference:.1e}.\n'
+        f'{script}: VapourSynth script that restores a video with this model.\n'
     )
 
 

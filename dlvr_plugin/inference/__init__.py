@@ -1,1 +1,1 @@
-"""Loading a generator and running it over frames: tensors in, tensors out."""
+"""Generator loading, inference on frame sequences, and ONNX export."""

@@ -1,4 +1,4 @@
-"""The generator that a command names: a checkpoint, or one of those that come with this package."""
+"""Resolves a model argument to a checkpoint path or one of the bundled models."""
 
 from pathlib import Path
 
@@ -7,28 +7,28 @@ from dlvr_plugin.core.names import nearest
 
 _BUNDLED = Path(__file__).with_name('bundled')
 DEFAULT_MODEL = 'phone'
-"""Name of the bundled model that is taken where none is named."""
+"""The name of the bundled model that is used by default."""
 EARLIER_MODELS = {'phone': 'phone_edsr', 'photographs': 'photographs_edsr'}
-"""Names of bundled models, and what the networks are called that had them in version 0.2."""
+"""Maps a bundled model name to the current name of the model that it referred to in version 0.2."""
 
 
 def bundled_models(folder: Path = _BUNDLED) -> dict[str, Path]:
-    """Return the files of the models that come with this package, by name."""
+    """Return a mapping from the names of the bundled models to their files."""
     return {path.stem: path for path in sorted(folder.glob('*.safetensors'))}
 
 
 def find_model(name: str = DEFAULT_MODEL, folder: Path = _BUNDLED) -> Path:
-    """Return the file of a model, which is named by its path or, if it is bundled, by its name.
+    """Return the checkpoint file for a path or the name of a bundled model.
 
     Raises:
-        InvalidValueError: There is no such file and no such name.
+        InvalidValueError: ``name`` is neither a path nor the name of a bundled model.
     """
     bundled = bundled_models(folder)
     if name in bundled:
         return bundled[name]
     if Path(name).suffix or '/' in name or Path(name).exists():
-        return Path(name)  # whose reader says what is wrong with it
+        return Path(name)  # the checkpoint reader reports a missing or invalid file
     raise InvalidValueError(
-        f'--model {name} is neither a file nor the name of a model. These come with this package: '
+        f'--model {name} is neither a file nor the name of a bundled model. The bundled models are: '
         f'{", ".join(bundled)}.{nearest(name, bundled)}'
     )

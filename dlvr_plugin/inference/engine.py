@@ -1,6 +1,6 @@
-"""From a generator and the frames of a video to restored frames, in memory that does not grow with the video.
+"""The inference engine, which runs a generator over a video of any length in constant memory.
 
-Shape legend: h, w size of the low-quality frames, H, W of the restored ones.
+Shapes: (h, w) is the size of the low-quality frames, and (H, W) is the size of the restored frames.
 """
 
 import copy
@@ -39,28 +39,29 @@ from dlvr_plugin.inference.strategies import (
 from dlvr_plugin.inference.tiling import ALIGNMENT, Tile, Tiled, tiles_of
 from dlvr_plugin.ops.nested_tensors import for_each_tensor
 
-Way = Literal['frames', 'windows', 'steps', 'chunks']  # in which a network goes through a video
-Runtime = Literal['torch', 'openvino', 'auto']  # what runs the network; auto: OpenVINO where it is there and can
+Way = Literal['frames', 'windows', 'steps', 'chunks']  # the inference strategy
+Runtime = Literal['torch', 'openvino', 'auto']  # auto: OpenVINO if it is installed and suits the network
 
 
 @dataclass(frozen=True, kw_only=True)
 class EngineOptions:
-    """How a network is run.
+    """Inference options.
 
     Raises:
-        InvalidValueError: A value out of range. InvalidTypeError: of the wrong type.
+        InvalidValueError: A value is out of range.
+        InvalidTypeError: A value has the wrong type.
     """
 
     device: str = 'cpu'  # 'cpu', 'cuda' or 'cuda:N'
-    bf16: bool = False  # compute in bfloat16 where autocast does
+    bf16: bool = False  # use bfloat16 autocast
     compiled: bool = False
     runtime: Runtime = 'torch'
-    padding: Padding = 'replicate'  # what stands for frames beyond the ends of a scene, for networks of windows
-    chunk_frames: Annotated[int, POSITIVE] = 30  # frames that a network of whole clips gets at a time
-    chunk_overlap: Annotated[int, NOT_NEGATIVE] = 10  # frames on each side that it gets with them
-    tile: Annotated[int, NOT_NEGATIVE] = 0  # side in low-quality pixels, overlap included; 0 for whole frames
-    tile_overlap: Annotated[int, NOT_NEGATIVE] = 32  # pixels by which a tile reaches beyond the middle of a seam
-    # Share of the restored frame in the result; the rest is the input, enlarged by bicubic interpolation.
+    padding: Padding = 'replicate'  # temporal padding at scene boundaries, for sliding-window networks
+    chunk_frames: Annotated[int, POSITIVE] = 30  # frames per chunk, for whole-clip networks
+    chunk_overlap: Annotated[int, NOT_NEGATIVE] = 10  # context frames on each side of a chunk
+    tile: Annotated[int, NOT_NEGATIVE] = 0  # tile size in input pixels, including the overlap; 0 for no tiling
+    tile_overlap: Annotated[int, NOT_NEGATIVE] = 32  # pixels that a tile extends past the center of a seam
+    # Weight of the restored frame when it is blended with the bicubically upscaled input.
     strength: Annotated[float, Range(minimum=0, maximum=1)] = 1.0
 
     def __post_init__(self) -> None:
@@ -68,10 +69,10 @@ class EngineOptions:
 
 
 class Engine:
-    """A generator that restores videos; it is moved to the device.
+    """Runs a generator on video frames. The generator is moved to the configured device.
 
     Raises:
-        InvalidValueError: Nothing is known of the generator, or what it takes does not go with videos.
+        InvalidValueError: The generator has no ``ArchSpec``, or its input format is not supported for videos.
     """
 
     def __init__(self, generator: LoadedGenerator, options: EngineOptions | None = None) -> None:
@@ -113,19 +114,19 @@ class Engine:
             return None
         if not fits:
             raise InvalidValueError(
-                'OpenVINO runs networks of single frames and recurrent ones, on a CPU, in float32. '
-                f'For {self.spec.arch} on {options.device} take PyTorch.'
+                f'OpenVINO does not support {self.spec.arch} on {options.device} with these options. It runs only '
+                'single-image and recurrent networks, on a CPU, without --bf16 or --compile. Use --engine torch.'
             )
         try:
             return openvino_backend.make(generator)
         except UserError as problem:
             if options.runtime == 'openvino':
                 raise
-            get_root_logger().info(f'PyTorch runs the network: {problem}')
+            get_root_logger().info(f'Falling back to PyTorch: {problem}')
             return None
 
     def restorer(self, size: tuple[int, int]) -> SceneRestorer:
-        """Return what restores a video of frames of size (h, w), in tiles where they are larger than one."""
+        """Return a scene restorer for frames of size (h, w), with tiling if they are larger than one tile."""
         overlap = self.options.tile_overlap
         tiles = self.tiles(size, self.options.tile, overlap)
         if not tiles:
@@ -134,10 +135,10 @@ class Engine:
         return Tiled(partial(self._plain_restorer, is_tile=True), tiles, size=size, overlap=overlap, scale=self.scale)
 
     def tiles(self, size: tuple[int, int], side: int, overlap: int) -> list[Tile]:
-        """Return the tiles of frames of size (h, w), none where they are restored as a whole; see ``EngineOptions``.
+        """Return the tiles for frames of size (h, w), or an empty list if no tiling is needed (see ``EngineOptions``).
 
         Raises:
-            InvalidValueError: The side leaves nothing beside the overlap.
+            InvalidValueError: The tile size is too small for the overlap.
         """
         size = self.spec.padded(size[0]), self.spec.padded(size[1])
         if side == 0 or max(size) <= side:
@@ -147,13 +148,13 @@ class Engine:
         return tiles_of(size, side, overlap, alignment)
 
     def restore(self, restorer: SceneRestorer, images: Iterable[np.ndarray], part: ScenePart) -> Iterator[Tensor]:
-        """Restore a part of a scene, of those images (h, w, 3), RGB, uint8 or uint16, that the restorer needs for it.
+        """Restore part of a scene from the RGB images (h, w, 3), uint8 or uint16, that ``restorer.needed`` lists.
 
         Yields:
-            Restored frames (1, 3, H, W), RGB, about [0, 1], on the device.
+            Restored RGB frames (1, 3, H, W) on the device, approximately in [0, 1].
 
         Raises:
-            InvalidValueError: They have another size than the arch says.
+            InvalidValueError: The output size does not match the scale in the ``ArchSpec``.
             NonFiniteOutputError: A frame contains NaN or infinity.
         """
         strength, kept = self.options.strength, deque[np.ndarray]()
@@ -168,16 +169,16 @@ class Engine:
 
         numbers = itertools.count(restorer.needed(part).start)
         for number, restored in enumerate(restorer.restore(map(prepare, numbers, images), part), part.start):
-            if not restored.sum().isfinite():  # which would be written as a black frame
+            if not restored.sum().isfinite():  # it would otherwise be written as a black frame
                 raise NonFiniteOutputError(number)
             height, width = size
             padded = self.spec.padded(height), self.spec.padded(width)
             expected = tuple(side * self.scale for side in padded)
             if restored.shape[-2:] != expected:
                 raise InvalidValueError(
-                    f'{self.spec.arch} must give frames of {expected[0]}x{expected[1]} for {padded[0]}x{padded[1]}, as '
-                    f'its ArchSpec says (scale {self.scale}); got {restored.shape[-2]}x{restored.shape[-1]}. Mend the '
-                    'scale there.'
+                    f'{self.spec.arch} returned a {restored.shape[-2]}x{restored.shape[-1]} frame for a '
+                    f'{padded[0]}x{padded[1]} input, but its ArchSpec (scale {self.scale}) requires '
+                    f'{expected[0]}x{expected[1]}. Fix the scale in the ArchSpec.'
                 )
             result = crop_result(restored, padded=padded, original=(height, width))
             if strength < 1:
@@ -186,7 +187,7 @@ class Engine:
             yield result
 
     def prepare(self, image: np.ndarray) -> Tensor:
-        """Return an image (h, w, 3), RGB, as the network takes it: (1, 3, h, w), on the device, padded."""
+        """Convert an RGB image (h, w, 3) to a padded network input (1, 3, h, w) on the device."""
         return pad_frames(to_tensor(image, self.options.device), self.spec)
 
     def _plain_restorer(self, *, is_tile: bool = False) -> SceneRestorer:
@@ -195,17 +196,17 @@ class Engine:
             return SlidingWindow(self._forward)
         if self.way == 'windows':
             run = self._forward
-            if self._parts is not None:  # each restorer keeps features of its own frames or tiles
+            if self._parts is not None:  # each restorer caches the features of its own frames or tiles
                 run = self._guarded(WindowCache(self._net, self._parts, self._net.forward))
             return SlidingWindow(run, num_frame=spec.num_frame, padding=options.padding)
         if self.way == 'steps':
             assert self._step is not None
             return StepByStep(self._step, num_frame=spec.step_frames)
-        # All tiles hold a restored chunk at the same time, which would fill a GPU however small the tiles are.
+        # The restored chunks of all tiles are in memory at once, which would fill a GPU even with small tiles.
         return self.chunks(options.chunk_frames, options.chunk_overlap, hold_on_cpu=is_tile)
 
     def chunks(self, length: int, overlap: int, *, hold_on_cpu: bool = False) -> OverlappingChunks:
-        """Return what restores a video in chunks of a length."""
+        """Return a scene restorer that processes overlapping chunks of ``length`` frames."""
         return OverlappingChunks(
             self._forward, length=length, overlap=overlap, min_frames=self.spec.min_frames, hold_on_cpu=hold_on_cpu
         )
@@ -222,7 +223,7 @@ def _in_fast_format(net: nn.Module) -> Callable[[Tensor], Tensor]:
 
 
 def _run(function: Callable[..., Any], device_type: str, bf16: bool, *inputs: Any) -> Any:
-    """Run a network without gradients; what it gives is float32."""
+    """Run a network without gradients, and convert bfloat16 outputs to float32."""
     with torch.no_grad(), torch.autocast(device_type, dtype=torch.bfloat16, enabled=bf16):
         output = function(*inputs)
     return for_each_tensor(output, lambda value: value.float() if value.dtype == torch.bfloat16 else value)
@@ -233,7 +234,7 @@ def _known_spec(generator: LoadedGenerator) -> NetworkSpec:
     name = type(generator.net).__name__
     if spec is None:
         raise InvalidValueError(
-            f'{name} does not say what it takes: give it an ArchSpec, as docs/own_code.md describes.'
+            f'{name} has no ArchSpec, so its input format is unknown. Add one as described in docs/own_code.md.'
         )
     channels = (generator.description.get('network') or {}).get('num_in_ch', 3)
     if channels == 1:
@@ -242,9 +243,9 @@ def _known_spec(generator: LoadedGenerator) -> NetworkSpec:
             'architecture. Use an RGB model, or evaluate this one with dlvr test.'
         )
     if spec.takes == 'clip' and spec.gives != 'clip':
-        raise InvalidValueError(f'{name} takes clips and gives single frames of them, which no video can be made of.')
+        raise InvalidValueError(f'{name} returns only one frame per input clip, so it cannot restore a video.')
     if spec.takes == 'window' and not spec.num_frame:
-        raise InvalidValueError(f'{name} takes windows and does not say of how many frames.')
+        raise InvalidValueError(f'{name} is a sliding-window network, but its ArchSpec specifies no window length.')
     return spec
 
 
@@ -255,19 +256,19 @@ def _way_of(spec: NetworkSpec) -> Way:
 
 
 def to_tensor(image: np.ndarray, device: str | torch.device = 'cpu') -> Tensor:
-    """Return a frame (1, 3, h, w), RGB in [0, 1], of an image (h, w, 3), RGB, uint8 or uint16."""
+    """Convert a uint8 or uint16 RGB image (h, w, 3) to a tensor (1, 3, h, w) in [0, 1]."""
     values = torch.from_numpy(np.ascontiguousarray(image)).to(device)
     return values.permute(2, 0, 1)[None].float().contiguous().div_(np.iinfo(image.dtype).max)
 
 
 def to_image(frame: Tensor, bits: Literal[8, 16] = 8) -> np.ndarray:
-    """Return an image (H, W, 3), RGB, uint8 or uint16, of a frame (1, 3, H, W), RGB in [0, 1]."""
+    """Convert an RGB tensor (1, 3, H, W) in [0, 1] to a uint8 or uint16 image (H, W, 3)."""
     values = (frame[0].clamp(0, 1) * (2**bits - 1)).round().permute(1, 2, 0).cpu().numpy()
     return np.ascontiguousarray(values, dtype=np.uint8 if bits == 8 else np.uint16)
 
 
 def resize(frame: Tensor, size: tuple[int, int]) -> Tensor:
-    """Return a frame (1, 3, H, W) in another size, by bicubic interpolation that does not alias."""
+    """Resize a frame (1, 3, H, W) with antialiased bicubic interpolation."""
     if frame.shape[-2:] == size:
         return frame
     return F.interpolate(frame, size, mode='bicubic', antialias=True)

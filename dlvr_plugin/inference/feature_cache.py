@@ -1,4 +1,4 @@
-"""Features of frames that several windows share, computed once."""
+"""Caches per-frame features, so that overlapping windows do not recompute them."""
 
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
@@ -13,10 +13,10 @@ Features = tuple[Tensor, ...]
 
 
 class WindowCache:
-    """What a network of windows gives, by features that are kept from one window to the next.
+    """Runs a sliding-window network and reuses the per-frame features of the previous window.
 
-    Frames are known by their content, so that windows may come in any order, of any clip; only those that share frames
-    with the window before save time. It keeps the features of one window. The weights must not change meanwhile.
+    Frames are matched by content, so windows can come from any clip in any order. Only the last window is cached, so
+    time is saved only if consecutive windows share frames. The weights must not change while the cache is in use.
     """
 
     def __init__(self, net: nn.Module, parts: WindowParts, forward: Callable[[Tensor], Tensor]) -> None:
@@ -24,7 +24,7 @@ class WindowCache:
         self._kept: list[tuple[Tensor, Features]] = []
 
     def __call__(self, window: Tensor) -> Tensor:
-        """Return what the network gives, (B, C, H, W), for windows (B, T, C, h, w); those of batches are not kept."""
+        """Return the network output (B, C, H, W) for windows (B, T, C, h, w). The cache is used only if B is 1."""
         if len(window) != 1 or torch.is_grad_enabled():
             return self._forward(window)
         previous, self._kept = self._kept, []
@@ -40,7 +40,7 @@ class WindowCache:
 
 @contextmanager
 def cached_windows(model: BaseModel, spec: NetworkSpec | None) -> Iterator[None]:
-    """Let a model restore windows by a ``WindowCache``, where its network has parts."""
+    """Temporarily run a model's generators through a ``WindowCache``, if their spec defines ``parts``."""
     with ExitStack() as stack:
         if spec is not None and spec.parts is not None:
             for name in ('net_g', 'net_g_ema'):
@@ -51,7 +51,7 @@ def cached_windows(model: BaseModel, spec: NetworkSpec | None) -> Iterator[None]
 
 @contextmanager
 def _cached(net: nn.Module, parts: WindowParts) -> Iterator[None]:
-    own = vars(net).get('forward')  # where somebody has wrapped it already
+    own = vars(net).get('forward')  # set if other code has already wrapped forward
     net.forward = WindowCache(net, parts, net.forward)  # type: ignore[method-assign]
     try:
         yield

@@ -28,26 +28,26 @@ from dlvr_plugin.weights.checkpoint import (
 )
 
 _OTHER_KINDS = {
-    '.onnx': 'an ONNX file, a program for other software such as VapourSynth',
-    '.param': 'a network of ncnn',
-    '.bin': 'a file of ncnn or of another program',
-    '.engine': 'a network of TensorRT',
-    '.pb': 'a network of TensorFlow',
-    '.h5': 'a network of Keras',
+    '.onnx': 'an ONNX file for other software, such as VapourSynth',
+    '.param': 'an ncnn model',
+    '.bin': 'a weight file of ncnn or another framework',
+    '.engine': 'a TensorRT engine',
+    '.pb': 'a TensorFlow model',
+    '.h5': 'a Keras model',
 }
-_INPUTS = {3: 4, 12: 2, 48: 1}  # channels in front of an RRDBNet, by which it enlarges
+_INPUTS = {3: 4, 12: 2, 48: 1}  # maps the input channels of RRDBNet's first convolution to its scale
 
 
 def check_kind(path: Path) -> None:
-    """Demand a file that may be a checkpoint, by its name.
+    """Reject a file whose extension belongs to a model format other than PyTorch.
 
     Raises:
-        CheckpointError: It is known to be something else.
+        CheckpointError: The extension belongs to ONNX, ncnn, TensorRT, TensorFlow or Keras.
     """
     if path.suffix.lower() in _OTHER_KINDS:
         raise CheckpointError(
-            f'{path} is {_OTHER_KINDS[path.suffix.lower()]}. Weights of PyTorch are expected: give the .pth or '
-            '.safetensors that it was made of, which most are published with.'
+            f'{path} is {_OTHER_KINDS[path.suffix.lower()]}, but PyTorch weights are required. Pass the original .pth '
+            'or .safetensors file, which is usually published with it.'
         )
 
 
@@ -97,13 +97,13 @@ def _compact(weights: Mapping[str, Tensor]) -> dict[str, Any]:
 
 
 class LoadedGenerator(NamedTuple):
-    """A generator that is ready to restore.
+    """A generator that is ready for inference.
 
     Attributes:
         net: The network, on the CPU, in evaluation mode.
-        spec: What it takes and gives; None for an arch that does not say so.
-        description: What the checkpoint says of it: ``network``, ``scale``, ``run`` and ``version``; of a checkpoint
-            without a description ``network`` alone, as it was given.
+        spec: The network's input and output format, or None if the architecture has no ``ArchSpec``.
+        description: The checkpoint metadata: ``network``, ``scale``, ``run`` and ``version``. If the checkpoint has
+            no metadata, this contains only ``network``.
     """
 
     net: nn.Module
@@ -117,14 +117,14 @@ def load_generator(
     """Build a generator from a checkpoint.
 
     Args:
-        path: Checkpoint (.pth) or export (.safetensors). Averaged weights, ``params_ema``, are taken where there are,
-            else ``params``, else the file is the weights themselves.
-        network: Section ``network_g`` of an option file, for a checkpoint that does not say what it holds; where it
-            does, this counts instead.
-        param_key: Key of other weights to take.
+        path: A checkpoint (.pth) or an export (.safetensors). The EMA weights (``params_ema``) are used if present,
+            then ``params``. Otherwise the file is treated as a plain state dict.
+        network: The ``network_g`` section of an option file. It is needed if the architecture cannot be determined
+            from the checkpoint, and it overrides the checkpoint's metadata.
+        param_key: The key of the weights to load instead of the default.
 
     Raises:
-        CheckpointError: The file cannot be read, does not say what it holds, or holds something else than it says.
+        CheckpointError: The file cannot be read, its architecture is unknown, or the weights do not match it.
     """
     path = Path(path)
     check_kind(path)
@@ -190,35 +190,35 @@ def _generator_in(
     net.load_state_dict(weights)
     spec = spec_of(section)
     if spec is not None and spec.scale is None and isinstance(scale := description.get('scale'), int):
-        spec = replace(spec, scale=scale)  # that of the training
+        spec = replace(spec, scale=scale)  # the scale that was used for training
     return LoadedGenerator(net.eval(), spec, description)
 
 
 def _find_by_weights(weights: Mapping[str, Tensor], path: Path, description: dict[str, Any]) -> LoadedGenerator:
-    """Return a network that spandrel knows."""
+    """Build a generator by letting spandrel detect the architecture from the weights."""
     net = SpandrelNet.of_weights(weights, path)
-    network = {'type': 'SpandrelNet', 'path': str(path)}  # not the file that it was trained from, which may be gone
+    network = {'type': 'SpandrelNet', 'path': str(path)}  # not the pretrained file, which may no longer exist
     return LoadedGenerator(net.eval(), net.network_spec, {**description, 'network': network})
 
 
 def _build(section: Mapping[str, Any], path: Path) -> nn.Module:
-    """Build a network without the weights of its parts, which come with its own."""
+    """Build a network without loading pretrained submodules (``*_path``), whose weights are in the checkpoint."""
     name = section.get('type')
     arch = find_arch(name)
     if arch is None:
         known = [key.removesuffix('_basicsr') for key, _ in ARCH_REGISTRY]
         raise CheckpointError(
-            f'{path} holds a network of type {name}, which is no registered arch.{nearest(name, known)} Import the '
-            'module that registers it first, for commands by --import.'
+            f'{path} contains a network of type {name}, which is not a registered architecture.{nearest(name, known)} '
+            'Import the module that registers it first (--import on the command line).'
         )
     if issubclass(arch, LossNetT):
-        raise CheckpointError(f'{path} holds the loss network T ({name}), which restores nothing. Give net_g_*.pth.')
+        raise CheckpointError(f'{path} contains the loss network T ({name}), not a generator. Pass a net_g_*.pth file.')
     arguments = {key: None if key.endswith('_path') else value for key, value in section.items() if key != 'type'}
     try:
         inspect.signature(arch).bind(**arguments)
     except TypeError as error:
         raise CheckpointError(
-            f'{path} holds a network of type {name} with other arguments than that class takes: {error}. It was '
-            'written for another version of the class.'
+            f'{path} specifies arguments that {name} does not accept: {error}. The checkpoint was saved with a '
+            'different version of the class.'
         ) from error
     return arch(**arguments)

@@ -1,8 +1,8 @@
 """Exports a generator as an ONNX graph, and verifies the graph against PyTorch.
 
-An image network takes a frame (1, 3, h, w), a network of windows its frames one after the other on the channels (1,
-num_frame * 3, h, w), a recurrent one what its step takes and the tensors of its state. Only operators of ONNX itself
-are used.
+A single-image network takes a frame (1, 3, h, w). A sliding-window network takes its frames concatenated along the
+channels (1, num_frame * 3, h, w). A recurrent network takes the input of one step and its hidden state tensors. Only
+standard ONNX operators are used.
 """
 
 import contextlib
@@ -23,18 +23,18 @@ from dlvr_plugin.inference.loading import LoadedGenerator
 
 OPSET = 17
 _CHANNELS = 3
-_TRACED_AT = (25, 33)  # odd sides, so that padding becomes part of the graph
+_TRACED_AT = (25, 33)  # odd height and width, so that padding becomes part of the graph
 _LARGEST_DIVISOR = 64
 
 Size = tuple[int, int]
 
 LARGEST_DIFFERENCE = 1e-4
-_NUM_STEPS = 3  # of a recurrent network, so that states go in that came out
+_NUM_STEPS = 3  # steps over which a recurrent network is verified, so that its output state is fed back
 _OWN_DOMAINS = ('', 'ai.onnx')
 
 
 class StateLayout(NamedTuple):
-    """The sides of a tensor of the state, ``ceil(h * times / divisor)`` for frames of height h, and its channels."""
+    """The shape of a hidden state tensor. For an input height or width n, its size is ``ceil(n * times / divisor)``."""
 
     channels: int
     times: int
@@ -42,15 +42,17 @@ class StateLayout(NamedTuple):
 
 
 class OnnxStep(nn.Module):
-    """What a graph computes: ``forward(frames, *state) -> (restored, *next_state)``, the first state all zeros.
+    """Wraps a generator for export as ``forward(frames, *state) -> (restored, *next_state)``.
+
+    The initial hidden state is all zeros.
 
     Attributes:
-        num_frame: Frames on the channels of the input.
-        input_names: ``frame`` or ``frames``, then ``state_NAME`` for each tensor of the state.
-        output_names: ``restored``, then ``next_NAME``.
+        num_frame: The number of frames that are concatenated along the input channels.
+        input_names: ``frame`` or ``frames``, then ``state_NAME`` for each hidden state tensor.
+        output_names: ``restored``, then ``next_NAME`` for each hidden state tensor.
 
     Raises:
-        CheckpointError: The network restores no frame from what a call may take; the message says why.
+        CheckpointError: The network cannot be exported as a graph that restores one frame per call.
     """
 
     def __init__(self, loaded: LoadedGenerator) -> None:
@@ -63,55 +65,55 @@ class OnnxStep(nn.Module):
             state = self.first_step(self.random_frames(self.traced_at()))[1]
             if not (isinstance(state, tuple) and hasattr(state, '_fields') and all(each.dim() == 4 for each in state)):
                 raise CheckpointError(
-                    f'{self.spec.arch} keeps a state of another form than a NamedTuple of tensors (B, C, h, w), which '
-                    'an ONNX graph cannot take.'
+                    f'{self.spec.arch} cannot be exported to ONNX: its hidden state must be a NamedTuple of tensors '
+                    '(B, C, h, w).'
                 )
             self.state_type, names = type(state), state._fields
         self.input_names = ['frame' if self.num_frame == 1 else 'frames', *(f'state_{name}' for name in names)]
         self.output_names = ['restored', *(f'next_{name}' for name in names)]
-        self.eval()  # the mode that the exporter puts back
+        self.eval()  # the exporter restores this mode afterward
 
     def traced_at(self) -> Size:
-        """Return the size of the frames that a graph for any size is made with."""
+        """Return the frame size that is used to trace a graph with dynamic height and width."""
         height, width = (self.spec.padded(max(side, self.spec.smallest) | 1) for side in _TRACED_AT)
         return height, width
 
     def other_size(self) -> Size:
-        """Return another size, to see whether a graph holds for any."""
+        """Return a second frame size, for checking that the graph does not depend on the traced size."""
         height, width = (self.spec.padded(side + more) for side, more in zip(self.traced_at(), (23, 7), strict=True))
         return height, width
 
     def random_frames(self, size: Size) -> Tensor:
-        """Return an input of a call, seeded, in [0, 1]."""
+        """Return a reproducible random input in [0, 1] for one call."""
         generator = torch.Generator().manual_seed(0)
         return torch.rand(1, self.num_frame * _CHANNELS, *size, generator=generator)
 
     def zero_state(self, size: Size) -> list[Tensor]:
-        """Return the state before the first frame of a clip."""
+        """Return the all-zero hidden state for the first frame of a clip."""
         if self.state_type is None:
             return []
         return [torch.zeros_like(each) for each in self.first_step(self.random_frames(size))[1]]
 
     @torch.no_grad()
     def first_step(self, frames: Tensor) -> tuple[Tensor, Any]:
-        """Restore the first frame of a clip as the network itself does, with the state None."""
+        """Restore the first frame of a clip with the network's own step method and a state of None."""
         return getattr(self.net, str(self.spec.step))(self._unstack(frames), None)
 
     def forward(self, frames: Tensor, *state: Tensor) -> Tensor | tuple[Tensor, ...]:
-        """Restore a frame: (1, num_frame * 3, h, w) -> (1, 3, H, W), and with a state the next one."""
+        """Map (1, num_frame * 3, h, w) to a restored frame (1, 3, H, W), plus the next state if there is one."""
         inputs = self._unstack(frames)
         if self.state_type is None:
             return self.net(inputs)
         if self.spec.first_state is not None:
             first = getattr(self.net, self.spec.first_state)(inputs)
-            # Not by any(), which in a graph rounds to whole numbers first.
+            # Avoid any(), because the exported graph casts its input to integers first.
             is_first = torch.stack([each.abs().max() for each in state]).max() == 0
             state = tuple(torch.where(is_first, one, other) for one, other in zip(first, state, strict=True))
         restored, after = getattr(self.net, str(self.spec.step))(inputs, self.state_type(*state))
         return (restored, *after)
 
     def _unstack(self, frames: Tensor) -> Tensor:
-        """Return what the network takes: (1, 3, h, w), or windows (1, num_frame, 3, h, w)."""
+        """Reshape the graph input to a frame (1, 3, h, w) or a window (1, num_frame, 3, h, w) for the network."""
         takes_window = self.spec.takes == 'window' or self.spec.step_frames > 1
         return torch.stack(frames.split(_CHANNELS, dim=1), dim=1) if takes_window else frames
 
@@ -121,55 +123,55 @@ def _check(loaded: LoadedGenerator) -> NetworkSpec:
     name = section['type']
     if spec is None:
         raise CheckpointError(
-            f'{name} does not say what it takes and gives, so no graph can be made: give it an ArchSpec.'
+            f'{name} cannot be exported to ONNX, because its input and output format is unknown. Add an ArchSpec to it.'
         )
     if spec.takes == 'clip' and spec.step is None:
         raise CheckpointError(
-            f'{name} restores a clip as a whole: each frame depends on those before and after it, to the ends. A graph '
-            'restores one frame a call. Export an image network, one of windows, or a recurrent one with a step.'
+            f'{name} cannot be exported to ONNX: it needs the whole clip at once, but a graph restores one frame per '
+            'call. Export a single-image or sliding-window network, or a recurrent network with a step method.'
         )
     channels = section.get('num_in_ch', _CHANNELS)
     if channels != _CHANNELS:
         raise CheckpointError(
-            f'{name} takes frames of {channels} channels; graphs are made for RGB, {_CHANNELS} channels.'
+            f'{name} has num_in_ch: {channels}, but ONNX export supports only RGB input ({_CHANNELS} channels).'
         )
     return spec
 
 
 def check_size(spec: NetworkSpec, size: Size) -> None:
-    """Demand a size that a network takes.
+    """Check that a network accepts a frame size.
 
     Raises:
-        InvalidValueError: It is too small, or no multiple.
+        InvalidValueError: The height or width is too small, or is not a multiple of the required factor.
     """
     fitting = tuple(spec.padded(side) for side in size)
     if fitting != size:
         raise InvalidValueError(
-            f'{spec.arch} takes sides of at least {spec.smallest} pixels that are multiples of {spec.multiple}, got '
-            f'{size[0]}x{size[1]}. The next larger size is {fitting[0]}x{fitting[1]}: pad the frames.'
+            f'The height and width for {spec.arch} must be at least {spec.smallest} and multiples of {spec.multiple}, '
+            f'got {size[0]}x{size[1]}. Pad the frames to the next valid size, {fitting[0]}x{fitting[1]}.'
         )
 
 
 def build_graph(step: OnnxStep, size: Size | None) -> bytes:
-    """Return the ONNX file of a network, without metadata, for frames of a size; None for any, as operators allow.
+    """Return a serialized ONNX graph without metadata, for a fixed frame size or, if ``size`` is None, a dynamic size.
 
     Raises:
-        CheckpointError: It has operators that ONNX does not have.
+        CheckpointError: The network uses operators that ONNX does not support.
     """
     traced_at = size or step.traced_at()
     names = [*step.input_names, *step.output_names]
     axes = {} if size else {name: {2: f'height of {name}', 3: f'width of {name}'} for name in names}
     file = io.BytesIO()
     inputs = (step.random_frames(traced_at), *step.zero_state(traced_at))
-    # Warnings are of sizes that may have become constants, which running the graph finds out; output is the whole graph
-    # where an operator is unknown.
+    # Silence the tracer warnings about sizes that become constants, because verification detects that. Also silence
+    # stdout, where the exporter prints the whole graph if an operator is not supported.
     with torch.no_grad(), warnings.catch_warnings(), contextlib.redirect_stdout(io.StringIO()):
         warnings.simplefilter('ignore')
         try:
             torch.onnx.export(
                 step,
                 inputs,
-                file,  # type: ignore[arg-type]  # the exporter by tracing takes files, too
+                file,  # type: ignore[arg-type]  # the tracing exporter also accepts file objects
                 dynamo=False,
                 opset_version=OPSET,
                 input_names=step.input_names,
@@ -178,16 +180,16 @@ def build_graph(step: OnnxStep, size: Size | None) -> bytes:
             )
         except torch.onnx.errors.OnnxExporterError as error:
             raise CheckpointError(
-                f'{step.spec.arch} cannot be made an ONNX graph: {str(error).splitlines()[0][:200]}'
+                f'{step.spec.arch} cannot be exported to ONNX: {str(error).splitlines()[0][:200]}'
             ) from error
     return file.getvalue()
 
 
 def find_layouts(step: OnnxStep, sizes: Sequence[Size]) -> dict[str, StateLayout]:
-    """Return the layouts of a network's state by the names of the inputs, as they are for frames of some sizes.
+    """Infer the layout of each hidden state tensor from several frame sizes, and return them by input name.
 
     Raises:
-        CheckpointError: The sides of the state follow from those of the frames in another way.
+        CheckpointError: The size of a state tensor is not a multiple or a fraction of the frame size.
     """
     layouts = {}
     states = [step.zero_state(size) for size in sizes]
@@ -202,13 +204,16 @@ def find_layouts(step: OnnxStep, sizes: Sequence[Size]) -> dict[str, StateLayout
             if all(-(-side * times // divisor) == found for side, found in sides)
         )
         if (divisor := next(fitting, None)) is None:
-            raise CheckpointError(f'{step.spec.arch}: the sides of {name} are no multiple or part of those of frames.')
+            raise CheckpointError(
+                f'{step.spec.arch} cannot be exported to ONNX: the size of {name} must be a multiple or a fraction of '
+                'the frame size.'
+            )
         layouts[name] = StateLayout(tensors[0].shape[1], times, divisor)
     return layouts
 
 
 def metadata_of(step: OnnxStep, loaded: LoadedGenerator, layouts: dict[str, StateLayout]) -> dict[str, str]:
-    """Return what the file says of itself: the description of the checkpoint, and how the graph is called."""
+    """Return the ONNX metadata: the checkpoint's description and the graph's calling convention."""
     description, spec = loaded.description, step.spec
     facts = {key: str(value) for key, value in description.items() if key != 'network'}
     facts.update(
@@ -225,50 +230,49 @@ def metadata_of(step: OnnxStep, loaded: LoadedGenerator, layouts: dict[str, Stat
 
 
 def import_onnx() -> tuple[ModuleType, ModuleType]:
-    """Return the packages onnx and onnxruntime.
+    """Import and return the onnx and onnxruntime modules.
 
     Raises:
-        CheckpointError: One is missing.
+        CheckpointError: One of the packages is not installed.
     """
     try:
         import onnx
         import onnxruntime
     except ImportError as error:
         raise CheckpointError(
-            f'ONNX files need the packages onnx and onnxruntime, and {error.name} is missing: pip install onnx '
-            'onnxruntime.'
+            f'ONNX export requires onnx and onnxruntime, but {error.name} is missing. Run pip install onnx onnxruntime.'
         ) from error
     return onnx, onnxruntime
 
 
 def with_metadata(graph: bytes, facts: dict[str, str]) -> bytes:
-    """Return a file with metadata, after a look at its operators.
+    """Check the operators of a serialized ONNX graph, and return the graph with metadata added.
 
     Raises:
-        CheckpointError: It has operators that are not ONNX's own.
+        CheckpointError: The graph uses nonstandard operators.
     """
     onnx, _ = import_onnx()
     model = onnx.load_model_from_string(graph)
     foreign = sorted({f'{node.domain}::{node.op_type}' for node in model.graph.node if node.domain not in _OWN_DOMAINS})
     if foreign:
-        raise CheckpointError(f'The graph needs operators that ONNX does not have: {", ".join(foreign)}.')
+        raise CheckpointError(f'The exported graph uses operators that are not standard ONNX: {", ".join(foreign)}.')
     onnx.helper.set_model_props(model, facts)
     onnx.checker.check_model(model)
     return model.SerializeToString()
 
 
 def check_graph(step: OnnxStep, graph: bytes, sizes: list[Size]) -> float:
-    """Compare a graph with the network, for frames of some sizes, a recurrent one for some steps of a clip.
+    """Compare an ONNX graph with the PyTorch network at several frame sizes, over several steps if it is recurrent.
 
     Returns:
-        The largest difference of restored frames.
+        The maximum absolute difference between the restored frames.
 
     Raises:
-        CheckpointError: It is above ``LARGEST_DIFFERENCE``, or the graph cannot be run.
+        CheckpointError: The difference exceeds ``LARGEST_DIFFERENCE``, or the graph fails to run.
     """
     _, onnxruntime = import_onnx()
     options = onnxruntime.SessionOptions()
-    options.log_severity_level = 4  # what fails is told below
+    options.log_severity_level = 4  # failures are reported below
     session = onnxruntime.InferenceSession(graph, options, providers=['CPUExecutionProvider'])
 
     def run(inputs: Sequence[np.ndarray]) -> Sequence[np.ndarray]:
@@ -276,15 +280,15 @@ def check_graph(step: OnnxStep, graph: bytes, sizes: list[Size]) -> float:
 
     largest = 0.0
     for index, (height, width) in enumerate(sizes):
-        hint = 'Name the size of your frames with --size HEIGHTxWIDTH.' if index else 'It cannot be exported.'
-        where = f'{step.spec.arch} as an ONNX graph, frames of {height}x{width}'
+        hint = 'Export for a fixed frame size with --size HEIGHTxWIDTH.' if index else 'The network cannot be exported.'
+        where = f'The ONNX graph of {step.spec.arch} failed verification on {height}x{width} frames'
         try:
             difference = difference_of_graph(step, run, (height, width))
-        except Exception as error:  # ONNX Runtime raises several kinds, all for a graph that does not hold
-            raise CheckpointError(f'{where}: ONNX Runtime fails ({str(error)[:200]}). {hint}') from error
+        except Exception as error:  # ONNX Runtime raises several exception types for an invalid graph
+            raise CheckpointError(f'{where}: ONNX Runtime raised an error ({str(error)[:200]}). {hint}') from error
         if not difference <= LARGEST_DIFFERENCE:
             raise CheckpointError(
-                f'{where}: restored frames differ by {difference:.2g} from those of torch, more than '
+                f'{where}: its output differs from PyTorch by {difference:.2g}, which exceeds the tolerance of '
                 f'{LARGEST_DIFFERENCE:g}. {hint}'
             )
         largest = max(largest, difference)
@@ -295,7 +299,7 @@ def check_graph(step: OnnxStep, graph: bytes, sizes: list[Size]) -> float:
 def difference_of_graph(
     step: OnnxStep, run: Callable[[Sequence[np.ndarray]], Sequence[np.ndarray]], size: Size
 ) -> float:
-    """Return how far the frames that ``run`` restores are from PyTorch's at most, infinity where sizes differ."""
+    """Return the maximum absolute difference between the outputs of ``run`` and PyTorch, or inf if shapes differ."""
     frames, state = step.random_frames(size), [each.numpy() for each in step.zero_state(size)]
     expected_state, largest = None, 0.0
     for index in range(_NUM_STEPS if state else 1):
@@ -309,5 +313,5 @@ def difference_of_graph(
         restored, *state = run([frames.numpy(), *state])
         if restored.shape != tuple(expected.shape):
             return float('inf')
-        largest = float(np.maximum(largest, np.abs(restored - expected.numpy()).max()))  # keeps what is no number
+        largest = float(np.maximum(largest, np.abs(restored - expected.numpy()).max()))  # propagates NaN
     return largest

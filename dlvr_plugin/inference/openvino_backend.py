@@ -1,4 +1,4 @@
-"""A generator run by OpenVINO, which convolves faster on CPUs than PyTorch does."""
+"""The OpenVINO inference backend, which runs convolutions on CPUs faster than PyTorch."""
 
 import functools
 import importlib.util
@@ -21,8 +21,8 @@ def is_installed() -> bool:
 def _core() -> Any:
     """Return OpenVINO's core, which lives as long as the process.
 
-    Its plugin for CPUs gives the thread that loads it a stack for signals. Freed by another thread, as the collector of
-    garbage may do, it takes the stack away, and the next signal, such as that of a child that ends, kills the process.
+    The CPU plugin installs a signal stack in the thread that loads it. If another thread frees the core, as the garbage
+    collector may do, that stack is released, and the next signal (such as SIGCHLD) kills the process.
     """
     import openvino
 
@@ -30,13 +30,13 @@ def _core() -> Any:
 
 
 class OpenVinoNetwork:
-    """Restores a frame a call, as the network itself or its step does.
+    """Runs a generator with OpenVINO, one frame per call.
 
     Args:
-        generator: One of single frames, or a recurrent one with a step.
+        generator: A single-image network, or a recurrent network with a step method.
 
     Raises:
-        UserError: It cannot be made a graph, or the graph gives other frames.
+        UserError: The network cannot be exported, or the OpenVINO output differs from PyTorch.
     """
 
     def __init__(self, generator: LoadedGenerator) -> None:
@@ -45,7 +45,7 @@ class OpenVinoNetwork:
         settings = {'INFERENCE_NUM_THREADS': torch.get_num_threads(), 'INFERENCE_PRECISION_HINT': 'f32'}
         graph: Any = core.compile_model(core.read_model(build_graph(self._step, None)), 'CPU', settings)
         self._request = graph.create_infer_request()
-        self._zeros: tuple[Size, list[Tensor]] | None = None  # the state before a scene, for frames of a size
+        self._zeros: tuple[Size, list[Tensor]] | None = None  # the cached initial state and its frame size
         self._compare()
 
     def restore(self, frame: Tensor) -> Tensor:
@@ -53,7 +53,7 @@ class OpenVinoNetwork:
         return self._run(frame)[0]
 
     def step(self, frames: Tensor, state: tuple[Tensor, ...] | None) -> tuple[Tensor, tuple[Tensor, ...]]:
-        """Restore a frame, or the middle one of (1, T, 3, h, w), and return the next state; None begins a scene."""
+        """Restore a frame, or the center frame of (1, T, 3, h, w), and return the next state. None starts a scene."""
         stacked = frames.flatten(1, 2) if frames.dim() == 5 else frames
         restored, *after = self._run(stacked, *(state or self._first_state(stacked)))
         return restored, tuple(after)
@@ -69,18 +69,18 @@ class OpenVinoNetwork:
         return [torch.from_numpy(results[index]) for index in range(len(results))]
 
     def _compare(self) -> None:
-        """Demand the frames that PyTorch gives, also of a size that the graph was not made with."""
+        """Check that the output matches PyTorch, both at the traced size and at another size."""
         for size in (self._step.traced_at(), self._step.other_size()):
             difference = difference_of_graph(self._step, lambda inputs: self._request.infer(inputs).to_tuple(), size)
             if not difference <= LARGEST_DIFFERENCE:
-                raise UserError(f'{self._step.spec.arch} gives other frames by OpenVINO than by PyTorch.')
+                raise UserError(f'The output of {self._step.spec.arch} differs between OpenVINO and PyTorch.')
 
 
 def make(generator: LoadedGenerator) -> OpenVinoNetwork:
-    """Return the network in OpenVINO.
+    """Compile a generator with OpenVINO.
 
     Raises:
-        UserError: It cannot be run there; the message says why.
+        UserError: OpenVINO is not installed or cannot run the network.
     """
     if not is_installed():
         raise UserError('--engine openvino requires the packages openvino and onnx. Run pip install openvino onnx.')
@@ -88,5 +88,5 @@ def make(generator: LoadedGenerator) -> OpenVinoNetwork:
         return OpenVinoNetwork(generator)
     except UserError:
         raise
-    except Exception as error:  # of OpenVINO, which knows fewer operators than PyTorch, and raises several kinds
+    except Exception as error:  # OpenVINO supports fewer operators than PyTorch, and raises several exception types
         raise UserError(f'OpenVINO cannot run {type(generator.net).__name__}: {str(error)[:200]}') from error

@@ -11,9 +11,9 @@ from dlvr_plugin.options.yaml_reader import read_file
 
 
 def load_named_classes(flags: Sequence[str], file: Path | None) -> list[str]:
-    """Load classes of users by ``--import`` and the ``imports`` of an option file, and return the modules' names.
+    """Import the custom modules from ``--import`` and an option file's ``imports``, and return their names.
 
-    The file is one that the command names: one that is found beside a checkpoint runs no code.
+    ``file`` must have been passed explicitly. An option file that is only found next to a checkpoint must not run code.
     """
     if file is None:
         load_user_classes(flags)
@@ -25,9 +25,10 @@ def load_named_classes(flags: Sequence[str], file: Path | None) -> list[str]:
 
 
 def find_network(model: Path, file: Path | None, *, is_described: bool) -> dict[str, object] | None:
-    """Return ``network_g`` of an option file; None where there is none, and where the checkpoint says it.
+    """Return the ``network_g`` section for a checkpoint from an option file, or None if there is none.
 
-    Without a file, it is the one beside the checkpoint, of its name, or that of its run.
+    If ``file`` is None and the checkpoint has no metadata, look for a .yml file with the same name as the checkpoint,
+    then for the option file of its training run.
     """
     found = file or (None if is_described else _option_file_of(model))
     if found is None:
@@ -39,9 +40,9 @@ def find_network(model: Path, file: Path | None, *, is_described: bool) -> dict[
             raise
         return None
     if not isinstance(network, dict) or 'type' not in network:
-        if file is None:  # a file of another program, beside a folder of weights
+        if file is None:  # an unrelated YAML file next to a folder of weights
             return None
-        raise InvalidValueError(f'{file} has no section network_g with a type. Give the option file of the training.')
+        raise InvalidValueError(f'{file} has no network_g section with a type. Pass the training option file.')
     return network
 
 

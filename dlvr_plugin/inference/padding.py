@@ -1,6 +1,6 @@
-"""Bring low-quality frames into the form that a network takes, and its result back.
+"""Pads low-quality frames to a shape that a network accepts, and crops its output accordingly.
 
-Shape legend: B batch, T frames of a clip, C channels, h, w size of the low-quality frames.
+Shapes: B is the batch size, T the number of frames, C the number of channels, and (h, w) the low-quality frame size.
 """
 
 import numpy as np
@@ -12,30 +12,30 @@ from dlvr_plugin.core.errors import DataError
 
 
 def fit_frames(frames: Tensor, spec: NetworkSpec, *, where: str) -> Tensor:
-    """Return frames (B, C, h, w) or (B, T, C, h, w) in the shape that a network takes; errors name ``where``.
+    """Adapt frames (B, C, h, w) or (B, T, C, h, w) to a network's input shape. Errors are prefixed with ``where``.
 
-    A network of single frames gets the middle one of a window. Sides that the network does not take are padded at the
-    bottom and at the right, the frame mirrored there; sides that it takes stay as they are, and so do all pixels.
+    A single-image network gets the center frame of a window. If the network does not accept the height or width, the
+    frames are reflection-padded at the bottom and right. Existing pixels are never changed.
 
     Raises:
-        DataError: A clip shorter than the network takes, or a window of another length.
+        DataError: The clip is too short for the network, or the window has the wrong length.
     """
     if spec.takes == 'frame' and frames.dim() == 5:
         frames = frames[:, frames.shape[1] // 2]
     elif spec.takes != 'frame' and frames.dim() == 4:
         frames = frames.unsqueeze(1)
     if spec.takes == 'window' and spec.num_frame not in (None, frames.shape[1]):
-        raise DataError(f'{where}: {spec.arch} takes windows of {spec.num_frame} frames, got {frames.shape[1]}.')
+        raise DataError(f'{where}: {spec.arch} expects windows of {spec.num_frame} frames, got {frames.shape[1]}.')
     if spec.takes == 'clip' and frames.shape[1] < spec.min_frames:
         raise DataError(
-            f'{where} has {frames.shape[1]} frames; {spec.arch} takes clips of at least {spec.min_frames}. Leave it '
-            'out, or use another network.'
+            f'{where} has {frames.shape[1]} frames, but {spec.arch} requires at least {spec.min_frames}. Exclude the '
+            'clip, or use another network.'
         )
     return pad_frames(frames, spec)
 
 
 def pad_frames(frames: Tensor, spec: NetworkSpec) -> Tensor:
-    """Return frames (..., h, w) with sides that the network takes, mirrored at the bottom and at the right."""
+    """Reflection-pad frames (..., h, w) at the bottom and right to a size that the network accepts."""
     for dim in (-2, -1):
         length = frames.shape[dim]
         if spec.padded(length) != length:
@@ -45,6 +45,6 @@ def pad_frames(frames: Tensor, spec: NetworkSpec) -> Tensor:
 
 
 def crop_result(result: Tensor, *, padded: tuple[int, int], original: tuple[int, int]) -> Tensor:
-    """Return the part of a result (..., H, W) that belongs to frames of size (h, w) before they were padded."""
+    """Crop a network output (..., H, W) to the region that corresponds to the unpadded input of size (h, w)."""
     (height, width), scale = original, result.shape[-2] // padded[0]
     return result if padded == original else result[..., : height * scale, : width * scale]

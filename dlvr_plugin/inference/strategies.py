@@ -12,11 +12,11 @@ from dlvr_plugin.ops.frame_windows import Padding, window_indices
 from dlvr_plugin.ops.nested_tensors import for_each_tensor
 
 SavedState = list[Any]
-"""Tensors of a hidden state; of several states, where frames are restored in tiles, a list of those."""
+"""The tensors of a hidden state or, with tiling, one such list per tile."""
 
 
 class ScenePart(NamedTuple):
-    """Frames ``start`` to ``stop - 1`` of a video, which lie in the scene ``scene_start`` to ``scene_stop - 1``."""
+    """The frames ``start`` to ``stop - 1`` of a video, within the scene ``scene_start`` to ``scene_stop - 1``."""
 
     scene_start: int
     scene_stop: int
@@ -24,55 +24,55 @@ class ScenePart(NamedTuple):
     stop: int
 
     def widened(self, before: int, after: int) -> range:
-        """Return the frames of the part and its neighbours on each side, none beyond the scene."""
+        """Return the frame range of this part, extended on both sides and clipped to the scene."""
         return range(max(self.scene_start, self.start - before), min(self.scene_stop, self.stop + after))
 
 
 class SceneRestorer:
-    """A network with the way in which it goes through the frames of a scene.
+    """Base class for strategies that run a network over the frames of a scene.
 
-    Results never depend on where a scene was cut into parts, as long as parts begin where ``starts`` says and, with
-    ``has_state``, follow one another or begin with the state that was saved.
+    The output does not depend on how a scene is split into parts, provided that each part starts at a frame that
+    ``starts`` allows. If ``has_state`` is True, parts must also be restored in order or resumed from a saved state.
     """
 
     has_state = False
 
     def starts(self, scene: range) -> range:
-        """Return the frames at which a part of a scene may begin."""
+        """Return the frames at which a part of the scene may start."""
         return scene
 
     def needed(self, part: ScenePart) -> range:
-        """Return the frames that have to be read for a part."""
+        """Return the range of input frames that is needed to restore a scene part."""
         raise NotImplementedError
 
     def restore(self, frames: Iterator[Tensor], part: ScenePart) -> Iterator[Tensor]:
-        """Restore a part.
+        """Restore part of a scene.
 
         Args:
-            frames: The frames ``needed``, in order, each (1, C, h, w), RGB in [0, 1].
-            part: Where they are.
+            frames: The frames that ``needed`` lists, in order. Each is RGB (1, C, h, w) in [0, 1].
+            part: The frames to restore and the bounds of their scene.
 
         Yields:
-            Restored frames of the part, each (1, C, H, W).
+            The restored frames, each (1, C, H, W).
         """
         raise NotImplementedError
 
     def save_state(self) -> SavedState:
-        """Return the hidden state after the frame that was restored last; empty where there is none."""
+        """Return the hidden state after the last restored frame, or an empty list if the network is stateless."""
         return []
 
     def load_state(self, saved: SavedState) -> None:
-        """Go on with a state, for a part that begins within a scene."""
+        """Load a saved hidden state, to resume in the middle of a scene."""
 
 
 class SlidingWindow(SceneRestorer):
     """Restores each frame from the window around it.
 
     Args:
-        run: Takes a window (1, T, C, h, w), or a frame (1, C, h, w) where ``num_frame`` is None, and returns the
-            restored frame (1, C, H, W).
-        num_frame: Frames of the window, odd; None for a network of single frames.
-        padding: What stands for frames beyond the ends of a scene, as in the framework's test sets.
+        run: Maps a window (1, T, C, h, w) to a restored frame (1, C, H, W). If ``num_frame`` is None, its input is a
+            single frame (1, C, h, w).
+        num_frame: The window length, which must be odd, or None for a single-image network.
+        padding: The temporal padding mode at scene boundaries, as in BasicSR's test datasets.
     """
 
     def __init__(
@@ -81,11 +81,11 @@ class SlidingWindow(SceneRestorer):
         self._run, self._num_frame, self._padding = run, num_frame, padding
 
     def needed(self, part: ScenePart) -> range:
-        """Return the frames that have to be read for a part."""
+        """Return the frames of a scene part and the neighbors that their windows include."""
         return window_frames(part, self._num_frame or 1, self._padding)
 
     def restore(self, frames: Iterator[Tensor], part: ScenePart) -> Iterator[Tensor]:
-        """Restore a part, see ``SceneRestorer``."""
+        """Restore each frame of a scene part from its window (see ``SceneRestorer``)."""
         if self._num_frame is None:
             yield from map(self._run, frames)
             return
@@ -94,15 +94,15 @@ class SlidingWindow(SceneRestorer):
 
 
 def window_frames(part: ScenePart, num_frame: int, padding: Padding) -> range:
-    """Return the frames of all windows around the frames of a part."""
+    """Return the range of input frames that the windows of a scene part can include."""
     reach = num_frame // 2 if padding == 'replicate' else num_frame - 1
     return part.widened(reach, reach)
 
 
 def windows(frames: Iterator[Tensor], part: ScenePart, num_frame: int, padding: Padding) -> Iterator[Tensor]:
-    """Form the window (1, T, C, h, w) around each frame of a part, of the frames that ``window_frames`` names.
+    """Yield the window (1, T, C, h, w) around each frame of a scene part, given the frames from ``window_frames``.
 
-    A scene that is too short for the padding is continued by its first and last frame.
+    If the scene is too short for the padding mode, its first and last frames are repeated.
     """
     length, position = part.scene_stop - part.scene_start, window_frames(part, num_frame, padding).start
     kept: dict[int, Tensor] = {}
@@ -118,12 +118,12 @@ def windows(frames: Iterator[Tensor], part: ScenePart, num_frame: int, padding: 
 
 
 class StepByStep(SceneRestorer):
-    """Restores each frame with the state that the one before has left; a scene begins without one.
+    """Runs a recurrent network frame by frame. The hidden state is reset at the start of each scene.
 
     Args:
-        step: Takes a frame (1, C, h, w), or a window (1, T, C, h, w) around it, and the state, None for the first
-            frame; returns the restored frame (1, C, H, W) and the next state.
-        num_frame: T; 1 for single frames.
+        step: Takes a frame (1, C, h, w) or a window (1, T, C, h, w), and the hidden state (None for the first frame).
+            Returns the restored frame (1, C, H, W) and the next state.
+        num_frame: The window length T, or 1 for single frames.
     """
 
     has_state = True
@@ -131,58 +131,58 @@ class StepByStep(SceneRestorer):
     def __init__(self, step: Callable[[Tensor, Any], tuple[Tensor, Any]], *, num_frame: int = 1) -> None:
         self._step, self._num_frame = step, num_frame
         self._state: Any = None
-        self._saved: list[Tensor] | None = None  # a state that was read, in the form in which it was saved
+        self._saved: list[Tensor] | None = None  # a loaded state, still as a flat list of tensors
 
     def needed(self, part: ScenePart) -> range:
-        """Return the frames that have to be read for a part."""
+        """Return the frames of a scene part and the neighbors that their windows include."""
         return window_frames(part, self._num_frame, 'replicate')
 
     def restore(self, frames: Iterator[Tensor], part: ScenePart) -> Iterator[Tensor]:
-        """Restore a part, see ``SceneRestorer``; one that begins within a scene goes on with the state that is there.
+        """Restore a scene part (see ``SceneRestorer``). In the middle of a scene, continue from the current state.
 
         Raises:
-            RuntimeError: There is none.
+            RuntimeError: The part starts in the middle of a scene, but there is no hidden state.
         """
         if part.start == part.scene_start:
             self._state = self._saved = None
         elif self._state is None and self._saved is None:
-            raise RuntimeError(f'Frame {part.start} needs the state of the frame before.')
+            raise RuntimeError(f'Cannot restore frame {part.start} without the hidden state of the previous frame.')
         inputs = frames if self._num_frame == 1 else windows(frames, part, self._num_frame, 'replicate')
         for each in inputs:
             restored, self._state = self._step(each, self._resumed_state(each))
             yield restored
 
     def _resumed_state(self, first: Tensor) -> Any:
-        """Return the state for the next step, built from saved tensors where it was read."""
+        """Return the hidden state for the next step, and rebuild its structure if it was just loaded."""
         if self._saved is None:
             return self._state
         saved, self._saved = iter(self._saved), None
-        _, like = self._step(first, None)  # for its form, which only the network knows
+        _, like = self._step(first, None)  # run one step to get the structure of the state
         return for_each_tensor(like, lambda tensor: next(saved).to(tensor.device, tensor.dtype))
 
     def save_state(self) -> SavedState:
-        """Return the tensors of the state, on the CPU."""
+        """Return CPU copies of the hidden state tensors."""
         tensors: list[Tensor] = []
         for_each_tensor(self._state, lambda tensor: tensors.append(tensor.detach().cpu().clone()))
         return tensors
 
     def load_state(self, saved: SavedState) -> None:
-        """Go on with a state, for a part that begins within a scene."""
+        """Load a saved hidden state, to resume in the middle of a scene."""
         self._state, self._saved = None, list(saved)
 
 
 class OverlappingChunks(SceneRestorer):
-    """Restores a scene in chunks, each with its neighbours, which are restored with it and left out.
+    """Restores a scene in chunks, with context frames on each side whose outputs are discarded.
 
-    What lies farther away than the overlap does not count, where a network of bidirectional propagation would let it;
-    ``difference_of_chunks`` measures how much that matters. A scene that is not longer than a chunk and its overlap is
-    restored as a whole.
+    Frames beyond the overlap cannot influence a chunk, although they would with bidirectional propagation over the
+    whole clip. ``difference_of_chunks`` measures the resulting error. A scene that is no longer than one chunk plus the
+    overlap is restored in a single pass.
 
     Args:
-        run: Takes a clip (1, T, C, h, w) and returns it restored (1, T, C, H, W).
-        length: Frames of a chunk.
-        overlap: Frames on each side of it.
-        min_frames: The shortest clip that the network takes; shorter scenes are continued by their last frame.
+        run: Maps a clip (1, T, C, h, w) to the restored clip (1, T, C, H, W).
+        length: The number of frames per chunk.
+        overlap: The number of context frames on each side of a chunk.
+        min_frames: The minimum clip length of the network. Shorter scenes are padded by repeating their last frame.
         hold_on_cpu: Move restored frames to the CPU while they wait to be yielded.
     """
 
@@ -199,18 +199,18 @@ class OverlappingChunks(SceneRestorer):
         self._hold_on_cpu = hold_on_cpu
 
     def starts(self, scene: range) -> range:
-        """Return the frames at which a part of a scene may begin: those at which chunks do."""
-        # What is left at the end of a scene and is no longer than the overlap belongs to the last chunk.
+        """Return the first frame of each chunk. A part of the scene may start only at these frames."""
+        # A remainder that is no longer than the overlap is merged into the last chunk.
         return range(scene.start, max(scene.stop - self._overlap, scene.start + 1), self._length)
 
     def needed(self, part: ScenePart) -> range:
-        """Return the frames that have to be read for a part."""
+        """Return the frames of a scene part, extended by the overlap on both sides."""
         return part.widened(self._overlap, self._overlap)
 
     def restore(self, frames: Iterator[Tensor], part: ScenePart) -> Iterator[Tensor]:
-        """Restore a part, see ``SceneRestorer``."""
+        """Restore a scene part chunk by chunk (see ``SceneRestorer``)."""
         kept: list[Tensor] = []
-        first = self.needed(part).start  # number of the first frame that is kept
+        first = self.needed(part).start  # index of the first buffered frame
         starts = self.starts(range(part.scene_start, part.scene_stop))
         borders = [start for start in starts if part.start <= start < part.stop]
         for start, stop in pairwise([*borders, part.stop]):
@@ -229,7 +229,7 @@ class OverlappingChunks(SceneRestorer):
 
 
 def difference_of_chunks(chunks: OverlappingChunks, whole: OverlappingChunks, clip: Tensor) -> float:
-    """Return the largest difference that chunks make to a clip (1, T, C, h, w) as a whole, in grey levels of 255."""
+    """Return the maximum difference between chunked and whole-clip output for a clip (1, T, C, h, w), out of 255."""
     part = ScenePart(0, clip.shape[1], 0, clip.shape[1])
     results = [torch.cat(list(each.restore(iter(clip.unbind(1)), part))) for each in (chunks, whole)]
     one, other = (result.clamp(0, 1) for result in results)

@@ -1,7 +1,7 @@
-"""Restoring large frames in tiles that overlap, with seams that are blended.
+"""Tiled inference for large frames, with overlapping tiles and blended seams.
 
-Shape legend: h, w size of the low-quality frames, H = s * h, W = s * w of the restored ones; V overlap in low-quality
-pixels: a tile reaches V beyond the middle of a seam.
+Shapes: (h, w) is the size of the low-quality frames, and (H, W) = (s * h, s * w) is the size of the restored frames.
+V is the overlap in low-quality pixels: a tile extends V pixels past the center of a seam.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -15,13 +15,13 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.inference.strategies import SavedState, ScenePart, SceneRestorer
 
 ALIGNMENT = 16
-"""Tiles begin at multiples of it, so that layers of other sizes sample a tile as they do the frame."""
+"""Tiles start at multiples of this value, so that strided layers sample a tile on the same grid as the full frame."""
 
-_BLENDED = 0.5  # width of a seam, as a part of the overlap
+_BLENDED = 0.5  # width of a seam, as a fraction of the overlap
 
 
 class Tile(NamedTuple):
-    """Where a tile is, in low-quality pixels; what is restored of it is weighted, see ``weights_of``."""
+    """The bounds of a tile in low-quality pixels. Its output is blended with the weights from ``weights_of``."""
 
     top: int
     bottom: int
@@ -29,15 +29,15 @@ class Tile(NamedTuple):
     right: int
 
     def crop(self, frame: Tensor, scale: int = 1) -> Tensor:
-        """Return the part of a frame (..., h, w), or (..., H, W) with a scale."""
+        """Crop this tile from an input frame (..., h, w) or, given the scale, from a restored frame (..., H, W)."""
         return frame[..., self.top * scale : self.bottom * scale, self.left * scale : self.right * scale]
 
 
 def spans(length: int, side: int, overlap: int, alignment: int = ALIGNMENT) -> list[tuple[int, int]]:
-    """Return begin and end of the tiles along one dimension; a side includes its overlap V.
+    """Return the start and end of each tile along one axis. The tile size ``side`` includes the overlap.
 
     Raises:
-        InvalidValueError: The side leaves nothing beside the overlap.
+        InvalidValueError: The tile size is too small for the overlap.
 
     >>> spans(100, 64, 16, alignment=4)
     [(0, 64), (32, 96), (36, 100)]
@@ -49,23 +49,23 @@ def spans(length: int, side: int, overlap: int, alignment: int = ALIGNMENT) -> l
     step = (side - 2 * overlap) // alignment * alignment
     if step < 1:
         raise InvalidValueError(
-            f'A tile must have at least {2 * overlap + alignment} pixels a side with an overlap of {overlap}, got '
-            f'{side}. Take larger tiles, or a smaller overlap.'
+            f'The tile size must be at least {2 * overlap + alignment} pixels for an overlap of {overlap}, got '
+            f'{side}. Use larger tiles or a smaller overlap.'
         )
     found = [(start, start + side) for start in range(0, length - side, step)]
     return [*found, ((length - side) // alignment * alignment, length)]
 
 
 def tiles_of(size: tuple[int, int], side: int, overlap: int, alignment: int = ALIGNMENT) -> list[Tile]:
-    """Return the tiles of frames of size (h, w)."""
+    """Return the tiles that cover a frame of size (h, w)."""
     rows, columns = (spans(length, side, overlap, alignment) for length in size)
     return [Tile(*row, *column) for row in rows for column in columns]
 
 
 def weights_of(tile: Tile, size: tuple[int, int], overlap: int, scale: int) -> Tensor:
-    """Return how much each restored pixel of a tile counts, (H, W) of the tile, before weights are made to add to 1.
+    """Return the unnormalized blending weights (H, W) for the restored pixels of a tile.
 
-    Towards an edge inside the frame, the weight falls from 1 to 0 around the distance V, and is 0 beyond.
+    Toward an inner tile edge, the weight falls from 1 to 0 at a distance of about V, and stays 0 closer to the edge.
     """
     (height, width), (top, bottom, left, right) = size, tile
     rows = _ramp(bottom - top, top > 0, bottom < height, overlap, scale)
@@ -85,7 +85,7 @@ def _ramp(length: int, begins_inside: bool, ends_inside: bool, overlap: int, sca
 
 
 class Tiled(SceneRestorer):
-    """Restores the tiles of frames of size (h, w) side by side, each by its own restorer, and puts them together."""
+    """Splits frames of size (h, w) into tiles, restores each tile with its own restorer, and blends the outputs."""
 
     def __init__(
         self,
@@ -107,15 +107,15 @@ class Tiled(SceneRestorer):
         self._weights = [weights / tile.crop(total, scale) for tile, weights in zip(tiles, self._weights, strict=True)]
 
     def starts(self, scene: range) -> range:
-        """Return the frames at which a part of a scene may begin."""
+        """Return the frames at which a part of the scene may start."""
         return self._restorers[0].starts(scene)
 
     def needed(self, part: ScenePart) -> range:
-        """Return the frames that have to be read for a part."""
+        """Return the range of input frames that is needed to restore a scene part."""
         return self._restorers[0].needed(part)
 
     def restore(self, frames: Iterator[Tensor], part: ScenePart) -> Iterator[Tensor]:
-        """Restore a part, see ``SceneRestorer``."""
+        """Restore all tiles of a scene part and yield the blended frames (see ``SceneRestorer``)."""
         results = [
             restorer.restore(map(tile.crop, copy), part)
             for restorer, tile, copy in zip(self._restorers, self._tiles, tee(frames, len(self._tiles)), strict=True)
@@ -132,10 +132,10 @@ class Tiled(SceneRestorer):
         return whole
 
     def save_state(self) -> SavedState:
-        """Return the states of all tiles."""
+        """Return the hidden states of all tiles."""
         return [restorer.save_state() for restorer in self._restorers]
 
     def load_state(self, saved: SavedState) -> None:
-        """Go on with the states of all tiles."""
+        """Load the saved hidden states of all tiles."""
         for restorer, state in zip(self._restorers, saved, strict=True):
             restorer.load_state(state)

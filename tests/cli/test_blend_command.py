@@ -1,4 +1,4 @@
-"""``dlvr blend``: weights between those of two checkpoints, which restore."""
+"""Tests for interpolating checkpoints with ``dlvr blend`` and ``dlvr restore --blend``."""
 
 import cv2
 import numpy as np
@@ -10,7 +10,7 @@ from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
 from tests.restoration.videos import NETWORKS, moving_images, tiny_generator
 
 
-def test_weights_lie_between_the_two(tmp_path, host_log):
+def test_blend_interpolates_weights_and_rejects_invalid_arguments(tmp_path, host_log):
     description = describe_network({'name': 'run', 'scale': 4, 'network_g': NETWORKS['FRNet']}, 'net_g')
     nets = [tiny_generator('FRNet', seed).net.state_dict() for seed in (0, 1)]
     write_checkpoint(tmp_path / 'a.pth', {'params': nets[0]})
@@ -22,14 +22,14 @@ def test_weights_lie_between_the_two(tmp_path, host_log):
         torch.testing.assert_close(value, 0.75 * nets[0][name] + 0.25 * nets[1][name])
     for changed, message in (
         (words, 'c.pth already exists'),
-        ([*words, '--force', '--share', '2'], '--share must be between 0 and 1'),
-        (['blend', words[1], str(tmp_path / 'other.pth'), '-o', str(tmp_path / 'd.pth')], 'holds another network than'),
+        ([*words, '--force', '--share', '2'], '--share'),
+        (['blend', words[1], str(tmp_path / 'other.pth'), '-o', str(tmp_path / 'd.pth')], 'other.pth'),
     ):
         assert main(changed) == 1
         assert message in host_log[-1]
 
 
-def test_restoring_blends_two_checkpoints_by_strength(tmp_path):
+def test_restore_with_blend_matches_a_blended_checkpoint(tmp_path):
     description = describe_network({'name': 'run', 'scale': 4, 'network_g': NETWORKS['FRNet']}, 'net_g')
     for seed, name in enumerate('ab'):
         weights = tiny_generator('FRNet', seed).net.state_dict()

@@ -1,4 +1,4 @@
-"""``dlvr convert``: what it writes restores, says what it is, and replaces nothing unasked."""
+"""Tests for ``dlvr convert``: converted weights, their metadata, and overwrite protection."""
 
 import pytest
 import torch
@@ -20,13 +20,13 @@ def published(tmp_path):
 
 
 @torch.no_grad()
-def test_a_converted_network_restores(published, tmp_path, capsys):
+def test_converted_checkpoint_matches_the_original_network(published, tmp_path, capsys):
     path, net = published
     assert main(['convert', 'TecoGAN-PyTorch', str(path), str(tmp_path / 'frnet.pth')]) == 0
-    said = capsys.readouterr().out
-    assert f'{tmp_path / "frnet.pth"}: 42 tensors, ' in said
+    output = capsys.readouterr().out
+    assert f'{tmp_path / "frnet.pth"}: 42 tensors, ' in output
     network = {'type': 'FRNet', 'num_feat': 4, 'num_block': 1, 'upscale': 4, 'degradation': 'BD'}
-    assert yaml.safe_load(said.partition('\n\n')[2]) == {'network_g': network}
+    assert yaml.safe_load(output.partition('\n\n')[2]) == {'network_g': network}
     loaded = load_generator(tmp_path / 'frnet.pth')
     assert loaded.description['network'] == network
     assert (loaded.description['scale'], loaded.description['run']) == (4, 'TecoGAN-PyTorch')
@@ -36,7 +36,7 @@ def test_a_converted_network_restores(published, tmp_path, capsys):
     assert torch.equal(load_generator(tmp_path / 'frnet.safetensors').net(clip), net(clip))
 
 
-def test_nothing_is_replaced_unasked(published, tmp_path, host_log):
+def test_convert_overwrites_its_output_only_with_force(published, tmp_path, host_log):
     path, _ = published
     target = tmp_path / 'frnet.pth'
     assert main(['convert', 'TecoGAN-PyTorch', str(path), str(target)]) == 0
@@ -51,12 +51,12 @@ def test_nothing_is_replaced_unasked(published, tmp_path, host_log):
     assert load_generator(target)
 
 
-def test_bad_input(published, tmp_path, host_log):
+def test_convert_rejects_invalid_paths_and_formats(published, tmp_path, host_log):
     path, _ = published
     for words, message in (
-        ([str(path), str(tmp_path / 'x.safetensors')], 'must end in .pth'),
+        ([str(path), str(tmp_path / 'x.safetensors')], 'end in .pth'),
         ([str(tmp_path / 'missing.pth'), str(tmp_path / 'x.pth')], 'missing.pth does not exist'),
-        ([str(path), str(path / 'x.pth')], 'TecoGAN.pth cannot be a folder'),
+        ([str(path), str(path / 'x.pth')], str(path)),
     ):
         assert main(['convert', 'TecoGAN-PyTorch', *words]) == 1
         assert message in host_log[-1]
@@ -65,14 +65,15 @@ def test_bad_input(published, tmp_path, host_log):
         main(['convert', 'TecoGAN', str(path), str(tmp_path / 'x.pth')])
 
 
-def test_nothing_in_a_file_is_executed(tmp_path, host_log):
+def test_convert_does_not_execute_pickled_code(tmp_path, host_log):
     torch.save({'a': Payload(tmp_path / 'ran')}, tmp_path / 'weights.pth')
     assert main(['convert', 'TecoGAN-PyTorch', str(tmp_path / 'weights.pth'), str(tmp_path / 'x.pth')]) == 1
-    assert 'holds code, which is never run' in host_log[-1]
+    assert 'weights.pth' in host_log[-1]
+    assert ' code' in host_log[-1]
     assert [each.name for each in tmp_path.iterdir()] == ['weights.pth']
 
 
-def test_the_folder_of_the_target_is_made_for_what_can_be_converted(tmp_path):
+def test_output_folder_is_created_only_if_conversion_succeeds(tmp_path):
     path, target = tmp_path / 'weights.pth', tmp_path / 'experiments' / 'FRNet' / 'frnet.pth'
     path.write_bytes(b'no checkpoint')
     assert main(['convert', 'TecoGAN-PyTorch', str(path), str(target)]) == 1
@@ -84,7 +85,7 @@ def test_the_folder_of_the_target_is_made_for_what_can_be_converted(tmp_path):
 
 @torch.no_grad()
 @pytest.mark.parametrize('scale', [1, 2, 4])
-def test_names_of_esrgan_both_ways(tmp_path, scale):
+def test_esrgan_parameter_names_round_trip(tmp_path, scale):
     net, frame = RRDBNet(3, 3, scale, num_feat=8, num_block=2), torch.rand(1, 3, 8, 12)
     new, old, again = (tmp_path / f'{name}.pth' for name in ('new', 'old', 'again'))
     torch.save({'params_ema': net.state_dict()}, new)
@@ -95,7 +96,7 @@ def test_names_of_esrgan_both_ways(tmp_path, scale):
     torch.testing.assert_close(load_generator(again).net.state_dict(), net.state_dict(), rtol=0, atol=0)
 
 
-def test_an_esrgan_that_is_no_rrdbnet(tmp_path, host_log):
+def test_esrgan_variant_without_rrdbnet_equivalent_suggests_spandrel(tmp_path, host_log):
     torch.save(ESRGAN(num_filters=8, num_blocks=1, scale=8).state_dict(), tmp_path / 'x8.pth')
     assert main(['convert', 'ESRGAN', str(tmp_path / 'x8.pth'), str(tmp_path / 'new.pth')]) == 1
     assert 'SpandrelNet' in host_log[-1]

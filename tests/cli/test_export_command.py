@@ -1,4 +1,4 @@
-"""``dlvr export``: what other tools read is what was trained."""
+"""Tests for exporting checkpoints to safetensors with ``dlvr export``."""
 
 import re
 
@@ -19,10 +19,10 @@ def checkpoint(tmp_path):
     return tmp_path / 'net_g_10.pth', weights, average
 
 
-def test_export(checkpoint, tmp_path, capsys):
+def test_export_writes_ema_weights_by_default_and_supports_half(checkpoint, tmp_path, capsys):
     path, weights, average = checkpoint
     assert main(['export', str(path)]) == 0
-    assert '2 tensors, 112 values of params_ema' in capsys.readouterr().out
+    assert re.search('2 tensors, 112 .*params_ema', capsys.readouterr().out)
     exported = load_file(tmp_path / 'net_g_10.safetensors')
     assert exported.keys() == average.keys()
     assert all(torch.equal(exported[name], average[name]) for name in average)
@@ -33,28 +33,28 @@ def test_export(checkpoint, tmp_path, capsys):
         assert file.metadata()['param_key'] == 'params'
 
 
-def test_bad_input(checkpoint, tmp_path, host_log):
+def test_failed_export_keeps_the_existing_file(checkpoint, tmp_path, host_log):
     path = checkpoint[0]
     assert main(['export', str(path)]) == 0
     before = (tmp_path / 'net_g_10.safetensors').read_bytes()
     assert main(['export', str(path)]) == 1
     assert 'already exists' in host_log[-1]
     assert main(['export', str(path), '--force', '--param-key', 'weights']) == 1
-    assert "has no key 'weights', only params, params_ema" in host_log[-1]
+    assert re.search("'weights'.*params, params_ema", host_log[-1])
     path.write_bytes(path.read_bytes()[:500])
     assert main(['export', str(path), '--force']) == 1
-    assert 'damaged or cut off' in host_log[-1]
+    assert 'truncated' in host_log[-1]
     assert (tmp_path / 'net_g_10.safetensors').read_bytes() == before
 
 
-def test_a_description_that_is_none_is_named(tmp_path, host_log):
+def test_malformed_checkpoint_description_is_rejected(tmp_path, host_log):
     for network in ({'type': torch.ones(2)}, torch.ones(2)):
         torch.save({'params': {'a': torch.ones(2)}, 'description': {'network': network}}, tmp_path / 'net.pth')
         assert main(['export', str(tmp_path / 'net.pth')]) == 1
-        assert 'net.pth holds a description of another form' in host_log[-1]
+        assert re.search(r'description.*net\.pth', host_log[-1])
 
 
-def test_tied_weights_are_written_as_several(tmp_path):
+def test_tied_weights_are_exported_as_separate_tensors(tmp_path):
     weight = torch.arange(6.0).view(2, 3)
     torch.save({'params': {'a': weight, 'b': weight, 'c': weight.t(), 'd': weight[0]}}, tmp_path / 'net.pth')
     assert main(['export', str(tmp_path / 'net.pth')]) == 0
@@ -66,13 +66,13 @@ def test_tied_weights_are_written_as_several(tmp_path):
 @pytest.mark.parametrize(
     ('params', 'message'),
     [
-        ({}, 'net.pth, key params, holds no weights: it is empty'),
-        ({'a': torch.eye(2).to_sparse()}, 'a is a sparse tensor'),
-        ({'a': torch.empty(2, device='meta')}, 'a is a meta tensor'),
-        ({'a': torch.ones(1).expand(10**6, 10**6)}, r'net.pth: a repeats 4 bytes .* \(1000000, 1000000\)'),
+        ({}, 'net.pth.*no weights.*params'),
+        ({'a': torch.eye(2).to_sparse()}, 'sparse tensor'),
+        ({'a': torch.empty(2, device='meta')}, 'meta tensor'),
+        ({'a': torch.ones(1).expand(10**6, 10**6)}, r'net.pth.* 4 bytes .*\(1000000, 1000000\)'),
     ],
 )
-def test_what_holds_no_weights_is_not_written(tmp_path, host_log, params, message):
+def test_checkpoint_without_exportable_weights_is_rejected(tmp_path, host_log, params, message):
     torch.save({'params': params}, tmp_path / 'net.pth')
     assert main(['export', str(tmp_path / 'net.pth')]) == 1
     assert re.search(message, host_log[-1])

@@ -1,4 +1,4 @@
-"""Exports of image networks in spandrel, which finds out by the names of weights what a file holds."""
+"""Tests for loading exported single-image networks in spandrel, which detects architectures by parameter names."""
 
 import pytest
 import torch
@@ -41,7 +41,7 @@ def export(tmp_path, network):
 
 @torch.no_grad()
 @pytest.mark.parametrize('name', KNOWN)
-def test_the_same_frame(tmp_path, name):
+def test_spandrel_output_matches_the_exported_network(tmp_path, name):
     network, architecture, scale = KNOWN[name]
     net, target = export(tmp_path, network)
     loaded = spandrel.ModelLoader().load_from_file(target)
@@ -51,7 +51,7 @@ def test_the_same_frame(tmp_path, name):
 
 
 @pytest.mark.parametrize('name', UNKNOWN)
-def test_what_the_documentation_says_it_does_not_know(tmp_path, name):
+def test_spandrel_rejects_the_architectures_documented_as_unsupported(tmp_path, name):
     _, target = export(tmp_path, UNKNOWN[name])
     with pytest.raises(spandrel.UnsupportedModelError):
         spandrel.ModelLoader().load_from_file(target)

@@ -1,4 +1,4 @@
-"""The models that come with the package, by what their page says of them."""
+"""Tests for the documented properties of the bundled models."""
 
 import functools
 import itertools
@@ -28,8 +28,8 @@ SHARED = REPOSITORY.parent / 'shared'
 VID4, ALEXNET = SHARED / 'data' / 'vid4' / 'GT', SHARED / 'weights' / 'alexnet_features.pth'
 
 
-needs_vid4 = pytest.mark.skipif(not VID4.is_dir(), reason='the clips of Vid4, ../shared/data/vid4, are not here')
-needs_lpips = pytest.mark.skipif(not ALEXNET.exists(), reason="LPIPS' weights, ../shared/weights, are not here")
+needs_vid4 = pytest.mark.skipif(not VID4.is_dir(), reason='requires the Vid4 clips in ../shared/data/vid4')
+needs_lpips = pytest.mark.skipif(not ALEXNET.exists(), reason='requires the LPIPS weights in ../shared/weights')
 
 
 @functools.cache
@@ -38,7 +38,7 @@ def engine_of(name):
 
 
 def restore(name, *images):
-    """Return the last frame of a scene."""
+    """Restore the images as one scene, and return the last frame."""
     return to_image(restored(engine_of(name), images)[-1:]).astype(np.float32)
 
 
@@ -63,24 +63,24 @@ def lpips():
     return distance
 
 
-def test_names_and_sizes():
+def test_bundled_models_have_the_expected_names_and_are_small():
     assert set(bundled_models()) == {'phone', 'photographs', 'phone_edsr', 'photographs_edsr'}
     assert find_model() == bundled_models()['phone']
     assert all(path.stat().st_size <= 2**20 for path in bundled_models().values())
 
 
-def test_models_by_name_and_by_file(tmp_path):
+def test_find_model_accepts_names_and_paths(tmp_path):
     (tmp_path / 'small.safetensors').touch()
     assert find_model('small', tmp_path) == tmp_path / 'small.safetensors'
-    for name in ('net_g.pth', '../small', 'a/b', '/etc/passwd'):  # paths are files of the user's own
+    for name in ('net_g.pth', '../small', 'a/b', '/etc/passwd'):  # paths are returned unchanged
         assert find_model(name, tmp_path) == Path(name)
-    with pytest.raises(InvalidValueError, match=r'neither a file.*package: small. Did you mean small\?'):
+    with pytest.raises(InvalidValueError, match=r'--model smal .*Did you mean small\?'):
         find_model('smal', tmp_path)
 
 
 @pytest.mark.parametrize('name', bundled_models())
-def test_flat_colours_stay_flat(name):
-    """Neither a grid nor another colour, in the corners of the colour cube as within it."""
+def test_flat_colors_stay_flat(name):
+    """There must be no grid artifacts or color shifts, either at the corners of the RGB cube or inside it."""
     for colour in itertools.product((0, 63.75, 127.5, 191.25, 255), repeat=3):
         image = np.broadcast_to(np.array(colour) * 257, (24, 24, 3)).astype(np.uint16)
         found = restore(name, image)[32:-32, 32:-32]
@@ -90,7 +90,7 @@ def test_flat_colours_stay_flat(name):
 
 @needs_vid4
 @needs_lpips
-def test_the_one_for_clean_frames_beats_bicubic_upsampling(lpips):
+def test_photographs_model_beats_bicubic_upsampling(lpips):
     gains, ratios = [], []
     for clip in ('calendar', 'city'):
         truths = [read(clip, index) for index in range(11, 16)]
@@ -104,11 +104,11 @@ def test_the_one_for_clean_frames_beats_bicubic_upsampling(lpips):
 
 @needs_vid4
 @needs_lpips
-def test_the_one_for_phones_beats_the_others_on_compressed_clips(lpips):
+def test_phone_model_beats_the_other_models_on_compressed_clips(lpips):
     degradation = RealisticDegradation.from_options({'preset': 'phone'}, scale=4)
     distances = {'bicubic': [], 'photographs': [], 'phone_edsr': [], 'phone': []}
     for seed, clip in enumerate(('calendar', 'city')):
-        truths = np.stack([read(clip, index)[144:432, 176:528] for index in range(10, 17)])  # the middle of frames
+        truths = np.stack([read(clip, index)[144:432, 176:528] for index in range(10, 17)])  # center crop
         frames = torch.from_numpy(truths.transpose(0, 3, 1, 2).copy()) / 255
         lows = [*map(to_image, degradation.draw(random.Random(seed), num_frames=7)(frames)[:6].split(1))]
         distances['bicubic'].append(lpips(upsample(lows[5]), truths[5]))
@@ -126,8 +126,8 @@ def film(photograph, count, pan=(1.3, 0.6)):
 
 
 @pytest.mark.parametrize('name', ['phone', 'photographs'])
-def test_no_ghost_after_a_cut(tmp_path, name):
-    """A cut that is found leaves nothing of the scene before; one that is missed next to nothing."""
+def test_no_ghosting_after_a_scene_cut(tmp_path, name):
+    """A detected cut leaves no trace of the previous scene, and a missed cut leaves almost none."""
     before, after = film('motorcycle', 6), film('rocket', 2)
     words = ['restore', write_frames(tmp_path / 'in', before + after), '--model', name, '-o']
     assert main([*words, str(tmp_path / 'found')]) == 0
@@ -138,20 +138,20 @@ def test_no_ghost_after_a_cut(tmp_path, name):
 
 
 @pytest.mark.parametrize('name', ['phone', 'photographs'])
-def test_a_caption_that_goes_leaves_nothing_on_a_flat_colour(name):
+def test_removed_caption_leaves_no_trace_on_a_flat_background(name):
     flat = np.full((32, 64, 3), (60, 160, 140), np.uint8)
     captioned = cv2.putText(flat.copy(), 'End', (4, 24), cv2.FONT_HERSHEY_SIMPLEX, 0.9, (255, 255, 255), 2)
     assert np.abs(restore(name, captioned, captioned, flat, flat) - flat[0, 0]).max() <= 1
 
 
 @pytest.mark.parametrize('name', ['phone', 'photographs'])
-def test_a_long_still_scene_does_not_drift(name):
-    """The networks have learned on a few frames; what they add in each must not pile up."""
+def test_long_static_scene_does_not_drift(name):
+    """The networks were trained on short clips, so check that their per-frame changes do not accumulate."""
     frames = restored(engine_of(name), film('motorcycle', 1) * 200).clamp(0, 1)
     assert (frames[-1] - frames[50]).abs().mean() < 1 / 255
 
 
-def test_a_moving_disc_of_a_strong_colour_has_less_of_a_halo_than_in_single_frames():
+def test_moving_saturated_disc_has_less_halo_than_with_the_single_image_model():
     ground = np.full((512, 768, 3), (40, 150, 160), np.uint8)
     drawn = [cv2.circle(ground.copy(), (200 + 22 * time, 256), 120, (230, 40, 30), -1) for time in range(10)]
     lows = [cv2.resize(frame, (48, 32), interpolation=cv2.INTER_AREA) for frame in drawn]
@@ -160,7 +160,7 @@ def test_a_moving_disc_of_a_strong_colour_has_less_of_a_halo_than_in_single_fram
     assert ours > single
 
 
-def test_noise_flickers_less_than_in_single_frames():
+def test_noise_flickers_less_than_with_the_single_image_model():
     noise = np.random.default_rng(0).normal(0, 3, (12, 32, 40, 1))
     images = [*(film('motorcycle', 1)[0] + noise).clip(0, 255).astype(np.uint8)]
     ours, single = (
@@ -170,13 +170,13 @@ def test_noise_flickers_less_than_in_single_frames():
 
 
 @pytest.mark.parametrize('name', ['phone', 'photographs'])
-def test_what_the_earlier_network_began_it_finishes(tmp_path, name):
-    """Of three clips it has finished one and begun one; the third is left to today's."""
+def test_job_started_with_an_earlier_model_resumes_with_that_model(tmp_path, name):
+    """The earlier model finishes one clip and starts another. Only the third clip uses the current model."""
     images = film('motorcycle', 4)
-    done, begun, _ = (write_frames(tmp_path / 'in' / clip, images[index:]) for index, clip in enumerate('abc'))
+    done, started, _ = (write_frames(tmp_path / 'in' / clip, images[index:]) for index, clip in enumerate('abc'))
     earlier = ['--segment', '1', '--model', f'{name}_edsr', '-o']
     assert main(['restore', done, *earlier, str(tmp_path / 'out/a')]) == 0
-    assert main(['restore', begun, *earlier, str(tmp_path / 'out/b'), '--share', '1/2']) == 0
+    assert main(['restore', started, *earlier, str(tmp_path / 'out/b'), '--share', '1/2']) == 0
     assert not (tmp_path / 'out/b').exists()
     assert main(['restore', str(tmp_path / 'in'), '--segment', '1', '--model', name, '-o', str(tmp_path / 'out')]) == 0
     for clip, model in zip('abc', (f'{name}_edsr', f'{name}_edsr', name), strict=True):

@@ -81,7 +81,7 @@ def test_zip_file_around_a_checkpoint_is_explained(tmp_path):
 
 
 def test_data_parallel_replica_uses_its_own_weights(tmp_path, monkeypatch):
-    """PyTorch's own replicate() runs, with doubled tensors in place of the copies on another GPU."""
+    """Run PyTorch's real replicate(), with doubled tensors standing in for the copies on another GPU."""
     inner = SwinIR(img_size=8, embed_dim=12, depths=[1], num_heads=[2], window_size=4, upscale=1, ape=False)
     torch.save(inner.state_dict(), tmp_path / 'net.pth')
     net, frame = SpandrelNet(path=str(tmp_path / 'net.pth')).eval(), torch.rand(1, 3, 8, 8)

@@ -1,4 +1,4 @@
-"""Frames that the engine restores are those of the test command, wherever the work is cut."""
+"""Tests that the inference engine matches ``dlvr test``, regardless of how a video is split or tiled."""
 
 from dataclasses import replace
 from itertools import pairwise
@@ -21,7 +21,7 @@ from tests.restoration.videos import NETWORKS, host_model_of, moving_images, tin
 
 
 def as_test_command(generator, images, folder, padding):
-    """Return images, RGB, restored by the code of ``dlvr test``: the framework's model and a test set."""
+    """Restore RGB images as ``dlvr test`` does, with a BasicSR model and a test dataset."""
     network = generator.description['network']
     spec = spec_of(network)
     (folder / 'LQ/a').mkdir(parents=True)
@@ -39,7 +39,7 @@ def as_test_command(generator, images, folder, padding):
 
 
 def restored(engine, images, scenes=None, cuts=()):
-    """Restore a clip in parts that begin at scenes and cuts, with a new restorer for each part."""
+    """Restore a clip in parts that start at ``scenes`` and ``cuts``, with a new restorer for each part."""
     results, scenes = [], scenes or [0, len(images)]
     for begin, end in pairwise(scenes):
         borders, state = [begin, *(cut for cut in cuts if begin < cut < end), end], None
@@ -65,18 +65,18 @@ MOSTLY_FAST = [pytest.param(name, marks=[pytest.mark.slow] * (name in ('BasicVSR
         *(('EDVR', how) for how in ('reflection', 'reflection_circle', 'circle')),
     ],
 )
-def test_frames_are_those_of_the_test_command(tmp_path, name, padding):
+def test_engine_output_matches_the_test_command(tmp_path, name, padding):
     generator, images = tiny_generator(name), moving_images(8, (33, 47))
     expected = as_test_command(generator, images, tmp_path, padding)
     found = restored(Engine(generator, EngineOptions(padding=padding)), images)
     for frame, image in zip(found.split(1), expected, strict=True):
         assert np.abs(to_image(frame).astype(int) - image).max() <= 1
-    assert np.std(expected) > 2  # not one even grey
+    assert np.std(expected) > 2  # not a flat gray image
 
 
 @pytest.mark.parametrize('tile', [0, 48])
 @pytest.mark.parametrize('name', MOSTLY_FAST)
-def test_cuts_of_the_work_do_not_matter(name, tile):
+def test_splitting_a_scene_does_not_change_the_output(name, tile):
     engine = Engine(tiny_generator(name), EngineOptions(chunk_frames=3, chunk_overlap=2, tile=tile, tile_overlap=8))
     images = moving_images(9, (32, 70))
     cuts = [3, 6] if engine.way == 'chunks' else [1, 4, 5, 8]
@@ -84,7 +84,7 @@ def test_cuts_of_the_work_do_not_matter(name, tile):
 
 
 @pytest.mark.parametrize('name', MOSTLY_FAST)
-def test_scenes_know_nothing_of_one_another(name):
+def test_scenes_are_restored_independently(name):
     engine = Engine(tiny_generator(name), EngineOptions(chunk_frames=4, chunk_overlap=1))
     one, other = moving_images(6), moving_images(2, seed=1)
     apart = torch.cat([restored(engine, one), restored(engine, other)])
@@ -92,7 +92,7 @@ def test_scenes_know_nothing_of_one_another(name):
 
 
 @pytest.mark.parametrize('name', MOSTLY_FAST)
-def test_a_part_of_the_strength_is_that_part_of_the_difference_to_the_input(name):
+def test_strength_interpolates_between_the_upscaled_input_and_the_output(name):
     images = moving_images(7, (33, 47))
     none, half, full = (
         restored(
@@ -105,15 +105,15 @@ def test_a_part_of_the_strength_is_that_part_of_the_difference_to_the_input(name
     torch.testing.assert_close(half, (inputs + full) / 2)
 
 
-def test_a_scale_that_the_arch_does_not_have_is_refused():
+def test_wrong_scale_in_the_arch_spec_is_rejected():
     generator = tiny_generator('SRVGGNetCompact')
     engine = Engine(generator._replace(spec=replace(generator.spec, scale=1)))
-    with pytest.raises(InvalidValueError, match='must give frames of 32x48 for 32x48.*; got 128x192'):
+    with pytest.raises(InvalidValueError, match='128x192 .*scale 1.*32x48'):
         restored(engine, moving_images(1))
 
 
 @pytest.mark.slow
-def test_bfloat16_is_near_and_gives_float32():
+def test_bfloat16_output_is_float32_and_close_to_full_precision():
     images = moving_images(3)
     for name in ('EDVR', 'FRNet', 'SRVGGNetCompact'):
         exact, near = (
@@ -123,15 +123,15 @@ def test_bfloat16_is_near_and_gives_float32():
         assert 0 < (exact - near).abs().max() < 0.1
 
 
-def test_images_of_8_and_16_bits():
+def test_8_and_16_bit_images_convert_to_tensors_and_back():
     image = np.random.default_rng(0).integers(0, 65536, (4, 6, 3)).astype(np.uint16)
     assert np.array_equal(to_image(to_tensor(image), 16), image)
     assert np.array_equal(to_image(to_tensor(image), 8), np.round(image / 257).astype(np.uint8))
     assert to_tensor(np.array([[[255, 0, 51]]], np.uint8)).flatten().tolist() == pytest.approx([1, 0, 0.2])
 
 
-def test_networks_and_options_that_do_not_go():
-    with pytest.raises(InvalidValueError, match='TinyImageNet does not say what it takes'):
+def test_missing_arch_spec_and_invalid_options_are_rejected():
+    with pytest.raises(InvalidValueError, match='TinyImageNet .*ArchSpec'):
         Engine(LoadedGenerator(TinyImageNet(), None, {}))
     with pytest.raises(InvalidValueError, match='chunk_frames'):
         EngineOptions(chunk_frames=0)
@@ -140,7 +140,7 @@ def test_networks_and_options_that_do_not_go():
 
 
 @pytest.mark.parametrize('length', [1, 64, 65, 80, 97, 200, 331])
-def test_spans_cover_the_line(length):
+def test_tile_spans_are_aligned_and_cover_the_axis(length):
     found = spans(length, 64, 16)
     assert found[0][0] == 0
     assert found[-1][1] == length
@@ -149,7 +149,7 @@ def test_spans_cover_the_line(length):
 
 
 @pytest.mark.parametrize('name', ['SRVGGNetCompact', 'FRNet', 'STRCNN'])
-def test_tiles_give_what_whole_frames_give(name):
+def test_tiled_output_matches_untiled_output(name):
     images = moving_images(3, (50, 90))
     generator = tiny_generator(name)
     whole = restored(Engine(generator), images)
@@ -158,7 +158,7 @@ def test_tiles_give_what_whole_frames_give(name):
     assert (tiled.clamp(0, 1) - whole.clamp(0, 1)).abs().max() < 2 / 255
 
 
-def test_a_tile_that_is_all_overlap():
+def test_tile_too_small_for_its_overlap_is_rejected():
     engine = Engine(tiny_generator('FRNet'), EngineOptions(tile=64, tile_overlap=32))
     with pytest.raises(InvalidValueError, match='at least 80 pixels'):
         engine.restorer((200, 200))

@@ -1,4 +1,4 @@
-"""Windows restored by features that are kept are those that the network restores."""
+"""Tests that the feature cache does not change the output of a sliding-window network."""
 
 from types import SimpleNamespace
 
@@ -17,7 +17,7 @@ def build(**changes):
 
 
 def windows(clip, num_frame):
-    """Every window of a clip (T, C, h, w), its ends filled with their frames once more."""
+    """Yield every window of a clip (T, C, h, w), with replicate padding at both ends."""
     reach = num_frame // 2
     for t in range(len(clip)):
         yield clip[[min(max(i, 0), len(clip) - 1) for i in range(t - reach, t + reach + 1)]][None]
@@ -25,7 +25,7 @@ def windows(clip, num_frame):
 
 @torch.no_grad()
 @pytest.mark.parametrize('name', [name for name in NETWORKS if name != 'EDVR-M'])
-def test_equals_the_network(name):
+def test_cached_output_matches_the_network(name):
     net, spec = build(**NETWORKS[name])
     cache, seen = WindowCache(net, spec.parts, net.forward), []
     clip = torch.rand(7, 3, 32, 48)
@@ -33,11 +33,11 @@ def test_equals_the_network(name):
     net.feature_extraction.register_forward_hook(lambda module, inputs, output: seen.append(len(inputs[0])))
     for window, restored in zip(windows(clip, spec.num_frame), expected, strict=True):
         torch.testing.assert_close(cache(window), restored, rtol=0, atol=1e-5)
-    assert sum(seen) == 7  # each frame goes through the first part once
+    assert sum(seen) == 7  # the features of each frame are extracted once
 
 
 @torch.no_grad()
-def test_windows_of_other_clips_and_sizes_in_between():
+def test_cache_handles_interleaved_clips_of_different_sizes():
     net, spec = build()
     cache = WindowCache(net, spec.parts, net.forward)
     clips = [list(windows(torch.rand(4, 3, *size), 5)) for size in ((16, 16), (16, 16), (20, 12))]
@@ -45,7 +45,7 @@ def test_windows_of_other_clips_and_sizes_in_between():
         torch.testing.assert_close(cache(window), host_forward(net, window), rtol=0, atol=1e-5)
 
 
-def test_batches_and_training_go_through_the_network_itself():
+def test_batches_and_training_bypass_the_cache():
     net, spec = build()
     cache = WindowCache(net, spec.parts, net.forward)
     batch = torch.rand(2, 5, 3, 16, 16)
@@ -56,10 +56,10 @@ def test_batches_and_training_go_through_the_network_itself():
 
 
 @torch.no_grad()
-def test_a_model_has_it_for_a_while():
+def test_cached_windows_restores_the_original_forward_on_exit():
     net, spec = build()
     averaged, _ = build()
-    averaged.forward = lambda window: window  # as wrapped by somebody
+    averaged.forward = lambda window: window  # simulates a wrapper installed by other code
     wrapped = averaged.forward
     model = SimpleNamespace(net_g=net, net_g_ema=averaged, get_bare_model=lambda net: net)
     with cached_windows(model, spec):

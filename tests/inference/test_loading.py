@@ -1,4 +1,4 @@
-"""A checkpoint alone makes a generator, as it was trained; what it does not say is asked for."""
+"""Tests for building a generator from a checkpoint, with and without metadata."""
 
 import pytest
 import torch
@@ -28,7 +28,7 @@ def assert_equal(one, other):
     assert all(torch.equal(one[name], other[name]) for name in one)
 
 
-def test_a_described_checkpoint_needs_nothing_else(tmp_path):
+def test_checkpoint_with_metadata_loads_without_an_option_file(tmp_path):
     path = tmp_path / 'net_g_1.pth'
     nets = write(path, EDVR)
     net, spec, description = load_generator(path)
@@ -38,7 +38,7 @@ def test_a_described_checkpoint_needs_nothing_else(tmp_path):
     assert (description['run'], description['scale'], description['network']) == ('run', 2, EDVR)
 
 
-def test_averaged_weights_first_and_exports(tmp_path):
+def test_ema_weights_are_preferred_for_loading_and_export(tmp_path):
     path = tmp_path / 'net_g_1.pth'
     nets = write(path, COMPACT, ('params', 'params_ema'))
     assert_equal(load_generator(path).net.state_dict(), nets['params_ema'].state_dict())
@@ -48,13 +48,13 @@ def test_averaged_weights_first_and_exports(tmp_path):
     assert exported.spec.scale == 2
 
 
-def test_checkpoints_that_do_not_say_what_they_hold(tmp_path):
+def test_checkpoint_without_metadata_requires_a_network_section(tmp_path):
     path = tmp_path / 'old.pth'
     net = build_network(EDVR)
     torch.save({'params': net.state_dict()}, path)
-    with pytest.raises(CheckpointError, match='old.pth does not say which network it holds.*option file'):
+    with pytest.raises(CheckpointError, match='old.pth.*option file'):
         load_generator(path)
-    for content in ({'params': net.state_dict()}, net.state_dict()):  # with a key, and as most people share them
+    for content in ({'params': net.state_dict()}, net.state_dict()):  # nested under a key, and as a plain state dict
         torch.save(content, path)
         loaded = load_generator(path, network=EDVR)
         assert_equal(loaded.net.state_dict(), net.state_dict())
@@ -69,7 +69,7 @@ def test_checkpoints_that_do_not_say_what_they_hold(tmp_path):
         *({'type': 'RRDBNet', 'scale': scale, 'num_feat': 6, 'num_block': 2, 'num_grow_ch': 4} for scale in (1, 2, 4)),
     ],
 )
-def test_published_weights_of_real_esrgan_say_what_they_are(tmp_path, network):
+def test_real_esrgan_architectures_are_detected_from_their_weights(tmp_path, network):
     net = build_network({**network, 'num_in_ch': 3, 'num_out_ch': 3})
     torch.save({'params_ema': net.state_dict()}, tmp_path / 'x.pth')
     loaded = load_generator(tmp_path / 'x.pth')
@@ -80,17 +80,17 @@ def test_published_weights_of_real_esrgan_say_what_they_are(tmp_path, network):
 @pytest.mark.parametrize(
     ('name', 'weight', 'message'),
     [
-        ('x.onnx', 'a', 'x.onnx is an ONNX file.* give the .pth or .safetensors'),
-        ('x.pth', 'layers.0.weight', r'does not say which .*: layers.0.weight .*--opt FILE.yml'),
+        ('x.onnx', 'a', 'x.onnx .*ONNX.*safetensors'),
+        ('x.pth', 'layers.0.weight', r'x.pth.*layers.0.weight.*--opt'),
     ],
 )
-def test_weights_of_other_kinds_are_named(tmp_path, name, weight, message):
+def test_unsupported_formats_and_unknown_weights_are_rejected(tmp_path, name, weight, message):
     torch.save({weight: torch.zeros(4, 3, 3, 3)}, tmp_path / name)
     with pytest.raises(CheckpointError, match=f'(?s){message}'):
         load_generator(tmp_path / name)
 
 
-def test_files_that_parts_were_loaded_from_are_not_needed(tmp_path):
+def test_pretrained_submodule_files_are_not_required(tmp_path):
     network = {'type': 'BasicVSR', 'num_feat': 4, 'num_block': 1}
     path = tmp_path / 'net_g_1.pth'
     nets = {'params': build_network(network).state_dict()}
@@ -102,20 +102,20 @@ def test_files_that_parts_were_loaded_from_are_not_needed(tmp_path):
 @pytest.mark.parametrize(
     ('description', 'message'),
     [
-        ({'network': {'type': 'EDVRR'}}, 'x.pth holds a network of type EDVRR, .* Did you mean EDVR.* Import'),
-        ({'network': {**COMPACT, 'num_feats': 3}}, "of type SRVGGNetCompact with other arguments .*'num_feats'"),
-        ({'network': {**COMPACT, 'num_feat': 6}}, 'x.pth holds another network than SRVGGNetCompact'),
-        ({'network': {'type': 'LossNetT'}}, r'holds the loss network T \(LossNetT\), which restores nothing'),
-        ({'network': 'EDVR'}, 'x.pth holds a description of another form'),
+        ({'network': {'type': 'EDVRR'}}, 'x.pth .*EDVRR.* Did you mean EDVR.*--import'),
+        ({'network': {**COMPACT, 'num_feats': 3}}, "SRVGGNetCompact.*'num_feats'"),
+        ({'network': {**COMPACT, 'num_feat': 6}}, 'x.pth.*SRVGGNetCompact'),
+        ({'network': {'type': 'LossNetT'}}, 'loss network.*LossNetT'),
+        ({'network': 'EDVR'}, r'description.*x\.pth'),
     ],
 )
-def test_checkpoints_that_hold_something_else(tmp_path, description, message):
+def test_invalid_or_mismatched_checkpoint_metadata_is_rejected(tmp_path, description, message):
     write(tmp_path / 'x.pth', COMPACT, description=description)
     with pytest.raises(CheckpointError, match=message):
         load_generator(tmp_path / 'x.pth')
 
 
-def test_exports_of_either_network_are_loaded_by_option_files(tmp_path):
+def test_exported_generator_and_loss_network_load_as_pretrained_weights(tmp_path):
     opt = model_options()
     opt['path'] = {'models': str(tmp_path), 'training_states': str(tmp_path)}
     trained = build_model(opt)

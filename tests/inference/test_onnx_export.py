@@ -1,4 +1,4 @@
-"""Files of ``dlvr export --onnx``: run as their metadata says, they restore what the networks themselves do."""
+"""Tests that ``dlvr export --onnx`` files match PyTorch when they are run according to their metadata."""
 
 import json
 import sys
@@ -38,7 +38,7 @@ COMPACT = {'type': 'SRVGGNetCompact', 'num_feat': 4, 'num_conv': 1, 'upscale': 2
 
 
 def save(path, network):
-    """Write a checkpoint of a network whose offsets and norms are not those of its beginning, and return it."""
+    """Save and return a network whose offsets and batch norm statistics differ from their initial values."""
     torch.manual_seed(0)
     net = build_network(dict(network)).eval()
     for name, value in net.state_dict().items():
@@ -59,13 +59,13 @@ def open_graph(path):
 
 
 def windows_of(clip, num_frame):
-    """Frames (T, 3, h, w) with their neighbours on the channels, the first and last one repeated: (T, n * 3, h, w)."""
+    """Concatenate each frame of (T, 3, h, w) with its neighbors, using replicate padding, to get (T, n * 3, h, w)."""
     places = torch.arange(len(clip))[:, None] + torch.arange(num_frame) - num_frame // 2
     return clip[places.clamp(0, len(clip) - 1)].flatten(1, 2)
 
 
 def restore_in_onnx(session, clip):
-    """Restore a clip with nothing but the file."""
+    """Restore a clip using only the ONNX graph and its metadata."""
     facts = session.get_modelmeta().custom_metadata_map
     names = [each.name for each in session.get_inputs()]
     states = json.loads(facts.get('states', '{}'))
@@ -90,7 +90,7 @@ def restore_in_torch(net, spec, clip):
 
 
 @pytest.mark.parametrize('name', [*FAST, *(pytest.param(name, marks=pytest.mark.slow) for name in SLOW)])
-def test_restores_as_torch_does(tmp_path, name):
+def test_onnx_output_matches_pytorch(tmp_path, name):
     network, sizes = (FAST[name], [(24, 32), (27, 37)]) if name in FAST else (SLOW[name], [(32, 48), (41, 35)])
     host.apply()
     net, code = export(tmp_path, network)
@@ -98,7 +98,7 @@ def test_restores_as_torch_does(tmp_path, name):
     spec, session = spec_of(network), open_graph(tmp_path / 'net.onnx')
     for size in sizes:
         clip = torch.rand(3, 3, *(spec.padded(side) for side in size))
-        if name == 'SteadyNet':  # between frames that have nothing in common, rounding decides its flow
+        if name == 'SteadyNet':  # its optical flow between unrelated frames is dominated by rounding errors
             clip = torch.stack([clip[0].roll(index, -1) for index in range(3)])
         expected = restore_in_torch(net, spec, clip).numpy()
         found = restore_in_onnx(session, clip)
@@ -114,24 +114,24 @@ def test_restores_as_torch_does(tmp_path, name):
     assert facts.get('initial_state') == ('zeros' if spec.step else None)
 
 
-def test_one_size(tmp_path, host_log):
+def test_fixed_size_export_validates_and_applies_the_size(tmp_path, host_log):
     net, code = export(tmp_path, COMPACT, '--size', '18x22')
     assert code == 0
-    compile((tmp_path / 'net.vpy').read_text(), 'net.vpy', 'exec')  # for those who have no VapourSynth here
+    compile((tmp_path / 'net.vpy').read_text(), 'net.vpy', 'exec')  # a syntax check that needs no VapourSynth
     session = open_graph(tmp_path / 'net.onnx')
     assert session.get_inputs()[0].shape == [1, 3, 18, 22]
     assert session.get_outputs()[0].shape == [1, 3, 36, 44]
     frame = torch.rand(1, 3, 18, 22)
     np.testing.assert_allclose(session.run(None, {'frame': frame.numpy()})[0], net(frame).detach(), rtol=0, atol=1e-5)
     assert export(tmp_path, GENERATORS['FRNet'], '--size', '6x40', '--force')[1] == 1
-    assert 'FRNet takes sides of at least 8 pixels that are multiples of 1, got 6x40' in host_log[-1]
+    assert all(part in host_log[-1] for part in ('FRNet', 'at least 8', '6x40'))
     for size in ('18', '0x4', '18x22x3', '-1x4', '18X22'):
         with pytest.raises(SystemExit):
             export(tmp_path, COMPACT, f'--size={size}')
 
 
 class Own(nn.Module):
-    """A network of one's own, whose factor may be what a graph cannot say."""
+    """A custom network that multiplies its output by a factor that an ONNX graph cannot represent."""
 
     spec = ArchSpec(takes='frame', gives='frame')
 
@@ -145,31 +145,30 @@ class Own(nn.Module):
         return self.conv(x) * factor[self.kind]()
 
 
-def test_what_a_graph_cannot_say_is_refused(tmp_path, monkeypatch, host_log, capfd):
+def test_network_that_onnx_cannot_represent_is_rejected(tmp_path, monkeypatch, host_log, capfd):
     monkeypatch.setitem(ARCH_REGISTRY._obj_map, 'Own', Own)
     assert export(tmp_path, {'type': 'Own'})[1] == 1  # the width becomes a constant
-    assert 'Own as an ONNX graph, frames of 48x40: restored frames differ by' in host_log[-1]
-    assert 'Name the size of your frames with --size' in host_log[-1]
+    assert all(part in host_log[-1] for part in ('Own', '48x40', 'differs', '--size'))
     assert export(tmp_path, {'type': 'Own', 'kind': 'none'})[1] == 1
-    assert 'frames of 25x33: restored frames differ by nan' in host_log[-1]
+    assert all(part in host_log[-1] for part in ('25x33', ' nan'))
     assert export(tmp_path, {'type': 'Own', 'kind': 'bessel'})[1] == 1
-    assert 'Own cannot be made an ONNX graph: ' in host_log[-1]
+    assert 'Own cannot be exported' in host_log[-1]
     assert 'i0' in host_log[-1]
-    assert len(capfd.readouterr().out) < 2000  # not the graph
+    assert len(capfd.readouterr().out) < 2000  # the graph is not printed
     assert [path.name for path in tmp_path.iterdir()] == ['net.pth']
     assert export(tmp_path, {'type': 'Own'}, '--size', '20x30')[1] == 0
     monkeypatch.setattr(Own, 'spec', None)
     save(tmp_path / 'net.pth', COMPACT)
     write_checkpoint(tmp_path / 'net.pth', {'params': Own().state_dict(), 'description': {'network': {'type': 'Own'}}})
     assert main(['export', str(tmp_path / 'net.pth'), '--onnx', str(tmp_path / 'x.onnx')]) == 1
-    assert 'Own does not say what it takes and gives' in host_log[-1]
+    assert all(part in host_log[-1] for part in ('Own', 'ArchSpec'))
 
 
-def test_networks_of_whole_clips_and_other_channels(tmp_path, host_log):
+def test_whole_clip_and_non_rgb_networks_are_rejected(tmp_path, host_log):
     assert export(tmp_path, {'type': 'BasicVSR', 'num_feat': 4, 'num_block': 1})[1] == 1
-    assert 'BasicVSR restores a clip as a whole: each frame depends on those before and after' in host_log[-1]
+    assert all(part in host_log[-1] for part in ('BasicVSR', 'whole clip'))
     assert export(tmp_path, {**GENERATORS['EnhanceNet'], 'num_in_ch': 1})[1] == 1
-    assert 'EnhanceNet takes frames of 1 channels' in host_log[-1]
+    assert all(part in host_log[-1] for part in ('EnhanceNet', 'num_in_ch: 1'))
     assert [path.name for path in tmp_path.iterdir()] == ['net.pth']
 
 
@@ -179,14 +178,14 @@ def assert_gives(path, net):
     np.testing.assert_allclose(found, net(frame).detach(), rtol=0, atol=1e-5)
 
 
-def test_arguments_that_do_not_go_together(tmp_path, host_log):
+def test_conflicting_arguments_and_existing_files_are_rejected(tmp_path, host_log):
     for words, message in (
-        (['--onnx', 'x.pth'], 'x.pth must end in .onnx'),
-        (['--onnx', 'x.onnx', '--half'], '--half goes with a safetensors file'),
-        (['--size', '4x4'], '--size goes with --onnx'),
-        (['--opt', 'x.yml'], '--opt goes with --onnx'),
-        (['--onnx', 'x.onnx', '--safetensors', 'x.safetensors'], 'Give one file to write'),
-        (['x.safetensors', '--onnx', 'x.onnx'], 'Give one file to write'),
+        (['--onnx', 'x.pth'], 'x.pth'),
+        (['--onnx', 'x.onnx', '--half'], '--half'),
+        (['--size', '4x4'], '--size'),
+        (['--opt', 'x.yml'], '--opt'),
+        (['--onnx', 'x.onnx', '--safetensors', 'x.safetensors'], '--safetensors'),
+        (['x.safetensors', '--onnx', 'x.onnx'], '--safetensors'),
     ):
         assert main(['export', str(tmp_path / 'net.pth'), *words]) == 1
         assert message in host_log[-1]
@@ -198,13 +197,13 @@ def test_arguments_that_do_not_go_together(tmp_path, host_log):
         (tmp_path / name).unlink()
 
 
-def test_a_missing_package_is_named(tmp_path, monkeypatch, host_log):
+def test_missing_onnxruntime_error_suggests_pip_install(tmp_path, monkeypatch, host_log):
     monkeypatch.setitem(sys.modules, 'onnxruntime', None)
     assert export(tmp_path, COMPACT)[1] == 1
-    assert 'onnxruntime is missing: pip install onnx onnxruntime' in host_log[-1]
+    assert all(part in host_log[-1] for part in ('onnxruntime is missing', 'pip install'))
 
 
-def test_weights_of_another_key(tmp_path):
+def test_param_key_selects_the_exported_weights(tmp_path):
     nets = [build_network(dict(COMPACT)) for _ in range(2)]
     write_checkpoint(
         tmp_path / 'net.pth',
@@ -215,7 +214,7 @@ def test_weights_of_another_key(tmp_path):
         assert_gives(tmp_path / 'net.onnx', net)
 
 
-def test_a_checkpoint_that_does_not_say_its_network(tmp_path):
+def test_checkpoint_without_metadata_is_exported_with_an_option_file(tmp_path):
     net = save(tmp_path / 'net.pth', COMPACT)
     torch.save({'params': net.state_dict()}, tmp_path / 'net.pth')
     write_options({'network_g': COMPACT}, tmp_path / 'training.yml')
@@ -225,7 +224,7 @@ def test_a_checkpoint_that_does_not_say_its_network(tmp_path):
 
 
 @pytest.mark.parametrize('name', ['EDSR', 'DBN', 'STFAN', 'FRNet'])
-def test_the_script_in_vapoursynth(tmp_path, name):
+def test_vapoursynth_script_matches_pytorch(tmp_path, name):
     vs = pytest.importorskip('vapoursynth')
     import runpy
 

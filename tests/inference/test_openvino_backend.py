@@ -1,4 +1,4 @@
-"""OpenVINO restores what PyTorch does."""
+"""Tests that the OpenVINO backend matches PyTorch."""
 
 import pytest
 import torch
@@ -15,7 +15,7 @@ from tests.warm_python import run_python
 pytest.importorskip('openvino')
 
 
-def test_single_frames_of_any_size():
+def test_single_image_network_matches_pytorch_at_any_size():
     generator = tiny_generator('SRVGGNetCompact')
     found = openvino_backend.make(generator)
     for size in ((16, 24), (31, 17)):
@@ -26,8 +26,8 @@ def test_single_frames_of_any_size():
 
 @torch.no_grad()
 @pytest.mark.parametrize('name', ['FRNet', 'RRN', 'SteadyNet'])
-def test_a_recurrent_network_keeps_its_state(name):
-    """Also after frames that are dark or black, whose state may look like that of a beginning."""
+def test_recurrent_network_carries_its_hidden_state(name):
+    """Include dark and black frames, whose hidden state can look like the initial all-zero state."""
     generator = tiny_generator(name)
     found, step = openvino_backend.make(generator), getattr(generator.net, generator.spec.step)
     state = expected_state = None
@@ -40,22 +40,22 @@ def test_a_recurrent_network_keeps_its_state(name):
         torch.testing.assert_close(one, other, rtol=0, atol=1e-4)
 
 
-def test_what_gives_other_frames_is_refused(monkeypatch):
+def test_graph_that_differs_from_pytorch_is_rejected(monkeypatch):
     real = OnnxStep.forward
     openvino_backend.make(tiny_generator('SRVGGNetCompact'))
     calls = []
 
-    def forward(self, *inputs):  # other weights in the graph than in the network
+    def forward(self, *inputs):  # makes the traced graph differ from the network
         calls.append(1)
         return real(self, *inputs) + (0.1 if len(calls) == 1 else 0)
 
     monkeypatch.setattr(OnnxStep, 'forward', forward)
-    with pytest.raises(UserError, match='SRVGGNetCompact gives other frames by OpenVINO'):
+    with pytest.raises(UserError, match='SRVGGNetCompact differs'):
         openvino_backend.make(tiny_generator('SRVGGNetCompact'))
 
 
 @pytest.mark.parametrize('name', ['SRVGGNetCompact', 'FRNet'])
-def test_videos_are_restored_alike(name):
+def test_engine_output_is_the_same_with_openvino_and_pytorch(name):
     images, part = moving_images(5), ScenePart(0, 5, 0, 5)
     expected, found = (
         [*engine.restore(engine.restorer((32, 48)), images, part)]
@@ -65,14 +65,14 @@ def test_videos_are_restored_alike(name):
     torch.testing.assert_close(torch.cat(found), torch.cat(expected), rtol=0, atol=1e-4)
 
 
-def test_what_it_cannot_run_is_left_to_pytorch_unless_it_is_asked_for():
+def test_unsupported_network_falls_back_to_pytorch_unless_openvino_is_requested():
     EngineOptions(runtime='auto')
     Engine(tiny_generator('EDVR'), EngineOptions(runtime='auto'))
-    with pytest.raises(UserError, match='For EDVR on cpu take PyTorch'):
+    with pytest.raises(UserError, match='EDVR.*--engine torch'):
         Engine(tiny_generator('EDVR'), EngineOptions(runtime='openvino'))
 
 
-def test_what_it_would_slow_down_is_left_to_pytorch(monkeypatch):
+def test_auto_runtime_uses_pytorch_if_openvino_would_be_slower(monkeypatch):
     made = []
     monkeypatch.setattr(openvino_backend, 'make', lambda generator: made.append(generator.spec.arch))
     for name, runtime in (('SteadyNet', 'auto'), ('RRN', 'auto'), ('SteadyNet', 'openvino')):
@@ -80,7 +80,7 @@ def test_what_it_would_slow_down_is_left_to_pytorch(monkeypatch):
     assert made == ['RRN', 'SteadyNet']
 
 
-def test_a_signal_after_another_thread_has_freed_it_is_survived():
+def test_process_survives_a_signal_after_another_thread_frees_the_network():
     code = """
 import signal, subprocess, threading
 from dlvr_plugin.inference import openvino_backend

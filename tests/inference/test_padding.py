@@ -1,4 +1,4 @@
-"""Frames of any size go into networks that take few, and pixels stay the same where nothing has to be done."""
+"""Tests for padding frames of any size to a size that a network accepts."""
 
 import numpy as np
 import pytest
@@ -28,7 +28,7 @@ def test_padding_may_be_larger_than_the_frame():
 
 @pytest.mark.parametrize('size', [(16, 24), (18, 23)])
 @pytest.mark.parametrize('network', [EDVR, {**SWINIR, 'upscale': 2, 'upsampler': 'pixelshuffle'}])
-def test_restored_frames_are_those_of_the_padded_input(network, size):
+def test_output_matches_the_cropped_output_for_padded_input(network, size):
     spec = spec_of(network)
     model = host_model_of(network)
     lq = torch.rand(3, 3, *size)
@@ -46,7 +46,7 @@ def test_restored_frames_are_those_of_the_padded_input(network, size):
     assert frame.name == 'f_07'
 
 
-def test_the_padding_of_the_host_gives_the_same():
+def test_padding_matches_basicsr_swinir_model():
     network = {**SWINIR, 'upscale': 2, 'upsampler': 'pixelshuffle'}
     lq, gt = torch.rand(3, 18, 23), torch.rand(3, 36, 46)
     torch.manual_seed(1)
@@ -55,11 +55,11 @@ def test_the_padding_of_the_host_gives_the_same():
     host = host_model_of(network, 'SwinIRModel')
     assert np.array_equal(restore(own, lq, gt)[0].result, restore(host, lq, gt)[0].result)
     host.feed_data({'lq': lq[None]})
-    host.test()  # pads by itself
+    host.test()  # SwinIRModel applies its own padding
     assert np.array_equal(tensor2img(host.output), restore(own, lq, gt)[0].result)
 
 
-def test_small_clips_of_recurrent_networks():
+def test_recurrent_network_restores_frames_below_its_minimum_size():
     model = host_model_of({'type': 'BasicVSR', 'num_feat': 4, 'num_block': 1})
     frames = restore(model, torch.rand(3, 3, 20, 34), torch.rand(3, 3, 80, 136))
     assert [frame.result.shape for frame in frames] == [(80, 136, 3)] * 3
@@ -70,10 +70,10 @@ def test_small_clips_of_recurrent_networks():
 @pytest.mark.parametrize(
     ('network', 'num_frame', 'message'),
     [
-        (EDVR, 5, 'Clip a: EDVR takes windows of 3 frames, got 5'),
-        (ICON, 4, 'Clip a has 4 frames; IconVSR takes clips of at least 5'),
+        (EDVR, 5, 'Clip a: EDVR .*3 frames, got 5'),
+        (ICON, 4, 'Clip a .*4 frames.*IconVSR .*at least 5'),
     ],
 )
-def test_frames_that_do_not_fit_are_named(network, num_frame, message):
+def test_wrong_number_of_frames_is_rejected(network, num_frame, message):
     with pytest.raises(DataError, match=message):
         fit_frames(torch.rand(1, num_frame, 3, 36, 36), spec_of(network), where='Clip a')

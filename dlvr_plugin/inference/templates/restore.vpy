@@ -1,10 +1,10 @@
-"""Restores a video in VapourSynth with the network in the .onnx file beside this script, of the same name.
+"""VapourSynth script that restores a video with the .onnx file of the same name in the same folder.
 
-It needs numpy, onnxruntime and the source plugin BestSource:
+Requires numpy, onnxruntime and the BestSource source plugin. Usage:
 
     vspipe -c y4m --arg source=clip.mkv NAME.vpy - | ffmpeg -i - restored.mkv
 
-A recurrent network goes through the clip from its first frame on; after a jump it begins anew.
+A recurrent network processes the clip in order from the first frame. Seeking resets its hidden state.
 """
 
 import json
@@ -18,8 +18,8 @@ import onnxruntime
 import vapoursynth as vs
 
 core = vs.core
-core.num_threads = 1  # frames come in their order; ONNX Runtime has threads of its own
-given = globals().get('clip')  # from a script that runs this one
+core.num_threads = 1  # keeps the frames in order; ONNX Runtime uses its own threads
+given = globals().get('clip')  # set if another script runs this one
 video = given if given is not None else core.bs.VideoSource(globals().get('source', 'clip.mkv'))
 
 session = onnxruntime.InferenceSession(str(Path(__file__).with_suffix('.onnx')), providers=['CPUExecutionProvider'])
@@ -28,7 +28,7 @@ scale, num_frame, multiple, smallest = (int(facts[key]) for key in ('scale', 'nu
 states = json.loads(facts.get('states', '{}'))
 names = [each.name for each in session.get_inputs()]
 
-# The matrix of the video; where it does not say, that of its size. 0: RGB.
+# The color matrix of the video (0 is RGB). If it is unspecified, guess it from the frame height.
 matrix = video.get_frame(0).props.get('_Matrix', 2)
 if matrix == 2:
     matrix = 1 if video.height >= 720 else 6
@@ -37,17 +37,17 @@ clip = core.resize.Bicubic(video, format=vs.RGBS, **({} if is_rgb else {'matrix_
 
 
 def neighbour(offset):
-    """Return the clip moved by some frames, its first and last frame repeated."""
+    """Return the clip shifted by offset frames, with its first or last frame repeated at the ends."""
     return clip.std.FrameEval(lambda n: clip[min(max(n + offset, 0), len(clip) - 1)])
 
 
 def padded(side):
-    """Return the smallest side that the network takes."""
+    """Round a height or width up to the next size that the network accepts."""
     return -(-max(side, smallest) // multiple) * multiple
 
 
 def zeros():
-    """Return the state before the first frame."""
+    """Return the all-zero hidden state for the first frame."""
     sides = padded(clip.height), padded(clip.width)
     return [
         np.zeros((1, channels, *(-(-side * times // divisor) for side in sides)), np.float32)
@@ -59,7 +59,7 @@ last = {'frame': -1, 'state': zeros()}
 
 
 def restore(n, f):
-    """Return frame n: f has the frame to fill, then those that the network takes."""
+    """Restore frame n. f[0] is the blank output frame, and f[1:] are the input frames of the network."""
     frames = np.concatenate([np.asarray(frame[plane])[None] for frame in f[1:] for plane in range(3)])
     below, right = padded(clip.height) - clip.height, padded(clip.width) - clip.width
     frames = np.pad(frames, ((0, 0), (0, below), (0, right)), mode='edge')[None]
