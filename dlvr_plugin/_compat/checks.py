@@ -1,6 +1,6 @@
-"""The checks of single arguments that version 0.1 offered, for classes that were written with them.
+"""The argument checks of version 0.1, preserved for custom classes that still use them.
 
-New classes declare their arguments: see ``core.declarations``.
+New classes should declare their arguments instead (see ``core.declarations``).
 """
 
 from typing import Annotated, Any
@@ -9,18 +9,18 @@ from dlvr_plugin.core.declarations import Range, check_value
 
 
 def check_number(name: str, value: Any, *, minimum: float | None = None, above: float | None = None) -> float:
-    """Return a number within its range."""
+    """Check that a value is a number within the given range, and return it."""
     check_value(name, value, Annotated[float, Range(minimum=minimum, above=above)])
     return value
 
 
 def check_integer(name: str, value: Any, *, minimum: int) -> int:
-    """Return a whole number within its range."""
+    """Check that a value is an integer of at least ``minimum``, and return it."""
     check_value(name, value, Annotated[int, Range(minimum=minimum)])
     return value
 
 
 def check_choice(name: str, value: Any, literal: Any) -> Any:
-    """Return one of the values of a ``Literal``."""
+    """Check that a value is one of the choices of a ``Literal``, and return it."""
     check_value(name, value, literal)
     return value

@@ -1,7 +1,7 @@
-"""Modules, functions and classes of earlier versions, found under their names of then, with a warning.
+"""Keeps the old import paths of moved modules, functions and classes working, with a deprecation warning.
 
-Importing this module puts it in place, which ``import dlvr_plugin`` does first. Whatever is moved or renamed gets an
-entry here; names are given without ``dlvr_plugin``.
+Importing this module installs an import hook, which is the first thing that ``import dlvr_plugin`` does. Add an entry
+here for everything that is moved or renamed. Names omit the ``dlvr_plugin`` prefix.
 """
 
 import importlib
@@ -14,7 +14,7 @@ from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import ModuleType
 from typing import Any
 
-MODULES = {  # where all that a module had is now; several where it was divided
+MODULES = {  # old module -> new module, or several space-separated modules if it was split
     'archs.loss_net_arch': 'method.loss_network',
     'archs.temporal_conv': 'method.temporal_conv',
     'checks': '_compat.checks weights.checkpoint',
@@ -192,7 +192,7 @@ MODULES = {  # where all that a module had is now; several where it was divided
     'training.wandb_logger': 'training.progress',
 }
 
-NAMES = {  # what has another name, or has left a module that is still there
+NAMES = {  # old name -> new name, for objects that were renamed or moved out of a module that still exists
     'archs.load_loss_net': 'weights.checkpoint.load_weights',
     'archs.loss_net_arch.load_loss_net': 'weights.checkpoint.load_weights',
     'checks.check_layers': 'method.feature_matching.check_layers',
@@ -232,16 +232,16 @@ NAMES = {  # what has another name, or has left a module that is still there
 }
 
 _PACKAGE = f'{__name__.partition(".")[0]}.'
-_LEFT: dict[str, dict[str, str]] = defaultdict(dict)  # the same, by the module that they have left
+_BY_MODULE: dict[str, dict[str, str]] = defaultdict(dict)  # NAMES, grouped by the old module
 for _old, _new in NAMES.items():
-    _LEFT[_old.rpartition('.')[0]][_old.rpartition('.')[2]] = _new
+    _BY_MODULE[_old.rpartition('.')[0]][_old.rpartition('.')[2]] = _new
 
 
 def _find_in(module: str) -> Callable[[str], Any]:
-    """Return what a module is asked for names that it does not have."""
+    """Return a module-level ``__getattr__`` that resolves the names that were moved out of a module."""
 
     def find(name: str) -> Any:
-        new = _LEFT[module].get(name)
+        new = _BY_MODULE[module].get(name)
         if new is None:
             raise AttributeError(f'module {_PACKAGE + module!r} has no attribute {name!r}', name=name)
         _warn(f'{module}.{name}', new)
@@ -257,8 +257,8 @@ def _warn(old: str, new: str) -> None:
     warnings.warn(f'{_PACKAGE}{old} has moved. Use {places} instead.', FutureWarning, stacklevel=3)
 
 
-class _ModuleThatNamesLeft(SourceFileLoader):
-    """Loads a module as always, and lets it find what has left it."""
+class _LoaderWithMovedNames(SourceFileLoader):
+    """Loads a module normally, and adds a ``__getattr__`` for the names that were moved out of it."""
 
     def exec_module(self, module: ModuleType) -> None:
         module.__getattr__ = _find_in(module.__name__.removeprefix(_PACKAGE))  # type: ignore[method-assign]
@@ -274,7 +274,7 @@ class _PackageThatKeepsFunctions(ModuleType):
 
 
 class _MovedModule(Loader):
-    """Fills a module of an old name with what its successors have."""
+    """Populates a module at an old import path with the contents of the modules that replaced it."""
 
     def exec_module(self, module: ModuleType) -> None:
         old = module.__name__.removeprefix(_PACKAGE)
@@ -289,7 +289,7 @@ class _MovedModule(Loader):
 
 
 class _Finder(MetaPathFinder):
-    """Finds modules of old names, and those that names have left."""
+    """An import hook for moved modules, and for existing modules that have moved names."""
 
     def find_spec(
         self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None
@@ -299,9 +299,9 @@ class _Finder(MetaPathFinder):
             return None
         if name in MODULES:
             return ModuleSpec(fullname, _MovedModule(), is_package=True)  # some were packages
-        spec = PathFinder.find_spec(fullname, path, target) if name in _LEFT else None
+        spec = PathFinder.find_spec(fullname, path, target) if name in _BY_MODULE else None
         if spec is not None and isinstance(spec.loader, SourceFileLoader):
-            spec.loader = _ModuleThatNamesLeft(fullname, spec.loader.path)
+            spec.loader = _LoaderWithMovedNames(fullname, spec.loader.path)
         return spec
 
 

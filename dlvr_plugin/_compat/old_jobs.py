@@ -14,7 +14,7 @@ from dlvr_plugin.restoration.job import VideoRestoration, parameters_of
 from dlvr_plugin.restoration.journal import Plan, RestoreJournal, differing, find_work
 from dlvr_plugin.restoration.sources import FrameSource, ImageSource, VideoSource
 
-_ABOUT = 2  # frames by which the number that a video announces may be off
+_FRAME_TOLERANCE = 2  # the frame count in a video's header may be off by this much
 
 
 def earlier_model_file(name: str) -> Path | None:
@@ -36,8 +36,8 @@ def model_for(job: VideoRestoration, model: LoadedModel, earlier: Path | None) -
         # Compare the model first, because the other parameters require a pass over the whole input.
         if known.get('model') == hash_file(earlier) and not differing(known, parameters_of(job, load_earlier(earlier))):
             get_root_logger().info(
-                f'{job.source.path}: goes on with the model that began it, now named {earlier.stem}. To begin '
-                f'anew with {model.file.stem}, remove {found.resolve()}.'
+                f'{job.source.path}: resuming with the model that started this job, now named {earlier.stem}. To '
+                f'start over with {model.file.stem}, delete {found.resolve()}.'
             )
             return load_earlier(earlier)
     return model
@@ -53,13 +53,13 @@ def read_as_planned(source: FrameSource, plan: Plan) -> bool:
 
 
 def looks_restored(path: Path, job: VideoRestoration, model: LoadedModel) -> bool:
-    """Tell whether a file without a mark has as many frames as the result of a video, and their size."""
+    """Return True if an unmarked file has the frame count and frame size of the job's expected output."""
     spec = model.generator.spec
     factor = job.options.outscale or (spec.scale if spec is not None else None) or 1
     try:
         found: FrameSource = ImageSource(path, frame_rate=Fraction(24)) if path.is_dir() else VideoSource(path)
-        sizes = [sorted(next(source.read()).image.shape[:2]) for source in (job.source, found)]  # one may be turned
+        sizes = [sorted(next(source.read()).image.shape[:2]) for source in (job.source, found)]  # one may be rotated
     except (DataError, StopIteration):
         return False
-    is_as_long = abs(found.announced - job.source.announced) <= (_ABOUT if job.source.info else 0)
+    is_as_long = abs(found.announced - job.source.announced) <= (_FRAME_TOLERANCE if job.source.info else 0)
     return is_as_long and sizes[1] == [max(1, round(side * factor)) for side in sizes[0]]

@@ -8,7 +8,7 @@ Expansion = np.ndarray
 
 
 def expand_frame(grey: np.ndarray) -> Expansion:
-    """Return a grey frame (h, w) in the form that ``FlowSolver`` takes."""
+    """Return a grayscale frame (h, w) in the format that ``FlowSolver`` expects."""
     return grey.copy()
 
 
@@ -16,7 +16,7 @@ class FlowSolver:
     """Computes the flow between the results of ``expand_frame``."""
 
     def flow_between(self, previous: Expansion, current: Expansion) -> np.ndarray:
-        """Return the flow (h, w, 2)."""
+        """Return the optical flow (h, w, 2) from ``previous`` to ``current``."""
         return farneback_flow(previous, current)
 
 

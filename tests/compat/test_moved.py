@@ -1,4 +1,4 @@
-"""Programs find what earlier versions offered under the names that it had then."""
+"""Tests that the import paths of earlier versions still work."""
 
 import importlib
 import sys
@@ -18,8 +18,8 @@ def offers(module, name):
         return False
 
 
-def test_what_earlier_versions_offered_is_there():
-    """Public names of 0.1.0, but for the insides of commands, repairs and checks; and those in the docs of 0.2.0."""
+def test_public_names_of_earlier_versions_are_importable():
+    """Check the public names of 0.1.0 (except command, patch and check internals) and the names documented in 0.2.0."""
     gone = []
     with warnings.catch_warnings():
         warnings.simplefilter('ignore')
@@ -30,7 +30,7 @@ def test_what_earlier_versions_offered_is_there():
     assert gone == []
 
 
-def test_an_old_name_gives_the_new_one_in_a_warning(monkeypatch):
+def test_old_name_warns_and_resolves_to_the_new_name(monkeypatch):
     with pytest.warns(FutureWarning, match=r'host.adapt .*host.apply') as warned:
         assert dlvr_plugin.host.adapt is dlvr_plugin.host.apply
     assert warned[0].filename == __file__
@@ -41,14 +41,14 @@ def test_an_old_name_gives_the_new_one_in_a_warning(monkeypatch):
     assert write_whole is dlvr_plugin.core.files.write_atomic
 
 
-def test_unknown_names_are_errors_as_always():
+def test_unknown_names_still_raise_the_usual_errors():
     with pytest.raises(AttributeError, match=r"module 'dlvr_plugin.host' has no attribute 'adopt'"):
         dlvr_plugin.host.adopt  # noqa: B018
     with pytest.raises(ModuleNotFoundError, match=r'dlvr_plugin.filez'):
         importlib.import_module('dlvr_plugin.filez')
 
 
-def test_no_old_name_is_used_again():
+def test_old_names_are_not_reused():
     package = REPOSITORY / 'dlvr_plugin'
     for old in MODULES:
         assert not (package / f'{old.replace(".", "/")}.py').exists()
@@ -56,11 +56,11 @@ def test_no_old_name_is_used_again():
     for old in NAMES:
         place, _, name = old.rpartition('.')
         if place not in MODULES:
-            assert name not in vars(importlib.import_module(f'dlvr_plugin.{place}')), f'{old} is there again'
+            assert name not in vars(importlib.import_module(f'dlvr_plugin.{place}')), f'{old} is defined again'
 
 
 @pytest.mark.parametrize('old', MODULES)
-def test_old_module_warns_and_offers_the_names_of_its_successors(old, monkeypatch):
+def test_old_module_warns_and_exposes_the_names_of_its_replacements(old, monkeypatch):
     monkeypatch.delitem(sys.modules, f'dlvr_plugin.{old}', raising=False)
     with pytest.warns(FutureWarning, match=f'dlvr_plugin.{old} '):
         module = importlib.import_module(f'dlvr_plugin.{old}')
