@@ -1,4 +1,4 @@
-"""Cases and runs out of the file of a sweep: each with its options, and the place that said each of them."""
+"""Expansion of a sweep file into cases and runs, tracking the source location of every option."""
 
 import itertools
 import re
@@ -18,31 +18,31 @@ from dlvr_plugin.sweep.sweep_folder import Case, Measure, Run, Sweep
 
 _LONGEST_NAME, _LONGEST_SLUG = 120, 60
 Changes = tuple[KeyPath, KeyPath]
-"""Key of the options that are changed, () for changes of many, and key in the file of the sweep."""
+"""An override: the option key to set, or () for a mapping of overrides, and the key of its value in the sweep file."""
 
 
 @dataclass(frozen=True)
 class PlannedRun:
-    """A run with the documents that its options come from, for checks."""
+    """A run together with the documents that its options come from, which validation uses to locate errors."""
 
     run: Run
-    case: str  # name of its case
-    training: ChangedOptions | None  # options of its training; None where it is the result of a run before
-    test: ChangedOptions | None  # options of its test; None where it is not measured
+    case: str  # case name
+    training: ChangedOptions | None  # training options; None if the run only evaluates a prerequisite run
+    test: ChangedOptions | None  # test options; None if the run is not evaluated
 
 
 @dataclass
 class Plan:
-    """A sweep as its file asks for it."""
+    """A sweep file and the cases and runs that it expands to."""
 
     file: SweepFile
     sweep: Sweep
-    runs: dict[str, PlannedRun] = field(default_factory=dict)  # those first that others need
+    runs: dict[str, PlannedRun] = field(default_factory=dict)  # in dependency order
 
 
 @dataclass(frozen=True)
 class _CaseSource:
-    """Where a case comes from: what is changed, in this order."""
+    """The definition of a case: a base option file and the overrides to apply to it, in order."""
 
     name: str
     base: str
@@ -52,10 +52,10 @@ class _CaseSource:
 
 
 def make_plan(file: SweepFile, root: Path, *, lpips_random_weights: bool = False) -> Plan:
-    """Return the cases and runs that the file of a sweep asks for, with results below a root.
+    """Expand a sweep file into cases and runs whose outputs are stored under ``root``.
 
     Raises:
-        OptionsError: A base that cannot be read, two cases of one name, or a change that cannot be made.
+        OptionsError: If a base file cannot be read, two cases have the same name, or an override cannot be applied.
     """
     return _Planner(file, root, lpips_random_weights).plan()
 
@@ -80,7 +80,7 @@ class _Planner:
         )
 
     def plan(self) -> Plan:
-        self._refuse_debug(self._name, ('name',))
+        self._reject_debug_name(self._name, ('name',))
         for name in self._value['before']:
             self._before[name] = self._plan_before(name)
         sources = list(self._sources())
@@ -88,10 +88,8 @@ class _Planner:
         names = [case.name for case in cases]
         reference = self._value.get('reference') or names[0]
         if reference not in names:
-            raise self._error(
-                ('reference',),
-                f'there is no case {reference!r}.{nearest(reference, names) or " There are " + ", ".join(names) + "."}',
-            )
+            hint = nearest(reference, names) or f' Available cases: {", ".join(names)}.'
+            raise self._error(('reference',), f'unknown case {reference!r}.{hint}')
         sweep = Sweep(
             root=self._root,
             name=self._name,
@@ -106,29 +104,35 @@ class _Planner:
     def _error(self, key: KeyPath, message: str) -> OptionsError:
         return OptionsError(f'{self._file.document.place(key)}: {".".join(map(str, key))}: {message}')
 
-    def _refuse_debug(self, name: str, key: KeyPath) -> None:
+    def _reject_debug_name(self, name: str, key: KeyPath) -> None:
         if 'debug' in name:
-            raise self._error(key, 'debug in a name makes runs validate and save all the time. Choose another name.')
+            raise self._error(
+                key,
+                "the name must not contain 'debug', which enables BasicSR's debug mode with very frequent validation "
+                'and checkpointing. Choose another name.',
+            )
 
     def _slug(self, name: str, key: KeyPath) -> str:
-        """Return a name as a part of names of files, no other case's."""
+        """Convert a case name to a unique slug for use in file names."""
         if not name.strip() or not name.isprintable() or len(name) > _LONGEST_NAME or name == GROUND_TRUTH:
             raise self._error(
-                key, f'a name must be a line of 1 to {_LONGEST_NAME} characters, and not {GROUND_TRUTH}; got {name!r}.'
+                key,
+                f'the name must be a single line of 1 to {_LONGEST_NAME} characters and must not be {GROUND_TRUTH}, '
+                f'got {name!r}.',
             )
-        self._refuse_debug(name, key)
+        self._reject_debug_name(name, key)
         slug = re.sub(r'[^\w.]+', '-', name)[:_LONGEST_SLUG].strip('-.')
         if not slug:
-            raise self._error(key, f'a name must have a letter or a digit, got {name!r}.')
+            raise self._error(key, f'the name must contain a letter or a digit, got {name!r}.')
         if slug in self._slugs:
             raise self._error(
-                key, f'the names {self._slugs[slug]!r} and {name!r} are both {slug} in names of files. Change one.'
+                key, f'{self._slugs[slug]!r} and {name!r} both map to the file name {slug}. Rename one of them.'
             )
         self._slugs[slug] = name
         return slug
 
     def _base(self, path: str, key: KeyPath) -> Document:
-        """Return what an option file says that stands at a key."""
+        """Read and cache a base option file. Errors are reported at ``key`` in the sweep file."""
         if path not in self._bases:
             try:
                 self._bases[path] = read_file(path)
@@ -159,7 +163,7 @@ class _Planner:
         before: Mapping[str, Case] | None = None,
         test: str | None = None,
     ) -> Run:
-        """Return a run with a training of its own, and keep it."""
+        """Create a training run and add it to the plan."""
         before, document = self._before if before is None else before, self._file.document
         folders = {name: f'experiments/{each.runs[seed].name}' for name, each in before.items()}
         key = ('before' if test is None else 'cases', case, 'base')
@@ -189,7 +193,7 @@ class _Planner:
         return run
 
     def _plan_test(self, test: str, case: str, name: str, experiment: str, training: ChangedOptions) -> ChangedOptions:
-        """Return the options that restore the test set with the last G of an experiment."""
+        """Return the test options for evaluating the latest generator checkpoint of an experiment."""
         document = self._file.document
         changed = ChangedOptions(self._base(test, ('measure', 'test')), f'{document.name}, test of {case!r}', {})
         changed.apply(self._value['measure'].get('options'), document, ('measure', 'options'))
@@ -199,7 +203,7 @@ class _Planner:
         changed.awaited.append((('path', 'pretrain_network_g'), case))
         changed.set(('network_g',), training.find(('network_g',)), place)
         changed.set(('val', 'save_img'), True, place)
-        changed.remove(('val', 'metrics'))  # what is saved is measured, by the core of dlvr evaluate
+        changed.remove(('val', 'metrics'))  # metrics are computed later from the saved frames, as in dlvr evaluate
         return changed
 
     def _at(self, key: KeyPath) -> Any:
@@ -220,8 +224,9 @@ class _Planner:
             }
             return Case(name=source.name, slug=slug, runs=runs)
         if source.result_of not in self._before:
-            known = nearest(source.result_of, self._before) or f' There are: {", ".join(self._before) or "none"}.'
-            raise self._error((*key, 'result_of'), f'there is no run before {source.result_of}.{known}')
+            known = ', '.join(self._before) or 'none'
+            hint = nearest(source.result_of, self._before) or f' Runs defined there: {known}.'
+            raise self._error((*key, 'result_of'), f"{source.result_of} is not a run in the 'before' section.{hint}")
         before = self._before[source.result_of].runs
         is_shared = len({run.name for run in before.values()}) == 1
         results = {
@@ -247,7 +252,7 @@ class _Planner:
         return run
 
     def _sources(self) -> Iterator[_CaseSource]:
-        """Yield the cases: the named ones times the product of the axes."""
+        """Yield every combination of a named case and the axis values."""
         cases, axes = self._value['cases'], self._value['axes']
         general: tuple[Changes, ...] = (((), ('options',)),)
         points = list(itertools.product(*(list(self._points(axis, values)) for axis, values in axes.items())))

@@ -1,6 +1,6 @@
-"""What would stop a sweep later is found before its first run: by the check of options, and by a look at files.
+"""Validation of all options and input files of a sweep before the first run starts.
 
-Files that a run before will make are not there yet. Of these it is checked that the run will make them.
+Checkpoints from prerequisite runs do not exist yet, so validation checks that those runs will save them.
 """
 
 import copy
@@ -29,10 +29,12 @@ _NETWORK = re.compile(r'models/net_([a-z]+)_(latest|[0-9]+)\.pth')
 
 
 def check_plan(plan: Plan, names: Sequence[str], *, runs_here: bool = True) -> None:
-    """Check everything that some runs of a sweep need; first steps are left to other machines where these do the runs.
+    """Validate the options, data and metrics of the named runs.
+
+    The first step of each run is also tested, unless ``runs_here`` is False because the runs execute on a cluster.
 
     Raises:
-        UserError: The first thing that cannot be used, with its file, line and key.
+        UserError: For the first problem found. The message includes the file, line and key.
     """
     checked: list[tuple[str, Any]] = []
     for name in names:
@@ -41,7 +43,7 @@ def check_plan(plan: Plan, names: Sequence[str], *, runs_here: bool = True) -> N
             if options is None:
                 continue
             shape = (kind, {**options.document.value, 'name': '', 'manual_seed': 0, **_path_of(kind, options)})
-            if shape in checked:  # another seed of the same case, or a test that differs in its weights alone
+            if shape in checked:  # another seed of the same case, or a test that differs only in its weights
                 continue
             checked.append(shape)
             _check_options(plan, options, is_train=kind == 'training', is_tried=runs_here)
@@ -55,7 +57,7 @@ def _path_of(kind: str, options: ChangedOptions) -> dict[str, Any]:
 
 
 def _check_options(plan: Plan, options: ChangedOptions, *, is_train: bool, is_tried: bool) -> None:
-    """Try a run without the files that are yet to come, of which it is checked that a run before makes them."""
+    """Validate a run without its pending input files, and check that a prerequisite run will create them."""
     source = options.document
     document = Document(source.name, copy.deepcopy(source.value), source.places)
     load_classes_of(document)
@@ -65,7 +67,7 @@ def _check_options(plan: Plan, options: ChangedOptions, *, is_train: bool, is_tr
     awaited = dict(_awaited_files(document.value, options))
     for key, path in awaited.items():
         maker = plan.runs.get(path.parent.parent.name)
-        if is_train and maker is not None and (reason := _why_not_made(path, maker)):
+        if is_train and maker is not None and (reason := _why_not_saved(path, maker)):
             refuse(document, [Problem(key, f'{path} {reason}')])
         if key[0] == 'path':
             document.value['path'][key[1]] = None
@@ -76,7 +78,7 @@ def _check_options(plan: Plan, options: ChangedOptions, *, is_train: bool, is_tr
 
 
 def _awaited_files(opt: Any, options: ChangedOptions) -> Iterator[tuple[KeyPath, Path]]:
-    """Yield keys and paths of files that are not there yet."""
+    """Yield the key and path of each input file that a prerequisite run has not created yet."""
     for key, _ in options.awaited:
         value = opt
         for part in key:
@@ -85,45 +87,48 @@ def _awaited_files(opt: Any, options: ChangedOptions) -> Iterator[tuple[KeyPath,
             yield key, Path(value)
 
 
-def _why_not_made(path: Path, maker: PlannedRun) -> str:
-    """Return why a run will not leave a file; empty where it will."""
+def _why_not_saved(path: Path, maker: PlannedRun) -> str:
+    """Return the reason why a checkpoint will be missing after a run, or an empty string if it will exist."""
     opt = maker.run.options
     match = _NETWORK.fullmatch('/'.join(path.parts[-2:]))
     networks = [name.removeprefix('network_') for name in opt if str(name).startswith('network_')]
     if match is None or match[1] not in networks:
         names = ', '.join(f'models/net_{letter}_latest.pth' for letter in networks)
-        return f'is nothing that the run {maker.case} makes. It makes {names}, and the same with numbers of iterations.'
+        return f'is not an output of run {maker.case}, which saves {names} and the corresponding numbered checkpoints.'
     if match[2] == 'latest':
         return ''
     iteration, total = int(match[2]), int(opt['train']['total_iter'])
     frequency = int(opt['logger']['save_checkpoint_freq'])
     if iteration > total or (iteration != total and iteration % frequency):
         return (
-            f'will not be made: the run {maker.case} has {total} iterations and saves each {frequency}. Set '
-            'logger.save_checkpoint_freq of it, or name net_*_latest.pth.'
+            f'will not be saved: run {maker.case} trains for {total} iterations and saves every {frequency} '
+            'iterations. Change its logger.save_checkpoint_freq, or use net_*_latest.pth.'
         )
     keep_last = opt['logger'].get('keep_last')
     later = {each for each in range(frequency, total + 1, frequency) if each > iteration} | {total} - {iteration}
     if keep_last is not None and len(later) >= keep_last:
         return (
-            f'will be removed again: the run {maker.case} keeps {keep_last} checkpoints (logger.keep_last), and '
-            f'{len(later)} come after it.'
+            f'will be deleted: run {maker.case} keeps only the last {keep_last} checkpoints (logger.keep_last) and '
+            f'saves {len(later)} more after this one.'
         )
     return ''
 
 
 def test_set(document: Document) -> dict[str, Any]:
-    """Return the section of the one set that a test restores, and demand that its ground truth can be read."""
+    """Return the options of the only test dataset, after checking that its ground truth is readable."""
     sets = document.value['datasets']
     if len(sets) != 1:
         raise OptionsError(
-            f'{document.place(("datasets",))}: datasets: a sweep measures one set, got {", ".join(map(str, sets))}. '
-            'Make a test file of each, and a sweep of each or a set of all clips.'
+            f'{document.place(("datasets",))}: datasets: a sweep requires exactly one test dataset, got '
+            f'{", ".join(map(str, sets))}. Use a separate test file and sweep for each dataset, or merge the datasets.'
         )
     phase, section = next(iter(sets.items()))
     key = ('datasets', phase, 'dataroot_gt')
     if not section.get('dataroot_gt'):
-        raise OptionsError(f'{document.place(key)}: datasets.{phase}.dataroot_gt is missing: nothing to compare with.')
+        raise OptionsError(
+            f'{document.place(key)}: datasets.{phase}.dataroot_gt is missing. A sweep requires ground truth to '
+            'compute metrics.'
+        )
     try:
         ClipReader(Path(section['dataroot_gt']).expanduser())
     except DataError as error:
@@ -131,11 +136,11 @@ def test_set(document: Document) -> dict[str, Any]:
     return section
 
 
-test_set.__test__ = False  # type: ignore[attr-defined]  # not one of pytest
+test_set.__test__ = False  # type: ignore[attr-defined]  # prevent pytest from collecting this function
 
 
 def check_metrics(plan: Plan) -> None:
-    """Demand what the metrics need: weights, programs, and a protocol that is right. Errors name the key."""
+    """Check that the evaluation protocol is valid and that the metrics have the weights and tools they require."""
     document, measure = plan.file.document, plan.sweep.measure
     try:
         protocol = Protocol(**measure.protocol)
@@ -151,16 +156,16 @@ def check_metrics(plan: Plan) -> None:
             is_lpips = spec.weights is not None and spec.weights.name == 'lpips'
             names_file = is_lpips and measure.lpips_weights is not None
             key: KeyPath = ('measure', 'lpips_weights') if names_file else ('measure', 'metrics', index)
-            advice = ' Name a file in measure.lpips_weights, or leave the metric out.' if is_lpips else ''
+            advice = ' Set measure.lpips_weights to a weights file, or remove the metric.' if is_lpips else ''
             raise DataError(
-                f'{document.place(key)}: {dotted(key)}: {name} cannot be measured: {error}{advice}'
+                f'{document.place(key)}: {dotted(key)}: {name} cannot be computed: {error}{advice}'
             ) from error
 
 
 def load_network(
     spec: MetricSpec, measure: Measure, protocol: Protocol, device: str = 'cpu'
 ) -> dict[str, MetricNetwork]:
-    """Return the network of a metric by its name; none for a metric without one."""
+    """Load the network that a metric uses and return it keyed by name, or return an empty dict if it uses none."""
     weights = spec.weights
     if weights is None:
         return {}

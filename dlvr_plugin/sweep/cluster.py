@@ -1,4 +1,4 @@
-"""Runs as jobs of a cluster, by the library submitit: SLURM, or processes of this machine that behave alike."""
+"""Submission of sweep runs as SLURM jobs, or as equivalent local jobs, using submitit."""
 
 import contextlib
 import importlib
@@ -23,17 +23,17 @@ if TYPE_CHECKING:
 Cluster = Literal['local', 'slurm']
 
 _GENERAL = ('gpus_per_node', 'cpus_per_task', 'mem_gb', 'timeout_min', 'stderr_to_stdout')
-_OF_RUN = ('nodes', 'tasks_per_node', 'name', 'job_name')  # a run is one process
-_MOST_TIMEOUTS = 1000  # each is a time limit of the cluster reached, after which a run goes on
-_MINUTES_OF_LOCAL_JOBS = 60 * 24 * 365
-_SECONDS_TO_SAVE = 300  # before the time limit: a step, or a clip of a validation, is finished first
-_SECONDS_BETWEEN_LOOKS = 0.2
-_SECONDS_BETWEEN_CHECKS = 5.0  # of a job that was cancelled
-_SECONDS_UNTIL_CLUSTER_ENDS_IT = 3600  # after SIGTERM, at the longest
+_RESERVED = ('nodes', 'tasks_per_node', 'name', 'job_name')  # each run is a single process and has its own name
+_MAX_TIMEOUTS = 1000  # number of times a job is requeued after reaching the cluster's time limit
+_LOCAL_TIMEOUT_MINUTES = 60 * 24 * 365
+_SECONDS_TO_SAVE = 300  # advance warning of the time limit, so that the current step or validation clip can finish
+_POLL_SECONDS = 0.2
+_SECONDS_BETWEEN_CHECKS = 5.0  # polling interval for a canceled job
+_MAX_GRACE_SECONDS = 3600  # longest time to wait for the cluster to kill the job after SIGTERM
 
 
 def _import_submitit() -> ModuleType:
-    """Import submitit without its configuration of logging, which would close the handlers of all other logs."""
+    """Import submitit with its logging setup disabled, because that setup would close all existing log handlers."""
     with _variables({'SUBMITIT_LOG_LEVEL': 'NOCONFIG'}):
         return importlib.import_module('submitit')
 
@@ -53,9 +53,9 @@ def _variables(values: Mapping[str, str]) -> Iterator[None]:
 
 
 class ClusterRun:
-    """A job: one run of ``sweeps/NAME``, which goes on from where it was when it is called again.
+    """A cluster job that executes one run of ``sweeps/NAME`` and resumes it when the job is requeued.
 
-    Its commands get variables of the environment beside those of the job.
+    The variables in ``environment`` are added to the job's environment for each subprocess.
     """
 
     def __init__(self, folder: str, name: str, environment: Mapping[str, str] | None = None) -> None:
@@ -63,24 +63,25 @@ class ClusterRun:
         self._process: RunProcess | None = None
 
     def __call__(self) -> int:
-        """Do what is left to do of the run, and return the exit code of its last command."""
+        """Execute the remaining steps of the run and return the exit code of the last command."""
         sweep = read_sweep(self.folder)
         case, run = next(found for found in sweep.runs() if found[1].name == self.name)
         self._process = process = RunProcess(sweep, case, run, self.environment)
-        # SLURM sends SIGTERM to jobs that are cancelled, and to preempted ones at the start of their time of grace.
+        # SLURM sends SIGTERM when a job is canceled, and at the start of the grace period when it is preempted.
         signal.signal(signal.SIGTERM, lambda number, frame: process.stop())
         try:
             while (code := process.poll()) is None:
-                time.sleep(_SECONDS_BETWEEN_LOOKS)
+                time.sleep(_POLL_SECONDS)
             if code == STOPPED:
-                # All is saved. A preempted job that returned would count as finished while SLURM requeues it.
-                time.sleep(_SECONDS_UNTIL_CLUSTER_ENDS_IT)
+                # The state is saved. If a preempted job returned now, it would count as finished although SLURM
+                # requeues it.
+                time.sleep(_MAX_GRACE_SECONDS)
         finally:
-            process.stop()  # where the job is interrupted
+            process.stop()  # in case the job was interrupted
         return code
 
     def checkpoint(self) -> 'DelayedSubmission':
-        """Let the training save, and return what is to be called when the job begins anew; submitit calls it."""
+        """Wait for training to save its state and return the job to resubmit. Called by submitit."""
         from submitit.helpers import DelayedSubmission
 
         if self._process is not None:
@@ -90,10 +91,11 @@ class ClusterRun:
 
 
 class ClusterJobs:
-    """Sends runs to a cluster, with parameters ``KEY=VALUE`` that say what jobs ask for.
+    """Submits runs to a cluster, using job parameters given as ``KEY=VALUE`` strings.
 
     Raises:
-        DataError: The package submitit is missing. InvalidValueError: Parameters that cannot be used.
+        DataError: If submitit is not installed.
+        InvalidValueError: If a parameter is invalid.
     """
 
     def __init__(self, cluster: Cluster, parameters: Sequence[str]) -> None:
@@ -101,25 +103,25 @@ class ClusterJobs:
             self._submitit = _import_submitit()
         except ImportError as error:
             raise DataError(
-                "--cluster needs the package submitit, which is not installed: pip install 'dlvr_plugin[cluster]'."
+                "--cluster requires the submitit package. Install it with: pip install 'dlvr_plugin[cluster]'."
             ) from error
         self._cluster = cluster
-        self._parameters = {'timeout_min': _MINUTES_OF_LOCAL_JOBS} if cluster == 'local' else {}
+        self._parameters = {'timeout_min': _LOCAL_TIMEOUT_MINUTES} if cluster == 'local' else {}
         self._parameters.update(_parse(parameters))
         if type(minutes := self._parameters.get('timeout_min')) is int and cluster == 'slurm':
             self._parameters.setdefault('slurm_signal_delay_s', min(_SECONDS_TO_SAVE, 30 * minutes))
 
     def starter(self, sweep: Sweep, share: Share) -> StartRun:
-        """Return what starts the runs of a sweep; ``share`` divides this machine, where jobs run on it.
+        """Return a function that submits a run of the sweep. ``share`` assigns CPU cores and GPUs to local jobs.
 
         Raises:
-            InvalidValueError: There is no such cluster here, or it does not know a parameter.
+            InvalidValueError: If the cluster is not available or does not support a parameter.
         """
         try:
             executor = self._submitit.AutoExecutor(
                 folder=sweep.folder / 'jobs',
                 cluster=self._cluster,
-                **{f'{self._cluster}_max_num_timeout': _MOST_TIMEOUTS},
+                **{f'{self._cluster}_max_num_timeout': _MAX_TIMEOUTS},
             )
             executor.update_parameters(**self._parameters)
         except (NameError, RuntimeError, ValueError, TypeError, AssertionError) as error:
@@ -133,25 +135,25 @@ class ClusterJobs:
             try:
                 with _variables(environment_for_commands(sweep.root)):
                     job = executor.submit(ClusterRun(str(sweep.folder), run.name, environment))
-            except (errors.FailedSubmissionError, errors.FailedJobError) as error:  # the latter of sbatch itself
-                raise InvalidValueError(f'--cluster {self._cluster}: the job was not taken: {error}') from error
+            except (errors.FailedSubmissionError, errors.FailedJobError) as error:  # sbatch errors raise the latter
+                raise InvalidValueError(f'--cluster {self._cluster}: could not submit the job: {error}') from error
             return _Job(job)
 
         return start
 
 
 class _Job:
-    """A job that was sent."""
+    """A handle to a submitted job."""
 
     def __init__(self, job: Any) -> None:
         self._job = job
-        self._next_check: float | None = None  # submitit asks SLURM every ten minutes, unless it is told to
+        self._next_check: float | None = None  # submitit polls SLURM only every ten minutes unless a check is forced
 
     def poll(self) -> int | None:
-        asks = self._next_check is not None and time.monotonic() > self._next_check
-        if asks:
+        is_due = self._next_check is not None and time.monotonic() > self._next_check
+        if is_due:
             self._next_check = time.monotonic() + _SECONDS_BETWEEN_CHECKS
-        if not self._job.done(force_check=asks):
+        if not self._job.done(force_check=is_due):
             return None
         return 1 if self._job.exception() is not None else int(self._job.result())
 
@@ -164,14 +166,14 @@ class _Job:
 
 
 def _parse(parameters: Sequence[str]) -> dict[str, Any]:
-    """Read ``KEY=VALUE``: what all clusters know, and the rest as parameters of SLURM."""
+    """Parse ``KEY=VALUE`` strings into submitit parameters, adding the ``slurm_`` prefix to SLURM-specific keys."""
     found: dict[str, Any] = {}
     for each in parameters:
         key, equals, text = each.partition('=')
         key = key.strip().removeprefix('slurm_')
         if not equals or not key.isidentifier():
             raise InvalidValueError(f'--slurm: expected KEY=VALUE, such as partition=gpu, got {each!r}.')
-        if key in _OF_RUN:
-            raise InvalidValueError(f'--slurm: {key} is what a run says itself. Leave it out.')
+        if key in _RESERVED:
+            raise InvalidValueError(f'--slurm: {key} is set automatically for each run. Remove it.')
         found[key if key in _GENERAL else f'slurm_{key}'] = read_text(text, f'--slurm {each}', with_lines=False).value
     return found

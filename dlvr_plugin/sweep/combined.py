@@ -1,4 +1,4 @@
-"""The evaluations of the cases of a sweep as one evaluation with the cases as its methods."""
+"""Merging of the per-case evaluations of a sweep into a single evaluation."""
 
 from basicsr.utils import get_root_logger
 
@@ -8,29 +8,30 @@ from dlvr_plugin.sweep.results import SweepResults, check_alike, result_of
 
 
 def combine(results: SweepResults, seed: int) -> Evaluation:
-    """Return what the runs of one seed reached as one evaluation, the cases as its methods.
+    """Merge the results of one seed into a single evaluation in which each case is a method.
 
-    Cases without a measured run of that seed are left out, with a warning.
+    Cases whose run for this seed has not been evaluated are skipped with a warning.
 
     Raises:
-        InvalidValueError: The sweep has no such seed. DataError: No run of it is measured, two were not measured alike
-            (other packages included), or a case has the name of the ground truth.
+        InvalidValueError: If the seed is not part of the sweep.
+        DataError: If no run with this seed has been evaluated, if two runs were evaluated with different settings or
+            package versions, or if a case uses the name reserved for the ground truth.
     """
     sweep = results.sweep
     if seed not in sweep.seeds:
         raise InvalidValueError(
-            f'The sweep {sweep.name} has no seed {seed}; expected one of {", ".join(map(str, sweep.seeds))}.'
+            f'Sweep {sweep.name} has no seed {seed}. Available seeds: {", ".join(map(str, sweep.seeds))}.'
         )
     if GROUND_TRUTH in results.cases:
-        raise DataError(f'A case is called {GROUND_TRUTH}, as the ground truth is in a report. Rename the case.')
+        raise DataError(f'The case name {GROUND_TRUTH} is reserved for the ground truth in reports. Rename the case.')
     of_cases: dict[str, Evaluation] = {}
     for name, case in results.cases.items():
         if (evaluation := case.of_seed(seed)) is None:
-            get_root_logger().warning(f'Case {name} is left out: its run of seed {seed} is not measured yet.')
+            get_root_logger().warning(f'Skipping case {name}: its run with seed {seed} has not been evaluated yet.')
         else:
             of_cases[name] = evaluation
     if not of_cases:
-        raise DataError(f'No run of seed {seed} of the sweep {sweep.name} is measured yet. Take another one.')
+        raise DataError(f'Sweep {sweep.name} has no evaluated runs with seed {seed} yet. Choose another seed.')
     runs = {results.cases[name].case.runs[seed].name: evaluation for name, evaluation in of_cases.items()}
     check_alike(sweep, runs, versions=True)
     first = next(iter(of_cases.values()))

@@ -1,4 +1,4 @@
-"""Losses of a sweep's cases over iterations, and perception against distortion of their checkpoints."""
+"""Data for the loss curves and the perception-distortion plot of a sweep."""
 
 import functools
 import math
@@ -13,20 +13,20 @@ from dlvr_plugin.report.training_log import Series, read_scalars, short_name
 from dlvr_plugin.sweep.results import check_alike, read_measured, result_of
 from dlvr_plugin.sweep.sweep_folder import Case, Sweep
 
-_TOTALS = ('l_g', 'l_d', 'l_t')  # of the generator, of the host's discriminator, of T: beginnings of their terms
+_TOTALS = ('l_g', 'l_d', 'l_t')  # loss prefixes of the generator, the host model's discriminator, and T
 
 
 def read_curves(sweep: Sweep, cases: Sequence[Case], *, totals: bool = False) -> dict[str, dict[str, Series]]:
-    """Read the scalars of cases; of several runs, those iterations that all of them have logged.
+    """Read the TensorBoard scalars of each case, keeping only the iterations that all of its runs have logged.
 
-    With ``totals``, these are the sums of all losses of a network instead of each: ``l_g``, ``l_d`` and ``l_t``. The
-    log holds weighted losses, so these are what was minimised.
+    If ``totals`` is True, return the total loss of each network (``l_g``, ``l_d`` and ``l_t``) instead of the
+    individual terms. The logged terms are already weighted, so each total is the objective that was minimized.
 
     Returns:
-        Series by tag, with a row a run, by case; cases without any are left out, with a warning.
+        Series indexed by case and then by tag, with one row per run. Cases without logs are skipped with a warning.
 
     Raises:
-        DataError: No run has logged anything.
+        DataError: If no run has logged any scalars.
     """
     curves = {}
     for case in cases:
@@ -36,22 +36,22 @@ def read_curves(sweep: Sweep, cases: Sequence[Case], *, totals: bool = False) ->
             if any(folder.glob('*.tfevents.*')):
                 runs[name] = add_up(read_scalars(folder)) if totals else read_scalars(folder)
             else:
-                get_root_logger().warning(f'{name} has logged no losses yet, and is not drawn.')
+                get_root_logger().warning(f'Skipping {name} because it has not logged any losses yet.')
         if runs:
             curves[case.name] = stack(runs)
     if not curves:
         raise DataError(
-            f'No run of the sweep {sweep.name} has logged losses below {sweep.root / "tb_logger"}: none has begun, or '
-            'their option files have use_tb_logger: false.'
+            f'No loss logs for sweep {sweep.name} were found in {sweep.root / "tb_logger"}. Either training has not '
+            'started, or the option files set use_tb_logger: false.'
         )
     return curves
 
 
 def stack(runs: Mapping[str, Mapping[str, Series]]) -> dict[str, Series]:
-    """Return the series of runs that differ in their seeds as one, with a row a run.
+    """Stack the series of several seeds into one series per tag, with one row per run.
 
-    A run that has not come as far as the others ends the series, with a warning: a mean over fewer runs from there on
-    would be another one.
+    If one run is behind the others, the series is truncated to that run with a warning. Otherwise, the later part of
+    the curve would average fewer runs and would not be comparable.
     """
     stacked, is_short = {}, set()
     for tag in sorted({tag for series in runs.values() for tag in series}):
@@ -63,12 +63,12 @@ def stack(runs: Mapping[str, Mapping[str, Series]]) -> dict[str, Series]:
             rows = [each.values[np.isin(each.steps, steps)] for each in series.values()]
             stacked[tag] = Series(steps, np.stack(rows))
     for run in sorted(is_short):
-        get_root_logger().warning(f'{run} has not come as far as other seeds; the lines of its case end there.')
+        get_root_logger().warning(f'{run} is behind the other seeds, so the curves of its case are truncated.')
     return stacked
 
 
 def add_up(series: Mapping[str, Series]) -> dict[str, Series]:
-    """Return the sums of all losses of a network, where all of them were logged."""
+    """Return the total loss of each network at the iterations for which all of its terms were logged."""
     sums = {}
     for total in _TOTALS:
         terms = [each for tag, each in series.items() if short_name(tag).startswith(f'{total}_')]
@@ -80,14 +80,15 @@ def add_up(series: Mapping[str, Series]) -> dict[str, Series]:
 
 
 def read_checkpoints(sweep: Sweep, cases: Sequence[Case]) -> dict[str, list[Evaluation]]:
-    """Read the evaluations of the checkpoints of cases.
+    """Read the checkpoint evaluations of the given cases.
 
     Returns:
-        Evaluations, one a run, by ``CASE@ITERATION``: those iterations that all runs of the case that are measured
-        have. Of a case without numbered checkpoints, the last ones by its name. Empty where nothing is measured.
+        One evaluation per run, keyed by ``CASE@ITERATION``. Only iterations shared by all evaluated runs of a case are
+        included. A case without numbered checkpoints contributes its final evaluations, keyed by the case name. The
+        dict is empty if nothing has been evaluated.
 
     Raises:
-        DataError: An evaluation cannot be used, or two were not measured alike.
+        DataError: If an evaluation is invalid, or if two evaluations used different settings.
     """
     found: dict[str, list[Evaluation]] = {}
     names: dict[str, Evaluation] = {}
@@ -114,12 +115,12 @@ def read_checkpoints(sweep: Sweep, cases: Sequence[Case]) -> dict[str, list[Eval
 
 
 def points_of(checkpoints: Mapping[str, Sequence[Evaluation]], x: str, y: str) -> dict[str, tuple[float, float]]:
-    """Return the means over runs of two metrics; those that are not finite are left out, with a warning."""
+    """Return two metrics per checkpoint, averaged over runs. Non-finite points are skipped with a warning."""
     points = {}
     for name, evaluations in checkpoints.items():
         means = [np.mean([result_of(each)['mean'][metric] for each in evaluations]) for metric in (x, y)]
         if all(map(math.isfinite, means)):
             points[name] = (float(means[0]), float(means[1]))
         else:
-            get_root_logger().warning(f'{name} is left out: {x}, {y} are {means[0]}, {means[1]}.')
+            get_root_logger().warning(f'Skipping {name} because a metric is not finite: {x}={means[0]}, {y}={means[1]}')
     return points

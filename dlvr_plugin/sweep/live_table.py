@@ -1,4 +1,4 @@
-"""How the runs of a sweep stand: a table that is rewritten in place on a terminal, lines elsewhere."""
+"""Progress display for a sweep: a live table on a terminal, or plain log lines if the output is redirected."""
 
 import shutil
 import time
@@ -13,26 +13,26 @@ from dlvr_plugin.sweep.scheduler import RunStatus
 from dlvr_plugin.sweep.sweep_folder import Sweep
 
 _HEADERS = ('case', 'seed', 'state', 'iteration', 'left', 'losses')
-_ORDER = {'runs': 0, 'stops': 0, 'failed': 1, 'left out': 2, 'waits': 3, 'finished': 4}
+_ORDER = {'running': 0, 'stopping': 0, 'failed': 1, 'skipped': 2, 'waiting': 3, 'finished': 4}
 _SECONDS_BETWEEN_TABLES = 1.0
-_LINES_AROUND = 5  # the header, the line below it, what is left out, the sum, and where the cursor is
+_LINES_AROUND = 5  # header, separator, "... and N more" line, summary, and cursor line
 
 
 class LiveTable:
-    """Shows the runs of a sweep."""
+    """Displays the status of each run in a sweep."""
 
     def __init__(self, sweep: Sweep, out: TextIO) -> None:
         self._sweep, self._out, self._is_terminal = sweep, out, out.isatty()
         self._num_lines, self._shown_at = 0, 0.0
-        self._said: dict[str, str] = {}
+        self._last_states: dict[str, str] = {}
 
     def show(self, statuses: Sequence[RunStatus]) -> None:
-        """Show how all runs stand; on a terminal once a second and where one has changed."""
-        changed = [status for status in statuses if self._said.get(status.run.name) != _state_of(status)]
-        self._said = {status.run.name: _state_of(status) for status in statuses}
+        """Print status changes. On a terminal, redraw the table once per second and whenever a status changes."""
+        changed = [status for status in statuses if self._last_states.get(status.run.name) != _state_of(status)]
+        self._last_states = {status.run.name: _state_of(status) for status in statuses}
         if not self._is_terminal:
             for status in changed:
-                if status.state != 'waits':
+                if status.state != 'waiting':
                     self._out.write(f'{time.strftime("%H:%M:%S")} {_label(status)}: {_state_of(status)}\n')
             self._out.flush()
         elif changed or time.monotonic() > self._shown_at + _SECONDS_BETWEEN_TABLES:
@@ -44,7 +44,7 @@ class LiveTable:
             self._num_lines, self._shown_at = len(lines), time.monotonic()
 
     def format(self, statuses: Sequence[RunStatus], num_lines: int) -> str:
-        """Return the table, with the runs that move first where not all fit into the lines of the terminal."""
+        """Format the status table. If it does not fit in ``num_lines`` lines, active runs take priority."""
         room = max(num_lines - _LINES_AROUND, 1)
         shown = list(statuses)
         if len(shown) > room:
@@ -64,7 +64,7 @@ class LiveTable:
             iteration = f'{total}/{total}'
         elif progress is not None:
             iteration, losses = f'{progress.iteration}/{total}', progress.losses
-            left = progress.left if status.state == 'runs' and progress.iteration < total else ''
+            left = progress.left if status.state == 'running' and progress.iteration < total else ''
         return [status.case.name, _seed(status), _state_of(status), iteration, left, losses]
 
     def _log_of(self, status: RunStatus) -> Path:
@@ -72,10 +72,10 @@ class LiveTable:
 
 
 def _state_of(status: RunStatus) -> str:
-    if status.state == 'runs' and status.activity:
+    if status.state == 'running' and status.activity:
         return status.activity
-    if status.state == 'left out':
-        return f'left out: {status.activity}'
+    if status.state == 'skipped':
+        return f'skipped: {status.activity}'
     return f'failed ({status.exit_code})' if status.state == 'failed' else status.state
 
 

@@ -1,4 +1,4 @@
-"""Restore the test set with the checkpoints of a run, and measure the frames by the core of ``dlvr evaluate``."""
+"""Evaluation of a sweep run: restore the test set with its checkpoints and compute metrics as in ``dlvr evaluate``."""
 
 import copy
 import re
@@ -35,15 +35,19 @@ _JOURNAL = '.measured.jsonl'
 
 
 def measure_run(sweep: Sweep, name: str, restore: Callable[[Path], object]) -> None:
-    """Restore and measure what is not measured of a run; ``restore`` does what ``dlvr test`` does with an option file.
+    """Restore the test set and compute metrics for each checkpoint of a run that has not been evaluated yet.
+
+    ``restore`` takes a test option file and runs it like ``dlvr test``.
 
     Raises:
-        InvalidValueError: There is no such run. InUseError: Another process does the same. UserError: Frames, weights
-            or a protocol that cannot be used. OSError: A folder cannot be written.
+        InvalidValueError: If the sweep has no such run to evaluate.
+        InUseError: If another process is evaluating the same run.
+        UserError: If the frames, the weights or the protocol are invalid.
+        OSError: If an output folder is not writable.
     """
     found = [(case, run) for case, run in sweep.runs() if run.name == name and run.test is not None]
     if not found:
-        raise InvalidValueError(f'{sweep.folder} has no run {name!r} that is measured.')
+        raise InvalidValueError(f'{sweep.folder} has no run named {name!r} to evaluate.')
     case, run = found[0]
     folder = sweep.metrics_file(run).parent
     with FolderLock(lock_inside(folder), folder):
@@ -57,7 +61,7 @@ def _restore(sweep: Sweep, case: Case, run: Run, iteration: int | None, restore:
     if has_stage(sweep, case, run, iteration, 'restored'):
         return
     frames = results_folder(sweep, run, iteration)
-    if has_stage(sweep, case, run, iteration, 'restoring'):  # what is there was cut off; else it is kept as archive
+    if has_stage(sweep, case, run, iteration, 'restoring'):  # incomplete output is deleted; other output is archived
         _remove_results(frames)
     options = test_options(sweep, run, iteration)
     if not sweep.measure.averaged:
@@ -70,7 +74,7 @@ def _restore(sweep: Sweep, case: Case, run: Run, iteration: int | None, restore:
 
 
 def _measure(sweep: Sweep, case: Case, run: Run, iteration: int | None) -> None:
-    """Measure restored frames; those of a numbered checkpoint are removed then, being many and shown by nothing."""
+    """Compute metrics on the restored frames. Frames of numbered checkpoints are then deleted to save disk space."""
     target = sweep.metrics_file(run, iteration)
     evaluation = _evaluate(sweep, case, run, iteration)
     write_atomic(target, format_json(evaluation).encode())
@@ -97,16 +101,16 @@ def _evaluate(sweep: Sweep, case: Case, run: Run, iteration: int | None) -> Eval
     networks: dict[str, MetricNetwork] = {}
     for name in measure.metrics:
         networks |= load_network(protocol.specify(METRICS[name]), measure, protocol, str(device or 'cpu'))
-    truth = Path(section['dataroot_gt']).expanduser()
+    gt_root = Path(section['dataroot_gt']).expanduser()
     restored = ClipReader(results_folder(sweep, run, iteration) / 'visualization' / section['name'])
     return EvaluationRun(
-        ClipReader(truth, allow_cut_videos=bool(section.get('allow_cut_videos', False))),
+        ClipReader(gt_root, allow_cut_videos=bool(section.get('allow_cut_videos', False))),
         {case.name: restored},
         metrics=measure.metrics,
         protocol=protocol,
         networks=networks,
         clips=restored.names,
         device=device,
-        num_workers=0,  # several runs are measured at once
+        num_workers=0,  # several runs are already evaluated in parallel
         journal=sweep.metrics_file(run, iteration).with_name(_JOURNAL),
     ).run()

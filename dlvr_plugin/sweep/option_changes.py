@@ -1,4 +1,4 @@
-"""Changes of option files: by keys of any depth, dotted or nested, each with the place that asked for it."""
+"""Option overrides with dotted or nested keys, tracking the source location of each override."""
 
 import copy
 import re
@@ -9,21 +9,21 @@ from dlvr_plugin.core.names import nearest
 from dlvr_plugin.options.problems import KeyPath, OptionsError, dotted, value_at
 from dlvr_plugin.options.yaml_reader import Document
 
-_RUN_BEFORE = re.compile(r'\{([^{}:]+)\}')  # ``{}`` and ``{:08d}`` are templates of names of frames
+_RUN_BEFORE = re.compile(r'\{([^{}:]+)\}')  # does not match frame name templates such as ``{}`` and ``{:08d}``
 
 
 class ChangedOptions:
-    """Options of a file, to be changed by what a sweep says.
+    """A copy of a base option file to which the overrides of a sweep are applied.
 
     Args:
-        base: Options as they were read; they stay as they are.
-        name: What errors call the result.
-        folders: Folders of experiments of the runs before, by name, for ``{NAME}`` in values.
-        seed: What ``{seed}`` in values stands for, unless a run before has that name.
+        base: Parsed base options. They are not modified.
+        name: Name of the resulting options in error messages.
+        folders: Experiment folder of each prerequisite run, substituted for ``{NAME}`` in values.
+        seed: Value substituted for ``{seed}``, unless a prerequisite run has that name.
 
     Attributes:
-        document: The options, with the place of each key in the file that has said it last.
-        awaited: Keys of values with folders of runs before, and the names of these runs.
+        document: The resulting options. The location of each key points to the file that set it last.
+        awaited: Pairs of an option key and the name of the prerequisite run that its value refers to.
     """
 
     def __init__(self, base: Document, name: str, folders: Mapping[str, str], seed: int | None = None) -> None:
@@ -33,33 +33,34 @@ class ChangedOptions:
 
     @property
     def needs(self) -> list[str]:
-        """Names of the runs before that values name."""
+        """Names of the prerequisite runs that the options refer to."""
         return list(dict.fromkeys(name for _, name in self.awaited))
 
     def find(self, key: KeyPath) -> Any:
-        """Return the value of a key, None where there is none."""
+        """Return the value at a key path, or None if it is missing."""
         return value_at(self.document.value, key)
 
     def set(self, key: KeyPath, value: Any, place: str) -> None:
-        """Set one option, as ``Document.set`` does."""
+        """Set a single option. See ``Document.set``."""
         self.document.set(key, value, place)
         self.awaited = [each for each in self.awaited if each[0][: len(key)] != key]
 
     def remove(self, key: KeyPath) -> None:
-        """Remove one option, if it is there."""
+        """Remove an option if it is present."""
         section = self.find(key[:-1])
         if isinstance(section, dict):
             section.pop(key[-1], None)
 
     def apply(self, changes: Mapping[Any, Any] | None, source: Document, where: KeyPath, into: KeyPath = ()) -> None:
-        """Make changes, nested or dotted, that stand at a key of the file of the sweep, in a section of the options.
+        """Apply nested or dotted overrides, found at ``where`` in the sweep file, to the option section ``into``.
 
-        A section is merged into the one that is there, unless it asks for another ``type``: then it replaces that.
+        A section is merged into the existing section, unless it specifies a different ``type``. In that case it
+        replaces the existing section.
         """
         for name, value in (changes or {}).items():
             at, key = (*where, name), (*into, *str(name).split('.'))
             if not all(key):
-                raise OptionsError(f'{source.place(at)}: {dotted(at)}: {name!r} is no key of an option.')
+                raise OptionsError(f'{source.place(at)}: {dotted(at)}: {name!r} is not a valid option key.')
             old = self.find(key)
             if (
                 isinstance(value, dict)
@@ -71,13 +72,13 @@ class ChangedOptions:
                 self.assign(key, value, source, at)
 
     def assign(self, key: KeyPath, value: Any, source: Document, at: KeyPath) -> None:
-        """Set one option to what stands at a key of the file of the sweep, with the folders of the runs before."""
+        """Set an option to a value from the sweep file, expanding ``{NAME}`` and ``{seed}`` placeholders."""
         awaited: list[tuple[KeyPath, str]] = []
         self.set(key, self._fill(value, source, at, key, awaited), source.place(at))
         self.awaited += awaited
 
     def _fill(self, value: Any, source: Document, at: KeyPath, key: KeyPath, awaited: list[tuple[KeyPath, str]]) -> Any:
-        """Return a copy of a value with the folders of the runs before."""
+        """Return a copy of a value with its ``{NAME}`` and ``{seed}`` placeholders expanded."""
         if isinstance(value, dict):
             return {name: self._fill(each, source, (*at, name), (*key, name), awaited) for name, each in value.items()}
         if isinstance(value, list):
@@ -91,9 +92,12 @@ class ChangedOptions:
             if name not in self._folders:
                 if name == 'seed' and self._seed is not None:
                     return str(self._seed)
-                known = f' The runs before that it may name: {", ".join(self._folders) or "none"}.'
+                known = f' Available runs: {", ".join(self._folders) or "none"}.'
                 hint = nearest(name, self._folders) or known
-                raise OptionsError(f'{source.place(at)}: {dotted(at)}: there is no run before {match[0]}.{hint}')
+                raise OptionsError(
+                    f"{source.place(at)}: {dotted(at)}: {match[0]} does not refer to an earlier run in the 'before' "
+                    f'section.{hint}'
+                )
             awaited.append((key, name))
             return self._folders[name]
 

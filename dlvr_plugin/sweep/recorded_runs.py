@@ -1,4 +1,4 @@
-"""What a sweep has begun, against what its file asks for now: the same runs go on, others are refused by name."""
+"""Checks that runs which have already started still have the same options after the sweep file is edited."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -13,14 +13,15 @@ from dlvr_plugin.weights.training_state import states_in
 
 
 def join_recorded(sweep: Sweep) -> Sweep:
-    """Return a sweep with the runs that an earlier version of its file had begun.
+    """Merge a planned sweep with the runs recorded in its ``sweep.json``.
 
-    Cases and seeds may come and go. Options of a run that has a checkpoint must be what they were, but for those that
-    do not shape it, such as how often it logs.
+    Cases and seeds can be added or removed. Once a run has a checkpoint, its options must not change, except for
+    options that do not affect the result, such as the logging frequency.
 
     Raises:
-        InvalidValueError: They are not, or an experiment has the name of a run and is none of this sweep.
-        DataError: ``sweep.json`` is damaged.
+        InvalidValueError: If the options of a started run have changed, or if an unrelated experiment has the same
+            name as a run.
+        DataError: If ``sweep.json`` is corrupt.
     """
     recorded: dict[str, Run] = {}
     if (sweep.folder / FILE_NAME).exists():
@@ -33,21 +34,19 @@ def join_recorded(sweep: Sweep) -> Sweep:
             continue
         if run.name not in recorded:
             raise InvalidValueError(
-                f'{sweep.experiment_folder(run)} is there, and no run of this sweep: case {case.name!r} cannot take '
-                'its place. Move it away, or give the sweep another name.'
+                f'{sweep.experiment_folder(run)} already exists and does not belong to this sweep, so case '
+                f'{case.name!r} cannot use it. Move the folder or rename the sweep.'
             )
         changes = changes_of(recorded[run.name].options, run.options)
         lines += [f'case {case.name!r}, {run.seed_label}: {each}' for each in changes]
     if lines:
-        report = format_report(f'{sweep.folder / FILE_NAME}: these runs have begun with other options', lines)
-        raise InvalidValueError(
-            f'{report}\nSet these back to go on. Or give the changed cases, or the sweep, other names.'
-        )
+        report = format_report(f'{sweep.folder / FILE_NAME}: these runs were started with different options', lines)
+        raise InvalidValueError(f'{report}\nRevert these options to resume, or rename the changed cases or the sweep.')
     named = {run.name for _, run in sweep.runs()}
     return replace(sweep, retired=tuple(run for name, run in recorded.items() if name not in named))
 
 
 def changes_of(before: Mapping[str, Any], after: Mapping[str, Any]) -> list[Difference]:
-    """Return what differs between the options of two trainings and shapes what comes of them."""
+    """Return the differences between two sets of training options that affect the training result."""
     differences = find_differences(plain(before), plain(after))
     return [each for each in differences if each.on_resume.rule != 'free' or each.key[0] == 'path']

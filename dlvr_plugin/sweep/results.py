@@ -1,4 +1,4 @@
-"""What was measured of a sweep: the evaluations of its cases by seed, and whether they can be compared."""
+"""Loading of the evaluation results of a sweep, and checks that they are comparable."""
 
 import math
 from collections.abc import Iterable, Mapping, Sequence
@@ -14,51 +14,52 @@ from dlvr_plugin.evaluation.evaluation_file import Evaluation, MethodEntry, Metr
 from dlvr_plugin.sweep.statistics import Scores
 from dlvr_plugin.sweep.sweep_folder import Case, Sweep
 
-_AGAIN = (
-    'Give the command dlvr sweep run again: it measures anew what was measured otherwise. Where it finds nothing to '
-    'do, remove the folder of the one that is wrong first.'
+_RERUN_HINT = (
+    'Run dlvr sweep run again to re-evaluate runs with outdated settings. If it finds nothing to do, first delete the '
+    'evaluation folder of the outdated run.'
 )
 
 
 @dataclass(frozen=True)
 class CaseResults:
-    """What there is of a case."""
+    """The evaluation results available for one case of a sweep."""
 
     case: Case
-    evaluations: Mapping[str, Evaluation]  # by name of run, those that are measured; one run may serve several seeds
+    evaluations: Mapping[str, Evaluation]  # evaluated runs by name; several seeds may share one run
 
     @property
     def num_wanted(self) -> int:
-        """How many different runs the case is to have."""
+        """Number of distinct runs planned for the case."""
         return len({run.name for run in self.case.runs.values()})
 
     @property
     def is_whole(self) -> bool:
-        """Whether all its runs are measured."""
+        """Whether all runs of the case have been evaluated."""
         return len(self.evaluations) == self.num_wanted
 
     def of_seed(self, seed: int) -> Evaluation | None:
-        """Return the evaluation of the run of a seed, None where there is none yet."""
+        """Return the evaluation for a seed, or None if its run has not been evaluated yet."""
         run = self.case.runs.get(seed)
         return self.evaluations.get(run.name) if run else None
 
 
 @dataclass(frozen=True)
 class SweepResults:
-    """What was measured of a sweep, all of it in one way."""
+    """The evaluation results of a sweep, all computed with the same settings."""
 
     sweep: Sweep
-    cases: Mapping[str, CaseResults]  # all of them, in their order
+    cases: Mapping[str, CaseResults]  # all cases, in sweep order
     protocol: Mapping[str, Any]
     metrics: Mapping[str, MetricEntry]
     clips: Sequence[str]
 
 
 def read_results(sweep: Sweep) -> SweepResults:
-    """Read the evaluations of the last checkpoints of all runs that are measured.
+    """Read the results for the final checkpoint of every evaluated run.
 
     Raises:
-        DataError: None is, one cannot be used, or two were not measured alike; the message names the files.
+        DataError: If no run has been evaluated, an evaluation is invalid, or two evaluations used different settings.
+            The message names the affected files.
     """
     cases = {}
     for case in sweep.cases:
@@ -67,8 +68,8 @@ def read_results(sweep: Sweep) -> SweepResults:
     evaluations = {run: each for case in cases.values() for run, each in case.evaluations.items()}
     if not evaluations:
         raise DataError(
-            f'Nothing is measured yet of the sweep {sweep.name} in {sweep.folder}. Give the command dlvr sweep run '
-            'again: it measures each run when it has ended.'
+            f'Sweep {sweep.name} in {sweep.folder} has no results yet. Run dlvr sweep run again. It evaluates each '
+            'run when training finishes.'
         )
     check_alike(sweep, evaluations)
     first = next(iter(evaluations.values()))
@@ -80,37 +81,39 @@ def read_measured(file: Path) -> Evaluation:
     try:
         return read_evaluation(file)
     except DataError as error:
-        raise DataError(f'{error} It is of a sweep: remove it, and give dlvr sweep run again.') from error
+        raise DataError(f'{error} This file belongs to a sweep. Delete it and run dlvr sweep run again.') from error
 
 
 def check_alike(sweep: Sweep, evaluations: Mapping[str, Evaluation], *, versions: bool = False) -> None:
-    """Demand that the evaluations of runs can be compared: one result each, of the same clips, measured alike.
+    """Check that evaluations are comparable: each has one method, and all share the same clips and settings.
 
     Raises:
-        DataError: They cannot, or ``versions`` of packages differ, where these count; the message names the runs.
+        DataError: If they are not comparable, or if ``versions`` is True and the package versions differ. The message
+            names the runs.
     """
     first_run, first = next(iter(evaluations.items()))
     for run, evaluation in evaluations.items():
         folder = sweep.folder / 'measured' / run
         if len(evaluation['methods']) != 1:
             raise DataError(
-                f'{folder} holds the evaluation of {len(evaluation["methods"])} methods; expected one. {_AGAIN}'
+                f'{folder} contains results for {len(evaluation["methods"])} methods, but exactly one is expected. '
+                f'{_RERUN_HINT}'
             )
         for what, found, expected in (
-            ('protocol', evaluation['protocol'], first['protocol']),
+            ('protocols', evaluation['protocol'], first['protocol']),
             ('metrics', evaluation['metrics'], first['metrics']),
-            ('ground truth', _truth_of(evaluation), _truth_of(first)),
+            ('ground truth', _gt_signature(evaluation), _gt_signature(first)),
             *([('versions', evaluation['versions'], first['versions'])] if versions else []),
         ):
             if found != expected:
                 raise DataError(
-                    f'The runs {first_run} and {run} were not measured alike: {what}, {_difference(expected, found)}. '
-                    f'{_AGAIN} They are in {folder.parent}.'
+                    f'Runs {first_run} and {run} were evaluated with different {what} '
+                    f'({_difference(expected, found)}). {_RERUN_HINT} The evaluations are in {folder.parent}.'
                 )
 
 
 def different_versions(evaluations: Iterable[Evaluation]) -> list[str]:
-    """Return the packages of which not all evaluations have the same version."""
+    """Return the packages whose versions differ between the evaluations."""
     found: dict[str, set[str]] = {}
     for evaluation in evaluations:
         for package, version in evaluation['versions'].items():
@@ -118,42 +121,42 @@ def different_versions(evaluations: Iterable[Evaluation]) -> list[str]:
     return [f'{package} ({", ".join(sorted(versions))})' for package, versions in found.items() if len(versions) > 1]
 
 
-def _truth_of(evaluation: Evaluation) -> dict[str, Any]:
-    """Return what the evaluations of one ground truth have in common; frame rates may be those of the results."""
+def _gt_signature(evaluation: Evaluation) -> dict[str, Any]:
+    """Return the fields that identify the ground truth, omitting the frame rate, which may come from the outputs."""
     return {clip: (entry['size'], entry['frames'], entry['sha256']) for clip, entry in evaluation['clips'].items()}
 
 
 def _difference(expected: Mapping[str, Any], found: Mapping[str, Any]) -> str:
-    """Return the first key in which two mappings differ, with both values where they are short."""
+    """Describe the first key that differs between two mappings, including both values if they are short."""
     key = next((key for key in (*expected, *found) if expected.get(key) != found.get(key)), None)
     if key is None:
-        return 'in another order'
+        return 'the order differs'
     if (key in expected) != (key in found):
         return f'only the {"first" if key in expected else "second"} has {key}'
     values = [repr(each[key]) for each in (expected, found)]
-    return f'{key} is {values[0]} and {values[1]}' if len(''.join(values)) < 100 else f'{key} differs'
+    return f'{key} is {values[0]} vs. {values[1]}' if len(''.join(values)) < 100 else f'{key} differs'
 
 
 def result_of(evaluation: Evaluation) -> MethodEntry:
-    """Return the one result of the evaluation of a run."""
+    """Return the only method entry in the evaluation of a run."""
     return next(iter(evaluation['methods'].values()))
 
 
 def choose_metrics(
     results: SweepResults, wanted: Sequence[str] | None, *, argument: str = '--metrics'
 ) -> dict[str, MetricEntry]:
-    """Return the metrics that ``argument`` asks for, in its order; all of them for None."""
+    """Return the requested metrics in order, or all metrics if None. ``argument`` is the flag named in errors."""
     for name in wanted or ():
         if name not in results.metrics:
             raise InvalidValueError(
-                f'{argument}: {name} was not measured; expected some of {", ".join(results.metrics)}.'
+                f'{argument}: {name} was not computed. Available metrics: {", ".join(results.metrics)}.'
                 f'{nearest(name, results.metrics)}'
             )
     return {name: results.metrics[name] for name in wanted or results.metrics}
 
 
 def scores_of(results: SweepResults, metric: str, evaluations: Sequence[Evaluation], clips: Sequence[str]) -> Scores:
-    """Return a metric of some evaluations, a row each, by clip."""
+    """Return the per-clip scores of a metric, with one row per evaluation."""
     values, weights = np.empty((2, len(evaluations), len(clips)))
     for row, evaluation in enumerate(evaluations):
         for column, clip in enumerate(clips):

@@ -1,4 +1,4 @@
-"""Trainings that other sweeps have finished with the same options: they are copied, not done again."""
+"""Reuse of finished training runs from other sweeps that have identical options."""
 
 import json
 import shutil
@@ -14,10 +14,10 @@ from dlvr_plugin.sweep.sweep_folder import Run, Sweep
 
 
 def find_reusable(sweep: Sweep, others: Iterable[Sweep]) -> Iterator[tuple[Run, Sweep, Run]]:
-    """Yield the runs that are not begun and that another sweep has finished, with that sweep and its run.
+    """Yield ``(run, other_sweep, other_run)`` for each unstarted run that another sweep has already finished.
 
-    Options must be the same in all but names: that of the run, and those of the runs before whose files it takes, which
-    must be the same in turn.
+    Two runs match if their options are identical except for the names of the runs and of their prerequisite runs. The
+    prerequisite runs must also match, recursively.
     """
     finished = {recipe: (other, run) for other in others for run, recipe in _recipes(other) if is_trained(other, run)}
     for run, recipe in _recipes(sweep):
@@ -26,17 +26,18 @@ def find_reusable(sweep: Sweep, others: Iterable[Sweep]) -> Iterator[tuple[Run, 
 
 
 def reuse(sweep: Sweep, run: Run, other: Sweep, source: Run) -> None:
-    """Copy a finished training, checkpoints and losses, into the place of a run that is not begun.
+    """Copy the checkpoints and TensorBoard logs of a finished run into the folders of a run that has not started.
 
     Raises:
-        InUseError: Somebody begins the run. OSError: It cannot be copied; what was is removed when it is tried again.
+        InUseError: If another process is starting the run.
+        OSError: If copying fails. The partial copy is removed on the next attempt.
     """
     target = sweep.experiment_folder(run)
     with FolderLock(lock_beside(target), target):
         losses = sweep.tb_folder(run)
         if other.tb_folder(source).is_dir() and not losses.exists():
             _copy(other.tb_folder(source), losses)
-        _copy(other.experiment_folder(source), target)  # last, for it says that the run is finished
+        _copy(other.experiment_folder(source), target)  # copied last, because it marks the run as finished
 
 
 def _copy(source: Path, target: Path) -> None:
@@ -45,12 +46,12 @@ def _copy(source: Path, target: Path) -> None:
 
 
 def _recipes(sweep: Sweep) -> list[tuple[Run, str]]:
-    """Return the trainings of a sweep, each with a digest of what shapes it: its options, and the runs before."""
+    """Return each training run of a sweep with a hash of its options and its prerequisite runs."""
     digests: dict[str, str] = {}
     runs = [run for _, run in sweep.runs() if run.trains]
     for run in runs:
         text = json.dumps(plain({key: value for key, value in run.options.items() if key != 'name'}))
-        for need in sorted(run.needs, key=len, reverse=True):  # one name may begin as another does
+        for need in sorted(run.needs, key=len, reverse=True):  # one name may be a prefix of another
             text = text.replace(f'experiments/{need}', f'experiments/{digests[need]}')
         digests[run.name] = digest_of(json.loads(text))
     return [(run, digests[run.name]) for run in runs]

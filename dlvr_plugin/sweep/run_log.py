@@ -1,4 +1,4 @@
-"""What the log of a run says: how far its training is, and why it failed."""
+"""Extraction of the training progress and the last error from the log of a run."""
 
 import os
 import re
@@ -9,7 +9,7 @@ from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.names import shorten
 from dlvr_plugin.core.regular_files import open_regular
 
-_MOST_BYTES = 2**16  # of the end, in which the last line of the progress stands
+_TAIL_BYTES = 2**16  # length of the log tail that is searched for the last progress line
 _PROGRESS = re.compile(r'iter: *([\d,]+), lr: [^|]*\| ([^|]*?) \| .* samples/s, (.+) left$', re.MULTILINE)
 _OTHERS = ('grad_norm', 'dcn_offset')
 _LONGEST_LINE = 600
@@ -17,15 +17,15 @@ _LONGEST_LINE = 600
 
 @dataclass(frozen=True)
 class Progress:
-    """The last line that a training has logged about its progress."""
+    """The most recent progress line of a training log."""
 
     iteration: int
-    left: str  # time, as the log says it
-    losses: str  # and accuracies, as the log says them
+    left: str  # estimated remaining time, as formatted in the log
+    losses: str  # losses and accuracies, as formatted in the log
 
 
 def read_progress(log: Path) -> Progress | None:
-    """Return how far a training is, None where its log does not say it (yet)."""
+    """Return the latest training progress in a log, or None if none has been logged yet."""
     found = _PROGRESS.findall(_end_of(log))
     if not found:
         return None
@@ -36,7 +36,10 @@ def read_progress(log: Path) -> Progress | None:
 
 
 def last_error(log: Path) -> str:
-    """Return the last error in a log, with the first of its problems, else its last line; empty for none."""
+    """Return the last error in a log, including the first problem if the error lists several.
+
+    If the log contains no error, return its last line. If it is empty or missing, return an empty string.
+    """
     lines = [line.strip() for line in _end_of(log).splitlines() if line.strip()]
     errors = [number for number, line in enumerate(lines) if 'Error: ' in line]
     number = errors[-1] if errors else len(lines) - 1
@@ -47,7 +50,7 @@ def last_error(log: Path) -> str:
 def _end_of(log: Path) -> str:
     try:
         with open_regular(log) as file:
-            file.seek(max(0, file.seek(0, os.SEEK_END) - _MOST_BYTES))
+            file.seek(max(0, file.seek(0, os.SEEK_END) - _TAIL_BYTES))
             return file.read().decode(errors='replace')
     except (DataError, OSError):
         return ''

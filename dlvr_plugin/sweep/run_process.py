@@ -1,4 +1,4 @@
-"""The commands of one run, one after another, each a process of its own whose output goes to the run's log."""
+"""Sequential execution of the commands of a run as subprocesses that write to the run's log file."""
 
 import contextlib
 import os
@@ -15,15 +15,16 @@ from dlvr_plugin.core.folder_lock import FolderLock
 from dlvr_plugin.sweep.run_state import Step, next_step
 from dlvr_plugin.sweep.sweep_folder import Case, Run, Sweep
 
-STOPPED = 143  # exit code of a run that was asked to end, as shells have it for SIGTERM
-_SECONDS_BETWEEN_LOOKS = 2.0  # at a lock that somebody else holds
+STOPPED = 143  # exit code of a stopped run, following the shell convention for SIGTERM
+_LOCK_POLL_SECONDS = 2.0  # polling interval for a lock held by another process
 
 
 class RunProcess:
-    """Trains, restores and measures, as far as that is not done.
+    """Executes the remaining training and evaluation steps of a run.
 
-    What another process is doing already is waited for: a command of a sweep that was killed goes on by itself.
-    ``step`` is the command that works now, or is to work next; None in front of the first and after the last.
+    If another process is already executing a step, this class waits for it to finish. This happens when a sweep is
+    killed, because its subprocesses keep running. ``step`` is the current or next command. It is None before the first
+    command and after the last.
     """
 
     def __init__(self, sweep: Sweep, case: Case, run: Run, environment: Mapping[str, str] | None = None) -> None:
@@ -32,17 +33,18 @@ class RunProcess:
         self.waits_for_lock = False
         self._environment = {
             **os.environ,
-            'TQDM_DISABLE': '1',  # no bars in logs
+            'TQDM_DISABLE': '1',  # keep progress bars out of the logs
             **environment_for_commands(sweep.root),
             **(environment or {}),
         }
         self._child: subprocess.Popen[bytes] | None = None
-        self._looked, self._is_stopped = 0.0, False
+        self._lock_checked_at, self._is_stopped = 0.0, False
 
     def poll(self) -> int | None:
-        """Go on to the next command where one has ended.
+        """Check the current command, and start the next command if it has finished.
 
-        Return None while there is something to do, 0 when all is done, else the exit code of the command that failed.
+        Returns:
+            None while work remains, 0 when the run is complete, or the exit code of the command that failed.
         """
         if self._child is not None:
             code = self._child.poll()
@@ -51,26 +53,26 @@ class RunProcess:
             self._child = None
             if self._is_stopped or code != 0:
                 return STOPPED if self._is_stopped else code
-        elif self.waits_for_lock and time.monotonic() < self._looked + _SECONDS_BETWEEN_LOOKS:
+        elif self.waits_for_lock and time.monotonic() < self._lock_checked_at + _LOCK_POLL_SECONDS:
             return STOPPED if self._is_stopped else None
         if self._is_stopped:
             return STOPPED
-        return self._go_on()
+        return self._advance()
 
-    def _go_on(self) -> int | None:
+    def _advance(self) -> int | None:
         before, waited = self.step, self.waits_for_lock
         self.step, self.waits_for_lock = next_step(self.sweep, self.case, self.run), False
         if self.step is None:
             return 0
         if self.step == before and not waited:
-            self._log(f'{self.step.action} ended well, and left nothing that counts as a result.')
+            self._log(f'The {self.step.action} step exited successfully but did not produce the expected output.')
             return 1
         if _is_held(self.step.lock):
-            self.waits_for_lock, self._looked = True, time.monotonic()
+            self.waits_for_lock, self._lock_checked_at = True, time.monotonic()
             return None
         self._log(f'$ {shlex.join(self.step.command)}')
         with self._open_log() as log:
-            # A group of its own: Ctrl-C of the terminal reaches this process alone, which ends the command once.
+            # In a new session, the command does not receive Ctrl-C directly, so it gets only one stop signal.
             self._child = subprocess.Popen(
                 self.step.command,
                 stdin=subprocess.DEVNULL,
@@ -82,21 +84,21 @@ class RunProcess:
         return None
 
     def activity(self) -> str:
-        """Return what is done now."""
+        """Return a short description of the current step."""
         if self.step is None:
-            return 'starts'
-        return f'{self.step.action}{" by another process" if self.waits_for_lock else ""}'
+            return 'starting'
+        return f'{self.step.action}{" in another process" if self.waits_for_lock else ""}'
 
     def stop(self) -> None:
-        """Ask the command to end; a training saves first. ``poll`` says when it has."""
+        """Send SIGTERM to the current command. Training saves its state first, so use ``poll`` to detect the exit."""
         self._is_stopped = True
         if self._child is not None:
             self._child.terminate()
 
     def wait_for_end(self) -> None:
-        """Wait until the command has ended, from within the handler of a signal, too."""
+        """Block until the current command exits. This is safe to call from a signal handler."""
         if self._child is not None:
-            with contextlib.suppress(ChildProcessError):  # the code that was interrupted has just seen its end
+            with contextlib.suppress(ChildProcessError):  # the interrupted code has just reaped the process
                 os.waitid(os.P_PID, self._child.pid, os.WEXITED | os.WNOWAIT)
 
     def _log(self, line: str) -> None:

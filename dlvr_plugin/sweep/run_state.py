@@ -1,4 +1,4 @@
-"""How far a run has come, as its folders say, and the command that comes next."""
+"""Detection of a run's progress from its files on disk, and selection of the next command."""
 
 import sys
 from dataclasses import dataclass
@@ -18,7 +18,7 @@ from dlvr_plugin.sweep.sweep_folder import Case, Run, Sweep
 Stage = Literal['restoring', 'restored', 'measured']
 
 _STAGES = 'stages.json'
-_KEPT = ('all_checkpoints', 'averaged')  # of how a sweep measures: changes no result that is there
+_UNHASHED = ('all_checkpoints', 'averaged')  # evaluation settings that do not invalidate existing results
 
 
 @dataclass(frozen=True)
@@ -27,11 +27,11 @@ class Step:
 
     action: Literal['training', 'measuring']
     command: tuple[str, ...]
-    lock: Path  # file that is locked while such a command works
+    lock: Path  # lock file held while the command is running
 
 
 def next_step(sweep: Sweep, case: Case, run: Run) -> Step | None:
-    """Return what is to be done next for a run, None where nothing is left."""
+    """Return the next step of a run, or None if the run is complete."""
     python = (sys.executable, '-m')
     if run.trains and not is_trained(sweep, run):
         train = (*python, 'dlvr_plugin.train', '-opt', str(sweep.option_file(run)), '--auto_resume')
@@ -44,7 +44,7 @@ def next_step(sweep: Sweep, case: Case, run: Run) -> Step | None:
 
 
 def is_trained(sweep: Sweep, run: Run) -> bool:
-    """Tell whether a training has reached its last iteration and left its last networks."""
+    """Return True if a run has reached its last iteration and saved its final checkpoints."""
     folder = sweep.experiment_folder(run)
     total = int(run.options['train']['total_iter'])
     names = [f'models/net_{letter}_latest.pth' for letter in ('g', 't') if f'network_{letter}' in run.options]
@@ -52,7 +52,7 @@ def is_trained(sweep: Sweep, run: Run) -> bool:
 
 
 def checkpoints_to_measure(sweep: Sweep, run: Run) -> list[int | None]:
-    """Return the iterations of the checkpoints that are measured, None for the last one, which comes first."""
+    """Return the iterations of the checkpoints to evaluate. The first entry, None, denotes the final checkpoint."""
     if run.test is None:
         return []
     if not sweep.measure.all_checkpoints:
@@ -63,25 +63,26 @@ def checkpoints_to_measure(sweep: Sweep, run: Run) -> list[int | None]:
 
 
 def has_stage(sweep: Sweep, case: Case, run: Run, iteration: int | None, stage: Stage) -> bool:
-    """Tell whether something was done to a checkpoint, in the way that is asked for now, and its result is there.
+    """Return True if a checkpoint has reached a stage with the current settings and the stage's output still exists.
 
-    The last checkpoint has the iteration None. 'restoring' is begun, 'restored' and 'measured' are done.
+    ``iteration`` is None for the final checkpoint. The stage 'restoring' means that inference has started. The stages
+    'restored' and 'measured' mean that inference and metric computation, respectively, have finished.
     """
     result = {'measured': sweep.metrics_file(run, iteration), 'restored': results_folder(sweep, run, iteration)}
-    is_there = stage not in result or result[stage].exists()
-    return is_there and _read_stages(sweep, run, iteration).get(stage) == _how(sweep, case, run, iteration, stage)
+    exists = stage not in result or result[stage].exists()
+    return exists and _read_stages(sweep, run, iteration).get(stage) == _digest(sweep, case, run, iteration, stage)
 
 
 def mark_stage(sweep: Sweep, case: Case, run: Run, iteration: int | None, stage: Stage) -> None:
-    """Remember what was done to a checkpoint, and how; arguments as those of ``has_stage``."""
-    stages = {**_read_stages(sweep, run, iteration), stage: _how(sweep, case, run, iteration, stage)}
+    """Record that a checkpoint has reached a stage with the current settings. See ``has_stage`` for the arguments."""
+    stages = {**_read_stages(sweep, run, iteration), stage: _digest(sweep, case, run, iteration, stage)}
     path = sweep.metrics_file(run, iteration).with_name(_STAGES)
     path.parent.mkdir(parents=True, exist_ok=True)
     write_atomic(path, format_json(stages).encode())
 
 
 def test_options(sweep: Sweep, run: Run, iteration: int | None) -> dict[str, Any]:
-    """Return the options of the test of a checkpoint."""
+    """Return the test options for a checkpoint of a run."""
     assert run.test is not None
     options = dict(run.test)
     if iteration is not None:
@@ -92,29 +93,29 @@ def test_options(sweep: Sweep, run: Run, iteration: int | None) -> dict[str, Any
 
 
 def results_folder(sweep: Sweep, run: Run, iteration: int | None) -> Path:
-    """Return where the test of a checkpoint leaves its frames."""
+    """Return the folder in which the frames restored with a checkpoint are saved."""
     return sweep.root / 'results' / test_options(sweep, run, iteration)['name']
 
 
 def write_option_file(path: Path, options: Any) -> None:
-    """Write an option file, if it does not say the same already."""
+    """Write an option file, unless it already has the same content."""
     text = yaml.safe_dump(dict(options), sort_keys=False, allow_unicode=True).encode()
     if not path.is_file() or path.read_bytes() != text:
         path.parent.mkdir(parents=True, exist_ok=True)
         write_atomic(path, text)
 
 
-def _how(sweep: Sweep, case: Case, run: Run, iteration: int | None, stage: Stage) -> str:
-    """Return a digest of all that the result of a stage depends on."""
+def _digest(sweep: Sweep, case: Case, run: Run, iteration: int | None, stage: Stage) -> str:
+    """Return a hash of all settings that affect the output of a stage."""
     options = test_options(sweep, run, iteration)
     if stage != 'measured':
         return digest_of(options)
-    measure = {name: value for name, value in vars(sweep.measure).items() if name not in _KEPT}
+    measure = {name: value for name, value in vars(sweep.measure).items() if name not in _UNHASHED}
     return digest_of([options, measure, case.name])
 
 
 def _read_stages(sweep: Sweep, run: Run, iteration: int | None) -> dict[str, Any]:
-    """Return what was done to a checkpoint; a file that is damaged is as good as none."""
+    """Return the recorded stages of a checkpoint. A corrupt file is treated as missing."""
     path = sweep.metrics_file(run, iteration).with_name(_STAGES)
     try:
         content = read_json(path) if path.exists() else {}

@@ -1,4 +1,4 @@
-"""Do the runs of a sweep: several at once, those first that others need, and the rest where one fails."""
+"""Parallel scheduling of sweep runs in dependency order. A failed run does not stop unrelated runs."""
 
 import time
 from collections.abc import Callable, Iterable, Sequence
@@ -12,40 +12,40 @@ from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.sweep.run_state import next_step
 from dlvr_plugin.sweep.sweep_folder import Case, Run, Sweep
 
-State = Literal['waits', 'runs', 'stops', 'finished', 'failed', 'left out']
+State = Literal['waiting', 'running', 'stopping', 'finished', 'failed', 'skipped']
 
-_SECONDS_BETWEEN_LOOKS = 0.3
+_POLL_SECONDS = 0.3
 
 
 class RunHandle(Protocol):
-    """A run at work, here or on a cluster."""
+    """A handle to a run that is executing locally or on a cluster."""
 
     def poll(self) -> int | None:
-        """Return None while it works, then its exit code."""
+        """Return the exit code of the run, or None if it is still running."""
 
     def stop(self) -> None:
-        """Ask it to end and to save; ``poll`` says when it has."""
+        """Ask the run to save its state and exit. Use ``poll`` to detect the exit."""
 
     def activity(self) -> str:
-        """Return what it is doing, in a word or two."""
+        """Return a short description of the run's current activity."""
 
 
-StartRun = Callable[[Case, Run, int], RunHandle]  # starts a run in a slot, a number from 0
+StartRun = Callable[[Case, Run, int], RunHandle]  # starts a run in the slot with the given zero-based index
 
 
 @dataclass
 class RunStatus:
-    """How a run stands."""
+    """The scheduling status of a run."""
 
     case: Case
     run: Run
-    state: State = 'waits'
-    activity: str = ''  # what it is doing while it works, or why it is left out
-    exit_code: int = 0  # that of a run that failed
+    state: State = 'waiting'
+    activity: str = ''  # current activity while running, or the reason why the run was skipped
+    exit_code: int = 0  # nonzero only if the run failed
 
 
 class Scheduler:
-    """Does runs, those first that others need, some at once; ``show`` is told again and again how all stand."""
+    """Executes runs in parallel and in dependency order, periodically passing their statuses to ``show``."""
 
     def __init__(
         self,
@@ -62,10 +62,10 @@ class Scheduler:
         self._working: dict[str, tuple[int, RunHandle]] = {}
 
     def run(self) -> list[RunStatus]:
-        """Do what is left to do, and return how all runs stand at the end.
+        """Execute all unfinished runs and return the final status of every run.
 
         Raises:
-            StopRequested: Ctrl-C or SIGTERM; all commands have ended, and the trainings have saved.
+            StopRequested: On Ctrl-C or SIGTERM, after all commands have exited and training states have been saved.
         """
         for status in self.statuses.values():
             if next_step(self._sweep, status.case, status.run) is None:
@@ -81,25 +81,25 @@ class Scheduler:
         return list(self.statuses.values())
 
     def _work(self, stop_request: StopRequest) -> int:
-        """Do all runs, or until a signal asks to stop; return its number, 0 for none."""
+        """Schedule runs until all are done or a stop signal arrives. Return the signal number, or 0 if none arrived."""
         signal_number = 0
         while True:
             if not signal_number and (signal_number := stop_request.agreed(torch.device('cpu'))):
                 self._stop_all()
-            self._look()
+            self._poll()
             if not signal_number:
-                self._start_what_can()
+                self._start_ready_runs()
             self._show(list(self.statuses.values()))
             if not self._working:
                 return signal_number
-            time.sleep(_SECONDS_BETWEEN_LOOKS)
+            time.sleep(_POLL_SECONDS)
 
     def _stop_all(self) -> None:
         for name, (_, handle) in self._working.items():
-            self.statuses[name].state = 'stops'
+            self.statuses[name].state = 'stopping'
             handle.stop()
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         for name, (slot, handle) in list(self._working.items()):
             status, code = self.statuses[name], handle.poll()
             status.activity = handle.activity()
@@ -108,20 +108,20 @@ class Scheduler:
             del self._working[name]
             self._free.append(slot)
             self._free.sort()
-            if status.state == 'stops' and code != 0:
-                status.state = 'waits'
+            if status.state == 'stopping' and code != 0:
+                status.state = 'waiting'
             else:
                 status.state, status.exit_code = ('failed', code) if code else ('finished', 0)
 
-    def _start_what_can(self) -> None:
+    def _start_ready_runs(self) -> None:
         for name, status in self.statuses.items():
-            if status.state != 'waits':
+            if status.state != 'waiting':
                 continue
             needed = [self.statuses[need] for need in status.run.needs]
-            lost = next((each for each in needed if each.state in ('failed', 'left out')), None)
-            if lost is not None:
-                status.state, status.activity = 'left out', f'{lost.run.name} failed'
+            failed = next((each for each in needed if each.state in ('failed', 'skipped')), None)
+            if failed is not None:
+                status.state, status.activity = 'skipped', f'{failed.run.name} failed'
             elif self._free and all(each.state == 'finished' for each in needed):
                 slot = self._free.pop(0)
                 self._working[name] = slot, self._start(status.case, status.run, slot)
-                status.state, status.activity = 'runs', 'starts'
+                status.state, status.activity = 'running', 'starting'

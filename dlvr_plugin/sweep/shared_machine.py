@@ -1,4 +1,4 @@
-"""One machine for several runs of a sweep at once: which cores and GPUs each takes."""
+"""Assignment of CPU cores and GPUs to sweep runs that execute in parallel on one machine."""
 
 import os
 from collections.abc import Callable, Mapping, Sequence
@@ -7,32 +7,32 @@ import torch
 
 from dlvr_plugin.core.errors import InvalidValueError
 
-Share = Callable[[int], Mapping[str, str]]  # gives the variables of a slot that share a machine between runs at once
+Share = Callable[[int], Mapping[str, str]]  # maps a slot index to the environment variables that limit its resources
 
 
 def find_gpus(text: str | None) -> list[str]:
-    """Return GPUs as CUDA_VISIBLE_DEVICES names them, by their numbers in PyTorch, such as '0,1'; none for None.
+    """Convert PyTorch GPU indices such as '0,1' to CUDA_VISIBLE_DEVICES entries. Return an empty list for None.
 
     Raises:
-        InvalidValueError: Something else than numbers, one twice, or one that is not here.
+        InvalidValueError: If an index is not an integer, is repeated, or refers to a GPU that does not exist.
     """
     numbers = [part.strip() for part in text.split(',')] if text is not None else []
     if not all(part.isdecimal() for part in numbers) or len({int(part) for part in numbers}) < len(numbers):
-        raise InvalidValueError(f'--gpus must be numbers of GPUs, each once, such as 0,1; got {text!r}.')
+        raise InvalidValueError(f'--gpus must be a list of distinct GPU indices, such as 0,1, got {text!r}.')
     count = torch.cuda.device_count()
     if missing := [part for part in numbers if int(part) >= count]:
-        there = f'PyTorch sees {count}, numbered from 0' if count else 'PyTorch sees none'
-        raise InvalidValueError(f'--gpus {text}: there is no GPU {missing[0]} here; {there}.')
+        detected = f'{count} GPU(s), numbered from 0' if count else 'no GPUs'
+        raise InvalidValueError(f'--gpus {text}: GPU {missing[0]} does not exist. PyTorch detects {detected}.')
     visible = os.environ.get('CUDA_VISIBLE_DEVICES')
     names = visible.split(',') if visible else [str(number) for number in range(count)]
     return [names[int(part)].strip() for part in numbers]
 
 
 def slot_environment(slot: int, num_slots: int, gpus: Sequence[str]) -> dict[str, str]:
-    """Return the variables that share a machine, or some of its GPUs, between runs at once; slots count from 0."""
+    """Return the environment variables that assign a GPU and a share of the CPU cores to a zero-based slot."""
     environment = {'CUDA_VISIBLE_DEVICES': gpus[slot % len(gpus)]} if gpus else {}
     if num_slots > 1 and 'OMP_NUM_THREADS' not in os.environ:
-        # Threads beyond the cores spin while they wait for one another: two runs with all cores each take several
-        # times as long as with half of them.
+        # With more threads than cores, the threads spin while waiting for each other. Two runs that each use all cores
+        # take several times longer than two runs that each use half.
         environment['OMP_NUM_THREADS'] = str(max((os.cpu_count() or 1) // num_slots, 1))
     return environment

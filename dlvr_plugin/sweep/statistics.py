@@ -1,4 +1,4 @@
-"""What a case of a sweep reached: means over seeds and clips, and how sure they are."""
+"""Means and bootstrap confidence intervals over the seeds and clips of a sweep."""
 
 import math
 from collections.abc import Sequence
@@ -8,20 +8,20 @@ import numpy as np
 
 from dlvr_plugin.evaluation.bootstrap import DRAWS, SEED, interval_of
 
-MIN_VALUES = 3  # values, of seeds by clips, that an interval takes: that of two would be these two
+MIN_VALUES = 3  # minimum number of scores (seeds x clips) for an interval; with two, the bounds would equal the scores
 
 
 class Scores(NamedTuple):
-    """One metric of a case."""
+    """The scores of one case for one metric."""
 
-    values: np.ndarray  # means of clips (seeds, clips)
-    weights: np.ndarray  # what each counts, above 0: 1, or its frames where all frames count the same
+    values: np.ndarray  # per-clip means, shape (seeds, clips)
+    weights: np.ndarray  # positive clip weights: 1, or the number of frames when averaging over frames
 
 
 class Estimate(NamedTuple):
-    """A mean, or a difference of two, and its 95 % interval, None where there is none.
+    """A mean or a difference of means, with its 95% confidence interval (None if unavailable).
 
-    The difference of two infinite means is NaN, and so is one that cannot be told.
+    The value is NaN if it is undefined, for example the difference of two infinite means.
     """
 
     value: float
@@ -29,15 +29,14 @@ class Estimate(NamedTuple):
 
 
 def estimate_mean(scores: Scores) -> Estimate:
-    """Return the mean of a case, with its interval.
+    """Return the mean score of a case with its 95% bootstrap confidence interval.
 
-    The mean is that over seeds of what an evaluation of each seed shows. For the interval, of S seeds and C clips S
-    and C are drawn anew 2000 times, with replacement and independently of each other: a seed that is drawn brings all
-    clips that are drawn. The mean of each draw is formed; the interval goes from the 2.5 % to the 97.5 % quantile of
-    these means. So it says how sure the mean is for other seeds and for other clips of this kind. Of one seed, clips
-    alone are drawn, and nothing is said of other seeds; of one clip, seeds alone, and nothing is said of other clips.
-    There is no interval of fewer than ``MIN_VALUES`` values, nor where one is infinite. With few seeds and few clips
-    it holds the mean less often than with 95 %.
+    The mean is the average of the per-seed evaluation results. For the interval, the S seeds and the C clips are
+    resampled 2000 times, independently and with replacement. Each resample combines every sampled seed with every
+    sampled clip. The bounds are the 2.5% and 97.5% quantiles of the resampled means, so the interval reflects the
+    variation across both seeds and clips. With a single seed, it reflects only the variation across clips, and vice
+    versa. No interval is computed for fewer than ``MIN_VALUES`` scores or if a score is infinite. With few seeds and
+    clips, the actual coverage is below 95%.
 
     Source: Owen, The pigeonhole bootstrap, Annals of Applied Statistics 1 (2007); percentile interval, seed 0.
 
@@ -48,14 +47,14 @@ def estimate_mean(scores: Scores) -> Estimate:
     value = float(_means(scores, seeds, clips)[0])
     if not _has_interval(scores):
         return Estimate(value, None)
-    return Estimate(value, _bounds(_means(scores, *_draw(scores))))
+    return Estimate(value, _bounds(_means(scores, *_resample(scores))))
 
 
 def estimate_difference(scores: Scores, reference: Scores) -> Estimate:
-    """Return the mean of a case less that of a reference, with its interval.
+    """Return the mean of a case minus the mean of a reference, with a paired bootstrap confidence interval.
 
-    Both are of the same seeds and clips, in the same order. A draw, as ``estimate_mean`` makes it, takes the same seeds
-    and clips of both: what they have in common, such as a clip that is hard for every case, is in no difference.
+    Both inputs must cover the same seeds and clips in the same order. Resampling works as in ``estimate_mean`` and uses
+    the same seeds and clips for both, so shared effects, such as a clip that is hard for every case, cancel out.
 
     >>> easy_and_hard = np.array([[25.0, 20.0], [25.5, 20.5]])
     >>> estimate_difference(Scores(easy_and_hard + 1, np.ones((2, 2))), Scores(easy_and_hard, np.ones((2, 2))))
@@ -63,28 +62,28 @@ def estimate_difference(scores: Scores, reference: Scores) -> Estimate:
     """
     assert scores.values.shape == reference.values.shape
     everything = _all_of(scores)
-    with np.errstate(invalid='ignore'):  # two infinite means have no difference
+    with np.errstate(invalid='ignore'):  # the difference of two infinite means is NaN
         value = float((_means(scores, *everything) - _means(reference, *everything))[0])
     if not (_has_interval(scores) and _has_interval(reference)):
         return Estimate(value, None)
-    drawn = _draw(scores)
-    return Estimate(value, _bounds(_means(scores, *drawn) - _means(reference, *drawn)))
+    counts = _resample(scores)
+    return Estimate(value, _bounds(_means(scores, *counts) - _means(reference, *counts)))
 
 
 def estimate_at_equal(members: Sequence[tuple[Scores, Scores]], reference: tuple[Scores, Scores]) -> Estimate:
-    """Return by how much a series of cases differs from a reference in one metric, where it equals it in another one.
+    """Compare a series of cases with a reference on one metric, at the point where they match on another metric.
 
-    What a series reaches between two of its members, in the order of the metric that is equal, lies on the straight
-    line between them. A draw, as ``estimate_mean`` makes it, takes the same seeds and clips of all; draws in which the
-    reference lies beyond the ends of the series take the lines that end there.
+    The members of the series are sorted by the matched metric and interpolated linearly. Resampling works as in
+    ``estimate_mean`` and uses the same seeds and clips for all inputs. If the reference falls outside the series in a
+    resample, the nearest segment is extrapolated.
 
     Args:
-        members: Of each member of the series, two or more, the metric that is equal and the one that is compared.
-        reference: The same of the reference, over the same seeds and clips.
+        members: Scores of the matched metric and the compared metric for each of the two or more members.
+        reference: The same pair of scores for the reference, over the same seeds and clips.
 
     Returns:
-        The difference of the series less the reference; NaN, without interval, where the series does not reach the
-        reference.
+        The interpolated value minus the reference value. If the reference is outside the range of the series, the
+        value is NaN and there is no interval.
     """
 
     def differ(seeds: np.ndarray, clips: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
@@ -103,7 +102,7 @@ def estimate_at_equal(members: Sequence[tuple[Scores, Scores]], reference: tuple
     (value,), (is_reached,) = differ(*_all_of(scores[0]))
     if not (is_reached and np.isfinite(value)):
         return Estimate(math.nan, None)
-    differences, _ = differ(*_draw(scores[0]))
+    differences, _ = differ(*_resample(scores[0]))
     has_interval = all(map(_has_interval, scores)) and bool(np.isfinite(differences).all())
     return Estimate(float(value), _bounds(differences) if has_interval else None)
 
@@ -113,22 +112,25 @@ def _has_interval(scores: Scores) -> bool:
 
 
 def _all_of(scores: Scores) -> tuple[np.ndarray, np.ndarray]:
-    """Return the draw that takes each seed and each clip once."""
+    """Return sample counts that include each seed and each clip exactly once."""
     num_seeds, num_clips = scores.values.shape
     return np.ones((1, num_seeds)), np.ones((1, num_clips))
 
 
-def _draw(scores: Scores) -> tuple[np.ndarray, np.ndarray]:
-    """Return how often each seed (draws, seeds) and each clip (draws, clips) is drawn."""
+def _resample(scores: Scores) -> tuple[np.ndarray, np.ndarray]:
+    """Return the bootstrap sample counts of the seeds, shape (resamples, seeds), and the clips, (resamples, clips)."""
     rng = np.random.default_rng(SEED)
     seeds, clips = (rng.multinomial(size, np.full(size, 1 / size), DRAWS) for size in scores.values.shape)
     return seeds, clips
 
 
 def _means(scores: Scores, seeds: np.ndarray, clips: np.ndarray) -> np.ndarray:
-    """Return the means (draws) over seeds (draws, seeds) of the weighted means over clips (draws, clips)."""
-    of_seeds = clips @ (scores.values * scores.weights).T / (clips @ scores.weights.T)  # (draws, seeds)
-    return (of_seeds * seeds).sum(axis=1) / seeds.sum(axis=1)
+    """Return one mean per resample: a weighted mean over the sampled clips, averaged over the sampled seeds.
+
+    ``seeds`` and ``clips`` are sample counts with shapes (resamples, seeds) and (resamples, clips).
+    """
+    per_seed = clips @ (scores.values * scores.weights).T / (clips @ scores.weights.T)  # (resamples, seeds)
+    return (per_seed * seeds).sum(axis=1) / seeds.sum(axis=1)
 
 
 def _bounds(means: np.ndarray) -> tuple[float, float]:

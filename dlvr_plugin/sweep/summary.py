@@ -1,4 +1,4 @@
-"""The numbers of a sweep's table: means of cases, and their differences from the reference, with intervals."""
+"""Summary statistics for the sweep table: means and differences from the reference, with confidence intervals."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -12,28 +12,28 @@ from dlvr_plugin.sweep.statistics import Estimate, estimate_at_equal, estimate_d
 
 @dataclass(frozen=True)
 class CaseSummary:
-    """The numbers of a case, by metric."""
+    """Summary statistics of one case, keyed by metric."""
 
-    num_runs: int  # different runs that are measured
-    num_wanted: int  # different runs that it is to have
-    means: Mapping[str, Estimate]  # empty where no run is measured
-    differences: Mapping[str, Estimate]  # from the reference; empty where no seed is common
+    num_runs: int  # number of distinct runs that have been evaluated
+    num_wanted: int  # number of distinct runs planned
+    means: Mapping[str, Estimate]  # empty if no run has been evaluated
+    differences: Mapping[str, Estimate]  # relative to the reference; empty if they have no evaluated seed in common
 
     @property
     def is_whole(self) -> bool:
-        """Whether all its runs are measured."""
+        """Whether all runs of the case have been evaluated."""
         return self.num_runs == self.num_wanted
 
 
 def summarise(
     results: SweepResults, metrics: Iterable[str], reference: str, clips: Sequence[str] | None = None
 ) -> dict[str, CaseSummary]:
-    """Return the numbers of each case, and their differences from a reference; of some clips, None for all."""
+    """Return each case's means and differences from the reference, computed on ``clips`` (all clips if None)."""
     chosen, names = list(results.clips if clips is None else clips), list(metrics)
     summaries = {}
     for name, case in results.cases.items():
         runs = list(case.evaluations.values())
-        pairs = [] if name == reference else _of_shared_seeds(results, [case, results.cases[reference]])
+        pairs = [] if name == reference else _paired_evaluations(results, [case, results.cases[reference]])
         summaries[name] = CaseSummary(
             num_runs=len(runs),
             num_wanted=case.num_wanted,
@@ -52,16 +52,16 @@ def summarise(
 def compare_series(
     results: SweepResults, equal: str, metrics: Iterable[str], reference: str
 ) -> dict[str, dict[str, Estimate]]:
-    """Return by how much series of cases differ from the reference where one metric has the value that it has there.
+    """Compare each series of cases with the reference at the point where the metric ``equal`` has the same value.
 
-    A series are two or more cases named ``NAME@NUMBER``, such as the same loss with several weights. The one that the
-    reference is in is left out.
+    A series consists of two or more cases named ``NAME@NUMBER``, such as one loss with different weights. The series
+    that contains the reference is excluded.
 
     Returns:
-        Differences by series and metric.
+        Differences from the reference, indexed by series and then by metric.
 
     Raises:
-        InvalidValueError: There is no series that is measured for a seed of the reference.
+        InvalidValueError: If no series has an evaluated seed in common with the reference.
     """
     series: dict[str, list[CaseResults]] = {}
     for name, case in results.cases.items():
@@ -70,10 +70,10 @@ def compare_series(
             series.setdefault(run, []).append(case)
     compared: dict[str, dict[str, Estimate]] = {}
     for name, cases in series.items():
-        runs = _of_shared_seeds(results, [results.cases[reference], *cases]) if len(cases) > 1 else []
+        runs = _paired_evaluations(results, [results.cases[reference], *cases]) if len(cases) > 1 else []
         if not runs:
             continue
-        columns = list(zip(*runs, strict=True))  # of the reference, and of each member
+        columns = list(zip(*runs, strict=True))  # the reference first, then each member
         levels = [scores_of(results, equal, each, results.clips) for each in columns]
         compared[name] = {}
         for metric in (each for each in metrics if each != equal):
@@ -82,14 +82,14 @@ def compare_series(
             compared[name][metric] = estimate_at_equal(members, own)
     if not compared:
         raise InvalidValueError(
-            f'--at-equal: there is no series of cases to compare {reference} with: two or more that are named '
-            'NAME@NUMBER, with another NAME than it has, and measured for one of its seeds.'
+            f'--at-equal: found no series to compare with {reference}. A series needs at least two cases named '
+            "NAME@NUMBER. NAME must differ from the reference's, and the cases must share an evaluated seed with it."
         )
     return compared
 
 
-def _of_shared_seeds(results: SweepResults, cases: Sequence[CaseResults]) -> list[tuple[Evaluation, ...]]:
-    """Return the evaluations of cases, by seeds that all have; where all share their runs, they count once."""
+def _paired_evaluations(results: SweepResults, cases: Sequence[CaseResults]) -> list[tuple[Evaluation, ...]]:
+    """Return a tuple of evaluations for each seed that all cases have. Seeds that use identical runs count once."""
     found = {}
     for seed in results.sweep.seeds:
         evaluations = tuple(each for case in cases if (each := case.of_seed(seed)) is not None)

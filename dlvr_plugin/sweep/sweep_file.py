@@ -1,4 +1,4 @@
-"""The file of a sweep: its keys, their types, and what it says."""
+"""Schema and parser for sweep files."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -16,25 +16,23 @@ from dlvr_plugin.options.sections import Option, Section, section
 from dlvr_plugin.options.yaml_reader import Document, force, read_file
 
 _ANY_NAME = r'(?s).+'
-_CHANGES = section(
-    Section({}, is_open=True), 'changes of it: option keys, dotted or nested, and their values', or_nothing=True
-)
+_CHANGES = section(Section({}, is_open=True), 'option overrides, with dotted or nested keys', or_nothing=True)
 
 
 @dataclass(frozen=True)
 class SweepFile:
-    """What the file of a sweep says, with the right types."""
+    """The parsed and type-checked contents of a sweep file."""
 
-    document: Document  # with the place of each key
-    value: dict[str, Any]  # checked; sections that may be left out are there, empty
+    document: Document  # includes the source location of each key
+    value: dict[str, Any]  # validated values; omitted optional sections are empty dicts
 
 
 def read_sweep_file(path: Path, forced: Sequence[str] = ()) -> SweepFile:
-    """Read the file of a sweep, changed by entries ``section:key=value`` of ``--force_yml``.
+    """Read a sweep file and apply ``section:key=value`` overrides from ``--force_yml``.
 
     Raises:
-        OptionsError: It cannot be read, or it has keys that are unknown or missing, or values of the wrong type; the
-            message names all of them with their lines.
+        OptionsError: If the file cannot be read, or if it has unknown keys, missing keys or values of the wrong type.
+            The message lists every problem with its line number.
     """
     document = read_file(path)
     force(document, list(forced))
@@ -53,38 +51,38 @@ def read_sweep_file(path: Path, forced: Sequence[str] = ()) -> SweepFile:
 def _section() -> Section:
     before = Section(
         {
-            'base': Option(TEXT, 'option file', is_required=True),
-            'seeds': Option(Literal['each', 'shared'], 'one run a seed, or one for all'),
+            'base': Option(TEXT, 'training option file', is_required=True),
+            'seeds': Option(Literal['each', 'shared'], 'one run per seed (each) or one run for all seeds (shared)'),
             'options': _CHANGES,
         }
     )
     case = Section(
         {
-            'base': Option(TEXT, 'option file, if another one'),
+            'base': Option(TEXT, 'training option file for this case, if different from the default'),
             'options': _CHANGES,
-            'result_of': Option(TEXT, 'the run before whose result this is'),
-            'test': Option(TEXT, 'test option file, if another one'),
+            'result_of': Option(TEXT, 'prerequisite run to evaluate instead of training a new model'),
+            'test': Option(TEXT, 'test option file for this case, if different from the default'),
         }
     )
     axis = Option(Annotated[list[Any], NOT_EMPTY] | Mapping, section=Section({}, {_ANY_NAME: _CHANGES}))
     seeds = Annotated[list[Annotated[int, NOT_NEGATIVE]], NOT_EMPTY]
     return Section(
         {
-            'name': Option(FolderName, 'name of the sweep and of its folder', is_required=True),
-            'base': Option(TEXT, 'option file that all cases are made of', is_required=True),
-            'seeds': Option(seeds, 'manual_seed of the runs', is_required=True),
-            'reference': Option(TEXT, 'case that the others are compared with'),
-            'before': _named(section(before), 'shared runs'),
+            'name': Option(FolderName, 'sweep name, also used as its folder name', is_required=True),
+            'base': Option(TEXT, 'training option file that the cases are based on', is_required=True),
+            'seeds': Option(seeds, 'values of manual_seed to train each case with', is_required=True),
+            'reference': Option(TEXT, 'case that the other cases are compared against'),
+            'before': _named(section(before), 'prerequisite runs shared by the cases'),
             'options': _CHANGES,
             'cases': _named(section(case, or_nothing=True), 'named cases'),
-            'axes': _named(axis, 'options whose values are tried'),
-            'measure': section(_measure(), 'how results are measured', is_required=True),
+            'axes': _named(axis, 'options to vary in a grid search'),
+            'measure': section(_measure(), 'evaluation settings', is_required=True),
         }
     )
 
 
 def _named(each: Option, doc: str) -> Option:
-    """Return the option of a section whose keys are names that the user chooses."""
+    """Declare a section whose keys are user-defined names."""
     return section(Section({}, {_ANY_NAME: each}), doc, or_nothing=True)
 
 
@@ -94,32 +92,35 @@ def _measure() -> Section:
         {
             'test': Option(TEXT, 'test option file', is_required=True),
             'options': _CHANGES,
-            'metrics': Option(annotated(list_of(measurable), NOT_EMPTY), 'metrics', is_required=True),
-            'protocol': section(section_of(Protocol), 'how it departs from the protocol of the paper', or_nothing=True),
-            'lpips_weights': Option(TEXT | None, "file of the weights of LPIPS' trunk"),
-            'checkpoints': Option(Literal['last', 'all'], 'which checkpoints are measured'),
+            'metrics': Option(annotated(list_of(measurable), NOT_EMPTY), 'metrics to compute', is_required=True),
+            'protocol': section(section_of(Protocol), "overrides of the paper's evaluation protocol", or_nothing=True),
+            'lpips_weights': Option(TEXT | None, 'weights file for the LPIPS backbone'),
+            'checkpoints': Option(Literal['last', 'all'], 'checkpoints to evaluate'),
         }
     )
 
 
 def _find_contradictions(value: dict[str, Any]) -> list[Problem]:
-    """Find what is wrong between keys that are right by themselves."""
+    """Find conflicts between values that are individually valid."""
     problems: list[Problem] = []
     for key in (('seeds',), ('measure', 'metrics')):
         entries = value[key[0]] if len(key) == 1 else value[key[0]][key[1]]
         twice = next((each for each in entries if entries.count(each) > 1), None)
         if twice is not None:
-            problems.append(Problem(key, f'names {twice} twice.'))
+            problems.append(Problem(key, f'contains {twice} more than once.'))
     if not value.get('cases') and not value.get('axes'):
-        problems.append(Problem(('cases',), 'is missing, and so is axes: there is nothing to compare.', True))
+        problems.append(Problem(('cases',), 'is missing. A sweep must define cases, axes, or both.', True))
     for group in ('before', 'cases'):
         names = [str(name) for name in value.get(group) or {}]
         for name in {each for each in names if names.count(each) > 1}:
-            problems.append(Problem((group, name), f'{group} has two entries of the name {name}.'))
+            problems.append(Problem((group, name), f'{group} has more than one entry named {name}.'))
     for name, case in (value.get('cases') or {}).items():
         others = [key for key in ('base', 'options', 'test') if key in (case or {})]
         if case and 'result_of' in case and others and others != ['test']:
             problems.append(
-                Problem(('cases', name, others[0]), 'has no effect beside result_of, which trains nothing. Remove one.')
+                Problem(
+                    ('cases', name, others[0]),
+                    'has no effect with result_of, because such a case is not trained. Remove one of the two keys.',
+                )
             )
     return problems

@@ -1,6 +1,6 @@
-"""The folder of a sweep, ``sweeps/NAME``: which cases and runs there are, and where each leaves what.
+"""The layout of a sweep folder (``sweeps/NAME``) and the cases and runs recorded in it.
 
-``sweep.json`` says what was asked for. How far each run has come, its own folders say.
+``sweep.json`` records the planned runs. The progress of each run is determined from the run's own output folders.
 """
 
 from collections.abc import Iterator, Mapping
@@ -21,72 +21,72 @@ FORMAT = 1
 
 @dataclass(frozen=True, kw_only=True)
 class Run:
-    """One run: a training, its result, or both."""
+    """A single run of a sweep, consisting of training, evaluation, or both."""
 
-    name: str  # of its option file, of its results and of what was measured
-    seed: int  # ``manual_seed`` of the training
-    experiment: str  # name of the experiment: its own, or that of the run before whose result it is
-    needs: tuple[str, ...]  # names of the runs before that must have ended well
-    options: Mapping[str, Any]  # options of the training
-    test: Mapping[str, Any] | None = None  # options of the test of its last checkpoint; None where it is not measured
+    name: str  # also names the run's option file, results folder and evaluation folder
+    seed: int  # ``manual_seed`` used for training
+    experiment: str  # the run's own name, or the name of the prerequisite run that it evaluates
+    needs: tuple[str, ...]  # names of the prerequisite runs that must finish successfully first
+    options: Mapping[str, Any]  # training options
+    test: Mapping[str, Any] | None = None  # test options for the final checkpoint; None if the run is not evaluated
 
     @property
     def trains(self) -> bool:
-        """Whether it has a training of its own."""
+        """Whether the run trains a model, as opposed to only evaluating another run."""
         return self.experiment == self.name
 
     @property
     def is_shared(self) -> bool:
-        """Whether it is one run for all seeds."""
+        """Whether the run is shared by all seeds."""
         return self.name.endswith('_shared')
 
     @property
     def seed_label(self) -> str:
-        """Of which seeds it is, in words."""
+        """A label for messages, such as 'seed 0' or 'all seeds'."""
         return 'all seeds' if self.is_shared else f'seed {self.seed}'
 
 
 @dataclass(frozen=True, kw_only=True)
 class Case:
-    """What is compared, or comes before that."""
+    """One configuration in a sweep, or a prerequisite stage such as pretraining, with its run for each seed."""
 
-    name: str  # any text of one line
-    slug: str  # the name as a part of names of files
-    runs: Mapping[int, Run]  # run by seed; the same one for all seeds where they share it
+    name: str  # any single line of text
+    slug: str  # version of the name used in file names
+    runs: Mapping[int, Run]  # keyed by seed; a shared run appears under every seed
 
 
 @dataclass(frozen=True, kw_only=True)
 class Measure:
-    """How results are measured."""
+    """The evaluation settings of a sweep."""
 
-    metrics: tuple[str, ...]  # names, as ``dlvr evaluate`` takes them
+    metrics: tuple[str, ...]  # metric names accepted by ``dlvr evaluate``
     protocol: Mapping[str, Any] = field(default_factory=dict)  # fields of ``Protocol`` that differ from its defaults
-    lpips_weights: str | None = None  # file of the trunk's weights; None for the published ones
-    lpips_random_weights: bool = False  # whether they are random instead, for tests
-    all_checkpoints: bool = False  # whether every numbered checkpoint is measured, too
-    averaged: bool = False  # sweeps that version 0.2.0 began go on with the last weights
+    lpips_weights: str | None = None  # weights file for the LPIPS backbone; None for the published weights
+    lpips_random_weights: bool = False  # use random LPIPS weights, for testing
+    all_checkpoints: bool = False  # also evaluate every numbered checkpoint
+    averaged: bool = False  # evaluate the EMA weights; sweeps started with 0.2.0 keep using the non-EMA weights
 
 
 @dataclass(frozen=True, kw_only=True)
 class Sweep:
-    """All cases, and how they are measured."""
+    """The cases of a sweep, their evaluation settings, and the paths of their outputs."""
 
-    root: Path  # folder that holds ``experiments``, ``results`` and ``sweeps``
+    root: Path  # folder that contains ``experiments``, ``results`` and ``sweeps``
     name: str
-    seeds: tuple[int, ...]  # seeds, in the order of the file
-    reference: str  # name of the case that the others are compared with
-    before: tuple[Case, ...]  # shared runs, in the order in which they need one another
-    cases: tuple[Case, ...]  # cases, in the order of the table
-    measure: Measure  # how results are measured
-    retired: tuple[Run, ...] = ()  # runs of cases that the file does not name any more
+    seeds: tuple[int, ...]  # in the order of the sweep file
+    reference: str  # name of the case that the other cases are compared against
+    before: tuple[Case, ...]  # prerequisite runs, in dependency order
+    cases: tuple[Case, ...]  # in table order
+    measure: Measure  # evaluation settings
+    retired: tuple[Run, ...] = ()  # runs whose cases have been removed from the sweep file
 
     @property
     def folder(self) -> Path:
-        """``sweeps/NAME``."""
+        """The sweep folder, ``sweeps/NAME``."""
         return self.root / 'sweeps' / self.name
 
     def runs(self) -> Iterator[tuple[Case, Run]]:
-        """Yield all runs, each once and with its case, those first that others need."""
+        """Yield each distinct run with its case, in dependency order."""
         seen: set[str] = set()
         for case in (*self.before, *self.cases):
             for run in case.runs.values():
@@ -95,63 +95,63 @@ class Sweep:
                     yield case, run
 
     def option_file(self, run: Run) -> Path:
-        """Return the option file of a run's training."""
+        """Return the path of a run's training option file."""
         return self.folder / 'options' / f'{run.name}.yml'
 
     def test_file(self, name: str) -> Path:
-        """Return the option file of a test, by its name."""
+        """Return the path of the test option file with the given name."""
         return self.folder / 'options' / 'test' / f'{name}.yml'
 
     def log_file(self, run: Run) -> Path:
-        """Return the file that has everything that the commands of a run say."""
+        """Return the path of the log file that collects the output of a run's commands."""
         return self.folder / 'logs' / f'{run.name}.log'
 
     def experiment_folder(self, run: Run) -> Path:
-        """Return the experiment whose checkpoints are a run's."""
+        """Return the experiment folder that contains a run's checkpoints."""
         return self.root / 'experiments' / run.experiment
 
     def tb_folder(self, run: Run) -> Path:
-        """Return where the losses of a run are, for ``report.training_log.read_scalars``; it may not be there."""
+        """Return a run's TensorBoard folder, for use with ``report.training_log.read_scalars``. It may not exist."""
         return self.root / 'tb_logger' / run.experiment
 
     def metrics_file(self, run: Run, iteration: int | None = None) -> Path:
-        """Return the evaluation of a run's last checkpoint, or of a numbered one; it may not be there yet."""
+        """Return the metrics file of a numbered checkpoint, or of the final checkpoint if None. It may not exist."""
         folder = self.folder / 'measured' / run.name
         return (folder if iteration is None else folder / str(iteration)) / METRICS_FILE
 
     def measured_iterations(self, run: Run) -> list[int]:
-        """Return the iterations whose checkpoints are measured, rising."""
+        """Return the iterations of a run's evaluated checkpoints in ascending order."""
         files = (self.folder / 'measured' / run.name).glob(f'*/{METRICS_FILE}')
         return sorted(int(path.parent.name) for path in files if path.parent.name.isdecimal())
 
 
 def read_sweep(folder: str | Path) -> Sweep:
-    """Read which cases and runs a sweep has, from its folder ``sweeps/NAME``.
+    """Load a sweep from its folder, ``sweeps/NAME``.
 
     Raises:
-        DataError: It is no such folder, or its ``sweep.json`` is damaged or of another version.
+        DataError: If the folder is not a sweep folder, or if ``sweep.json`` is corrupt or has an unsupported format.
     """
     path = Path(folder).resolve() / FILE_NAME
     if not path.exists():
-        raise DataError(f'{path} is missing: {folder} is not the folder of a sweep. Give sweeps/NAME.')
+        raise DataError(f'{folder} is not a sweep folder because {path} does not exist. Pass sweeps/NAME.')
     content = read_json(path)
     if not isinstance(content, dict) or content.get('format') != FORMAT:
-        raise DataError(f'{path} is no sweep of format {FORMAT}.')
+        raise DataError(f'{path} is not a sweep record in the supported format (version {FORMAT}).')
     try:
         sweep = _from_json(content, path.parents[2])
     except (KeyError, TypeError, ValueError, AttributeError) as error:
-        raise DataError(f'{path} is damaged, or was edited: {error!r}.') from error
+        raise DataError(f'{path} is corrupt or was edited by hand: {error!r}.') from error
     all_runs = [*(run for _, run in sweep.runs()), *sweep.retired]
     for name in (sweep.name, *(name for run in all_runs for name in (run.name, run.experiment))):
         if reason := why_not_a_folder(name):
-            raise DataError(f'{path} is damaged, or was edited: {name!r} names no folder, {reason}.')
+            raise DataError(f'{path} is corrupt or was edited by hand: {name!r} is not a valid folder name ({reason}).')
     if sweep.folder != path.parent:
-        raise DataError(f'{path} is that of a sweep {sweep.name}. Rename {path.parent} to {sweep.folder}.')
+        raise DataError(f'{path} belongs to a sweep named {sweep.name}. Rename {path.parent} to {sweep.folder}.')
     return sweep
 
 
 def write_sweep(sweep: Sweep) -> None:
-    """Write which cases and runs a sweep has."""
+    """Save the cases, runs and evaluation settings of a sweep to ``sweep.json``."""
     runs = {run.name: _run_to_json(run) for run in (*(run for _, run in sweep.runs()), *sweep.retired)}
     content = {
         'format': FORMAT,

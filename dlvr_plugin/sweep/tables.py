@@ -1,4 +1,4 @@
-"""The table of a sweep in the form of the paper's Table 4: for the terminal, Markdown, LaTeX and spreadsheets."""
+"""Sweep result tables in the style of the paper's Table 4, formatted as text, Markdown, LaTeX or CSV."""
 
 import math
 import re
@@ -26,23 +26,23 @@ from dlvr_plugin.sweep.statistics import MIN_VALUES, Estimate
 from dlvr_plugin.sweep.summary import CaseSummary, compare_series, summarise
 
 _NONE = '-'
-_FEW = 5  # seeds or clips of which an interval holds the mean clearly less often than it says
+_FEW = 5  # with fewer seeds or clips than this, interval coverage is well below the nominal 95%
 _CSV_COLUMNS = ('case', 'clip', 'metric', 'runs', 'runs_wanted', 'mean', 'low', 'high')
 _CSV_DIFFERENCES = ('reference', 'difference', 'difference_low', 'difference_high', 'at_equal')
 
 
 @dataclass(frozen=True)
 class TableContent:
-    """What the table of a sweep shows."""
+    """The format-independent contents of a sweep table."""
 
-    metrics: Mapping[str, MetricEntry]  # metrics, in the order of the columns
-    reference: str  # name of the case that the others are compared with
-    summaries: Mapping[str, CaseSummary]  # numbers of all clips together, by case
-    by_clip: Mapping[str, Mapping[str, CaseSummary]]  # the same of each clip; empty where they are not asked for
+    metrics: Mapping[str, MetricEntry]  # in column order
+    reference: str  # name of the case that the other cases are compared against
+    summaries: Mapping[str, CaseSummary]  # statistics over all clips, keyed by case
+    by_clip: Mapping[str, Mapping[str, CaseSummary]]  # statistics per clip; empty unless requested
     num_clips: int
     protocol: Mapping[str, object]
-    at_equal: str | None = None  # metric in which series are brought to the value of the reference
-    series: Mapping[str, Mapping[str, Estimate]] = field(default_factory=dict)  # differences there, by series
+    at_equal: str | None = None  # metric on which each series is matched to the reference
+    series: Mapping[str, Mapping[str, Estimate]] = field(default_factory=dict)  # differences at the matched point
 
 
 def collect_table(
@@ -53,10 +53,10 @@ def collect_table(
     per_clip: bool = False,
     at_equal: str | None = None,
 ) -> TableContent:
-    """Return what the table of a sweep shows.
+    """Compute the contents of a sweep table.
 
     Raises:
-        InvalidValueError: A metric that was not measured, or no series of cases.
+        InvalidValueError: If a metric was not computed, or if ``at_equal`` is given and the sweep has no series.
     """
     chosen = choose_metrics(results, metrics)
     if at_equal is not None:
@@ -75,9 +75,10 @@ def collect_table(
 
 
 def format_terminal(content: TableContent, *, styled: bool) -> str:
-    """Return the means, their intervals and the differences from the reference.
+    """Format the means, confidence intervals and differences from the reference for a terminal.
 
-    Styled, the best is bold and the second best underlined; else they carry ``*`` and ``_``.
+    If ``styled`` is True, the best value is bold and the second best is underlined. Otherwise, they are marked with
+    ``*`` and ``_``.
     """
     tables = _tables(content, TERMINAL if styled else PLAIN)
     marks = f'{"Bold" if styled else "*"}: best, {"underlined" if styled else "_"}: second best.'
@@ -85,18 +86,18 @@ def format_terminal(content: TableContent, *, styled: bool) -> str:
 
 
 def format_plain(content: TableContent) -> str:
-    """Return the same without the styles of a terminal."""
+    """Format the tables as plain text without ANSI styles."""
     return format_terminal(content, styled=False)
 
 
 def format_markdown(content: TableContent) -> str:
-    """Return the tables in Markdown, and a list of notes."""
+    """Format the tables as Markdown, followed by a list of notes."""
     tables = [format_markdown_table(*table) for table in _tables(content, MARKDOWN)]
     return '\n'.join(tables) + '\n' + ''.join(f'- {note}\n' for note in _notes(content))
 
 
 def format_latex(content: TableContent) -> str:
-    """Return a ``tabular`` for each of the tables, and the notes as comments."""
+    """Format each table as a LaTeX ``tabular``, with the notes as comments."""
     tables = []
     for headers, rows in _tables(content, LATEX):
         signed = [[row[0], *(re.sub(r'-(?=\d)', '$-$', cell) for cell in row[1:])] for row in rows]
@@ -105,7 +106,10 @@ def format_latex(content: TableContent) -> str:
 
 
 def format_csv(content: TableContent) -> str:
-    """Return a line for each case and metric, of all clips together (an empty clip) and of each; empty for none."""
+    """Format the results as CSV with one row per case, clip and metric.
+
+    The clip column is empty in rows that cover all clips. Missing values are also left empty.
+    """
     rows: list[Sequence[object]] = [[*_CSV_COLUMNS, *_CSV_DIFFERENCES]]
     for clip, summaries in {'': content.summaries, **content.by_clip}.items():
         for case, summary in summaries.items():
@@ -127,7 +131,7 @@ FORMATS: Mapping[str, tuple[str, Callable[[TableContent], str]]] = {
     'latex': ('table.tex', format_latex),
     'csv': ('table.csv', format_csv),
 }
-"""By format: the name of its file, and what makes it."""
+"""The output file name and the formatting function for each table format."""
 
 
 def _numbers(estimate: Estimate | None) -> list[float | None]:
@@ -136,7 +140,7 @@ def _numbers(estimate: Estimate | None) -> list[float | None]:
 
 
 def _tables(content: TableContent, style: Style) -> list[Table]:
-    """Return the means of each clip where asked for, those of all, their intervals, and the differences."""
+    """Return the tables of per-clip means (if requested), overall means, confidence intervals and differences."""
     metrics = [style.heading(metric) for metric in content.metrics.values()]
     title = f'mean of {content.num_clips} clips' if content.by_clip else 'Case'
     tables = [
@@ -149,7 +153,7 @@ def _tables(content: TableContent, style: Style) -> list[Table]:
         intervals.append([case, *(_format_interval(*mean, format_value) for mean in means)])
         if case != content.reference:
             differences.append(_difference_row(content, case, summary.differences))
-    tables.append(Table(['95 % interval', *metrics], intervals))
+    tables.append(Table(['95% interval', *metrics], intervals))
     if differences:
         tables.append(Table([f'Difference from {content.reference}', *metrics], differences))
     if content.at_equal is not None:
@@ -165,13 +169,13 @@ def _difference_row(content: TableContent, name: str, differences: Mapping[str, 
 
 
 def _mean_rows(content: TableContent, summaries: Mapping[str, CaseSummary], style: Style) -> list[list[str]]:
-    """Return name, runs and means of each case; ranks are those of cases that are whole."""
+    """Return a row with the name, run count and means of each case. Only fully evaluated cases are ranked."""
     columns = []
     for name, metric in content.metrics.items():
         means = {case: summary.means[name].value for case, summary in summaries.items() if summary.means}
         shown = {case: format_value(mean, metric['decimals']) for case, mean in means.items()}
-        whole = {case: mean for case, mean in means.items() if summaries[case].is_whole}
-        columns.append(shown | mark_ranks(whole, metric, style))
+        complete = {case: mean for case, mean in means.items() if summaries[case].is_whole}
+        columns.append(shown | mark_ranks(complete, metric, style))
     return [
         [case, _format_runs(summary), *(column.get(case, _NONE) for column in columns)]
         for case, summary in summaries.items()
@@ -189,14 +193,14 @@ def _format_interval(estimate: Estimate | None, decimals: int, form: Callable[[f
 
 
 def _format_difference(estimate: Estimate | None, decimals: int) -> str:
-    if estimate is None or math.isnan(estimate.value):  # of two infinite values
+    if estimate is None or math.isnan(estimate.value):  # NaN if both means are infinite
         return _NONE
     interval = _format_interval(estimate, decimals, _format_signed)
     return _format_signed(estimate.value, decimals) + ('' if interval == _NONE else f' ({interval})')
 
 
 def _format_signed(value: float, decimals: int) -> str:
-    """Return a difference with its sign, which nothing has that is shown as 0."""
+    """Format a difference with an explicit sign, unless it rounds to zero."""
     if math.isinf(value):
         return '+∞' if value > 0 else '-∞'
     text = f'{value:+.{decimals}f}'
@@ -208,25 +212,25 @@ def _notes(content: TableContent) -> list[str]:
     num_clips = content.num_clips
     clips = f'{num_clips} clip{"" if num_clips == 1 else "s"}'
     notes = [
-        f'Means over seeds, each of {clips}; 95 % intervals by bootstrap over seeds and clips. Differences are of the '
-        'same seeds and clips.'
+        f'Means over seeds and {clips}, with 95% bootstrap confidence intervals. Differences are paired by seed and '
+        'clip.'
     ]
     single = [case for case, summary in summaries.items() if summary.num_runs == 1]
     if single and num_clips >= MIN_VALUES:
-        notes.append(f'One run: {", ".join(single)}. Its interval is for other clips, and says nothing of other seeds.')
+        notes.append(f'Single run: {", ".join(single)}. These intervals reflect variation across clips, not seeds.')
     if num_clips == 1:
-        notes.append('One clip: the intervals are for other seeds, and say nothing of other clips.')
+        notes.append('Single clip: the intervals reflect variation across seeds, not clips.')
     fewest = min((summary.num_runs for summary in summaries.values() if summary.num_runs > 1), default=_FEW)
     if num_clips < _FEW or fewest < _FEW:
         notes.append(
-            f'With less than {_FEW} seeds or clips, intervals hold the mean less often than with 95 %; of fewer than '
-            f'{MIN_VALUES} values there is none.'
+            f'With fewer than {_FEW} seeds or clips, the actual coverage is below 95%. An interval requires at least '
+            f'{MIN_VALUES} scores.'
         )
     if unfinished := [f'{case} ({_format_runs(each)})' for case, each in summaries.items() if not each.is_whole]:
-        notes.append(f'Not finished, and not ranked: {", ".join(unfinished)}.')
+        notes.append(f'Unfinished and not ranked: {", ".join(unfinished)}.')
     if content.at_equal is not None:
         notes.append(
-            f'At equal {content.at_equal}, a series of cases (NAME@NUMBER) lies on the straight lines between them; '
-            f'{_NONE} where it does not reach {content.reference}.'
+            f'At equal {content.at_equal}, each series of cases (NAME@NUMBER) is interpolated linearly. '
+            f"'{_NONE}' means that {content.reference} is outside the range of the series."
         )
     return [*notes, format_protocol(content.protocol)]

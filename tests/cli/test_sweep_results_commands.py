@@ -1,4 +1,4 @@
-"""``dlvr sweep table``, ``curves`` and ``report`` as they are called."""
+"""Command-line tests for ``dlvr sweep table``, ``dlvr sweep curves`` and ``dlvr sweep report``."""
 
 import json
 import re
@@ -14,7 +14,7 @@ from tests.sweep.test_curves import write_scalars
 
 @pytest.fixture
 def sweep(tmp_path, monkeypatch):
-    """A sweep of two cases and two seeds that is measured, with a checkpoint of each."""
+    """Create a fully evaluated sweep with two cases, two seeds and numbered checkpoints."""
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
     monkeypatch.chdir(tmp_path)
     sweep = make_sweep(tmp_path, ['x', 'y'], all_checkpoints=True)
@@ -33,7 +33,7 @@ def files_of(folder):
     return sorted(path.name for path in folder.glob('[!.]*'))
 
 
-def test_a_sweep_is_found_by_folder_file_and_name(sweep, tmp_path, capsys):
+def test_sweep_can_be_specified_by_folder_file_or_name(sweep, tmp_path, capsys):
     (tmp_path / 'my.yml').write_text('name: made\n')
     printed = []
     for named in (str(sweep.folder), str(sweep.folder / 'sweep.json'), 'my.yml', 'made'):
@@ -55,45 +55,45 @@ def test_all_formats_are_written(sweep, tmp_path, capsys):
 @pytest.mark.parametrize(
     ('words', 'message'),
     [
-        (['table', 'mad'], "There is no sweep 'mad' that is begun. In .* there are made. Did you mean made?"),
-        (['table', '../sweeps/made/..'], 'There is no sweep'),
-        (['table', 'nameless.yml'], 'nameless.yml has no name, and is no file of a sweep'),
-        (['table', 'made', '--reference', 'X'], "--reference: the sweep made has no case 'X'; .*Did you mean x?"),
-        (['table', 'made', '--metrics', 'ssim'], '--metrics: ssim was not measured'),
-        (['table', 'made', '--format', 'all'], '--format all writes a file of each format'),
-        (['curves', 'made', '--keys', 'l_g_pxi'], '--keys: There is no tag l_g_pxi'),
-        (['curves', 'made', '--cases', 'z'], "--cases: the sweep made has no case 'z'"),
-        (['curves', 'made', '--y', 'tof'], '--y: tof was not measured; expected one of psnr, lpips'),
-        (['curves', 'made', '--x', 'psnr', '--y', 'psnr'], '--x and --y both name psnr'),
-        (['curves', 'made', '--smooth', '1'], '--smooth must be in'),
-        (['curves', 'made', '--dpi', '0'], '--dpi must be at least 1'),
-        (['report', 'made', '--seed', '3'], 'The sweep made has no seed 3; expected one of 0, 1'),
+        (['table', 'mad'], "'mad' does not exist.*Did you mean made?"),
+        (['table', '../sweeps/made/..'], r"made/\.\.' does not exist"),
+        (['table', 'nameless.yml'], 'nameless.yml is not a sweep file'),
+        (['table', 'made', '--reference', 'X'], "--reference: .*'X'.*Did you mean x?"),
+        (['table', 'made', '--metrics', 'ssim'], '--metrics: ssim'),
+        (['table', 'made', '--format', 'all'], '--format all .*--out'),
+        (['curves', 'made', '--keys', 'l_g_pxi'], '--keys: .*l_g_pxi'),
+        (['curves', 'made', '--cases', 'z'], "--cases: .*'z'"),
+        (['curves', 'made', '--y', 'tof'], '--y: tof .*psnr, lpips'),
+        (['curves', 'made', '--x', 'psnr', '--y', 'psnr'], '--x and --y .*got psnr'),
+        (['curves', 'made', '--smooth', '1'], '--smooth must be .*got 1'),
+        (['curves', 'made', '--dpi', '0'], '--dpi must be .*got 0'),
+        (['report', 'made', '--seed', '3'], 'seed 3.* 0, 1'),
     ],
 )
-def test_what_cannot_be_done_is_said(sweep, tmp_path, words, message, host_log):
+def test_invalid_arguments_are_reported_without_writing_files(sweep, tmp_path, words, message, host_log):
     (tmp_path / 'nameless.yml').write_text('seeds: [0]\n')
     assert main(['sweep', *words]) == 1
     assert re.search(message, ' '.join(host_log))
     assert files_of(sweep.folder) == ['measured', 'sweep.json']
 
 
-def test_figures(sweep):
+def test_curves_writes_loss_and_tradeoff_figures(sweep):
     assert main(['sweep', 'curves', 'made', '--dpi', '40']) == 0
     names = ['curves.pdf', 'curves.png', 'tradeoff_psnr_lpips.pdf', 'tradeoff_psnr_lpips.png']
     assert files_of(sweep.folder / 'figures') == names
 
 
-def test_losses_are_drawn_where_metrics_make_no_tradeoff(sweep, host_log):
+def test_curves_skips_tradeoff_plot_if_metrics_are_missing(sweep, host_log):
     for case in ('x', 'y'):
         for seed in (0, 1):
             for iteration in (None, 10, 20):
                 add_measured(sweep, case, seed, {'lpips': [0.2]}, iteration=iteration)
     assert main(['sweep', 'curves', 'made', '--dpi', '40']) == 0
     assert files_of(sweep.folder / 'figures') == ['curves.pdf', 'curves.png']
-    assert 'Name two with --x and --y' in ' '.join(host_log)
+    assert '--x and --y' in ' '.join(host_log)
 
 
-def test_losses_are_drawn_where_runs_were_not_measured_alike(tmp_path, monkeypatch, host_log):
+def test_curves_skips_tradeoff_plot_if_evaluation_settings_differ(tmp_path, monkeypatch, host_log):
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
     sweep = make_sweep(tmp_path, ['x'])
     for seed in (0, 1):
@@ -101,11 +101,11 @@ def test_losses_are_drawn_where_runs_were_not_measured_alike(tmp_path, monkeypat
         write_scalars(sweep, 'x', seed, {'losses/l_g_pix': {1: 0.5, 2: 0.4}})
     assert main(['sweep', 'curves', 'made', '--dpi', '40']) == 0
     assert files_of(sweep.folder / 'figures') == ['curves.pdf', 'curves.png']
-    assert 'What the cases reach is not drawn: The runs' in ' '.join(host_log)
+    assert re.search('tradeoff.*made_case0_seed0 and made_case0_seed1', ' '.join(host_log))
     assert main(['sweep', 'curves', 'made', '--x', 'psnr']) == 1
 
 
-def test_the_report_shows_cases_as_methods(sweep, evaluation_folder, tmp_path):  # noqa: F811
+def test_report_shows_cases_as_methods(sweep, evaluation_folder, tmp_path):  # noqa: F811
     evaluation = read_evaluation(evaluation_folder)
     for number, case in enumerate(sweep.cases):
         methods = {case.name: evaluation['methods'][METHODS[number]]}
@@ -116,9 +116,9 @@ def test_the_report_shows_cases_as_methods(sweep, evaluation_folder, tmp_path): 
     folder = sweep.folder / 'report'
     page = (folder / 'index.html').read_text()
     assert '<title>Sweep made, seed 1</title>' in page
-    assert 'y against x: ' in page
+    assert re.search(r'\by (against|vs\.?|versus|compared \w+) x: ', page)
     assert files_of(folder / 'frames') == ['GT', 'x', 'y']
-    # The same again replaces it, and a folder of something else is left alone.
+    # A second run replaces the report, but an unrelated folder is never overwritten.
     assert main(['sweep', 'report', 'made', '--seed', '1', '--embed']) == 0
     assert files_of(folder) == ['index.html']
     (tmp_path / 'mine').mkdir()

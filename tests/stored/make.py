@@ -1,8 +1,10 @@
-"""Make one small instance of each kind of thing that users store, by the code of a release, for ``test_stored.py``.
+"""Create the backward compatibility archive for ``test_stored.py``, with one small example of each on-disk format.
+
+Run this script with the code of the release to archive:
 
     PYTHONPATH=CHECKOUT_OF_0.2.0 python tests/stored/make.py 0.2.0
 
-What is there of a release never changes: this is for the next one.
+Only run it for a new release. The archives of earlier releases must never change.
 """
 
 import os
@@ -24,8 +26,8 @@ from dlvr_plugin import train
 from dlvr_plugin.cli.main import main
 
 HERE = Path(__file__).resolve().parent
-PLACE = Path('/tmp/stored')  # where they are made; the test puts its own folder in the place of this name
-TIME = 1_700_000_000  # of all sources: stores in the making know them by size and time
+PLACE = Path('/tmp/stored')  # working folder; the tests replace this path with their own temporary folder
+TIME = 1_700_000_000  # fixed mtime, because partially built datasets identify their source files by size and mtime
 
 TRAINING = """\
 name: run
@@ -84,7 +86,7 @@ measure: {test: test.yml, metrics: [psnr], protocol: {crop_border: 4, skip_frame
 
 
 def run(*words: str, killed_in: str = '', times: int = 1) -> None:
-    """Run a command in a process of its own, which may be killed when a method has returned some times."""
+    """Run a command in a child process. If ``killed_in`` names a method, kill the child after ``times`` calls to it."""
     pid = os.fork()
     if pid == 0:
         if killed_in:
@@ -110,7 +112,7 @@ def _kill_in(owner: Any, name: str, times: int) -> None:
 
 
 def write_clips(folder: Path, size: int) -> None:
-    """Write a clip of four frames, whose colours go on by one a frame."""
+    """Write a four-frame clip whose color values increase by one per frame."""
     (folder / 'a').mkdir(parents=True)
     for index in range(4):
         rows, columns = np.mgrid[: 2 * size, : 3 * size] * 8 // size * 8
@@ -121,9 +123,9 @@ def write_clips(folder: Path, size: int) -> None:
 
 
 def make_all(is_first: bool) -> None:
-    """Make everything in the current folder; the first release had fewer kinds."""
+    """Create all artifacts in the current folder. Pass ``is_first`` for 0.1.0, which had fewer formats."""
     stores = 'data.store_writer' if is_first else 'clips.store_writer'
-    import_module(f'dlvr_plugin.{stores}')._COMMIT_BYTES = 1  # each frame by itself
+    import_module(f'dlvr_plugin.{stores}')._COMMIT_BYTES = 1  # commit after every frame
     for target in ('half.lmdb', 'half'):
         run('data', 'prepare', 'gt', target, '--jobs', '1', killed_in=f'{stores}.StoreWriter.put', times=2)
     run('data', 'prepare', 'gt', 'whole.lmdb', '--jobs', '1')
@@ -142,7 +144,7 @@ def make_all(is_first: bool) -> None:
 
 
 def answer_all(folder: Path, number: int) -> None:
-    """Answer all questions of a participant of a study."""
+    """Submit answers to all questions for one participant of a user study."""
     from dlvr_plugin.survey.answer_record import read_answer
     from dlvr_plugin.survey.answers import AnswerStore
     from tests.survey.helpers import body_of
@@ -157,14 +159,14 @@ def answer_all(folder: Path, number: int) -> None:
 
 
 def pack(target: Path) -> None:
-    """Write the archive, without logs and what can be made of the rest."""
-    left_out = ('.log', '.lock', 'results', '-shm', '-wal')
+    """Write the archive, excluding logs and files that can be regenerated."""
+    excluded = ('.log', '.lock', 'results', '-shm', '-wal')
 
     def plain(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
         entry.uid = entry.gid = 0
         entry.uname = entry.gname = ''
         entry.mtime = int(entry.mtime)
-        return None if entry.name.endswith(left_out) else entry
+        return None if entry.name.endswith(excluded) else entry
 
     with tarfile.open(target, 'w:xz', preset=9) as archive:
         for path in sorted(Path().iterdir()):
@@ -183,9 +185,9 @@ if __name__ == '__main__':
         cv2.imwrite(str(path), 250 - cv2.imread(str(path)) // 2)
     for name, text in (('run', TRAINING), ('test', TEST), ('sweep', SWEEP)):
         Path(f'{name}.yml').write_text(text)
-    from basicsr.archs import build_network  # can be imported after the plugin
+    from basicsr.archs import build_network  # must be imported after the plugin
 
-    net = build_network(yaml.safe_load(TEST)['network_g'])  # whose frames are of one colour, and take little space
+    net = build_network(yaml.safe_load(TEST)['network_g'])  # zero weights give flat frames, which compress well
     torch.save({'params': {name: 0 * value for name, value in net.state_dict().items()}}, 'zeros.pth')
     make_all(is_first=dlvr_plugin.__version__ == '0.1.0')
     pack(HERE / f'{dlvr_plugin.__version__}.tar.xz')

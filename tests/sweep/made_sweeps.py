@@ -1,4 +1,4 @@
-"""Sweeps made by hand: their folders, and what was measured of their runs."""
+"""Helpers that create synthetic sweep folders and evaluation results."""
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -17,7 +17,7 @@ PROTOCOL = {'skip_frames': 0, 'average': 'clip'}
 def make_sweep(
     root: Path, cases: Sequence[str], seeds: Sequence[int] = (0, 1), *, shared: Sequence[str] = (), **fields: Any
 ) -> Sweep:
-    """Write the folder of a sweep, and return it; the cases of ``shared`` have one run for all seeds."""
+    """Create a sweep folder and return the sweep. Cases listed in ``shared`` use one run for all seeds."""
     made = []
     for number, name in enumerate(cases):
         runs = {}
@@ -39,7 +39,7 @@ def make_sweep(
 
 
 def make_evaluation(clips: Mapping[str, Mapping[str, Sequence[float]]], **changes: Any) -> dict[str, Any]:
-    """Return the evaluation of one method, of its frames' values by clip and metric."""
+    """Build a single-method evaluation from per-frame scores, indexed by clip and then by metric."""
     results = {
         clip: {
             'mean': {metric: sum(frames) / len(frames) for metric, frames in values.items()},
@@ -88,7 +88,7 @@ def add_measured(
     iteration: int | None = None,
     **changes: Any,
 ) -> Path:
-    """Write the evaluation of a run, of one value for each clip by metric; return its file."""
+    """Write the evaluation of a run, given one score per clip for each metric, and return its path."""
     (run,) = (each.runs[seed] for each in sweep.cases if each.name == case)
     num_clips = len(next(iter(values.values())))
     clips = {f'clip{index}': {name: [of[index]] for name, of in values.items()} for index in range(num_clips)}

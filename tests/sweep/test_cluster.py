@@ -1,4 +1,4 @@
-"""Jobs of a cluster, as far as no cluster is needed."""
+"""Tests of cluster job submission that do not require a real cluster."""
 
 import logging
 import multiprocessing
@@ -21,8 +21,8 @@ pytestmark = pytest.mark.skipif(find_spec('submitit') is None, reason='submitit 
 
 
 @pytest.mark.parametrize('level', [None, 'WARNING'])
-def test_the_logs_of_others_stay_open(tmp_path, monkeypatch, level):
-    """The configuration of logging that submitit brings closes the handlers that there are."""
+def test_importing_submitit_keeps_log_handlers_open(tmp_path, monkeypatch, level):
+    """By default, the logging setup of submitit closes all existing handlers."""
     for name in [each for each in sys.modules if each.split('.')[0] == 'submitit']:
         monkeypatch.delitem(sys.modules, name)
     if level is None:
@@ -45,13 +45,13 @@ def stand_in_for_slurm(folder, monkeypatch, script):
     monkeypatch.setenv('PATH', str(folder), prepend=os.pathsep)
 
 
-def test_jobs_that_slurm_refuses(tmp_path, monkeypatch):
+def test_sbatch_error_is_reported(tmp_path, monkeypatch):
     message = 'Batch job submission failed: Invalid partition name specified'
     stand_in_for_slurm(tmp_path, monkeypatch, f'echo "sbatch: error: {message}" >&2\nexit 1')
     sweep = small_sweep(tmp_path)
     start = ClusterJobs('slurm', ['partition=nowhere']).starter(sweep, lambda slot: {})
     case, run = next(iter(sweep.runs()))
-    with pytest.raises(InvalidValueError, match=f'--cluster slurm: the job was not taken: sbatch: error: {message}'):
+    with pytest.raises(InvalidValueError, match=f'--cluster slurm: .*sbatch: error: {message}'):
         start(case, run, 0)
 
 
@@ -59,7 +59,7 @@ def test_jobs_that_slurm_refuses(tmp_path, monkeypatch):
     ('parameters', 'seconds'),
     [(['timeout_min=600'], 300), (['timeout_min=4'], 120), (['timeout_min=600', 'signal_delay_s=20'], 20)],
 )
-def test_slurm_leaves_time_to_save(tmp_path, monkeypatch, parameters, seconds):
+def test_slurm_signal_delay_leaves_time_to_save(tmp_path, monkeypatch, parameters, seconds):
     sent = tmp_path / 'sent'
     stand_in_for_slurm(tmp_path, monkeypatch, f'/bin/cat "$1" > {sent}\necho Submitted batch job 7')
     sweep = small_sweep(tmp_path)
@@ -69,7 +69,7 @@ def test_slurm_leaves_time_to_save(tmp_path, monkeypatch, parameters, seconds):
 
 
 class SavesWhenStopped:
-    """A run that works until it is asked to end."""
+    """A fake run that keeps running until it is stopped."""
 
     def __init__(self, *_):
         self.code = None
@@ -83,8 +83,8 @@ class SavesWhenStopped:
         self.code = STOPPED
 
 
-def test_a_preempted_job_waits_for_slurm_to_requeue_it(tmp_path, monkeypatch, capfd):
-    """SLURM requeues one that returns in its time of grace all the same, and submitit takes it for finished."""
+def test_preempted_job_waits_to_be_requeued(tmp_path, monkeypatch, capfd):
+    """If the job returned during the grace period, submitit would treat it as finished although SLURM requeues it."""
     monkeypatch.setattr(cluster, 'RunProcess', SavesWhenStopped)
     sweep = small_sweep(tmp_path)
     write_sweep(sweep)

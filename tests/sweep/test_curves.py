@@ -12,7 +12,7 @@ from tests.sweep.made_sweeps import PROTOCOL, add_measured, make_sweep
 
 
 def write_scalars(sweep, case, seed, scalars):
-    """Write TensorBoard's files of a run, of values by iteration and tag."""
+    """Write TensorBoard logs for a run from values indexed by tag and then by iteration."""
     (run,) = (each.runs[seed] for each in sweep.cases if each.name == case)
     with SummaryWriter(str(sweep.tb_folder(run))) as writer:
         for tag, values in scalars.items():
@@ -24,7 +24,7 @@ def series(values):
     return Series(np.array(list(values)), np.array(list(values.values()), float))
 
 
-def test_seeds_of_a_case_are_rows_of_one_series(tmp_path):
+def test_seeds_are_stacked_as_rows_of_one_series(tmp_path):
     sweep = make_sweep(tmp_path, ['x', 'y'])
     write_scalars(sweep, 'x', 0, {'losses/l_g_pix': {10: 4, 20: 2}, 'lr': {10: 1}})
     write_scalars(sweep, 'x', 1, {'losses/l_g_pix': {10: 6, 20: 1}})
@@ -34,25 +34,26 @@ def test_seeds_of_a_case_are_rows_of_one_series(tmp_path):
     assert found.values.tolist() == [[4, 2], [6, 1]]
 
 
-def test_a_seed_that_is_behind_ends_the_line(host_log):
+def test_curve_is_truncated_to_shortest_run(host_log):
     stacked = stack({'a': {'l': series({10: 1, 20: 2, 30: 3})}, 'b': {'l': series({10: 5, 20: 6})}})
     assert stacked['l'].steps.tolist() == [10, 20]
     assert stacked['l'].values.tolist() == [[1, 2], [5, 6]]
-    assert 'b has not come as far as other seeds' in ' '.join(host_log)
+    assert [line.split()[0] for line in host_log if 'truncated' in line] == ['b']
 
 
-def test_a_shared_run_is_drawn_once_and_cases_without_losses_are_told(tmp_path, host_log):
+def test_shared_run_is_read_once_and_missing_logs_are_reported(tmp_path, host_log):
     sweep = make_sweep(tmp_path, ['x', 'y'], shared=['x'])
-    with pytest.raises(DataError, match='No run of the sweep made has logged losses below .*use_tb_logger: false'):
+    with pytest.raises(DataError, match='sweep made .*use_tb_logger: false'):
         read_curves(sweep, sweep.cases)
+    host_log.clear()
     write_scalars(sweep, 'x', 0, {'losses/l_g_pix': {10: 4}})
     curves = read_curves(sweep, sweep.cases)
     assert list(curves) == ['x']
     assert curves['x']['losses/l_g_pix'].values.shape == (1, 1)
-    assert 'made_case1_seed1 has logged no losses yet' in ' '.join(host_log)
+    assert 'made_case1_seed1' in ' '.join(host_log)
 
 
-def test_totals_are_the_sums_of_what_a_network_minimises():
+def test_totals_sum_loss_terms_per_network():
     totals = add_up(
         {
             'losses/l_g_pix': series({10: 1, 20: 2}),
@@ -67,7 +68,7 @@ def test_totals_are_the_sums_of_what_a_network_minimises():
     assert totals['losses/l_t'].values.tolist() == [18, 8, 10]
 
 
-def test_the_band_goes_from_the_lowest_to_the_highest_seed():
+def test_band_spans_minimum_to_maximum_over_seeds():
     steps, values = np.array([10, 20, 30]), np.array([[1.0, 2.0, 4.0], [3.0, 2.0, 0.0]])
     axes = draw_curves({'x': {'l': Series(steps, values)}}, ['l'], smoothing=0.5).axes[0]
     averages = np.array([smooth(row, 0.5) for row in values])
@@ -78,13 +79,13 @@ def test_the_band_goes_from_the_lowest_to_the_highest_seed():
         assert {(step, round(low, 6)), (step, round(high, 6))} <= corners
 
 
-def test_a_value_that_is_lost_in_one_seed_is_marked():
+def test_nan_in_one_seed_is_marked_in_plot():
     values = np.array([[1.0, 2.0, 4.0], [3.0, math.nan, 0.0]])
     axes = draw_curves({'x': {'l': Series(np.array([10, 20, 30]), values)}}, ['l']).axes[0]
     assert axes.lines[-1].get_xdata().tolist() == [20]
 
 
-def test_checkpoints_of_all_seeds_become_points(tmp_path):
+def test_tradeoff_points_average_checkpoints_shared_by_all_seeds(tmp_path):
     sweep = make_sweep(tmp_path, ['x', 'y', 'late'], all_checkpoints=True)
     assert read_checkpoints(sweep, sweep.cases) == {}
     add_measured(sweep, 'y', 0, {'psnr': [30], 'lpips': [0.5]})
@@ -92,12 +93,12 @@ def test_checkpoints_of_all_seeds_become_points(tmp_path):
     for seed in (0, 1):
         for iteration in (20, 100) if seed == 0 else (20, 100, 200):
             add_measured(sweep, 'x', seed, {'psnr': [20 + seed, 22], 'lpips': [0.2, 0.4]}, iteration=iteration)
-    with pytest.raises(DataError, match='seed0/20 and made_case1_seed0 were not measured alike: ground truth'):
+    with pytest.raises(DataError, match='seed0/20 and made_case1_seed0 .*ground truth'):
         read_checkpoints(sweep, sweep.cases)
     add_measured(sweep, 'y', 0, {'psnr': [30, math.inf], 'lpips': [0.5, 0.5]})
     checkpoints = read_checkpoints(sweep, sweep.cases)
     assert list(checkpoints) == ['x@20', 'x@100', 'y']
     assert points_of(checkpoints, 'psnr', 'lpips') == {name: pytest.approx((21.25, 0.3)) for name in ('x@20', 'x@100')}
     add_measured(sweep, 'y', 0, {'psnr': [30, 30], 'lpips': [0.5, 0.5]}, protocol=PROTOCOL | {'skip_frames': 2})
-    with pytest.raises(DataError, match='not measured alike: protocol'):
+    with pytest.raises(DataError, match='protocol.*skip_frames'):
         read_checkpoints(sweep, sweep.cases)

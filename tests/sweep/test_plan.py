@@ -24,7 +24,7 @@ def line_of(root, text):
     return next(number for number, line in enumerate(lines, 1) if text in line)
 
 
-def test_runs_have_the_options_of_base_sweep_and_case(clip_root):
+def test_run_options_merge_base_sweep_and_case_options(clip_root):
     sweep = plan_of(clip_root).sweep
     assert [run.name for _, run in sweep.runs()] == [
         'tiny_pretrain_shared', 'tiny_init_t_shared', 'tiny_Pretrained_shared', 'tiny_Ours_seed0', 'tiny_Ours_seed1',
@@ -34,7 +34,7 @@ def test_runs_have_the_options_of_base_sweep_and_case(clip_root):
     assert run.needs == ('tiny_pretrain_shared', 'tiny_init_t_shared')
     assert (run.options['name'], run.options['manual_seed']) == ('tiny_Layer-1_seed1', 1)
     assert run.options['train']['discriminative_opt']['layers'] == [1]
-    assert run.options['train']['discriminative_opt']['relation_weight'] == 1.0  # of the base
+    assert run.options['train']['discriminative_opt']['relation_weight'] == 1.0  # from the base file
     assert run.options['path']['pretrain_network_g'] == 'experiments/tiny_pretrain_shared/models/net_g_latest.pth'
     assert sweep.cases[1].runs[0].options['train']['discriminative_opt']['layers'] == [1, 2, 3, 4]
     pretrained = sweep.cases[0].runs
@@ -44,7 +44,7 @@ def test_runs_have_the_options_of_base_sweep_and_case(clip_root):
     assert 'metrics' not in run.test['val']
 
 
-def test_runs_before_of_each_seed_are_those_of_that_seed(clip_root):
+def test_run_depends_on_prerequisite_with_same_seed(clip_root):
     before = {'pretrain': {'base': str(clip_root / 'pretrain.yml')}}
     options = {'path.pretrain_network_g': '{pretrain}/models/net_g_latest.pth'}
     sweep = plan_of(clip_root, before=before, options=options).sweep
@@ -53,13 +53,13 @@ def test_runs_before_of_each_seed_are_those_of_that_seed(clip_root):
 
 
 @pytest.mark.parametrize(('before', 'folder'), [('pretrain', '7'), ('seed', 'experiments/tiny_seed_seed7')])
-def test_a_path_names_its_seed_unless_a_run_before_is_called_so(clip_root, before, folder):
+def test_seed_placeholder_expands_to_seed_unless_prerequisite_has_that_name(clip_root, before, folder):
     changes = {'before': {before: {'base': str(clip_root / 'pretrain.yml')}}, 'cases': {'Ours': {}}, 'seeds': [3, 7]}
     sweep = plan_of(clip_root, options={'path.pretrain_network_g': '{seed}/g.pth'}, **changes).sweep
     assert sweep.cases[0].runs[7].options['path']['pretrain_network_g'] == f'{folder}/g.pth'
 
 
-def test_axes_make_all_combinations(clip_root):
+def test_axes_expand_to_all_combinations(clip_root):
     axes = {
         'train.discriminative_opt.layers': [[1], [1, 2]],
         'loss': {'L1': {'train.pixel_opt': {'type': 'L1Loss', 'loss_weight': 2}}, 'Huber': {}},
@@ -69,20 +69,20 @@ def test_axes_make_all_combinations(clip_root):
         'layers=[1], L1', 'layers=[1], Huber', 'layers=[1, 2], L1', 'layers=[1, 2], Huber',
     ]  # fmt: skip
     first = sweep.cases[0].runs[0].options['train']
-    assert first['pixel_opt'] == {'type': 'L1Loss', 'loss_weight': 2}  # another type: nothing is left of Huber's
+    assert first['pixel_opt'] == {'type': 'L1Loss', 'loss_weight': 2}  # a different type replaces the whole section
     assert sweep.cases[3].runs[0].options['train']['pixel_opt']['delta'] == 0.01
     assert sweep.cases[3].slug == 'layers-1-2-Huber'
     named = plan_of(clip_root, axes={'seed': {'a': {}, 'b': {}}}, reference='Ours, a').sweep
     assert [case.name for case in named.cases][:3] == ['Pretrained', 'Ours, a', 'Ours, b']
 
 
-def test_arguments_change_the_file(clip_root):
+def test_force_yml_overrides_sweep_file(clip_root):
     plan = plan_of(clip_root, 'seeds=[5]', 'cases:Ours:options:train.discriminative_opt.delta=0.5')
     assert plan.sweep.seeds == (5,)
     assert plan.sweep.cases[1].runs[5].options['train']['discriminative_opt']['delta'] == 0.5
 
 
-def test_a_right_file_passes_the_check_before_anything_is_made(clip_root):
+def test_valid_sweep_passes_validation_without_writing_files(clip_root):
     plan = plan_of(clip_root)
     check(plan)
     assert not (clip_root / 'sweeps').exists()
@@ -93,21 +93,21 @@ def test_a_right_file_passes_the_check_before_anything_is_made(clip_root):
 @pytest.mark.parametrize(
     ('changes', 'where', 'message'),
     [
-        ({'seed': [1]}, 'seed:', 'seed: unknown option. Did you mean seeds'),
-        ({'seeds': [1, 1]}, 'seeds:', 'names 1 twice'),
-        ({'cases': {'a b': {}, 'a-b': {}}, 'reference': None}, 'a-b:', 'both a-b in names of files'),
-        ({'cases': {'x' * 121: {}}, 'reference': None}, 'xxx:', 'must be a line'),
-        ({'cases': {'debug': {}}, 'reference': None}, 'debug:', 'Choose another name'),
+        ({'seed': [1]}, 'seed:', 'seed: .*Did you mean seeds'),
+        ({'seeds': [1, 1]}, 'seeds:', 'seeds: .*1 more than once'),
+        ({'cases': {'a b': {}, 'a-b': {}}, 'reference': None}, 'a-b:', "'a b' and 'a-b' .*file name"),
+        ({'cases': {'x' * 121: {}}, 'reference': None}, 'xxx:', '120 characters'),
+        ({'cases': {'debug': {}}, 'reference': None}, 'debug:', "'debug'"),
         ({'reference': 'Our'}, 'reference:', 'Did you mean Ours'),
         ({'cases': {'P': {'result_of': 'pretain'}}}, 'result_of:', 'Did you mean pretrain'),
-        ({'options': {'path.pretrain_network_g': '{pre}/x.pth'}}, "'{pre}/x.pth'", 'no run before {pre}'),
-        ({'options': {'train.total_iter.x': 1}}, 'train.total_iter.x', 'is no section'),
+        ({'options': {'path.pretrain_network_g': '{pre}/x.pth'}}, "'{pre}/x.pth'", "{pre} .*'before'"),
+        ({'options': {'train.total_iter.x': 1}}, 'train.total_iter.x', 'train.total_iter .*section'),
         ({'base': 'nowhere.yml'}, 'base: nowhere', 'nowhere.yml does not exist'),
-        ({'cases': None, 'axes': None}, '', 'nothing to compare'),
-        ({'name': '../x'}, 'name:', 'separator of folders'),
+        ({'cases': None, 'axes': None}, '', 'cases: .*axes'),
+        ({'name': '../x'}, 'name:', 'name: .*separator'),
     ],
 )
-def test_a_file_that_makes_no_plan_is_refused_with_its_line(clip_root, changes, where, message):
+def test_invalid_sweep_file_is_rejected_with_line_number(clip_root, changes, where, message):
     with pytest.raises(OptionsError, match=message) as error:
         plan_of(clip_root, **changes)
     if where:
@@ -119,13 +119,13 @@ def test_a_file_that_makes_no_plan_is_refused_with_its_line(clip_root, changes, 
     [
         ('cases', {'Ours': {'options': {'train.discriminative_opt.delt': 1}}}, 'Did you mean delta'),
         ('axes', {'train.discriminative_opt.layer': [[1]]}, 'Did you mean layers'),
-        ('options', {'path.pretrain_network_g': '{pretrain}/models/net_g_2.pth'}, 'will not be made: the run pretrain'),
-        ('options', {'path.pretrain_network_g': '{pretrain}/models/net_x_latest.pth'}, 'nothing that the run pretrain'),
+        ('options', {'path.pretrain_network_g': '{pretrain}/models/net_g_2.pth'}, 'net_g_2.*save_checkpoint_freq'),
+        ('options', {'path.pretrain_network_g': '{pretrain}/models/net_x_latest.pth'}, 'net_x_latest.*run pretrain'),
         ('measure', {'metrics': ['psnr', 'lpips'], 'lpips_weights': 'nowhere.pth'}, 'measure.lpips_weights: lpips'),
-        ('base', 'test.yml', 'logger: is missing'),
+        ('base', 'test.yml', 'logger: .*(missing|required)'),
     ],
 )
-def test_what_would_stop_a_run_later_is_refused(clip_root, key, value, message):
+def test_invalid_run_options_are_rejected_before_training(clip_root, key, value, message):
     changes = {key: str(clip_root / value) if key == 'base' else value, 'reference': None}
     if key == 'measure':
         changes[key] = {'test': str(clip_root / 'test.yml'), **value}
@@ -135,33 +135,33 @@ def test_what_would_stop_a_run_later_is_refused(clip_root, key, value, message):
     assert 'sweep.yml' in str(error.value)
 
 
-def begin(root, name='tiny_Ours_seed0'):
+def mark_started(root, name='tiny_Ours_seed0'):
     states = root / 'experiments' / name / 'training_states'
     states.mkdir(parents=True)
     (states / '2.state').touch()
 
 
-def test_a_run_that_has_begun_keeps_its_options(clip_root):
+def test_changing_options_of_started_run_is_rejected(clip_root):
     sweep = plan_of(clip_root).sweep
     write_sweep(join_recorded(sweep))
     changed = {'cases': {'Ours': {'options': {'train.discriminative_opt.delta': 0.5}}, 'New': {}}}
-    assert join_recorded(plan_of(clip_root, **changed).sweep).cases[1].name == 'New'  # none of them has begun
-    begin(clip_root)
+    assert join_recorded(plan_of(clip_root, **changed).sweep).cases[1].name == 'New'  # no run has started yet
+    mark_started(clip_root)
     join_recorded(sweep)
-    message = r"(?s)case 'Ours', seed 0: train.discriminative_opt.delta: 0.01 -> 0.5\nSet these back"
+    message = r"case 'Ours', seed 0: train.discriminative_opt.delta: 0.01 -> 0.5"
     with pytest.raises(InvalidValueError, match=message):
         join_recorded(plan_of(clip_root, **changed).sweep)
-    join_recorded(plan_of(clip_root, cases={'Ours': {'options': {'logger.print_freq': 5}}}).sweep)  # does not shape it
+    join_recorded(plan_of(clip_root, cases={'Ours': {'options': {'logger.print_freq': 5}}}).sweep)  # harmless change
     with pytest.raises(InvalidValueError, match='path.pretrain_network_g: '):
         join_recorded(plan_of(clip_root, options={}).sweep)
-    begin(clip_root, 'tiny_pretrain_shared')
+    mark_started(clip_root, 'tiny_pretrain_shared')
     with pytest.raises(InvalidValueError, match="case 'pretrain', all seeds: datasets.train.gt_size: "):
         join_recorded(plan_of(clip_root, 'before:pretrain:options:datasets:train:gt_size=64').sweep)
 
 
-def test_a_case_may_go_and_come_again(clip_root):
+def test_case_can_be_removed_and_added_again(clip_root):
     write_sweep(join_recorded(plan_of(clip_root).sweep))
-    begin(clip_root)
+    mark_started(clip_root)
     without = join_recorded(plan_of(clip_root, cases={'Layer 1': {}}, reference=None).sweep)
     assert 'tiny_Ours_seed0' in [run.name for run in without.retired]
     write_sweep(without)
@@ -169,7 +169,7 @@ def test_a_case_may_go_and_come_again(clip_root):
     assert 'tiny_Ours_seed0' not in [run.name for run in again.retired]
 
 
-def test_an_experiment_of_another_origin_is_not_taken_over(clip_root):
-    begin(clip_root)
-    with pytest.raises(InvalidValueError, match='tiny_Ours_seed0 is there, and no run of this sweep'):
+def test_unrelated_experiment_with_same_name_is_rejected(clip_root):
+    mark_started(clip_root)
+    with pytest.raises(InvalidValueError, match='tiny_Ours_seed0 already exists'):
         join_recorded(plan_of(clip_root).sweep)

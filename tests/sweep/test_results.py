@@ -18,7 +18,7 @@ def sweep(tmp_path):
     return sweep
 
 
-def test_values_of_a_sweep(sweep):
+def test_read_results_loads_partially_evaluated_sweep(sweep):
     add_measured(sweep, 'y', 1, VALUES)
     results = read_results(sweep)
     assert results.clips == ['clip0', 'clip1']
@@ -29,42 +29,39 @@ def test_values_of_a_sweep(sweep):
     assert not results.cases['y'].is_whole
 
 
-def test_of_nothing_there_is_no_table(tmp_path):
-    with pytest.raises(DataError, match='Nothing is measured yet of the sweep made'):
+def test_sweep_without_results_raises_error(tmp_path):
+    with pytest.raises(DataError, match='made .*no results'):
         read_results(make_sweep(tmp_path, ['x']))
 
 
 @pytest.mark.parametrize(
     ('values', 'changes', 'message'),
     [
-        (VALUES, {'protocol': PROTOCOL | {'skip_frames': 2}}, 'protocol, skip_frames is 0 and 2'),
-        (VALUES, {'protocol': PROTOCOL | {'crop_border': 8}}, 'protocol, only the second has crop_border'),
-        ({'psnr': [25.0, 26.0]}, {}, 'metrics, only the first has lpips'),
-        ({'psnr': [25.0], 'lpips': [0.2]}, {}, 'ground truth, only the first has clip1'),
+        (VALUES, {'protocol': PROTOCOL | {'skip_frames': 2}}, 'protocol.*skip_frames .*0 .*2'),
+        (VALUES, {'protocol': PROTOCOL | {'crop_border': 8}}, 'protocol.*second .*crop_border'),
+        ({'psnr': [25.0, 26.0]}, {}, 'metrics.*first .*lpips'),
+        ({'psnr': [25.0], 'lpips': [0.2]}, {}, 'ground truth.*first .*clip1'),
     ],
 )
-def test_runs_that_were_not_measured_alike_are_refused(sweep, values, changes, message):
+def test_runs_with_different_evaluation_settings_are_rejected(sweep, values, changes, message):
     add_measured(sweep, 'y', 1, values, **changes)
-    with pytest.raises(
-        DataError, match='The runs made_case0_seed0 and made_case1_seed1 were not measured alike'
-    ) as found:
+    with pytest.raises(DataError, match=f'made_case0_seed0 and made_case1_seed1 .*{message}'):
         read_results(sweep)
-    assert message in str(found.value)
 
 
 @pytest.mark.parametrize(
     ('change', 'message'),
     [
-        (lambda content: content['clips']['clip1'].update(sha256={'0.png': 'cd'}), 'ground truth, clip1'),
+        (lambda content: content['clips']['clip1'].update(sha256={'0.png': 'cd'}), 'ground truth.*clip1'),
         (
             lambda content: content['methods'].update(other=content['methods']['any']),
-            'made_case1_seed0 holds the evaluation of 2 methods; expected one',
+            'made_case1_seed0 .*2 methods',
         ),
         (lambda content: content.clear(), 'metrics.json .*dlvr sweep run again'),
-        (lambda content: content['clips']['clip1'].update(frame_rate=25.0), None),  # may be that of the results
+        (lambda content: content['clips']['clip1'].update(frame_rate=25.0), None),  # may come from the outputs
     ],
 )
-def test_files_that_were_changed_are_refused(sweep, change, message):
+def test_edited_metrics_file_is_rejected_unless_only_frame_rate_differs(sweep, change, message):
     path = add_measured(sweep, 'y', 0, VALUES)
     content = json.loads(path.read_text())
     change(content)
@@ -73,7 +70,7 @@ def test_files_that_were_changed_are_refused(sweep, change, message):
         assert len(read_results(sweep).cases['y'].evaluations) == 1
 
 
-def test_the_runs_of_a_seed_become_one_evaluation(sweep):
+def test_combine_merges_runs_of_one_seed(sweep):
     add_measured(sweep, 'y', 0, {'psnr': [20.0, 21.0], 'lpips': [0.1, 0.1]})
     add_measured(sweep, 'y', 1, {'psnr': [22.0, 23.0], 'lpips': [0.1, 0.1]})
     results = read_results(sweep)
@@ -81,26 +78,26 @@ def test_the_runs_of_a_seed_become_one_evaluation(sweep):
     assert {name: method['mean']['psnr'] for name, method in evaluation['methods'].items()} == {'x': 25.5, 'y': 20.5}
     assert evaluation['gt_root'] == '/gt'
     assert list(combine(results, 1)['methods']) == ['y']
-    with pytest.raises(InvalidValueError, match='has no seed 7; expected one of 0, 1'):
+    with pytest.raises(InvalidValueError, match='seed 7.* 0, 1'):
         combine(results, 7)
 
 
-def test_a_seed_that_is_not_measured_has_no_evaluation(sweep):
-    with pytest.raises(DataError, match='No run of seed 1 of the sweep made is measured yet'):
+def test_combine_rejects_seed_without_results(sweep):
+    with pytest.raises(DataError, match='made .*seed 1'):
         combine(read_results(sweep), 1)
 
 
-def test_other_versions_are_told_and_refused_in_one_evaluation(sweep):
+def test_package_version_mismatch_is_reported_and_rejected_by_combine(sweep):
     add_measured(sweep, 'y', 0, VALUES, versions={'numpy': '2.1'})
     results = read_results(sweep)
     evaluations = [each for case in results.cases.values() for each in case.evaluations.values()]
     assert different_versions(evaluations) == ['numpy (2.0, 2.1)']
-    with pytest.raises(DataError, match="versions, numpy is '2.0' and '2.1'"):
+    with pytest.raises(DataError, match="versions.*numpy .*'2.0' .*'2.1'"):
         combine(results, 0)
 
 
-def test_no_case_stands_in_for_the_ground_truth(tmp_path):
+def test_combine_rejects_case_named_gt(tmp_path):
     sweep = make_sweep(tmp_path, ['GT'])
     add_measured(sweep, 'GT', 0, VALUES)
-    with pytest.raises(DataError, match='A case is called GT'):
+    with pytest.raises(DataError, match='GT .*ground truth'):
         combine(read_results(sweep), 0)

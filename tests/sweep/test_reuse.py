@@ -16,7 +16,7 @@ def sweep_named(name, clip_root, *forced, **changes):
 
 
 def finish(sweep, *cases):
-    """Leave what the trainings of some cases leave, all but none named."""
+    """Create the output files of finished training runs for the given cases, or for all cases if none are given."""
     for case, run in sweep.runs():
         if run.trains and (not cases or case.name in cases):
             folder = sweep.experiment_folder(run)
@@ -39,7 +39,7 @@ def finished(clip_root):
     return sweep
 
 
-def test_runs_of_the_same_options_are_found_whatever_their_names(clip_root, finished):
+def test_runs_with_identical_options_match_regardless_of_name(clip_root, finished):
     cases = {'All layers': {}, 'Third': {'options': {'train.discriminative_opt.layers': [3]}}}
     sweep = sweep_named('new', clip_root, 'seeds=[0,2]', cases=cases, reference=None)
     assert found(sweep, finished) == {
@@ -49,12 +49,12 @@ def test_runs_of_the_same_options_are_found_whatever_their_names(clip_root, fini
     }
 
 
-def test_a_change_of_a_run_before_changes_all_that_need_it(clip_root, finished):
+def test_changed_prerequisite_prevents_reuse_of_dependent_runs(clip_root, finished):
     sweep = sweep_named('new', clip_root, 'before:init_t:options:train:init_t_iters=1')
     assert found(sweep, finished) == {'new_pretrain_shared': 'old_pretrain_shared'}
 
 
-def test_only_finished_runs_are_copied_and_only_where_nothing_is(clip_root):
+def test_reuse_copies_only_finished_runs_and_never_overwrites(clip_root):
     old, new = sweep_named('old', clip_root), sweep_named('new', clip_root)
     finish(old, 'pretrain', 'init_t', 'Ours')
     kept = new.experiment_folder(new.cases[1].runs[0])
@@ -69,7 +69,7 @@ def test_only_finished_runs_are_copied_and_only_where_nothing_is(clip_root):
     assert found(new, old) == {}
 
 
-def test_a_run_that_is_begun_meanwhile_is_left(clip_root, finished):
+def test_reuse_fails_if_target_run_is_locked(clip_root, finished):
     sweep = sweep_named('new', clip_root)
     run, other, source = next(find_reusable(sweep, [finished]))
     folder = sweep.experiment_folder(run)
@@ -78,13 +78,13 @@ def test_a_run_that_is_begun_meanwhile_is_left(clip_root, finished):
     assert not folder.exists()
 
 
-def test_the_command_says_what_it_would_copy(clip_root, finished, capsys, monkeypatch, host_log):
+def test_dry_run_lists_reusable_runs(clip_root, finished, capsys, monkeypatch, host_log):
     write_sweep(finished)
     file = str(write_tiny_sweep(clip_root, name='new'))
     monkeypatch.setenv('DLVR_ROOT', str(clip_root))
     assert main(['sweep', 'run', file, '--dry-run', '--reuse', 'old']) == 0
     out = capsys.readouterr().out
     assert 'next: copy old_pretrain_shared' in out
-    assert 'with 0 iterations' in out
+    assert ' 0 iterations' in out
     assert main(['sweep', 'run', file, '--dry-run', '--reuse', 'odl']) == 1
-    assert "no sweep 'odl'" in host_log[-1]
+    assert "'odl' does not exist" in host_log[-1]

@@ -11,24 +11,24 @@ from tests.sweep.test_sweep_folder import small_sweep
 
 
 class Steps:
-    """A run that works for some looks, and ends with a code."""
+    """A fake run that exits with the given code after a number of polls."""
 
-    def __init__(self, looks, code):
-        self.looks, self.code = looks, code
+    def __init__(self, polls, code):
+        self.polls, self.code = polls, code
 
     def poll(self):
-        self.looks -= 1
-        return self.code if self.looks < 0 else None
+        self.polls -= 1
+        return self.code if self.polls < 0 else None
 
     def stop(self):
-        self.looks, self.code = 1, 143
+        self.polls, self.code = 1, 143
 
     def activity(self):
         return 'training'
 
 
 def schedule(sweep, codes, num_slots=2, on_start=lambda name: None):
-    """Do the runs of a sweep with these exit codes; return the scheduler and the names that were started, by slot."""
+    """Return a scheduler for fake runs with the given exit codes, and a list that records each (run name, slot)."""
     started = []
 
     def start(case, run, slot):
@@ -48,7 +48,7 @@ def sweep(tmp_path):
     return sweep
 
 
-def test_what_others_need_comes_first_and_slots_are_used(sweep):
+def test_prerequisites_run_first_and_all_slots_are_used(sweep):
     scheduler, started = schedule(sweep, {})
     assert {status.state for status in scheduler.run()} == {'finished'}
     assert started[0] == ('s_pre_shared', 0)
@@ -56,23 +56,23 @@ def test_what_others_need_comes_first_and_slots_are_used(sweep):
     assert started[3][0] == 's_Ours_seed7'
 
 
-def test_a_run_that_fails_stops_only_what_needs_it(sweep):
+def test_failed_run_skips_only_its_dependents(sweep):
     scheduler, started = schedule(sweep, {'s_Ours_seed0': 3})
     states = {status.run.name: (status.state, status.exit_code) for status in scheduler.run()}
     assert states['s_Ours_seed0'] == ('failed', 3)
     assert states['s_Ours_seed7'] == states['s_Pretrained_shared'] == ('finished', 0)
     scheduler, started = schedule(sweep, {'s_pre_shared': 1})
-    assert [status.state for status in scheduler.run()] == ['failed', 'left out', 'left out', 'left out']
+    assert [status.state for status in scheduler.run()] == ['failed', 'skipped', 'skipped', 'skipped']
     assert [name for name, _ in started] == ['s_pre_shared']
 
 
-def test_a_signal_ends_the_runs_and_starts_no_more(sweep):
+def test_sigterm_stops_active_runs_and_starts_no_new_ones(sweep):
     scheduler, started = schedule(sweep, {}, on_start=lambda name: os.kill(os.getpid(), signal.SIGTERM))
     with pytest.raises(StopRequested) as stopped:
         scheduler.run()
     assert stopped.value.exit_code == 143
     assert [name for name, _ in started] == ['s_pre_shared']
-    assert scheduler.statuses['s_pre_shared'].state == 'waits'
+    assert scheduler.statuses['s_pre_shared'].state == 'waiting'
 
 
 LINE = (
@@ -81,7 +81,7 @@ LINE = (
 )
 
 
-def test_progress_is_read_from_the_last_line(tmp_path):
+def test_latest_progress_and_error_are_read_from_log(tmp_path):
     log = tmp_path / 'run.log'
     assert read_progress(log) is None
     log.write_text(LINE.replace('1,234', '1,200') + LINE + 'DataError: a frame cannot be read.\nmore\n')
@@ -104,10 +104,10 @@ class Terminal(list):
         pass
 
 
-def test_a_terminal_shows_a_table_that_is_rewritten(sweep):
+def test_live_table_is_redrawn_in_place_on_terminal(sweep):
     scheduler, _ = schedule(sweep, {})
     statuses = list(scheduler.statuses.values())
-    statuses[2].state, statuses[2].activity = 'runs', 'training'
+    statuses[2].state, statuses[2].activity = 'running', 'training'
     log = sweep.log_file(statuses[2].run)
     log.parent.mkdir(parents=True)
     log.write_text(LINE.replace('1,234', '4'))
@@ -116,16 +116,16 @@ def test_a_terminal_shows_a_table_that_is_rewritten(sweep):
     table.show(statuses)
     rows = out[0].splitlines()
     assert rows[4].split() == ['Ours', '0', 'training', '4/10', '2', 'days,', '1:02:03', *rows[4].split()[7:]]
-    assert rows[-1] == '1 runs, 3 waits'
+    assert rows[-1] == '1 running, 3 waiting'
     statuses[2].state = 'finished'
     table.show(statuses)
     assert out[1].startswith(f'\033[{len(rows)}F\033[J')
     assert '10/10' in out[1]
 
 
-def test_a_small_terminal_shows_what_moves(sweep):
+def test_live_table_prioritizes_active_runs_on_small_terminal(sweep):
     scheduler, _ = schedule(sweep, {})
     statuses = list(scheduler.statuses.values())
-    statuses[3].state, statuses[3].activity = 'runs', 'training'
+    statuses[3].state, statuses[3].activity = 'running', 'training'
     lines = LiveTable(sweep, Terminal()).format(statuses, num_lines=6).splitlines()
     assert [line.split()[:3] for line in lines[2:4]] == [['Ours', '7', 'training'], ['...', 'and', '3']]

@@ -1,4 +1,4 @@
-"""Which cores and GPUs the runs of a sweep take."""
+"""Tests of the assignment of CPU cores and GPUs to parallel sweep runs."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.sweep.shared_machine import find_gpus, slot_environment
 
 
-def test_runs_at_once_share_cores_and_gpus(monkeypatch):
+def test_parallel_runs_split_cores_and_gpus(monkeypatch):
     monkeypatch.setattr('os.cpu_count', lambda: 8)
     monkeypatch.delenv('OMP_NUM_THREADS', raising=False)
     assert slot_environment(0, 1, []) == {}
@@ -18,24 +18,24 @@ def test_runs_at_once_share_cores_and_gpus(monkeypatch):
     assert slot_environment(1, 2, []) == {}
 
 
-def test_gpus_are_those_that_pytorch_counts(monkeypatch):
+def test_gpu_indices_respect_cuda_visible_devices(monkeypatch):
     monkeypatch.setattr('torch.cuda.device_count', lambda: 2)
     monkeypatch.delenv('CUDA_VISIBLE_DEVICES', raising=False)
     assert find_gpus(None) == []
     assert find_gpus('1, 0') == ['1', '0']
-    monkeypatch.setenv('CUDA_VISIBLE_DEVICES', '3,GPU-5d2a,-1,0')  # the list ends at what is no GPU
+    monkeypatch.setenv('CUDA_VISIBLE_DEVICES', '3,GPU-5d2a,-1,0')  # CUDA stops at the first invalid entry
     assert find_gpus('0,1') == ['3', 'GPU-5d2a']
 
 
 @pytest.mark.parametrize(
     ('text', 'message'),
     [
-        ('0,2', '--gpus 0,2: there is no GPU 2 here; PyTorch sees 2, numbered from 0'),
-        ('0,00', 'each once'),
-        ('a', 'must be numbers of GPUs'),
+        ('0,2', '--gpus 0,2: GPU 2 does not exist'),
+        ('0,00', "--gpus must be .*'0,00'"),
+        ('a', "--gpus must be .*'a'"),
     ],
 )
-def test_gpus_that_cannot_be_used(monkeypatch, text, message):
+def test_invalid_gpu_indices_are_rejected(monkeypatch, text, message):
     monkeypatch.setattr('torch.cuda.device_count', lambda: 2)
     with pytest.raises(InvalidValueError, match=message):
         find_gpus(text)
@@ -43,9 +43,9 @@ def test_gpus_that_cannot_be_used(monkeypatch, text, message):
 
 @pytest.mark.parametrize(
     ('words', 'message'),
-    [(['--gpus', '0'], 'PyTorch sees none'), (['--gpus', '0', '--cluster', 'slurm'], '--slurm gpus_per_node=1')],
+    [(['--gpus', '0'], 'no GPUs'), (['--gpus', '0', '--cluster', 'slurm'], '--slurm gpus_per_node=1')],
 )
-def test_gpus_are_looked_at_before_the_file(monkeypatch, host_log, words, message):
-    monkeypatch.setattr('torch.cuda.device_count', lambda: 0)  # as on the machine that jobs are sent from
+def test_gpus_flag_is_validated_before_sweep_file_is_read(monkeypatch, host_log, words, message):
+    monkeypatch.setattr('torch.cuda.device_count', lambda: 0)  # as on a cluster login node
     assert main(['sweep', 'run', 'sweep.yml', *words]) == 1
     assert message in ' '.join(host_log)

@@ -1,4 +1,4 @@
-"""The files of options/sweep: their cases are those of the paper, and each run has options that the check accepts."""
+"""Tests that the sweeps in options/sweep match the paper's tables and have valid options."""
 
 import pytest
 
@@ -10,8 +10,8 @@ from tests.helpers import REPOSITORY
 from tests.own_classes import forgetting_classes
 
 FILES = sorted((REPOSITORY / 'options/sweep').glob('*.yml'))
-TRADEOFF = [('VGG', (1, 100, 400)), ('Adv+VGG', (1, 100, 400)), ('Ours', (1, 3, 10))]  # weights of the pixel loss
-ROWS = {  # of the paper's tables, but for the tradeoff; small ones take LPIPS instead of VGG
+TRADEOFF = [('VGG', (1, 100, 400)), ('Adv+VGG', (1, 100, 400)), ('Ours', (1, 3, 10))]  # pixel loss weights
+ROWS = {  # rows of the paper's tables, except for tradeoff; the small sweeps use LPIPS instead of VGG
     'table2': ['Pretrained', 'Ours w/o L_C', 'Ours'],
     'table4': [
         'Pretrained',
@@ -29,17 +29,17 @@ ROWS = {  # of the paper's tables, but for the tradeoff; small ones take LPIPS i
     'figure6': ['Ours', 'Adv+VGG'],
     'tradeoff': [f'{method}@{weight}' for method, weights in TRADEOFF for weight in weights],
 }
-OF_THE_PAPER = [path for path in FILES if path.stem.split('_')[0] in ROWS and path.stem != 'table4_EDVR_M_small']
+PAPER_SWEEPS = [path for path in FILES if path.stem.split('_')[0] in ROWS and path.stem != 'table4_EDVR_M_small']
 
 
 @pytest.fixture
 def plan_of(monkeypatch, tmp_path):
-    monkeypatch.chdir(REPOSITORY)  # bases are named from there
+    monkeypatch.chdir(REPOSITORY)  # base paths are relative to the repository root
     return lambda path: make_plan(read_sweep_file(path), tmp_path)
 
 
-@pytest.mark.parametrize('path', OF_THE_PAPER, ids=lambda path: path.stem)
-def test_cases_are_those_of_the_paper(plan_of, path):
+@pytest.mark.parametrize('path', PAPER_SWEEPS, ids=lambda path: path.stem)
+def test_case_names_match_paper_tables(plan_of, path):
     rows = ROWS[path.stem.split('_')[0]]
     if path.stem not in ROWS:
         rows = [name.replace('VGG', 'LPIPS') for name in rows]
@@ -48,7 +48,7 @@ def test_cases_are_those_of_the_paper(plan_of, path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize('path', FILES, ids=lambda path: path.stem)
-def test_runs_have_options_that_the_check_accepts(plan_of, path):
+def test_all_runs_have_valid_options(plan_of, path):
     runs = plan_of(path).runs.values()
     found = [each for run in runs for each in ((run.training, True), (run.test, False)) if each[0] is not None]
     with forgetting_classes(REPOSITORY / 'options'):
@@ -69,7 +69,7 @@ def test_runs_have_options_that_the_check_accepts(plan_of, path):
         ('tradeoff_EDSR_small', 'Adv+LPIPS@400', ('pixel_opt', 'loss_weight'), 400.0),
     ],
 )
-def test_a_case_differs_in_what_its_name_says(plan_of, file, case, key, value):
+def test_case_overrides_match_case_name(plan_of, file, case, key, value):
     plan = plan_of(REPOSITORY / f'options/sweep/{file}.yml')
     found = next(each for each in plan.sweep.cases if each.name == case).runs[0].options['train']
     for part in key:
@@ -78,8 +78,8 @@ def test_a_case_differs_in_what_its_name_says(plan_of, file, case, key, value):
 
 
 @pytest.mark.parametrize('file', ['figure6', 'figure6_small'])
-def test_figure_6_has_many_checkpoints(plan_of, file):
-    """All of those that are measured are kept, and they are more than the ends of a line."""
+def test_figure_6_sweeps_keep_at_least_five_checkpoints(plan_of, file):
+    """Every checkpoint must be kept for evaluation, and there must be enough of them to plot a curve."""
     for case in plan_of(REPOSITORY / f'options/sweep/{file}.yml').sweep.cases:
         options = case.runs[0].options
         assert options['logger'].get('keep_last') is None

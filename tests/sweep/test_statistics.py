@@ -12,7 +12,7 @@ def equal_weights(values):
     return Scores(values, np.ones_like(values))
 
 
-def test_means_and_differences_by_hand():
+def test_means_and_differences_match_hand_computed_values():
     # Seed 0: (25 + 27) / 2 = 26, seed 1: (24 + 29) / 2 = 26.5.
     case, reference = equal_weights([[25, 27], [24, 29]]), equal_weights([[24, 27], [24, 27]])
     assert estimate_mean(case).value == 26.25
@@ -22,8 +22,8 @@ def test_means_and_differences_by_hand():
     assert estimate_mean(Scores(case.values, weights)).value == 27.125
 
 
-def test_the_interval_of_a_small_design_is_that_of_all_its_draws():
-    # Two seeds and two clips have 16 equally likely draws; with the middle 95 % none of their means is left out.
+def test_interval_matches_exhaustive_enumeration_for_small_input():
+    # Two seeds and two clips give 16 equally likely resamples, so the central 95% includes all of their means.
     values = np.array([[1.0, 2.0], [4.0, 8.0]])
     means = [
         np.mean([values[seed, clip] for seed in seeds for clip in clips])
@@ -34,7 +34,7 @@ def test_the_interval_of_a_small_design_is_that_of_all_its_draws():
 
 
 @pytest.mark.parametrize(('num_seeds', 'num_clips'), [(4, 6), (1, 12), (9, 1)])
-def test_the_interval_is_that_of_a_plain_loop(num_seeds, num_clips):
+def test_interval_matches_naive_bootstrap(num_seeds, num_clips):
     rng = np.random.default_rng(3)
     values = rng.normal(size=(num_seeds, 1)) + rng.normal(size=(1, num_clips))
     values = values + rng.normal(size=values.shape)
@@ -42,25 +42,25 @@ def test_the_interval_is_that_of_a_plain_loop(num_seeds, num_clips):
     means = []
     for _ in range(5000):
         seeds, clips = rng.integers(0, num_seeds, num_seeds), rng.integers(0, num_clips, num_clips)
-        of_seeds = [(values[seed] * weights[seed])[clips].sum() / weights[seed][clips].sum() for seed in seeds]
-        means.append(sum(of_seeds) / num_seeds)
+        per_seed = [(values[seed] * weights[seed])[clips].sum() / weights[seed][clips].sum() for seed in seeds]
+        means.append(sum(per_seed) / num_seeds)
     expected = np.quantile(means, [0.025, 0.975])
     assert estimate_mean(Scores(values, weights)).interval == pytest.approx(expected, abs=0.06 * np.ptp(expected))
 
 
-def test_a_difference_is_paired():
+def test_difference_interval_is_paired():
     rng = np.random.default_rng(4)
-    clips = rng.normal(0, 10, (1, 8))  # some are much harder than others, for both
+    clips = rng.normal(0, 10, (1, 8))  # large variation in clip difficulty, shared by both cases
     reference, case = clips + rng.normal(0, 0.1, (3, 8)), clips + 1 + rng.normal(0, 0.1, (3, 8))
     low, high = estimate_difference(equal_weights(case), equal_weights(reference)).interval
     assert 0.8 < low < 1 < high < 1.2
-    # It is that of the means of the differences, where all weights are the same.
+    # With equal weights, the paired interval equals the interval for the mean of the differences.
     assert estimate_mean(equal_weights(case - reference)).interval == pytest.approx((low, high))
     low, high = estimate_mean(equal_weights(case)).interval
     assert high - low > 5
 
 
-def test_of_too_few_or_infinite_values_there_is_no_interval():
+def test_no_interval_for_too_few_or_infinite_values():
     assert estimate_mean(equal_weights([[1, 2]])) == (1.5, None)
     assert estimate_mean(equal_weights([[1], [2]])) == (1.5, None)
     assert estimate_mean(equal_weights([[1, math.inf, 2]])) == (math.inf, None)
@@ -71,7 +71,7 @@ def test_of_too_few_or_infinite_values_there_is_no_interval():
 
 
 def _coverage(num_seeds, num_clips, num_trials, rng):
-    """How often the interval holds the true mean 0, seeds and clips alike different."""
+    """Return the fraction of intervals that contain the true mean of 0, with equal seed and clip variance."""
     hits = 0
     for _ in range(num_trials):
         values = rng.normal(size=(num_seeds, 1)) + rng.normal(size=(1, num_clips))
@@ -81,15 +81,15 @@ def _coverage(num_seeds, num_clips, num_trials, rng):
 
 
 @pytest.mark.slow
-def test_the_interval_holds_the_mean_as_often_as_the_docs_say():
+def test_interval_coverage_matches_documented_rates():
     rng = np.random.default_rng(6)
-    # The standard error of 400 trials at 0.93 is 0.013, at 0.77 it is 0.021.
+    # With 400 trials, the standard error is 0.013 at a coverage of 0.93, and 0.021 at 0.77.
     assert _coverage(20, 20, 400, rng) > 0.88
     assert 0.68 < _coverage(2, 4, 400, rng) < 0.86
 
 
-def test_a_series_is_compared_on_the_lines_between_its_members():
-    # Members reach (1, 10), (3, 14) and (5, 20) on average; at 2 the line has 12, at 4.5 it has 18.5.
+def test_series_is_linearly_interpolated_between_members():
+    # The member means are (1, 10), (3, 14) and (5, 20). Interpolation gives 12 at 2, and 18.5 at 4.5.
     members = [
         (equal_weights([[5, 5]]), equal_weights([[20, 20]])),
         (equal_weights([[0, 2]]), equal_weights([[10, 10]])),
@@ -100,15 +100,15 @@ def test_a_series_is_compared_on_the_lines_between_its_members():
         return estimate_at_equal(members, (equal_weights([[level, level]]), equal_weights([[11, 11]]))).value
 
     assert (differ_at(2), differ_at(4.5), differ_at(1)) == (1, 7.5, -1)
-    assert math.isnan(differ_at(0.9))  # what no member reaches is not told
+    assert math.isnan(differ_at(0.9))  # no extrapolation outside the range of the series
     assert math.isnan(differ_at(5.1))
     equal = [(equal_weights([[1, 1]]), equal_weights([[value, value]])) for value in (1, 2)]
     assert math.isnan(estimate_at_equal(equal, equal[0]).value)
 
 
-def test_the_interval_at_equal_values_is_that_of_a_plain_loop():
+def test_at_equal_interval_matches_naive_bootstrap():
     rng = np.random.default_rng(6)
-    hard = rng.normal(size=(1, 5))  # clips, for all alike
+    hard = rng.normal(size=(1, 5))  # clip difficulty, shared by all cases
     levels = [number + hard + 0.1 * rng.normal(size=(4, 5)) for number in range(3)]
     values = [2 * level + number**2 + 0.1 * rng.normal(size=(4, 5)) for number, level in enumerate(levels)]
     reference = np.tile(1.3 + hard, (4, 1)), np.cos(hard) + rng.normal(size=(4, 5))

@@ -38,13 +38,13 @@ def small_sweep(root: Path) -> Sweep:
     )
 
 
-def test_what_is_written_is_read(tmp_path):
+def test_sweep_folder_round_trip(tmp_path):
     sweep = small_sweep(tmp_path)
     write_sweep(sweep)
     assert read_sweep(tmp_path / 'sweeps' / 's') == sweep
 
 
-def test_iterations_that_were_measured_are_listed_in_order(tmp_path):
+def test_measured_iterations_are_sorted_numerically(tmp_path):
     sweep = small_sweep(tmp_path)
     run = sweep.cases[1].runs[7]
     for iteration in (1000, 200):
@@ -59,15 +59,15 @@ def test_iterations_that_were_measured_are_listed_in_order(tmp_path):
 @pytest.mark.parametrize(
     ('change', 'message'),
     [
-        (lambda content: content.update(format=99), 'no sweep of format 1'),
-        (lambda content: content.pop('cases'), "damaged.*'cases'"),
-        (lambda content: content['runs'].pop('s_Ours_seed0'), "damaged.*'s_Ours_seed0'"),
-        (lambda content: content['runs']['s_Ours_seed0'].update(experiment='../../x'), 'names no folder'),
+        (lambda content: content.update(format=99), 'sweep.json is not a .*format'),
+        (lambda content: content.pop('cases'), "corrupt.*'cases'"),
+        (lambda content: content['runs'].pop('s_Ours_seed0'), "corrupt.*'s_Ours_seed0'"),
+        (lambda content: content['runs']['s_Ours_seed0'].update(experiment='../../x'), r"'\.\./\.\./x' .*folder name"),
         (lambda content: content.update(name='another'), 'Rename'),
-        (lambda content: content.update(seeds=['a']), 'damaged'),
+        (lambda content: content.update(seeds=['a']), "corrupt.*'a'"),
     ],
 )
-def test_a_file_that_was_edited_is_refused(tmp_path, change, message):
+def test_invalid_sweep_json_is_rejected(tmp_path, change, message):
     sweep = small_sweep(tmp_path)
     write_sweep(sweep)
     path = sweep.folder / 'sweep.json'
@@ -78,6 +78,6 @@ def test_a_file_that_was_edited_is_refused(tmp_path, change, message):
         read_sweep(sweep.folder)
 
 
-def test_another_folder_is_refused(tmp_path):
-    with pytest.raises(DataError, match=r'not the folder of a sweep. Give sweeps/NAME'):
+def test_folder_without_sweep_json_is_rejected(tmp_path):
+    with pytest.raises(DataError, match='sweep.json does not exist'):
         read_sweep(tmp_path)

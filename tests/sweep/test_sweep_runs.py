@@ -1,4 +1,4 @@
-"""Whole sweeps in processes of their own, undisturbed, killed and preempted: the same values come of them."""
+"""End-to-end tests that a sweep gives identical results whether it is uninterrupted, killed or preempted."""
 
 import json
 import os
@@ -26,18 +26,18 @@ from tests.sweep.tiny import NAME, write_tiny_sweep
 
 pytestmark = pytest.mark.slow
 
-# Its server imports everything once and starts each command in a moment.
+# The fork server imports everything once, so each command starts quickly.
 _TIMEOUT = 400
 
 
 def start(root, *flags, forks=True, folder=None):
-    """Begin ``dlvr sweep run`` in a root of outputs, with the file of the sweep in it.
+    """Start ``dlvr sweep run`` on ``root/sweep.yml`` in a new process.
 
     Args:
-        root: Root of outputs.
-        *flags: Of the command.
-        forks: Whether what it starts has imported everything already, or begins anew.
-        folder: Current folder, None for that of the tests.
+        root: Output root, which also contains the sweep file.
+        *flags: Additional command-line arguments.
+        forks: Whether to fork the sweep's commands with modules preloaded instead of starting new interpreters.
+        folder: Working directory, or None to use the current directory.
     """
     process = CONTEXT.Process(target=_run, args=(root, flags, forks, folder))
     process.start()
@@ -51,7 +51,7 @@ def finish(process):
 
 
 class ForkedCommand:
-    """A command as a child that is forked: it has what a new process has, but for the modules."""
+    """A ``Popen`` replacement that forks. The child behaves like a new process, except that modules are preloaded."""
 
     def __init__(self, command, *, stdin, stdout, stderr, env, start_new_session):
         program, flag, module, *words = command
@@ -65,7 +65,7 @@ class ForkedCommand:
             os.setsid()
             for stream in (1, 2):
                 os.dup2(stdout.fileno(), stream)
-            os.closerange(3, 4096)  # locks of the sweep, too
+            os.closerange(3, 4096)  # including the sweep's lock files
             signal.signal(signal.SIGINT, signal.default_int_handler)
             signal.signal(signal.SIGTERM, signal.SIG_DFL)
             os.environ.clear()
@@ -108,7 +108,7 @@ def children_of(pid):
 
 
 def values_in(root):
-    """Return what was measured, by run: all values of all frames, and the hashes of the frames."""
+    """Return the per-frame scores and frame hashes of each evaluated run."""
     found = {}
     for path in sorted((root / 'sweeps' / NAME / 'measured').glob('*/metrics.json')):
         content = json.loads(path.read_text())
@@ -134,13 +134,13 @@ def root_for(clips, root):
 
 @pytest.fixture(scope='module')
 def undisturbed(clips, tmp_path_factory):
-    """A sweep of two seeds and four cases, two runs at once."""
+    """Run an uninterrupted sweep with four cases, two seeds and two parallel jobs."""
     root = root_for(clips, tmp_path_factory.mktemp('undisturbed') / 'root')
     assert finish(start(root, '--jobs', '2')) == 0, (root / 'out.txt').read_text()
     return root
 
 
-def test_all_cases_and_seeds_are_measured(undisturbed):
+def test_all_cases_and_seeds_are_evaluated_only_once(undisturbed):
     sweep = read_sweep(undisturbed / 'sweeps' / NAME)
     values = values_in(undisturbed)
     measured = [run.name for case, run in sweep.runs() if run.test is not None]
@@ -148,17 +148,17 @@ def test_all_cases_and_seeds_are_measured(undisturbed):
     assert len(measured) == 7
     assert values['tiny_w-o-content-loss_seed1'][0] == 'w/o content loss'
     means = [tuple(mean.values()) for _, mean, _ in values.values()]
-    assert len(set(means)) == 7  # each training has come to something else
+    assert len(set(means)) == 7  # every run gives a different result
     before = {
         path: path.stat().st_mtime_ns for path in undisturbed.rglob('*') if path.is_file() and path.name != 'out.txt'
     }
     assert finish(start(undisturbed)) == 0
     after = {path: path.stat().st_mtime_ns for path in before}
     changed = [path.name for path in before if before[path] != after[path]]
-    assert changed == ['sweep.json']  # nothing is done again
+    assert changed == ['sweep.json']  # no work is repeated
 
 
-def test_a_sweep_that_is_killed_again_and_again_ends_with_the_same_values(clips, undisturbed, tmp_path):
+def test_repeatedly_killed_sweep_gives_identical_results(clips, undisturbed, tmp_path):
     root, draw = root_for(clips, tmp_path / 'root'), random.Random(0)
     flags = ('--only', 'Pretrained', 'Ours', '--jobs', '2')
 
@@ -176,18 +176,18 @@ def test_a_sweep_that_is_killed_again_and_again_ends_with_the_same_values(clips,
         time.sleep(draw.random() / 4)
         children = children_of(process.pid)
         process.kill()
-        for child in children if kill % 2 else ():  # else they go on by themselves, and are waited for
+        for child in children if kill % 2 else ():  # otherwise they keep running, and the next sweep waits for them
             os.kill(child, signal.SIGKILL)
         codes.append(finish(process))
     assert set(codes) <= {-signal.SIGKILL, 0}
-    assert codes.count(-signal.SIGKILL) > 2  # it was not done before
+    assert codes.count(-signal.SIGKILL) > 2  # most kills happened before the sweep finished
     assert finish(start(root, *flags)) == 0, (root / 'out.txt').read_text()
     values, expected = values_in(root), values_in(undisturbed)
     assert sorted(values) == ['tiny_Ours_seed0', 'tiny_Ours_seed1', 'tiny_Pretrained_shared']
     assert values == {name: expected[name] for name in values}
 
 
-def test_trainings_of_another_sweep_are_copied_and_measured_to_the_same_values(clips, undisturbed, tmp_path):
+def test_reused_runs_give_identical_results_without_training(clips, undisturbed, tmp_path):
     root = root_for(clips, tmp_path / 'root')
     flags = ('--only', 'Pretrained', 'Ours', '--reuse', str(undisturbed / 'sweeps' / NAME))
     assert finish(start(root, *flags)) == 0, (root / 'out.txt').read_text()
@@ -195,13 +195,14 @@ def test_trainings_of_another_sweep_are_copied_and_measured_to_the_same_values(c
     values, expected = values_in(root), values_in(undisturbed)
     assert values == {name: expected[name] for name in values}
     assert len(values) == 3
+    assert 'nothing to reuse' not in (root / 'out.txt').read_text()
     assert finish(start(root, *flags)) == 0
-    assert 'no training is one that is left to do' in (root / 'out.txt').read_text()
+    assert 'nothing to reuse' in (root / 'out.txt').read_text()
 
 
 @pytest.mark.skipif(find_spec('submitit') is None, reason='submitit is not installed')
-def test_a_preempted_job_is_requeued_and_ends_with_the_same_values(undisturbed, tmp_path):
-    """Here all that is started is a new process, in a folder that holds another package of this name."""
+def test_preempted_job_is_requeued_and_gives_identical_results(undisturbed, tmp_path):
+    """Commands start as new interpreters, from a directory that contains a different ``dlvr_plugin`` package."""
     other = tmp_path / 'other'
     (other / 'dlvr_plugin').mkdir(parents=True)
     (other / 'dlvr_plugin/__init__.py').write_text('raise RuntimeError("another checkout")')
@@ -220,13 +221,13 @@ def test_a_preempted_job_is_requeued_and_ends_with_the_same_values(undisturbed, 
         time.sleep(0.02)
     (controller,) = children_of(process.pid)
     (job,) = children_of(controller)
-    os.kill(job, signal.SIGUSR2)  # what clusters send in front of preemption
+    os.kill(job, signal.SIGUSR2)  # the signal that clusters send before preemption
     assert finish(process) == 0, (root / 'out.txt').read_text()
     assert 'Resuming training from iteration' in log.read_text()
     assert values_in(root) == values_in(undisturbed)
 
 
-def test_a_run_that_fails_leaves_the_others_alone(undisturbed, tmp_path):
+def test_failed_run_is_reported_with_its_log_and_error(undisturbed, tmp_path):
     root = tmp_path / 'root'
     shutil.copytree(undisturbed, root)
     name = 'tiny_Layer-1_seed0'
@@ -234,6 +235,7 @@ def test_a_run_that_fails_leaves_the_others_alone(undisturbed, tmp_path):
     (root / 'experiments' / name / 'models/net_g_latest.pth').write_bytes(b'no network')
     assert finish(start(root)) == 1
     text = (root / 'out.txt').read_text()
-    assert f'{name} failed with exit code 1' in text
+    (line,) = (line for line in text.splitlines() if f'{name} failed with exit code 1' in line)
+    assert 'CheckpointError' in line
+    assert 'net_g_latest.pth' in line
     assert f'logs/{name}.log' in text
-    assert 'net_g_latest.pth cannot be read as a checkpoint' in text

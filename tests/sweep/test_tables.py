@@ -10,8 +10,8 @@ from dlvr_plugin.sweep.results import read_results
 from dlvr_plugin.sweep.tables import collect_table, format_csv, format_latex, format_markdown, format_terminal
 from tests.sweep.made_sweeps import PROTOCOL, add_measured, make_evaluation, make_sweep
 
-# Cases differ by as much in all clips, so that draws of clips change no difference, and those of two seeds go from one
-# seed to the other. Of three clips one draw of 27 takes the same one three times: more than an interval leaves out.
+# The cases differ by the same amount on every clip, so only the seeds affect the intervals of the differences. With
+# three clips, one resample in 27 (over 2.5%) repeats a given clip three times, so intervals span the extreme clips.
 TEXT = """\
 Case        runs    PSNR↑    LPIPS↓
 ----------  ------  -------  -------
@@ -20,12 +20,12 @@ Ours        2       _26.50_  *0.200*
 w/o | 50%   1 of 2  26.50    0.100
 late        0 of 2  -        -
 
-95 % interval  PSNR↑           LPIPS↓
--------------  --------------  --------------
-Pretrained     25.00 to 30.00  0.300 to 0.300
-Ours           24.50 to 29.50  0.190 to 0.210
-w/o | 50%      24.50 to 29.50  0.100 to 0.100
-late           -               -
+95% interval  PSNR↑           LPIPS↓
+------------  --------------  --------------
+Pretrained    25.00 to 30.00  0.300 to 0.300
+Ours          24.50 to 29.50  0.190 to 0.210
+w/o | 50%     24.50 to 29.50  0.100 to 0.100
+late          -               -
 
 Difference from Ours  PSNR↑                   LPIPS↓
 --------------------  ----------------------  -------------------------
@@ -33,12 +33,10 @@ Pretrained            +0.50 (+0.50 to +0.50)  +0.100 (+0.090 to +0.110)
 w/o | 50%             0.00 (0.00 to 0.00)     -0.110 (-0.110 to -0.110)
 late                  -                       -
 
-Means over seeds, each of 3 clips; 95 % intervals by bootstrap over seeds and clips. Differences are of the same \
-seeds and clips.
-One run: Pretrained, w/o | 50%. Its interval is for other clips, and says nothing of other seeds.
-With less than 5 seeds or clips, intervals hold the mean less often than with 95 %; of fewer than 3 values there is \
-none.
-Not finished, and not ranked: w/o | 50% (1 of 2), late (0 of 2).
+Means over seeds and 3 clips, with 95% bootstrap confidence intervals. Differences are paired by seed and clip.
+Single run: Pretrained, w/o | 50%. These intervals reflect variation across clips, not seeds.
+With fewer than 5 seeds or clips, the actual coverage is below 95%. An interval requires at least 3 scores.
+Unfinished and not ranked: w/o | 50% (1 of 2), late (0 of 2).
 Protocol: skip_frames 0, average clip.
 *: best, _: second best.
 """
@@ -46,7 +44,7 @@ Protocol: skip_frames 0, average clip.
 
 @pytest.fixture
 def sweep(tmp_path):
-    """A sweep of which two cases are measured, one of them a single run for both seeds, and one in part."""
+    """Create a sweep with two complete cases (one with a shared run), one partial case and one without results."""
     cases = ['Pretrained', 'Ours', 'w/o | 50%', 'late']
     sweep = make_sweep(tmp_path, cases, shared=['Pretrained'], reference='Ours')
     add_measured(sweep, 'Pretrained', 0, {'psnr': [25, 26, 30], 'lpips': [0.3] * 3})
@@ -60,18 +58,18 @@ def table_of(sweep, **options):
     return collect_table(read_results(sweep), **{'reference': sweep.reference, **options})
 
 
-def test_text(sweep):
+def test_plain_text_table_matches_expected_output(sweep):
     assert format_terminal(table_of(sweep), styled=False) == TEXT
 
 
-def test_styles_of_a_terminal(sweep):
+def test_terminal_table_highlights_best_and_second_best(sweep):
     text = format_terminal(table_of(sweep), styled=True)
     assert '\033[1m27.00\033[0m' in text
     assert '\033[4m26.50\033[0m' in text
     assert 'Bold: best, underlined: second best.' in text
 
 
-def test_markdown(sweep):
+def test_markdown_table_highlights_ranks_and_escapes_pipes(sweep):
     lines = format_markdown(table_of(sweep, metrics=['psnr'])).splitlines()
     assert lines[:7] == [
         '| Case | runs | PSNR↑ |',
@@ -87,17 +85,17 @@ def test_markdown(sweep):
     assert lines[-1] == '- Protocol: skip_frames 0, average clip.'
 
 
-def test_latex(sweep):
+def test_latex_table_formats_ranks_and_special_characters(sweep):
     text = format_latex(table_of(sweep, metrics=['lpips']))
-    assert text.startswith('% Means over seeds, each of 3 clips;')
+    assert text.startswith('% Means ')
     assert '\\begin{tabular}{lcc}\n\\hline\nCase & runs & LPIPS$\\downarrow$ \\\\\n\\hline\n' in text
     assert 'Ours & 2 & \\textbf{0.200} \\\\\n' in text
-    assert '95 \\% interval & LPIPS$\\downarrow$ \\\\\n' in text
+    assert '95\\% interval & LPIPS$\\downarrow$ \\\\\n' in text
     assert 'w/o | 50\\% & $-$0.110 ($-$0.110 to $-$0.110) \\\\\n' in text
     assert text.count('\\begin{tabular}') == text.count('\\end{tabular}') == 3
 
 
-def test_names_are_escaped_in_headings_too(tmp_path):
+def test_case_names_are_escaped_in_rows_and_headings(tmp_path):
     sweep = make_sweep(tmp_path, ['<b>a|b', 'c_d'], seeds=[0])
     for case in ('<b>a|b', 'c_d'):
         add_measured(sweep, case, 0, {'psnr': [25, 26]})
@@ -107,7 +105,7 @@ def test_names_are_escaped_in_headings_too(tmp_path):
     assert 'Difference from c\\_d & PSNR$\\uparrow$' in format_latex(table_of(sweep, reference='c_d'))
 
 
-def test_csv_has_all_digits(sweep):
+def test_csv_has_one_row_per_case_clip_and_metric(sweep):
     rows = list(csv.DictReader(io.StringIO(format_csv(table_of(sweep, per_clip=True)))))
     assert len(rows) == 4 * (1 + 3) * 2
     found = {(row['case'], row['clip'], row['metric']): row for row in rows}
@@ -120,7 +118,7 @@ def test_csv_has_all_digits(sweep):
     assert found['late', '', 'psnr']['mean'] == ''
 
 
-def test_each_clip_is_shown_where_asked_for(sweep):
+def test_per_clip_option_adds_table_for_each_clip(sweep):
     text = format_terminal(table_of(sweep, per_clip=True), styled=False)
     assert text.startswith(
         'clip0       runs    PSNR↑    LPIPS↓\n'
@@ -131,33 +129,33 @@ def test_each_clip_is_shown_where_asked_for(sweep):
     assert '\nmean of 3 clips  runs ' in text
 
 
-def test_metrics_stand_in_the_order_asked_for_and_must_be_known(sweep):
+def test_metrics_follow_requested_order_and_unknown_metrics_are_rejected(sweep):
     assert format_terminal(table_of(sweep, metrics=['lpips', 'psnr']), styled=False).splitlines()[0].split() == [
         'Case', 'runs', 'LPIPS↓', 'PSNR↑'
     ]  # fmt: skip
-    with pytest.raises(InvalidValueError, match='--metrics: lpip was not measured; expected some of psnr, lpips. Did'):
+    with pytest.raises(InvalidValueError, match='--metrics: lpip .*psnr, lpips. Did you mean lpips'):
         table_of(sweep, metrics=['lpip'])
 
 
-def test_what_one_seed_and_one_clip_say(tmp_path):
+def test_notes_explain_intervals_for_single_seed_or_clip(tmp_path):
     sweep = make_sweep(tmp_path / 'a', ['x', 'y'], seeds=[0, 1, 2])
     for seed in range(3):
         for case in ('x', 'y'):
             add_measured(sweep, case, seed, {'psnr': [25 + seed]})
     text = format_terminal(table_of(sweep), styled=False)
-    assert 'One clip: the intervals are for other seeds, and say nothing of other clips.' in text
-    assert '\nx              25.00 to 27.00\n' in text
+    assert 'Single clip' in text
+    assert '\nx             25.00 to 27.00\n' in text
 
     sweep = make_sweep(tmp_path / 'b', ['x'], seeds=[0])
     add_measured(sweep, 'x', 0, {'psnr': [25, 26]})
     text = format_terminal(table_of(sweep), styled=False)
-    assert '\nx              -\n' in text
-    assert 'One run' not in text
-    assert 'of fewer than 3 values there is none' in text
+    assert '\nx             -\n' in text
+    assert 'Single run' not in text
+    assert 'at least 3' in text
     assert 'Difference' not in text.split('Means over')[0]
 
 
-def test_frames_count_alike_where_the_protocol_says_so(tmp_path):
+def test_frame_averaging_weights_clips_by_length(tmp_path):
     sweep = make_sweep(tmp_path, ['x'], seeds=[0])
     path = add_measured(sweep, 'x', 0, {'psnr': [25]})
     clips = {'long': {'psnr': [20.0, 22.0, 24.0]}, 'short': {'psnr': [30.0]}}
@@ -177,7 +175,7 @@ def test_infinite_values_are_shown(tmp_path):
     assert 'x & 1 & \\textbf{$\\infty$} \\\\' in format_latex(table_of(sweep))
 
 
-def test_series_are_compared_at_an_equal_value(tmp_path):
+def test_at_equal_compares_series_at_matched_metric(tmp_path):
     sweep = make_sweep(tmp_path, ['Ours@1', 'Ours@3', 'Adv@1', 'Adv@0.3', 'late@1', 'late@2', 'other'])
     for case, psnr, lpips in (
         ('Ours@1', 27, 0.25),
@@ -190,26 +188,26 @@ def test_series_are_compared_at_an_equal_value(tmp_path):
         for seed in (0, 1):
             add_measured(sweep, case, seed, {'psnr': [psnr - 1, psnr + 1], 'lpips': [lpips, lpips]})
     content = table_of(sweep, at_equal='lpips')
-    # At 0.25 the line of Adv has (25 + 27) / 2 = 26.
+    # At an LPIPS of 0.25, the interpolated PSNR of Adv is (25 + 27) / 2 = 26.
     text = format_terminal(content, styled=False)
     assert (
         'Difference from Ours@1 at equal lpips  PSNR↑                   LPIPS↓\n'
         '-------------------------------------  ----------------------  ------\n'
         'Adv                                    -1.00 (-1.00 to -1.00)  -\n\n'
     ) in text
-    assert 'At equal lpips, a series of cases (NAME@NUMBER) lies on the straight lines between them' in text
+    assert 'At equal lpips' in text
     last = list(csv.DictReader(io.StringIO(format_csv(content))))[-1]
     assert (last['case'], last['metric'], last['reference'], last['at_equal']) == ('Adv', 'psnr', 'Ours@1', 'lpips')
     assert float(last['difference']) == pytest.approx(-1)
     assert '| Adv | -1.00 (-1.00 to -1.00) | - |' in format_markdown(content)
-    # The other way round Adv@1 has a lower LPIPS than all of Ours.
+    # With the roles swapped, the LPIPS of Adv@1 is below the range of the Ours series.
     assert 'Ours                                  -      -' in format_terminal(
         table_of(sweep, at_equal='lpips', reference='Adv@1'), styled=False
     )
 
 
-def test_there_must_be_a_series_to_compare_with(sweep):
-    with pytest.raises(InvalidValueError, match='--at-equal: there is no series of cases to compare Ours with'):
+def test_at_equal_requires_series_and_known_metric(sweep):
+    with pytest.raises(InvalidValueError, match='--at-equal: .*no series .*Ours'):
         table_of(sweep, at_equal='lpips')
-    with pytest.raises(InvalidValueError, match='--at-equal: ssim was not measured; expected some of psnr, lpips'):
+    with pytest.raises(InvalidValueError, match='--at-equal: ssim .*psnr, lpips'):
         table_of(sweep, at_equal='ssim')

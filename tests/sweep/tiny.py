@@ -1,4 +1,4 @@
-"""A sweep for tests: its files, brought down to a few iterations on tiny clips."""
+"""A minimal sweep for tests, with a few training iterations on tiny clips."""
 
 from pathlib import Path
 from typing import Any
@@ -11,11 +11,11 @@ NAME = 'tiny'
 
 
 def write_tiny_sweep(clip_root: Path, **changes: Any) -> Path:
-    """Write the files of a sweep of four cases and two seeds for the clips of the fixture ``clip_root``.
+    """Write a sweep file with four cases and two seeds, along with its base option files.
 
     Args:
-        clip_root: Where to.
-        **changes: Keys of the file that differ; None leaves one out.
+        clip_root: Folder from the ``clip_root`` fixture. It contains the clips and receives the files.
+        **changes: Top-level keys of the sweep file to override. A value of None removes the key.
     """
     options = tiny_options(clip_root, name='base', init_t_iters=0, total_iter=6)
     options['datasets']['train']['dataset_enlarge_ratio'] = 4

@@ -1,4 +1,4 @@
-"""How commands take a sweep that is there: its folder, its file, or its name."""
+"""Helpers that resolve sweep and case names passed on the command line."""
 
 from pathlib import Path
 
@@ -10,7 +10,7 @@ from dlvr_plugin.sweep.sweep_folder import FILE_NAME, Sweep, read_sweep
 
 
 def find_sweep(text: str) -> Sweep:
-    """Read a sweep: a folder ``sweeps/NAME``, a file that ``dlvr sweep run`` takes, or the name in that."""
+    """Load an existing sweep given its folder (``sweeps/NAME``), its sweep file, or its name."""
     path = Path(text)
     if path.is_dir() and (path / FILE_NAME).exists():
         return read_sweep(path)
@@ -20,16 +20,16 @@ def find_sweep(text: str) -> Sweep:
         return read_sweep(path.parent)
     name = read_file(path).value.get('name')
     if not isinstance(name, str):
-        raise DataError(f'{path} has no name, and is no file of a sweep. Give one that dlvr sweep run takes.')
+        raise DataError(f'{path} is not a sweep file because it has no name key. Pass the file used by dlvr sweep run.')
     return _read_named(name)
 
 
 def check_case(sweep: Sweep, name: str, argument: str) -> str:
-    """Return the name of a case of a sweep, if there is such a case."""
+    """Return ``name`` if the sweep has a case with that name, and raise InvalidValueError otherwise."""
     names = [case.name for case in sweep.cases]
     if name not in names:
         raise InvalidValueError(
-            f'{argument}: the sweep {sweep.name} has no case {name!r}; expected one of {", ".join(names)}.'
+            f'{argument}: sweep {sweep.name} has no case {name!r}. Available cases: {", ".join(names)}.'
             f'{nearest(name, names)}'
         )
     return name
@@ -40,9 +40,10 @@ def _read_named(name: str) -> Sweep:
     folder = sweeps / name
     if why_not_a_folder(name) or not (folder / FILE_NAME).exists():
         known = [path.parent.name for path in sorted(sweeps.glob(f'*/{FILE_NAME}'))]
-        there = f'In {sweeps} there are {", ".join(known)}.{nearest(name, known)}' if known else f'{sweeps} has none.'
+        available = f'Sweeps in {sweeps}: {", ".join(known)}.{nearest(name, known)}'
         raise DataError(
-            f'There is no sweep {name!r} that is begun. {there} Give the folder of a sweep (sweeps/NAME), its file, or '
-            'its name; dlvr sweep run FILE begins one.'
+            f'Sweep {name!r} does not exist. {available if known else f"No sweeps were found in {sweeps}."} '
+            'Pass a sweep folder (sweeps/NAME), a sweep file or a sweep name. To start a new sweep, use '
+            'dlvr sweep run FILE.'
         )
     return read_sweep(folder)

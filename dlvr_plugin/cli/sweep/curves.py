@@ -1,4 +1,4 @@
-"""``dlvr sweep curves``: losses of the cases of a sweep, and perception against distortion of what they reach."""
+"""``dlvr sweep curves``: plot the loss curves and the perception-distortion tradeoff of a sweep."""
 
 import argparse
 from pathlib import Path
@@ -15,33 +15,40 @@ if TYPE_CHECKING:
 
 
 def add_parser(commands: Any) -> None:
-    """Add the subcommand to those of ``dlvr sweep``."""
+    """Register the ``dlvr sweep curves`` subcommand."""
     parser = commands.add_parser(
         'curves',
-        help='draw the losses of the cases',
-        description='Draw losses over iterations: a line a case, the mean over seeds, with a band from the lowest to '
-        'the highest seed. And draw perception against distortion of what they reach, and of every checkpoint that is '
-        'measured.',
+        help='plot loss curves and the perception-distortion tradeoff',
+        description='Plot the training losses of a sweep. Each case is drawn as the mean over its seeds, with a '
+        'shaded band from the minimum to the maximum. A second figure shows the perception-distortion tradeoff of '
+        'all evaluated checkpoints.',
     )
     add_sweep(parser)
     parser.add_argument(
-        '--keys', nargs='+', metavar='KEY', help='such as l_g_pix l_t_real (default: all losses and accuracies)'
+        '--keys',
+        nargs='+',
+        metavar='KEY',
+        help='logged values to plot, such as l_g_pix l_t_real (default: all losses and accuracies)',
     )
     parser.add_argument(
-        '--totals', action='store_true', help='draw the sums of the losses of the generator and of T instead of each'
+        '--totals',
+        action='store_true',
+        help='plot the total loss of the generator and of the loss network T instead of the individual terms',
     )
-    parser.add_argument('--cases', nargs='+', metavar='CASE', help='cases to draw (default: all)')
+    parser.add_argument('--cases', nargs='+', metavar='CASE', help='cases to plot (default: all)')
     add_smooth(parser)
-    parser.add_argument('--x', metavar='METRIC', help='metric on the horizontal axis (default: psnr)')
+    parser.add_argument('--x', metavar='METRIC', help='metric on the x-axis of the tradeoff plot (default: psnr)')
     parser.add_argument(
-        '--y', metavar='METRIC', help='metric on the vertical axis (default: one of perception or motion)'
+        '--y',
+        metavar='METRIC',
+        help='metric on the y-axis of the tradeoff plot (default: the first available perceptual or temporal metric)',
     )
-    parser.add_argument('--dpi', type=int, default=300, metavar='N', help='pixels an inch (default: 300)')
-    parser.add_argument('--out', type=Path, metavar='DIR', help='folder for the figures (default: SWEEP/figures)')
+    parser.add_argument('--dpi', type=int, default=300, metavar='N', help='resolution in dots per inch (default: 300)')
+    parser.add_argument('--out', type=Path, metavar='DIR', help='output folder (default: SWEEP/figures)')
 
 
 def run(args: argparse.Namespace) -> None:
-    """Draw and write the figures."""
+    """Plot the figures and save them."""
     from dlvr_plugin.cli.sweep.arguments import check_case, find_sweep
     from dlvr_plugin.report.figure_style import save_figure
 
@@ -55,7 +62,7 @@ def run(args: argparse.Namespace) -> None:
     make_folder(out)
     for name, figure in figures.items():
         for path in save_figure(figure, out / name, args.dpi, keep_aside=args.out is None):
-            LOG.info(f'{path} is written.')
+            LOG.info(f'Saved {path}.')
 
 
 def _draw_losses(args: argparse.Namespace, sweep: 'Sweep', cases: 'list[Case]') -> 'Figure':
@@ -63,7 +70,7 @@ def _draw_losses(args: argparse.Namespace, sweep: 'Sweep', cases: 'list[Case]') 
     from dlvr_plugin.report.curve_figures import draw_curves
     from dlvr_plugin.sweep.curves import read_curves
 
-    # What is the result of a run before has no losses of its own; it is drawn where it is asked for.
+    # A result_of case has no training of its own, so it is plotted only if it is selected with --cases.
     trained = [case for case in cases if args.cases or any(run.trains for run in case.runs.values())]
     curves = read_curves(sweep, trained, totals=args.totals)
     tags = choose_tags(curves, args.keys, flag='--keys', what='Case')
@@ -72,32 +79,32 @@ def _draw_losses(args: argparse.Namespace, sweep: 'Sweep', cases: 'list[Case]') 
 
 
 def _draw_checkpoints(args: argparse.Namespace, sweep: 'Sweep', cases: 'list[Case]') -> 'dict[str, Figure]':
-    """Return the figure of what the cases reach by its name, nothing where none is measured."""
+    """Return the tradeoff figure keyed by its file name, or an empty dict if it cannot be plotted."""
     from dlvr_plugin.report.curve_figures import draw_tradeoff
     from dlvr_plugin.report.tradeoff import second_metrics
     from dlvr_plugin.sweep.curves import points_of, read_checkpoints
 
     if args.x is not None and args.x == args.y:
-        raise InvalidValueError(f'--x and --y both name {args.x}. Choose two metrics.')
+        raise InvalidValueError(f'--x and --y must be different metrics, got {args.x} for both.')
     try:
         checkpoints = read_checkpoints(sweep, cases)
     except DataError as error:
         if sweep.measure.all_checkpoints or args.x or args.y:
             raise
-        LOG.warning(f'What the cases reach is not drawn: {error}')  # losses can be, all the same
+        LOG.warning(f'Skipping the tradeoff plot: {error}')  # the loss curves can still be plotted
         return {}
     if not checkpoints:
         return {}
     metrics = next(iter(checkpoints.values()))[0]['metrics']
     for argument, metric in (('--x', args.x), ('--y', args.y)):
         if metric is not None and metric not in metrics:
-            raise DataError(f'{argument}: {metric} was not measured; expected one of {", ".join(metrics)}.')
+            raise DataError(f'{argument}: {metric} was not computed. Available metrics: {", ".join(metrics)}.')
     x = args.x or ('psnr' if 'psnr' in metrics else None)
     y = args.y or next((name for name in second_metrics() if name in metrics and name != x), None)
     if x is None or y is None:
         LOG.warning(
-            'What the cases reach is not drawn: psnr and a metric of perception or motion were not both measured. '
-            'Name two with --x and --y.'
+            'Skipping the tradeoff plot because it requires both psnr and a perceptual or temporal metric. '
+            'Select two of the computed metrics with --x and --y.'
         )
         return {}
     points = points_of(checkpoints, x, y)

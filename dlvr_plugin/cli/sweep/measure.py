@@ -1,4 +1,4 @@
-"""``dlvr sweep measure``: restore and measure what one run of a sweep has trained."""
+"""``dlvr sweep measure``: evaluate the checkpoints of a single run of a sweep."""
 
 import argparse
 from pathlib import Path
@@ -6,19 +6,19 @@ from typing import Any
 
 
 def add_parser(commands: Any) -> None:
-    """Add the subcommand to those of ``dlvr sweep``."""
+    """Register the ``dlvr sweep measure`` subcommand."""
     parser = commands.add_parser(
         'measure',
-        help='restore and measure one run',
-        description='Restore the test set with the checkpoints of one run that are not measured yet, and measure them, '
-        'as dlvr sweep run does after each training.',
+        help='evaluate a single run of a sweep',
+        description='Restore the test set with the checkpoints of one run and compute the metrics. Checkpoints that '
+        'were already evaluated are skipped. dlvr sweep run does this automatically after each training run.',
     )
-    parser.add_argument('folder', type=Path, metavar='DIR', help='folder of the sweep, sweeps/NAME')
-    parser.add_argument('run', metavar='RUN', help='name of the run, as dlvr sweep run --dry-run shows it')
+    parser.add_argument('folder', type=Path, metavar='DIR', help='sweep folder (sweeps/NAME)')
+    parser.add_argument('run', metavar='RUN', help='run name, as listed by dlvr sweep run --dry-run')
 
 
 def run(args: argparse.Namespace) -> None:
-    """Restore and measure the checkpoints of a run that are not measured."""
+    """Evaluate the checkpoints of a run that have not been evaluated yet."""
     from dlvr_plugin import host
     from dlvr_plugin.core.system import keep_freed_memory
     from dlvr_plugin.sweep.measure_run import measure_run

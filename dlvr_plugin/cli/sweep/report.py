@@ -1,4 +1,4 @@
-"""``dlvr sweep report``: the page of an evaluation with the cases of a sweep as its methods."""
+"""``dlvr sweep report``: create an HTML report that compares the cases of a sweep."""
 
 import argparse
 from pathlib import Path
@@ -9,16 +9,16 @@ from dlvr_plugin.cli.report import add_page_arguments, write_page
 
 
 def add_parser(commands: Any) -> None:
-    """Add the subcommand to those of ``dlvr sweep``."""
+    """Register the ``dlvr sweep report`` subcommand."""
     parser = commands.add_parser(
         'report',
-        help='make a page with the cases as methods',
-        description='Make the page of an evaluation (dlvr report) with the cases of a sweep as its methods, all of '
-        'one seed.',
+        help='create an HTML report that compares the cases',
+        description='Create the same HTML report as dlvr report, with each case of the sweep shown as a method. The '
+        'report uses the runs of a single seed.',
     )
     add_sweep(parser)
-    parser.add_argument('--seed', type=int, metavar='K', help='whose runs are shown (default: the first)')
-    parser.add_argument('--out', type=Path, metavar='DIR', help='folder to write (default: SWEEP/report)')
+    parser.add_argument('--seed', type=int, metavar='K', help='seed of the runs to show (default: the first seed)')
+    parser.add_argument('--out', type=Path, metavar='DIR', help='output folder (default: SWEEP/report)')
     add_page_arguments(parser)
 
 

@@ -1,4 +1,4 @@
-"""``dlvr sweep run``: train, restore and measure all cases of a file."""
+"""``dlvr sweep run``: train and evaluate every configuration in a sweep file."""
 
 import argparse
 import sys
@@ -18,46 +18,51 @@ if TYPE_CHECKING:
 
 
 def add_parser(commands: Any) -> None:
-    """Add the subcommand to those of ``dlvr sweep``."""
+    """Register the ``dlvr sweep run`` subcommand."""
     parser = commands.add_parser(
         'run',
-        help='train, restore and measure all cases of a file',
-        description='Train, restore and measure all cases of the file of a sweep. The same command goes on where it '
-        'was stopped, and redoes nothing. The exit code is 1 where a run failed; the others are finished.',
+        help='train and evaluate every configuration in a sweep file',
+        description='Train and evaluate every configuration (case) in a sweep file. If the sweep is interrupted, run '
+        'the same command again to resume. Finished work is not repeated. If a run fails, the other runs continue '
+        'and the exit code is 1.',
     )
-    parser.add_argument('file', type=input_path, metavar='FILE', help='file of a sweep (.yml), see docs/sweeps.md')
-    parser.add_argument('--dry-run', action='store_true', help='check everything, and say what would be done')
-    parser.add_argument('--only', nargs='+', metavar='CASE', help='run only these cases, and what they need')
+    parser.add_argument('file', type=input_path, metavar='FILE', help='sweep file (.yml), see docs/sweeps.md')
+    parser.add_argument('--dry-run', action='store_true', help='validate the sweep and list its runs without training')
+    parser.add_argument('--only', nargs='+', metavar='CASE', help='run only these cases and the runs they depend on')
     parser.add_argument(
         '--reuse',
         nargs='+',
         default=[],
         metavar='SWEEP',
-        help='copy finished trainings with the same options from these sweeps',
-    )
-    parser.add_argument('--jobs', type=int, metavar='N', help='runs at once (default: one, or one a GPU of --gpus)')
-    parser.add_argument('--gpus', metavar='0,1', help='GPUs to use, one for each run')
-    parser.add_argument(
-        '--force_yml', nargs='+', default=[], metavar='SECTION:KEY=VALUE', help='change the file, as for a run'
+        help='copy finished runs with identical options from these sweeps instead of training them again',
     )
     parser.add_argument(
-        '--lpips-random-weights', action='store_true', help='give LPIPS random weights; the result is no LPIPS'
+        '--jobs', type=int, metavar='N', help='number of parallel runs (default: 1, or one per GPU with --gpus)'
     )
-    cluster = parser.add_argument_group('clusters', 'They need the package submitit.')
+    parser.add_argument('--gpus', metavar='0,1', help='comma-separated GPU indices; each run uses one GPU')
+    parser.add_argument(
+        '--force_yml', nargs='+', default=[], metavar='SECTION:KEY=VALUE', help='override values in the sweep file'
+    )
+    parser.add_argument(
+        '--lpips-random-weights',
+        action='store_true',
+        help='compute LPIPS with random weights (for testing only; the scores are not valid LPIPS values)',
+    )
+    cluster = parser.add_argument_group('cluster options', 'These options require the submitit package.')
     cluster.add_argument(
-        '--cluster', choices=['local', 'slurm'], help='send each run as a job, which survives preemption'
+        '--cluster', choices=['local', 'slurm'], help='submit each run as a job that resumes after preemption'
     )
     cluster.add_argument(
         '--slurm',
         nargs='+',
         default=[],
         metavar='KEY=VALUE',
-        help='what jobs ask for, such as partition=gpu timeout_min=600 gpus_per_node=1 cpus_per_task=8 mem_gb=32',
+        help='SLURM job parameters, such as partition=gpu timeout_min=600 gpus_per_node=1 cpus_per_task=8 mem_gb=32',
     )
 
 
 def run(args: argparse.Namespace) -> int:
-    """Check the file, do what is left to do, and return 1 where a run failed."""
+    """Validate the sweep file and execute the unfinished runs. Return 1 if any run failed, and 0 otherwise."""
     from dlvr_plugin import host
     from dlvr_plugin.cli.sweep.arguments import find_sweep
     from dlvr_plugin.core.folder_lock import FolderLock, lock_inside
@@ -76,14 +81,16 @@ def run(args: argparse.Namespace) -> int:
     from dlvr_plugin.training import step_features
 
     if args.cluster == 'slurm' and args.gpus is not None:
-        raise InvalidValueError('--gpus shares those of this machine. Jobs ask for theirs: --slurm gpus_per_node=1.')
-    host.apply()  # for the first steps of the runs, which are tried here
+        raise InvalidValueError(
+            '--gpus selects local GPUs and is not supported with --cluster slurm. Use --slurm gpus_per_node=1 instead.'
+        )
+    host.apply()  # the first step of each run is tested in this process
     step_features.install()
     gpus = find_gpus(args.gpus)
     check_least(args, 1, 'jobs')
     num_slots = args.jobs or max(len(gpus), 1)
     if args.cluster is None and args.slurm:
-        raise InvalidValueError('--slurm says what jobs of a cluster ask for. Add --cluster slurm.')
+        raise InvalidValueError('--slurm only applies to cluster jobs. Add --cluster slurm.')
     jobs = ClusterJobs(args.cluster, args.slurm) if args.cluster else None
     others = [find_sweep(text) for text in args.reuse]
     plan = make_plan(
@@ -95,7 +102,7 @@ def run(args: argparse.Namespace) -> int:
         _show_plan(join_recorded(plan.sweep), chosen, others)
         return 0
     folder = plan.sweep.folder
-    with FolderLock(lock_inside(folder), folder, 'Wait until it ends, or stop it.'):
+    with FolderLock(lock_inside(folder), folder, 'Wait for it to finish, or stop it.'):
         sweep = join_recorded(plan.sweep)
         write_sweep(sweep)
         _reuse(sweep, chosen, others)
@@ -108,22 +115,21 @@ def run(args: argparse.Namespace) -> int:
         try:
             statuses = Scheduler(sweep, chosen, num_slots=num_slots, start=start, show=table.show).run()
         except StopRequested:
-            sys.stdout.write('Stopped. The same command goes on from here.\n')
+            sys.stdout.write('Stopped. Run the same command again to resume.\n')
             raise
-        return _sum_up(sweep, statuses)
+        return _report_outcome(sweep, statuses)
 
 
 def _choose(plan: 'Plan', names: Sequence[str] | None) -> 'list[tuple[Case, Run]]':
-    """Return the runs of some cases, None for all, and what these need, in the order in which they can be done."""
+    """Return the runs of the named cases (all cases if None) and their prerequisites, in dependency order."""
     runs = list(plan.sweep.runs())
     if names is None:
         return runs
     known = [case.name for case in plan.sweep.cases]
     for name in names:
         if name not in known:
-            raise InvalidValueError(
-                f'--only: there is no case {name!r}.{nearest(name, known) or " There are " + ", ".join(known) + "."}'
-            )
+            hint = nearest(name, known) or f' Available cases: {", ".join(known)}.'
+            raise InvalidValueError(f'--only: unknown case {name!r}.{hint}')
     wanted = {run.name for case in plan.sweep.cases if case.name in names for run in case.runs.values()}
     for _, run in reversed(runs):
         if run.name in wanted:
@@ -140,10 +146,10 @@ def _reuse(sweep: 'Sweep', runs: 'Sequence[tuple[Case, Run]]', others: 'Sequence
         if run.name in chosen:
             reuse(sweep, run, other, source)
             used.add(other.folder)
-            LOG.info(f'{run.name}: trained as {source.name} in {other.folder}, and copied from there.')
+            LOG.info(f'{run.name}: copied the finished run {source.name} from {other.folder}.')
     for other in others:
         if other.folder not in used:
-            LOG.info(f'--reuse: of {other.folder}, no training is one that is left to do.')
+            LOG.info(f'--reuse: nothing to reuse from {other.folder}. None of its finished runs matches a pending run.')
 
 
 def _show_plan(sweep: 'Sweep', runs: 'Sequence[tuple[Case, Run]]', others: 'Sequence[Sweep]') -> None:
@@ -167,27 +173,27 @@ def _show_plan(sweep: 'Sweep', runs: 'Sequence[tuple[Case, Run]]', others: 'Sequ
     sys.stdout.write(format_table(('run', 'case', 'state', 'iterations', 'needs'), rows) + '\n')
     left = sum(row[2] != 'finished' for row in rows)
     sys.stdout.write(
-        f'{len(sweep.cases)} cases, {len(sweep.seeds)} seeds, compared with {sweep.reference}. {left} of {len(rows)} '
-        f'runs are left to do, with {iterations} iterations at most. All is checked; nothing was written.\n'
+        f'{len(sweep.cases)} cases, {len(sweep.seeds)} seeds, reference: {sweep.reference}. {left} of {len(rows)} '
+        f'runs remaining, with at most {iterations} iterations in total. All checks passed. No files were written.\n'
     )
 
 
-def _sum_up(sweep: 'Sweep', statuses: 'Sequence[RunStatus]') -> int:
+def _report_outcome(sweep: 'Sweep', statuses: 'Sequence[RunStatus]') -> int:
     from dlvr_plugin.sweep.run_log import last_error
 
     failed = [status for status in statuses if status.state == 'failed']
     for status in failed:
         log = sweep.log_file(status.run)
         LOG.error(f'{status.run.name} failed with exit code {status.exit_code}: {last_error(log)}\n{log}')
-    left_out = [status.run.name for status in statuses if status.state == 'left out']
-    if left_out:
-        LOG.error(f'Left out, because they need what failed: {", ".join(left_out)}.')
+    skipped = [status.run.name for status in statuses if status.state == 'skipped']
+    if skipped:
+        LOG.error(f'These runs were skipped because they depend on a failed run: {", ".join(skipped)}.')
     if failed:
-        LOG.error('The other runs are finished. The same command tries again what failed.')
+        LOG.error('All other runs finished. Run the same command again to retry the failed runs.')
         return 1
     if sweep.measure.lpips_random_weights:
-        LOG.warning('LPIPS was measured with random weights: its values are no LPIPS.')
+        LOG.warning('LPIPS was computed with random weights, so the scores are not valid LPIPS values.')
     elif sweep.measure.lpips_weights is not None:
-        LOG.info(f'LPIPS was measured with the weights of {sweep.measure.lpips_weights}.')
-    sys.stdout.write(f'{len(statuses)} runs are finished: {sweep.folder}\n')
+        LOG.info(f'LPIPS was computed with the weights in {sweep.measure.lpips_weights}.')
+    sys.stdout.write(f'Finished {len(statuses)} runs. Results are in {sweep.folder}\n')
     return 0

@@ -1,4 +1,4 @@
-"""``dlvr sweep table``: the cases of a sweep compared, with intervals over seeds and clips."""
+"""``dlvr sweep table``: compare the cases of a sweep, with confidence intervals over seeds and clips."""
 
 import argparse
 import sys
@@ -11,53 +11,56 @@ from dlvr_plugin.core.files import make_folder
 
 
 def add_parser(commands: Any) -> None:
-    """Add the subcommand to those of ``dlvr sweep``."""
+    """Register the ``dlvr sweep table`` subcommand."""
     parser = commands.add_parser(
         'table',
         help='compare the cases in a table',
-        description='Compare the cases of a sweep in the form of a paper: means over seeds and clips, 95 % intervals '
-        'by bootstrap over both, and differences from a reference over the same seeds and clips. It shows what is '
-        'measured so far.',
+        description='Print a paper-style results table for a sweep. It shows the mean of each case over seeds and '
+        'clips, 95% bootstrap confidence intervals, and paired differences from a reference case. If the sweep is '
+        'unfinished, the table shows the runs that have been evaluated so far.',
     )
     add_sweep(parser)
     parser.add_argument(
         '--format',
         choices=('text', 'markdown', 'latex', 'csv', 'all'),
         default='text',
-        help='what is printed and, with --out, written (default: text); all writes each of them',
+        help="output format; 'all' writes one file per format and requires --out (default: text)",
     )
-    parser.add_argument('--metrics', nargs='+', metavar='METRIC', help='columns (default: all that were measured)')
-    parser.add_argument('--reference', metavar='CASE', help="case to compare with (default: the sweep file's)")
+    parser.add_argument('--metrics', nargs='+', metavar='METRIC', help='metrics to show (default: all computed)')
+    parser.add_argument(
+        '--reference', metavar='CASE', help='case to compare against (default: the reference in the sweep file)'
+    )
     parser.add_argument(
         '--at-equal',
         metavar='METRIC',
-        help='compare series of cases, named NAME@NUMBER, with the reference where this metric has its value',
+        help="interpolate each series of cases named NAME@NUMBER to the reference's value of this metric, and "
+        'compare the other metrics at that point',
     )
-    parser.add_argument('--per-clip', action='store_true', help='show the means of each clip, too')
-    parser.add_argument('--out', type=Path, metavar='DIR', help='folder for table.txt, .md, .tex or .csv')
+    parser.add_argument('--per-clip', action='store_true', help='also show a table for each clip')
+    parser.add_argument('--out', type=Path, metavar='DIR', help='output folder for table.txt, .md, .tex or .csv')
 
 
 def run(args: argparse.Namespace) -> None:
-    """Print the table in a format, or write it to files."""
+    """Print the table in the requested format, and save it if ``--out`` is given."""
     from dlvr_plugin.cli.sweep.arguments import check_case, find_sweep
     from dlvr_plugin.core.outputs import write_outputs
     from dlvr_plugin.sweep.results import different_versions, read_results
     from dlvr_plugin.sweep.tables import FORMATS, collect_table, format_terminal
 
     if args.format == 'all' and not args.out:
-        raise InvalidValueError('--format all writes a file of each format: give their folder with --out DIR.')
+        raise InvalidValueError('--format all writes one file per format. Specify an output folder with --out DIR.')
     sweep = find_sweep(args.sweep)
     reference = check_case(sweep, args.reference or sweep.reference, '--reference')
     results = read_results(sweep)
     evaluations = (each for case in results.cases.values() for each in case.evaluations.values())
     if differing := different_versions(evaluations):
-        LOG.warning(f'Not all runs were measured with the same versions: {", ".join(differing)}.')
+        LOG.warning(f'The runs were evaluated with different package versions: {", ".join(differing)}.')
     content = collect_table(
         results, metrics=args.metrics, reference=reference, per_clip=args.per_clip, at_equal=args.at_equal
     )
-    is_for_people = args.format in ('text', 'all')
+    prints_text = args.format in ('text', 'all')
     sys.stdout.write(
-        format_terminal(content, styled=sys.stdout.isatty()) if is_for_people else FORMATS[args.format][1](content)
+        format_terminal(content, styled=sys.stdout.isatty()) if prints_text else FORMATS[args.format][1](content)
     )
     if args.out:
         make_folder(args.out)
@@ -65,4 +68,4 @@ def run(args: argparse.Namespace) -> None:
         contents = {args.out / file: form(content).encode() for file, form in (FORMATS[name] for name in names)}
         write_outputs(contents)
         for path in contents:
-            LOG.info(f'{path} is written.')
+            LOG.info(f'Saved {path}.')
