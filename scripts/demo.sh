@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
-# The whole job on demo clips: make clips, pretrain a tiny EDVR, train T, alternate, test, restore a video, sum up.
-# About ten minutes on one or two CPU cores, once the environment is set up.
-# scripts/demo.sh [--seed N] [--lpips-weights FILE]: LPIPS downloads its weights (233 MB, once), unless a file is named.
+# End-to-end demo: create clips, pretrain a tiny EDVR, fine-tune it with the loss network T, test, and restore a video.
+# It takes about ten minutes on one or two CPU cores, after the environment has been set up.
+# Usage: scripts/demo.sh [--seed N] [--lpips-weights FILE]. Without FILE, the LPIPS weights (233 MB) are downloaded once.
 set -euo pipefail
 seed=0 lpips=()
 while [ $# -gt 0 ]; do
   case $1 in
-    --seed) seed=${2:?--seed takes a number} && shift 2 ;;
+    --seed) seed=${2:?--seed requires a number} && shift 2 ;;
     --lpips-weights)
-      file=$(realpath -e -- "${2:?--lpips-weights takes a file}")
+      file=$(realpath -e -- "${2:?--lpips-weights requires a file}")
       lpips=(--lpips-weights "$file")
       shift 2
       ;;
@@ -17,7 +17,7 @@ while [ $# -gt 0 ]; do
       exit
       ;;
     *)
-      printf 'Unknown argument: %s. %s --help shows the known ones.\n' "$1" "$0" >&2
+      printf 'Unknown argument: %s. Run %s --help for usage.\n' "$1" "$0" >&2
       exit 2
       ;;
   esac
@@ -28,18 +28,18 @@ pair='discriminative space:pretrained'
 logs=results/demo_logs
 mkdir -p "$logs"
 
-step() {  # step TITLE LOG COMMAND...: run a command, its whole output to a log, what moves to the screen
+step() {  # step TITLE LOG COMMAND...: run a command, log its full output, and show only the progress lines
   local title=$1 log=$logs/$2
   shift 2
   printf '\n== %s\n' "$title"
-  if ! "$@" > >(tee "$log" | grep --line-buffered -E 'iter:|From iteration|# psnr|# ssim|# tof|frames of|ERROR') 2>&1; then
-    printf 'Failed. The whole output is in %s; its end:\n' "$log" >&2
+  if ! "$@" > >(tee "$log" | grep --line-buffered -E 'iter:|From iteration|# psnr|# ssim|# tof|frames (of|from)|ERROR') 2>&1; then
+    printf 'This step failed. The full output is in %s. Last lines:\n' "$log" >&2
     tail -n 15 "$log" >&2
     return 1
   fi
 }
 
-printf '\n== Demo clips (real texture, known motion), as PNG frames and as stores of raw ones\n'
+printf '\n== Create the demo clips (real textures, known motion) as PNG frames and raw LMDB datasets\n'
 if [ ! -d datasets/demo ]; then "$PYTHON" scripts/data_preparation/make_demo_clips.py datasets/demo; fi
 "$PYTHON" -m dlvr_plugin.cli data prepare datasets/demo/train_sharp datasets/demo/train_sharp.lmdb \
   --lq-source datasets/demo/train_sharp_bicubic/X4 --lq-target datasets/demo/train_sharp_bicubic_X4.lmdb
@@ -47,7 +47,7 @@ if [ ! -d datasets/demo ]; then "$PYTHON" scripts/data_preparation/make_demo_cli
 
 step 'Pretrain a tiny EDVR (x4) with a pixel loss: 800 iterations' 1_pretrain.log \
   "$PYTHON" -m dlvr_plugin.train -opt options/demo/1_pretrain.yml --force_yml "manual_seed=$seed"
-step 'Train T alone for 150 iterations, then T and EDVR in alternation for 350' 2_discriminative_space.log \
+step 'Train the loss network T for 150 iterations, then alternate T and EDVR for 350' 2_discriminative_space.log \
   "$PYTHON" -m dlvr_plugin.train -opt options/demo/2_discriminative_space.yml --force_yml "manual_seed=$seed"
 step 'Restore the validation clip with the pretrained EDVR (half a minute)' 3_test_pretrained.log \
   "$PYTHON" -m dlvr_plugin.test -opt options/demo/3_test.yml --force_yml name=demo_3_test_pretrained \
@@ -55,11 +55,11 @@ step 'Restore the validation clip with the pretrained EDVR (half a minute)' 3_te
 step 'Restore it with the EDVR trained in the discriminative space (half a minute)' 3_test.log \
   "$PYTHON" -m dlvr_plugin.test -opt options/demo/3_test.yml
 
-step 'Make a video of that clip, as dlvr restore does of any video' 4_restore.log \
+step 'Restore the same clip to a video file with dlvr restore' 4_restore.log \
   "$PYTHON" -m dlvr_plugin.cli restore datasets/demo/train_sharp_bicubic/X4/000 --fps 24 \
   --model experiments/demo_2_discriminative_space/models/net_g_latest.pth -o results/demo_restored.mp4 --force
 
-printf '\n== Compare them with bicubic upsampling, on clip 000, which no step trained on\n'
+printf '\n== Compare both models with bicubic upsampling on the held-out clip 000\n'
 clips=datasets/demo
 "$PYTHON" scripts/data_preparation/upsample_bicubic.py $clips/train_sharp_bicubic/X4 results/demo_bicubic --clips 000
 "$PYTHON" -m dlvr_plugin.cli evaluate --gt $clips/train_sharp --clips 000 --out results/demo_evaluation \

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Train with several processes: scripts/dist_train.sh NPROC OPTION_FILE [flags of dlvr_plugin.train]
-# On several nodes, set on each: NNODES, NODE_RANK, MASTER_ADDR and, if need be, MASTER_PORT.
+# Distributed training: scripts/dist_train.sh NPROC OPTION_FILE [dlvr_plugin.train flags]
+# For multi-node training, set NNODES, NODE_RANK, MASTER_ADDR and optionally MASTER_PORT on each node.
 set -euo pipefail
 if [ $# -lt 2 ]; then
   sed -n '2,3s/^# //p' "$0" >&2

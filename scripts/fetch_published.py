@@ -1,7 +1,7 @@
-"""Fetch the weights of a published generator for the files in options/published, and check their SHA-256.
+"""Download the pretrained generator weights used in options/published and verify their SHA-256 hash.
 
-The hash is that of the tensors, so a copy in another container or with other names passes, too. Nothing in a file is
-executed.
+The hash is computed from the tensors, so a copy in another file format or with other layer names also passes. No code
+from the downloaded files is executed.
 """
 
 import argparse
@@ -24,7 +24,7 @@ from dlvr_plugin.weights.checkpoint import checkpoint_bytes, read_weights
 
 
 class Published(NamedTuple):
-    """Where weights are, what reads the first of their files, and their ``digest``."""
+    """The download URLs of a model, a function that reads the first downloaded file, and the expected ``digest``."""
 
     urls: list[str]
     read: Callable[[Path], dict[str, Tensor]]
@@ -32,7 +32,7 @@ class Published(NamedTuple):
 
 
 def read_imdn(path: Path) -> dict[str, Tensor]:
-    """Read IMDN, whose layers are numbered as published, or named."""
+    """Read IMDN weights with either numbered layers (as published) or named layers."""
     numbered = {'head': 'model.0', 'blocks': 'model.1.sub', 'tail': 'model.1.sub.8', 'up': 'model.2'}
     weights = {}
     for name, value in read_weights(path).items():
@@ -57,64 +57,67 @@ PUBLISHED = {
 
 
 def digest(weights: Mapping[str, Tensor]) -> str:
-    """Return the SHA-256 of names and float32 values, in the order of the names."""
+    """Return the SHA-256 hash of the tensor names and float32 values, sorted by name."""
     parts = (name.encode() + weights[name].detach().float().numpy().tobytes() for name in sorted(weights))
     return hashlib.sha256(b''.join(parts)).hexdigest()
 
 
 def download(urls: list[str], folder: Path) -> Path:
-    """Download files, and return the first."""
+    """Download the files into a folder and return the path of the first file."""
     for url in urls:
         try:
             torch.hub.download_url_to_file(url, str(folder / Path(url).name))
         except (OSError, HTTPException) as error:
             raise DataError(
-                f'The download failed ({error}). Fetch {" and ".join(urls)} elsewhere, and name the file by --file.'
+                f'The download failed ({error}). Download {" and ".join(urls)} manually and pass the path with --file.'
             ) from error
     return folder / Path(urls[0]).name
 
 
 def read_checked(published: Published, path: Path, remedy: str) -> dict[str, Tensor]:
-    """Read weights; if they are not the published ones, it is a CheckpointError that ends with the remedy."""
+    """Read weights and verify their hash. On a mismatch, raise a CheckpointError whose message ends with ``remedy``."""
     weights = published.read(path)
     if (found := digest(weights)) != published.sha256:
         raise CheckpointError(
-            f'{path} does not hold the published weights: their SHA-256 is {published.sha256}, not {found}. {remedy}'
+            f'{path} does not contain the published weights: expected SHA-256 {published.sha256}, got {found}. {remedy}'
         )
     return weights
 
 
 def fetch(published: Published, target: Path, file: Path | None = None) -> None:
-    """Write the weights to ``target``, unless it holds them; a target that exists is never replaced.
+    """Save the published weights to ``target``. An existing target is verified and never overwritten.
 
     Raises:
-        CheckpointError: Target, file or download hold other weights, or none. DataError: The download fails.
+        CheckpointError: If the target, ``file`` or the download does not contain the published weights.
+        DataError: If the download fails.
     """
     if target.exists():
-        read_checked(published, target, 'Move it away.')
+        read_checked(published, target, 'Move or delete this file and try again.')
         if file is None:
             return
     with tempfile.TemporaryDirectory() as folder:
         source = file or download(published.urls, Path(folder))
-        weights = read_checked(published, source, 'Name a copy of them by --file.')
+        weights = read_checked(published, source, 'Pass a copy of the published weights with --file.')
     if not target.exists():
         make_folder(target.parent)
         write_atomic(target, checkpoint_bytes({'params': weights}))
 
 
 def main() -> None:
-    """Fetch what the command line names."""
+    """Fetch the weights of the network specified on the command line."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('network', type=str.lower, choices=PUBLISHED)
-    parser.add_argument('--file', type=Path, help='a copy to read instead; of a TensorFlow checkpoint its .index file')
+    parser.add_argument(
+        '--file', type=Path, help='use this local copy instead of downloading (for TensorFlow, pass the .index file)'
+    )
     args = parser.parse_args()
-    socket.setdefaulttimeout(30)  # torch.hub would wait forever
+    socket.setdefaulttimeout(30)  # torch.hub has no timeout of its own
     target = Path(f'experiments/pretrained_models/{args.network}_x4.pth')
     try:
         fetch(PUBLISHED[args.network], target, args.file)
     except UserError as error:
         sys.exit(f'error: {error}')
-    print(f'{target} holds the published weights.')
+    print(f'Verified the published weights in {target}.')
 
 
 if __name__ == '__main__':

@@ -1,7 +1,7 @@
-"""Install BasicSR 1.4.2 into the environment of this Python, from 3.13 on, where pip alone fails to build it.
+"""Install BasicSR 1.4.2 on Python 3.13 or later, where a plain ``pip install`` fails to build it.
 
-Its setup.py reads its version out of ``locals()`` after ``exec``, which newer Pythons leave as it was. Here ``exec``
-fills what ``locals`` shows, while pip builds. The code of BasicSR itself runs on all of them.
+BasicSR's setup.py reads its version from ``locals()`` after calling ``exec``, which no longer works in Python 3.13.
+This script patches ``exec`` and ``locals`` for the duration of the build. BasicSR itself runs on all these versions.
 """
 
 import os
@@ -18,7 +18,7 @@ execute, found = builtins.exec, {}
 
 
 def run(code, *spaces, **more):
-    """Execute a file that is read without a place for its names, so that they are found."""
+    """Run ``exec``. If no namespace is given, capture the defined names so that ``locals`` returns them."""
     if spaces or more:
         return execute(code, *spaces, **more)
     return execute(code, sys._getframe(1).f_globals, found)
@@ -29,7 +29,7 @@ builtins.exec, builtins.locals = run, lambda: {**found, **sys._getframe(1).f_loc
 
 
 def main() -> None:
-    """Build and install it, where pip alone does not; what it needs comes with the plugin."""
+    """Build and install BasicSR if the workaround is needed. Its dependencies are installed with the plugin."""
     if sys.version_info < (3, 13):
         return
     pip = [sys.executable, '-m', 'pip', 'install', '--quiet']

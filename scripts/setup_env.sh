@@ -1,5 +1,5 @@
-# Sourced by the other scripts: sets PYTHON to an interpreter of .venv in which the plugin is installed.
-# The first call makes the environment; it downloads PyTorch, a few gigabytes.
+# Sourced by the other scripts. Sets PYTHON to the interpreter in .venv, where the plugin is installed.
+# The first call creates the environment and downloads PyTorch (a few gigabytes).
 
 find_python() {
   local candidate
@@ -10,7 +10,7 @@ find_python() {
       return
     fi
   done
-  echo 'No Python from 3.10 to 3.14 found. Install one (apt install python3 python3-venv, or uv python install 3.12).' >&2
+  echo 'Python 3.10 to 3.14 is required. Install it with: apt install python3 python3-venv, or uv python install 3.12.' >&2
   return 1
 }
 
@@ -21,13 +21,13 @@ setup_env() {
   if [ "$(cat "$stamp" 2>/dev/null)" = "$wanted" ]; then return; fi
   local python=$PYTHON
   if [ ! -x "$PYTHON" ]; then python=$(find_python); fi
-  echo "== Setting up .venv with $python (once; several minutes)"
+  echo "== Setting up .venv with $python (first run only; this takes several minutes)"
   if [ ! -x "$PYTHON" ]; then "$python" -m venv .venv; fi
-  # An old pip builds basicsr in a way that fails.
+  # Old versions of pip fail to build basicsr.
   "$PYTHON" -m pip install --quiet --upgrade pip wheel
   "$PYTHON" scripts/install_basicsr.py
   "$PYTHON" -m pip install --quiet --editable '.[test]'
-  # BasicSR's own train.py and test.py then load the plugin.
+  # Make BasicSR's own train.py and test.py load the plugin.
   "$PYTHON" -m dlvr_plugin.cli register
   echo "$wanted" >"$stamp"
 }

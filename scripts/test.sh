@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Set up the environment where needed, then run the checks and all tests, the slow ones, too.
+# Set up the environment if needed, then run the static checks and all tests, including the slow ones.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/setup_env.sh
@@ -7,7 +7,7 @@ source scripts/setup_env.sh
 "$PYTHON" -m ruff check .
 "$PYTHON" -m ruff format --check --quiet .
 "$PYTHON" -m mypy
-# Where Python is told to keep no bytecode, each process that a test starts would compile the package anew.
+# Precompile the package. If bytecode caching is disabled, every test subprocess would otherwise compile it again.
 "$PYTHON" -m compileall -q dlvr_plugin
-# Two processes at a time, each with a thread, take the least time on two cores.
+# Two single-threaded workers are the fastest setup on two CPU cores.
 OMP_NUM_THREADS=1 "$PYTHON" -m pytest -q -m 'slow or not slow' --numprocesses 2 --dist loadfile --durations=10 "$@"

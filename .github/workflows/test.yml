@@ -20,8 +20,8 @@ jobs:
       # The runner includes Chromium. Without it, the browser tests would be skipped.
       - name: Check that Chromium is installed
         run: chromium --version
-      # The set-up script keeps an existing environment. Otherwise, it would prefer the runner's own Python 3.12.
-      - name: Create the environment with the Python of the matrix
+      # The setup script reuses an existing environment. Without one, it would pick the runner's own Python 3.12.
+      - name: Create the environment with the matrix Python version
         run: |
           python -m venv .venv
           .venv/bin/python --version | grep -F 'Python ${{ matrix.python }}.'

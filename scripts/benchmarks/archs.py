@@ -1,10 +1,14 @@
-"""Seconds and memory of a frame of the plugin's generators against their straightforward form, in one run.
+"""Benchmark the time and memory per frame of the plugin's generators against straightforward implementations.
 
-Straightforward is: filter-adaptive convolution of 25 shifted copies (STFAN); the optical flow of all frames at once
-when a clip is restored, and frame by frame when it is trained on (FRNet); the memory format that frames come in (FRNet,
-STRCNN, EnhanceNet). DBN has one form alone, so its ratio shows how exact the others are.
+The straightforward baselines differ as follows:
 
-The memory is by how much a first step raises the peak of a process of its own, weights and gradients left out.
+- STFAN computes its filter-adaptive convolution from 25 shifted copies of the features.
+- FRNet computes optical flow for all frames at once during inference, and frame by frame during training.
+- FRNet, STRCNN and EnhanceNet keep the memory format of the input frames.
+
+DBN has only one implementation, so its ratio indicates the measurement noise.
+
+Memory is the increase in peak memory during the first step in a separate process, excluding weights and gradients.
 """
 
 import argparse
@@ -32,7 +36,7 @@ ARCHS = ('FRNet', 'STFAN', 'STRCNN', 'DBN', 'EnhanceNet')
 
 
 def unfolded(features: Tensor, kernels: Tensor, size: int) -> Tensor:
-    """Convolve with a filter for each element by copies of the features, one for each position of a filter."""
+    """Apply a per-element filter by unfolding the features into one copy per kernel position."""
     batch, channels, height, width = features.shape
     padded = F.pad(features, (size // 2,) * 4, mode='replicate')
     copies = F.unfold(padded, size).view(batch, channels, size * size, height, width)
@@ -41,7 +45,7 @@ def unfolded(features: Tensor, kernels: Tensor, size: int) -> Tensor:
 
 @contextlib.contextmanager
 def plain_forms() -> Iterator[None]:
-    """Put plain forms in the place of what is faster."""
+    """Temporarily replace the optimized operations with straightforward implementations."""
     with contextlib.ExitStack() as stack:
         stack.enter_context(mock.patch('dlvr_plugin.archs.stfan_arch.filter_adaptive_conv', unfolded))
         for name in ('frnet', 'strcnn', 'enhancenet'):
@@ -50,7 +54,7 @@ def plain_forms() -> Iterator[None]:
 
 
 def restore(net: nn.Module, name: str, frames: Tensor, way: str, kind: str) -> Tensor:
-    """Return restored frames."""
+    """Restore frames with the selected implementation."""
     if way == 'ours' or name != 'FRNet':
         return net(frames)
     if kind == 'inference':
@@ -63,7 +67,7 @@ def restore(net: nn.Module, name: str, frames: Tensor, way: str, kind: str) -> T
 
 
 def make_step(name: str, kind: str, way: str, args: argparse.Namespace) -> tuple[Callable[[], None], int]:
-    """Return a function that restores frames, or computes the gradients of their mean; and how many frames it takes."""
+    """Return a function that runs one inference or training step, and the number of frames per step."""
     torch.manual_seed(0)
     spec, arch = spec_of({'type': name}), find_arch(name)
     assert spec is not None
@@ -88,14 +92,14 @@ def make_step(name: str, kind: str, way: str, args: argparse.Namespace) -> tuple
 
 
 def measure_memory(name: str, kind: str, args: argparse.Namespace) -> dict[str, float]:
-    """Return the memory of each way, in MiB."""
+    """Return the memory usage of each implementation in MiB."""
     command = [sys.executable, __file__, '--device', args.device, '--threads', str(args.threads)]
     command += ['--size', *map(str, args.size), '--frames', str(args.frames), '--memory-of', name, kind]
     return {way: float(subprocess.check_output([*command, way], text=True).split()[-1]) for way in WAYS}
 
 
 def memory_of_step(name: str, kind: str, way: str, args: argparse.Namespace) -> float:
-    """Return by how many MiB the peak grows in a step."""
+    """Return the increase in peak memory during one step, in MiB."""
     step, _ = make_step(name, kind, way, args)
     before = peak_memory(args.device)
     step()
@@ -103,37 +107,37 @@ def memory_of_step(name: str, kind: str, way: str, args: argparse.Namespace) -> 
 
 
 def measure_seconds(name: str, kind: str, args: argparse.Namespace) -> dict[str, list[float]]:
-    """Return the seconds a frame of each way in each round, in turn."""
+    """Time both implementations in alternation and return their seconds per frame in each round."""
     steps = {way: make_step(name, kind, way, args) for way in WAYS}
     seconds: dict[str, list[float]] = {way: [] for way in WAYS}
     for index in range(args.rounds + 1):
         for way, (step, num_frames) in steps.items():
-            began = time.perf_counter()
+            start = time.perf_counter()
             step()
-            if index:  # the first round warms up
-                seconds[way].append((time.perf_counter() - began) / num_frames)
+            if index:  # skip the warm-up round
+                seconds[way].append((time.perf_counter() - start) / num_frames)
     return seconds
 
 
 def main() -> None:
-    """Measure in turn, print a table, and write the figures."""
+    """Run the benchmark, print a table, and optionally save the results as JSON."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     add_measurement(parser, rounds=5)
-    parser.add_argument('--archs', nargs='+', choices=ARCHS, default=ARCHS, help='default: all')
-    parser.add_argument('--kinds', nargs='+', choices=KINDS, default=KINDS, help='default: both')
+    parser.add_argument('--archs', nargs='+', choices=ARCHS, default=ARCHS, help='networks to time (default: all)')
+    parser.add_argument('--kinds', nargs='+', choices=KINDS, default=KINDS, help='steps to time (default: both)')
     parser.add_argument(
-        '--size', type=positive, nargs=2, default=(720, 1280), help='height and width of restored frames'
+        '--size', type=positive, nargs=2, default=(720, 1280), help='height and width of the output frames'
     )
-    parser.add_argument('--frames', type=positive, default=3, help='of a clip of a recurrent network; default: 3')
+    parser.add_argument('--frames', type=positive, default=3, help='clip length for recurrent networks (default: 3)')
     parser.add_argument('--memory-of', nargs=3, metavar=('ARCH', 'KIND', 'WAY'), help=argparse.SUPPRESS)
     args = parser.parse_args()
     if min(args.size) < 32 or any(side % 4 for side in args.size):
-        parser.error(f'--size must be multiples of 4 and at least 32, got {args.size[0]} {args.size[1]}.')
+        parser.error(f'--size values must be multiples of 4 and at least 32, got {args.size[0]} {args.size[1]}.')
     torch.set_num_threads(args.threads)
     if args.memory_of:
         print(memory_of_step(*args.memory_of, args))
         return
-    print(f'{"":22}{"straightforward":>19}{"ours":>13}{"times":>7}{"MiB":>9}{"MiB":>9}{"ratio":>7}')
+    print(f'{"":22}{"straightforward":>19}{"ours":>13}{"speed":>7}{"MiB":>9}{"MiB":>9}{"ratio":>7}')
     rows = []
     for name, kind in [(name, kind) for name in args.archs for kind in args.kinds]:
         seconds, memory = measure_seconds(name, kind, args), measure_memory(name, kind, args)
@@ -148,7 +152,7 @@ def main() -> None:
         rows.append({'arch': name, 'kind': kind, 'seconds_a_frame': medians, 'ratio': ratio, 'memory_mib': memory})
     machine = f'{hardware(args.device)}, {args.threads} threads, torch {torch.__version__}'
     size = f'{args.size[0]}x{args.size[1]}'
-    print(f'{machine}; medians of {args.rounds} rounds, restored frames of {size}, clips of {args.frames} frames')
+    print(f'{machine}; medians of {args.rounds} rounds, output size {size}, {args.frames} frames per clip')
     if args.json:
         figures = {'rows': rows, 'hardware': machine, 'size': list(args.size), 'frames': args.frames}
         write_json(args.json, figures)

@@ -1,4 +1,4 @@
-"""Arguments that benchmarks of networks share, checked before anything is measured."""
+"""Command-line arguments shared by the benchmarks. They are validated before any measurement starts."""
 
 import argparse
 import json
@@ -10,25 +10,25 @@ os.environ['DLVR_REGISTER'] = '0'
 
 
 def positive(text: str) -> int:
-    """Read a whole number of at least 1.
+    """Parse a positive integer.
 
     Raises:
-        ArgumentTypeError: It is none.
+        ArgumentTypeError: If the text is not a positive integer.
     """
     if not text.isdecimal() or int(text) < 1:
-        raise argparse.ArgumentTypeError(f'must be a whole number of at least 1, got {text}.')
+        raise argparse.ArgumentTypeError(f'must be a positive integer, got {text}.')
     return int(text)
 
 
 def output_file(text: str) -> Path:
-    """Read the name of a file that can be written at the end.
+    """Parse an output path and check up front that the results can be written to it.
 
     Raises:
-        ArgumentTypeError: Its folder is missing, or it is a folder itself.
+        ArgumentTypeError: If the parent folder does not exist, or if the path is a folder or an unrelated file.
     """
     path = Path(text)
     if path.is_dir() or not path.parent.is_dir():
-        raise argparse.ArgumentTypeError(f'must be a file in a folder that exists, got {text}.')
+        raise argparse.ArgumentTypeError(f'must be a file path in an existing folder, got {text}.')
     if os.path.lexists(path):
         from dlvr_plugin.core.outputs import is_own_output
 
@@ -45,10 +45,10 @@ def write_json(path: Path, figures: object) -> None:
 
 
 def add_measurement(parser: argparse.ArgumentParser, *, rounds: int) -> None:
-    """Add ``--device``, ``--rounds`` with a default, ``--threads`` and ``--json``."""
-    import torch  # here, because benchmarks that measure memory import this module without PyTorch
+    """Add the ``--device``, ``--rounds``, ``--threads`` and ``--json`` arguments."""
+    import torch  # imported lazily, because memory benchmarks use this module without loading PyTorch
 
     parser.add_argument('--device', choices=('cpu', 'cuda'), default='cpu')
-    parser.add_argument('--rounds', type=positive, default=rounds, help=f'default: {rounds}')
+    parser.add_argument('--rounds', type=positive, default=rounds, help=f'number of timed rounds (default: {rounds})')
     parser.add_argument('--threads', type=positive, default=torch.get_num_threads())
-    parser.add_argument('--json', type=output_file, help='file to write the figures to')
+    parser.add_argument('--json', type=output_file, help='save the results to this JSON file')

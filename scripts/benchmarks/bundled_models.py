@@ -1,4 +1,4 @@
-"""Processor seconds that the networks ``phone`` and ``phone_edsr`` take for a frame, without decoding and encoding."""
+"""Benchmark the CPU time per frame of the ``phone`` and ``phone_edsr`` models, excluding decoding and encoding."""
 
 import argparse
 import statistics
@@ -20,12 +20,12 @@ SIZE = (180, 320)
 
 
 def main() -> None:
-    """Let all restore one clip in turns, a frame a round, and print medians."""
+    """Restore the same clip with every model, alternating after each frame, and print the median times."""
     parser = argparse.ArgumentParser(description=__doc__)
     add_measurement(parser, rounds=15)
     args = parser.parse_args()
     if args.device != 'cpu':
-        parser.error('--device: what is measured here is a CPU.')
+        parser.error('--device must be cpu for this benchmark.')
     keep_freed_memory()
     torch.set_num_threads(args.threads)
     images = [*render_clip(load_photograph('coffee'), Motion(pan=(1.3, 0.6)), num_frames=args.rounds, size=SIZE)]

@@ -1,6 +1,6 @@
-"""Modulated deformable convolution, forward and backward: torchvision's operator against sampling, in one run.
+"""Benchmark modulated deformable convolution (forward and backward): torchvision vs. the sampling-based version.
 
-The memory of each way is by how much its first step raises the peak of a process of its own, gradients included.
+Memory is the increase in peak memory during the first step in a separate process, including gradients.
 """
 
 import argparse
@@ -18,7 +18,7 @@ from torch import Tensor
 from dlvr_plugin.ops.deform_conv import modulated_deform_conv
 
 WAYS = ('torchvision', 'sampled')
-# Batch, size and type of 64 channels in 8 groups: EDVR-M's three levels, a large batch, and a whole frame.
+# (batch, size, dtype) with 64 channels in 8 groups: EDVR-M's three pyramid levels, large batches, and a full frame.
 CASES = [
     (batch, size, dtype)
     for dtype in ('float32', 'bfloat16')
@@ -52,16 +52,16 @@ def make_step(way: str, batch: int, size: int, dtype: str, device: str) -> Calla
 
 
 def memory_of_step(way: str, batch: int, size: int, dtype: str, device: str) -> float:
-    """Return by how many MiB the peak grows in a step."""
+    """Return the increase in peak memory during one step, in MiB."""
     step = make_step(way, batch, size, dtype, device)
-    make_step(way, 1, 4, dtype, device)()  # what is loaded once
+    make_step(way, 1, 4, dtype, device)()  # trigger one-time initialization
     before = peak_memory(device)
     step()
     return peak_memory(device) - before
 
 
 def measure_memory(case: tuple[int, int, str], args: argparse.Namespace) -> dict[str, float]:
-    """Return the memory of each way, in MiB."""
+    """Return the memory usage of each implementation in MiB."""
     command = [sys.executable, __file__, '--device', args.device, '--threads', str(args.threads), '--memory-of']
     return {
         way: float(subprocess.check_output([*command, way, *map(str, case)], text=True).split()[-1]) for way in WAYS
@@ -69,23 +69,28 @@ def measure_memory(case: tuple[int, int, str], args: argparse.Namespace) -> dict
 
 
 def measure_seconds(case: tuple[int, int, str], args: argparse.Namespace) -> dict[str, list[float]]:
-    """Return the seconds of each way in each round, in turn."""
+    """Time both implementations in alternation and return their seconds per step in each round."""
     steps = {way: make_step(way, *case, args.device) for way in WAYS}
     seconds: dict[str, list[float]] = {way: [] for way in WAYS}
     for index in range(args.rounds + 2):
         for way, step in steps.items():
-            began = time.perf_counter()
+            start = time.perf_counter()
             step()
-            if index >= 2:  # the first rounds warm up
-                seconds[way].append(time.perf_counter() - began)
+            if index >= 2:  # skip the warm-up rounds
+                seconds[way].append(time.perf_counter() - start)
     return seconds
 
 
 def main() -> None:
-    """Measure in turn, print a table, and write the figures."""
+    """Run the benchmark, print a table, and optionally save the results as JSON."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     add_measurement(parser, rounds=15)
-    parser.add_argument('--dtypes', nargs='+', choices=('float32', 'bfloat16'), help='default: float32; on a GPU both')
+    parser.add_argument(
+        '--dtypes',
+        nargs='+',
+        choices=('float32', 'bfloat16'),
+        help='data types to benchmark (default: float32 on CPU, both on GPU)',
+    )
     parser.add_argument('--memory-of', nargs=4, metavar=('WAY', 'BATCH', 'SIZE', 'DTYPE'), help=argparse.SUPPRESS)
     args = parser.parse_args()
     torch.set_num_threads(args.threads)
@@ -94,7 +99,7 @@ def main() -> None:
         print(memory_of_step(way, int(batch), int(size), dtype, args.device))
         return
     dtypes = args.dtypes or (['float32', 'bfloat16'] if args.device == 'cuda' else ['float32'])
-    print(f'{"batch, size, type":22}{"torchvision":>14}{"sampled":>11}{"times":>7}{"MiB":>9}{"MiB":>9}{"ratio":>7}')
+    print(f'{"batch, size, dtype":22}{"torchvision":>14}{"sampled":>11}{"speed":>7}{"MiB":>9}{"MiB":>9}{"ratio":>7}')
     rows = []
     for case in [each for each in CASES if each[2] in dtypes]:
         seconds, memory = measure_seconds(case, args), measure_memory(case, args)

@@ -1,4 +1,4 @@
-"""Bicubic downsampling of 720p frames, the framework's ``imresize`` against ours; realistic degradations by preset."""
+"""Benchmark bicubic downsampling of 720p frames against BasicSR's ``imresize``, and time each degradation preset."""
 
 import argparse
 import random
@@ -12,7 +12,7 @@ import torch
 import torch.nn.functional as F
 from arguments import output_file, write_json
 
-import dlvr_plugin  # noqa: F401  makes the framework importable
+import dlvr_plugin  # noqa: F401  makes BasicSR importable
 
 # isort: split
 from basicsr.utils.matlab_functions import imresize
@@ -26,16 +26,16 @@ NUM_FRAMES, GT_SIZE, SCALE = 7, 128, 4
 
 
 def seconds(function: Callable[[], torch.Tensor]) -> float:
-    """Return how long one call takes."""
+    """Return the duration of one call in seconds."""
     start = time.perf_counter()
     function()
     return time.perf_counter() - start
 
 
 def measure_realistic(num_samples: int) -> Mapping[str, Mapping[str, float]]:
-    """Return the mean seconds that a sample takes in each stage, by preset, on one core.
+    """Return the mean seconds per sample on one CPU core, indexed by preset and then by degradation stage.
 
-    A sample is a crop with its margin of a picture without fine noise, which moves by a pixel a frame.
+    Each sample is a crop, including its margin, from a smooth random image that moves by one pixel per frame.
     """
     torch.set_num_threads(1)
     cv2.setNumThreads(1)
@@ -43,8 +43,8 @@ def measure_realistic(num_samples: int) -> Mapping[str, Mapping[str, float]]:
     for preset in PRESETS:
         degradation = RealisticDegradation.from_options({'preset': preset}, scale=SCALE)
         side = GT_SIZE + 2 * SCALE * degradation.margin
-        picture = F.interpolate(torch.rand(1, 3, side // 8, side // 8), size=side + NUM_FRAMES, mode='bicubic')
-        frames = torch.cat([picture[..., at : at + side, at : at + side] for at in range(NUM_FRAMES)]).clamp(0, 1)
+        image = F.interpolate(torch.rand(1, 3, side // 8, side // 8), size=side + NUM_FRAMES, mode='bicubic')
+        frames = torch.cat([image[..., at : at + side, at : at + side] for at in range(NUM_FRAMES)]).clamp(0, 1)
         rng, total = random.Random(0), defaultdict[str, float](float)
         for sample in range(num_samples + 3):
             start = time.perf_counter()
@@ -55,7 +55,7 @@ def measure_realistic(num_samples: int) -> Mapping[str, Mapping[str, float]]:
                 degraded = stage(degraded, Place(first=0, size=(side // SCALE, side // SCALE)))
                 name = type(stage).__name__.removesuffix('ToResult')
                 spent[name] = spent.get(name, 0) + time.perf_counter() - start
-            if sample >= 3:  # the first ones warm up
+            if sample >= 3:  # skip the warm-up samples
                 for name, value in spent.items():
                     total[name] += value / num_samples
         taken[preset] = total
@@ -63,9 +63,9 @@ def measure_realistic(num_samples: int) -> Mapping[str, Mapping[str, float]]:
 
 
 def print_realistic(taken: Mapping[str, Mapping[str, float]]) -> None:
-    """Print samples a second, and milliseconds of a sample by stage."""
+    """Print the throughput of each preset and the milliseconds per sample for each stage."""
     stages = list(dict.fromkeys(name for each in taken.values() for name in each))
-    print(f'\nrealistic, {NUM_FRAMES} frames, gt_size {GT_SIZE}; milliseconds of a sample by stage, one core')
+    print(f'\nrealistic, {NUM_FRAMES} frames, gt_size {GT_SIZE}; milliseconds per sample for each stage, one CPU core')
     print(' ' * 14 + f'{"samples/s":>10}{"all":>8}' + ''.join(f'{name:>8}' for name in stages))
     for preset, times in taken.items():
         total = sum(times.values())
@@ -74,12 +74,12 @@ def print_realistic(taken: Mapping[str, Mapping[str, float]]) -> None:
 
 
 def main() -> None:
-    """Measure in turn, print tables, and write the figures."""
+    """Run the benchmark, print the tables, and optionally save the results as JSON."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('--rounds', type=int, default=30)
-    parser.add_argument('--samples', type=int, default=200, help='of each preset of realistic degradations')
+    parser.add_argument('--samples', type=int, default=200, help='number of samples per realistic degradation preset')
     parser.add_argument('--threads', type=int, default=torch.get_num_threads())
-    parser.add_argument('--json', type=output_file, help='file to write the figures to')
+    parser.add_argument('--json', type=output_file, help='save the results to this JSON file')
     args = parser.parse_args()
     torch.manual_seed(0)
     torch.set_num_threads(args.threads)
@@ -93,12 +93,12 @@ def main() -> None:
     for _ in range(args.rounds + 3):
         for name, function in functions.items():
             times[name].append(seconds(function))
-    medians = {name: statistics.median(values[3:]) for name, values in times.items()}  # the first rounds warm up
+    medians = {name: statistics.median(values[3:]) for name, values in times.items()}  # skip the warm-up rounds
     reference = medians["imresize, the framework's"]
     difference = float((bicubic_downsample(frame, 4) - imresize(frame, 0.25)).abs().max())
     for name, value in medians.items():
-        print(f'{name:28} {value * 1e3:8.2f} ms {reference / value:6.1f} times')
-    print(f'{args.threads} threads; largest difference {difference:.1e} of 1')
+        print(f'{name:28} {value * 1e3:8.2f} ms {reference / value:6.1f}x')
+    print(f'{args.threads} threads; maximum difference {difference:.1e} on a [0, 1] scale')
     taken = measure_realistic(args.samples)
     print_realistic(taken)
     if args.json:

@@ -1,7 +1,7 @@
-"""How the time of an evaluation grows with the length of a clip, and the memory that tOF takes of 8K frames.
+"""Measure how evaluation time scales with clip length, and the peak memory of tOF on 8K frames.
 
-Tiny frames, so that what is done once a frame counts, not the metrics. Lengths take turns, so that what else the
-machine does meets both. Times are of the processor, in this process, beside those of the clock.
+The frames are tiny, so the per-frame overhead dominates the cost of the metrics. The two clip lengths alternate, so
+background load affects both equally. Both wall-clock time and the CPU time of this process are reported.
 """
 
 import argparse
@@ -16,7 +16,7 @@ import cv2
 import numpy as np
 from arguments import output_file, write_json
 
-import dlvr_plugin  # noqa: F401  makes the framework importable
+import dlvr_plugin  # noqa: F401  makes BasicSR importable
 
 # isort: split
 from dlvr_plugin.clips.clip_reader import ClipReader
@@ -40,7 +40,7 @@ print(peak_memory())
 
 
 def write_clips(root: Path, num_frames: int, side: int) -> None:
-    """Write ground truth and results: one clip each of noise."""
+    """Write one clip of random noise as the ground truth and another as the restored result."""
     rng = np.random.default_rng(0)
     for name in ('gt', 'results'):
         (root / name / 'clip').mkdir(parents=True)
@@ -50,7 +50,7 @@ def write_clips(root: Path, num_frames: int, side: int) -> None:
 
 
 def evaluate(root: Path) -> tuple[float, float]:
-    """Return the seconds of an evaluation by the clock and of the processor."""
+    """Run an evaluation and return its wall-clock time and CPU time in seconds."""
     start, start_cpu = time.perf_counter(), time.process_time()
     results = {'results': ClipReader(root / 'results')}
     journal = root / 'journal.jsonl'
@@ -59,13 +59,13 @@ def evaluate(root: Path) -> tuple[float, float]:
 
 
 def main() -> None:
-    """Measure in turn, print medians, and write the figures."""
+    """Run the benchmark, print the medians, and optionally save the results as JSON."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument('--frames', type=int, default=5000, help='of the shorter clip (default: 5000)')
+    parser.add_argument('--frames', type=int, default=5000, help='number of frames in the shorter clip (default: 5000)')
     parser.add_argument('--rounds', type=int, default=3)
-    parser.add_argument('--side', type=int, default=32, help='of a frame (default: 32)')
-    parser.add_argument('--skip-8k', action='store_true', help='leave the memory of 8K frames out')
-    parser.add_argument('--json', type=output_file, help='file to write the figures to')
+    parser.add_argument('--side', type=int, default=32, help='frame height and width in pixels (default: 32)')
+    parser.add_argument('--skip-8k', action='store_true', help='skip the memory measurement on 8K frames')
+    parser.add_argument('--json', type=output_file, help='save the results to this JSON file')
     args = parser.parse_args()
     lengths = (args.frames, 2 * args.frames)
     seconds: dict[tuple[int, str], list[tuple[float, float]]] = {}

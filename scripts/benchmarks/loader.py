@@ -1,8 +1,8 @@
-"""Samples a second: the framework's REDS dataset on its PNG LMDB against ours on the same frames, raw and PNG.
+"""Benchmark data loading throughput: BasicSR's REDS dataset on a PNG LMDB vs. ClipDataset on raw and PNG LMDBs.
 
-720p frames are made by enlarging real clips. Each reader runs in a process of its own, the framework's without the
-plugin; rounds alternate between the readers. Where the machine allows dropping its disk cache, reads from disk are
-measured, too.
+All readers use the same 720p frames, created by upscaling real clips. Each reader runs in a separate process, and the
+BasicSR baseline runs without the plugin. The readers alternate in each round. If the disk cache can be dropped,
+cold-cache reads are also measured.
 """
 
 import argparse
@@ -30,7 +30,7 @@ COLD_SAMPLES = 24
 
 
 def make_data(root: Path, source: Path, num_clips: int) -> None:
-    """Make the LMDBs of both kinds, once."""
+    """Create the raw and PNG LMDB datasets if they do not exist yet."""
     import cv2
 
     import dlvr_plugin  # noqa: F401
@@ -46,8 +46,8 @@ def make_data(root: Path, source: Path, num_clips: int) -> None:
         if folder.exists():
             continue
         images = [cv2.resize(image, (1280, 720), interpolation=cv2.INTER_CUBIC) for image in store.read_frames(clip)]
-        forth_and_back = images + images[-2:0:-1]
-        write_clip(folder, (forth_and_back[index % len(forth_and_back)] for index in range(CLIP_LENGTH)))
+        ping_pong = images + images[-2:0:-1]
+        write_clip(folder, (ping_pong[index % len(ping_pong)] for index in range(CLIP_LENGTH)))
     for codec in CODECS:
         if not (root / f'gt_{codec}.lmdb').exists():
             prepare_store(root / 'frames', root / f'gt_{codec}.lmdb', processing=Processing(codec=codec), num_workers=2)
@@ -57,7 +57,7 @@ def make_data(root: Path, source: Path, num_clips: int) -> None:
 
 
 def build_dataset(reader: str, root: Path) -> Any:
-    """Build a reader's dataset; the framework's reference comes without the plugin."""
+    """Build the dataset for a reader. The BasicSR baseline is built without importing the plugin."""
     name, codec = READERS[reader]
     opt = {
         'name': 'benchmark',
@@ -78,7 +78,7 @@ def build_dataset(reader: str, root: Path) -> Any:
     if reader == REFERENCE:
         import torchvision.transforms.functional as functional
 
-        # The framework imports this module, which torchvision has no longer, for one function that is not used here.
+        # BasicSR imports this module, which was removed from torchvision, for one function that is not used here.
         sys.modules.setdefault('torchvision.transforms.functional_tensor', functional)
     else:
         from dlvr_plugin import host
@@ -96,7 +96,7 @@ def build_dataset(reader: str, root: Path) -> Any:
 def measure(
     reader: str, root: Path, num_workers: int, seconds: float, max_samples: float, seed: int
 ) -> dict[str, float]:
-    """Read samples for some seconds, and return samples a second and bytes read from disk a sample."""
+    """Load samples for the given duration, and return the samples per second and the bytes read per sample."""
     import torch
     from torch.utils.data import DataLoader
 
@@ -106,7 +106,7 @@ def measure(
     dataset = build_dataset(reader, root)
     loader = DataLoader(dataset, batch_size=4, shuffle=True, num_workers=num_workers, drop_last=True)
     batches = endless(loader)
-    for _ in range(1 + 2 * num_workers):  # what workers hold ready does not count
+    for _ in range(1 + 2 * num_workers):  # exclude prefetched batches from the timing
         next(batches)
     bytes_before, num_samples, start = bytes_from_disk(), 0, time.perf_counter()
     while (elapsed := time.perf_counter() - start) < seconds and num_samples < max_samples:
@@ -118,13 +118,13 @@ def measure(
 
 
 def endless(loader: Any) -> Any:
-    """Repeat epochs."""
+    """Iterate over a data loader indefinitely."""
     while True:
         yield from loader
 
 
 def bytes_from_disk() -> int:
-    """Return what this process has made the disk read."""
+    """Return the number of bytes that this process has read from disk."""
     for line in Path('/proc/self/io').read_text().splitlines():
         if line.startswith('read_bytes:'):
             return int(line.split()[1])
@@ -132,7 +132,7 @@ def bytes_from_disk() -> int:
 
 
 def drop_caches() -> bool:
-    """Empty the disk cache, where this user may, and tell whether it was."""
+    """Try to drop the disk cache, and return True on success. This requires root privileges."""
     os.sync()
     try:
         Path('/proc/sys/vm/drop_caches').write_text('3')
@@ -142,7 +142,7 @@ def drop_caches() -> bool:
 
 
 def fill_caches(root: Path, reader: str) -> None:
-    """Bring the LMDBs of a reader into the disk cache."""
+    """Load a reader's LMDB files into the disk cache."""
     for part in ('gt', 'lq'):
         with (root / f'{part}_{READERS[reader][1]}.lmdb' / 'data.mdb').open('rb') as file:
             while file.read(2**24):
@@ -150,7 +150,7 @@ def fill_caches(root: Path, reader: str) -> None:
 
 
 def run_reader(args: argparse.Namespace, reader: str, num_workers: int, cache: str, seed: int) -> dict[str, float]:
-    """Measure a reader in a process of its own; with a cold cache few samples, before it gets warm."""
+    """Benchmark a reader in a separate process. Cold-cache runs load only a few samples, so the cache stays cold."""
     command = [sys.executable, __file__, '--data', str(args.data), '--seconds', str(args.seconds)]
     command += ['--reader', reader, '--workers', str(num_workers), '--seed', str(seed)]
     command += ['--max_samples', str(COLD_SAMPLES)] if cache == 'cold' else []
@@ -158,13 +158,13 @@ def run_reader(args: argparse.Namespace, reader: str, num_workers: int, cache: s
 
 
 def compare(args: argparse.Namespace) -> dict[str, Any]:
-    """Measure all readers in turn."""
+    """Benchmark all readers in alternation and return their throughput relative to the baseline."""
     measured: dict[tuple[str, int, str], list[dict[str, float]]] = {}
     jobs = [(reader, num_workers, 'hot') for num_workers in args.workers for reader in READERS]
     if drop_caches():
         jobs += [(reader, 0, 'cold') for reader in READERS]
     else:
-        print('The disk cache cannot be dropped here: reads from disk are not measured.')
+        print('Cannot drop the disk cache on this machine. Skipping the cold-cache measurements.')
     for repeat in range(args.rounds):
         for job in jobs:
             if job[2] == 'cold':
@@ -198,16 +198,18 @@ def compare(args: argparse.Namespace) -> dict[str, Any]:
 
 
 def main() -> None:
-    """Compare the readers, print a table, and write the figures."""
+    """Compare the readers, print a table, and optionally save the results as JSON."""
     root = Path(__file__).resolve().parents[2]
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('--source', type=Path, default=root.parent / 'shared/data/mini/GT', help='folder of real clips')
-    parser.add_argument('--data', type=Path, default=root / 'datasets/benchmark_loader', help='where LMDBs are kept')
-    parser.add_argument('--clips', type=int, default=3, help='of 100 frames (default: 3)')
+    parser.add_argument(
+        '--data', type=Path, default=root / 'datasets/benchmark_loader', help='folder for the generated LMDB datasets'
+    )
+    parser.add_argument('--clips', type=int, default=3, help='number of 100-frame clips (default: 3)')
     parser.add_argument('--workers', type=int, nargs='+', default=[0, 1, 2])
     parser.add_argument('--rounds', type=int, default=3)
-    parser.add_argument('--seconds', type=float, default=8.0, help='for one measurement')
-    parser.add_argument('--json', type=output_file, help='file to write the figures to')
+    parser.add_argument('--seconds', type=float, default=8.0, help='duration of each measurement in seconds')
+    parser.add_argument('--json', type=output_file, help='save the results to this JSON file')
     parser.add_argument('--reader', choices=READERS, help=argparse.SUPPRESS)
     parser.add_argument('--max_samples', type=float, default=float('inf'), help=argparse.SUPPRESS)
     parser.add_argument('--seed', type=int, default=0, help=argparse.SUPPRESS)
@@ -216,7 +218,7 @@ def main() -> None:
         print(json.dumps(measure(args.reader, args.data, args.workers[0], args.seconds, args.max_samples, args.seed)))
         return
     if not args.source.is_dir():
-        parser.error(f'{args.source} is not here; --source takes a folder of clips.')
+        parser.error(f'{args.source} is not a folder. Pass a folder of clips with --source.')
     make_data(args.data, args.source, args.clips)
     result = compare(args)
     print(f'{"reader":28} {"workers":>7} {"cache":>5} {"samples/s":>10} {"ratio":>7} {"kB from disk/sample":>20}')
@@ -226,7 +228,7 @@ def main() -> None:
             f'{row["ratio"]:7.1f} {row["bytes_from_disk"] / 1e3:20.0f}'
         )
     print(f'a raw sample copies {result["bytes_copied_raw"] / 1e3:.0f} kB')
-    print(f'best over equal workers: raw {result["ratio_raw"]:.1f}, PNG {result["ratio_png"]:.2f} times the framework')
+    print(f'best speedup over BasicSR with equal workers: raw {result["ratio_raw"]:.1f}, PNG {result["ratio_png"]:.2f}')
     if args.json:
         write_json(args.json, result)
 

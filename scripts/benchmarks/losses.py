@@ -58,7 +58,7 @@ LOSSES: dict[str, Callable[[], nn.Module]] = {
 
 
 def call(loss: nn.Module, frames: Tensor) -> float:
-    """Run the forward and the backward pass, and return the seconds."""
+    """Run the forward and backward passes and return the elapsed time in seconds."""
     start = time.perf_counter()
     value, _ = loss(frames[0].clone().requires_grad_(), frames[1])
     value.backward()
@@ -68,7 +68,7 @@ def call(loss: nn.Module, frames: Tensor) -> float:
 
 
 def peak_memory(loss: nn.Module, frames: Tensor) -> float:
-    """Return the MiB of the loss's own tensors, plus the peak that a call allocates."""
+    """Return the peak memory of one call in MiB, including the weights and optimizer state of the loss."""
     states = loss.optimizer.state.values() if isinstance(loss, UNetGAN) else ()
     moments = [each for state in states for each in state.values()]
     own = sum({each.data_ptr(): each.nbytes for each in (*loss.state_dict().values(), *moments)}.values())
@@ -87,7 +87,7 @@ def main() -> None:
     """Measure all losses, and print a table."""
     parser = argparse.ArgumentParser(description=__doc__)
     add_measurement(parser, rounds=5)
-    parser.add_argument('--batch', type=positive, default=4, help='images (default: 4)')
+    parser.add_argument('--batch', type=positive, default=4, help='batch size (default: 4)')
     parser.add_argument('--size', type=positive, default=128, help='height and width (default: 128)')
     args = parser.parse_args()
     torch.set_num_threads(args.threads)

@@ -1,7 +1,7 @@
-"""PSNR, SSIM and tOF of whole clips: the framework's functions and plain sequential flow against ours, in one run.
+"""Benchmark PSNR, SSIM and tOF on whole clips: a sequential baseline vs. ``dlvr evaluate``.
 
-The first side reads frame after frame, calls the framework's metrics and OpenCV's flow; the other is what
-``dlvr evaluate`` runs. Both read the same PNG files.
+The baseline reads one frame at a time and calls BasicSR's metrics and OpenCV's optical flow. Both implementations read
+the same PNG files.
 """
 
 import argparse
@@ -17,7 +17,7 @@ import cv2
 import numpy as np
 from arguments import output_file, write_json
 
-import dlvr_plugin  # noqa: F401  makes the framework importable
+import dlvr_plugin  # noqa: F401  makes BasicSR importable
 
 # isort: split
 from basicsr.metrics import calculate_psnr, calculate_ssim
@@ -30,7 +30,7 @@ Means = dict[str, float]
 
 
 def measure_plainly(gt: Path, results: Path, skip_frames: int, crop_border: int) -> Means:
-    """Return the means over clips, computed one after the other."""
+    """Compute the metrics sequentially with BasicSR and OpenCV, and return their means over all clips."""
     by_clip = []
     for folder in sorted(gt.iterdir()):
         names = sorted(path.name for path in folder.iterdir())
@@ -65,7 +65,7 @@ def measure_with_plugin(gt: Path, results: Path, skip_frames: int, crop_border: 
 
 
 class PeakMemory:
-    """Samples the memory of this process and its children, in MiB, what they share counted once."""
+    """Tracks the peak memory of this process and its children in MiB, counting shared pages once."""
 
     def __enter__(self) -> 'PeakMemory':
         self.peak, self._stop = 0.0, threading.Event()
@@ -90,26 +90,26 @@ def _family(pid: int) -> list[int]:
 def _memory(pid: int) -> float:
     try:
         lines = Path(f'/proc/{pid}/smaps_rollup').read_text().splitlines()
-    except OSError:  # it has ended
+    except OSError:  # the process has exited
         return 0.0
     return next(int(line.split()[1]) / 1024 for line in lines if line.startswith('Pss:'))
 
 
 def blur_clips(gt: Path, target: Path) -> None:
-    """Write blurred copies of clips, as results to measure."""
+    """Write blurred copies of the clips to use as restored results."""
     for path in sorted(gt.glob('*/*')):
         (target / path.parent.name).mkdir(parents=True, exist_ok=True)
         cv2.imwrite(str(target / path.parent.name / path.name), cv2.GaussianBlur(cv2.imread(str(path)), (0, 0), 1.5))
 
 
 def main() -> None:
-    """Measure in turn, print a table, and write the figures."""
+    """Run the benchmark, print a table, and optionally save the results as JSON."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument('--gt', type=Path, required=True, help='folder of clip folders with PNG frames, say of Vid4')
-    parser.add_argument('--results', type=Path, help='restored clips of the same names (default: blurred copies)')
+    parser.add_argument('--gt', type=Path, required=True, help='ground-truth clips as PNG folders, for example Vid4')
+    parser.add_argument('--results', type=Path, help='restored clips with matching names (default: blurred copies)')
     parser.add_argument('--rounds', type=int, default=3)
     parser.add_argument('--jobs', type=int, default=os.cpu_count() or 1)
-    parser.add_argument('--json', type=output_file, help='file to write the figures to')
+    parser.add_argument('--json', type=output_file, help='save the results to this JSON file')
     args = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder:
         results = args.results or Path(folder)
@@ -126,7 +126,7 @@ def main() -> None:
                 start = time.perf_counter()
                 side()
                 seconds[name].append(time.perf_counter() - start)
-        for name, side in sides.items():  # apart, because watching takes time
+        for name, side in sides.items():  # a separate pass, because memory sampling would distort the timing
             with PeakMemory() as watched:
                 means[name] = side()
             memory[name] = watched.peak

@@ -1,7 +1,7 @@
-"""Time and memory of ``dlvr data prepare`` on 720p frames, with one and two processes, and with five times the frames.
+"""Benchmark ``dlvr data prepare`` on 200 and 1000 frames at 720p, with one and two processes.
 
-Frames are made by enlarging real clips. Memory is the sum over all processes of what is theirs alone, at its peak, as
-/proc says; pages of files in memory are given apart, since the system takes them back when it needs to.
+The frames are created by upscaling real clips. Memory is the peak of the total non-file-backed memory of all processes,
+read from /proc. File-backed pages are reported separately, because the kernel can reclaim them at any time.
 """
 
 import argparse
@@ -18,7 +18,7 @@ from arguments import output_file, write_json
 
 
 def make_frames(folder: Path, source: Path, num_frames: int) -> None:
-    """Make 720p PNG frames in clips of 100."""
+    """Create 720p PNG frames in clips of 100 frames each."""
     import cv2
 
     import dlvr_plugin  # noqa: F401
@@ -34,13 +34,13 @@ def make_frames(folder: Path, source: Path, num_frames: int) -> None:
 
 
 def memory_of(pid: int) -> tuple[int, int]:
-    """Return bytes of a process and its children: their own, and those of files in memory."""
+    """Return the non-file-backed and file-backed memory of a process and its descendants, in bytes."""
     own = mapped = 0
     for process in [pid, *children_of(pid)]:
         try:
             lines = Path(f'/proc/{process}/smaps_rollup').read_text().splitlines()
         except (OSError, ProcessLookupError):
-            continue  # it ended meanwhile
+            continue  # the process has exited
         sizes = {line.split(':')[0]: int(line.split()[1]) * 1024 for line in lines[1:] if line.endswith('kB')}
         own += sizes.get('Pss_Anon', 0) + sizes.get('Pss_Shmem', 0)
         mapped += sizes.get('Pss_File', 0)
@@ -48,7 +48,7 @@ def memory_of(pid: int) -> tuple[int, int]:
 
 
 def children_of(pid: int) -> list[int]:
-    """Return the processes below one."""
+    """Return the IDs of all descendants of a process."""
     try:
         children = [int(child) for child in Path(f'/proc/{pid}/task/{pid}/children').read_text().split()]
     except OSError:
@@ -57,7 +57,7 @@ def children_of(pid: int) -> list[int]:
 
 
 def run(arguments: Sequence[str]) -> dict[str, float]:
-    """Run the command, and return its time and its memory at the peak."""
+    """Run ``dlvr data prepare`` and return its duration and peak memory."""
     start, own, mapped = time.perf_counter(), 0, 0
     command = [sys.executable, '-m', 'dlvr_plugin.cli', 'data', 'prepare', *arguments]
     process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
@@ -71,16 +71,18 @@ def run(arguments: Sequence[str]) -> dict[str, float]:
 
 
 def main() -> None:
-    """Measure, print a table, and write the figures."""
+    """Run the benchmark, print a table, and optionally save the results as JSON."""
     root = Path(__file__).resolve().parents[2]
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('--source', type=Path, default=root.parent / 'shared/data/mini/GT', help='folder of real clips')
-    parser.add_argument('--data', type=Path, default=root / 'datasets/benchmark_prepare', help='where frames are kept')
+    parser.add_argument(
+        '--data', type=Path, default=root / 'datasets/benchmark_prepare', help='folder for the generated frames'
+    )
     parser.add_argument('--rounds', type=int, default=3)
-    parser.add_argument('--json', type=output_file, help='file to write the figures to')
+    parser.add_argument('--json', type=output_file, help='save the results to this JSON file')
     args = parser.parse_args()
     if not args.source.is_dir():
-        parser.error(f'{args.source} is not here; --source takes a folder of clips.')
+        parser.error(f'{args.source} is not a folder. Pass a folder of clips with --source.')
     for num_frames in (200, 1000):
         make_frames(args.data / str(num_frames), args.source, num_frames)
     rows: list[dict[str, Any]] = []
@@ -99,14 +101,14 @@ def main() -> None:
                 )
         row = {key: statistics.median(result[key] for result in runs) for key in runs[0]}
         rows.append({'frames': num_frames, 'processes': jobs, 'flags': ' '.join(flags), **row})
-    print(f'{"frames":>6} {"processes":>9} {"flags":32} {"seconds":>8} {"memory, MB":>11} {"files in memory, MB":>20}')
+    print(f'{"frames":>6} {"processes":>9} {"flags":32} {"seconds":>8} {"memory, MB":>11} {"file-backed, MB":>20}')
     for row in rows:
         print(
             f'{row["frames"]:6} {row["processes"]:9} {row["flags"]:32} {row["seconds"]:8.1f} {row["memory"]:11.0f} '
             f'{row["memory_of_files"]:20.0f}'
         )
     growth = rows[2]['memory'] / rows[1]['memory']
-    print(f'memory with 1000 frames against 200: {growth:.2f}')
+    print(f'memory ratio of 1000 frames to 200 frames: {growth:.2f}')
     if args.json:
         write_json(args.json, {'memory_growth': growth, 'rounds': args.rounds, 'rows': rows})
 

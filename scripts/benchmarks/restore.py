@@ -1,7 +1,7 @@
-"""Frames a second of testing EDVR-M: the framework's own test path against ours, on the same frames and weights.
+"""Benchmark EDVR-M test throughput: BasicSR's test pipeline vs. the plugin's, with the same frames and weights.
 
-Each runs in a process of its own, the framework's without the plugin; rounds alternate between them. Both read clips
-from folders, restore them and save pictures. The memory of ours is measured on a short and on a long clip.
+Each pipeline runs in a separate process, and BasicSR runs without the plugin. They alternate in each round. Both read
+clips from folders, restore them and save the frames. The plugin's memory is also measured on a short and a long clip.
 """
 
 import argparse
@@ -24,7 +24,7 @@ MEMORY_SIZE, MEMORY_FRAMES = (48, 64), (50, 500)
 
 
 def make_clip(root: Path, num_frames: int, size: tuple[int, int]) -> None:
-    """Write a clip of smooth noise that moves, and its ground truth, four times as large."""
+    """Write a low-resolution clip of moving smooth noise and its 4x ground truth."""
     rng = np.random.default_rng(0)
     height, width = (4 * side for side in size)
     texture = cv2.GaussianBlur(rng.integers(0, 256, (height + 64, width + 64, 3)).astype(np.uint8), (0, 0), 3)
@@ -38,7 +38,7 @@ def make_clip(root: Path, num_frames: int, size: tuple[int, int]) -> None:
 
 
 def make_weights(path: Path) -> None:
-    """Write seeded weights, whose offsets are a few pixels."""
+    """Save seeded random weights that produce deformable offsets of a few pixels."""
     make_framework_importable()
     from basicsr.archs import build_network
 
@@ -51,9 +51,9 @@ def make_weights(path: Path) -> None:
 
 
 def test_options(root: Path, device: str) -> dict[str, Any]:
-    """Return the options of a test."""
+    """Return the BasicSR test options for the benchmark."""
     dataset = {
-        'name': 'Vid4',  # one of those that it takes
+        'name': 'Vid4',  # VideoTestDataset accepts only a few dataset names
         'type': 'VideoTestDataset',
         'phase': 'test',
         'dataroot_gt': str(root / 'GT'),
@@ -79,7 +79,7 @@ def test_options(root: Path, device: str) -> dict[str, Any]:
 
 
 def restore(run: str, root: Path, device: str) -> float:
-    """Restore the clip, and return the seconds that it took."""
+    """Restore the clip and return the elapsed time in seconds."""
     if run == STOCK:
         make_framework_importable()
     else:
@@ -99,17 +99,17 @@ def restore(run: str, root: Path, device: str) -> float:
         build_dataset(section), section, num_gpu=opt['num_gpu'], dist=False, sampler=None, seed=opt['manual_seed']
     )
     model = build_model(opt)
-    began = time.perf_counter()
+    start = time.perf_counter()
     if run == STOCK:
         assert 'dlvr_plugin' not in sys.modules
         model.validation(loader, opt['name'], None, True)
     else:
         validate(model, loader, opt['name'], None, True)
-    return time.perf_counter() - began
+    return time.perf_counter() - start
 
 
 def measure(run: str, root: Path, args: argparse.Namespace) -> tuple[float, float]:
-    """Restore the clip in a process of its own, and return seconds and peak memory in MiB."""
+    """Restore the clip in a separate process, and return the elapsed seconds and the peak memory in MiB."""
     flags = ['--device', args.device, '--threads', str(args.threads)]
     command = [sys.executable, __file__, '--run', run, '--root', str(root), *flags]
     done = subprocess.run(command, capture_output=True, text=True)
@@ -120,7 +120,7 @@ def measure(run: str, root: Path, args: argparse.Namespace) -> tuple[float, floa
 
 
 def largest_difference(pictures: dict[str, Path]) -> int:
-    """Return the largest difference of two pictures of a frame, in steps of 8 bits."""
+    """Return the maximum pixel difference between the outputs of the two pipelines, in 8-bit levels."""
     names = sorted(path.name for path in pictures[OURS].glob('*.png'))
     assert names == sorted(path.name for path in pictures[STOCK].glob('*.png'))
     pairs = ([cv2.imread(str(folder / name)).astype(int) for folder in pictures.values()] for name in names)
@@ -130,11 +130,11 @@ def largest_difference(pictures: dict[str, Path]) -> int:
 def measure_in_turn(
     args: argparse.Namespace,
 ) -> tuple[dict[str, list[float]], dict[str, float], dict[int, float], int]:
-    """Measure both by rounds, then the memory of clips of several lengths.
+    """Time both pipelines in alternation, then measure the plugin's memory on clips of different lengths.
 
     Returns:
-        Frames a second of each round, and peak memory in MiB, by run; peak memory in MiB by the number of frames; the
-        largest difference of two pictures of a frame, in steps of 8 bits.
+        A tuple of the frames per second in each round for each pipeline, the peak memory in MiB for each pipeline, the
+        peak memory in MiB for each clip length, and the maximum output difference in 8-bit levels.
     """
     speeds: dict[str, list[float]] = {STOCK: [], OURS: []}
     memory: dict[str, float] = {}
@@ -163,12 +163,12 @@ def report(
     long_memory: dict[int, float],
     difference: int,
 ) -> None:
-    """Print a table of what `measure_in_turn` returned, and write it to `--json`."""
+    """Print the results of `measure_in_turn` as a table, and save them if `--json` is given."""
     ratio = statistics.median(ours / stock for stock, ours in zip(speeds[STOCK], speeds[OURS], strict=True))
     print(f'{"":12}{"frames/s":>10}{"MiB":>8}')
     for run, values in speeds.items():
         print(f'{run:12}{statistics.median(values):10.3f}{memory[run]:8.0f}')
-    print(f'ratio {ratio:.2f}; pictures differ by at most {difference} of 255')
+    print(f'ratio {ratio:.2f}; outputs differ by at most {difference}/255')
     for num_frames, peak in long_memory.items():
         print(f'{num_frames} frames of {MEMORY_SIZE[0]}x{MEMORY_SIZE[1]}: {peak:.0f} MiB')
     machine = f'{hardware(args.device)}, {args.threads} threads, torch {torch.__version__}'
@@ -180,19 +180,19 @@ def report(
 
 
 def main() -> None:
-    """Measure in turn, print a table, and write the figures."""
+    """Run the benchmark, print a table, and optionally save the results as JSON."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     add_measurement(parser, rounds=3)
     parser.add_argument(
         '--size', type=positive, nargs=2, default=(180, 320), help='height and width of low-quality frames'
     )
     parser.add_argument('--frames', type=positive, default=6)
-    parser.add_argument('--skip-memory', action='store_true', help='leave the memory of a long clip out')
+    parser.add_argument('--skip-memory', action='store_true', help='skip the memory measurement on long clips')
     parser.add_argument('--run', choices=(STOCK, OURS), help=argparse.SUPPRESS)
     parser.add_argument('--root', type=Path, help=argparse.SUPPRESS)
     args = parser.parse_args()
     if args.frames < NETWORK_G['num_frame']:
-        parser.error(f'--frames must be at least {NETWORK_G["num_frame"]}, a window, got {args.frames}.')
+        parser.error(f'--frames must be at least the window size of {NETWORK_G["num_frame"]}, got {args.frames}.')
     torch.set_num_threads(args.threads)
     if args.run:
         seconds = restore(args.run, args.root, args.device)

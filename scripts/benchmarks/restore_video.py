@@ -1,9 +1,9 @@
-"""Frames a second of ``dlvr restore`` against plain loops: decode a frame, restore it, encode it, one after the other.
+"""Benchmark the throughput of ``dlvr restore`` against a plain loop that decodes, restores and encodes each frame.
 
-All have the same reader, writer, network and encoding; the plain loops call the network as it is, in PyTorch and, where
-the packages ncnn and pnnx are installed, in ncnn, which other restorers run. Each run has a process of its own; rounds
-alternate between them. What is timed begins when the network is loaded. The peak memory of ``dlvr restore`` is measured
-on a short and on a long clip of small frames, with its default model.
+All variants use the same reader, writer, network and encoder settings. The plain loop runs the unmodified network in
+PyTorch. If ncnn and pnnx are installed, it also runs in ncnn, the runtime used by other upscaling tools. Each variant
+runs in a separate process, and they alternate in each round. Timing starts once the network is loaded. The peak memory
+of ``dlvr restore`` is measured with its default model on a short and a long low-resolution clip.
 """
 
 import argparse
@@ -52,7 +52,7 @@ SIZE, MEMORY_SIZE, MEMORY_FRAMES = (180, 320), (54, 96), (200, 2000)
 
 
 def make_clip(path: Path, num_frames: int, size: tuple[int, int]) -> None:
-    """Write a video of smooth noise that moves."""
+    """Write a video of moving smooth noise."""
     height, width = size
     rng = np.random.default_rng(0)
     texture = cv2.GaussianBlur(rng.integers(0, 256, (height + 64, width + 64, 3)).astype(np.uint8), (0, 0), 2)
@@ -68,7 +68,7 @@ def make_clip(path: Path, num_frames: int, size: tuple[int, int]) -> None:
 
 
 def make_checkpoint(path: Path) -> None:
-    """Write seeded weights."""
+    """Save a checkpoint with seeded random weights."""
     from basicsr.archs import build_network
 
     torch.manual_seed(0)
@@ -77,7 +77,7 @@ def make_checkpoint(path: Path) -> None:
 
 
 def make_ncnn(net: torch.nn.Module, folder: Path) -> Callable[[torch.Tensor], torch.Tensor]:
-    """Return a network of single frames in ncnn."""
+    """Convert a single-image network to ncnn and return a function that runs it."""
     import ncnn
     import pnnx
 
@@ -97,7 +97,7 @@ def make_ncnn(net: torch.nn.Module, folder: Path) -> Callable[[torch.Tensor], to
 
 
 def restore_plainly(source: Path, target: Path, checkpoint: Path, way: str) -> float:
-    """Restore frame by frame, and return the seconds that it took."""
+    """Restore a video with a plain frame-by-frame loop and return the elapsed time in seconds."""
     keep_freed_memory()
     net = load_generator(checkpoint).net
     if way != PLAIN:
@@ -115,7 +115,7 @@ def restore_plainly(source: Path, target: Path, checkpoint: Path, way: str) -> f
 
 
 def restore_by_command(source: Path, target: Path, checkpoint: Path, way: str) -> float:
-    """Restore as the command does, and return the seconds that it took."""
+    """Restore a video with ``dlvr restore`` and return the elapsed time in seconds."""
     words = ['restore', str(source), '--out', str(target), '--model', str(checkpoint), '--devices', 'cpu']
     args = parse([*words, '--engine', RESTORE[way]])
     start = time.perf_counter()
@@ -125,19 +125,19 @@ def restore_by_command(source: Path, target: Path, checkpoint: Path, way: str) -
 
 
 def measure(way: str, source: Path, target: Path, checkpoint: Path, threads: int) -> dict[str, Any]:
-    """Restore in a process of its own, and return ``seconds`` and ``memory`` in MiB."""
+    """Restore a video in a separate process, and return its ``seconds`` and its peak ``memory`` in MiB."""
     target.unlink(missing_ok=True)
     words = [way, source, target, checkpoint, threads]
     done = subprocess.run(
         [sys.executable, __file__, '--one', *map(str, words)], check=True, stdout=subprocess.PIPE, text=True
     )
     if not target.exists():
-        raise SystemExit(f'{way} wrote no {target.name}.')
+        raise SystemExit(f'{way} did not create {target.name}.')
     return json.loads(done.stdout.splitlines()[-1])
 
 
 def run_one(way: str, *words: str) -> None:
-    """Be the process of a run."""
+    """Run a single measurement in this process and print the result as JSON."""
     source, target, checkpoint = map(Path, words[:3])
     torch.set_num_threads(int(words[3]))
     work = restore_by_command if way in RESTORE else restore_plainly
@@ -146,17 +146,17 @@ def run_one(way: str, *words: str) -> None:
 
 
 def main() -> None:
-    """Measure, print a table, and write the figures."""
+    """Run the benchmark, print a table, and optionally save the results as JSON."""
     if sys.argv[1:2] == ['--one']:
         run_one(*sys.argv[2:])
         return
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument('--frames', type=positive, default=200, help='of the clip that is timed (default: 200)')
-    parser.add_argument('--no-memory', action='store_true', help='leave out the peak memory, which takes minutes')
+    parser.add_argument('--frames', type=positive, default=200, help='number of frames to time (default: 200)')
+    parser.add_argument('--no-memory', action='store_true', help='skip the memory measurement, which takes minutes')
     add_measurement(parser, rounds=5)
     args = parser.parse_args()
     if args.device != 'cpu':
-        parser.error('--device: what is measured here is a CPU.')
+        parser.error('--device must be cpu for this benchmark.')
     seconds: dict[str, list[float]] = {way: [] for way in WAYS}
     peaks: dict[str, float] = {}
     with tempfile.TemporaryDirectory() as folder:
@@ -182,10 +182,10 @@ def main() -> None:
         f'{hardware("cpu")}, {args.threads} threads, {args.rounds} rounds, {args.frames} frames of {SIZE[1]}x{SIZE[0]}'
     )
     for way, each in ratios.items():
-        ratio = f'{statistics.median(each):.2f} (of a round: {min(each):.2f} to {max(each):.2f})'
-        print(f'{way:24} {fps[way]:6.2f} frames a second, {ratio} times the plain loop, {peaks[way]:.0f} MiB')
+        ratio = f'{statistics.median(each):.2f} (range {min(each):.2f} to {max(each):.2f})'
+        print(f'{way:24} {fps[way]:6.2f} frames/s, speedup over the plain loop {ratio}, {peaks[way]:.0f} MiB')
     for num_frames, mib in memory.items():
-        print(f'peak memory of {num_frames} frames of {MEMORY_SIZE[1]}x{MEMORY_SIZE[0]}: {mib:.0f} MiB')
+        print(f'peak memory for {num_frames} frames at {MEMORY_SIZE[1]}x{MEMORY_SIZE[0]}: {mib:.0f} MiB')
     if args.json:
         figures: dict[str, Any] = {'ratios': ratios, 'fps': fps}
         figures.update({f'peak_mib_{num_frames}': mib for num_frames, mib in memory.items()})

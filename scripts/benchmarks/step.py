@@ -1,14 +1,15 @@
-"""One training step of EDVR-M: pixel loss alone, ours, the plain way of ours, and adversarial training in two ways.
+"""Benchmark one EDVR-M training step with a pixel loss, the discriminative-space loss, and adversarial training.
 
-s  the framework's EDVRModel with a pixel loss and its own code, in a process that never imports the plugin
-a  the same model with the plugin's repairs
-b  ours: T and EDVR in alternation, the step of ``DiscriminativeSpaceModel``
-c  the same losses as GAN code has them: T in 3-D, one pass for the step of EDVR, another one for that of T
-d  adversarial training as GAN code has it: T as the discriminator of sequences, and the framework's perceptual loss
-   (random VGG19)
-e  the same losses by the plugin's ``AdversarialModel``
+s  BasicSR's unmodified EDVRModel with a pixel loss, in a process that never imports the plugin
+a  the same model with the plugin's patches
+b  ours: alternating training of the loss network T and EDVR with ``DiscriminativeSpaceModel``
+c  the same losses in typical GAN code: T with 3D convolutions, and separate passes to update EDVR and T
+d  adversarial training in typical GAN code: T as the sequence discriminator, plus BasicSR's perceptual loss
+   (VGG19 with random weights)
+e  the same losses as d, using the plugin's ``AdversarialModel``
 
-All but s run in one process, in turn, s in between; the memory of each is measured in a process of its own.
+Variants a to e are timed in alternation in one process, interleaved with s. The memory of each variant is measured in a
+separate process.
 """
 
 import argparse
@@ -28,7 +29,7 @@ from arguments import add_measurement, positive, write_json
 from stock_step import NETWORK_G, OPTIMIZER, hardware, options, peak_memory, random_batch
 from torch import Tensor, nn
 
-from dlvr_plugin import host  # makes the framework importable
+from dlvr_plugin import host  # makes BasicSR importable
 
 # isort: split
 from basicsr.archs import vgg_arch
@@ -49,7 +50,7 @@ Step = Callable[[], dict[str, float]]
 
 
 def our_options(network_g: dict[str, Any], *, device: str, **discriminative_opt: Any) -> dict[str, Any]:
-    """Return the options of our model."""
+    """Return the training options for ``DiscriminativeSpaceModel``."""
     opt = options(network_g, device=device)
     opt |= {'model_type': 'DiscriminativeSpaceModel', 'host_model': 'EDVRModel', 'network_t': {'type': 'LossNetT'}}
     opt['train'] |= {'optim_t': dict(OPTIMIZER), 'discriminative_opt': discriminative_opt}
@@ -57,7 +58,7 @@ def our_options(network_g: dict[str, Any], *, device: str, **discriminative_opt:
 
 
 class StockSteps:
-    """Steps of the framework alone, in a process of their own."""
+    """Runs training steps of unmodified BasicSR in a separate process."""
 
     def __init__(self, args: argparse.Namespace) -> None:
         script = Path(__file__).with_name('stock_step.py')
@@ -68,7 +69,7 @@ class StockSteps:
         )
 
     def take(self) -> float:
-        """Take a step, and return its seconds."""
+        """Run one step and return its duration in seconds."""
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         self._process.stdin.write('\n')
@@ -76,20 +77,20 @@ class StockSteps:
         return float(self._process.stdout.readline())
 
     def finish(self) -> float:
-        """End the process, and return its peak memory in MiB."""
+        """Stop the process and return its peak memory in MiB."""
         printed, _ = self._process.communicate()
         return float(printed)
 
 
 class PlainLossNet(nn.Module):
-    """T as the table of the paper has it, in 3-D, with the weights of a ``LossNetT``."""
+    """The loss network T with 3D convolutions, as specified in the paper, sharing the weights of a ``LossNetT``."""
 
     def __init__(self, net_t: LossNetT) -> None:
         super().__init__()
         self.extractor, self.classifier = net_t.extractor, net_t.classifier
 
     def forward(self, clip: Tensor) -> tuple[list[Tensor], Tensor]:
-        """Return J features and the logits of a clip (B, T, C, H, W)."""
+        """Return the features of each layer and the logits for a clip of shape (B, T, C, H, W)."""
         value, features = clip.transpose(1, 2), []
         for index, block in enumerate(self.extractor):
             value = block.norm(block.conv(F.leaky_relu(value, 0.1) if index else value))
@@ -100,7 +101,7 @@ class PlainLossNet(nn.Module):
 
 
 class TwoStepModel(EDVRModel):
-    """What the two ways of training with T in separate passes share."""
+    """Base class for the baselines that update G and T in separate passes."""
 
     def __init__(self, opt: dict[str, Any], net_t: nn.Module) -> None:
         super().__init__(opt)
@@ -108,12 +109,12 @@ class TwoStepModel(EDVRModel):
         self.optimizer_t = torch.optim.Adam(self.net_t.parameters(), lr=1e-5, betas=(0.9, 0.99))
 
     def feed_data(self, data: dict[str, Tensor]) -> None:
-        """Keep the window of three frames, too."""
+        """Load a batch and also store the three-frame ground-truth window."""
         self.window = data['gt'][:, 1:4].to(self.device)
         super().feed_data({'lq': data['lq'], 'gt': data['gt'][:, 2]})
 
     def optimize_parameters(self, current_iter: int) -> None:
-        """Step G with T held fixed, then T."""
+        """Update G with T frozen, then update T."""
         self.net_t.requires_grad_(False)
         self.optimizer_g.zero_grad()
         self.output = self.net_g(self.lq)
@@ -129,17 +130,17 @@ class TwoStepModel(EDVRModel):
 
 
 class TwoPassModel(TwoStepModel):
-    """The losses of the discriminative space, the plain way."""
+    """A straightforward two-pass implementation of the discriminative-space losses."""
 
     def losses_of_g(self, fake: Tensor) -> dict[str, Tensor]:
-        """Match the features of the restored frame."""
+        """Return the feature matching losses for the restored frame."""
         real_features, _ = self.net_t(self.window)
         fake_features, _ = self.net_t(fake)
         content, relation = FeatureMatching()([feature[:, 1:2] for feature in fake_features], real_features)
         return {'l_g_content': content, 'l_g_relation': relation}
 
     def step_t(self, fake: Tensor) -> dict[str, Tensor]:
-        """Tell real from fake, both at once."""
+        """Compute T's real and fake losses and backpropagate them in a single pass."""
         (_, real_logits), (_, fake_logits) = self.net_t(self.window), self.net_t(fake)
         losses = {
             'l_t_real': F.binary_cross_entropy_with_logits(real_logits, torch.ones_like(real_logits)),
@@ -155,18 +156,18 @@ PERCEPTUAL = {'type': 'PerceptualLoss', 'layer_weights': {'conv5_4': 1}, 'vgg_ty
 
 @contextlib.contextmanager
 def random_vgg() -> Iterator[None]:
-    """Let VGG19 have random weights: its own are a download."""
-    original, repaired = vgg_arch.vgg.vgg19, vgg_arch.VGGFeatureExtractor.__init__
+    """Temporarily build VGG19 with random weights to avoid downloading the pretrained weights."""
+    original, patched = vgg_arch.vgg.vgg19, vgg_arch.VGGFeatureExtractor.__init__
     vgg_arch.vgg.vgg19 = lambda pretrained: original(weights=None)
-    vgg_arch.VGGFeatureExtractor.__init__ = inspect.unwrap(repaired)  # which would read them
+    vgg_arch.VGGFeatureExtractor.__init__ = inspect.unwrap(patched)  # the patched version would load the weights
     try:
         yield
     finally:
-        vgg_arch.vgg.vgg19, vgg_arch.VGGFeatureExtractor.__init__ = original, repaired
+        vgg_arch.vgg.vgg19, vgg_arch.VGGFeatureExtractor.__init__ = original, patched
 
 
 class PlainAdversarialModel(TwoStepModel):
-    """Adversarial and perceptual loss, by the framework's classes."""
+    """A baseline with adversarial and perceptual losses, built from BasicSR's loss classes."""
 
     def __init__(self, opt: dict[str, Any], net_t: nn.Module) -> None:
         super().__init__(opt, net_t)
@@ -182,12 +183,12 @@ class PlainAdversarialModel(TwoStepModel):
         return self.net_t.classify(self.net_t.extract(clip)[-1])
 
     def losses_of_g(self, fake: Tensor) -> dict[str, Tensor]:
-        """Look like the truth to VGG19 and to T."""
+        """Return the VGG19 perceptual loss and the adversarial loss of the generator."""
         perceptual, _ = self.cri_perceptual(self.output, self.gt)
         return {'l_percep': perceptual, 'l_g_gan': self.cri_gan(self.classify(fake), True, is_disc=False)}
 
     def step_t(self, fake: Tensor) -> dict[str, Tensor]:
-        """Tell real from fake, one after the other."""
+        """Compute T's real and fake losses and backpropagate each separately."""
         losses = {}
         for name, clip, is_real in (('l_d_real', self.window, True), ('l_d_fake', fake, False)):
             losses[name] = self.cri_gan(self.classify(clip), is_real, is_disc=True)
@@ -196,7 +197,7 @@ class PlainAdversarialModel(TwoStepModel):
 
 
 def build(name: str, network_g: dict[str, Any], device: str, **discriminative_opt: Any) -> EDVRModel:
-    """Build the model of one of the ways."""
+    """Build the model for a benchmark variant."""
     opt = options(network_g, device=device)
     if name == 'b':
         opt = our_options(network_g, device=device, **discriminative_opt)
@@ -205,7 +206,7 @@ def build(name: str, network_g: dict[str, Any], device: str, **discriminative_op
         del opt['train']['discriminative_opt']
         opt |= {'model_type': 'AdversarialModel'}
         opt['train'] |= {'adversarial_opt': {'weight': GAN_WEIGHT}, 'perceptual_opt': dict(PERCEPTUAL)}
-    elif name != 'a':  # those who write such code have the framework's optimizer
+    elif name != 'a':  # typical GAN code uses BasicSR's default, non-fused optimizer
         opt['train']['optim_g']['fused'] = False
     if name in 'abe':
         with random_vgg():
@@ -214,11 +215,11 @@ def build(name: str, network_g: dict[str, Any], device: str, **discriminative_op
 
 
 def make_step(name: str, model: EDVRModel, data: dict[str, Tensor], **precision_options: Any) -> Step:
-    """Return a function that takes a step, and returns its losses."""
-    if name in 'be':  # as the training loop has it
+    """Return a function that runs one training step and returns its losses."""
+    if name in 'be':  # same setup as in the training loop
         precision = Precision(model, **precision_options)
         GuardedUpdates(model, max_offset=100.0, scalers=precision.scalers)
-    data = {key: value.to(model.device) for key, value in data.items()}  # a prefetcher has done this before
+    data = {key: value.to(model.device) for key, value in data.items()}  # normally done by the prefetcher
     sample = {**data, 'gt': data['gt'][:, 2]} if name == 'a' else data
 
     def step() -> dict[str, float]:
@@ -232,7 +233,7 @@ def make_step(name: str, model: EDVRModel, data: dict[str, Tensor], **precision_
 
 
 def largest_difference(network_g: dict[str, Any], data: dict[str, Tensor], device: str) -> float:
-    """Return how far the plain way's losses are from ours of the same weights, relative to their size."""
+    """Return the maximum relative difference between the losses of variants b and c with identical weights."""
     ours = build('b', network_g, device, bn_statistics='per_sequence')
     plain = build('c', network_g, device)
     plain.net_g.load_state_dict(ours.net_g.state_dict())
@@ -242,7 +243,7 @@ def largest_difference(network_g: dict[str, Any], data: dict[str, Tensor], devic
 
 
 def measure_memory(args: argparse.Namespace) -> dict[str, float]:
-    """Return the peak memory of each way, in MiB, over three steps: of its process, or of the GPU."""
+    """Return the peak process or GPU memory of each variant over three steps, in MiB."""
     peaks = {}
     for name in NAMES:
         if name == 's':
@@ -258,7 +259,7 @@ def measure_memory(args: argparse.Namespace) -> dict[str, float]:
 
 
 def peak_of_three_steps(args: argparse.Namespace) -> float:
-    """Take three steps, and return the peak memory in MiB."""
+    """Run three steps and return the peak memory in MiB."""
     model = build(args.memory_of, NETWORK_G, args.device)
     step = make_step(args.memory_of, model, random_batch(args.batch, args.lq_size))
     for _ in range(3):
@@ -267,18 +268,18 @@ def peak_of_three_steps(args: argparse.Namespace) -> float:
 
 
 def timed(step: Step) -> Callable[[], float]:
-    """Return a function that takes a step, and returns its seconds."""
+    """Wrap a step in a function that returns its duration in seconds."""
 
     def take() -> float:
-        began = time.perf_counter()
+        start = time.perf_counter()
         step()
-        return time.perf_counter() - began
+        return time.perf_counter() - start
 
     return take
 
 
 def measure_seconds(args: argparse.Namespace, data: dict[str, Tensor]) -> dict[str, list[float]]:
-    """Return the seconds of a step in each round, of each way, interleaved in an order that rotates."""
+    """Return the seconds per step of each variant in each round. The order of the variants rotates between rounds."""
     ways: dict[str, dict[str, Any]] = {name: {} for name in NAMES if name != 's'}
     if args.channels_last:
         ways['b channels_last'] = {'channels_last': True}
@@ -298,26 +299,26 @@ def measure_seconds(args: argparse.Namespace, data: dict[str, Tensor]) -> dict[s
     for index in range(args.rounds + 2):
         for name in names[index % len(names) :] + names[: index % len(names)]:
             taken = steps[name]()
-            if index >= 2:  # the first rounds warm up
+            if index >= 2:  # skip the warm-up rounds
                 seconds[name].append(taken)
     stock.finish()
     return seconds
 
 
 def median_ratio(values: list[float], reference: list[float]) -> float:
-    """Return the median over rounds of the ratio within a round, which changes of the machine's speed leave alone."""
+    """Return the median of the per-round ratios, which is robust to changes in machine speed."""
     return statistics.median(value / other for value, other in zip(values, reference, strict=True))
 
 
 def main() -> None:
-    """Measure in turn, print a table, and write the figures."""
+    """Run the benchmark, print a table, and optionally save the results as JSON."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     add_measurement(parser, rounds=15)
-    parser.add_argument('--batch', type=positive, help='samples (default: 2, on a GPU 32)')
+    parser.add_argument('--batch', type=positive, help='batch size (default: 2 on CPU, 32 on GPU)')
     parser.add_argument('--lq-size', type=positive, default=32)
-    parser.add_argument('--amp', choices=('bf16', 'fp16'), help='measure b in 16 bits, too')
-    parser.add_argument('--channels-last', action='store_true', help='measure b in this memory format, too')
-    parser.add_argument('--compile', action='store_true', help='measure b compiled, too')
+    parser.add_argument('--amp', choices=('bf16', 'fp16'), help='also time variant b with mixed precision')
+    parser.add_argument('--channels-last', action='store_true', help='also time variant b in channels-last format')
+    parser.add_argument('--compile', action='store_true', help='also time variant b with torch.compile')
     parser.add_argument('--memory-of', choices=NAMES[1:], help=argparse.SUPPRESS)
     args = parser.parse_args()
     host.apply()
@@ -325,17 +326,17 @@ def main() -> None:
     keep_freed_memory()
     args.batch = args.batch or (32 if args.device == 'cuda' else 2)
     torch.set_num_threads(args.threads)
-    torch.backends.cudnn.benchmark = True  # as both training loops have it
+    torch.backends.cudnn.benchmark = True  # as in both training loops
     if args.memory_of:
         print(peak_of_three_steps(args))
         return
     data = random_batch(args.batch, args.lq_size)
     difference = largest_difference(NETWORK_G, data, args.device)
     if difference > 1e-3:
-        raise SystemExit(f'c does not compute the losses of b: they differ by {difference:.1e} of their size.')
+        raise SystemExit(f'Variants b and c must compute the same losses, but differ by {difference:.1e} (relative).')
     memory = measure_memory(args)
     seconds = measure_seconds(args, data)
-    print(f'{"":22}{"seconds":>10}{"to s":>8}{"to a":>8}{"MiB":>9}')
+    print(f'{"":22}{"seconds":>10}{"vs. s":>8}{"vs. a":>8}{"MiB":>9}')
     for name, values in seconds.items():
         peak = f'{memory[name]:9.0f}' if name in memory else ''
         ratios = ''.join(f'{median_ratio(values, seconds[reference]):8.3f}' for reference in 'sa')
@@ -351,7 +352,7 @@ def main() -> None:
     }
     print(', '.join(f'{name} {value:.3f}' for name, value in figures.items()))
     machine = f'{hardware(args.device)}, {args.threads} threads, torch {torch.__version__}'
-    print(f'{machine}; batch {args.batch}, {args.rounds} rounds; random VGG19; c = b to {difference:.0e}')
+    print(f'{machine}; batch {args.batch}, {args.rounds} rounds; random VGG19; c matches b within {difference:.0e}')
     if args.json:
         content = {**figures, 'seconds': seconds, 'peak_memory_mib': memory, 'hardware': machine, 'batch': args.batch}
         write_json(args.json, content)

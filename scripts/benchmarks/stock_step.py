@@ -1,7 +1,7 @@
-"""A training step of the framework's own EDVRModel, with its own code, in a process that never imports the plugin.
+"""Run training steps of BasicSR's unmodified EDVRModel in a process that never imports the plugin.
 
-As a module it has what every way of ``step.py`` shares. As a script it takes a step for each line on its input, and
-answers with the seconds that it took; at the end it prints the peak memory in MiB.
+As a module, this file provides helpers shared by all variants in ``step.py``. As a script, it runs one step per line of
+standard input and prints the duration in seconds. When the input ends, it prints the peak memory in MiB.
 """
 
 import argparse
@@ -23,7 +23,7 @@ OPTIMIZER = {'type': 'Adam', 'lr': 1e-5, 'betas': [0.9, 0.99]}
 
 
 def make_framework_importable() -> None:
-    """Provide the module that torchvision has no longer, for one function that is not used here."""
+    """Provide a module that BasicSR imports but torchvision has removed. The imported function is not used here."""
     import torchvision.transforms.functional as functional
 
     os.environ['DLVR_REGISTER'] = '0'  # after dlvr register, importing BasicSR would load the plugin
@@ -31,7 +31,7 @@ def make_framework_importable() -> None:
 
 
 def options(network_g: dict[str, Any], *, device: str) -> dict[str, Any]:
-    """Return the options of the framework's model with a pixel loss."""
+    """Return the training options for BasicSR's EDVRModel with a pixel loss."""
     return {
         'name': 'benchmark',
         'model_type': 'EDVRModel',
@@ -50,7 +50,7 @@ def options(network_g: dict[str, Any], *, device: str) -> dict[str, Any]:
 
 
 def random_batch(batch: int, lq_size: int) -> dict[str, Tensor]:
-    """Return clips of five frames."""
+    """Return a batch of random five-frame clips."""
     torch.manual_seed(0)
     return {
         'lq': torch.rand(batch, 5, 3, lq_size, lq_size),
@@ -59,14 +59,14 @@ def random_batch(batch: int, lq_size: int) -> dict[str, Tensor]:
 
 
 def peak_memory(device: str) -> float:
-    """Return the peak memory in MiB, of the GPU or of this process, on Linux."""
+    """Return the peak memory of the GPU or of this process (Linux only), in MiB."""
     if device == 'cuda':
         return torch.cuda.max_memory_allocated() / 2**20
     return int(Path('/proc/self/status').read_text().partition('VmHWM:')[2].split()[0]) / 2**10
 
 
 def hardware(device: str) -> str:
-    """Return the name of what computes."""
+    """Return the model name of the GPU or CPU."""
     if device == 'cuda':
         return torch.cuda.get_device_name()
     lines = Path('/proc/cpuinfo').read_text().splitlines() if Path('/proc/cpuinfo').exists() else []
@@ -74,7 +74,7 @@ def hardware(device: str) -> str:
 
 
 def main() -> None:
-    """Take steps as they are asked for."""
+    """Run one training step for each line of standard input."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument('--device', choices=('cpu', 'cuda'), default='cpu')
     parser.add_argument('--batch', type=int, required=True)
@@ -85,17 +85,17 @@ def main() -> None:
     from basicsr.models import build_model
 
     torch.set_num_threads(args.threads)
-    torch.backends.cudnn.benchmark = True  # as the framework's loop has it
+    torch.backends.cudnn.benchmark = True  # as in BasicSR's training loop
     model = build_model(options(NETWORK_G, device=args.device))
     data = {key: value.to(model.device) for key, value in random_batch(args.batch, args.lq_size).items()}
     data['gt'] = data['gt'][:, 2]
     for _ in sys.stdin:
-        began = time.perf_counter()
+        start = time.perf_counter()
         model.feed_data(data)
         model.optimize_parameters(1)
         if args.device == 'cuda':
             torch.cuda.synchronize()
-        print(time.perf_counter() - began, flush=True)
+        print(time.perf_counter() - start, flush=True)
     assert 'dlvr_plugin' not in sys.modules
     print(peak_memory(args.device))
 

@@ -1,8 +1,8 @@
-"""Seconds an iteration of whole training loops: the framework's with a pixel loss, and ours in alternation.
+"""Benchmark complete training loops: BasicSR with a pixel loss vs. the plugin's alternating training.
 
-The framework trains its EDVRModel by its own script, without the plugin, in float32, on its REDS dataset from an LMDB
-of PNG frames. Ours trains G and T in alternation on the raw store of the same frames. Each run is a process of its own;
-rounds alternate between them. Times are taken from the log, between its lines.
+BasicSR trains EDVRModel in float32 with its own script and without the plugin, reading a PNG LMDB with its REDS
+dataset. The plugin trains G and T in alternation on a raw LMDB of the same frames. Each run uses a separate process,
+and the runs alternate in each round. Seconds per iteration are computed from the timestamps in the training log.
 """
 
 import argparse
@@ -22,7 +22,7 @@ from loader import make_data
 from stock_step import NETWORK_G, OPTIMIZER, hardware, make_framework_importable
 
 STOCK = 'framework'
-# What ours differ in: options of the section train.
+# Overrides of the train section for each variant.
 RUNS: dict[str, dict[str, Any]] = {
     STOCK: {},
     'ours': {},
@@ -33,7 +33,7 @@ RUNS: dict[str, dict[str, Any]] = {
 
 
 def make_options(run: str, args: argparse.Namespace) -> dict[str, Any]:
-    """Return the options of a run."""
+    """Return the training options for a benchmark variant."""
     codec = 'png' if run == STOCK else 'raw'
     dataset = {
         'name': 'benchmark',
@@ -84,7 +84,7 @@ def make_options(run: str, args: argparse.Namespace) -> dict[str, Any]:
 
 
 def train(run: str, option_file: str, root: Path) -> None:
-    """Train, by the framework's own pipeline or by ours."""
+    """Train with either BasicSR's pipeline or the plugin's."""
     if run != STOCK:
         from dlvr_plugin.train import main as train_ours
 
@@ -98,7 +98,7 @@ def train(run: str, option_file: str, root: Path) -> None:
 
 
 def seconds_between_lines(log: str, print_freq: int, skip: int) -> list[float]:
-    """Return the seconds an iteration between the lines of a log, after its first iterations."""
+    """Return the seconds per iteration between consecutive log lines, ignoring the first ``skip`` iterations."""
     found = re.findall(r'^(\S+ \S+) INFO: \[.*?iter:\s*([\d,]+), lr', log, re.MULTILINE)
     lines = [(datetime.strptime(when, '%Y-%m-%d %H:%M:%S,%f'), int(number.replace(',', ''))) for when, number in found]
     times = [when for when, number in lines if number >= skip]
@@ -106,7 +106,7 @@ def seconds_between_lines(log: str, print_freq: int, skip: int) -> list[float]:
 
 
 def measure(run: str, args: argparse.Namespace, number: int) -> list[float]:
-    """Train in a process of its own, and return seconds an iteration."""
+    """Train in a separate process and return the seconds per iteration."""
     root = args.data / 'runs' / f'{number}'
     root.mkdir(parents=True, exist_ok=True)
     opt = make_options(run, args)
@@ -117,27 +117,29 @@ def measure(run: str, args: argparse.Namespace, number: int) -> list[float]:
     if done.returncode:
         raise SystemExit(f'{run}: exit code {done.returncode}\n{(done.stdout + done.stderr)[-4000:]}')
     seconds = seconds_between_lines(done.stdout + done.stderr, args.print_freq, args.skip)
-    print(f'round {number + 1}: {run}: {statistics.median(seconds):.4f} s an iteration', file=sys.stderr)
+    print(f'round {number + 1}: {run}: {statistics.median(seconds):.4f} s per iteration', file=sys.stderr)
     return seconds
 
 
 def main() -> None:
-    """Measure in turn, print a table, and write the figures."""
+    """Run the benchmark, print a table, and optionally save the results as JSON."""
     project = Path(__file__).resolve().parents[2]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument('--source', type=Path, default=project.parent / 'shared/data/mini/GT', help='folder of clips')
-    parser.add_argument('--data', type=Path, default=project / 'datasets/benchmark_loader', help='where LMDBs are kept')
-    parser.add_argument('--clips', type=positive, default=3, help='of 100 frames (default: 3)')
+    parser.add_argument(
+        '--data', type=Path, default=project / 'datasets/benchmark_loader', help='folder for the generated LMDBs'
+    )
+    parser.add_argument('--clips', type=positive, default=3, help='number of 100-frame clips (default: 3)')
     parser.add_argument('--device', choices=('cpu', 'cuda'), default='cuda')
     parser.add_argument('--batch', type=positive, default=32)
     parser.add_argument('--lq-size', type=positive, default=32)
     parser.add_argument('--workers', type=int, default=8)
     parser.add_argument('--iterations', type=positive, default=300)
-    parser.add_argument('--skip', type=int, default=100, help='iterations that warm up')
+    parser.add_argument('--skip', type=int, default=100, help='number of warm-up iterations to exclude from timing')
     parser.add_argument('--print-freq', type=positive, default=20)
     parser.add_argument('--rounds', type=positive, default=1)
     parser.add_argument('--runs', nargs='+', choices=RUNS, default=list(RUNS))
-    parser.add_argument('--json', type=output_file, help='file to write the figures to')
+    parser.add_argument('--json', type=output_file, help='save the results to this JSON file')
     parser.add_argument('--run', choices=RUNS, help=argparse.SUPPRESS)
     parser.add_argument('--option-file', help=argparse.SUPPRESS)
     args = parser.parse_args()
@@ -145,9 +147,12 @@ def main() -> None:
         train(args.run, args.option_file, args.data)
         return
     if not args.source.is_dir():
-        parser.error(f'{args.source} is not here; --source takes a folder of clips.')
+        parser.error(f'{args.source} is not a folder. Pass a folder of clips with --source.')
     if args.iterations < args.skip + 3 * args.print_freq:
-        parser.error(f'--iterations must be at least {args.skip + 3 * args.print_freq}, for two lines after --skip.')
+        parser.error(
+            f'--iterations must be at least {args.skip + 3 * args.print_freq} to log two lines after the warm-up, '
+            f'got {args.iterations}.'
+        )
     make_data(args.data, args.source, args.clips)
     seconds: dict[str, list[float]] = {run: [] for run in args.runs}
     for number in range(args.rounds):

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Compare the models of the package on clips that are degraded as by a phone, the same with VP9, and only downsampled.
-# usage: evaluate.sh CLIPS [flags of dlvr evaluate]    The results: results/bundled/*/evaluation
+# Evaluate the bundled models on three degradations: the phone preset, the phone preset with VP9, and bicubic only.
+# Usage: evaluate.sh CLIPS [dlvr evaluate flags]    Output: results/bundled/*/evaluation
 set -euo pipefail
-clips=$(realpath "${1:?usage: evaluate.sh CLIPS [flags of dlvr evaluate]}")
+clips=$(realpath "${1:?usage: evaluate.sh CLIPS [dlvr evaluate flags]}")
 flags=("${@:2}")
 cd "$(dirname "$0")/../.."
 source scripts/setup_env.sh

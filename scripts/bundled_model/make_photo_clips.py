@@ -1,6 +1,6 @@
-"""Make training clips out of pictures that may be passed on: a camera moves over one, and things move in front of it.
+"""Create synthetic training clips from redistributable images, with a moving camera and moving foreground objects.
 
-Some of the pictures are photographs, of scikit-image, matplotlib and files that are named; the others are drawn.
+The images are either photographs (from scikit-image, matplotlib and --photos) or procedurally generated.
 """
 
 import argparse
@@ -19,18 +19,20 @@ from dlvr_plugin.data.preparation.build import write_clip
 
 SIZE = (192, 256)  # height, width of a frame
 SCENES = {'near': draw_near, 'far': draw_far, 'plain': draw_plain}
-Camera = Callable[[np.ndarray, float], np.ndarray]  # gives what is seen of a picture at a time, in frames
+Camera = Callable[[np.ndarray, float], np.ndarray]  # renders the view of an image at a time given in frames
 
 
 def main() -> None:
     """Write the clips."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument('target', type=Path, help='folder to make')
-    parser.add_argument('--photos', type=Path, nargs='+', default=[], metavar='FILE', help='more photographs')
-    parser.add_argument('--clips', type=int, default=480, help='how many (default: %(default)s)')
-    parser.add_argument('--frames', type=int, default=14, help='of a clip (default: %(default)s)')
-    parser.add_argument('--seed', type=int, default=0, help='of pictures and motions (default: %(default)s)')
-    parser.add_argument('--scenes', choices=SCENES, nargs='+', default=['near'], help='taken in turn (default: near)')
+    parser.add_argument('target', type=Path, help='output folder')
+    parser.add_argument('--photos', type=Path, nargs='+', default=[], metavar='FILE', help='additional photographs')
+    parser.add_argument('--clips', type=int, default=480, help='number of clips (default: %(default)s)')
+    parser.add_argument('--frames', type=int, default=14, help='frames per clip (default: %(default)s)')
+    parser.add_argument('--seed', type=int, default=0, help='random seed for images and motion (default: %(default)s)')
+    parser.add_argument(
+        '--scenes', choices=SCENES, nargs='+', default=['near'], help='scene types to cycle through (default: near)'
+    )
     args = parser.parse_args()
     options = {'photos': args.photos, 'num_clips': args.clips, 'num_frames': args.frames, 'seed': args.seed}
     sys.exit(exit_code_of(lambda: make_clips(args.target, scenes=args.scenes, **options)))
@@ -39,7 +41,7 @@ def main() -> None:
 def make_clips(
     target: Path, *, photos: list[Path], num_clips: int, num_frames: int, seed: int, scenes: Sequence[str] = ('near',)
 ) -> None:
-    """Write a folder of frames for each clip; one in twelve has a cut, as those that a restoration misses."""
+    """Write one folder of frames per clip. Every twelfth clip has a scene cut, to simulate undetected cuts."""
     photographs = load_photographs(photos)
     with atomic_folder(target) as partial:
         for number in tqdm(range(num_clips), desc='Clips', unit='clip', disable=None):
@@ -53,7 +55,7 @@ def make_clips(
 def _film(
     scene: str, photos: Sequence[np.ndarray], random: np.random.Generator, num_frames: int
 ) -> Iterator[np.ndarray]:
-    """Yield the frames of a scene. Some have a slow shutter, a background out of focus, or light that changes."""
+    """Yield the frames of a scene. Some scenes have motion blur, a defocused background, or changing brightness."""
     ground = SCENES[scene](photos, random)
     if random.random() < 0.08:
         ground = cv2.GaussianBlur(ground, (0, 0), random.uniform(2, 6))
@@ -70,8 +72,8 @@ def _film(
 
     def expose(time: float) -> np.ndarray:
         view = camera(ground, time)
-        for picture, follow in things:
-            seen = follow(picture, time)
+        for sprite, follow in things:
+            seen = follow(sprite, time)
             view += seen[..., 3:] / 255 * (seen[..., :3] - view)
         return view * (1 + fading * time)
 
@@ -80,15 +82,15 @@ def _film(
 
 
 def _move(random: np.random.Generator, *, speed: float) -> Camera:
-    """Return a camera that pans by about ``speed`` pixels a frame, shakes, turns and zooms."""
+    """Return a camera that pans by about ``speed`` pixels per frame, and also shakes, rotates and zooms."""
     pan, shake = random.normal(0, speed, (2, 2))
     pace, phase = random.uniform(0.3, 1.2, 2), random.uniform(0, 2 * np.pi, 2)
     tilt, turn, zoom = random.normal(0, [random.choice([2, 30]), 0.1 * speed, 0.002 * speed])
 
-    def look(picture: np.ndarray, time: float) -> np.ndarray:
+    def look(image: np.ndarray, time: float) -> np.ndarray:
         matrix = cv2.getRotationMatrix2D((SIDE / 2, SIDE / 2), tilt + turn * time, np.exp(zoom * time))
         matrix[:, 2] += (np.array(SIZE[::-1]) - SIDE) / 2 + pan * time + shake * np.sin(pace * time + phase)
-        seen = cv2.warpAffine(picture, matrix, SIZE[::-1], flags=cv2.INTER_LANCZOS4, borderMode=cv2.BORDER_REFLECT_101)
+        seen = cv2.warpAffine(image, matrix, SIZE[::-1], flags=cv2.INTER_LANCZOS4, borderMode=cv2.BORDER_REFLECT_101)
         return seen.astype(np.float32)
 
     return look

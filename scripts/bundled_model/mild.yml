@@ -1,4 +1,4 @@
-# Sharp clips at a good quality. Without them, phone takes all input for blurred, and sharpens these too much.
+# Sharp, high-quality clips. Without them, the phone model assumes that all input is blurry and oversharpens such clips.
 preset: phone
 first:
   blur: {probability: 0.5, sigma: [0.2, 0.8]}

@@ -1,4 +1,4 @@
-"""Pictures that may be passed on: photographs, and collages that are drawn of them. All are (h, w, 3), RGB, uint8."""
+"""Redistributable photographs and collages generated from them. All images are uint8 RGB with shape (h, w, 3)."""
 
 import string
 from collections.abc import Sequence
@@ -12,27 +12,27 @@ from PIL import Image, ImageDraw, ImageFont
 
 from dlvr_plugin.data.preparation.demo_clips import load_photograph
 
-# In the public domain, CC0, or with no known restrictions, as the docstrings of skimage.data say. Those with people
-# count twice.
+# According to the skimage.data docstrings, these images are public domain, CC0, or have no known restrictions.
+# Photographs of people are listed twice to sample them more often.
 PHOTOGRAPHS = (
     'astronaut', 'astronaut', 'brick', 'camera', 'camera', 'chelsea', 'coffee', 'coins', 'grass', 'gravel',
     'immunohistochemistry', 'rocket', 'text',
 )  # fmt: skip
-PORTRAIT = Path(mpl.get_data_path()) / 'sample_data/grace_hopper.jpg'  # of the US Navy, in the public domain
+PORTRAIT = Path(mpl.get_data_path()) / 'sample_data/grace_hopper.jpg'  # US Navy photograph, public domain
 FONTS = sorted(path for path in Path(mpl.get_data_path()).glob('fonts/ttf/DejaVu*') if 'Display' not in path.name)
-SIDE = 384  # of a picture
-_CANVAS = 2 * SIDE  # drawn larger and reduced, edges are as smooth as a lens makes them
+SIDE = 384  # image height and width
+_CANVAS = 2 * SIDE  # 2x supersampling makes edges as smooth as in a real photograph
 _SHAPES = ('ellipse', 'polygon', 'box', 'text', 'lines', 'lattice')
 
 
 def load_photographs(files: Sequence[Path]) -> list[np.ndarray]:
-    """Return the photographs of scikit-image and matplotlib, and those of files."""
+    """Load the sample photographs from scikit-image and matplotlib, plus the given files."""
     named = [np.asarray(Image.open(path).convert('RGB')) for path in (PORTRAIT, *files)]
     return [*map(load_photograph, PHOTOGRAPHS), *named]
 
 
 def cut_photograph(photos: Sequence[np.ndarray], random: np.random.Generator, side: int = SIDE) -> np.ndarray:
-    """Return a square of a photograph at 0.4 to 1 times its size, mirrored where that is too small."""
+    """Return a random square crop of a photograph scaled by 0.4 to 1, with reflection padding if it is too small."""
     factor = random.uniform(0.4, 1)
     photo = cv2.resize(photos[random.integers(len(photos))], None, fx=factor, fy=factor, interpolation=cv2.INTER_AREA)
     rows, columns = (max(side - length, 0) for length in photo.shape[:2])
@@ -42,22 +42,22 @@ def cut_photograph(photos: Sequence[np.ndarray], random: np.random.Generator, si
 
 
 def draw_near(photos: Sequence[np.ndarray], random: np.random.Generator) -> np.ndarray:
-    """Return a photograph or a collage: things that can still be told in a small frame."""
+    """Return a photograph or collage with objects large enough to be recognizable at low resolution."""
     return (cut_photograph if random.random() < 0.5 else draw_collage)(photos, random)
 
 
 def draw_far(photos: Sequence[np.ndarray], random: np.random.Generator) -> np.ndarray:
-    """Return four pictures at half their size, in haze: fine, faint detail, of which compression leaves blots."""
+    """Return a hazy 2x2 grid of half-size images, whose fine, faint detail turns into blotches when compressed."""
     draw = cut_photograph if random.random() < 0.35 else partial(draw_collage, num_shapes=(300, 1200))
     whole = Image.fromarray(np.vstack([np.hstack([draw(photos, random) for _ in 'ab']) for _ in 'ab']))
-    picture = np.asarray(whole.resize((SIDE, SIDE), Image.Resampling.LANCZOS))
+    image = np.asarray(whole.resize((SIDE, SIDE), Image.Resampling.LANCZOS))
     contrast = random.uniform(0.3, 0.9)
     haze = random.uniform(30, 200) + random.normal(0, 15, 3)
-    return (contrast * picture + (1 - contrast) * haze).round().clip(0, 255).astype(np.uint8)
+    return (contrast * image + (1 - contrast) * haze).round().clip(0, 255).astype(np.uint8)
 
 
 def draw_plain(_photos: Sequence[np.ndarray], random: np.random.Generator) -> np.ndarray:
-    """Return a few flat shapes on a gradient, in strong colours, as in titles and cartoons: no detail is missing."""
+    """Return a few flat, saturated shapes on a gradient. Like titles and cartoons, they have no texture to restore."""
     corners = random.uniform(-60, 315, (2, 2, 3)).clip(0, 255).astype(np.uint8)
     canvas = Image.fromarray(corners).resize((_CANVAS, _CANVAS), Image.Resampling.BICUBIC)
     for side in random.integers(60, 300, random.integers(4, 24)).tolist():
@@ -70,7 +70,7 @@ def draw_plain(_photos: Sequence[np.ndarray], random: np.random.Generator) -> np
 def draw_collage(
     photos: Sequence[np.ndarray], random: np.random.Generator, num_shapes: tuple[int, int] = (30, 400)
 ) -> np.ndarray:
-    """Return shapes, letters and lattices that hide one another, many small and few large, as things in a scene do."""
+    """Return a collage of overlapping shapes, letters and lattices. As in natural scenes, most objects are small."""
     textures = [cv2.resize(cut_photograph(photos, random), (_CANVAS,) * 2, interpolation=cv2.INTER_CUBIC) for _ in 'ab']
     canvas = Image.fromarray(textures[0])
     shares, saturation = random.dirichlet([0.7] * len(_SHAPES)), random.uniform(3, 40)
@@ -88,7 +88,7 @@ def draw_collage(
 
 
 def draw_shape(kind: str, side: int, random: np.random.Generator) -> Image.Image:
-    """Return a square mask, 255 within the shape."""
+    """Return a square mask that is 255 inside a random shape of the given kind."""
     mask = Image.new('L', (side, side))
     draw = ImageDraw.Draw(mask)
     inset = random.uniform(0, 0.4) * side
@@ -106,7 +106,7 @@ def draw_shape(kind: str, side: int, random: np.random.Generator) -> Image.Image
     elif kind == 'lines':
         draw.line(random.uniform(0, side, 6).tolist(), fill=255, width=int(random.integers(2, 9)))
         draw.arc((0, inset, side, side - inset), *random.uniform(0, 360, 2), fill=255, width=int(random.integers(2, 9)))
-    else:  # windows of a house, or stripes where they touch
+    else:  # a grid like the windows of a building, or stripes if the cells touch
         rows, columns = (np.arange(side) / random.uniform(9, 45) % 1 < random.uniform(0.3, most) for most in (0.8, 1.3))
         return Image.fromarray(np.outer(rows, columns)).convert('L').rotate(random.normal(0, 8))
     return mask

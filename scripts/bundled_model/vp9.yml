@@ -1,4 +1,4 @@
-# Clips of a phone, coded by VP9, which no model of the package has learned on.
+# The phone preset with VP9 compression, which none of the bundled models saw during training.
 preset: phone
 second:
   video: {codecs: {h264: 0, h265: 0, vp9: 1}, vp9_crf: [28, 42]}

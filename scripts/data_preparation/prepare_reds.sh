@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# Make the training stores of REDS: scripts/data_preparation/prepare_reds.sh [FOLDER] [flags of dlvr data prepare]
-# FOLDER (default: datasets/REDS) holds the official folders: train_sharp with clips 000 to 239, and train_sharp_bicubic
-# for super-resolution, train_blur for deblurring, or both. The partitions REDS4 and official of the option files choose
-# clips while training; val_sharp, val_sharp_bicubic and val_blur are read as they are.
+# Prepare the REDS training datasets.
+# Usage: scripts/data_preparation/prepare_reds.sh [FOLDER] [dlvr data prepare flags]
+# FOLDER (default: datasets/REDS) must contain the official folders: train_sharp (clips 000 to 239), plus
+# train_sharp_bicubic for super-resolution, train_blur for deblurring, or both. The val_partition option (REDS4 or
+# official) selects the clips at training time. val_sharp, val_sharp_bicubic and val_blur need no preparation.
 set -euo pipefail
 root=datasets/REDS
 source "$(dirname "$0")/root_argument.sh"

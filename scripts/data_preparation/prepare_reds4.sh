@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Make the test set REDS4, clips 000, 011, 015 and 020 of REDS, as folders of PNG frames:
-# scripts/data_preparation/prepare_reds4.sh [FOLDER] [flags of dlvr data prepare]
-# FOLDER (default: datasets/REDS) holds train_sharp and train_sharp_bicubic/X4. REDS4/GT and REDS4/BIx4 are made beside it.
+# Prepare the REDS4 test set (REDS clips 000, 011, 015 and 020) as folders of PNG frames.
+# Usage: scripts/data_preparation/prepare_reds4.sh [FOLDER] [dlvr data prepare flags]
+# FOLDER (default: datasets/REDS) must contain train_sharp and train_sharp_bicubic/X4. The script creates REDS4/GT and
+# REDS4/BIx4 next to FOLDER.
 set -euo pipefail
 root=datasets/REDS
 source "$(dirname "$0")/root_argument.sh"

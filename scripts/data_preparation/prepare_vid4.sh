@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Make the test set Vid4 with its low-quality frames: scripts/data_preparation/prepare_vid4.sh SOURCE [FOLDER] [flags]
-# SOURCE holds the folders calendar, city, foliage and walk; FOLDER (default: datasets/Vid4) gets GT, BIx4 and BDx4.
+# Prepare the Vid4 test set and its low-quality frames: scripts/data_preparation/prepare_vid4.sh SOURCE [FOLDER] [flags]
+# SOURCE must contain calendar, city, foliage and walk. GT, BIx4 and BDx4 are created in FOLDER (default: datasets/Vid4).
 set -euo pipefail
 if [ $# -eq 0 ] || [ "$1" = -h ] || [ "$1" = --help ]; then
   sed -n '2,3s/^# //p' "$0"

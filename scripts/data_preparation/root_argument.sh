@@ -1,5 +1,5 @@
-# Sourced by the other scripts: shows their first comment for -h, and takes their first argument, where it is no flag,
-# out of the arguments into root, which holds the default before.
+# Sourced by the other scripts. With -h, print the calling script's header comment. Otherwise, if the first argument is
+# not a flag, remove it from the arguments and assign it to root, overriding the caller's default.
 if [ "${1:-}" = -h ] || [ "${1:-}" = --help ]; then
   sed -n '2,/^[^#]/s/^# //p' "$0"
   exit

@@ -1,4 +1,4 @@
-"""Upsample low-quality clips by the framework's bicubic ``imresize``; ``dlvr evaluate --bicubic`` does it by itself."""
+"""Upsample low-quality clips with BasicSR's bicubic ``imresize``, as ``dlvr evaluate --bicubic`` does internally."""
 
 import argparse
 from pathlib import Path
@@ -8,12 +8,12 @@ from dlvr_plugin.evaluation.bicubic import enlarge_clips
 
 
 def main() -> None:
-    """Write a PNG for each frame, in a folder for each clip."""
+    """Write the upsampled frames as PNG files, with one folder per clip."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('source', type=Path, help='low-quality clips: folders of frames, LMDB or videos')
-    parser.add_argument('target', type=Path, help='folder to write to')
-    parser.add_argument('--scale', type=int, default=4, metavar='N', help='(default: 4)')
-    parser.add_argument('--clips', nargs='+', metavar='CLIP', help='clips to take (default: all)')
+    parser.add_argument('target', type=Path, help='output folder')
+    parser.add_argument('--scale', type=int, default=4, metavar='N', help='upscaling factor (default: 4)')
+    parser.add_argument('--clips', nargs='+', metavar='CLIP', help='clips to upsample (default: all)')
     args = parser.parse_args()
     enlarge_clips(ClipReader(args.source), args.target, scale=args.scale, clips=args.clips)
 

@@ -1,4 +1,4 @@
-"""Draw overview.svg, the figure of one training step in docs/how_it_works.md."""
+"""Generate overview.svg, the diagram of a training step in docs/how_it_works.md."""
 
 from pathlib import Path
 from xml.sax.saxutils import escape
@@ -8,12 +8,12 @@ GREY, GREEN, BLUE, ORANGE, RED = '#57606a', '#1a7f37', '#0969da', '#bc4c00', '#c
 
 
 def text(x: float, y: float, content: str, *, size: int = 15, colour: str = '#1f2328', anchor: str = 'middle') -> str:
-    """Return a line of text; ``y`` is its baseline."""
+    """Return an SVG text element with its baseline at ``y``."""
     return f'<text x="{x}" y="{y}" font-size="{size}" fill="{colour}" text-anchor="{anchor}">{escape(content)}</text>'
 
 
 def box(x: float, y: float, width: float, height: float, lines: list[str], *, colour: str, fill: str = 'white') -> str:
-    """Return a rounded box with centred lines of text."""
+    """Return an SVG rounded box with centered lines of text."""
     first = y + height / 2 - 10 * (len(lines) - 1) + 5
     parts = [
         f'<rect x="{x}" y="{y}" width="{width}" height="{height}" rx="8" fill="{fill}" stroke="{colour}" '
@@ -27,7 +27,7 @@ def box(x: float, y: float, width: float, height: float, lines: list[str], *, co
 
 
 def arrow(*points: tuple[float, float], colour: str = GREY, dashed: bool = False) -> str:
-    """Return a polyline with an arrow head; dashed for gradients."""
+    """Return an SVG polyline with an arrowhead. Dashed arrows represent gradients."""
     path = ' '.join(f'{x},{y}' for x, y in points)
     dash = ' stroke-dasharray="6 5"' if dashed else ''
     return (
@@ -37,7 +37,7 @@ def arrow(*points: tuple[float, float], colour: str = GREY, dashed: bool = False
 
 
 def heads() -> str:
-    """Return an arrow head of every colour."""
+    """Return the SVG arrowhead definitions for all colors."""
     return (
         '<defs>'
         + ''.join(
@@ -59,7 +59,7 @@ def draw() -> str:
             box(20, 60, 130, 64, ['low quality', 'frames t-2 ... t+2'], colour=GREY),
             box(200, 60, 110, 64, ['G', 'e.g. EDVR'], colour=BLUE, fill='#ddf4ff'),
             box(360, 60, 120, 64, ['Gen t', 'restored frame'], colour=BLUE),
-            box(360, 210, 120, 64, ['GT t-1, t, t+1', 'true window'], colour=GREEN),
+            box(360, 210, 120, 64, ['GT t-1, t, t+1', 'ground truth'], colour=GREEN),
             arrow((150, 92), (200, 92)),
             arrow((310, 92), (360, 92)),
             # T
@@ -73,7 +73,7 @@ def draw() -> str:
             text(770, 150, 'features', size=13, colour=GREY),
             # losses
             box(890, 60, 170, 50, ['content loss', 'F(Gen t) to F(GT t)'], colour=BLUE),
-            box(890, 130, 170, 50, ['relation loss', 'the same way to t-1, t+1'], colour=BLUE),
+            box(890, 130, 170, 50, ['relation loss', 'distances to t-1, t+1'], colour=BLUE),
             box(890, 232, 170, 50, ['classifier loss', 'real 1, fake 0'], colour=ORANGE),
             arrow((675, 135), (850, 135), (850, 85), (890, 85)),
             arrow((850, 135), (850, 155), (890, 155)),
@@ -83,18 +83,18 @@ def draw() -> str:
             text(
                 267,
                 36,
-                'updates G, through Gen t alone, together with the pixel loss',
+                'updates G together with the pixel loss (gradients flow only through Gen t)',
                 size=13,
                 colour=BLUE,
                 anchor='start',
             ),
             arrow((975, 282), (975, 345), (690, 345), (690, 320), colour=ORANGE, dashed=True),
-            text(830, 364, 'the same graph again: updates T', size=13, colour=ORANGE),
+            text(830, 364, 'updates T, reusing the same graph', size=13, colour=ORANGE),
             text(420, 300, 'fake: GT t-1, Gen t, GT t+1', size=13, colour=GREY),
             # schedule
             box(20, 400, 320, 50, ['a. pretrain G', 'pixel loss'], colour=GREY),
-            box(380, 400, 320, 50, ['b. train T alone', 'init_t_iters, G frozen'], colour=ORANGE),
-            box(740, 400, 320, 50, ['c. T and G in alternation', 'once each'], colour=BLUE),
+            box(380, 400, 320, 50, ['b. pretrain T', 'init_t_iters, G frozen'], colour=ORANGE),
+            box(740, 400, 320, 50, ['c. alternate T and G', 'one update each per iteration'], colour=BLUE),
             arrow((340, 425), (380, 425)),
             arrow((700, 425), (740, 425)),
             '</svg>',
