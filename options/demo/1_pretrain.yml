@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../schema.json
-# Step 1 of the demo: pretrain a tiny EDVR (x4) with a pixel loss. The model is the framework's own.
+# Step 1 of the demo: pretrain a tiny EDVR (x4) with a pixel loss, using BasicSR's own model class.
 name: demo_1_pretrain
 model_type: EDVRModel
 scale: 4

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
-# Step 2 of the demo: train T alone for 150 iterations, then the pretrained EDVR and T in alternation for 350.
-# What departs from the paper, so that minutes suffice, is in docs/train.md.
+# Step 2 of the demo: train the loss network T for 150 iterations, then alternate between T and the pretrained EDVR for
+# 350 iterations. The settings differ from the paper so that training takes only minutes (see docs/train.md).
 name: demo_2_discriminative_space
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel
@@ -58,21 +58,21 @@ train:
     type: Adam
     lr: !!float 1e-4
     betas: [0.9, 0.99]
-  scheduler:  # of G, from the start of the alternation
+  scheduler:  # for G; counts from the start of alternating training
     type: CosineAnnealingRestartLR
     periods: [350]
     restart_weights: [1]
     eta_min: !!float 1e-6
   scheduler_t:
     type: MultiStepLR
-    milestones: [1000000]  # beyond the last iteration: no change
+    milestones: [1000000]  # after the last iteration, so the learning rate stays constant
     gamma: 0.5
   total_iter: 500
   init_t_iters: 150
   warmup_iter: -1
   pixel_opt:
     type: HuberLoss
-    loss_weight: 15.0  # against flicker; 1 in the paper
+    loss_weight: 15.0  # reduces flicker; the paper uses 1
     delta: 0.01
   discriminative_opt:
     content_weight: 1.0

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
-# Pretrain a small DBN for deblurring on the clips of the demo, with a pixel loss.
-# Measured on one core of a CPU: 0.13 s an iteration.
+# Pretrain a small DBN for deblurring with a pixel loss on the demo clips.
+# Measured speed on one CPU core: 0.13 s per iteration.
 name: demo_DBN_1_pretrain
 model_type: VideoBaseModel
 scale: 1
@@ -32,7 +32,7 @@ datasets:
 network_g:
   type: DBN
   num_feat: 16
-  sigmoid: false  # departs from the original; so the output starts near the frame
+  sigmoid: false  # unlike the original DBN, so that the initial output is close to the input
 
 path:
   pretrain_network_g: ~

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../schema.json
-# Restore clip 000 of the demo, which no step trained on, by a small DBN for deblurring, and measure it.
+# Evaluate a small DBN for deblurring on the held-out demo clip 000.
 name: demo_DBN_2_test
 model_type: VideoBaseModel
 scale: 1
@@ -19,7 +19,7 @@ datasets:
 network_g:
   type: DBN
   num_feat: 16
-  sigmoid: false  # departs from the original; so the output starts near the frame
+  sigmoid: false  # unlike the original DBN, so that the initial output is close to the input
 
 path:
   pretrain_network_g: experiments/demo_DBN_1_pretrain/models/net_g_latest.pth

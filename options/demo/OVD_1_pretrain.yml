@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
-# Pretrain a small STRCNN, OVD's network, for deblurring on the clips of the demo, with a pixel loss.
-# Measured on one core of a CPU: 0.13 s an iteration.
+# Pretrain a small STRCNN (the OVD network) for deblurring with a pixel loss on the demo clips.
+# Measured speed on one CPU core: 0.13 s per iteration.
 name: demo_OVD_1_pretrain
 model_type: VideoRecurrentModel
 scale: 1

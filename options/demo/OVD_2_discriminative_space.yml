@@ -1,7 +1,8 @@
 # yaml-language-server: $schema=../schema.json
-# Train a small STRCNN, OVD's network, for deblurring in the discriminative space, on the clips of the demo: T alone
-# for 150 iterations, then both in alternation for 200. What departs from the paper is in docs/train.md.
-# Measured on one core of a CPU: 0.2 s an iteration of T alone, 0.35 s of both.
+# Fine-tune a small STRCNN (the OVD network) for deblurring in the discriminative space on the demo clips.
+# The loss network T is trained for 150 iterations, followed by 200 iterations of alternating training.
+# See docs/train.md for the differences from the paper.
+# Measured speed on one CPU core: 0.2 s per iteration for T only, 0.35 s for alternating training.
 name: demo_OVD_2_discriminative_space
 model_type: DiscriminativeSpaceModel
 host_model: VideoRecurrentModel
@@ -53,14 +54,14 @@ train:
     type: Adam
     lr: !!float 1e-4
     betas: [0.9, 0.99]
-  scheduler:  # of G, from the start of the alternation
+  scheduler:  # for G; counts from the start of alternating training
     type: CosineAnnealingRestartLR
     periods: [200]
     restart_weights: [1]
     eta_min: !!float 1e-6
   scheduler_t:
     type: MultiStepLR
-    milestones: [1000000]  # beyond the last iteration: no change
+    milestones: [1000000]  # after the last iteration, so the learning rate stays constant
     gamma: 0.5
   total_iter: 350
   init_t_iters: 150

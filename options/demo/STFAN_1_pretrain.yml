@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
-# Pretrain a small STFAN for deblurring on the clips of the demo, with a pixel loss.
-# Measured on one core of a CPU: 0.45 s an iteration.
+# Pretrain a small STFAN for deblurring with a pixel loss on the demo clips.
+# Measured speed on one CPU core: 0.45 s per iteration.
 name: demo_STFAN_1_pretrain
 model_type: VideoRecurrentModel
 scale: 1

@@ -1,7 +1,8 @@
 # yaml-language-server: $schema=../schema.json
-# Train a small STFAN for deblurring in the discriminative space, on the clips of the demo: T alone
-# for 80 iterations, then both in alternation for 130. What departs from the paper is in docs/train.md.
-# Measured on one core of a CPU: 0.3 s an iteration of T alone, 0.6 s of both.
+# Fine-tune a small STFAN for deblurring in the discriminative space on the demo clips.
+# The loss network T is trained for 80 iterations, followed by 130 iterations of alternating training.
+# See docs/train.md for the differences from the paper.
+# Measured speed on one CPU core: 0.3 s per iteration for T only, 0.6 s for alternating training.
 name: demo_STFAN_2_discriminative_space
 model_type: DiscriminativeSpaceModel
 host_model: VideoRecurrentModel
@@ -52,14 +53,14 @@ train:
     type: Adam
     lr: !!float 1e-4
     betas: [0.9, 0.99]
-  scheduler:  # of G, from the start of the alternation
+  scheduler:  # for G; counts from the start of alternating training
     type: CosineAnnealingRestartLR
     periods: [130]
     restart_weights: [1]
     eta_min: !!float 1e-6
   scheduler_t:
     type: MultiStepLR
-    milestones: [1000000]  # beyond the last iteration: no change
+    milestones: [1000000]  # after the last iteration, so the learning rate stays constant
     gamma: 0.5
   total_iter: 210
   init_t_iters: 80

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../schema.json
-# Restore clip 000 of the demo, which no step trained on, by a small STFAN for deblurring, and measure it.
+# Evaluate a small STFAN for deblurring on the held-out demo clip 000.
 name: demo_STFAN_3_test
 model_type: VideoRecurrentModel
 scale: 1

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
-# Pretrain a small generator of TecoGAN (x4, BD) on the clips of the demo, with a pixel loss.
-# Measured on one core of a CPU: 0.14 s an iteration.
+# Pretrain a small TecoGAN generator (x4, BD) with a pixel loss on the demo clips.
+# Measured speed on one CPU core: 0.14 s per iteration.
 name: demo_TecoGAN_1_pretrain
 model_type: FRVSRModel
 scale: 4

@@ -1,7 +1,8 @@
 # yaml-language-server: $schema=../schema.json
-# Train a small generator of TecoGAN (x4, BD) in the discriminative space, on the clips of the demo: T alone
-# for 100 iterations, then both in alternation for 150. What departs from the paper is in docs/train.md.
-# Measured on one core of a CPU: 0.3 s an iteration of T alone, 0.5 s of both.
+# Fine-tune a small TecoGAN generator (x4, BD) in the discriminative space on the demo clips.
+# The loss network T is trained for 100 iterations, followed by 150 iterations of alternating training.
+# See docs/train.md for the differences from the paper.
+# Measured speed on one CPU core: 0.3 s per iteration for T only, 0.5 s for alternating training.
 name: demo_TecoGAN_2_discriminative_space
 model_type: DiscriminativeSpaceModel
 host_model: FRVSRModel
@@ -56,14 +57,14 @@ train:
     type: Adam
     lr: !!float 1e-4
     betas: [0.9, 0.99]
-  scheduler:  # of G, from the start of the alternation
+  scheduler:  # for G; counts from the start of alternating training
     type: CosineAnnealingRestartLR
     periods: [150]
     restart_weights: [1]
     eta_min: !!float 1e-6
   scheduler_t:
     type: MultiStepLR
-    milestones: [1000000]  # beyond the last iteration: no change
+    milestones: [1000000]  # after the last iteration, so the learning rate stays constant
     gamma: 0.5
   total_iter: 250
   init_t_iters: 100

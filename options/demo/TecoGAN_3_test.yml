@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../schema.json
-# Restore clip 000 of the demo, which no step trained on, by a small generator of TecoGAN (x4, BD), and measure it.
+# Evaluate a small TecoGAN generator (x4, BD) on the held-out demo clip 000.
 name: demo_TecoGAN_3_test
 model_type: VideoRecurrentModel
 scale: 4

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
-# The second step of the demo for compressed phone video, to try realistic degradations on the clips of the demo:
-# after bash scripts/demo.sh, dlvr train -opt options/demo/realistic.yml.
+# A variant of step 2 of the demo that uses realistic degradations to simulate compressed phone video.
+# Run bash scripts/demo.sh first, then dlvr train -opt options/demo/realistic.yml.
 name: demo_realistic
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel
@@ -13,7 +13,7 @@ datasets:
     name: demo
     type: ClipDataset
     dataroot_gt: datasets/demo/train_sharp.lmdb
-    degradation:  # drawn anew for each sample
+    degradation:  # randomized for each sample
       type: realistic
       preset: phone
     exclude_clips: ['000']
@@ -60,21 +60,21 @@ train:
     type: Adam
     lr: !!float 1e-4
     betas: [0.9, 0.99]
-  scheduler:  # of G, from the start of the alternation
+  scheduler:  # for G; counts from the start of alternating training
     type: CosineAnnealingRestartLR
     periods: [350]
     restart_weights: [1]
     eta_min: !!float 1e-6
   scheduler_t:
     type: MultiStepLR
-    milestones: [1000000]  # beyond the last iteration: no change
+    milestones: [1000000]  # after the last iteration, so the learning rate stays constant
     gamma: 0.5
   total_iter: 500
   init_t_iters: 150
   warmup_iter: -1
   pixel_opt:
     type: HuberLoss
-    loss_weight: 15.0  # against flicker; 1 in the paper
+    loss_weight: 15.0  # reduces flicker; the paper uses 1
     delta: 0.01
   discriminative_opt:
     content_weight: 1.0

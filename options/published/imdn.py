@@ -1,8 +1,8 @@
-"""IMDN, a published network of single images, as an example of a class of one's own: option files name this file.
+"""IMDN, a published single-image network. This is an example of a custom architecture that option files can import.
 
-Source: Hui et al., Lightweight Image Super-Resolution with Information Multi-distillation Network, in the form of the
-AIM 2019 challenge: eight blocks, each of which keeps a quarter of the features of three convolutions and refines the
-rest. Its weights have their published names: python scripts/fetch_published.py imdn.
+Source: Hui et al., Lightweight Image Super-Resolution with Information Multi-distillation Network. This is the variant
+from the AIM 2019 challenge, with eight blocks. In each block, three convolutions each keep a quarter of their features
+and refine the rest. The layer names match the published weights (python scripts/fetch_published.py imdn).
 """
 
 import torch
@@ -48,12 +48,12 @@ class _Sum(nn.Module):
 
 @ARCH_REGISTRY.register()
 class IMDN(nn.Module):
-    """Enlarges images (B, 3, h, w), RGB in [0, 1].
+    """Super-resolution network for RGB images of shape (B, 3, h, w) with values in [0, 1].
 
     Args:
-        num_feat: Channels of the features, a multiple of 4.
-        num_block: Blocks.
-        upscale: Factor.
+        num_feat: Number of feature channels. Must be a multiple of 4.
+        num_block: Number of distillation blocks.
+        upscale: Upscaling factor.
     """
 
     spec = ArchSpec(takes='frame', gives='frame', scale='upscale')
@@ -69,6 +69,6 @@ class IMDN(nn.Module):
         )
 
     def forward(self, x: Tensor) -> Tensor:
-        """Return the enlarged images (B, 3, H, W)."""
-        enlarged: Tensor = self.model(x)
-        return enlarged
+        """Return the upscaled images, with shape (B, 3, H, W)."""
+        upscaled: Tensor = self.model(x)
+        return upscaled

@@ -1,8 +1,8 @@
-"""MDF, a published loss by frozen discriminators, as an example of a loss of one's own: option files name this file.
+"""The multi-scale discriminative feature (MDF) loss. This is an example of a custom loss that option files can import.
 
-Source: Mustafa et al., Training a Task-Specific Image Reconstruction Loss, whose published weights are pickled
-modules, which the plugin does not execute. In a checkout of https://github.com/gfxdisp/mdf, save their tensors, then
-move the file to experiments/pretrained_models:
+Source: Mustafa et al., Training a Task-Specific Image Reconstruction Loss. The loss uses frozen discriminators. Their
+published weights are pickled modules, which the plugin does not load because that would execute code. Extract the
+tensors in a checkout of https://github.com/gfxdisp/mdf, then move the file to experiments/pretrained_models:
 
     modules = torch.load('weights/Ds_SISR.pth', map_location='cpu', weights_only=False)
     torch.save(torch.nn.ModuleList(modules).state_dict(), 'mdf_sisr.pth')
@@ -18,7 +18,7 @@ from torch.nn import functional as F
 from dlvr_plugin.losses import shift_at_random
 from dlvr_plugin.weights.checkpoint import load_weights
 
-_NUM_FEAT = (32, 32, 32, 32, 64, 64, 64, 64, 128)  # the loss leaves the last discriminator out
+_NUM_FEAT = (32, 32, 32, 32, 64, 64, 64, 64, 128)  # the loss does not use the last discriminator
 
 
 def _stage(num_in: int, num_out: int) -> nn.Sequential:
@@ -41,12 +41,12 @@ class _Discriminator(nn.Module):
 
 @LOSS_REGISTRY.register()
 class MDFLoss(nn.Module):
-    """Squared differences of the features of eight discriminators, for ``perceptual_opt`` of any model.
+    """Mean squared error between the features of eight frozen discriminators, for ``perceptual_opt`` in any model.
 
     Args:
-        path: The published weights, ``mdf_sisr.pth`` for super-resolution.
-        loss_weight: Factor of the loss.
-        random_shift: Rows and columns cut off the frames, at a place drawn for each call.
+        path: Path to the published weights (``mdf_sisr.pth`` for super-resolution).
+        loss_weight: Weight of the loss.
+        random_shift: Number of rows and columns to crop from the frames, at a random offset in each call.
     """
 
     def __init__(self, path: str, loss_weight: float = 1.0, random_shift: int = 0) -> None:
@@ -54,14 +54,14 @@ class MDFLoss(nn.Module):
         self.loss_weight, self.random_shift = loss_weight, random_shift
         self.discriminators = nn.ModuleList(map(_Discriminator, _NUM_FEAT))
         load_weights(self.discriminators, path, param_key=None)
-        self.requires_grad_(False).eval().to(memory_format=torch.channels_last)  # in which CPUs convolve faster
+        self.requires_grad_(False).eval().to(memory_format=torch.channels_last)  # faster convolutions on CPU
 
     def train(self, mode: bool = True) -> 'MDFLoss':
-        """Keep the running statistics, by which the discriminators normalise."""
+        """Stay in eval mode, so that batch norm always uses the pretrained running statistics."""
         return super().train(False)
 
     def forward(self, output: Tensor, gt: Tensor) -> tuple[Tensor, None]:
-        """Return the weighted loss of frames (B, 3, H, W) or clips (B, T, 3, H, W) in [0, 1], and no style loss."""
+        """Return ``(weighted loss, None)`` for frames (B, 3, H, W) or clips (B, T, 3, H, W) with values in [0, 1]."""
         clips = [frames.reshape(-1, 1, *frames.shape[-3:]) for frames in (output, gt)]
         output, gt = (frames[:, 0] for frames in shift_at_random(clips, self.random_shift))
         loss = torch.zeros((), device=output.device)

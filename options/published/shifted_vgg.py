@@ -1,4 +1,4 @@
-"""The framework's loss by VGG with the random shift that T gets, so that the two are compared on equal terms."""
+"""BasicSR's VGG perceptual loss with the same random shift as the loss network T, for a fair comparison."""
 
 from typing import Any
 
@@ -11,11 +11,11 @@ from dlvr_plugin.losses import shift_at_random
 
 @LOSS_REGISTRY.register()
 class ShiftedPerceptualLoss(nn.Module):
-    """``PerceptualLoss`` of frames that are cut at a place drawn for each call.
+    """``PerceptualLoss`` applied to randomly shifted crops of the frames.
 
     Args:
-        random_shift: Rows and columns cut off the frames.
-        options: Those of ``PerceptualLoss``.
+        random_shift: Number of rows and columns to crop from the frames, at a random offset in each call.
+        options: Keyword arguments for ``PerceptualLoss``.
     """
 
     def __init__(self, random_shift: int = 16, **options: Any) -> None:
@@ -23,5 +23,5 @@ class ShiftedPerceptualLoss(nn.Module):
         self.random_shift, self.loss = random_shift, build_loss({'type': 'PerceptualLoss', **options})
 
     def forward(self, output: Tensor, gt: Tensor) -> tuple[Tensor | None, Tensor | None]:
-        """Return perceptual and style loss of frames (B, 3, H, W) in [0, 1]."""
+        """Return the perceptual loss and the style loss for frames of shape (B, 3, H, W) with values in [0, 1]."""
         return self.loss(*shift_at_random((output, gt), self.random_shift))

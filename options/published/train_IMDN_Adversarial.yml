@@ -1,8 +1,9 @@
 # yaml-language-server: $schema=../schema.json
-# Train IMDN, a published network of single images (x4), on against T, with LPIPS, from the weights of its authors: the baseline.
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
+# Baseline: fine-tune IMDN, a published single-image network (x4), with an adversarial loss and LPIPS. T is the
+# discriminator, and training starts from the official weights.
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
 name: train_IMDN_Adversarial
-imports: [options/published/imdn.py]  # a class of one's own
+imports: [options/published/imdn.py]  # a custom class
 model_type: AdversarialModel
 host_model: SRModel
 scale: 4
@@ -50,17 +51,17 @@ train:
     type: Adam
     lr: !!float 1e-4
     betas: [0.9, 0.99]
-  scheduler:  # of G, from the start of the alternation
+  scheduler:  # for G; counts from the start of alternating training
     type: CosineAnnealingRestartLR
     periods: [700]
     restart_weights: [1]
     eta_min: !!float 1e-6
   scheduler_t:
     type: MultiStepLR
-    milestones: [1000000]  # beyond the last iteration: no change
+    milestones: [1000000]  # after the last iteration, so the learning rate stays constant
     gamma: 0.5
-  init_t_iters: 750  # T alone
-  total_iter: 1450  # then 700 of T and G in alternation
+  init_t_iters: 750  # iterations that train only T
+  total_iter: 1450  # includes 700 iterations of alternating T and G training
   warmup_iter: -1
   pixel_opt:
     type: HuberLoss

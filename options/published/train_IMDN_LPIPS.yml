@@ -1,8 +1,9 @@
 # yaml-language-server: $schema=../schema.json
-# Train IMDN, a published network of single images (x4), on by LPIPS, from the weights of its authors: the baseline.
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
+# Baseline: fine-tune IMDN, a published single-image network (x4), with an LPIPS loss. Training starts from the official
+# weights.
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
 name: train_IMDN_LPIPS
-imports: [options/published/imdn.py]  # a class of one's own
+imports: [options/published/imdn.py]  # a custom class
 model_type: SRModel
 scale: 4
 num_gpu: auto
@@ -57,8 +58,8 @@ train:
   perceptual_opt:
     type: LPIPSLoss
     loss_weight: 1.0
-    net: squeeze  # another trunk than the one that measures
-    weights: ~  # torchvision's own
+    net: squeeze  # a different backbone from the LPIPS metric used for evaluation
+    weights: ~  # use torchvision's pretrained weights
 
 logger:
   print_freq: 50

@@ -1,7 +1,8 @@
 # yaml-language-server: $schema=../schema.json
-# Train the small RRN, a published recurrent network (x4), on in the discriminative space, from the weights of its authors.
-# The weights: python scripts/fetch_published.py rrn
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
+# Fine-tune the small RRN, a published recurrent network (x4), in the discriminative space. Training starts from the
+# official weights.
+# Download the weights: python scripts/fetch_published.py rrn
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
 name: train_RRN_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: VideoRecurrentModel
@@ -31,7 +32,7 @@ datasets:
 
 network_g:
   type: RRN
-  value_range: 255  # as published
+  value_range: 255  # as in the published model
 
 network_t:
   type: LossNetT
@@ -51,17 +52,17 @@ train:
     type: Adam
     lr: !!float 1e-4
     betas: [0.9, 0.99]
-  scheduler:  # of G, from the start of the alternation
+  scheduler:  # for G; counts from the start of alternating training
     type: CosineAnnealingRestartLR
     periods: [700]
     restart_weights: [1]
     eta_min: !!float 1e-6
   scheduler_t:
     type: MultiStepLR
-    milestones: [1000000]  # beyond the last iteration: no change
+    milestones: [1000000]  # after the last iteration, so the learning rate stays constant
     gamma: 0.5
-  init_t_iters: 300  # T alone
-  total_iter: 1000  # then 700 of T and G in alternation
+  init_t_iters: 300  # iterations that train only T
+  total_iter: 1000  # includes 700 iterations of alternating T and G training
   warmup_iter: -1
   pixel_opt:
     type: HuberLoss

@@ -1,7 +1,9 @@
-# The baselines of Table 4 with the perceptual loss of the paper, of features of VGG: alone, and with T as a discriminator.
-# Numbers are weights: of the adversarial loss beside VGG, 0.005 as in ESRGAN, or more; of the pixel loss beside ours.
-# A generator of single images, EDSR with 32 features.
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI. Weights from files: docs/sweeps.md.
+# The baselines of Table 4 with the paper's VGG perceptual loss, both alone and with T as a discriminator.
+# The numbers in the case names are loss weights: the adversarial weight for the VGG cases (0.005 as in ESRGAN, or
+# higher), and the pixel loss weight for ours.
+# Uses EDSR, a single-image network, with 32 features.
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
+# To load weights from local files instead of downloading them, see docs/sweeps.md.
 name: baselines_EDSR_small
 base: options/train/small/train_EDSR_small_DiscriminativeSpace.yml
 seeds: [0, 1, 2]
@@ -16,7 +18,7 @@ before:
     seeds: shared
     options:
       path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'
-      train.total_iter: 751  # the checkpoint of 750 is taken, until which T trains alone
+      train.total_iter: 751  # T-only training ends at iteration 750; that checkpoint is used
 
 options:
   path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'

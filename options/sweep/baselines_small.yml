@@ -1,7 +1,9 @@
-# The baselines of Table 4 with the perceptual loss of the paper, of features of VGG: alone, and with T as a discriminator.
-# Numbers are weights: of the adversarial loss beside VGG, of the pixel loss beside ours.
-# EDVR with 32 features: a night on two cores (--jobs 2), minutes on a GPU.
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI. Weights from files: docs/sweeps.md.
+# The baselines of Table 4 with the paper's VGG perceptual loss, both alone and with T as a discriminator.
+# The numbers in the case names are loss weights: the adversarial weight for the VGG cases, and the pixel loss weight
+# for ours.
+# Uses EDVR with 32 features. Takes a night on two CPU cores (--jobs 2), or minutes on a GPU.
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
+# To load weights from local files instead of downloading them, see docs/sweeps.md.
 name: baselines_small
 base: options/train/small/train_EDVR_small_DiscriminativeSpace.yml
 seeds: [0, 1, 2]
@@ -16,7 +18,7 @@ before:
     seeds: shared
     options:
       path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'
-      train.total_iter: 1501  # the checkpoint of 1500 is taken, until which T trains alone
+      train.total_iter: 1501  # T-only training ends at iteration 1500; that checkpoint is used
 
 options:
   path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'

@@ -1,5 +1,7 @@
-# Four cases on the demo clips, in about four minutes on two cores (--jobs 2): too short to say which is better.
-# The clips: scripts/data_preparation/make_demo_clips.py datasets/demo, then the stores as scripts/demo.sh makes them.
+# Four cases on the demo clips. This takes about four minutes on two CPU cores (--jobs 2), which is too short for a
+# meaningful comparison.
+# Create the clips with scripts/data_preparation/make_demo_clips.py datasets/demo, then prepare the LMDB datasets as in
+# scripts/demo.sh.
 name: demo_sweep
 base: options/demo/2_discriminative_space.yml
 seeds: [0, 1]

@@ -1,6 +1,7 @@
-# Figure 6 of the paper: losses while training against those of adversarial training, and what the
-# checkpoints reach. EDVR with 32 features: a night on two cores (--jobs 2), minutes on a GPU.
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI. Weights from files: docs/sweeps.md.
+# Figure 6 of the paper: loss curves compared with adversarial training, and the metrics of each checkpoint.
+# Uses EDVR with 32 features. Takes a night on two CPU cores (--jobs 2), or minutes on a GPU.
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
+# To load weights from local files instead of downloading them, see docs/sweeps.md.
 name: figure6_small
 base: options/train/small/train_EDVR_small_DiscriminativeSpace.yml
 seeds: [0, 1, 2]
@@ -15,7 +16,7 @@ before:
     seeds: shared
     options:
       path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'
-      train.total_iter: 1501  # the checkpoint of 1500 is taken, until which T trains alone
+      train.total_iter: 1501  # T-only training ends at iteration 1500; that checkpoint is used
 
 options:
   path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'
@@ -23,7 +24,7 @@ options:
   train.init_t_iters: 0
   path.pretrain_network_t: '{init_T}/models/net_t_1500.pth'
   logger.save_checkpoint_freq: 200
-  logger.keep_last: ~  # all of them are measured
+  logger.keep_last: ~  # keep all checkpoints for evaluation
 
 cases:
   Ours: {}

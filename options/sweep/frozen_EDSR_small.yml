@@ -1,5 +1,7 @@
-# The T of the package, frozen, beside other perceptual losses, in the framework's own SRModel: 40 minutes of a core.
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI. MDF's weights: options/published/mdf.py.
+# Compare the bundled T as a frozen loss with other perceptual losses, using BasicSR's own SRModel. Takes 40 minutes on
+# one CPU core.
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
+# See options/published/mdf.py for the MDF weights.
 name: frozen_EDSR_small
 base: options/train/small/pretrain_EDSR_small.yml
 seeds: [0]
@@ -30,7 +32,7 @@ cases:
   T:
     options:
       train.perceptual_opt: {type: DiscriminativeSpaceLoss, random_shift: 16}
-      train.pixel_opt.loss_weight: 10.0  # with 1, colours drift
+      train.pixel_opt.loss_weight: 10.0  # colors drift with a weight of 1
   VGG:
     options:
       train.perceptual_opt: {type: ShiftedPerceptualLoss, vgg_type: vgg16, layer_weights: {conv5_3: 1}}

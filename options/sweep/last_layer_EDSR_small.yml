@@ -1,6 +1,8 @@
-# Matching in the last layer of T alone, beside three weights of the pixel loss, and baselines that train by LPIPS itself.
-# A generator of single images, EDSR with 32 features. Begins as table4_EDSR_small.yml does, and can reuse it.
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI. Weights from files: docs/sweeps.md.
+# Feature matching in only the last layer of T, with three pixel loss weights, vs. baselines trained with LPIPS.
+# Uses EDSR, a single-image network, with 32 features.
+# The first stages are identical to table4_EDSR_small.yml and can be copied with --reuse.
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
+# To load weights from local files instead of downloading them, see docs/sweeps.md.
 name: last_layer_EDSR_small
 base: options/train/small/train_EDSR_small_DiscriminativeSpace.yml
 seeds: [0, 1, 2]
@@ -15,7 +17,7 @@ before:
     seeds: shared
     options:
       path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'
-      train.total_iter: 751  # the checkpoint of 750 is taken, until which T trains alone
+      train.total_iter: 751  # T-only training ends at iteration 750; that checkpoint is used
 
 options:
   path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'

@@ -1,21 +1,21 @@
-# What a published network gains in the discriminative space, beside training by other losses.
-# The weights: python scripts/fetch_published.py imdn; for those of MDF see options/published/mdf.py.
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI.
-# The losses have LPIPS of another trunk, SqueezeNet, than the one that measures, AlexNet.
+# Fine-tune the published IMDN in the discriminative space and compare it with fine-tuning with other losses.
+# Download the weights: python scripts/fetch_published.py imdn. See options/published/mdf.py for the MDF weights.
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
+# The LPIPS loss uses a SqueezeNet backbone, while the LPIPS metric uses AlexNet.
 name: published_IMDN
 base: options/published/train_IMDN_DiscriminativeSpace.yml
 seeds: [0, 1, 2]
 reference: In the discriminative space
 
 before:
-  as_published:  # one step at a learning rate of 0
+  as_published:  # one step with a learning rate of 0, which leaves the weights unchanged
     base: options/published/train_IMDN_DiscriminativeSpace.yml
     seeds: shared
     options: {train.total_iter: 1, train.init_t_iters: 0, train.optim_g.lr: 0, train.ema_decay: 0}
   init_T:
     base: options/published/train_IMDN_DiscriminativeSpace.yml
     seeds: shared
-    options: {train.total_iter: 751}  # the checkpoint of 750 is taken, until which T trains alone
+    options: {train.total_iter: 751}  # T-only training ends at iteration 750; that checkpoint is used
 
 options:
   train.total_iter: 700
@@ -44,7 +44,7 @@ cases:
   Learned loss, no grid penalty:
     base: *learned
     options: {train.perceptual_opt.grid_weight: 0}
-  In both spaces:  # with so light a loss by LPIPS that the gradients of both are alike
+  In both spaces:  # the small LPIPS weight gives both losses gradients of similar size
     options:
       <<: *after_init_T
       train.perceptual_opt: {type: LPIPSLoss, loss_weight: 0.002, net: squeeze, weights: ~}
@@ -77,7 +77,7 @@ cases:
     base: options/published/train_IMDN_LPIPS.yml
     options:
       train.perceptual_opt: {type: DiscriminativeSpaceLoss, random_shift: 16}
-      train.pixel_opt.loss_weight: 10.0  # with 1, colours drift
+      train.pixel_opt.loss_weight: 10.0  # colors drift with a weight of 1
   Against T, with LPIPS:
     base: options/published/train_IMDN_Adversarial.yml
     options: *after_init_T

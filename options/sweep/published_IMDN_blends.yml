@@ -1,12 +1,13 @@
-# Three losses at one LPIPS: runs of published_IMDN.yml, each mixed with the published weights. Make each file by
+# Compare three losses at equal LPIPS by interpolating the runs of published_IMDN.yml with the published weights.
+# Create each checkpoint with:
 #   dlvr blend experiments/pretrained_models/imdn_x4.pth experiments/published_IMDN_CASE_seedN/models/net_g_latest.pth \
 #     --share SHARE -o experiments/blends/CASE_SHARE_N.pth
-# and after the run: dlvr sweep table published_IMDN_blends --at-equal lpips
+# After the sweep, run: dlvr sweep table published_IMDN_blends --at-equal lpips
 name: published_IMDN_blends
 base: options/published/train_IMDN_DiscriminativeSpace.yml
 seeds: [0, 1, 2]
 
-# One step at a learning rate of 0.
+# One step with a learning rate of 0, which leaves the weights unchanged.
 options: {train.total_iter: 1, train.init_t_iters: 0, train.optim_g.lr: 0, train.ema_decay: 0, logger.print_freq: 1}
 
 cases:

@@ -1,20 +1,21 @@
-# What a recurrent network that is trained out gains in the discriminative space, and what learning on all frames of a
-# sample changes. The weights: python scripts/fetch_published.py rrn. The stores:
-# dlvr data prepare CLIPS datasets/small.lmdb --degradation BI.
+# Fine-tune a fully converged recurrent network in the discriminative space, and test the effect of applying the loss to
+# all frames of a sample.
+# Download the weights: python scripts/fetch_published.py rrn
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
 name: published_RRN
 base: options/published/train_RRN_DiscriminativeSpace.yml
 seeds: [0, 1, 2]
 reference: In the discriminative space
 
 before:
-  as_published:  # one step at a learning rate of 0
+  as_published:  # one step with a learning rate of 0, which leaves the weights unchanged
     base: options/published/train_RRN_DiscriminativeSpace.yml
     seeds: shared
     options: {train.total_iter: 1, train.init_t_iters: 0, train.optim_g.lr: 0, train.ema_decay: 0}
   init_T:
     base: options/published/train_RRN_DiscriminativeSpace.yml
     seeds: shared
-    options: {train.total_iter: 301, logger.save_checkpoint_freq: 100}  # the checkpoint of 300 is taken, until which T trains alone
+    options: {train.total_iter: 301, logger.save_checkpoint_freq: 100}  # T-only training ends at iteration 300; that checkpoint is used
 
 cases:
   As published:
@@ -47,7 +48,7 @@ cases:
       train.total_iter: 700
       train.scheduler.periods: [700]
       train.ema_decay: 0.99
-  By the pixel loss:  # T, which does not count here, is small to save time
+  By the pixel loss:  # T has no effect on this case, so it is kept small to save time
     options:
       <<: *longer
       path.pretrain_network_t: ~

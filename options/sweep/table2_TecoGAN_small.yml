@@ -1,6 +1,8 @@
-# Table 2 of the paper in small, TecoGAN: its generator with its own pixel and flow losses, and in the discriminative space.
-# FRNet with 32 features and 5 blocks. Table 2 with EDVR is in table4_small.yml.
-# The store: dlvr data prepare CLIPS datasets/small.lmdb. Weights from files: docs/sweeps.md.
+# Small-scale version of Table 2 of the paper for TecoGAN: its generator trained with its own pixel and flow losses vs.
+# in the discriminative space.
+# Uses FRNet with 32 features and 5 blocks. See table4_small.yml for the EDVR rows of Table 2.
+# Prepare the dataset: dlvr data prepare CLIPS datasets/small.lmdb
+# To load weights from local files instead of downloading them, see docs/sweeps.md.
 name: table2_TecoGAN_small
 base: options/train/small/train_TecoGAN_small_DiscriminativeSpace.yml
 seeds: [0, 1, 2]
@@ -24,7 +26,7 @@ before:
       network_g.num_block: 5
       datasets.train.gt_size: 96
       path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'
-      train.total_iter: 251  # the checkpoint of 250 is taken, until which T trains alone
+      train.total_iter: 251  # T-only training ends at iteration 250; that checkpoint is used
 
 options:
   <<: *small
@@ -35,7 +37,7 @@ options:
 cases:
   Pretrained:
     result_of: pretrain
-  Ours w/o L_C: {options: {train.discriminative_opt.content_weight: 0.0}}  # the pixel loss for as long
+  Ours w/o L_C: {options: {train.discriminative_opt.content_weight: 0.0}}  # pixel loss for the same number of iterations
   Ours: {}
 
 measure:

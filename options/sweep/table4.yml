@@ -1,6 +1,5 @@
-# Table 4 of the paper: what each part of the method gives, beside a perceptual and an adversarial loss.
-# EDVR-M at the settings of the paper, on Vid4.
-# Datasets: docs/train.md.
+# Table 4 of the paper: an ablation of the method, with perceptual and adversarial baselines.
+# Uses EDVR-M with the paper's settings, evaluated on Vid4. See docs/train.md for the datasets.
 name: table4
 base: options/train/EDVR/train_EDVR_M_x4_SR_REDS_DiscriminativeSpace.yml
 seeds: [0]
@@ -20,13 +19,13 @@ before:
     seeds: shared
     options:
       path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'
-      train.total_iter: 100001  # the checkpoint of 100000 is taken, until which T trains alone
+      train.total_iter: 100001  # T-only training ends at iteration 100000; that checkpoint is used
   init_T_generated:
     base: options/train/EDVR/train_EDVR_M_x4_SR_REDS_DiscriminativeSpace.yml
     seeds: shared
     options:
       path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'
-      datasets.train.num_frame: 7  # so that the neighbours can be restored, too
+      datasets.train.num_frame: 7  # so that the neighboring frames can also be restored
       train.total_iter: 100001
       train.discriminative_opt.fake: generated
 

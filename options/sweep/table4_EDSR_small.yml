@@ -1,6 +1,7 @@
-# Table 4 of the paper in smallest: what each part of the method gives, beside a perceptual and an adversarial loss.
-# A generator of single images, EDSR with 32 features: some hours on one core.
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI. Weights from files: docs/sweeps.md.
+# Minimal version of Table 4 of the paper: an ablation of the method, with perceptual and adversarial baselines.
+# Uses EDSR, a single-image network, with 32 features. Takes a few hours on one CPU core.
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
+# To load weights from local files instead of downloading them, see docs/sweeps.md.
 name: table4_EDSR_small
 base: options/train/small/train_EDSR_small_DiscriminativeSpace.yml
 seeds: [0, 1, 2]
@@ -15,13 +16,13 @@ before:
     seeds: shared
     options:
       path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'
-      train.total_iter: 751  # the checkpoint of 750 is taken, until which T trains alone
+      train.total_iter: 751  # T-only training ends at iteration 750; that checkpoint is used
   init_T_generated:
     base: options/train/small/train_EDSR_small_DiscriminativeSpace.yml
     seeds: shared
     options:
       path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'
-      datasets.train.num_frame: 3  # so that the neighbours can be restored, too
+      datasets.train.num_frame: 3  # so that the neighboring frames can also be restored
       train.total_iter: 751
       train.discriminative_opt.fake: generated
 

@@ -1,6 +1,8 @@
-# The main rows of Table 4 with EDVR-M, crops of 32x32 low-quality pixels as in the paper, in batches of 32, and few
-# iterations: six minutes on an H100 (--jobs 5). The adversarial weight beside VGG is 0.05, as in baselines_small.yml.
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI. Weights from files: docs/sweeps.md.
+# The main rows of Table 4 with EDVR-M and a short schedule. Takes six minutes on an H100 (--jobs 5).
+# Uses 32x32 low-quality crops as in the paper, and a batch size of 32.
+# The adversarial weight in the VGG baseline is 0.05, as in baselines_small.yml.
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
+# To load weights from local files instead of downloading them, see docs/sweeps.md.
 name: table4_EDVR_M_small
 base: options/train/small/train_EDVR_small_DiscriminativeSpace.yml
 seeds: [0]
@@ -32,7 +34,7 @@ before:
       <<: *EDVR_M
       path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'
       train.init_t_iters: 250
-      train.total_iter: 251  # the checkpoint of 250 is taken, until which T trains alone
+      train.total_iter: 251  # T-only training ends at iteration 250; that checkpoint is used
 
 options:
   <<: *EDVR_M

@@ -1,6 +1,7 @@
-# Table 4 of the paper in small: what each part of the method gives, beside a perceptual and an adversarial loss.
-# EDVR with 32 features: a night on two cores (--jobs 2), minutes on a GPU.
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI. Weights from files: docs/sweeps.md.
+# Small-scale version of Table 4 of the paper: an ablation of the method, with perceptual and adversarial baselines.
+# Uses EDVR with 32 features. Takes a night on two CPU cores (--jobs 2), or minutes on a GPU.
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
+# To load weights from local files instead of downloading them, see docs/sweeps.md.
 name: table4_small
 base: options/train/small/train_EDVR_small_DiscriminativeSpace.yml
 seeds: [0, 1, 2]
@@ -15,13 +16,13 @@ before:
     seeds: shared
     options:
       path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'
-      train.total_iter: 1501  # the checkpoint of 1500 is taken, until which T trains alone
+      train.total_iter: 1501  # T-only training ends at iteration 1500; that checkpoint is used
   init_T_generated:
     base: options/train/small/train_EDVR_small_DiscriminativeSpace.yml
     seeds: shared
     options:
       path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'
-      datasets.train.num_frame: 7  # so that the neighbours can be restored, too
+      datasets.train.num_frame: 7  # so that the neighboring frames can also be restored
       train.total_iter: 1501
       train.discriminative_opt.fake: generated
 

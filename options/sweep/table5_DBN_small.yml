@@ -1,7 +1,9 @@
-# Table 5 of the paper in small, DBN: deblurring, with the pixel loss and in the discriminative space.
-# DBN with 16 features, of Deep Video Deblurring, which the paper compares with and does not train by its own method.
-# The stores: dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3
-# The clips: dlvr data prepare CLIPS datasets/small_test --clips A B --degradation motion_blur --blur-frames 3
+# Small-scale version of Table 5 of the paper for DBN: deblurring with a pixel loss vs. in the discriminative space.
+# Uses DBN (Deep Video Deblurring) with 16 features. The paper only compares against DBN and does not fine-tune it.
+# Prepare the training datasets:
+#   dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3
+# Prepare the test clips:
+#   dlvr data prepare CLIPS datasets/small_test --clips A B --degradation motion_blur --blur-frames 3
 name: table5_DBN_small
 base: options/train/small/train_DBN_small_DiscriminativeSpace.yml
 seeds: [0, 1, 2]
@@ -16,7 +18,7 @@ before:
     seeds: shared
     options:
       path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'
-      train.total_iter: 301  # the checkpoint of 300 is taken, until which T trains alone
+      train.total_iter: 301  # T-only training ends at iteration 300; that checkpoint is used
       logger.save_checkpoint_freq: 300
 
 options:
@@ -28,7 +30,7 @@ options:
 cases:
   Pretrained:
     result_of: pretrain
-  Ours w/o L_C: {options: {train.discriminative_opt.content_weight: 0.0}}  # the pixel loss for as long
+  Ours w/o L_C: {options: {train.discriminative_opt.content_weight: 0.0}}  # pixel loss for the same number of iterations
   Ours: {}
 
 measure:

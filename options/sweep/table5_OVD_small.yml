@@ -1,7 +1,9 @@
-# Table 5 of the paper in small, OVD: deblurring, with the pixel loss and in the discriminative space.
-# STRCNN with 16 features.
-# The stores: dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3
-# The clips: dlvr data prepare CLIPS datasets/small_test --clips A B --degradation motion_blur --blur-frames 3
+# Small-scale version of Table 5 of the paper for OVD: deblurring with a pixel loss vs. in the discriminative space.
+# Uses STRCNN with 16 features.
+# Prepare the training datasets:
+#   dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3
+# Prepare the test clips:
+#   dlvr data prepare CLIPS datasets/small_test --clips A B --degradation motion_blur --blur-frames 3
 name: table5_OVD_small
 base: options/train/small/train_OVD_small_DiscriminativeSpace.yml
 seeds: [0, 1, 2]
@@ -16,7 +18,7 @@ before:
     seeds: shared
     options:
       path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'
-      train.total_iter: 251  # the checkpoint of 250 is taken, until which T trains alone
+      train.total_iter: 251  # T-only training ends at iteration 250; that checkpoint is used
 
 options:
   path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'
@@ -27,7 +29,7 @@ options:
 cases:
   Pretrained:
     result_of: pretrain
-  Ours w/o L_C: {options: {train.discriminative_opt.content_weight: 0.0}}  # the pixel loss for as long
+  Ours w/o L_C: {options: {train.discriminative_opt.content_weight: 0.0}}  # pixel loss for the same number of iterations
   Ours: {}
 
 measure:

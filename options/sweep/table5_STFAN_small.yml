@@ -1,8 +1,11 @@
-# Table 5 of the paper in small, STFAN: deblurring, with the pixel loss and in the discriminative space.
-# STFAN with 16 features. It learns to sharpen first: from its start it returns its input, see docs/generators.md.
-# The stores: dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3
-#             dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation BD --scale 1
-# The clips: dlvr data prepare CLIPS datasets/small_test --clips A B --degradation motion_blur --blur-frames 3
+# Small-scale version of Table 5 of the paper for STFAN: deblurring with a pixel loss vs. in the discriminative space.
+# Uses STFAN with 16 features. It is first trained to remove Gaussian blur, because from scratch it only learns to copy
+# its input (see docs/generators.md).
+# Prepare the training datasets:
+#   dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3
+#   dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation BD --scale 1
+# Prepare the test clips:
+#   dlvr data prepare CLIPS datasets/small_test --clips A B --degradation motion_blur --blur-frames 3
 name: table5_STFAN_small
 base: options/train/small/train_STFAN_small_DiscriminativeSpace.yml
 seeds: [0, 1, 2]
@@ -13,7 +16,7 @@ before:
     base: options/train/small/pretrain_STFAN_small.yml
     seeds: shared
     options:
-      datasets.train.dataroot_lq: datasets/small_sharp_BD.lmdb  # blurred by a Gaussian
+      datasets.train.dataroot_lq: datasets/small_sharp_BD.lmdb  # Gaussian blur
       path.pretrain_network_g: ~
       train.scheduler.periods: [600]
       train.total_iter: 600
@@ -27,7 +30,7 @@ before:
     seeds: shared
     options:
       path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'
-      train.total_iter: 251  # the checkpoint of 250 is taken, until which T trains alone
+      train.total_iter: 251  # T-only training ends at iteration 250; that checkpoint is used
 
 options:
   path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'
@@ -38,7 +41,7 @@ options:
 cases:
   Pretrained:
     result_of: pretrain
-  Ours w/o L_C: {options: {train.discriminative_opt.content_weight: 0.0}}  # the pixel loss for as long
+  Ours w/o L_C: {options: {train.discriminative_opt.content_weight: 0.0}}  # pixel loss for the same number of iterations
   Ours: {}
 
 measure:

@@ -1,6 +1,5 @@
-# Table 6 of the paper: matching in one layer of T alone, and in all.
-# EDVR-M at the settings of the paper, on Vid4.
-# Datasets: docs/train.md.
+# Table 6 of the paper: feature matching in a single layer of T vs. in all layers.
+# Uses EDVR-M with the paper's settings, evaluated on Vid4. See docs/train.md for the datasets.
 name: table6
 base: options/train/EDVR/train_EDVR_M_x4_SR_REDS_DiscriminativeSpace.yml
 seeds: [0]
@@ -20,7 +19,7 @@ before:
     seeds: shared
     options:
       path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'
-      train.total_iter: 100001  # the checkpoint of 100000 is taken, until which T trains alone
+      train.total_iter: 100001  # T-only training ends at iteration 100000; that checkpoint is used
 
 options:
   path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'

@@ -1,6 +1,7 @@
-# Table 6 of the paper in small: matching in one layer of T alone, and in all.
-# EDVR with 32 features: a night on two cores (--jobs 2), minutes on a GPU.
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI. Weights from files: docs/sweeps.md.
+# Small-scale version of Table 6 of the paper: feature matching in a single layer of T vs. in all layers.
+# Uses EDVR with 32 features. Takes a night on two CPU cores (--jobs 2), or minutes on a GPU.
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
+# To load weights from local files instead of downloading them, see docs/sweeps.md.
 name: table6_small
 base: options/train/small/train_EDVR_small_DiscriminativeSpace.yml
 seeds: [0, 1]
@@ -15,7 +16,7 @@ before:
     seeds: shared
     options:
       path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'
-      train.total_iter: 1501  # the checkpoint of 1500 is taken, until which T trains alone
+      train.total_iter: 1501  # T-only training ends at iteration 1500; that checkpoint is used
 
 options:
   path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'

@@ -1,6 +1,8 @@
-# Perception against distortion: the method, a perceptual loss, and that with T as a discriminator, each beside several
-# weights of the pixel loss, which are the numbers in the names. A generator of single images, EDSR with 32 features.
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI. Weights from files: docs/sweeps.md.
+# Perception-distortion tradeoff of three losses: ours, a perceptual loss, and a perceptual loss with T as a
+# discriminator. The number in each case name is the pixel loss weight.
+# Uses EDSR, a single-image network, with 32 features.
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
+# To load weights from local files instead of downloading them, see docs/sweeps.md.
 name: tradeoff_EDSR_small
 base: options/train/small/train_EDSR_small_DiscriminativeSpace.yml
 seeds: [0, 1, 2]
@@ -15,7 +17,7 @@ before:
     seeds: shared
     options:
       path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'
-      train.total_iter: 751  # the checkpoint of 750 is taken, until which T trains alone
+      train.total_iter: 751  # T-only training ends at iteration 750; that checkpoint is used
 
 options:
   path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'

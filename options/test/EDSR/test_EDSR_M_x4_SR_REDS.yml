@@ -4,7 +4,7 @@ name: test_EDSR_M_x4_SR_REDS
 model_type: DiscriminativeSpaceModel
 host_model: SRModel
 scale: 4
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:
@@ -36,7 +36,7 @@ path:
 
 val:
   save_img: true
-  suffix: ~  # of the pictures; ~ for the name of this file
+  suffix: ~  # suffix of the saved images; ~ uses the name option
   skip_frames: 2
   metrics:
     psnr:

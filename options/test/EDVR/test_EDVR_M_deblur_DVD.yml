@@ -3,12 +3,12 @@
 name: test_EDVR_M_deblur_DVD
 model_type: EDVRModel
 scale: 1
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:
   test:
-    name: REDS4  # the framework takes this name or two others; these are DVD's clips
+    name: REDS4  # BasicSR accepts only this name and two others; the clips are from DVD
     type: VideoTestDataset
     dataroot_gt: datasets/DVD/test/GT
     dataroot_lq: datasets/DVD/test/input
@@ -38,7 +38,7 @@ path:
 
 val:
   save_img: true
-  suffix: ~  # of the pictures; ~ for the name of this file
+  suffix: ~  # suffix of the saved images; ~ uses the name option
   skip_frames: 2
   metrics:
     psnr:

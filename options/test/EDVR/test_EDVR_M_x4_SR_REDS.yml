@@ -3,7 +3,7 @@
 name: test_EDVR_M_x4_SR_REDS
 model_type: EDVRModel
 scale: 4
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:
@@ -38,7 +38,7 @@ path:
 
 val:
   save_img: true
-  suffix: ~  # of the pictures; ~ for the name of this file
+  suffix: ~  # suffix of the saved images; ~ uses the name option
   skip_frames: 2
   metrics:
     psnr:

@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../schema.json
-# Test OVD's network, STRCNN, for deblurring on the test clips of DVD.
+# Test STRCNN (the OVD network) for deblurring on the test clips of DVD.
 name: test_OVD_deblur_DVD
 model_type: VideoRecurrentModel
 scale: 1
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:
@@ -28,7 +28,7 @@ path:
 
 val:
   save_img: true
-  suffix: ~  # of the pictures; ~ for the name of this file
+  suffix: ~  # suffix of the saved images; ~ uses the name option
   skip_frames: 2
   metrics:
     psnr:

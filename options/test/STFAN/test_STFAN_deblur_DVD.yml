@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../schema.json
-# Test STFAN for deblurring on the test clips of DVD. The published tests begin anew every 20 frames.
+# Test STFAN for deblurring on the test clips of DVD. The official test code resets the state every 20 frames.
 name: test_STFAN_deblur_DVD
 model_type: VideoRecurrentModel
 scale: 1
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:
@@ -18,7 +18,7 @@ network_g:
   type: STFAN
   num_in_ch: 3
   num_feat: 32
-  detach: true  # gradients end at each frame, as published
+  detach: true  # no gradients across frames, as in the official code
 
 path:
   pretrain_network_g: experiments/train_STFAN_deblur_DVD_DiscriminativeSpace/models/net_g_latest.pth
@@ -26,7 +26,7 @@ path:
 
 val:
   save_img: true
-  suffix: ~  # of the pictures; ~ for the name of this file
+  suffix: ~  # suffix of the saved images; ~ uses the name option
   skip_frames: 2
   metrics:
     psnr:

@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../schema.json
-# Test the generator of TecoGAN (x4, BD) on Vid4. The published tests put 5 mirrored frames before each clip.
+# Test the TecoGAN generator (x4, BD) on Vid4.
+# The official test code prepends 5 mirrored frames to each clip.
 name: test_TecoGAN_x4_BD_Vid4
 model_type: VideoRecurrentModel
 scale: 4
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:
@@ -28,7 +29,7 @@ path:
 
 val:
   save_img: true
-  suffix: ~  # of the pictures; ~ for the name of this file
+  suffix: ~  # suffix of the saved images; ~ uses the name option
   skip_frames: 2
   metrics:
     psnr:

@@ -1,6 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
-# Test DBN of options/train/small for deblurring on clips that were kept back.
-# The clips: dlvr data prepare CLIPS datasets/small_test --clips A B --degradation motion_blur --blur-frames 3
+# Test the DBN from options/train/small for deblurring on held-out clips.
+# Prepare the test clips:
+#   dlvr data prepare CLIPS datasets/small_test --clips A B --degradation motion_blur --blur-frames 3
 name: test_DBN_small
 model_type: VideoBaseModel
 scale: 1
@@ -19,7 +20,7 @@ datasets:
 network_g:
   type: DBN
   num_feat: 16
-  sigmoid: false  # with it, bright places became white after a short training
+  sigmoid: false  # with the sigmoid, bright areas saturated to white after short training runs
 
 path:
   pretrain_network_g: experiments/train_DBN_small_DiscriminativeSpace/models/net_g_latest.pth

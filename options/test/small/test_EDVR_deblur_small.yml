@@ -1,6 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
-# Test the small EDVR of options/train/small for deblurring on clips that were kept back.
-# The clips: dlvr data prepare CLIPS datasets/small_test --clips A B --degradation motion_blur --blur-frames 3
+# Test the small EDVR from options/train/small for deblurring on held-out clips.
+# Prepare the test clips:
+#   dlvr data prepare CLIPS datasets/small_test --clips A B --degradation motion_blur --blur-frames 3
 name: test_EDVR_deblur_small
 model_type: EDVRModel
 scale: 1

@@ -1,5 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
-# Test EnhanceNet, a generator of single images (x4), of options/train/small on Vid4, or on any folder of clips; its low-quality frames are made of the ground truth.
+# Test EnhanceNet (x4), a single-image network from options/train/small, on Vid4 or any folder of clips.
+# The low-quality frames are generated from the ground truth.
 name: test_EnhanceNet_small
 model_type: SRModel
 scale: 4

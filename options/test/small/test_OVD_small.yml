@@ -1,6 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
-# Test STRCNN, OVD's network, of options/train/small for deblurring on clips that were kept back.
-# The clips: dlvr data prepare CLIPS datasets/small_test --clips A B --degradation motion_blur --blur-frames 3
+# Test STRCNN (the OVD network) from options/train/small for deblurring on held-out clips.
+# Prepare the test clips:
+#   dlvr data prepare CLIPS datasets/small_test --clips A B --degradation motion_blur --blur-frames 3
 name: test_OVD_small
 model_type: VideoRecurrentModel
 scale: 1
@@ -19,7 +20,7 @@ network_g:
   type: STRCNN
   num_feat: 16
   num_block: 4
-  batch_norm: false  # its statistics are poor with small batches: colours come out wrong
+  batch_norm: false  # batch statistics are unreliable with small batches and cause color errors
   border: blended
 
 path:

@@ -1,5 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
-# Test the small RRN (x4) of options/train/small on Vid4, or on any folder of clips; its low-quality frames are made of the ground truth.
+# Test the small RRN (x4) from options/train/small on Vid4 or any folder of clips.
+# The low-quality frames are generated from the ground truth.
 name: test_RRN_small
 model_type: VideoRecurrentModel
 scale: 4

@@ -1,6 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
-# Test STFAN of options/train/small for deblurring on clips that were kept back.
-# The clips: dlvr data prepare CLIPS datasets/small_test --clips A B --degradation motion_blur --blur-frames 3
+# Test the STFAN from options/train/small for deblurring on held-out clips.
+# Prepare the test clips:
+#   dlvr data prepare CLIPS datasets/small_test --clips A B --degradation motion_blur --blur-frames 3
 name: test_STFAN_small
 model_type: VideoRecurrentModel
 scale: 1
@@ -18,7 +19,7 @@ datasets:
 network_g:
   type: STFAN
   num_feat: 16
-  detach: true  # gradients end at each frame, as published
+  detach: true  # no gradients across frames, as in the official code
 
 path:
   pretrain_network_g: experiments/train_STFAN_small_DiscriminativeSpace/models/net_g_latest.pth

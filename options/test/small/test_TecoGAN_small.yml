@@ -1,5 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
-# Test FRVSR (x4, BD), the generator of TecoGAN, of options/train/small on Vid4, or on any folder of clips; its low-quality frames are made of the ground truth.
+# Test FRVSR (x4, BD), the TecoGAN generator from options/train/small, on Vid4 or any folder of clips.
+# The low-quality frames are generated from the ground truth.
 name: test_TecoGAN_small
 model_type: FRVSRModel
 scale: 4

@@ -1,11 +1,12 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain BasicVSR (x4) with a pixel loss for videos of unknown origin: a recurrent generator.
-# The stores: dlvr data prepare datasets/REDS/train_sharp datasets/REDS/train_sharp.lmdb; those of validation:
-# dlvr data prepare datasets/REDS/val_sharp datasets/REDS/val_sharp.lmdb --degradation realistic --preset real_basicvsr
+# Pretrain BasicVSR (x4), a recurrent network, with a pixel loss for real-world video with unknown degradations.
+# Prepare the training and validation datasets:
+#   dlvr data prepare datasets/REDS/train_sharp datasets/REDS/train_sharp.lmdb
+#   dlvr data prepare datasets/REDS/val_sharp datasets/REDS/val_sharp.lmdb --degradation realistic --preset real_basicvsr
 name: pretrain_BasicVSR_x4_realistic_REDS
 model_type: VideoRecurrentModel
 scale: 4
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:
@@ -13,7 +14,7 @@ datasets:
     name: REDS
     type: ClipDataset
     dataroot_gt: datasets/REDS/train_sharp.lmdb
-    degradation:  # drawn anew for each sample; or stored by dlvr data prepare --degradation realistic, see dataroot_lq
+    degradation:  # randomized per sample; or precompute it (dlvr data prepare --degradation realistic) and set dataroot_lq
       type: realistic
       preset: real_basicvsr
     io_backend:
@@ -49,7 +50,7 @@ path:
   strict_load_g: true
   resume_state: ~
 
-train:  # as the framework trains BasicVSR
+train:  # follows BasicSR's BasicVSR recipe
   ema_decay: 0.999
   optim_g:
     type: Adam

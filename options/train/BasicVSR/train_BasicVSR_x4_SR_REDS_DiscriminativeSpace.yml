@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../schema.json
-# Train BasicVSR (x4) in the discriminative space on REDS: a recurrent generator.
-# No validation here: the framework would keep all its clips in memory, 35 GB for REDS. Run the test file instead.
+# Fine-tune BasicVSR (x4), a recurrent network, on REDS in the discriminative space.
+# Validation is disabled because BasicSR would load all clips into memory (35 GB for REDS). Use the test file instead.
 name: train_BasicVSR_x4_SR_REDS_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: VideoRecurrentModel
 scale: 4
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:
@@ -40,10 +40,10 @@ network_g:
 
 network_t:
   type: LossNetT
-  norm: batch  # batch, frozen, or sync (statistics over all processes, GPUs only)
+  norm: batch  # batch, frozen, or sync (synchronized across processes, GPU only)
 
 path:
-  # The weights that the framework publishes; it trains them with its own option file.
+  # BasicSR's pretrained weights, which were trained with its own option file.
   pretrain_network_g: experiments/pretrained_models/BasicVSR/BasicVSR_REDS4-543c8261.pth
   strict_load_g: true
   resume_state: ~
@@ -59,13 +59,13 @@ train:
     lr: !!float 1e-5
     weight_decay: 0
     betas: [0.9, 0.99]
-  scheduler:  # counts the generator's own iterations; scheduler_t, T's, is the same unless it is given
+  scheduler:  # counts generator iterations only; T uses the same schedule unless scheduler_t is set
     type: MultiStepLR
     milestones: [200000]
     gamma: 0.5
 
-  init_t_iters: 100000  # T alone
-  total_iter: 130000  # then 30000 of T and G in alternation
+  init_t_iters: 100000  # iterations that train only T
+  total_iter: 130000  # includes 30000 iterations of alternating T and G training
   warmup_iter: -1
   flow_lr_mul: 0.125
 
@@ -82,7 +82,7 @@ train:
     relation_distance: elementwise  # or mean
     fake: mixed  # or generated
     bn_statistics: joint  # or per_sequence
-    random_shift: 16  # departs from the paper, against a grid in the output; 0 goes back
+    random_shift: 16  # prevents grid artifacts; set to 0 to match the paper
 
 logger:
   print_freq: 100

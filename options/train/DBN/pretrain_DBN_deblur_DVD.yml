@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../schema.json
-# Train DBN for deblurring on DVD with a pixel loss. The published program only tests; the settings are those that its
-# paper is said to have, not checked. The frames of a window are not aligned, one of the variants of the paper.
+# Train DBN for deblurring on DVD with a pixel loss.
+# The official code has no training script. The settings are second-hand reports of the DBN paper and are unverified.
+# The input frames are not aligned, which is one of the variants in that paper.
 name: pretrain_DBN_deblur_DVD
 model_type: VideoBaseModel
 scale: 1
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../schema.json
-# Train EDSR-M (x4), a single-image generator, in the discriminative space on REDS: it restores the middle frame alone,
-# and the clips give T the true neighbours.
+# Fine-tune EDSR-M (x4), a single-image network, on REDS in the discriminative space.
+# EDSR restores only the center frame. T receives the neighboring ground-truth frames from the clip.
 name: train_EDSR_M_x4_SR_REDS_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: SRModel
 scale: 4
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:
@@ -56,10 +56,10 @@ network_g:
 
 network_t:
   type: LossNetT
-  norm: batch  # batch, frozen, or sync (statistics over all processes, GPUs only)
+  norm: batch  # batch, frozen, or sync (synchronized across processes, GPU only)
 
 path:
-  # The weights that the framework publishes.
+  # BasicSR's pretrained weights.
   pretrain_network_g: experiments/pretrained_models/EDSR/EDSR_Mx4_f64b16_DIV2K_official-0c287733.pth
   strict_load_g: true
   resume_state: ~
@@ -75,13 +75,13 @@ train:
     lr: !!float 1e-5
     weight_decay: 0
     betas: [0.9, 0.99]
-  scheduler:  # counts the generator's own iterations; scheduler_t, T's, is the same unless it is given
+  scheduler:  # counts generator iterations only; T uses the same schedule unless scheduler_t is set
     type: MultiStepLR
     milestones: [200000]
     gamma: 0.5
 
-  init_t_iters: 100000  # T alone
-  total_iter: 130000  # then 30000 of T and G in alternation
+  init_t_iters: 100000  # iterations that train only T
+  total_iter: 130000  # includes 30000 iterations of alternating T and G training
   warmup_iter: -1
 
   pixel_opt:
@@ -97,7 +97,7 @@ train:
     relation_distance: elementwise  # or mean
     fake: mixed  # or generated
     bn_statistics: joint  # or per_sequence
-    random_shift: 16  # departs from the paper, against a grid in the output; 0 goes back
+    random_shift: 16  # prevents grid artifacts; set to 0 to match the paper
 
 val:
   val_freq: !!float 5e3

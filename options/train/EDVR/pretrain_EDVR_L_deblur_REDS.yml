@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain EDVR-L for deblurring on REDS: input and output of one size (hr_in), with the predeblur module.
+# Pretrain EDVR-L for deblurring on REDS, with equal input and output sizes (hr_in) and the predeblur module.
 name: pretrain_EDVR_L_deblur_REDS
 model_type: EDVRModel
 scale: 1
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:

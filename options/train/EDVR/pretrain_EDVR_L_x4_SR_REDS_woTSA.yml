@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain EDVR-L (x4) on REDS without its TSA module: the first half of the pretraining, as the framework ships it.
+# Pretrain EDVR-L (x4) on REDS without the TSA module. This is the first stage of BasicSR's pretraining recipe.
 name: pretrain_EDVR_L_x4_SR_REDS_woTSA
 model_type: EDVRModel
 scale: 4
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:

@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain EDVR-M for deblurring on DVD: input and output of one size (hr_in), with the predeblur module.
+# Pretrain EDVR-M for deblurring on DVD, with equal input and output sizes (hr_in) and the predeblur module.
 name: pretrain_EDVR_M_deblur_DVD
 model_type: EDVRModel
 scale: 1
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:
@@ -29,7 +29,7 @@ datasets:
     prefetch_mode: ~
 
   val:
-    name: REDS4  # the framework takes this name or two others; these are DVD's clips
+    name: REDS4  # BasicSR accepts only this name and two others; the clips are from DVD
     type: VideoTestDataset
     dataroot_gt: datasets/DVD/test/GT
     dataroot_lq: datasets/DVD/test/input

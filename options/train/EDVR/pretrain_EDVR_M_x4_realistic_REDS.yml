@@ -1,11 +1,13 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain EDVR-M (x4), without its TSA module, for videos of unknown origin: degradations as RealBasicVSR draws them.
-# The stores: dlvr data prepare datasets/REDS/train_sharp datasets/REDS/train_sharp.lmdb; those of validation:
-# dlvr data prepare datasets/REDS/val_sharp datasets/REDS/val_sharp.lmdb --degradation realistic --preset real_basicvsr
+# Pretrain EDVR-M (x4) without the TSA module for real-world video with unknown degradations.
+# Degradations are sampled as in RealBasicVSR.
+# Prepare the training and validation datasets:
+#   dlvr data prepare datasets/REDS/train_sharp datasets/REDS/train_sharp.lmdb
+#   dlvr data prepare datasets/REDS/val_sharp datasets/REDS/val_sharp.lmdb --degradation realistic --preset real_basicvsr
 name: pretrain_EDVR_M_x4_realistic_REDS
 model_type: EDVRModel
 scale: 4
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:
@@ -13,7 +15,7 @@ datasets:
     name: REDS
     type: ClipDataset
     dataroot_gt: datasets/REDS/train_sharp.lmdb
-    degradation:  # drawn anew for each sample; or stored by dlvr data prepare --degradation realistic, see dataroot_lq
+    degradation:  # randomized per sample; or precompute it (dlvr data prepare --degradation realistic) and set dataroot_lq
       type: realistic
       preset: real_basicvsr
     io_backend:

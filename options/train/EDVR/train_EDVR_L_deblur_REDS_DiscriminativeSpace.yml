@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../schema.json
-# Train EDVR-L for deblurring in the discriminative space on REDS (section 4.2 of the paper).
+# Fine-tune EDVR-L for deblurring on REDS in the discriminative space (section 4.2 of the paper).
 name: train_EDVR_L_deblur_REDS_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel
 scale: 1
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:
@@ -58,10 +58,10 @@ network_g:
 
 network_t:
   type: LossNetT
-  norm: batch  # batch, frozen, or sync (statistics over all processes, GPUs only)
+  norm: batch  # batch, frozen, or sync (synchronized across processes, GPU only)
 
 path:
-  # Or the weights that the framework publishes.
+  # Alternatively, use BasicSR's pretrained weights.
   pretrain_network_g: experiments/pretrain_EDVR_L_deblur_REDS/models/net_g_latest.pth
   strict_load_g: true
   resume_state: ~
@@ -77,13 +77,13 @@ train:
     lr: !!float 1e-5
     weight_decay: 0
     betas: [0.9, 0.99]
-  scheduler:  # counts the generator's own iterations; scheduler_t, T's, is the same unless it is given
+  scheduler:  # counts generator iterations only; T uses the same schedule unless scheduler_t is set
     type: MultiStepLR
     milestones: [200000]
     gamma: 0.5
 
-  init_t_iters: 100000  # T alone
-  total_iter: 130000  # then 30000 of T and G in alternation
+  init_t_iters: 100000  # iterations that train only T
+  total_iter: 130000  # includes 30000 iterations of alternating T and G training
   warmup_iter: -1
 
   pixel_opt:
@@ -99,7 +99,7 @@ train:
     relation_distance: elementwise  # or mean
     fake: mixed  # or generated
     bn_statistics: joint  # or per_sequence
-    random_shift: 16  # departs from the paper, against a grid in the output; 0 goes back
+    random_shift: 16  # prevents grid artifacts; set to 0 to match the paper
 
 val:
   val_freq: !!float 5e3

@@ -1,11 +1,12 @@
 # yaml-language-server: $schema=../../schema.json
-# Train EDVR-M (x4) on REDS with T as a discriminator of sequences and the perceptual loss of VGG19: the baseline
-# "Our T w/ Adv+VGG" of the paper (Table 4), at the data and the schedule of training in the discriminative space.
+# Fine-tune EDVR-M (x4) on REDS with T as a sequence discriminator and a VGG19 perceptual loss.
+# This is the "Our T w/ Adv+VGG" baseline in Table 4 of the paper. It uses the same data and schedule as training in the
+# discriminative space.
 name: train_EDVR_M_x4_SR_REDS_Adversarial
 model_type: AdversarialModel
 host_model: EDVRModel
 scale: 4
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:
@@ -59,10 +60,10 @@ network_g:
 
 network_t:
   type: LossNetT
-  norm: batch  # batch, frozen, or sync (statistics over all processes, GPUs only)
+  norm: batch  # batch, frozen, or sync (synchronized across processes, GPU only)
 
 path:
-  # Or the weights that the framework publishes.
+  # Alternatively, use BasicSR's pretrained weights.
   pretrain_network_g: experiments/pretrain_EDVR_M_x4_SR_REDS/models/net_g_latest.pth
   strict_load_g: true
   resume_state: ~
@@ -78,21 +79,21 @@ train:
     lr: !!float 1e-5
     weight_decay: 0
     betas: [0.9, 0.99]
-  scheduler:  # counts the generator's own iterations; scheduler_t, T's, is the same unless it is given
+  scheduler:  # counts generator iterations only; T uses the same schedule unless scheduler_t is set
     type: MultiStepLR
     milestones: [200000]
     gamma: 0.5
 
-  init_t_iters: 100000  # T alone
-  total_iter: 130000  # then 30000 of T and G in alternation
+  init_t_iters: 100000  # iterations that train only T
+  total_iter: 130000  # includes 30000 iterations of alternating T and G training
   warmup_iter: -1
 
   pixel_opt:
     type: HuberLoss
     loss_weight: 1.0
     delta: 0.01
-  # The paper gives no weights. These are those of ESRGAN (0.01 of an L1 loss, 1 and 0.005): with delta 0.01 the Huber
-  # loss is 0.01 of the L1 loss where differences are larger than that.
+  # The paper does not specify the loss weights, so these follow ESRGAN (L1 0.01, perceptual 1, adversarial 0.005). With
+  # delta 0.01, the Huber loss is about 0.01 times the L1 loss for errors larger than delta.
   perceptual_opt:
     type: PerceptualLoss
     layer_weights:
@@ -105,11 +106,11 @@ train:
     criterion: l1
   adversarial_opt:
     weight: !!float 5e-3
-    gan_type: vanilla  # lsgan or relativistic
+    gan_type: vanilla  # or lsgan, or relativistic
     radius: 1
     update_interval: 1
-    update_threshold: ~  # or 0.4, as in TecoGAN-PyTorch: T waits for G from that lead on
-    fake: mixed  # or generated, as in other GANs of sequences, with num_frame: 7
+    update_threshold: ~  # or 0.4, as in TecoGAN-PyTorch, to pause T's updates when its margin reaches that value
+    fake: mixed  # or generated, as in other video GANs (use num_frame: 7)
     bn_statistics: joint  # or per_sequence
 
 val:

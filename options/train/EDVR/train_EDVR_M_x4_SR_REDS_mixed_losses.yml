@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../schema.json
-# Finetune EDVR-M (x4) with the framework's own EDVRModel, and the plugin's losses mixed in by options alone:
-# a Huber pixel loss, and content matching in the space of a trained, frozen T.
+# Fine-tune EDVR-M (x4) with BasicSR's own EDVRModel, adding the plugin's losses through options only: a Huber pixel
+# loss, and a content loss on the features of a trained, frozen T.
 name: train_EDVR_M_x4_SR_REDS_mixed_losses
 model_type: EDVRModel
 scale: 4
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:

@@ -1,11 +1,13 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain STRCNN, OVD's network, for deblurring on DVD with a pixel loss. The authors' program is not public; the
-# settings are those of SimDeblur for DVD, but for these: 64 features, as in the paper, not 32; all 12 frames of a
-# sample are restored, not the middle 8; and the 651 epochs are counted in batches of 8, 630 of them each.
+# Pretrain STRCNN (the OVD network) for deblurring on DVD with a pixel loss.
+# The authors' code is not public. The settings follow SimDeblur's DVD configuration, with these differences:
+# - 64 features, as in the paper, instead of 32.
+# - All 12 frames of a sample are restored, instead of the middle 8.
+# - The 651 epochs are counted as 630 batches of 8 samples each.
 name: pretrain_OVD_deblur_DVD
 model_type: VideoRecurrentModel
 scale: 1
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../schema.json
-# Train the generator of OVD for deblurring in the discriminative space on DVD, at the settings of the paper
-# (section 4.2). It does not say how many frames a sample has: 10 are about those that SimDeblur trains with.
+# Fine-tune the OVD generator for deblurring on DVD in the discriminative space, with the paper's settings (section
+# 4.2). The paper does not specify the number of frames per sample. 10 is close to SimDeblur's value.
 name: train_OVD_deblur_DVD_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: VideoRecurrentModel
 scale: 1
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:
@@ -46,7 +46,7 @@ network_g:
 
 network_t:
   type: LossNetT
-  norm: batch  # batch, frozen, or sync (statistics over all processes, GPUs only)
+  norm: batch  # batch, frozen, or sync (synchronized across processes, GPU only)
 
 path:
   pretrain_network_g: experiments/pretrain_OVD_deblur_DVD/models/net_g_latest.pth
@@ -64,13 +64,13 @@ train:
     lr: !!float 1e-5
     weight_decay: 0
     betas: [0.9, 0.99]
-  scheduler:  # counts the generator's own iterations; scheduler_t, T's, is the same unless it is given
+  scheduler:  # counts generator iterations only; T uses the same schedule unless scheduler_t is set
     type: MultiStepLR
     milestones: [200000]
     gamma: 0.5
 
-  init_t_iters: 100000  # T alone
-  total_iter: 130000  # then 30000 of T and G in alternation
+  init_t_iters: 100000  # iterations that train only T
+  total_iter: 130000  # includes 30000 iterations of alternating T and G training
   warmup_iter: -1
 
   pixel_opt:
@@ -86,7 +86,7 @@ train:
     relation_distance: elementwise  # or mean
     fake: mixed  # or generated
     bn_statistics: joint  # or per_sequence
-    random_shift: 16  # departs from the paper, against a grid in the output; 0 goes back
+    random_shift: 16  # prevents grid artifacts; set to 0 to match the paper
 
 val:
   val_freq: !!float 5e3

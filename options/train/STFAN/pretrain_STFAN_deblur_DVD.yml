@@ -1,13 +1,13 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain STFAN for deblurring on DVD with a pixel loss. The settings are published with STFAN, but for these:
-# - the optimizer steps once a clip, on the mean of its 20 frames; the original steps after each frame;
-# - no perceptual loss (VGG19, weight 0.01 there): the framework has one of single frames alone;
-# - crops are squares, and use_rot also exchanges height and width;
-# - blurry frames get no noise (a standard deviation of 0.0001 there).
+# Pretrain STFAN for deblurring on DVD with a pixel loss. The settings follow the official code, with these differences:
+# - The optimizer steps once per clip, on the mean loss of its 20 frames. The original steps after every frame.
+# - There is no perceptual loss (originally VGG19 with weight 0.01), because BasicSR's only supports single frames.
+# - Crops are square, and use_rot also swaps height and width.
+# - No noise is added to the blurry frames (originally a standard deviation of 0.0001).
 name: pretrain_STFAN_deblur_DVD
 model_type: VideoRecurrentModel
 scale: 1
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:
@@ -20,7 +20,7 @@ datasets:
       type: lmdb
 
     num_frame: 20
-    gt_size: 320  # 320 x 448 there
+    gt_size: 320  # the original uses 320 x 448
     interval_list: [1]
     random_reverse: true
     use_hflip: true
@@ -48,7 +48,7 @@ network_g:
   type: STFAN
   num_in_ch: 3
   num_feat: 32
-  detach: true  # gradients end at each frame, as published
+  detach: true  # no gradients across frames, as in the official code
 
 path:
   pretrain_network_g: ~
@@ -61,7 +61,7 @@ train:
     lr: !!float 1e-4
     weight_decay: 0
     betas: [0.9, 0.999]
-  scheduler:  # after 80, 160 and 250 of 400 epochs, of 277 clips each
+  scheduler:  # after 80, 160 and 250 of 400 epochs, with 277 clips per epoch
     type: MultiStepLR
     milestones: [22160, 44320, 69250]
     gamma: 0.1

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain FRVSR (x4, BD), the generator of TecoGAN, with a pixel loss and a loss of its flow. The settings are those of
-# TecoGAN-PyTorch; its clips and those of the original are from the Internet, here they are those of REDS.
+# Pretrain FRVSR (x4, BD), the TecoGAN generator, with a pixel loss and a flow loss. The settings follow
+# TecoGAN-PyTorch. This file uses REDS, whereas TecoGAN-PyTorch and the original use clips collected online.
 name: pretrain_FRVSR_x4_BD_REDS
 model_type: FRVSRModel
 scale: 4
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:
@@ -12,7 +12,7 @@ datasets:
     name: REDS
     type: ClipDataset
     dataroot_gt: datasets/REDS/train_sharp.lmdb
-    degradation: BD  # made of the ground truth while training
+    degradation: BD  # applied to the ground truth on the fly
     io_backend:
       type: lmdb
 
@@ -26,7 +26,7 @@ datasets:
     moving_first_frame_step: 4
 
     num_worker_per_gpu: 4
-    batch_size_per_gpu: 4  # on one GPU; published are 2 on each of two
+    batch_size_per_gpu: 4  # on one GPU; the published setup uses two GPUs with 2 samples each
     dataset_enlarge_ratio: 200
     prefetch_mode: ~
 
@@ -41,7 +41,7 @@ network_g:
   type: FRNet
   num_in_ch: 3
   num_feat: 64
-  num_block: 10  # of FRVSR and of TecoGAN-PyTorch; the original TecoGAN has 16
+  num_block: 10  # as in FRVSR and TecoGAN-PyTorch; the original TecoGAN uses 16
   upscale: 4
   degradation: BD
 
@@ -69,7 +69,7 @@ train:
     loss_weight: 1.0
     reduction: mean
     eps: !!float 1e-6
-  warp_opt:  # between each low-quality frame and the one before, moved by the flow
+  warp_opt:  # loss between each low-quality frame and the flow-warped previous frame
     type: CharbonnierLoss
     loss_weight: 1.0
     reduction: mean

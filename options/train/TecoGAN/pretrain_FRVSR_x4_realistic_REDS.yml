@@ -1,11 +1,13 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain FRVSR (x4), the generator of TecoGAN, for videos of unknown origin; settings as for degradation BD.
-# The stores: dlvr data prepare datasets/REDS/train_sharp datasets/REDS/train_sharp.lmdb; those of validation:
-# dlvr data prepare datasets/REDS/val_sharp datasets/REDS/val_sharp.lmdb --degradation realistic --preset real_basicvsr
+# Pretrain FRVSR (x4), the TecoGAN generator, for real-world video with unknown degradations.
+# The other settings are the same as for BD degradation.
+# Prepare the training and validation datasets:
+#   dlvr data prepare datasets/REDS/train_sharp datasets/REDS/train_sharp.lmdb
+#   dlvr data prepare datasets/REDS/val_sharp datasets/REDS/val_sharp.lmdb --degradation realistic --preset real_basicvsr
 name: pretrain_FRVSR_x4_realistic_REDS
 model_type: FRVSRModel
 scale: 4
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:
@@ -13,7 +15,7 @@ datasets:
     name: REDS
     type: ClipDataset
     dataroot_gt: datasets/REDS/train_sharp.lmdb
-    degradation:  # drawn anew for each sample; or stored by dlvr data prepare --degradation realistic, see dataroot_lq
+    degradation:  # randomized per sample; or precompute it (dlvr data prepare --degradation realistic) and set dataroot_lq
       type: realistic
       preset: real_basicvsr
     io_backend:
@@ -29,7 +31,7 @@ datasets:
     moving_first_frame_step: 4
 
     num_worker_per_gpu: 4
-    batch_size_per_gpu: 4  # on one GPU; published are 2 on each of two
+    batch_size_per_gpu: 4  # on one GPU; the published setup uses two GPUs with 2 samples each
     dataset_enlarge_ratio: 200
     prefetch_mode: ~
 
@@ -44,9 +46,9 @@ network_g:
   type: FRNet
   num_in_ch: 3
   num_feat: 64
-  num_block: 10  # of FRVSR and of TecoGAN-PyTorch; the original TecoGAN has 16
+  num_block: 10  # as in FRVSR and TecoGAN-PyTorch; the original TecoGAN uses 16
   upscale: 4
-  degradation: BI  # pixels lie as in frames that were downsampled bicubically
+  degradation: BI  # assume the pixel alignment of bicubic downsampling
 
 path:
   pretrain_network_g: ~
@@ -72,7 +74,7 @@ train:
     loss_weight: 1.0
     reduction: mean
     eps: !!float 1e-6
-  warp_opt:  # between each low-quality frame and the one before, moved by the flow
+  warp_opt:  # loss between each low-quality frame and the flow-warped previous frame
     type: CharbonnierLoss
     loss_weight: 1.0
     reduction: mean

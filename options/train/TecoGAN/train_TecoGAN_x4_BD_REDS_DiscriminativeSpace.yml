@@ -1,12 +1,12 @@
 # yaml-language-server: $schema=../../schema.json
-# Train the generator of TecoGAN (x4, BD) in the discriminative space, at the settings of the paper (section 4.1).
-# The paper trained it on clips from the Internet, here they are those of REDS. It does not say how many frames a sample
-# has: 10 are those of TecoGAN.
+# Fine-tune the TecoGAN generator (x4, BD) in the discriminative space, with the paper's settings (section 4.1).
+# This file uses REDS, whereas the paper used clips collected online. The paper does not specify the number of frames
+# per sample, so this file uses 10, as TecoGAN does.
 name: train_TecoGAN_x4_BD_REDS_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: FRVSRModel
 scale: 4
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:
@@ -14,7 +14,7 @@ datasets:
     name: REDS
     type: ClipDataset
     dataroot_gt: datasets/REDS/train_sharp.lmdb
-    degradation: BD  # made of the ground truth while training
+    degradation: BD  # applied to the ground truth on the fly
     io_backend:
       type: lmdb
 
@@ -24,7 +24,7 @@ datasets:
     random_reverse: true
     use_hflip: true
     use_rot: true
-    moving_first_frame: 0.3  # as TecoGAN
+    moving_first_frame: 0.3  # as in TecoGAN
     moving_first_frame_step: 4
 
     num_worker_per_gpu: 4
@@ -49,10 +49,10 @@ network_g:
 
 network_t:
   type: LossNetT
-  norm: batch  # batch, frozen, or sync (statistics over all processes, GPUs only)
+  norm: batch  # batch, frozen, or sync (synchronized across processes, GPU only)
 
 path:
-  # Or TecoGAN's own weights, which dlvr convert makes a checkpoint of.
+  # Alternatively, convert the official TecoGAN weights with dlvr convert.
   pretrain_network_g: experiments/pretrain_FRVSR_x4_BD_REDS/models/net_g_latest.pth
   strict_load_g: true
   resume_state: ~
@@ -68,20 +68,20 @@ train:
     lr: !!float 1e-5
     weight_decay: 0
     betas: [0.9, 0.99]
-  scheduler:  # counts the generator's own iterations; scheduler_t, T's, is the same unless it is given
+  scheduler:  # counts generator iterations only; T uses the same schedule unless scheduler_t is set
     type: MultiStepLR
     milestones: [200000]
     gamma: 0.5
 
-  init_t_iters: 100000  # T alone
-  total_iter: 130000  # then 30000 of T and G in alternation
+  init_t_iters: 100000  # iterations that train only T
+  total_iter: 130000  # includes 30000 iterations of alternating T and G training
   warmup_iter: -1
 
   pixel_opt:
     type: HuberLoss
     loss_weight: 1.0
     delta: 0.01
-  warp_opt:  # of FRVSR and TecoGAN, in the form of the pixel loss; the paper has none: ~ goes back
+  warp_opt:  # FRVSR's and TecoGAN's warping loss, same type as the pixel loss; set to ~ to match the paper
     type: HuberLoss
     loss_weight: 1.0
     delta: 0.01
@@ -94,7 +94,7 @@ train:
     relation_distance: elementwise  # or mean
     fake: mixed  # or generated
     bn_statistics: joint  # or per_sequence
-    random_shift: 16  # departs from the paper, against a grid in the output; 0 goes back
+    random_shift: 16  # prevents grid artifacts; set to 0 to match the paper
 
 val:
   val_freq: !!float 5e3

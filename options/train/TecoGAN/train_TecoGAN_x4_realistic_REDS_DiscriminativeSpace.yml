@@ -1,12 +1,13 @@
 # yaml-language-server: $schema=../../schema.json
-# Train the generator of TecoGAN (x4) in the discriminative space for videos of unknown origin.
-# The stores: dlvr data prepare datasets/REDS/train_sharp datasets/REDS/train_sharp.lmdb; those of validation:
-# dlvr data prepare datasets/REDS/val_sharp datasets/REDS/val_sharp.lmdb --degradation realistic --preset real_basicvsr
+# Fine-tune the TecoGAN generator (x4) in the discriminative space for real-world video with unknown degradations.
+# Prepare the training and validation datasets:
+#   dlvr data prepare datasets/REDS/train_sharp datasets/REDS/train_sharp.lmdb
+#   dlvr data prepare datasets/REDS/val_sharp datasets/REDS/val_sharp.lmdb --degradation realistic --preset real_basicvsr
 name: train_TecoGAN_x4_realistic_REDS_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: FRVSRModel
 scale: 4
-num_gpu: auto  # 0 for the CPU
+num_gpu: auto  # set to 0 to run on the CPU
 manual_seed: 0
 
 datasets:
@@ -14,7 +15,7 @@ datasets:
     name: REDS
     type: ClipDataset
     dataroot_gt: datasets/REDS/train_sharp.lmdb
-    degradation:  # drawn anew for each sample; or stored by dlvr data prepare --degradation realistic, see dataroot_lq
+    degradation:  # randomized per sample; or precompute it (dlvr data prepare --degradation realistic) and set dataroot_lq
       type: realistic
       preset: real_basicvsr
     io_backend:
@@ -26,7 +27,7 @@ datasets:
     random_reverse: true
     use_hflip: true
     use_rot: true
-    moving_first_frame: 0.3  # as TecoGAN
+    moving_first_frame: 0.3  # as in TecoGAN
     moving_first_frame_step: 4
 
     num_worker_per_gpu: 4
@@ -47,11 +48,11 @@ network_g:
   num_feat: 64
   num_block: 10
   upscale: 4
-  degradation: BI  # pixels lie as in frames that were downsampled bicubically
+  degradation: BI  # assume the pixel alignment of bicubic downsampling
 
 network_t:
   type: LossNetT
-  norm: batch  # batch, frozen, or sync (statistics over all processes, GPUs only)
+  norm: batch  # batch, frozen, or sync (synchronized across processes, GPU only)
 
 path:
   pretrain_network_g: experiments/pretrain_FRVSR_x4_realistic_REDS/models/net_g_latest.pth
@@ -69,20 +70,20 @@ train:
     lr: !!float 1e-5
     weight_decay: 0
     betas: [0.9, 0.99]
-  scheduler:  # counts the generator's own iterations; scheduler_t, T's, is the same unless it is given
+  scheduler:  # counts generator iterations only; T uses the same schedule unless scheduler_t is set
     type: MultiStepLR
     milestones: [200000]
     gamma: 0.5
 
-  init_t_iters: 100000  # T alone
-  total_iter: 130000  # then 30000 of T and G in alternation
+  init_t_iters: 100000  # iterations that train only T
+  total_iter: 130000  # includes 30000 iterations of alternating T and G training
   warmup_iter: -1
 
   pixel_opt:
     type: HuberLoss
     loss_weight: 1.0
     delta: 0.01
-  warp_opt:  # of FRVSR and TecoGAN, in the form of the pixel loss; the paper has none: ~ goes back
+  warp_opt:  # FRVSR's and TecoGAN's warping loss, same type as the pixel loss; set to ~ to match the paper
     type: HuberLoss
     loss_weight: 1.0
     delta: 0.01
@@ -95,7 +96,7 @@ train:
     relation_distance: elementwise  # or mean
     fake: mixed  # or generated
     bn_statistics: joint  # or per_sequence
-    random_shift: 16  # departs from the paper, against a grid in the output; 0 goes back
+    random_shift: 16  # prevents grid artifacts; set to 0 to match the paper
 
 val:
   val_freq: !!float 5e3

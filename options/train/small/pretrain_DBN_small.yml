@@ -1,7 +1,8 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain DBN with a pixel loss where there are minutes, not days, for the file
-# train_DBN_small_DiscriminativeSpace.yml. Figures: docs/results.md
-# The stores: dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3
+# Pretrain DBN with a pixel loss and a short schedule (minutes instead of days). See docs/results.md for results.
+# Next step: train_DBN_small_DiscriminativeSpace.yml.
+# Prepare the training datasets:
+#   dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3
 name: pretrain_DBN_small
 model_type: VideoBaseModel
 scale: 1
@@ -33,7 +34,7 @@ datasets:
 network_g:
   type: DBN
   num_feat: 16
-  sigmoid: false  # with it, bright places became white after a short training
+  sigmoid: false  # with the sigmoid, bright areas saturated to white after short training runs
 
 path:
   pretrain_network_g: ~

@@ -1,6 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain a small EDSR, a generator of single images, (x4) with a pixel loss, for the file train_EDSR_small_DiscriminativeSpace.yml: an hour on a CPU core.
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
+# Pretrain a small EDSR (x4), a single-image network, with a pixel loss. Takes an hour on one CPU core.
+# Next step: train_EDSR_small_DiscriminativeSpace.yml.
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
 name: pretrain_EDSR_small
 model_type: SRModel
 scale: 4

@@ -1,9 +1,11 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain a small EDVR for deblurring with a pixel loss, for the file train_EDVR_deblur_small_DiscriminativeSpace.yml.
-# It goes on from a network that has learned to sharpen frames blurred by a Gaussian, because from its own start it
-# kept returning its input: the commands are in docs/generators.md.
-# The stores: dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3
-#             dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation BD --scale 1
+# Pretrain a small EDVR for deblurring with a pixel loss.
+# Training starts from a network that was first trained to remove Gaussian blur. When trained from scratch, the network
+# only learned to copy its input. See docs/generators.md for the commands.
+# Next step: train_EDVR_deblur_small_DiscriminativeSpace.yml.
+# Prepare the training datasets:
+#   dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3
+#   dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation BD --scale 1
 name: pretrain_EDVR_deblur_small
 model_type: EDVRModel
 scale: 1

@@ -1,6 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain a small EDVR (x4) with a pixel loss, for the file train_EDVR_small_DiscriminativeSpace.yml: an hour on a CPU core.
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
+# Pretrain a small EDVR (x4) with a pixel loss. Takes an hour on one CPU core.
+# Next step: train_EDVR_small_DiscriminativeSpace.yml.
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
 name: pretrain_EDVR_small
 model_type: EDVRModel
 scale: 4

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain a small EDVR (x4) for compressed phone video with a pixel loss: an hour on a CPU core.
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation realistic --preset phone --copies 8
+# Pretrain a small EDVR (x4) for compressed phone video with a pixel loss. Takes an hour on one CPU core.
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation realistic --preset phone --copies 8
 name: pretrain_EDVR_small_realistic
 model_type: EDVRModel
 scale: 4
@@ -12,7 +12,7 @@ datasets:
     name: small
     type: ClipDataset
     dataroot_gt: datasets/small.lmdb
-    dataroot_lq:  # several versions of the frames, one of which is drawn for each sample
+    dataroot_lq:  # several degraded copies; one is chosen at random for each sample
       - datasets/small_realisticx4_0.lmdb
       - datasets/small_realisticx4_1.lmdb
       - datasets/small_realisticx4_2.lmdb

@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain EnhanceNet, a generator of single images (x4), with a pixel loss where there are minutes, not days, for the file
-# train_EnhanceNet_small_DiscriminativeSpace.yml. Figures: docs/generators.md
-# The store: dlvr data prepare CLIPS datasets/small.lmdb
+# Pretrain EnhanceNet (x4), a single-image network, with a pixel loss and a short schedule (minutes instead of days).
+# Next step: train_EnhanceNet_small_DiscriminativeSpace.yml. See docs/generators.md for results.
+# Prepare the dataset: dlvr data prepare CLIPS datasets/small.lmdb
 name: pretrain_EnhanceNet_small
 model_type: SRModel
 scale: 4
@@ -13,7 +13,7 @@ datasets:
     name: small
     type: ClipDataset
     dataroot_gt: datasets/small.lmdb
-    degradation: BI  # made of the ground truth while training
+    degradation: BI  # applied to the ground truth on the fly
     io_backend:
       type: lmdb
 

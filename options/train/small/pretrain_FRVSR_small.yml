@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain FRVSR (x4, BD), the generator of TecoGAN, with a pixel loss where there are minutes, not days, for the file
-# train_TecoGAN_small_DiscriminativeSpace.yml. Figures: docs/generators.md
-# The store: dlvr data prepare CLIPS datasets/small.lmdb
+# Pretrain FRVSR (x4, BD), the TecoGAN generator, with a pixel loss and a short schedule (minutes instead of days).
+# Next step: train_TecoGAN_small_DiscriminativeSpace.yml. See docs/generators.md for results.
+# Prepare the dataset: dlvr data prepare CLIPS datasets/small.lmdb
 name: pretrain_FRVSR_small
 model_type: FRVSRModel
 scale: 4
@@ -13,7 +13,7 @@ datasets:
     name: small
     type: ClipDataset
     dataroot_gt: datasets/small.lmdb
-    degradation: BD  # made of the ground truth while training
+    degradation: BD  # applied to the ground truth on the fly
     io_backend:
       type: lmdb
 

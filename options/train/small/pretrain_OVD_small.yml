@@ -1,7 +1,8 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain STRCNN, OVD's network, with a pixel loss in an hour and a half, for the file
-# train_OVD_small_DiscriminativeSpace.yml. Figures: docs/results.md
-# The stores: dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3
+# Pretrain STRCNN (the OVD network) with a pixel loss. Takes 1.5 hours. See docs/results.md for results.
+# Next step: train_OVD_small_DiscriminativeSpace.yml.
+# Prepare the training datasets:
+#   dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3
 name: pretrain_OVD_small
 model_type: VideoRecurrentModel
 scale: 1
@@ -33,7 +34,7 @@ network_g:
   type: STRCNN
   num_feat: 16
   num_block: 4
-  batch_norm: false  # its statistics are poor with small batches: colours come out wrong
+  batch_norm: false  # batch statistics are unreliable with small batches and cause color errors
   border: blended
 
 path:

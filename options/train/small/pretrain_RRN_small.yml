@@ -1,6 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain a small RRN, a recurrent generator (x4), with a pixel loss, for the file train_RRN_small_DiscriminativeSpace.yml: an hour on a CPU core.
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
+# Pretrain a small RRN (x4), a recurrent network, with a pixel loss. Takes an hour on one CPU core.
+# Next step: train_RRN_small_DiscriminativeSpace.yml.
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
 name: pretrain_RRN_small
 model_type: VideoRecurrentModel
 scale: 4

@@ -1,9 +1,11 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain a small STFAN with a pixel loss in an hour and a half, for the file train_STFAN_small_DiscriminativeSpace.yml.
-# It goes on from a network that has learned to sharpen frames blurred by a Gaussian, because from its own start it
-# kept returning its input: the commands are in docs/generators.md.
-# The stores: dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3
-#             dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation BD --scale 1
+# Pretrain a small STFAN with a pixel loss. Takes 1.5 hours.
+# Training starts from a network that was first trained to remove Gaussian blur. When trained from scratch, the network
+# only learned to copy its input. See docs/generators.md for the commands.
+# Next step: train_STFAN_small_DiscriminativeSpace.yml.
+# Prepare the training datasets:
+#   dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3
+#   dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation BD --scale 1
 name: pretrain_STFAN_small
 model_type: VideoRecurrentModel
 scale: 1
@@ -33,7 +35,7 @@ datasets:
 network_g:
   type: STFAN
   num_feat: 16
-  detach: true  # gradients end at each frame, as published
+  detach: true  # no gradients across frames, as in the official code
 
 path:
   pretrain_network_g: experiments/pretrain_STFAN_sharpen_small/models/net_g_latest.pth

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain SteadyNet (x4), the generator of the models in the package, with a pixel loss: half an hour of a core.
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
+# Pretrain SteadyNet (x4), the architecture of the bundled models, with a pixel loss. Takes 30 minutes on one CPU core.
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
 name: pretrain_SteadyNet_small
 model_type: VideoRecurrentModel
 scale: 4

@@ -1,8 +1,8 @@
 # yaml-language-server: $schema=../../schema.json
-# Train a small EDSR (x4) with T as a discriminator of sequences and LPIPS as perceptual loss, where there are minutes,
-# not days: the baseline to compare with train_EDSR_small_DiscriminativeSpace.yml, whose data, schedule and pixel loss it
-# has. LPIPS has the trunk of SqueezeNet, so that it is not the one that measures.
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
+# Adversarial baseline for a small EDSR (x4), with T as a sequence discriminator and LPIPS as the perceptual loss.
+# It uses the same data, short schedule and pixel loss as train_EDSR_small_DiscriminativeSpace.yml.
+# The LPIPS loss uses a SqueezeNet backbone, so it differs from the LPIPS metric used for evaluation.
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
 name: train_EDSR_small_Adversarial
 model_type: AdversarialModel
 host_model: SRModel
@@ -59,17 +59,17 @@ train:
     type: Adam
     lr: !!float 1e-4
     betas: [0.9, 0.99]
-  scheduler:  # of G, from the start of the alternation
+  scheduler:  # for G; counts from the start of alternating training
     type: CosineAnnealingRestartLR
     periods: [700]
     restart_weights: [1]
     eta_min: !!float 1e-6
   scheduler_t:
     type: MultiStepLR
-    milestones: [1000000]  # beyond the last iteration: no change
+    milestones: [1000000]  # after the last iteration, so the learning rate stays constant
     gamma: 0.5
-  init_t_iters: 750  # T alone
-  total_iter: 1450  # then 700 of T and G in alternation
+  init_t_iters: 750  # iterations that train only T
+  total_iter: 1450  # includes 700 iterations of alternating T and G training
   warmup_iter: -1
   pixel_opt:
     type: HuberLoss
@@ -79,7 +79,7 @@ train:
     type: LPIPSLoss
     loss_weight: 1.0
     net: squeeze
-    weights: ~  # or a file, where they cannot be downloaded
+    weights: ~  # or a local file if the weights cannot be downloaded
   adversarial_opt:
     weight: !!float 5e-3
     gan_type: vanilla

@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
-# Train a small EDSR, a generator of single images, (x4) in the discriminative space where there are minutes, not days:
-# what departs from the paper, and what came of it, is in docs/train.md.
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
+# Fine-tune a small single-image EDSR (x4) in the discriminative space with a short schedule (minutes instead of days).
+# See docs/train.md for the differences from the paper and for results.
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
 name: train_EDSR_small_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: SRModel
@@ -58,17 +58,17 @@ train:
     type: Adam
     lr: !!float 1e-4
     betas: [0.9, 0.99]
-  scheduler:  # of G, from the start of the alternation
+  scheduler:  # for G; counts from the start of alternating training
     type: CosineAnnealingRestartLR
     periods: [700]
     restart_weights: [1]
     eta_min: !!float 1e-6
   scheduler_t:
     type: MultiStepLR
-    milestones: [1000000]  # beyond the last iteration: no change
+    milestones: [1000000]  # after the last iteration, so the learning rate stays constant
     gamma: 0.5
-  init_t_iters: 750  # T alone
-  total_iter: 1450  # then 700 of T and G in alternation
+  init_t_iters: 750  # iterations that train only T
+  total_iter: 1450  # includes 700 iterations of alternating T and G training
   warmup_iter: -1
   pixel_opt:
     type: HuberLoss

@@ -1,8 +1,8 @@
 # yaml-language-server: $schema=../../schema.json
-# Train a small EDVR (x4) with T as a discriminator of sequences and LPIPS as perceptual loss, where there are minutes,
-# not days: the baseline to compare with train_EDVR_small_DiscriminativeSpace.yml, whose data, schedule and pixel loss it
-# has. LPIPS has the trunk of SqueezeNet, so that it is not the one that measures.
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
+# Adversarial baseline for a small EDVR (x4), with T as a sequence discriminator and LPIPS as the perceptual loss.
+# It uses the same data, short schedule and pixel loss as train_EDVR_small_DiscriminativeSpace.yml.
+# The LPIPS loss uses a SqueezeNet backbone, so it differs from the LPIPS metric used for evaluation.
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
 name: train_EDVR_small_Adversarial
 model_type: AdversarialModel
 host_model: EDVRModel
@@ -59,27 +59,27 @@ train:
     type: Adam
     lr: !!float 1e-4
     betas: [0.9, 0.99]
-  scheduler:  # of G, from the start of the alternation
+  scheduler:  # for G; counts from the start of alternating training
     type: CosineAnnealingRestartLR
     periods: [1400]
     restart_weights: [1]
     eta_min: !!float 1e-6
   scheduler_t:
     type: MultiStepLR
-    milestones: [1000000]  # beyond the last iteration: no change
+    milestones: [1000000]  # after the last iteration, so the learning rate stays constant
     gamma: 0.5
-  init_t_iters: 1500  # T alone
-  total_iter: 2900  # then 1400 of T and G in alternation
+  init_t_iters: 1500  # iterations that train only T
+  total_iter: 2900  # includes 1400 iterations of alternating T and G training
   warmup_iter: -1
   pixel_opt:
     type: HuberLoss
-    loss_weight: 9.0  # as in the discriminative space
+    loss_weight: 9.0  # same as for training in the discriminative space
     delta: 0.01
   perceptual_opt:
     type: LPIPSLoss
     loss_weight: 1.0
     net: squeeze
-    weights: ~  # or a file, where they cannot be downloaded
+    weights: ~  # or a local file if the weights cannot be downloaded
   adversarial_opt:
     weight: !!float 5e-3
     gan_type: vanilla

@@ -1,7 +1,8 @@
 # yaml-language-server: $schema=../../schema.json
-# Train EnhanceNet, a generator of single images (x4), in the discriminative space where there are minutes, not days:
-# what departs from the paper is in docs/train.md, and what came of it in docs/generators.md.
-# The store: dlvr data prepare CLIPS datasets/small.lmdb
+# Fine-tune the single-image EnhanceNet (x4) in the discriminative space with a short schedule (minutes instead of
+# days).
+# See docs/train.md for the differences from the paper, and docs/generators.md for results.
+# Prepare the dataset: dlvr data prepare CLIPS datasets/small.lmdb
 name: train_EnhanceNet_small_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: SRModel
@@ -14,7 +15,7 @@ datasets:
     name: small
     type: ClipDataset
     dataroot_gt: datasets/small.lmdb
-    degradation: BI  # made of the ground truth while training
+    degradation: BI  # applied to the ground truth on the fly
     io_backend:
       type: lmdb
 
@@ -51,21 +52,21 @@ train:
     type: Adam
     lr: !!float 1e-4
     betas: [0.9, 0.99]
-  scheduler:  # of G, from the start of the alternation
+  scheduler:  # for G; counts from the start of alternating training
     type: CosineAnnealingRestartLR
     periods: [2000]
     restart_weights: [1]
     eta_min: !!float 1e-6
   scheduler_t:
     type: MultiStepLR
-    milestones: [1000000]  # beyond the last iteration: no change
+    milestones: [1000000]  # after the last iteration, so the learning rate stays constant
     gamma: 0.5
-  init_t_iters: 1500  # T alone
-  total_iter: 3500  # then 2000 of T and G in alternation
+  init_t_iters: 1500  # iterations that train only T
+  total_iter: 3500  # includes 2000 iterations of alternating T and G training
   warmup_iter: -1
   pixel_opt:
     type: HuberLoss
-    loss_weight: 9.0  # against flicker and a grid; 1 in the paper
+    loss_weight: 9.0  # reduces flicker and grid artifacts; the paper uses 1
     delta: 0.01
   discriminative_opt:
     content_weight: 1.0

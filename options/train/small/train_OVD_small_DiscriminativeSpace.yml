@@ -1,7 +1,8 @@
 # yaml-language-server: $schema=../../schema.json
-# Train STRCNN, OVD's network, in the discriminative space where there are minutes, not days:
-# what departs from the paper is in docs/train.md, and what came of it in docs/results.md.
-# The stores: dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3
+# Fine-tune STRCNN (the OVD network) in the discriminative space with a short schedule (minutes instead of days).
+# See docs/train.md for the differences from the paper, and docs/results.md for results.
+# Prepare the training datasets:
+#   dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3
 name: train_OVD_small_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: VideoRecurrentModel
@@ -34,7 +35,7 @@ network_g:
   type: STRCNN
   num_feat: 16
   num_block: 4
-  batch_norm: false  # its statistics are poor with small batches: colours come out wrong
+  batch_norm: false  # batch statistics are unreliable with small batches and cause color errors
   border: blended
 
 network_t:
@@ -55,21 +56,21 @@ train:
     type: Adam
     lr: !!float 1e-4
     betas: [0.9, 0.99]
-  scheduler:  # of G, from the start of the alternation
+  scheduler:  # for G; counts from the start of alternating training
     type: CosineAnnealingRestartLR
     periods: [250]
     restart_weights: [1]
     eta_min: !!float 1e-6
   scheduler_t:
     type: MultiStepLR
-    milestones: [1000000]  # beyond the last iteration: no change
+    milestones: [1000000]  # after the last iteration, so the learning rate stays constant
     gamma: 0.5
-  init_t_iters: 250  # T alone
-  total_iter: 500  # then 250 of T and G in alternation
+  init_t_iters: 250  # iterations that train only T
+  total_iter: 500  # includes 250 iterations of alternating T and G training
   warmup_iter: -1
   pixel_opt:
     type: HuberLoss
-    loss_weight: 9.0  # against flicker and a grid; 1 in the paper
+    loss_weight: 9.0  # reduces flicker and grid artifacts; the paper uses 1
     delta: 0.01
   discriminative_opt:
     content_weight: 1.0

@@ -1,7 +1,8 @@
 # yaml-language-server: $schema=../../schema.json
-# Train STFAN in the discriminative space where there are minutes, not days:
-# what departs from the paper is in docs/train.md, and what came of it in docs/generators.md.
-# The stores: dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3
+# Fine-tune STFAN in the discriminative space with a short schedule (minutes instead of days).
+# See docs/train.md for the differences from the paper, and docs/generators.md for results.
+# Prepare the training datasets:
+#   dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3
 name: train_STFAN_small_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: VideoRecurrentModel
@@ -32,7 +33,7 @@ datasets:
 network_g:
   type: STFAN
   num_feat: 16
-  detach: true  # gradients end at each frame, as published
+  detach: true  # no gradients across frames, as in the official code
 
 network_t:
   type: LossNetT
@@ -52,21 +53,21 @@ train:
     type: Adam
     lr: !!float 1e-4
     betas: [0.9, 0.99]
-  scheduler:  # of G, from the start of the alternation
+  scheduler:  # for G; counts from the start of alternating training
     type: CosineAnnealingRestartLR
     periods: [200]
     restart_weights: [1]
     eta_min: !!float 1e-6
   scheduler_t:
     type: MultiStepLR
-    milestones: [1000000]  # beyond the last iteration: no change
+    milestones: [1000000]  # after the last iteration, so the learning rate stays constant
     gamma: 0.5
-  init_t_iters: 250  # T alone
-  total_iter: 450  # then 200 of T and G in alternation
+  init_t_iters: 250  # iterations that train only T
+  total_iter: 450  # includes 200 iterations of alternating T and G training
   warmup_iter: -1
   pixel_opt:
     type: HuberLoss
-    loss_weight: 9.0  # against flicker and a grid; 1 in the paper
+    loss_weight: 9.0  # reduces flicker and grid artifacts; the paper uses 1
     delta: 0.01
   discriminative_opt:
     content_weight: 1.0

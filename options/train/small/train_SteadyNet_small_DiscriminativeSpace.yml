@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
-# Train SteadyNet (x4), the generator of the models in the package, in the discriminative space.
-# The stores: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
+# Fine-tune SteadyNet (x4), the architecture of the bundled models, in the discriminative space.
+# Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
 name: train_SteadyNet_small_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: VideoRecurrentModel
@@ -34,7 +34,7 @@ network_g:
 
 network_t:
   type: LossNetT
-  num_feat_classifier: 64  # less work; the features, in which G learns, are as wide as in the paper
+  num_feat_classifier: 64  # faster; the features used for G's loss keep the paper's width
 
 path:
   pretrain_network_g: experiments/pretrain_SteadyNet_small/models/net_g_latest.pth
@@ -50,29 +50,29 @@ train:
     type: Adam
     lr: !!float 2e-4
     betas: [0.9, 0.99]
-  scheduler:  # of G, from the start of the alternation
+  scheduler:  # for G; counts from the start of alternating training
     type: CosineAnnealingRestartLR
     periods: [2000]
     restart_weights: [1]
     eta_min: !!float 1e-6
   scheduler_t:
     type: MultiStepLR
-    milestones: [1000000]  # beyond the last iteration: no change
+    milestones: [1000000]  # after the last iteration, so the learning rate stays constant
     gamma: 0.5
-  init_t_iters: 500  # T alone
-  total_iter: 2500  # then 2000 of T and G in alternation
+  init_t_iters: 500  # iterations that train only T
+  total_iter: 2500  # includes 2000 iterations of alternating T and G training
   warmup_iter: -1
   pixel_opt:
-    type: MSELoss  # leaves faint texture to T, and holds edges in place
+    type: MSELoss  # anchors edges and leaves faint texture to T
     loss_weight: 1.75
   discriminative_opt:
     content_weight: 1.0
-    relation_weight: 100.0  # at 1 it is some hundred times smaller than the content loss
+    relation_weight: 100.0  # with a weight of 1, this loss is a few hundred times smaller than the content loss
     layers: [3, 4]
     delta: 0.01
     radius: 1
     random_shift: 16
-    edge_frames: true  # photos and first frames have none before them
+    edge_frames: true  # photos and first frames have no previous frame
   perceptual_opt:
     type: WarpingLoss
     loss_weight: 5.0
