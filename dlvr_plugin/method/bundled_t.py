@@ -1,4 +1,4 @@
-"""The trained loss network T that is bundled with the package."""
+"""Location and size of the bundled pretrained loss network T."""
 
 from pathlib import Path
 

@@ -1,6 +1,7 @@
 """Content and relation matching: the generator's losses in the discriminative space.
 
-Shape legend: B batch, T frames of ground truth, K generated frames, N temporal radius, C, h, w of a feature.
+Shapes: B is the batch size, T the number of ground-truth frames, K the number of generated frames and N the temporal
+radius. C, h and w are the channels, height and width of a feature map.
 """
 
 from collections.abc import Sequence
@@ -18,15 +19,15 @@ RelationDistance = Literal['elementwise', 'mean']
 
 
 def content_matching(generated: Tensor, ground_truth: Tensor, *, delta: float = 0.01) -> Tensor:
-    """Return how far the features of generated frames are from those of the ground truth.
+    """Return the content loss: the Huber distance between generated and ground-truth features.
 
     Args:
-        generated: One layer's features of the generated frames, (..., C, h, w).
-        ground_truth: The same layer's features of the ground truth of these frames, the same shape.
+        generated: Features of the generated frames from one layer, (..., C, h, w).
+        ground_truth: Features of the corresponding ground-truth frames, from the same layer and of the same shape.
         delta: Threshold of the Huber distance.
 
     Returns:
-        A scalar, at least 0.
+        A non-negative scalar tensor.
 
     Source: Equation 2 of the paper.
     """
@@ -41,19 +42,21 @@ def relation_matching(
     delta: float = 0.01,
     relation_distance: RelationDistance = 'elementwise',
 ) -> Tensor:
-    """Return how far the relation of generated frames to a neighbour is from that of the ground truth.
+    """Return the relation loss, which compares how generated and ground-truth frames differ from a neighboring frame.
 
-    The relation of a frame X_t to the true frame at t + n is the Huber distance of their features.
+    The relation between a frame at time t and the ground-truth frame at time t + n is the Huber distance between their
+    features. The loss is the Huber distance between the generated and the ground-truth relation.
 
     Args:
-        generated: One layer's features of the generated frames, (..., C, h, w).
-        ground_truth: The same layer's features of the ground truth of these frames, the same shape.
-        neighbour: The same layer's features of the ground truth n frames further, the same shape.
-        delta: Threshold of every Huber distance.
-        relation_distance: 'elementwise' takes the relation as a map, 'mean' as one number a frame.
+        generated: Features of the generated frames from one layer, (..., C, h, w).
+        ground_truth: Features of the corresponding ground-truth frames, from the same layer and of the same shape.
+        neighbour: Features of the ground-truth frames at offset n, from the same layer and of the same shape.
+        delta: Threshold of all Huber distances.
+        relation_distance: 'elementwise' compares the relations as feature maps. 'mean' first averages them to one
+            value per frame.
 
     Returns:
-        A scalar, at least 0.
+        A non-negative scalar tensor.
 
     Source: Equation 4 of the paper.
     """
@@ -65,15 +68,15 @@ def relation_matching(
 
 
 def total_loss(content: Tensor, relation: Tensor | None = None, pixel: Tensor | None = None) -> Tensor:
-    """Return the sum of the weighted terms that there are.
+    """Return the sum of the weighted loss terms, skipping terms that are None.
 
     Args:
-        content: Content loss, a scalar.
-        relation: Relation loss, a scalar; None without a window.
-        pixel: Pixel loss, a scalar; None where the host adds it.
+        content: Scalar content loss.
+        relation: Scalar relation loss, or None if there are no neighboring frames.
+        pixel: Scalar pixel loss, or None if the host model adds it.
 
     Returns:
-        A scalar.
+        The total loss as a scalar tensor.
 
     Source: Equation 6 of the paper.
     """
@@ -82,32 +85,38 @@ def total_loss(content: Tensor, relation: Tensor | None = None, pixel: Tensor | 
 
 
 def check_layers(name: str, layers: Sequence[int], num_layers: int) -> tuple[int, ...]:
-    """Return layers of F, counted from 1.
+    """Validate 1-based layer indices of the feature extractor and return them as a tuple.
 
     Raises:
-        InvalidValueError: There is none, one twice, or one that F has not.
+        InvalidValueError: If ``layers`` is empty, contains duplicates, or refers to a layer that does not exist.
     """
     known = range(1, num_layers + 1)
     if isinstance(layers, (str, int)) or not layers or len(set(layers)) != len(layers) or set(layers) - set(known):
-        raise InvalidValueError(f'{name} must be some of the layers {list(known)}, each once, got {layers!r}.')
+        raise InvalidValueError(
+            f'{name} must be a non-empty subset of {list(known)} without duplicates, got {layers!r}.'
+        )
     return tuple(layers)
 
 
 @dataclass(frozen=True, kw_only=True)
 class FeatureMatching:
-    """The generator's losses in the discriminative space, over layers and neighbours.
+    """The generator's content and relation losses, averaged over feature layers and neighboring frames.
+
+    Call an instance with the features that the loss network T extracts from generated and ground-truth frames.
 
     Attributes:
         content_weight: Weight of the content loss.
         relation_weight: Weight of the relation loss.
-        layers: Layers of F that count, from 1; the means are taken over these. By default all.
-        delta: Threshold of every Huber distance.
-        radius: Temporal radius N; the window has 2N + 1 frames. With 0 there is no relation loss.
-        relation_distance: 'elementwise' takes the relation as a map, 'mean' as one number a frame and layer.
-        num_layers: Layers that F has.
+        layers: Feature extractor layers to average the losses over, numbered from 1. All layers are used by default.
+        delta: Threshold of all Huber distances.
+        radius: Temporal radius N, which gives a window of 2N + 1 frames. 0 disables the relation loss.
+        relation_distance: 'elementwise' compares relations as feature maps; 'mean' first averages them to one value
+            per frame and layer.
+        num_layers: Number of layers in the feature extractor.
 
     Raises:
-        InvalidValueError: A value out of range. InvalidTypeError: of the wrong type.
+        InvalidValueError: If a value is out of range.
+        InvalidTypeError: If a value has the wrong type.
 
     Source: Equation 6 of the paper, without the pixel term.
     """
@@ -127,34 +136,36 @@ class FeatureMatching:
     def __call__(
         self, gen_features: Sequence[Tensor], gt_features: Sequence[Tensor], *, edge_frames: bool = False
     ) -> tuple[Tensor, Tensor | None]:
-        """Compute both losses, weighted.
+        """Compute the weighted content and relation losses.
 
-        The content loss is a mean over layers and frames, the relation loss one over layers and pairs of a frame and a
-        true neighbour. All pairs count the same, so that a frame with fewer neighbours has less of the relation loss.
+        The content loss is averaged over layers and frames. The relation loss is averaged over layers and over pairs of
+        a frame and a ground-truth neighbor. All pairs have equal weight, so a frame with fewer neighbors contributes
+        less to the relation loss.
 
         Args:
-            gen_features: J features of the generated frames, (B, K, C, h, w), K = T - 2N or T.
-            gt_features: J features of the ground truth, (B, T, C, h, w).
-            edge_frames: Whether all T frames count, those near an end with the neighbours that they have, which takes
-                K = T. Otherwise those with a full window do, the T - 2N in the middle; no other gets a gradient.
+            gen_features: Features of the K generated frames, one tensor (B, K, C, h, w) per layer. K is T - 2N or T,
+                where N is ``radius``.
+            gt_features: Features of the T ground-truth frames, one tensor (B, T, C, h, w) per layer.
+            edge_frames: If True, use all T frames, which requires K = T. Frames near either end of the clip are paired
+                with the neighbors that exist. If False, only the T - 2N frames with a full window get a gradient.
 
         Returns:
-            The content loss and the relation loss; the latter None where the radius is 0.
+            The content loss and the relation loss. The relation loss is None if ``radius`` is 0.
 
         Raises:
-            InvalidValueError: Fewer generated frames than count.
+            InvalidValueError: If there are too few generated frames.
         """
         num_frame, num_gen = gt_features[0].shape[1], gen_features[0].shape[1]
         first = 0 if edge_frames else self.radius
         last = num_frame - first
         if num_gen < last - first:
             raise InvalidValueError(
-                f'With radius {self.radius}, {num_frame} ground-truth frames and edge_frames {edge_frames}, '
-                f'{last - first} generated frames count, got {num_gen}.'
+                f'Expected at least {last - first} generated frames for {num_frame} ground-truth frames with '
+                f'radius={self.radius} and edge_frames={edge_frames}, got {num_gen}.'
             )
         skipped = (num_gen - (last - first)) // 2
         offsets = [offset for offset in range(-self.radius, self.radius + 1) if offset != 0]
-        spans = [(max(first, -offset), min(last, num_frame - offset)) for offset in offsets]  # the neighbour exists
+        spans = [(max(first, -offset), min(last, num_frame - offset)) for offset in offsets]  # the neighbor exists
         num_pairs = sum(end - begin for begin, end in spans)
         contents, relations = [], []
         for layer in self.layers:
@@ -169,7 +180,7 @@ class FeatureMatching:
                     delta=self.delta,
                     relation_distance=self.relation_distance,
                 )
-                relations.append((end - begin) * len(offsets) / num_pairs * matched)  # matched is a mean of its pairs
+                relations.append((end - begin) * len(offsets) / num_pairs * matched)  # weight by the number of pairs
         content = self.content_weight * torch.stack(contents).mean()
         relation = self.relation_weight * torch.stack(relations).mean() if relations else None
         return content, relation
@@ -177,6 +188,6 @@ class FeatureMatching:
     def by_name(
         self, gen_features: Sequence[Tensor], gt_features: Sequence[Tensor], *, edge_frames: bool
     ) -> dict[str, Tensor]:
-        """Return the losses under their names in the training log. Without a window, there is no relation loss."""
+        """Return the losses keyed by their names in the training log. The relation loss is omitted if radius is 0."""
         content, relation = self(gen_features, gt_features, edge_frames=edge_frames)
         return {'l_g_content': content} | ({} if relation is None else {'l_g_relation': relation})

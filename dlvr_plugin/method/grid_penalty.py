@@ -1,4 +1,4 @@
-"""A penalty on the grid artifacts that upsampling layers produce when they are asked for texture."""
+"""A penalty on the grid artifacts that upsampling layers produce when they are trained to synthesize texture."""
 
 import torch.nn.functional as F
 from torch import Tensor

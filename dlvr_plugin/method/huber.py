@@ -1,4 +1,4 @@
-"""The Huber distance, which every term of the method uses."""
+"""The Huber distance, used by the pixel, content and relation losses."""
 
 from typing import Annotated, Literal
 
@@ -14,17 +14,18 @@ Delta = Annotated[float, Range(above=0)]
 
 
 def huber(pred: Tensor, target: Tensor, delta: float = 0.01) -> Tensor:
-    """Return the Huber distance, elementwise.
+    """Return the elementwise Huber distance.
 
-    0.5 d^2 where |d| <= delta, else delta |d| - 0.5 delta^2, with d = pred - target.
+    With ``d = pred - target``, the distance is ``0.5 * d**2`` if ``abs(d) <= delta``, and
+    ``delta * abs(d) - 0.5 * delta**2`` otherwise.
 
     Args:
-        pred: Any shape.
-        target: The same shape.
-        delta: Where the square turns into a line, above 0.
+        pred: Predicted tensor of any shape.
+        target: Target tensor of the same shape.
+        delta: Positive threshold at which the distance changes from quadratic to linear.
 
     Returns:
-        Distances of the shape of ``pred``, at least 0.
+        Non-negative distances with the same shape as ``pred``.
 
     Source: Equation 3 of the paper.
     """
@@ -34,17 +35,22 @@ def huber(pred: Tensor, target: Tensor, delta: float = 0.01) -> Tensor:
 def huber_loss(
     pred: Tensor, target: Tensor, weight: Tensor | None = None, *, delta: float = 0.01, reduction: Reduction = 'mean'
 ) -> Tensor:
-    """Return the reduced Huber distance.
+    """Return the Huber loss, with optional elementwise weights.
 
     Args:
-        pred: Any shape.
-        target: The same shape.
-        weight: Elementwise weights of the same rank, with 1 or all channels; None for 1 everywhere.
-        delta: Where the square turns into a line, above 0.
-        reduction: 'none' keeps the shape; 'mean' and 'sum' give a scalar. With weights, 'mean' is over them.
+        pred: Predicted tensor of any shape.
+        target: Target tensor of the same shape.
+        weight: Optional elementwise weights. They must have as many dimensions as ``pred``, and either one channel or
+            as many channels as ``pred``.
+        delta: Positive threshold at which the loss changes from quadratic to linear.
+        reduction: 'none' keeps the input shape, and 'mean' and 'sum' return a scalar. With ``weight``, 'mean' returns
+            the weighted mean.
 
     Returns:
-        The loss, at least 0.
+        The non-negative loss.
+
+    Raises:
+        InvalidValueError: If the shape of ``weight`` is incompatible with ``pred``.
 
     Source: Equation 5 of the paper.
     """
@@ -52,7 +58,8 @@ def huber_loss(
         return F.huber_loss(pred, target, reduction=reduction, delta=delta)
     if weight.dim() != pred.dim() or weight.shape[1] not in (1, pred.shape[1]):
         raise InvalidValueError(
-            f'weight must have the rank of pred {tuple(pred.shape)} and 1 or all channels, got {tuple(weight.shape)}.'
+            f'weight must have as many dimensions as pred {tuple(pred.shape)}, and either 1 channel or the same '
+            f'number of channels, got {tuple(weight.shape)}.'
         )
     loss = huber(pred, target, delta) * weight
     if reduction == 'none':

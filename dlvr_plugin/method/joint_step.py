@@ -1,4 +1,4 @@
-"""The step of the method: one pass of the loss network T serves both the generator G and T."""
+"""The joint training step, in which one pass of the loss network T provides gradients for the generator G and T."""
 
 from collections.abc import Callable
 from typing import Any, TypeVar
@@ -50,12 +50,12 @@ class _KnownGradient(torch.autograd.Function):
 
 
 def with_gradient(output: Tensor, loss: Tensor, gradient: Tensor) -> Tensor:
-    """Return a loss from which ``backward`` goes on through an output with a gradient that was computed before.
+    """Return a loss whose backward pass propagates a precomputed gradient through ``output``.
 
     Args:
-        output: Output of a network, any shape.
-        loss: Scalar without a graph.
-        gradient: Of the loss with respect to the output, in its shape.
+        output: Network output of any shape.
+        loss: Detached scalar loss.
+        gradient: Gradient of the loss with respect to ``output``, with the same shape as ``output``.
 
     >>> weight = torch.ones(2, requires_grad=True)
     >>> with_gradient(3 * weight, torch.tensor(7.0), torch.tensor([1.0, 2.0])).backward()

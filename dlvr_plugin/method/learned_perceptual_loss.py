@@ -1,4 +1,4 @@
-"""The whole method as one loss module: the loss network T is trained inside the call."""
+"""The complete method as a single loss module that trains the loss network T during each call."""
 
 import math
 import warnings
@@ -23,15 +23,15 @@ from dlvr_plugin.method.sequence_loss import sequence_loss
 from dlvr_plugin.weights.checkpoint import load_weights
 
 MIN_SIZE = 17
-"""The smallest height and width of a frame. T halves frames five times."""
+"""The minimum frame height and width. T downsamples by a factor of 2 five times."""
 
 MATCHING_SCALE = 50.0
-"""The factor of the matching losses, with which weight 1 suits an L1 loss of weight 1."""
+"""The scale of the matching losses, chosen so that ``loss_weight=1`` pairs well with an L1 loss of weight 1."""
 
 _BETAS = (0.9, 0.99)
 
 RANDOM_T_CHANNELS = (32, 64, 128, 256)
-"""The channels of a randomly initialized T: half of the paper's, which makes a call about three times faster."""
+"""The channel counts of a randomly initialized T. They are half the paper's, which is about three times faster."""
 
 
 class ScalarLoss(Tensor):
@@ -55,21 +55,22 @@ class LearnedPerceptualLoss(nn.Module):
     the input. ``state_dict()`` contains T, its optimizer state and its step count.
 
     Args:
-        loss_weight: Factor of the loss. 1 suits an L1 loss of weight 1.
-        start: Initial weights of T: 'random', or 'bundled' for a T of twice the width that was trained on photographs.
+        loss_weight: Weight of the loss. A weight of 1 pairs well with an L1 loss of weight 1.
+        start: Initial weights of T: 'random', or 'bundled' for a twice as wide T that was pretrained on photographs.
             The bundled T gives more texture on clean input, but noise on compressed input.
         layers: Layers of T whose features are matched, from 1 to 4.
         lr: Learning rate of T.
-        grid_weight: Weight of the penalty on grid artifacts, or 0 for none.
-        grid_period: Period of the penalized grid in pixels. Use the generator's scale if that is 3 or above 4.
+        grid_weight: Weight of the penalty on grid artifacts, or 0 to disable it.
+        grid_period: Period of the penalized grid in pixels. Set it to the scale factor if that is 3 or greater than 4.
         relation_weight: Weight of the relation loss relative to the content loss. It applies only to clips.
         radius: Number of neighbors on each side of a frame in a clip.
-        random_shift: Number of rows and columns that are cropped at a random position. Frames too small for it are
-            cropped less.
-        value_range: The values of black and white in the inputs.
+        random_shift: Number of rows and columns to crop at a random offset. It is reduced for frames that are too
+            small.
+        value_range: Input values that represent black and white.
 
     Raises:
-        InvalidValueError: A value is out of range. InvalidTypeError: A value has the wrong type.
+        InvalidValueError: If an argument is out of range.
+        InvalidTypeError: If an argument has the wrong type.
 
     Source: Equations 1 to 4 of the paper. The grid penalty is not part of the paper.
     """
@@ -95,7 +96,9 @@ class LearnedPerceptualLoss(nn.Module):
         if start not in ('random', 'bundled'):
             raise InvalidValueError(f'start must be random or bundled, got {start!r}.')
         if len(value_range) != 2 or not -math.inf < value_range[0] < value_range[1] < math.inf:
-            raise InvalidValueError(f'value_range must be the values of black and white, got {value_range!r}.')
+            raise InvalidValueError(
+                f'value_range must be two finite numbers (black, white) with black < white, got {value_range!r}.'
+            )
         if grid_period > MIN_SIZE:
             raise InvalidValueError(f'grid_period must be at most {MIN_SIZE}, got {grid_period}.')
         # Not named loss_weight, because traiNNer-redux would multiply by an attribute of that name again.
@@ -109,18 +112,21 @@ class LearnedPerceptualLoss(nn.Module):
         else:
             net_t = LossNetT(num_feat=RANDOM_T_CHANNELS, num_feat_classifier=CLASSIFIER_CHANNELS)
         self.learner: SelfTrainingT
-        vars(self)['learner'] = SelfTrainingT(net_t, lr, _BETAS).float()  # bypasses the registration as a submodule
+        vars(self)['learner'] = SelfTrainingT(net_t, lr, _BETAS).float()  # avoids registering it as a submodule
 
     def forward(self, output: Tensor, target: Tensor) -> Tensor:
-        """Return the loss as a scalar, and update T in training mode.
+        """Compute the loss and, in training mode, update T.
 
         Args:
             output: Restored images (B, C, H, W) or clips (B, T, C, H, W), with 1 or 3 channels and at least 17x17
                 pixels. Clips with at least ``2 * radius + 1`` frames also get the relation loss.
-            target: The ground truth, with the same shape.
+            target: Ground truth of the same shape.
+
+        Returns:
+            The loss as a scalar tensor.
 
         Raises:
-            InvalidValueError: The shapes are not supported.
+            InvalidValueError: If the input shapes differ or are not supported.
         """
         if torch.compiler.is_compiling():  # a backward pass and an optimizer step cannot be part of a compiled graph
             return torch.compiler.disable(self._compute)(output, target)
@@ -132,7 +138,7 @@ class LearnedPerceptualLoss(nn.Module):
             self.learner.to(output.device)
         with torch.autocast(output.device.type, enabled=False):
             output, target = self._as_unit_clip(output), self._as_unit_clip(target.detach())
-            self._warn_of_range(target)
+            self._warn_if_out_of_range(target)
             loss = MATCHING_SCALE * self._match(output, target)
             if self.grid_weight:
                 loss = loss + self.grid_weight * grid_penalty(output, target, self.grid_period)
@@ -153,7 +159,7 @@ class LearnedPerceptualLoss(nn.Module):
             learner.synchronize()
 
         def run_t(restored: Tensor) -> JointPass:
-            # Seeded by the step count, so that state_dict() is sufficient for exact resuming.
+            # Seeded by the step count, so that state_dict() is enough to resume exactly.
             clips = shift_at_random((target, restored), shift, torch.Generator().manual_seed(int(learner.steps)))
             return learner.net_t(*clips, radius=matching.radius, fake='mixed')
 
@@ -168,7 +174,7 @@ class LearnedPerceptualLoss(nn.Module):
             return torch.stack([*losses_of_g(run_t(output)).values()]).sum()
         return joint_step(output, run_t, losses_of_g, train_t)[0]
 
-    def _warn_of_range(self, target: Tensor) -> None:
+    def _warn_if_out_of_range(self, target: Tensor) -> None:
         if self._has_warned:
             return
         lowest, highest = torch.stack(target.aminmax()).tolist()
@@ -210,5 +216,5 @@ def _check_shapes(output: Tensor, target: Tensor) -> None:
         raise InvalidValueError(f'Expected images (B, C, H, W) or clips (B, T, C, H, W) with C = 1 or 3, got {shape}.')
     if min(shape[-2:]) < MIN_SIZE:
         raise InvalidValueError(
-            f'LearnedPerceptualLoss needs at least {MIN_SIZE}x{MIN_SIZE} pixels, got {shape}. Use larger crops.'
+            f'LearnedPerceptualLoss requires at least {MIN_SIZE}x{MIN_SIZE} pixels, got {shape}. Use larger crops.'
         )

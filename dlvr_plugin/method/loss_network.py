@@ -1,7 +1,8 @@
-"""The loss network T: a feature extractor F, whose features are the discriminative space, and a sequence classifier C.
+"""The loss network T: a feature extractor F, whose features form the discriminative space, and a sequence classifier C.
 
-Shape legend: B batch, T frames of ground truth, K generated frames, N temporal radius, L = 2N + 1 frames of a window,
-S = T - 2N sequences, C_j channels and h_j, w_j size of feature j (h_j = H / 2^j, rounded up).
+Shapes: B is the batch size, T the number of ground-truth frames, K the number of generated frames and N the temporal
+radius. A window has L = 2N + 1 frames, and a clip has S = T - 2N windows. Feature map j of J has C_j channels and size
+h_j x w_j, where h_j = ceil(H / 2^j).
 """
 
 from collections.abc import Sequence
@@ -22,12 +23,12 @@ Channels = Annotated[int, CHANNELS]
 
 
 class JointPass(NamedTuple):
-    """What one pass of T gives to both updates.
+    """The features and logits from one pass of the loss network, used to update both it and the generator.
 
     Attributes:
-        gt_features: Features of the ground truth, J tensors (B, T, C_j, h_j, w_j).
-        gen_features: Features of the generated frames, J tensors (B, K, C_j, h_j, w_j). Generated frame k stands for
-            ground-truth frame k + (T - K) / 2.
+        gt_features: Features of the ground truth, one tensor (B, T, C_j, h_j, w_j) per layer.
+        gen_features: Features of the generated frames, one tensor (B, K, C_j, h_j, w_j) per layer. Generated frame k
+            corresponds to ground-truth frame k + (T - K) / 2.
         real_logits: Logits of the real sequences, (B * S, 1, L, h, w).
         fake_logits: Logits of the fake sequences, (B * S, 1, L, h, w).
     """
@@ -39,10 +40,10 @@ class JointPass(NamedTuple):
 
 
 class SpatialBlock(nn.Module):
-    """[LeakyReLU] -> conv (1, k, k), stride (1, 2, 2) -> norm, computed on frames.
+    """An optional LeakyReLU, a (1, k, k) convolution with stride (1, 2, 2), and batch norm.
 
-    The kernel never touches the time axis, so the convolution runs in 2-D on all frames: the same numbers, faster. The
-    weight keeps its 5-D shape. The convolution has no bias, because the norm after it would remove it.
+    The kernel has no temporal extent, so it is applied per frame as a 2D convolution, which is faster and gives the
+    same result. The weight keeps its 5D shape. The convolution has no bias, because batch norm would cancel it.
     """
 
     def __init__(
@@ -57,15 +58,15 @@ class SpatialBlock(nn.Module):
         self.norm = nn.SyncBatchNorm(num_out_ch) if norm == 'sync' else nn.BatchNorm3d(num_out_ch)
 
     def forward(self, *clips: Tensor) -> Tensor:
-        """Map frames (B, T_i, C_in, H, W) to features (B, T, C_out, H/2, W/2), T the sum of T_i, normalised together.
+        """Map clips (B, T_i, C_in, H, W) to jointly normalized features (B, sum(T_i), C_out, H/2, W/2).
 
-        Clips apart are for gradients: none is computed with respect to one that needs none.
+        The clips are passed separately so that input gradients are only computed for clips that require them.
         """
         parts = [self._convolve(clip) for clip in clips]
         features = torch.cat(parts, dim=1) if len(parts) > 1 else parts[0]
-        # The statistics of (B*T, C, 1, h, w) are those of (B, C, T, h, w).
-        normalised = self.norm(features.flatten(0, 1).unsqueeze(2)).squeeze(2)
-        return normalised.unflatten(0, features.shape[:2])
+        # (B*T, C, 1, h, w) has the same batch statistics as (B, C, T, h, w).
+        normalized = self.norm(features.flatten(0, 1).unsqueeze(2)).squeeze(2)
+        return normalized.unflatten(0, features.shape[:2])
 
     def _convolve(self, clip: Tensor) -> Tensor:
         if self.negative_slope is not None:
@@ -77,21 +78,23 @@ class SpatialBlock(nn.Module):
 
 
 class LossNetT(nn.Module):
-    """Loss network T = feature extractor F + sequence classifier C, 5,099,073 parameters.
+    """The loss network T, which consists of a feature extractor F and a sequence classifier C.
 
-    F keeps the frames apart: its kernels never touch the time axis, but its norms take their statistics over batch,
-    time, height and width. C is a fully convolutional (patch) classifier of a sequence of F's deepest features.
+    F convolves each frame separately, but its batch norm layers compute statistics over batch, time, height and width.
+    C is a fully convolutional (patch) classifier that labels a sequence of F's deepest features as real or fake. The
+    default configuration has 5,099,073 parameters.
 
     Args:
-        num_in_ch: Channels of a frame.
-        num_feat: Channels of the J features.
-        num_feat_classifier: Channels inside C.
-        negative_slope: Slope of every LeakyReLU below 0.
-        norm: 'batch'; 'frozen' to normalise by the running statistics in training, too; 'sync' for statistics over
-            all processes (on GPUs only).
+        num_in_ch: Number of input channels.
+        num_feat: Number of output channels of each feature extractor layer.
+        num_feat_classifier: Number of hidden channels in the classifier.
+        negative_slope: Negative slope of the LeakyReLU activations.
+        norm: Batch norm mode: 'batch' uses batch statistics, 'frozen' uses the running statistics even in training,
+            and 'sync' synchronizes statistics across processes (GPU only).
 
     Raises:
-        InvalidValueError: Unknown ``norm``, or a value out of range. InvalidTypeError: of the wrong type.
+        InvalidValueError: If ``norm`` is unknown or an argument is out of range.
+        InvalidTypeError: If an argument has the wrong type.
 
     Source: Table 1 of the paper.
     """
@@ -131,11 +134,11 @@ class LossNetT(nn.Module):
 
     @property
     def num_layers(self) -> int:
-        """Number J of features."""
+        """The number of layers in the feature extractor."""
         return len(self.extractor)
 
     def train(self, mode: bool = True) -> 'LossNetT':
-        """Set training mode; frozen norms stay in evaluation mode."""
+        """Set the training mode. With ``norm='frozen'``, the batch norm layers stay in evaluation mode."""
         super().train(mode)
         if self.norm == 'frozen':
             for module in self.modules():
@@ -144,18 +147,20 @@ class LossNetT(nn.Module):
         return self
 
     def extract(self, *clips: Tensor, clip: Tensor | None = None) -> tuple[Tensor, ...]:
-        """Compute F.
+        """Run the feature extractor F.
 
         Args:
-            clips: Frames (B, T_i, C, H, W) in [0, 1]. Those of several clips follow one another; a gradient is computed
-                with respect to the clips that need one.
-            clip: A single one, by its name.
+            clips: One or more clips (B, T_i, C, H, W) in [0, 1], which are concatenated in time. Input gradients are
+                only computed for clips that require them.
+            clip: A single clip, passed by keyword.
 
         Returns:
-            J features (B, T, C_j, h_j, w_j), T the sum of T_i, each taken after its norm and before the next LeakyReLU.
+            One feature map (B, T, C_j, h_j, w_j) per layer j, where T is the total number of frames. Features are taken
+            after batch norm and before the next LeakyReLU.
 
         Raises:
-            InvalidValueError: Wrong rank or channel count, or frames too small to be halved J times.
+            InvalidValueError: If a clip has the wrong number of dimensions or channels, or is too small to be
+                downsampled by every layer.
         """
         clips = clips if clip is None else (*clips, clip)
         for each in clips:
@@ -168,50 +173,50 @@ class LossNetT(nn.Module):
     def _check(self, clip: Tensor) -> None:
         if clip.dim() != 5:
             raise InvalidValueError(
-                f'LossNetT takes clips (B, T, C, H, W), got {clip.dim()} dimensions: {tuple(clip.shape)}.'
+                f'LossNetT expects clips (B, T, C, H, W), got {clip.dim()} dimensions: {tuple(clip.shape)}.'
             )
         channels, height, width = clip.shape[2:]
         if channels != self.num_in_ch:
             raise InvalidValueError(
-                f'LossNetT takes frames of {self.num_in_ch} channels, got {channels}: {tuple(clip.shape)}. Set '
+                f'LossNetT expects frames with {self.num_in_ch} channels, got {channels}: {tuple(clip.shape)}. Set '
                 f'network_t.num_in_ch to {channels}.'
             )
         smallest = 2**self.num_layers
         if min(height, width) < smallest:
             raise InvalidValueError(
-                f'LossNetT halves frames {self.num_layers} times and needs at least {smallest}x{smallest} pixels, got '
-                f'{height}x{width}. Raise gt_size, or lower random_shift, which cuts them.'
+                f'LossNetT downsamples {self.num_layers} times and requires at least {smallest}x{smallest} pixels, got '
+                f'{height}x{width}. Increase gt_size, or reduce random_shift, which crops the frames.'
             )
         if self.norm == 'sync' and not clip.is_cuda:
-            raise InvalidValueError('norm: sync works on GPUs only. On a CPU use norm: batch or frozen.')
+            raise InvalidValueError('norm: sync requires a GPU. On a CPU, set norm to batch or frozen.')
 
     def classify(self, deepest: Tensor) -> Tensor:
-        """Compute C.
+        """Run the sequence classifier C.
 
         Args:
-            deepest: Sequences of F's deepest feature, (B, T, C_J, h_J, w_J).
+            deepest: The last feature map that ``extract`` returns, (B, T, C_J, h_J, w_J).
 
         Returns:
-            Map of logits (B, 1, T, h, w); above 0 means real.
+            Patch logits (B, 1, T, h, w). Positive values mean real.
 
         Raises:
-            InvalidValueError: The feature is too small to be halved once more.
+            InvalidValueError: If the feature map is smaller than 2x2.
         """
         return self._logits(self._taps(deepest))
 
     def _taps(self, deepest: Tensor) -> Tensor:
-        """Return the taps (B, T, 3, C, h, w) of C's first convolution, of frames (B, T, C_J, h_J, w_J)."""
+        """Return the taps (B, T, 3, C, h, w) of the classifier's first convolution. See ``TemporalConv.taps``."""
         if min(deepest.shape[-2:]) < 2:
             raise InvalidValueError(
-                f'The classifier halves features once more and needs at least 2x2 of them, got '
-                f'{deepest.shape[-2]}x{deepest.shape[-1]}. Raise gt_size: frames need more '
-                f'than {2**self.num_layers} pixels beside random_shift.'
+                f"LossNetT's classifier requires feature maps of at least 2x2, got "
+                f'{deepest.shape[-2]}x{deepest.shape[-1]}. Increase gt_size so that frames are larger '
+                f'than {2**self.num_layers} pixels after cropping by random_shift.'
             )
         activation, conv, *_ = self.classifier
         return cast(TemporalConv, conv).taps(activation(deepest))
 
     def _logits(self, taps: Tensor) -> Tensor:
-        """Return the logits (B, 1, T, h, w) of sequences of taps (B, T, 3, C, h, w)."""
+        """Compute the logits (B, 1, T, h, w) from sequences of taps (B, T, 3, C, h, w)."""
         _, conv, activation, last = self.classifier
         features = activation(cast(TemporalConv, conv).add_up(taps))
         return last(features.transpose(1, 2))  # (B, T, C, h, w) -> (B, C, T, h, w)
@@ -225,27 +230,30 @@ class LossNetT(nn.Module):
         bn_statistics: BNStatistics = 'joint',
         fake: Fake | None = None,
     ) -> JointPass:
-        """Compute all that the updates of G and of T need.
+        """Compute the features and logits that are needed to update both the generator and the loss network.
 
-        Every ground-truth frame with a full window gives one real and one fake sequence. A mixed fake is the window
-        with its middle frame generated. The first and last N generated frames are then in no sequence; where they are
-        given, too, they have features, and a part in the joint statistics.
+        Each ground-truth frame with a full window of L = 2N + 1 frames yields one real and one fake sequence, so a clip
+        of T frames yields S = T - 2N of each. A mixed fake sequence is the ground-truth window with its center frame
+        replaced by the generated frame. In that mode, the first and last N generated frames are not part of any
+        sequence. If they are passed anyway, their features are returned and contribute to the joint statistics.
 
         Args:
             ground_truth: Ground-truth frames (B, T, C, H, W) in [0, 1].
-            generated: Generated frames (B, K, C, H, W), K = T - 2N or T; the middle ones of the T frames.
+            generated: Generated frames (B, K, C, H, W) for the K central ground-truth frames. K is T - 2N or T.
             radius: Temporal radius N, at least 0.
-            bn_statistics: 'joint' runs F once on all frames, so that both sequences are normalised by the same
-                statistics and no frame is computed twice; 'per_sequence' runs it on the real and on the fake
-                sequences apart. The latter returns S as part of the batch: features (B*S, L, ...) and (B*S, 1, ...).
-            fake: 'mixed' or 'generated', which takes K = T; None for generated where K = T, mixed otherwise.
+            bn_statistics: 'joint' runs the feature extractor once on all frames, so real and fake sequences share
+                batch norm statistics and no frame is processed twice. 'per_sequence' runs it separately on the real
+                and fake sequences, and returns features of shape (B*S, L, ...) and (B*S, 1, ...).
+            fake: Type of fake sequence: 'mixed', or 'generated' for windows of only generated frames, which requires
+                K = T. None selects 'generated' if K = T, and 'mixed' otherwise.
 
         Returns:
-            Features and logits.
+            A ``JointPass`` with the ground-truth and generated features, and the real and fake logits.
 
         Raises:
-            InvalidValueError: Unknown ``fake`` or ``bn_statistics``, numbers of frames that do not fit together,
-                'per_sequence' with generated frames that are in no sequence, or as in ``extract`` and ``classify``.
+            InvalidValueError: If ``fake`` or ``bn_statistics`` is unknown, the frame counts are incompatible,
+                'per_sequence' is used with generated frames that are not part of any sequence, or ``extract`` or
+                ``classify`` rejects the input.
 
         Source: Section 3.1 of the paper.
         """
@@ -256,15 +264,15 @@ class LossNetT(nn.Module):
         num_fake = num_gt if fake == 'generated' else num_gt - 2 * radius  # generated frames that are in a sequence
         if radius < 0 or num_gt < 2 * radius + 1 or num_gen not in (num_gt, num_fake):
             raise InvalidValueError(
-                f'With radius {radius}, {num_gt} ground-truth frames need {num_gt - 2 * radius} (mixed) or {num_gt} '
-                f'generated frames and a full window of {2 * radius + 1}, got {num_gen} generated frames '
-                f'(fake: {fake}).'
+                f'Incompatible frame counts: radius {radius} requires at least {2 * radius + 1} ground-truth frames, '
+                f'and {num_gt} ground-truth frames require {num_gt - 2 * radius} (mixed only) or {num_gt} generated '
+                f'frames, got {num_gen} generated frames (fake: {fake}).'
             )
         if bn_statistics == 'per_sequence':
             if num_gen > num_fake:
                 raise InvalidValueError(
-                    f'bn_statistics: per_sequence normalises sequences, and {num_gen - num_fake} of the {num_gen} '
-                    'generated frames are in none. Use joint.'
+                    f'bn_statistics: per_sequence requires every generated frame to be part of a sequence, but '
+                    f'{num_gen - num_fake} of the {num_gen} generated frames are not. Use bn_statistics: joint.'
                 )
             real = self.extract(windows(ground_truth, radius))
             faked = self.extract(fake_windows(ground_truth, generated, radius))
@@ -275,7 +283,7 @@ class LossNetT(nn.Module):
         features = self.extract(ground_truth, generated)
         gt_features = tuple(feature[:, :num_gt] for feature in features)
         gen_features = tuple(feature[:, num_gt:] for feature in features)
-        # Sequences share frames; C's first convolution looks at each once.
+        # Sequences overlap, so the classifier's first convolution is computed once per frame and shared.
         gt_taps, gen_taps = self._taps(features[-1]).split((num_gt, num_gen), dim=1)
         skipped = (num_gen - num_fake) // 2
         gen_taps = gen_taps[:, skipped : skipped + num_fake]
@@ -284,16 +292,16 @@ class LossNetT(nn.Module):
 
 
 def windows(clip: Tensor, radius: int) -> Tensor:
-    """Return the full windows of a clip of frames or features, (B, T, ...) -> (B*S, 2N+1, ...)."""
+    """Return all full windows (B*S, 2N+1, ...) of a clip of frames or features (B, T, ...)."""
     length = 2 * radius + 1
     parts = [clip[:, start : start + length] for start in range(clip.shape[1] - length + 1)]
     return torch.stack(parts, dim=1).flatten(0, 1)  # (B, S, L, ...) -> (B*S, L, ...)
 
 
 def fake_windows(ground_truth: Tensor, generated: Tensor, radius: int) -> Tensor:
-    """Return the fake windows, (B, T, ...) and (B, K, ...) -> (B*S, 2N+1, ...).
+    """Build the fake windows (B*S, 2N+1, ...) from ground-truth frames (B, T, ...) and generated frames (B, K, ...).
 
-    With K = T all frames of a window are generated, with K = T - 2N the middle one.
+    If K = T, all frames in a window are generated. If K = T - 2N, only the center frame is generated.
     """
     if generated.shape[1] == ground_truth.shape[1]:
         return windows(generated, radius)

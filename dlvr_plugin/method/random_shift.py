@@ -1,4 +1,4 @@
-"""Where on its frames the loss network T lays its grid of strides, drawn anew for each iteration."""
+"""Random cropping that shifts the frames relative to the loss network's stride grid in each iteration."""
 
 from collections.abc import Sequence
 
@@ -10,32 +10,32 @@ from dlvr_plugin.core.shared_generator import shared_generator
 
 
 def shift_at_random(clips: Sequence[Tensor], largest: int, generator: torch.Generator | None = None) -> list[Tensor]:
-    """Cut rows and columns off frames, at a random position.
+    """Crop all clips at the same random offset to prevent grid artifacts.
 
-    In a training run all batches and processes of an iteration draw the same, so that each sample is cut as it would be
-    if one process took them all at once.
+    The loss network's strided convolutions always start at the first pixel. Each pixel phase of the generator's output
+    therefore gets gradients of a different magnitude, which causes grid artifacts. A random offset evens this out.
 
-    F's layers halve frames, always from their first pixel on. Each phase of G's output then gets gradients of its own
-    strength, which leaves a grid. Frames that begin elsewhere each time give all phases the same.
+    During training, all batches and processes use the same offset within an iteration. The crop of a sample therefore
+    does not depend on how the iteration is split into batches.
 
     Args:
-        clips: Frames (..., H, W), all of one size.
-        largest: Rows and columns that are cut off, at both sides together; at the top and at the left, each, from 0 to
-            one less. With 0 nothing is drawn, and the frames are returned as they are.
-        generator: The source of the position if there is no ``shared_generator``. None uses PyTorch's global one.
+        clips: Tensors (..., H, W), all with the same height and width.
+        largest: Total number of rows and of columns to remove. The top and left offsets are sampled independently from
+            0 to ``largest - 1``. With 0, the clips are returned unchanged and no random numbers are consumed.
+        generator: Random generator to use if no ``shared_generator`` is active. Defaults to PyTorch's global generator.
 
     Returns:
-        The same part of all clips, (..., H - largest, W - largest).
+        The cropped clips, each (..., H - largest, W - largest).
 
     Raises:
-        InvalidValueError: Nothing would be left.
+        InvalidValueError: If ``largest`` is not smaller than the height and width.
     """
     if largest == 0:
         return list(clips)
     height, width = clips[0].shape[-2:]
     if min(height, width) <= largest:
         raise InvalidValueError(
-            f'random_shift: {largest} leaves nothing of frames of {height}x{width}. Lower it or raise gt_size.'
+            f'random_shift: {largest} is too large for {height}x{width} frames. Reduce it or increase gt_size.'
         )
     # The device is explicit, because some trainers make a GPU the default device.
     top, left = torch.randint(largest, (2,), generator=shared_generator() or generator, device='cpu').tolist()

@@ -11,7 +11,7 @@ from dlvr_plugin.method.loss_network import LossNetT
 
 
 class SelfTrainingT(nn.Module):
-    """T and the state of Adam. The state consists of buffers, so it is saved and moved together with T.
+    """The loss network T and its Adam state, stored as buffers so that it is saved and moved together with T.
 
     T always normalizes with batch statistics. Its running statistics are removed, because they would differ between
     processes, and a non-finite batch would corrupt them.
@@ -47,7 +47,7 @@ class SelfTrainingT(nn.Module):
             self.is_synchronized = True
 
     def learn(self, loss: Tensor) -> None:
-        """Take one step with the mean gradient of all processes. All processes skip a non-finite gradient."""
+        """Take one Adam step with gradients averaged across processes. All ranks skip it if they are not finite."""
         parameters: list[Tensor] = list(self.net_t.parameters())
         gradients = [each.contiguous() for each in torch.autograd.grad(loss, parameters)]
         if _world_size() > 1:

@@ -1,4 +1,4 @@
-"""The loss network's own loss: telling real from fake sequences."""
+"""The classification loss that trains the loss network to distinguish real from fake sequences."""
 
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -9,13 +9,13 @@ from torch import Tensor
 
 
 class SequenceLoss(NamedTuple):
-    """Losses and accuracies of T.
+    """The classification losses and accuracies of the loss network T.
 
     Attributes:
-        real: Cross-entropy of the real sequences, at least 0.
-        fake: Cross-entropy of the fake sequences, at least 0.
-        acc_real: Share of patches of real sequences taken for real, in [0, 1].
-        acc_fake: Share of patches of fake sequences taken for fake, in [0, 1].
+        real: Non-negative cross-entropy on the real sequences.
+        fake: Non-negative cross-entropy on the fake sequences.
+        acc_real: Fraction of real patches that are classified as real, in [0, 1].
+        acc_fake: Fraction of fake patches that are classified as fake, in [0, 1].
     """
 
     real: Tensor
@@ -25,19 +25,19 @@ class SequenceLoss(NamedTuple):
 
     @property
     def total(self) -> Tensor:
-        """The loss that T minimises."""
+        """The sum of the real and fake losses, which T minimizes."""
         return self.real + self.fake
 
 
 def sequence_loss(real_logits: Tensor, fake_logits: Tensor) -> SequenceLoss:
-    """Return binary cross-entropy with logits, real -> 1 and fake -> 0, mean over the patch map.
+    """Return the binary cross-entropy of real (label 1) and fake (label 0) sequences, averaged over patches.
 
     Args:
-        real_logits: Logits of real sequences, any shape.
-        fake_logits: Logits of fake sequences, any shape.
+        real_logits: Logits of the real sequences, of any shape.
+        fake_logits: Logits of the fake sequences, of any shape.
 
     Returns:
-        Scalars.
+        The losses and accuracies as scalar tensors.
 
     Source: Equation 1 of the paper.
     """
@@ -52,6 +52,6 @@ def sequence_loss(real_logits: Tensor, fake_logits: Tensor) -> SequenceLoss:
 
 
 def add_up(losses: Sequence[SequenceLoss]) -> SequenceLoss:
-    """Return the sum of losses, at least one, and the mean of their accuracies."""
+    """Combine one or more ``SequenceLoss`` results by summing their losses and averaging their accuracies."""
     real, fake, acc_real, acc_fake = (torch.stack(values) for values in zip(*losses, strict=True))
     return SequenceLoss(real.sum(), fake.sum(), acc_real.mean(), acc_fake.mean())

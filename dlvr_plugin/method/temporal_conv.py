@@ -1,6 +1,7 @@
-"""A convolution of sequences in two parts, so that frames that several sequences share are convolved once.
+"""A 3D convolution split into two stages, so that frames shared by overlapping sequences are convolved only once.
 
-B batch, T frames, C channels, h, w size of the input, h', w' of the output.
+Shapes: B is the batch size, T the number of frames and C the number of channels. The input size is h x w, and the
+output size is h' x w'.
 """
 
 from typing import cast
@@ -10,14 +11,14 @@ from torch import Tensor, nn
 
 
 class TemporalConv(nn.Conv3d):
-    """A convolution with a kernel (3, k, k), stride (1, s, s) and padding (1, p, p).
+    """A 3D convolution with kernel size (3, k, k), stride (1, s, s) and padding (1, p, p).
 
     Args:
-        in_channels: Channels of the input.
-        out_channels: Channels of the output.
-        kernel_size: k.
-        stride: s.
-        padding: p.
+        in_channels: Number of input channels.
+        out_channels: Number of output channels.
+        kernel_size: Spatial kernel size k.
+        stride: Spatial stride s.
+        padding: Spatial padding p.
     """
 
     def __init__(self, in_channels: int, out_channels: int, kernel_size: int, stride: int, padding: int) -> None:
@@ -30,24 +31,25 @@ class TemporalConv(nn.Conv3d):
         return self.add_up(self.taps(clip.transpose(1, 2))).transpose(1, 2)
 
     def taps(self, frames: Tensor) -> Tensor:
-        """Convolve frames (B, T, C_in, h, w) with the kernel's three parts, (B, T, 3, C_out, h', w').
+        """Convolve frames (B, T, C_in, h, w) with each of the kernel's three temporal slices.
 
-        They are what a frame gives to the output at the next frame, at its own, and at the previous one.
+        The result (B, T, 3, C_out, h', w') contains each frame's contribution to the output at the next, the current
+        and the previous time step.
         """
         weight = self.weight.transpose(1, 2).transpose(0, 1).flatten(0, 1)  # (C_out, C_in, 3, k, k) -> (3*C_out, ...)
         taps = _convolve(frames.flatten(0, 1), weight, stride=self.stride[1], padding=cast(int, self.padding[1]))
         return taps.unflatten(1, (3, -1)).unflatten(0, frames.shape[:2])
 
     def add_up(self, taps: Tensor) -> Tensor:
-        """Return the output (B, T, C_out, h', w') of sequences, of the taps of their frames."""
+        """Sum the per-frame results of ``taps`` into the convolution output (B, T, C_out, h', w')."""
         before, here, after = taps.unbind(2)
-        no_padding = (0, 0) * 3  # of width, height and channels
+        no_padding = (0, 0) * 3  # width, height and channels
         total = F.pad(before[:, :-1], (*no_padding, 1, 0)) + here + F.pad(after[:, 1:], (*no_padding, 0, 1))
         return total if self.bias is None else total + self.bias.view(-1, 1, 1)
 
 
 def _convolve(frames: Tensor, weight: Tensor, *, stride: int, padding: int) -> Tensor:
-    """Convolve frames (N, C, h, w) of few pixels; on a CPU by one product, which takes half the time."""
+    """Convolve small feature maps (N, C, h, w). On the CPU, use one matrix multiplication, which is twice as fast."""
     if frames.is_cuda:
         return F.conv2d(frames, weight, stride=stride, padding=padding)
     size = weight.shape[-1]

@@ -1,4 +1,4 @@
-"""``LearnedPerceptualLoss`` computes the method, and is safe in any training loop."""
+"""Tests that ``LearnedPerceptualLoss`` implements the method and works in any training loop."""
 
 import copy
 import io
@@ -59,7 +59,7 @@ def test_step_equals_two_separate_passes_with_torch_adam():
 @pytest.mark.parametrize(
     'shape', [(1, 3, 17, 17), (2, 1, 20, 45), (1, 1, 3, 33, 33), (1, 2, 1, 32, 32), (1, 4, 3, 34, 17)]
 )
-def test_images_and_clips_give_a_scalar_and_a_gradient_for_every_frame(shape):
+def test_images_and_clips_return_scalar_loss_with_gradient_for_every_frame(shape):
     output, target = pair(*shape)
     loss = LearnedPerceptualLoss(grid_weight=0)(output, target)
     loss.backward()
@@ -78,13 +78,13 @@ def test_relation_loss_applies_only_to_clips():
 
 
 @pytest.mark.parametrize('shape', [(3, 32, 32), (1, 4, 32, 32), (1, 3, 16, 32), (0, 3, 32, 32)])
-def test_unsupported_shape_is_named(shape):
+def test_unsupported_shape_is_reported_in_error(shape):
     with pytest.raises(InvalidValueError, match=str(shape)[1:-1]):
         LearnedPerceptualLoss()(torch.rand(shape), torch.rand(shape))
 
 
 @pytest.mark.parametrize('options', [{'start': 'vgg'}, {'layers': [5]}, {'value_range': (1, 0)}, {'lr': -1.0}])
-def test_invalid_argument_is_named(options):
+def test_invalid_argument_is_reported_in_error(options):
     with pytest.raises(InvalidValueError, match=next(iter(options))):
         LearnedPerceptualLoss(**options)
 
@@ -141,7 +141,7 @@ def test_gradients_accumulate_and_t_steps_once_per_call():
     assert 1.5 < total.norm() / first.norm() < 2.5
 
 
-def test_several_calls_before_one_backward_pass():
+def test_multiple_calls_can_share_one_backward_pass():
     criterion, (output, target) = LearnedPerceptualLoss(), pair()
     other = copy.deepcopy(criterion)
     (together,) = torch.autograd.grad(criterion(output, target) + criterion(output, target), output)
@@ -149,7 +149,7 @@ def test_several_calls_before_one_backward_pass():
     torch.testing.assert_close(together, apart)
 
 
-def test_call_inside_a_compiled_function():
+def test_loss_works_inside_compiled_function():
     criterion, (output, target) = LearnedPerceptualLoss(), pair()
     other = copy.deepcopy(criterion)
     found = torch.compile(lambda x: 2 * criterion(x * 1, target), backend='aot_eager')(output)
@@ -157,7 +157,7 @@ def test_call_inside_a_compiled_function():
     assert_equal(state_of(criterion), state_of(other))
 
 
-def test_default_device_and_half_precision_of_the_caller_do_not_affect_t():
+def test_default_device_and_half_precision_do_not_affect_loss_network():
     criterion, (output, target) = LearnedPerceptualLoss(), pair()
     expected = copy.deepcopy(criterion)(output, target)
     with torch.device('meta'):
@@ -173,7 +173,7 @@ class Model(nn.Module):
         return self.criterion(self.net(source), target)
 
 
-def test_optimizer_of_the_caller_does_not_see_t():
+def test_caller_optimizer_does_not_update_loss_network():
     model = Model()
     assert [name for name, _ in model.named_parameters()] == ['net.weight', 'net.bias']
     model.requires_grad_(False).net.requires_grad_()
@@ -201,7 +201,7 @@ def test_resuming_from_the_state_dict_is_exact():
 
 
 @pytest.mark.parametrize('value', [float('nan'), float('inf'), 3e38])
-def test_non_finite_batch_does_not_change_t(value):
+def test_non_finite_batch_does_not_update_loss_network(value):
     criterion, (output, target) = LearnedPerceptualLoss(), pair()
     criterion(output, target)
     before, broken = state_of(criterion), output.detach().clone()
@@ -211,15 +211,15 @@ def test_non_finite_batch_does_not_change_t(value):
 
 
 @pytest.mark.parametrize(('black', 'white'), [(0, 255), (-1, 1)])
-def test_other_value_range_warns_once_unless_it_is_set(black, white):
+def test_out_of_range_input_warns_once_unless_value_range_is_set(black, white):
     output, target = pair()
     scaled = [black + each * (white - black) for each in (output, target)]
     criterion = LearnedPerceptualLoss().eval()
-    told = LearnedPerceptualLoss(value_range=(black, white)).eval()
-    told.load_state_dict(criterion.state_dict())
+    configured = LearnedPerceptualLoss(value_range=(black, white)).eval()
+    configured.load_state_dict(criterion.state_dict())
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter('always')
-        assert told(*scaled).item() == pytest.approx(criterion(output, target).item(), rel=1e-4)
+        assert configured(*scaled).item() == pytest.approx(criterion(output, target).item(), rel=1e-4)
         assert not caught
         criterion(*scaled), criterion(*scaled)
     assert ['value_range' in str(each.message) for each in caught] == [True]
@@ -239,7 +239,7 @@ def run_rank(rank, folder):
 
 
 @pytest.mark.slow
-def test_t_is_identical_on_two_processes_inside_ddp(tmp_path, monkeypatch):
+def test_loss_network_stays_synchronized_under_ddp(tmp_path, monkeypatch):
     """The processes have different seeds and data, and one of them gets a NaN batch."""
     monkeypatch.setenv('GLOO_SOCKET_IFNAME', 'lo')
     torch.multiprocessing.spawn(run_rank, (tmp_path,), nprocs=2)
@@ -249,7 +249,7 @@ def test_t_is_identical_on_two_processes_inside_ddp(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-def test_runs_with_only_torch():
+def test_loss_runs_with_only_torch_installed():
     absent = 'basicsr cv2 av lmdb numpy pydantic annotated_types yaml torchvision PIL spandrel lpips tqdm safetensors'
     code = (
         f'import sys; sys.modules.update(dict.fromkeys({absent.split()})); import torch\n'

@@ -5,12 +5,12 @@ from torch import nn
 from dlvr_plugin.archs import LossNetT
 from dlvr_plugin.method.loss_network import fake_windows, windows
 
-# Table 1 of the paper: kernel (space), filters.
+# Table 1 of the paper: spatial kernel size and number of filters.
 TABLE = ((7, 64), (3, 128), (3, 256), (3, 512))
 
 
 class PlainT(nn.Module):
-    """Table 1 in plain 3-D layers, with the weights of a LossNetT."""
+    """A reference implementation of Table 1 with standard 3D layers, using the weights of a LossNetT."""
 
     def __init__(self, net: LossNetT) -> None:
         super().__init__()
@@ -32,7 +32,7 @@ class PlainT(nn.Module):
         self.classifier.load_state_dict(net.classifier.state_dict())
 
     def forward(self, clip):
-        """(B, T, C, H, W) -> features (B, C, T, h, w) and logits."""
+        """Map a clip (B, T, C, H, W) to features (B, C, T, h, w) and logits."""
         features, x = [], clip.transpose(1, 2)
         for block in self.blocks:
             x = block(x)
@@ -45,10 +45,10 @@ class PlainT(nn.Module):
 
 @pytest.mark.parametrize('num_frame', [1, 3, 5])
 @pytest.mark.parametrize('training', [True, False])
-def test_equals_plain_3d_layers(num_frame, training):
+def test_loss_network_matches_conv3d_reference(num_frame, training):
     net = LossNetT()
     plain = PlainT(net)
-    for module in (net, plain):  # running statistics that differ from the start, the same in both
+    for module in (net, plain):  # give both networks the same non-initial running statistics
         module.train()
     warm_up = torch.rand(2, num_frame, 3, 64, 64)
     net.extract(warm_up)
@@ -78,11 +78,11 @@ def test_equals_plain_3d_layers(num_frame, training):
         torch.testing.assert_close(ours_p.grad, theirs_p.grad, atol=1e-5, rtol=1e-4)
 
 
-def test_number_of_parameters():
+def test_default_parameter_count():
     assert sum(parameter.numel() for parameter in LossNetT().parameters()) == 5_099_073
 
 
-def test_windows_by_hand():
+def test_windows_and_fake_windows_select_expected_frames():
     clip = torch.arange(5.0).view(1, 5, 1)
     generated = torch.tensor([[[10.0], [20.0], [30.0]]])
     assert windows(clip, 1).squeeze(-1).tolist() == [[0, 1, 2], [1, 2, 3], [2, 3, 4]]
@@ -92,7 +92,7 @@ def test_windows_by_hand():
 
 
 @pytest.mark.parametrize('all_generated', [False, True])
-def test_joint_pass_classifies_the_windows_of_its_features(all_generated):
+def test_joint_pass_logits_match_classified_feature_windows(all_generated):
     net = LossNetT()
     gt, gen = torch.rand(2, 3, 3, 64, 64), torch.rand(2, 3 if all_generated else 1, 3, 64, 64)
     joint = net(gt, gen)
@@ -102,7 +102,7 @@ def test_joint_pass_classifies_the_windows_of_its_features(all_generated):
     torch.testing.assert_close(joint.fake_logits, net.classify(fake))
 
 
-def test_generated_frames_of_no_sequence_have_features_and_a_part_in_the_statistics():
+def test_generated_edge_frames_have_features_and_affect_batch_statistics():
     net = LossNetT()
     gt, gen = torch.rand(2, 4, 3, 64, 64), torch.rand(2, 4, 3, 64, 64)
     joint = net(gt, gen, fake='mixed')
@@ -112,11 +112,11 @@ def test_generated_frames_of_no_sequence_have_features_and_a_part_in_the_statist
     windows_of_t = [torch.stack((true[:, t - 1], generated[:, t], true[:, t + 1]), dim=1) for t in (1, 2)]
     fake = torch.stack(windows_of_t, dim=1).flatten(0, 1)  # (B, S, ...) -> (B*S, ...)
     torch.testing.assert_close(joint.fake_logits, net.classify(fake))
-    with pytest.raises(ValueError, match='per_sequence normalises sequences, and 2 of the 4 generated frames'):
+    with pytest.raises(ValueError, match='per_sequence.* 2 of the 4'):
         net(gt, gen, fake='mixed', bn_statistics='per_sequence')
 
 
-def test_per_sequence_statistics_are_those_of_separate_passes():
+def test_per_sequence_statistics_match_separate_passes():
     net = LossNetT()
     gt, gen = torch.rand(2, 3, 3, 64, 64), torch.rand(2, 1, 3, 64, 64)
     apart = net(gt, gen, bn_statistics='per_sequence')
@@ -128,7 +128,7 @@ def test_per_sequence_statistics_are_those_of_separate_passes():
     assert not torch.allclose(joint.real_logits, apart.real_logits, atol=1e-4)
 
 
-def test_joint_and_per_sequence_agree_with_frozen_norms():
+def test_joint_and_per_sequence_agree_with_frozen_batch_norm():
     net = LossNetT(norm='frozen').train()
     gt, gen = torch.rand(1, 5, 3, 64, 64), torch.rand(1, 3, 3, 64, 64)
     joint, apart = net(gt, gen), net(gt, gen, bn_statistics='per_sequence')
@@ -140,33 +140,33 @@ def test_joint_and_per_sequence_agree_with_frozen_norms():
 @pytest.mark.parametrize(
     ('clip', 'message'),
     [
-        (torch.rand(2, 3, 64, 64), r'clips \(B, T, C, H, W\), got 4 dimensions'),
-        (torch.rand(2, 3, 1, 64, 64), 'frames of 3 channels, got 1'),
-        (torch.rand(2, 3, 3, 15, 64), 'at least 16x16 pixels, got 15x64'),
+        (torch.rand(2, 3, 64, 64), r'got 4 dimensions'),
+        (torch.rand(2, 3, 1, 64, 64), '3 channels, got 1'),
+        (torch.rand(2, 3, 3, 15, 64), '16x16.*got 15x64'),
     ],
 )
-def test_unusable_clips_are_refused(clip, message):
+def test_invalid_clips_are_rejected(clip, message):
     with pytest.raises(ValueError, match=message):
         LossNetT().extract(clip)
 
 
-def test_features_too_small_to_classify_are_refused():
+def test_classifier_rejects_too_small_features():
     net = LossNetT()
-    with pytest.raises(ValueError, match='at least 2x2 of them, got 1x1'):
+    with pytest.raises(ValueError, match='2x2.*got 1x1'):
         net.classify(net.extract(torch.rand(2, 3, 3, 16, 16))[-1])
 
 
-def test_frame_numbers_that_do_not_fit_are_refused():
+def test_incompatible_frame_counts_are_rejected():
     with pytest.raises(ValueError, match='got 2 generated frames'):
         LossNetT()(torch.rand(1, 3, 3, 64, 64), torch.rand(1, 2, 3, 64, 64))
     with pytest.raises(ValueError, match=r'got 1 generated frames \(fake: generated\)'):
         LossNetT()(torch.rand(1, 3, 3, 64, 64), torch.rand(1, 1, 3, 64, 64), fake='generated')
-    with pytest.raises(ValueError, match="fake must be mixed or generated, got 'new'"):
+    with pytest.raises(ValueError, match="fake must be .*got 'new'"):
         LossNetT()(torch.rand(1, 3, 3, 64, 64), torch.rand(1, 3, 3, 64, 64), fake='new')
 
 
-def test_unknown_norm_and_sync_on_a_cpu_are_refused():
-    with pytest.raises(ValueError, match="batch, frozen, sync, got 'instance'"):
+def test_unknown_norm_and_sync_norm_on_cpu_are_rejected():
+    with pytest.raises(ValueError, match='norm must be .*instance'):
         LossNetT(norm='instance')
-    with pytest.raises(ValueError, match='GPUs only'):
+    with pytest.raises(ValueError, match='sync.*GPU'):
         LossNetT(norm='sync').extract(torch.rand(1, 1, 3, 64, 64))

@@ -6,7 +6,7 @@ from dlvr_plugin.method.temporal_conv import TemporalConv
 
 
 @pytest.mark.parametrize(('num_frames', 'size'), [(1, (4, 6)), (2, (5, 7)), (5, (8, 8))])
-def test_is_the_convolution_of_torch(num_frames, size):
+def test_temporal_conv_matches_conv3d(num_frames, size):
     torch.manual_seed(0)
     conv = TemporalConv(3, 4, kernel_size=3, stride=2, padding=1).double()
     clip = torch.randn(2, 3, num_frames, *size, dtype=torch.float64, requires_grad=True)
