@@ -1,4 +1,4 @@
-"""Losses: pure functions, and the registered classes over them."""
+"""Loss functions, and the loss classes that are registered with BasicSR."""
 
 from dlvr_plugin.core.registries import LOSS_REGISTRY, register_in
 from dlvr_plugin.losses.adversarial_loss import GanType, discriminator_lead, discriminator_loss, generator_loss

@@ -1,6 +1,6 @@
-"""Adversarial losses: what a discriminator of sequences minimises, and what a generator that deceives it does.
+"""Adversarial losses for a sequence discriminator and its generator.
 
-Logits may have any shape; those of real and of fake sequences need not have the same. All results are scalars.
+Logits may have any shape, and the real and fake logits may differ in shape. All results are scalars.
 """
 
 from typing import Literal
@@ -15,14 +15,18 @@ GanType = Literal['vanilla', 'lsgan', 'relativistic']
 
 
 def discriminator_loss(real_logits: Tensor, fake_logits: Tensor, gan_type: GanType) -> SequenceLoss:
-    """Return the discriminator's loss and accuracies.
+    """Return the discriminator's losses and accuracies on real and fake sequences.
 
     Args:
-        real_logits: Of real sequences.
-        fake_logits: Of fake sequences.
-        gan_type: 'vanilla' for binary cross-entropy; 'lsgan' for squared distances from 1 (real) and 0 (fake);
-            'relativistic' for half the cross-entropy of how much more real each is than the mean of the others. The
-            means are part of the graph; the framework's ``ESRGANModel`` detaches them in this step.
+        real_logits: Discriminator output for the real sequences, of any shape.
+        fake_logits: Discriminator output for the fake sequences, of any shape.
+        gan_type: Type of GAN loss. 'vanilla' is binary cross-entropy. 'lsgan' is the squared distance from 1 (real)
+            and 0 (fake). 'relativistic' is half the cross-entropy of each logit relative to the mean logit of the
+            other class. Gradients flow through these means, whereas BasicSR's ``ESRGANModel`` detaches them in the
+            discriminator step.
+
+    Returns:
+        The losses and accuracies as scalar tensors.
 
     Source: Goodfellow et al., Generative adversarial nets, equation 1; Mao et al., Least squares generative
         adversarial networks, equation 9; Jolicoeur-Martineau, The relativistic discriminator, section 4.2, halved as
@@ -40,19 +44,22 @@ def discriminator_loss(real_logits: Tensor, fake_logits: Tensor, gan_type: GanTy
             acc_real=real_is_nearer.to(real_logits.dtype).mean(),
             acc_fake=fake_is_nearer.to(fake_logits.dtype).mean(),
         )
-    loss = sequence_loss(*_judged(real_logits, fake_logits, gan_type))
+    loss = sequence_loss(*_effective_logits(real_logits, fake_logits, gan_type))
     return loss._replace(real=loss.real / 2, fake=loss.fake / 2) if gan_type == 'relativistic' else loss
 
 
 def generator_loss(real_logits: Tensor, fake_logits: Tensor, gan_type: GanType) -> Tensor:
-    """Return the generator's adversarial loss: the discriminator's with real and fake exchanged.
+    """Return the generator's adversarial loss, which is the discriminator loss with the labels swapped.
 
     Args:
-        real_logits: Of real sequences, constants here; they count with 'relativistic' alone.
-        fake_logits: Of fake sequences.
-        gan_type: As for ``discriminator_loss``; 'vanilla' in the form that does not saturate.
+        real_logits: Discriminator output for the real sequences. It is detached, and only used by 'relativistic'.
+        fake_logits: Discriminator output for the fake sequences.
+        gan_type: Type of GAN loss, see ``discriminator_loss``. 'vanilla' uses the non-saturating form.
 
-    Source: As for ``discriminator_loss``.
+    Returns:
+        The loss as a scalar tensor.
+
+    Source: See ``discriminator_loss``.
 
     >>> from torch import tensor
     >>> generator_loss(tensor([2.0]), tensor([0.5, 0.0]), 'lsgan')
@@ -63,33 +70,38 @@ def generator_loss(real_logits: Tensor, fake_logits: Tensor, gan_type: GanType) 
 
 
 def discriminator_lead(real_logits: Tensor, fake_logits: Tensor, gan_type: GanType) -> Tensor:
-    """Return how far the discriminator is ahead: mean log-probability of real for real less that for fake sequences.
+    """Return the margin by which the discriminator separates real from fake sequences.
+
+    The margin is the mean log-probability of the label "real" on real sequences, minus the same mean on fake sequences.
 
     Args:
-        real_logits: Of real sequences.
-        fake_logits: Of fake sequences.
-        gan_type: 'vanilla' or 'relativistic'; outputs of 'lsgan' are no logits.
+        real_logits: Discriminator output for the real sequences.
+        fake_logits: Discriminator output for the fake sequences.
+        gan_type: 'vanilla' or 'relativistic'. 'lsgan' is not supported, because its outputs are not logits.
 
     Returns:
-        0 where it cannot tell them apart, above where it can; without a graph.
+        A detached scalar. It is 0 if the discriminator cannot distinguish real from fake, and positive if it can.
 
     Raises:
-        InvalidValueError: ``gan_type`` is 'lsgan'.
+        InvalidValueError: If ``gan_type`` is 'lsgan'.
 
-    Source: The adaptive update of D in TecoGAN-PyTorch.
+    Source: The adaptive discriminator update in TecoGAN-PyTorch.
 
     >>> from torch import tensor
     >>> discriminator_lead(tensor([1.0]), tensor([-1.0]), 'vanilla')
     tensor(1.)
     """
     if gan_type == 'lsgan':
-        raise InvalidValueError('The lead of a discriminator is told from logits, which lsgan does not have.')
-    real, fake = _judged(real_logits.detach(), fake_logits.detach(), gan_type)
+        raise InvalidValueError(
+            'discriminator_lead is not supported with gan_type: lsgan, because it requires logits. Use vanilla or '
+            'relativistic.'
+        )
+    real, fake = _effective_logits(real_logits.detach(), fake_logits.detach(), gan_type)
     return F.logsigmoid(real).mean() - F.logsigmoid(fake).mean()
 
 
-def _judged(real_logits: Tensor, fake_logits: Tensor, gan_type: GanType) -> tuple[Tensor, Tensor]:
-    """Return the logits whose sigmoid is a probability."""
+def _effective_logits(real_logits: Tensor, fake_logits: Tensor, gan_type: GanType) -> tuple[Tensor, Tensor]:
+    """Return the logits to pass to the sigmoid. Relativistic logits are offset by the mean of the other class."""
     if gan_type == 'vanilla':
         return real_logits, fake_logits
     return real_logits - fake_logits.mean(), fake_logits - real_logits.mean()

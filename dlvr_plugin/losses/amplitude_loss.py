@@ -1,4 +1,4 @@
-"""The amplitude loss, against blur, for the option file of any model."""
+"""A Fourier amplitude loss that reduces blur and works with any BasicSR model."""
 
 from typing import Annotated
 
@@ -10,25 +10,27 @@ from dlvr_plugin.core.declarations import NOT_NEGATIVE, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.registries import LOSS_REGISTRY, register_in
 
-_PATCH = 32  # pixels of a side; patches overlap by half
+_PATCH = 32  # patch size in pixels; patches overlap by half
 
 
 @register_in(LOSS_REGISTRY)
 class AmplitudeLoss(nn.Module):
-    """For ``pixel_opt``: the mean squared error of pixels, plus that of the Fourier amplitudes of grey 32x32 patches.
+    """Pixel MSE plus the MSE between the Fourier amplitudes of grayscale 32x32 patches, for use as ``pixel_opt``.
 
-    Amplitudes say how much texture of each fineness and direction there is, not where: by them, blur costs more than
-    texture that is out of place.
+    Amplitudes measure the amount of texture at each frequency and orientation, but not its position. The loss therefore
+    penalizes blur more than misaligned texture.
 
     Args:
-        loss_weight: Factor of the loss.
-        amplitude_weight: Of the amplitudes, where the pixels have 1; more is sharper, and lowers PSNR.
+        loss_weight: Weight of the loss.
+        amplitude_weight: Weight of the amplitude term relative to the pixel term; higher values give sharper results
+            but lower PSNR.
 
     Raises:
-        InvalidValueError: A value out of range. InvalidTypeError: of the wrong type.
+        InvalidValueError: If an argument is out of range.
+        InvalidTypeError: If an argument has the wrong type.
 
-    Source: After the amplitude term of Fuoli et al., Fourier space losses for efficient perceptual image
-        super-resolution (2021), here squared and of patches.
+    Source: Adapted from the amplitude term of Fuoli et al., Fourier space losses for efficient perceptual image
+        super-resolution (2021). This version uses squared errors and works on patches.
     """
 
     def __init__(
@@ -42,24 +44,35 @@ class AmplitudeLoss(nn.Module):
         self.loss_weight, self.amplitude_weight = loss_weight, amplitude_weight
 
     def forward(self, output: Tensor, gt: Tensor) -> Tensor:
-        """Return the weighted loss of frames (..., C, H, W).
+        """Compute the weighted loss.
+
+        Args:
+            output: Restored frames (..., C, H, W).
+            gt: Ground-truth frames of the same shape.
+
+        Returns:
+            The loss as a scalar tensor.
 
         Raises:
-            InvalidValueError: The frames are smaller than a patch.
+            InvalidValueError: If the frames are smaller than 32x32 pixels.
         """
         height, width = gt.shape[-2:]
         if min(height, width) < _PATCH:
             raise InvalidValueError(
-                f'AmplitudeLoss needs frames of at least {_PATCH}x{_PATCH} pixels, got {height}x{width}. Raise gt_size.'
+                f'AmplitudeLoss requires frames of at least {_PATCH}x{_PATCH} pixels, got {height}x{width}. '
+                'Increase gt_size.'
             )
         amplitudes = F.mse_loss(_amplitudes(output), _amplitudes(gt))
         return self.loss_weight * (F.mse_loss(output, gt) + self.amplitude_weight * amplitudes)
 
 
 def _amplitudes(frames: Tensor) -> Tensor:
-    """Map (..., C, H, W) to (..., rows, columns, 32, 17), in the unit of pixels: white noise keeps its mean square."""
-    grey = frames.float().mean(-3)  # the FFT takes no bfloat16
-    patches = grey.unfold(-2, _PATCH, _PATCH // 2).unfold(-2, _PATCH, _PATCH // 2)
+    """Return the patch amplitudes (..., rows, columns, 32, 17) of frames (..., C, H, W).
+
+    The amplitudes are normalized so that white noise has the same mean square as in the pixel domain.
+    """
+    gray = frames.float().mean(-3)  # the FFT does not support bfloat16
+    patches = gray.unfold(-2, _PATCH, _PATCH // 2).unfold(-2, _PATCH, _PATCH // 2)
     hann = torch.hann_window(_PATCH, device=frames.device)
     window = torch.outer(hann, hann) / hann.square().mean()
     return torch.fft.rfft2(window * (patches - patches.mean((-2, -1), keepdim=True)), norm='ortho').abs()

@@ -1,4 +1,4 @@
-"""Losses in the space of a trained, frozen loss network, for any model's option file."""
+"""A perceptual loss that uses a pretrained, frozen loss network and works with any BasicSR model."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -21,22 +21,23 @@ _BUNDLED_NETWORK = {'type': 'LossNetT', 'num_feat_classifier': CLASSIFIER_CHANNE
 
 @register_in(LOSS_REGISTRY)
 class DiscriminativeSpaceLoss(nn.Module):
-    """Content and relation matching for ``perceptual_opt`` of any model, with a frozen, trained T.
+    """Content and relation matching with a pretrained, frozen loss network T, for use as ``perceptual_opt``.
 
-    T normalises by its running statistics and is never updated.
+    The loss works with any BasicSR model. T uses its running batch norm statistics and is never updated.
 
     Args:
-        path: Checkpoint of T (``net_t_*.pth``); None for the one that comes with this package, which learned on
-            photographs, x4.
-        param_key: Key of the weights in the file; None where the file is the state dict itself.
-        random_shift: Rows and columns cut off what T looks at, at a place drawn for each call; 0 for none, 16 for each
-            phase of T's strides as often.
-        network_t: Constructor arguments of T, ``type`` included, where it is not the default ``LossNetT``.
-        matching: Weights, layers, delta, radius and relation distance, see ``FeatureMatching``.
+        path: Path to a checkpoint of T (``net_t_*.pth``), or None for the bundled T, which was trained for 4x
+            super-resolution on photographs.
+        param_key: Key of the weights in the checkpoint, or None if the file is a plain state dict.
+        random_shift: Number of rows and columns to crop from T's input, at a random offset per call; 0 disables
+            cropping, and 16 samples all phases of T's strides equally often.
+        network_t: Constructor arguments of T, including ``type``, if the checkpoint is not a default ``LossNetT``.
+        matching: Loss weights, layers, delta, radius and relation distance, see ``FeatureMatching``.
 
     Raises:
-        InvalidValueError: A value out of range, or ``network_t`` without ``path``. InvalidTypeError: of the wrong type.
-            CheckpointError: a file that holds no such T.
+        InvalidValueError: If an argument is out of range, or ``network_t`` is set without ``path``.
+        InvalidTypeError: If an argument has the wrong type.
+        CheckpointError: If the file does not contain matching weights for T.
 
     Source: Equation 6 of the paper, without the pixel term.
     """
@@ -53,10 +54,10 @@ class DiscriminativeSpaceLoss(nn.Module):
         check_arguments(DiscriminativeSpaceLoss, {'random_shift': random_shift})
         super().__init__()
         if path is None and network_t:
-            raise InvalidValueError('network_t describes the T of a file. Set path, too, or leave network_t out.')
+            raise InvalidValueError('network_t requires a checkpoint to load. Set path, or remove network_t.')
         arguments = dict(_BUNDLED_NETWORK if path is None else network_t or {'type': 'LossNetT'})
         name = arguments.pop('type')
-        # Nothing is registered if there is no BasicSR.
+        # The registry is empty if BasicSR is not installed.
         arch: Any = LossNetT if name == 'LossNetT' and name not in ARCH_REGISTRY else ARCH_REGISTRY.get(name)
         self.net_t = arch(**arguments)
         load_weights(self.net_t, BUNDLED_T if path is None else path, param_key=param_key)
@@ -70,16 +71,17 @@ class DiscriminativeSpaceLoss(nn.Module):
         return super().train(False)
 
     def forward(self, output: Tensor, gt: Tensor) -> tuple[Tensor, None]:
-        """Compute the weighted losses, in the form of the framework's perceptual losses.
+        """Compute the weighted sum of the content and relation losses.
+
+        Single frames and clips with fewer than ``2 * radius + 1`` frames get only the content loss.
 
         Args:
-            output: Generated frames (B, C, H, W), or clips (B, T, C, H, W), in [0, 1]. A T for RGB also accepts
-                one channel.
-            gt: Their ground truth, the same shape. Single frames, and clips shorter than 2N + 1, have no window, and
-                so no relation loss.
+            output: Restored frames (B, C, H, W) or clips (B, T, C, H, W), in [0, 1]. A loss network for RGB also
+                accepts single-channel input.
+            gt: Ground truth of the same shape.
 
         Returns:
-            The loss and None, for the style loss that there is not.
+            The tuple ``(loss, None)``. BasicSR expects a style loss as the second item, and this loss has none.
         """
         if gt.dim() == 4:  # (B, C, H, W) -> (B, 1, C, H, W)
             output, gt = output.unsqueeze(1), gt.unsqueeze(1)
@@ -87,15 +89,15 @@ class DiscriminativeSpaceLoss(nn.Module):
             output, gt = output.expand(-1, -1, 3, -1, -1), gt.expand(-1, -1, 3, -1, -1)
         matching = self.matching
         if gt.shape[1] < 2 * matching.radius + 1:
-            self._say_no_window(gt.shape[1])
+            self._log_no_window_once(gt.shape[1])
             matching = replace(matching, radius=0)
         output, gt = shift_at_random((output, gt), self.random_shift)
         return total_loss(*matching(self.net_t.extract(output), self.net_t.extract(gt))), None
 
-    def _say_no_window(self, num_frame: int) -> None:
+    def _log_no_window_once(self, num_frame: int) -> None:
         if not self.said_no_window:
             get_logger().info(
-                f'DiscriminativeSpaceLoss: no relation loss, because the model compares {num_frame} frame(s) at once '
-                f'and a window has {2 * self.matching.radius + 1}.'
+                f'DiscriminativeSpaceLoss: the relation loss is disabled, because the model passes {num_frame} '
+                f'frame(s) at a time and the temporal window requires {2 * self.matching.radius + 1}.'
             )
             self.said_no_window = True

@@ -1,4 +1,4 @@
-"""The Huber loss as a registered pixel loss."""
+"""The Huber loss as a BasicSR pixel loss."""
 
 from typing import Any
 
@@ -11,15 +11,16 @@ from dlvr_plugin.method.huber import Delta, Reduction, Weight, huber_loss
 
 @register_in(LOSS_REGISTRY)
 class HuberLoss(nn.Module):
-    """Huber loss for ``pixel_opt`` of any model.
+    """Huber loss, for use as ``pixel_opt`` in any BasicSR model.
 
     Args:
-        loss_weight: Factor of the loss.
-        delta: Where the square turns into a line.
-        reduction: 'none', 'mean' or 'sum'.
+        loss_weight: Weight of the loss.
+        delta: Threshold at which the loss changes from quadratic to linear.
+        reduction: Reduction to apply to the output: 'none', 'mean' or 'sum'.
 
     Raises:
-        InvalidValueError: A value out of range. InvalidTypeError: not a number.
+        InvalidValueError: If an argument is out of range.
+        InvalidTypeError: If ``loss_weight`` or ``delta`` is not a number.
 
     Source: Equations 3 and 5 of the paper.
     """
@@ -30,5 +31,15 @@ class HuberLoss(nn.Module):
         self.loss_weight, self.delta, self.reduction = loss_weight, delta, reduction
 
     def forward(self, pred: Tensor, target: Tensor, weight: Tensor | None = None, **kwargs: Any) -> Tensor:
-        """Return the weighted loss of frames (B, C, H, W) or clips (B, T, C, H, W)."""
+        """Compute the weighted Huber loss.
+
+        Args:
+            pred: Restored frames (B, C, H, W) or clips (B, T, C, H, W).
+            target: Ground truth of the same shape.
+            weight: Optional elementwise weights, see ``huber_loss``.
+            **kwargs: Ignored. Accepted for compatibility with BasicSR's pixel losses.
+
+        Returns:
+            A scalar tensor, or a tensor with the shape of ``pred`` if ``reduction`` is 'none'.
+        """
         return self.loss_weight * huber_loss(pred, target, weight, delta=self.delta, reduction=self.reduction)

@@ -1,4 +1,4 @@
-"""LPIPS as a loss, for any model's option file."""
+"""LPIPS as a training loss for any BasicSR model."""
 
 from typing import Annotated, Any
 
@@ -13,21 +13,25 @@ from dlvr_plugin.method.random_shift import shift_at_random
 
 @register_in(LOSS_REGISTRY)
 class LPIPSLoss(nn.Module):
-    """LPIPS version 0.1 for ``perceptual_opt`` of any model.
+    """LPIPS (version 0.1) loss, for use as ``perceptual_opt`` in any BasicSR model.
 
     Args:
-        loss_weight: Factor of the loss.
-        net: Trunk, whose features are compared. One that trains should not be the one that measures.
-        weights: File of the trunk's weights, a state dict as torchvision publishes it; None takes torchvision's own,
-            from its cache or by download.
-        random_weights: Whether to take random weights, seeded; the result is not LPIPS.
-        random_shift: Rows and columns cut off the frames, at a place drawn for each call; 0 for none.
+        loss_weight: Weight of the loss.
+        net: Backbone whose features are compared. Use different backbones for training and evaluation.
+        weights: Path to the backbone weights as a torchvision state dict, or None to use torchvision's pretrained
+            weights, which are downloaded unless they are cached.
+        random_weights: Whether to use seeded random weights, in which case the result is not true LPIPS.
+        random_shift: Number of rows and columns to crop from the frames, at a random offset per call; 0 disables
+            cropping.
 
     Raises:
-        InvalidValueError: A value out of range. InvalidTypeError: of the wrong type. DataError: The weights cannot be
-            downloaded. CheckpointError: They are damaged, or of another network.
+        InvalidValueError: If an argument is out of range.
+        InvalidTypeError: If an argument has the wrong type.
+        DataError: If the weights cannot be downloaded.
+        CheckpointError: If the weights are corrupt or belong to a different network.
 
-    Source: Zhang et al., The unreasonable effectiveness of deep features as a perceptual metric; the package lpips.
+    Source: Zhang et al., The unreasonable effectiveness of deep features as a perceptual metric, and the ``lpips``
+        package.
     """
 
     def __init__(
@@ -41,27 +45,27 @@ class LPIPSLoss(nn.Module):
     ) -> None:
         given = {'loss_weight': loss_weight, 'net': net, 'weights': weights, 'random_weights': random_weights}
         check_arguments(LPIPSLoss, {**given, 'random_shift': random_shift})
-        from dlvr_plugin.weights.lpips_network import load_lpips_network  # the package takes a second to load
+        from dlvr_plugin.weights.lpips_network import load_lpips_network  # importing lpips takes a second
 
         super().__init__()
         network = load_lpips_network(net, weights=weights, random_weights=random_weights)
         if not network.is_published:
-            get_logger().warning(f'LPIPSLoss has weights that are not the published ones: {network.origin}.')
+            get_logger().warning(f'LPIPSLoss is not using the published weights: {network.origin}.')
         self.loss_weight, self.model, self.random_shift = loss_weight, network.model, random_shift
 
     def train(self, mode: bool = True) -> 'LPIPSLoss':
-        """Keep the network in evaluation mode: it has layers that drop out."""
+        """Keep the network in evaluation mode, because it contains dropout layers."""
         return super().train(False)
 
     def forward(self, output: Tensor, gt: Tensor) -> tuple[Tensor, None]:
-        """Compute the weighted loss, in the form of the framework's perceptual losses.
+        """Compute the weighted LPIPS distance, averaged over frames.
 
         Args:
-            output: Generated frames (B, C, H, W), or clips (B, T, C, H, W), RGB in [0, 1].
-            gt: Their ground truth, the same shape.
+            output: Restored frames (B, C, H, W) or clips (B, T, C, H, W), RGB in [0, 1].
+            gt: Ground truth of the same shape.
 
         Returns:
-            The mean over frames, and None, for the style loss that there is not.
+            The tuple ``(loss, None)``. BasicSR expects a style loss as the second item, and this loss has none.
         """
         frames = [clip.reshape(-1, *clip.shape[-3:]) for clip in (output, gt)]  # (B, T, C, H, W) -> (B*T, C, H, W)
         distances: Any = self.model(*shift_at_random(frames, self.random_shift), normalize=True)

@@ -1,4 +1,4 @@
-"""The warping loss, against flicker, for the option file of any recurrent model."""
+"""A warping loss that reduces flicker and works with any recurrent model."""
 
 from typing import Annotated
 
@@ -12,23 +12,26 @@ from dlvr_plugin.core.registries import LOSS_REGISTRY, register_in
 from dlvr_plugin.method.huber import Delta, huber
 from dlvr_plugin.ops.flow import estimate_flow, warp
 
-_OCCLUSION = 50  # how fast the weight of a pixel falls with its squared warping error in the ground truth
+_OCCLUSION = 50  # decay rate of a pixel's weight with its squared warping error in the ground truth
 
 
 @register_in(LOSS_REGISTRY)
 class WarpingLoss(nn.Module):
-    """For ``perceptual_opt``: along the motion of the ground truth, restored frames change as the true ones do.
+    """Temporal consistency loss based on optical flow, for use as ``perceptual_opt``.
 
-    Detail that is wrong costs nothing while it moves with the picture. Motion is followed to about 20 pixels a frame.
+    The loss penalizes changes in the restoration error along the motion of the ground truth. Incorrect detail is not
+    penalized as long as it moves with the scene. Motion is tracked up to about 20 pixels per frame.
 
     Args:
-        loss_weight: Factor of the loss.
+        loss_weight: Weight of the loss.
         delta: Threshold of the Huber distance.
 
     Raises:
-        InvalidValueError: A value out of range. InvalidTypeError: of the wrong type.
+        InvalidValueError: If an argument is out of range.
+        InvalidTypeError: If an argument has the wrong type.
 
-    Source: The short-term loss of Lai et al., Learning blind video temporal consistency (2018), here of the errors.
+    Source: The short-term loss of Lai et al., Learning blind video temporal consistency (2018), applied to the
+        restoration error instead of the frames.
     """
 
     def __init__(self, *, loss_weight: Annotated[float, NOT_NEGATIVE] = 1.0, delta: Delta = 0.01) -> None:
@@ -37,24 +40,31 @@ class WarpingLoss(nn.Module):
         self.loss_weight, self.delta = loss_weight, delta
 
     def forward(self, output: Tensor, gt: Tensor) -> tuple[Tensor, None]:
-        """Return the weighted loss of clips (B, T, C, H, W) in [0, 1], and no style loss.
+        """Compute the weighted warping loss.
+
+        Args:
+            output: Restored clips (B, T, C, H, W) in [0, 1].
+            gt: Ground truth of the same shape.
+
+        Returns:
+            The tuple ``(loss, None)``. BasicSR expects a style loss as the second item, and this loss has none.
 
         Raises:
-            InvalidValueError: Fewer than two frames.
+            InvalidValueError: If the input is not a clip of at least two frames.
         """
         if gt.dim() != 5 or gt.shape[1] < 2:
             raise InvalidValueError(
-                f'WarpingLoss compares frames that follow one another, (B, T, C, H, W); got {tuple(gt.shape)}. '
-                'Use it with a recurrent generator and a num_frame of 2 or more.'
+                f'WarpingLoss requires clips (B, T, C, H, W) of at least two frames, got {tuple(gt.shape)}. '
+                'Use it with a recurrent generator and set num_frame to 2 or more.'
             )
-        truth, truth_before = _pairs(gt)
-        error, error_before = _pairs(output - gt)
-        flow = estimate_flow(F.avg_pool2d(truth, 2), F.avg_pool2d(truth_before, 2))
+        current, previous = _pairs(gt)
+        error, previous_error = _pairs(output - gt)
+        flow = estimate_flow(F.avg_pool2d(current, 2), F.avg_pool2d(previous, 2))
         flow = F.interpolate(2 * flow, gt.shape[-2:], mode='bilinear')
-        visible = torch.exp(-_OCCLUSION * (truth - warp(truth_before, flow)).square().sum(1, keepdim=True))
-        return self.loss_weight * (visible * huber(error, warp(error_before, flow), self.delta)).mean(), None
+        visible = torch.exp(-_OCCLUSION * (current - warp(previous, flow)).square().sum(1, keepdim=True))
+        return self.loss_weight * (visible * huber(error, warp(previous_error, flow), self.delta)).mean(), None
 
 
 def _pairs(clips: Tensor) -> tuple[Tensor, Tensor]:
-    """Return frames and those before them: (B, T, C, H, W) -> twice (B * (T - 1), C, H, W)."""
+    """Split clips (B, T, C, H, W) into current and previous frames, each (B * (T - 1), C, H, W)."""
     return clips[:, 1:].flatten(0, 1), clips[:, :-1].flatten(0, 1)

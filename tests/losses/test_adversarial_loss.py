@@ -1,4 +1,4 @@
-"""Adversarial losses against the framework's classes, and by hand."""
+"""Tests of the adversarial losses against BasicSR's GANLoss and manually computed values."""
 
 import math
 
@@ -24,23 +24,23 @@ def fake():
 
 
 @pytest.mark.parametrize('gan_type', ['vanilla', 'lsgan'])
-def test_they_are_those_of_the_framework(gan_type, real, fake):
-    of_framework = GANLoss(gan_type)
+def test_adversarial_losses_match_basicsr_gan_loss(gan_type, real, fake):
+    reference = GANLoss(gan_type)
     loss = discriminator_loss(real, fake, gan_type)
-    torch.testing.assert_close(loss.real, of_framework(real, True, is_disc=True))
-    torch.testing.assert_close(loss.fake, of_framework(fake, False, is_disc=True))
-    torch.testing.assert_close(generator_loss(real, fake, gan_type), of_framework(fake, True))
+    torch.testing.assert_close(loss.real, reference(real, True, is_disc=True))
+    torch.testing.assert_close(loss.fake, reference(fake, False, is_disc=True))
+    torch.testing.assert_close(generator_loss(real, fake, gan_type), reference(fake, True))
 
 
-def test_the_relativistic_ones_have_the_values_of_esrgan(real, fake):
-    """As the framework's ``ESRGANModel`` computes them; the gradient of D goes through the means, too."""
-    of_framework = GANLoss('vanilla')
+def test_relativistic_losses_match_esrgan(real, fake):
+    """The values match BasicSR's ``ESRGANModel``, but the discriminator's gradient also flows through the means."""
+    reference = GANLoss('vanilla')
     loss = discriminator_loss(real, fake, 'relativistic')
-    torch.testing.assert_close(loss.real, of_framework(real - fake.mean(), True, is_disc=True) * 0.5)
-    torch.testing.assert_close(loss.fake, of_framework(fake - real.mean(), False, is_disc=True) * 0.5)
-    expected = (of_framework(real - fake.mean(), False) + of_framework(fake - real.mean(), True)) / 2
+    torch.testing.assert_close(loss.real, reference(real - fake.mean(), True, is_disc=True) * 0.5)
+    torch.testing.assert_close(loss.fake, reference(fake - real.mean(), False, is_disc=True) * 0.5)
+    expected = (reference(real - fake.mean(), False) + reference(fake - real.mean(), True)) / 2
     torch.testing.assert_close(generator_loss(real, fake, 'relativistic'), expected)
-    shifted = discriminator_loss(real + 3, fake + 3, 'relativistic')  # what is common to both says nothing
+    shifted = discriminator_loss(real + 3, fake + 3, 'relativistic')  # a common offset has no effect
     torch.testing.assert_close(shifted.total, loss.total)
     loss.total.backward()
     assert float(real.grad.sum() + fake.grad.sum()) == pytest.approx(0, abs=1e-12)
@@ -48,7 +48,7 @@ def test_the_relativistic_ones_have_the_values_of_esrgan(real, fake):
 
 
 @pytest.mark.parametrize('gan_type', ['vanilla', 'lsgan', 'relativistic'])
-def test_the_generator_does_not_change_what_is_real(gan_type, real, fake):
+def test_generator_loss_does_not_backpropagate_to_real_logits(gan_type, real, fake):
     generator_loss(real, fake, gan_type).backward()
     assert real.grad is None
     assert fake.grad.abs().sum() > 0
@@ -58,14 +58,14 @@ def test_the_generator_does_not_change_what_is_real(gan_type, real, fake):
     ('gan_type', 'acc_real', 'acc_fake'),
     [('vanilla', 2 / 4, 1 / 4), ('lsgan', 1 / 4, 3 / 4), ('relativistic', 1 / 4, 3 / 4)],
 )
-def test_accuracies_by_hand(gan_type, acc_real, acc_fake):
-    """Real is: above 0; nearer to 1 than to 0; above the mean of the fake, 0.3. That of the real is 0.25."""
+def test_discriminator_accuracies_match_expected_values(gan_type, acc_real, acc_fake):
+    """The thresholds are 0 (vanilla), 0.5 (lsgan), and the other class's mean (relativistic: fake 0.3, real 0.25)."""
     real, fake = torch.tensor([-1.0, 0.2, 2.2, -0.4]), torch.tensor([-1.0, 0.1, 0.2, 1.9])
     loss = discriminator_loss(real, fake, gan_type)
     assert (float(loss.acc_real), float(loss.acc_fake)) == (acc_real, acc_fake)
 
 
-def test_lead_by_hand(real, fake):
+def test_discriminator_lead_matches_expected_values(real, fake):
     assert float(discriminator_lead(real, real, 'vanilla')) == 0
     one, other = torch.tensor([2.0, 0.0]), torch.tensor([-1.0])
     expected = (-math.log1p(math.exp(-2)) - math.log(2)) / 2 + math.log1p(math.exp(1))
@@ -78,5 +78,5 @@ def test_lead_by_hand(real, fake):
     torch.testing.assert_close(
         discriminator_lead(real, fake, 'vanilla'), generator_loss(real, fake, 'vanilla') - loss.real
     )
-    with pytest.raises(ValueError, match='which lsgan does not have'):
+    with pytest.raises(ValueError, match='lsgan'):
         discriminator_lead(real, fake, 'lsgan')

@@ -1,4 +1,4 @@
-"""The amplitude loss, against SciPy's windows and the properties of spectra."""
+"""Tests of AmplitudeLoss against a NumPy reference and known spectral properties."""
 
 import numpy as np
 import pytest
@@ -10,7 +10,7 @@ from dlvr_plugin.losses import AmplitudeLoss
 
 
 @pytest.mark.parametrize('shape', [(2, 3, 48, 70), (1, 2, 1, 48, 70)])
-def test_equals_the_sum_over_patches(shape):
+def test_amplitude_loss_matches_numpy_reference(shape):
     output, gt = pair = np.random.default_rng(0).random((2, *shape), np.float32)
     window = np.outer(get_window('hann', 32), get_window('hann', 32))
     squares = []
@@ -24,7 +24,7 @@ def test_equals_the_sum_over_patches(shape):
     assert loss(*torch.from_numpy(pair)).item() == pytest.approx(expected, rel=1e-5)
 
 
-def test_stripes_out_of_place_cost_less_than_none():
+def test_shifted_stripes_are_penalized_less_than_blur():
     gt = torch.sin(torch.arange(64) * torch.pi / 4).expand(1, 3, 64, 64)
     moved, blurred = gt.roll(2, -1), torch.zeros_like(gt)
     loss, pixels = AmplitudeLoss(amplitude_weight=2), AmplitudeLoss(amplitude_weight=0)
@@ -33,7 +33,7 @@ def test_stripes_out_of_place_cost_less_than_none():
 
 
 @pytest.mark.parametrize('dtype', [torch.float32, torch.bfloat16])
-def test_a_black_frame_has_a_finite_gradient(dtype):
+def test_gradient_is_finite_for_black_frame(dtype):
     output = torch.zeros(1, 3, 32, 32, dtype=dtype, requires_grad=True)
     with torch.autocast('cpu'):
         value = AmplitudeLoss()(output, torch.eye(32).expand(1, 3, 32, 32))
@@ -41,6 +41,6 @@ def test_a_black_frame_has_a_finite_gradient(dtype):
     assert output.grad.isfinite().all()
 
 
-def test_frames_smaller_than_a_patch_are_refused():
-    with pytest.raises(ValueError, match=r'got 31x64\. Raise gt_size'):
+def test_frames_smaller_than_patch_are_rejected():
+    with pytest.raises(ValueError, match=r'31x64.*gt_size'):
         AmplitudeLoss()(torch.zeros(1, 3, 31, 64), torch.zeros(1, 3, 31, 64))

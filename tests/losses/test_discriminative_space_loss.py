@@ -12,13 +12,13 @@ from dlvr_plugin.losses import FeatureMatching
 @pytest.fixture
 def trained_t(tmp_path):
     net = LossNetT()
-    net.extract(torch.rand(2, 3, 3, 64, 64))  # running statistics of its own
+    net.extract(torch.rand(2, 3, 3, 64, 64))  # update the running statistics
     path = tmp_path / 'net_t.pth'
     torch.save({'params': net.state_dict()}, path)
     return net.eval(), path
 
 
-def test_clips_have_both_terms(trained_t):
+def test_clip_loss_includes_content_and_relation_terms(trained_t):
     net, path = trained_t
     loss = build_loss({'type': 'DiscriminativeSpaceLoss', 'path': str(path), 'relation_weight': 7.0}).train()
     output, gt = torch.rand(1, 4, 3, 64, 64, requires_grad=True), torch.rand(1, 4, 3, 64, 64)
@@ -30,7 +30,7 @@ def test_clips_have_both_terms(trained_t):
     assert output.grad.abs().sum() > 0
 
 
-def test_t_is_frozen(trained_t):
+def test_loss_network_is_frozen(trained_t):
     net, path = trained_t
     loss = build_loss({'type': 'DiscriminativeSpaceLoss', 'path': str(path)}).train()
     output = torch.rand(1, 3, 64, 64, requires_grad=True)
@@ -40,7 +40,7 @@ def test_t_is_frozen(trained_t):
         assert torch.equal(value, loss.net_t.state_dict()[name]), name
 
 
-def test_single_frames_have_no_relation_and_it_is_said_once(trained_t, host_log):
+def test_single_frames_skip_relation_loss_and_log_once(trained_t, host_log):
     net, path = trained_t
     loss = build_loss({'type': 'DiscriminativeSpaceLoss', 'path': str(path)})
     output, gt = torch.rand(2, 3, 64, 64), torch.rand(2, 3, 64, 64)
@@ -48,10 +48,10 @@ def test_single_frames_have_no_relation_and_it_is_said_once(trained_t, host_log)
     loss(output, gt)
     content, _ = FeatureMatching(radius=0)(net.extract(output[:, None]), net.extract(gt[:, None]))
     torch.testing.assert_close(value, content)
-    assert sum('no relation loss' in message for message in host_log) == 1
+    assert sum('relation loss' in message for message in host_log) == 1
 
 
-def test_the_shift_cuts_output_and_ground_truth_at_one_place(trained_t):
+def test_random_shift_crops_output_and_ground_truth_at_same_offset(trained_t):
     net, path = trained_t
     loss = build_loss({'type': 'DiscriminativeSpaceLoss', 'path': str(path), 'random_shift': 2})
     output, gt = torch.rand(2, 3, 64, 64), torch.rand(2, 3, 64, 64)
@@ -66,11 +66,11 @@ def test_the_shift_cuts_output_and_ground_truth_at_one_place(trained_t):
     assert not all(torch.allclose(value, each) for each in expected)
 
 
-def test_the_t_of_the_package_minds_blur_more_than_as_large_an_error_of_brightness():
+def test_bundled_loss_network_penalizes_blur_more_than_equal_brightness_error():
     loss = build_loss({'type': 'DiscriminativeSpaceLoss'})
     gt = torch.from_numpy(data.stereo_motorcycle()[0][200:328, 300:428]).permute(2, 0, 1)[None] / 255
     blurred = gaussian_blur(gt, 7, 1.5)
     assert loss(gt, gt)[0] == 0
     assert loss(blurred, gt)[0] > 2 * loss(gt + (blurred - gt).abs().mean(), gt)[0] > 0
-    with pytest.raises(InvalidValueError, match='Set path, too'):
+    with pytest.raises(InvalidValueError, match='network_t.*path'):
         build_loss({'type': 'DiscriminativeSpaceLoss', 'network_t': {'type': 'LossNetT'}})

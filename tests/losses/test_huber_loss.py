@@ -6,12 +6,12 @@ from dlvr_plugin.losses import HuberLoss, huber, huber_loss
 
 
 def by_definition(pred, target, delta):
-    """Equation 3 of the paper, written out."""
+    """Compute equation 3 of the paper directly."""
     d = (pred - target).abs()
     return torch.where(d <= delta, 0.5 * d**2, delta * d - 0.5 * delta**2)
 
 
-def test_by_hand():
+def test_huber_matches_expected_values():
     pred, target = torch.tensor([0.0, 0.005, 0.01, 0.03, -1.0]), torch.zeros(5)
     expected = torch.tensor([0.0, 1.25e-5, 5e-5, 0.01 * 0.03 - 5e-5, 0.01 - 5e-5])
     torch.testing.assert_close(huber(pred, target, 0.01), expected, atol=1e-9, rtol=1e-6)
@@ -20,7 +20,7 @@ def test_by_hand():
 
 @pytest.mark.parametrize('delta', [0.01, 0.5, 2.0])
 @pytest.mark.parametrize('reduction', ['none', 'mean', 'sum'])
-def test_equals_the_definition_and_torch(delta, reduction):
+def test_huber_loss_matches_definition_and_pytorch(delta, reduction):
     pred, target = torch.randn(2, 3, 4, 5), torch.randn(2, 3, 4, 5)
     reduce = {'none': lambda x: x, 'mean': torch.mean, 'sum': torch.sum}[reduction]
     loss = huber_loss(pred, target, delta=delta, reduction=reduction)
@@ -28,7 +28,7 @@ def test_equals_the_definition_and_torch(delta, reduction):
     torch.testing.assert_close(loss, F.huber_loss(pred, target, delta=delta, reduction=reduction))
 
 
-def test_registered_loss():
+def test_huber_loss_builds_from_basicsr_registry():
     from basicsr.losses import build_loss
 
     loss = build_loss({'type': 'HuberLoss', 'loss_weight': 3.0, 'delta': 0.02, 'reduction': 'sum'})
@@ -37,7 +37,7 @@ def test_registered_loss():
     torch.testing.assert_close(loss(pred, target), 3 * by_definition(pred, target, 0.02).sum())
 
 
-def test_weights_count_as_in_the_hosts_losses():
+def test_elementwise_weights_follow_basicsr_convention():
     pred, target = torch.rand(2, 3, 4, 4), torch.rand(2, 3, 4, 4)
     weight = torch.zeros(2, 1, 4, 4)
     weight[..., :2, :] = 1.0
@@ -48,10 +48,10 @@ def test_weights_count_as_in_the_hosts_losses():
 @pytest.mark.parametrize(
     ('options', 'error', 'message'),
     [
-        ({'delta': 0}, ValueError, 'delta must be .*above 0'),
-        ({'delta': '1e-2'}, TypeError, 'Write 1.0e-2'),
+        ({'delta': 0}, ValueError, 'delta must be .*got 0'),
+        ({'delta': '1e-2'}, TypeError, '1.0e-2'),
     ],
 )
-def test_unusable_options_are_refused(options, error, message):
+def test_invalid_options_are_rejected(options, error, message):
     with pytest.raises(error, match=message):
         HuberLoss(**options)

@@ -22,14 +22,14 @@ def frames(*shape, seed=0):
     return torch.rand(*shape, generator=torch.Generator().manual_seed(seed))
 
 
-def test_it_equals_the_package(weights, monkeypatch):
+def test_loss_and_gradient_match_lpips_package(weights, monkeypatch):
     def build(pretrained=True, **_):
         network = torchvision.models.SqueezeNet('1_1')
         network.load_state_dict(torch.load(weights))
         return network
 
     loss = make(weights, loss_weight=0.5)
-    monkeypatch.setattr(torchvision.models, 'squeezenet1_1', build)  # what the package would download
+    monkeypatch.setattr(torchvision.models, 'squeezenet1_1', build)  # avoid the download
     reference = lpips.LPIPS(net='squeeze', version='0.1', verbose=False)
     output, gt = frames(2, 3, 48, 40, seed=1).requires_grad_(), frames(2, 3, 48, 40, seed=2)
     found, style = loss(output, gt)
@@ -41,39 +41,39 @@ def test_it_equals_the_package(weights, monkeypatch):
     assert gradients[0].abs().max() > 0
 
 
-def test_frames_of_clips_count_alike(weights):
+def test_clip_loss_is_mean_of_frame_losses(weights):
     loss = make(weights)
     output, gt = frames(2, 3, 3, 40, 40, seed=1), frames(2, 3, 3, 40, 40, seed=2)
     single = [loss(output[:, t], gt[:, t])[0] for t in range(3)]
     torch.testing.assert_close(loss(output, gt)[0], torch.stack(single).mean())
 
 
-def test_nothing_of_it_is_trained_or_drops_out(weights):
+def test_lpips_network_is_frozen_and_dropout_is_disabled(weights):
     loss = make(weights).train()
     assert not any(parameter.requires_grad for parameter in loss.parameters())
     output, gt = frames(1, 3, 40, 40, seed=1), frames(1, 3, 40, 40, seed=2)
     assert torch.equal(loss(output, gt)[0], loss(output, gt)[0])
 
 
-def test_other_weights_are_said_to_be_so(weights, host_log):
+def test_custom_weights_log_a_warning(weights, host_log):
     make(weights)
-    assert any('LPIPSLoss has weights that are not the published ones' in message for message in host_log)
+    assert any('LPIPSLoss' in message and str(weights) in message for message in host_log)
 
 
 @pytest.mark.parametrize(
     ('changes', 'error', 'message'),
     [
-        ({'net': 'resnet'}, InvalidValueError, 'net must be one of alex, vgg, squeeze'),
+        ({'net': 'resnet'}, InvalidValueError, 'net must be .*resnet'),
         ({'random_weights': True}, InvalidValueError, 'not both'),
         ({'weights': 'none.pth'}, CheckpointError, 'none.pth does not exist'),
     ],
 )
-def test_unusable_options_are_refused(weights, changes, error, message):
+def test_invalid_options_are_rejected(weights, changes, error, message):
     with pytest.raises(error, match=message):
         make(weights, **changes)
 
 
-def test_frames_are_cut_at_a_place_that_is_drawn(weights):
+def test_random_shift_samples_every_crop_offset(weights):
     output, gt = frames(1, 3, 42, 40, seed=1), frames(1, 3, 42, 40, seed=2)
     loss, whole = make(weights, random_shift=2), make(weights)
     places = [(slice(top, top + 40), slice(left, left + 38)) for top in (0, 1) for left in (0, 1)]
