@@ -1,4 +1,4 @@
-"""Registered models, and the base class of those with a loss network T."""
+"""Registered BasicSR models, and the base class for models that train a loss network T."""
 
 from dlvr_plugin.models.adversarial_model import AdversarialModel
 from dlvr_plugin.models.discriminative_space_model import DiscriminativeSpaceModel

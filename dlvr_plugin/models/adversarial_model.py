@@ -1,4 +1,4 @@
-"""The baseline model that trains a generator with T as a discriminator, and its options."""
+"""The adversarial baseline, which uses the loss network T as a GAN discriminator, and its options."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -20,16 +20,16 @@ from dlvr_plugin.models.loss_network_options import LossNetworkOptions
 
 @dataclass(frozen=True, kw_only=True)
 class AdversarialOptions(LossNetworkOptions):
-    """What ``train.adversarial_opt`` and its neighbours say.
+    """Options for adversarial training, read from ``train.adversarial_opt`` and related keys.
 
     Attributes:
-        weight: Weight of the adversarial loss of G; that of the perceptual loss stands in perceptual_opt.
-        gan_type: 'vanilla' for cross-entropy, 'lsgan' for squares, 'relativistic' for the relativistic average of
-            ESRGAN.
-        radius: Temporal radius N; T judges sequences of 2N + 1 frames.
-        update_interval: Every how many iterations of G T is updated.
-        update_threshold: Lead of T from which on it waits for G, in mean log-probabilities; 0.4 in TecoGAN-PyTorch,
-            None to update it whatever its lead.
+        weight: Weight of the generator's adversarial loss; the perceptual loss weight is set in perceptual_opt.
+        gan_type: Type of GAN loss: 'vanilla' for cross-entropy, 'lsgan' for least squares, or 'relativistic' for
+            ESRGAN's relativistic average loss.
+        radius: Temporal radius N; the discriminator T classifies sequences of 2N + 1 frames.
+        update_interval: Number of generator iterations per update of T.
+        update_threshold: Skip updates of T while its margin between real and fake, in mean log-probability, is at
+            least this value (TecoGAN-PyTorch uses 0.4); None disables the threshold.
     """
 
     section: ClassVar[str] = 'adversarial_opt'
@@ -44,17 +44,17 @@ class AdversarialOptions(LossNetworkOptions):
         super().__post_init__()
         if self.update_threshold is not None and self.gan_type == 'lsgan':
             raise InvalidValueError(
-                f'train.{self.section}.update_threshold must be ~ with gan_type: lsgan, whose T gives no '
-                f'probabilities; got {self.update_threshold}. Use update_interval, or gan_type: vanilla.'
+                f'train.{self.section}.update_threshold is not supported with gan_type: lsgan, because it requires '
+                f'logits (got {self.update_threshold}). Use update_interval instead, or set gan_type: vanilla.'
             )
 
 
 @dataclass(frozen=True, kw_only=True)
 class AdversarialTrainOptions:
-    """Keys of ``train`` that ``AdversarialModel`` reads beside those of every model with T.
+    """The ``train`` options that ``AdversarialModel`` adds to ``LossNetworkTrainOptions``.
 
     Attributes:
-        adversarial_opt: adversarial loss of sequences
+        adversarial_opt: Options for the adversarial loss on frame sequences.
     """
 
     adversarial_opt: Annotated[Mapping[str, Any], FieldsOf(AdversarialOptions)] | None = None
@@ -62,38 +62,38 @@ class AdversarialTrainOptions:
 
 @register_in(MODEL_REGISTRY)
 class AdversarialModel(LossNetworkModel):
-    """Trains G by pixel, perceptual and adversarial loss, with T as the discriminator: the paper's baseline.
+    """Train the generator G with pixel, perceptual and adversarial losses, using T as the discriminator.
 
-    The perceptual loss is the one of ``perceptual_opt``, which the host builds; the host's step adds it up with the
-    others. As in the framework's GAN models, G steps first, against the T of the iteration before, and T then learns
-    from the same output. Neither step needs weights that the other has moved, so one pass of T serves both.
+    This is the paper's baseline. The host model builds the perceptual loss from ``perceptual_opt`` and adds it to the
+    other losses. As in BasicSR's GAN models, G is updated first, using T's weights from the previous iteration. T is
+    then updated on the same output. Neither update depends on the other's result, so one pass of T serves both.
 
-    G's gradient goes through all restored frames that T sees and that G restores in its step: the middle frame of a
-    sliding window, whose neighbours are constants with ``fake: generated``, too; of a recurrent generator with
-    ``fake: generated`` the whole clip.
+    The adversarial gradient reaches every frame that G restores in its training step and that T sees. For a
+    sliding-window generator, this is the center frame, and the neighbors are detached even with ``fake: generated``.
+    For a recurrent generator with ``fake: generated``, it is the whole clip.
 
     Source: Section 4.1 ("Our T w/ Adv+VGG" of Table 4) and Figure 6 of the paper.
     """
 
     TrainOptions = AdversarialTrainOptions
     Options = AdversarialOptions
-    without_window = 'T judges single frames'
+    without_window = 'The discriminator T classifies single frames'
 
     options: AdversarialOptions
-    lead: Tensor | None = None  # of T in the last batch, where the options ask for it
+    lead: Tensor | None = None  # T's margin on the last batch, if update_threshold is set
 
     def losses_of_g(self, joint: JointPass) -> dict[str, Tensor]:
-        """Return the weighted adversarial loss; a host with a discriminator has one of the plain name itself."""
+        """Return the weighted adversarial loss as ``l_g_gan``, or ``l_g_gan_t`` if the host model is itself a GAN."""
         name = 'l_g_gan_t' if isinstance(self, HasDiscriminator) else 'l_g_gan'
         options = self.options
         return {name: options.weight * generator_loss(joint.real_logits, joint.fake_logits, options.gan_type)}
 
     def loss_of_t(self, joint: JointPass) -> SequenceLoss:
-        """Return the loss of the discriminator."""
+        """Return the discriminator loss."""
         return discriminator_loss(joint.real_logits, joint.fake_logits, self.options.gan_type)
 
     def is_t_trained_by(self, joint: JointPass) -> bool:
-        """Tell whether it is T's turn, and T not too far ahead; alone it is always trained."""
+        """Return True if ``update_interval`` and ``update_threshold`` allow an update of T, or G is not trained yet."""
         options, is_behind = self.options, True
         if options.update_threshold is not None:
             self.lead = discriminator_lead(joint.real_logits, joint.fake_logits, options.gan_type)
@@ -101,15 +101,15 @@ class AdversarialModel(LossNetworkModel):
                 dist.all_reduce(self.lead)
                 self.lead /= self.opt['world_size']
             is_behind = bool(self.lead < options.update_threshold)
-        is_its_turn = self.generator_iter % options.update_interval == 0
-        return self.generator_iter < 1 or (is_its_turn and is_behind)
+        is_due = self.generator_iter % options.update_interval == 0
+        return self.generator_iter < 1 or (is_due and is_behind)
 
     def frames_for_t(self, frames: Tensor) -> Tensor:
-        """Return the restored frames that get a gradient from T: all that it sees and G restores in its step."""
+        """Select the frames that get a gradient from T: the whole clip for a recurrent G with ``fake: generated``."""
         if self.options.fake == 'generated' and self.generator_type == 'recurrent':
             return frames
         return super().frames_for_t(frames)
 
     def values_of_t(self) -> dict[str, Tensor]:
-        """Return what is logged of T: its losses and accuracies, and its lead where that decides on its updates."""
+        """Return T's losses and accuracies for the log, and its margin ``t_lead`` if ``update_threshold`` is set."""
         return super().values_of_t() | ({} if self.lead is None else {'t_lead': self.lead})

@@ -16,21 +16,22 @@ from dlvr_plugin.models.loss_network_model import LossNetworkModel
 from dlvr_plugin.models.loss_network_options import LossNetworkOptions
 
 _SHARED = [item.name for item in fields(LossNetworkOptions) if item.name != 'init_t_iters']
-_OF_MATCHING = [item.name for item in fields(FeatureMatching) if item.name != 'num_layers']
+_MATCHING_KEYS = [item.name for item in fields(FeatureMatching) if item.name != 'num_layers']
 
 
 @dataclass(frozen=True, kw_only=True)
 class DiscriminativeSpaceOptions(LossNetworkOptions):
-    """What ``train.discriminative_opt`` and its neighbours say.
+    """Options for training in the discriminative space, read from ``train.discriminative_opt`` and related keys.
 
     Attributes:
         matching: Weights, layers, delta, radius and relation distance of the generator's losses.
-        edge_frames: Whether a recurrent G learns in T's space from the first and last N frames of a sample, too, by
-            content and by relation to the neighbours that the sample has; false as in the paper.
+        edge_frames: Whether a recurrent generator also gets the content and relation losses on the first and last N
+            frames of a clip, using the neighbors that exist; the paper uses false.
 
     Raises:
-        InvalidValueError: A value out of range, or ``edge_frames`` where there are no such frames or no statistics for
-            them. InvalidTypeError: of the wrong type.
+        InvalidValueError: If a value is out of range, or ``edge_frames`` is combined with ``radius: 0`` or
+            ``bn_statistics: per_sequence``.
+        InvalidTypeError: If a value has the wrong type.
     """
 
     section: ClassVar[str] = 'discriminative_opt'
@@ -42,36 +43,35 @@ class DiscriminativeSpaceOptions(LossNetworkOptions):
         super().__post_init__()
         key = f'train.{self.section}.edge_frames'
         if self.edge_frames and self.radius == 0:
-            raise InvalidValueError(f'{key} must be false with radius: 0, with which all frames have a full window.')
+            raise InvalidValueError(f'{key} must be false with radius: 0, because every frame has a full window.')
         if self.edge_frames and self.bn_statistics == 'per_sequence':
             raise InvalidValueError(
-                f'{key} must be false with bn_statistics: per_sequence, which normalises sequences of full windows; '
-                'the first and last frames of a sample are the middle of none. Use bn_statistics: joint.'
+                f'{key} must be false with bn_statistics: per_sequence, which only normalizes full windows, and the '
+                'first and last frames of a clip have none. Use bn_statistics: joint.'
             )
 
     @property
     def radius(self) -> int:
-        """Temporal radius N."""
+        """The temporal radius N."""
         return self.matching.radius
 
     def check_generator(self, generator_type: GeneratorType) -> None:
-        """Demand a recurrent generator for ``edge_frames``."""
+        """Raise InvalidValueError if ``edge_frames`` is set and the generator is not recurrent."""
         if self.edge_frames and generator_type != 'recurrent':
             raise InvalidValueError(
-                f'train.{self.section}.edge_frames must be false, because G is {generator_type} and restores no first '
-                'and last frames of a sample; only recurrent generators do.'
+                f'train.{self.section}.edge_frames must be false, because the generator type is {generator_type}. '
+                'Only recurrent generators restore the first and last frames of a clip.'
             )
 
     @classmethod
     def read_section(cls, given: dict[str, Any], opt: Mapping[str, Any]) -> dict[str, Any]:
-        """Return the values of fields that ``discriminative_opt`` gives; those of ``matching`` stand beside them."""
+        """Return the field values from ``discriminative_opt``, collecting the feature matching keys in ``matching``."""
         own = [*_SHARED, 'edge_frames']
-        cls.refuse_unknown(given, [*_OF_MATCHING, *own])
+        cls.refuse_unknown(given, [*_MATCHING_KEYS, *own])
         values = {name: given.pop(name) for name in own if name in given}
         num_feat = opt['network_t'].get('num_feat', (64, 128, 256, 512))
-        num_layers = (
-            len(num_feat) if isinstance(num_feat, Sequence) else 1
-        )  # of another class, refused when it is built
+        # A num_feat that is not a sequence belongs to another network class, which is rejected when T is built.
+        num_layers = len(num_feat) if isinstance(num_feat, Sequence) else 1
         given.setdefault('layers', tuple(range(1, num_layers + 1)))
         try:
             return {'matching': FeatureMatching(**given, num_layers=num_layers), **values}
@@ -81,10 +81,10 @@ class DiscriminativeSpaceOptions(LossNetworkOptions):
 
 @dataclass(frozen=True, kw_only=True)
 class DiscriminativeSpaceTrainOptions:
-    """Keys of ``train`` that ``DiscriminativeSpaceModel`` reads beside those of every model with T.
+    """The ``train`` options that ``DiscriminativeSpaceModel`` adds to ``LossNetworkTrainOptions``.
 
     Attributes:
-        discriminative_opt: losses in the discriminative space
+        discriminative_opt: Options for the content and relation losses in the discriminative space.
     """
 
     discriminative_opt: (
@@ -94,31 +94,32 @@ class DiscriminativeSpaceTrainOptions:
 
 @register_in(MODEL_REGISTRY)
 class DiscriminativeSpaceModel(LossNetworkModel):
-    """Trains G by content and relation matching in T's space; T learns to tell real from fake sequences.
+    """Train the generator G by content and relation matching in the feature space of the loss network T.
 
-    G never sees T's verdict. With ``edge_frames`` a recurrent G learns from all frames of a sample, and T still from
-    those with a full window. All else is in the base class.
+    T is trained to distinguish real from fake sequences, but G's loss never uses T's logits. With ``edge_frames``, a
+    recurrent G is trained on all frames of a clip, while T is still trained only on frames with a full window. See
+    ``LossNetworkModel`` for the training procedure.
 
     Source: Sections 3.1 and 3.2 of the paper; equations 1 to 6.
     """
 
     TrainOptions = DiscriminativeSpaceTrainOptions
     Options = DiscriminativeSpaceOptions
-    without_window = 'No relation loss'
+    without_window = 'The relation loss is disabled'
 
     options: DiscriminativeSpaceOptions
 
     def losses_of_g(self, joint: JointPass) -> dict[str, Tensor]:
-        """Return content and relation loss; the latter is missing without a window."""
+        """Return the content and relation losses. The relation loss is omitted if there are no neighboring frames."""
         matching = self.options.matching
         if self.radius != matching.radius:
             matching = replace(matching, radius=self.radius)
         return matching.by_name(joint.gen_features, joint.gt_features, edge_frames=self.options.edge_frames)
 
     def frames_for_t(self, frames: Tensor) -> Tensor:
-        """Return the restored frames that get a gradient from T: all of a clip with ``edge_frames``."""
+        """Return the restored frames that get a gradient from T. With ``edge_frames``, this is the whole clip."""
         return frames if self.options.edge_frames else super().frames_for_t(frames)
 
     def loss_of_t(self, joint: JointPass) -> SequenceLoss:
-        """Return the cross-entropy of real and fake sequences."""
+        """Return T's cross-entropy loss on the real and fake sequences."""
         return sequence_loss(joint.real_logits, joint.fake_logits)

@@ -1,6 +1,7 @@
-"""The framework's recurrent model with the losses that FRVSR and TecoGAN add to it.
+"""BasicSR's recurrent model, extended with the losses from FRVSR and TecoGAN.
 
-Shape legend: B batch, T frames of a sample, C channels, h, w and H, W sizes of low-quality frames and of restored ones.
+Shapes: B is the batch size, T the number of frames and C the number of channels. Low-quality frames are h x w, and
+restored frames are H x W.
 """
 
 import inspect
@@ -24,12 +25,12 @@ VideoRecurrentModel = from_basicsr('models.video_recurrent_model', 'VideoRecurre
 
 @dataclass(frozen=True, kw_only=True)
 class FRVSROptions:
-    """What ``train`` says beside what the framework's recurrent model reads.
+    """The ``train`` options that ``FRVSRModel`` adds to BasicSR's recurrent model.
 
     Attributes:
-        warp_opt: Pixel loss between each low-quality frame and the one before, moved by the flow between them.
-        pingpong_opt: Pixel loss between the frames of a clip that goes there and back, ``palindrome: true`` in the data
-            set: each was restored twice.
+        warp_opt: Pixel loss between each low-quality frame and the previous frame warped by the estimated flow.
+        pingpong_opt: Pixel loss between the two restorations of each frame in a clip that plays forward and then
+            backward, which requires ``palindrome: true`` in the dataset.
     """
 
     warp_opt: Annotated[Mapping[str, Any], Built('loss')] | None = None
@@ -38,13 +39,14 @@ class FRVSROptions:
 
 @register_in(MODEL_REGISTRY)
 class FRVSRModel(VideoRecurrentModel):  # type: ignore[misc, valid-type]
-    """Trains a generator that estimates flow, such as FRNet: with a loss of its flow, and with the ping-pong loss.
+    """Train a flow-based recurrent generator, such as FRNet, with a warping loss and a ping-pong loss.
 
-    Both are added to the pixel loss, and logged apart from it, ``l_warp`` and ``l_pingpong``. The step is the host's.
+    Both losses are added to the pixel loss, and logged separately as ``l_warp`` and ``l_pingpong``. The training step
+    is inherited from BasicSR's ``VideoRecurrentModel``.
 
     Raises:
-        InvalidValueError: A loss without ``pixel_opt``, a generator that gives no flow, or, in training, a sample that
-            does not go there and back.
+        InvalidValueError: If either loss is set without ``pixel_opt``, ``warp_opt`` is set but the generator does not
+            return its flow, or ``pingpong_opt`` is set but a training clip is not a palindrome.
 
     Source: Sajjadi, Vemulapalli, Brown, Frame-Recurrent Video Super-Resolution; Chu et al., Learning Temporal Coherence
         via Self-Supervision for GAN-based Video Generation.
@@ -52,11 +54,11 @@ class FRVSRModel(VideoRecurrentModel):  # type: ignore[misc, valid-type]
 
     TrainOptions: ClassVar = FRVSROptions
 
-    lr_flow: Tensor | None  # of the step, (B, T - 1, 2, h, w)
+    lr_flow: Tensor | None  # flow of the current step, (B, T - 1, 2, h, w)
     cri_pix: nn.Module | None
 
     def init_training_settings(self) -> None:
-        """Let the host build its losses, then those that belong to them."""
+        """Build BasicSR's losses, then add the warping and ping-pong losses to the pixel loss."""
         super().init_training_settings()
         train = self.opt['train']
         self.own_losses: dict[str, Tensor] = {}
@@ -66,24 +68,22 @@ class FRVSRModel(VideoRecurrentModel):  # type: ignore[misc, valid-type]
         )
         if self.cri_warp and 'with_flow' not in inspect.signature(self.get_bare_model(self.net_g).forward).parameters:
             raise InvalidValueError(
-                f'train.warp_opt needs a generator that gives its flow, such as FRNet; {self.opt["network_g"]["type"]} '
-                'takes no with_flow. Leave it out.'
+                f'train.warp_opt requires a generator that returns its flow, such as FRNet, but '
+                f'{self.opt["network_g"]["type"]} has no with_flow argument. Remove train.warp_opt.'
             )
         if self.cri_pix is not None:
             self.cri_pix = _WithOwnLosses(self.cri_pix, self._own_losses)
 
     def optimize_parameters(self, current_iter: int) -> None:
-        """Take the host's step, with the flow at hand where a loss needs it."""
+        """Run BasicSR's training step, capturing the generator's flow if the warping loss needs it."""
         if self.cri_pix is None and (self.cri_warp or self.cri_pingpong):
-            raise InvalidValueError(
-                'train.warp_opt and train.pingpong_opt belong to a pixel loss. Set train.pixel_opt.'
-            )
-        with self._keeping_flow():
+            raise InvalidValueError('train.warp_opt and train.pingpong_opt require a pixel loss. Set train.pixel_opt.')
+        with self._capturing_flow():
             super().optimize_parameters(current_iter)
 
     @contextmanager
-    def _keeping_flow(self) -> Iterator[None]:
-        """Let the generator give its flow beside its frames, and keep it from the host."""
+    def _capturing_flow(self) -> Iterator[None]:
+        """Request the flow from the generator and store it in ``lr_flow``, passing only the frames on to BasicSR."""
         self.lr_flow = None
         if self.cri_warp is None:
             yield
@@ -105,27 +105,27 @@ class FRVSRModel(VideoRecurrentModel):  # type: ignore[misc, valid-type]
                 hook.remove()
 
     def _own_losses(self, output: Tensor) -> dict[str, Tensor]:
-        """Return the losses of a step by name, and keep them for the log."""
+        """Return the warping and ping-pong losses by name, and store them for the log."""
         losses = {}
         if self.cri_warp is not None and self.lr_flow is not None and self.lr_flow.shape[1]:
             previous, current = self.lq[:, :-1].flatten(0, 1), self.lq[:, 1:].flatten(0, 1)
             losses['l_warp'] = self.cri_warp(warp(previous, self.lr_flow.flatten(0, 1)), current)
         if self.cri_pingpong is not None:
-            self._demand_palindrome()
+            self._check_palindrome()
             half = output.shape[1] // 2
             losses['l_pingpong'] = self.cri_pingpong(output[:, half + 1 :].flip(1), output[:, :half])
         self.own_losses = {name: loss.detach() for name, loss in losses.items()}
         return losses
 
-    def _demand_palindrome(self) -> None:
+    def _check_palindrome(self) -> None:
         if self.lq.shape[1] % 2 == 0 or not torch.equal(self.lq[:, 0], self.lq[:, -1]):
             raise InvalidValueError(
-                'train.pingpong_opt needs clips that go there and back. Set datasets.train.palindrome: true, of a '
-                'ClipDataset.'
+                'train.pingpong_opt requires clips that play forward and then backward. Use a ClipDataset and set '
+                'datasets.train.palindrome: true.'
             )
 
     def reduce_loss_dict(self, loss_dict: dict[str, Any]) -> dict[str, Any]:
-        """Keep the losses for the log, the pixel loss without what was added to it."""
+        """Prepare the losses for logging, with the warping and ping-pong losses separated from the pixel loss."""
         for name in ('l_pix', 'l_g_pix') if self.own_losses else ():
             if name in loss_dict:
                 loss_dict[name] = loss_dict[name] - sum(self.own_losses.values())
@@ -135,12 +135,12 @@ class FRVSRModel(VideoRecurrentModel):  # type: ignore[misc, valid-type]
 
 
 class _WithOwnLosses(nn.Module):
-    """A pixel loss, and losses of the same output added to it."""
+    """A pixel loss plus additional losses that are computed from the same output."""
 
     def __init__(self, pixel_loss: nn.Module, own_losses: Any) -> None:
         super().__init__()
         self.pixel_loss, self.own_losses = pixel_loss, own_losses
 
     def forward(self, output: Tensor, gt: Tensor) -> Tensor:
-        """Return the sum for frames (B, T, C, H, W) and their ground truth."""
+        """Return the sum of all losses for restored frames (B, T, C, H, W) and their ground truth."""
         return self.pixel_loss(output, gt) + sum(self.own_losses(output).values())

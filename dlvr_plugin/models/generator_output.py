@@ -1,6 +1,7 @@
-"""The restored frames in what a generator gives, and what to say where they are not there.
+"""Helpers that find the restored frames in a generator's output, and diagnose incompatible generators.
 
-Shape legend: B batch, T frames of a clip, S restored frames, C channels, h, w and H, W sizes of frames.
+Shapes: B is the batch size, T the number of frames in a clip, S the number of restored frames and C the number of
+channels. Input frames are h x w, and output frames are H x W.
 """
 
 from collections.abc import Mapping
@@ -11,22 +12,23 @@ from torch import Tensor, nn
 
 from dlvr_plugin.models.host_models import PLAIN_HOSTS, GeneratorType
 
-_SAYS: dict[GeneratorType, str] = {
-    'image': 'takes frames (B, C, h, w) and gives frames (B, C, H, W)',
-    'sliding_window': 'takes clips (B, T, C, h, w) and gives their middle frames (B, C, H, W)',
-    'recurrent': 'takes clips (B, T, C, h, w) and gives clips (B, T, C, H, W)',
+_SIGNATURES: dict[GeneratorType, str] = {
+    'image': 'maps frames (B, C, h, w) to frames (B, C, H, W)',
+    'sliding_window': 'maps clips (B, T, C, h, w) to their center frames (B, C, H, W)',
+    'recurrent': 'maps clips (B, T, C, h, w) to clips (B, T, C, H, W)',
 }
 
 
 def find_frames(output: Any, shape: torch.Size) -> list[Tensor]:
-    """Return the tensors in what a generator gives that are restored frames.
+    """Return the tensors in a generator's output that match the shape of the ground truth.
 
     Args:
-        output: A tensor, or tensors in tuples, lists and dicts. Frames may stand in the batch: (B*S, C, H, W).
-        shape: Of the ground truth, (B, S, C, H, W).
+        output: A tensor, or tensors nested in tuples, lists and dicts. Frames may be folded into the batch dimension,
+            as (B*S, C, H, W).
+        shape: Shape of the ground truth, (B, S, C, H, W).
 
     Returns:
-        Tensors of that shape; one where it is clear which one is meant.
+        The matching tensors, reshaped to ``shape``. The output is unambiguous if there is exactly one.
     """
     if torch.is_tensor(output):
         is_batch = output.dim() == 4 or (output.dim() == 5 and output.shape[0] == shape[0])
@@ -39,7 +41,7 @@ def find_frames(output: Any, shape: torch.Size) -> list[Tensor]:
 
 
 def describe(output: Any) -> str:
-    """Say what a generator gives: a shape, or the shapes in a container."""
+    """Describe the type and tensor shapes of a generator's output for an error message."""
     if torch.is_tensor(output):
         return f'a tensor {tuple(output.shape)}'
     values = list(output.values()) if isinstance(output, Mapping) else output
@@ -50,19 +52,20 @@ def describe(output: Any) -> str:
 
 @torch.no_grad()
 def explain(net: nn.Module, *, lq: Tensor, gt: Tensor, num_frame: int, generator_type: GeneratorType) -> str | None:
-    """Say why a generator does not go with its host model, by trying it on what it gets.
+    """Run a generator on its input and explain why it is incompatible with its host model.
 
     Args:
-        net: Generator, in training mode.
-        lq: What it gets, (B, C, h, w) or (B, T, C, h, w).
-        gt: What its output is compared with.
-        num_frame: Frames of a sample.
-        generator_type: What the options take it for.
+        net: The generator, in training mode.
+        lq: The generator's input, (B, C, h, w) or (B, T, C, h, w).
+        gt: The ground truth that the output is compared with.
+        num_frame: Number of frames per sample.
+        generator_type: The generator type according to the options.
 
     Returns:
-        None where it gives a tensor of the shape of ``gt``, or fails on everything, so that something else is wrong.
+        An error message, or None if the problem lies elsewhere. That is the case if the output has the shape of ``gt``,
+        or if the generator fails on every kind of input.
     """
-    name, got = type(net).__name__, f'generator_type is {generator_type}, so it gets lq {tuple(lq.shape)}'
+    name, got = type(net).__name__, f'Its input has shape {tuple(lq.shape)}, because generator_type is {generator_type}'
     net.eval()
     try:
         output, failure = _try(net, lq)
@@ -72,33 +75,33 @@ def explain(net: nn.Module, *, lq: Tensor, gt: Tensor, num_frame: int, generator
     finally:
         net.train()
     if failure:
-        what = f'network_g ({name}) does not take its input: {got}, and fails with "{failure}".'
+        problem = f'network_g ({name}) fails on its input with "{failure}". {got}.'
     else:
-        what = f'network_g ({name}) gives {describe(output)}, but gt is {tuple(gt.shape)}: {got}.'
+        problem = f'network_g ({name}) returns {describe(output)}, but gt has shape {tuple(gt.shape)}. {got}.'
     if fitting not in (None, generator_type):
-        fix = f'Set generator_type: {fitting}, with a host_model such as {PLAIN_HOSTS[fitting]}.'
-        return f'{what} It {_SAYS[fitting]}. {fix}'
+        fix = f'Set generator_type: {fitting} and use a host_model such as {PLAIN_HOSTS[fitting]}.'
+        return f'{problem} The network {_SIGNATURES[fitting]}. {fix}'
     if failure:
         return None
     if not torch.is_tensor(output):
         return (
-            f'{what} A host model of your own is needed that takes the restored frames of it, and whose method '
-            'pick_output(output) returns them: see docs/own_code.md.'
+            f'{problem} Use a custom host model that handles this output and returns the restored frames from its '
+            'pick_output(output) method. See docs/own_code.md.'
         )
-    return f'{what} Let forward of {name} return restored frames in the shape of gt.'
+    return f'{problem} Change {name}.forward to return restored frames with the same shape as gt.'
 
 
 def _try(net: nn.Module, lq: Tensor) -> tuple[Any, str]:
-    """Return what a network gives, or the beginning of what it fails with."""
+    """Run a network and return its output and '', or None and the start of the error message if it fails."""
     try:
         return net(lq), ''
-    except Exception as error:  # any, because it tells that the network does not take this
+    except Exception as error:  # any exception means that the network does not accept this input
         lines = str(error).splitlines() or ['']
         return None, f'{type(error).__name__}: {lines[0][:160]}'
 
 
 def _fitting_type(net: nn.Module, lq: Tensor, gt: Tensor, num_frame: int) -> GeneratorType | None:
-    """Return the type of a generator as it shows itself."""
+    """Infer the generator type by running the network on a frame and on a clip."""
     frame = lq if lq.dim() == 4 else lq[:, lq.shape[1] // 2]
     clip = lq if lq.dim() == 5 else lq.unsqueeze(1).expand(-1, num_frame, -1, -1, -1).contiguous()
     batch, length, size = len(lq), clip.shape[1], gt.shape[-3:]

@@ -1,6 +1,7 @@
-"""What a host model did to the ground truth of a sample in its ``feed_data``, so that T's window can follow.
+"""Detection of augmentations that a host model applies in ``feed_data``, so that T's window can be augmented to match.
 
-Shape legend: B batch, T frames of a clip, S restored frames, C channels, h, w and H, W sizes of frames.
+Shapes: B is the batch size, T the number of frames in a clip, S the number of restored frames and C the number of
+channels. H x W is the frame size, and h x w the size of a crop or a low-quality frame.
 """
 
 from collections.abc import Iterable, Iterator
@@ -13,18 +14,18 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.models.windows import Window
 
 _FLIPS: tuple[tuple[int, ...], ...] = ((), (-1,), (-2,), (-2, -1))
-_PROBES = 24  # pixels compared before a whole crop is
-_MOST_CROPS = 16  # places compared in full; more of them match only where frames are flat
+_PROBES = 24  # pixels to compare before comparing a whole crop
+_MAX_CROPS = 16  # crop positions to compare in full; more candidates occur only in flat frames
 
 
 class Change(NamedTuple):
-    """A change that keeps the values of pixels.
+    """A geometric or temporal transform that preserves pixel values. Its steps are applied in the order listed.
 
     Attributes:
-        frames: Which frames of a clip, in their new order; None for all as they are.
-        transposed: Whether height and width changed places.
-        flipped: Dimensions that run backwards after that, of -2 and -1.
-        crop: Top, left, height and width of the part after that; None for the whole.
+        frames: Indices of the selected frames in their new order, or None to keep all frames.
+        transposed: Whether height and width are swapped.
+        flipped: Dimensions to flip, a subset of -2 and -1.
+        crop: Top, left, height and width of the crop, or None for no crop.
     """
 
     frames: tuple[int, ...] | None = None
@@ -33,12 +34,12 @@ class Change(NamedTuple):
     crop: tuple[int, int, int, int] | None = None
 
     def apply(self, clip: Tensor, *, in_time: bool, scale: int = 1) -> Tensor:
-        """Change a clip.
+        """Apply the transform to a clip.
 
         Args:
             clip: Frames (B, T, C, H, W).
-            in_time: Whether to choose frames, too.
-            scale: How many times smaller the frames are than those that the crop counts in.
+            in_time: Whether to also apply the frame selection.
+            scale: Factor to divide the crop coordinates by, for low-resolution clips.
         """
         if in_time and self.frames is not None:
             clip = clip[:, list(self.frames)]
@@ -53,46 +54,48 @@ class Change(NamedTuple):
 
 
 class _UnfollowedError(Exception):
-    """Why a change cannot be followed."""
+    """Raised when the host model's transform cannot be identified. The message gives the reason."""
 
 
 def follow(window: Window, gt: Tensor, lq: Tensor) -> Window:
-    """Return a window changed as the host model changed the sample's ground truth.
+    """Apply to a window the same transform that the host model applied to the ground truth.
 
-    Restored frames that are turned, flipped, reversed or mirrored in time, cut out in time, or cropped are found by
-    comparing values bit for bit, in the whole batch at once, else sample by sample. Where several changes lead to the
-    same ground truth, as with black frames, those count that lead to the host's ``lq``, too; among these no change
-    comes first. The common case, a ground truth that is where it was, costs nothing.
+    Rotations, flips, crops, and temporal reversal, mirroring and trimming are detected by exact comparison, first for
+    the whole batch and then per sample. If several transforms produce the same ground truth, as with black frames, the
+    candidates that also reproduce the host model's ``lq`` are preferred, and among them the identity. The common case
+    of an unchanged ground truth needs no comparison.
 
     Args:
-        window: Of the sample as the data set gave it.
-        gt: Ground truth that the host hands to its losses: (B, C, H, W), (B, S, C, H, W) or (B*S, C, H, W).
-        lq: What the host hands to G.
+        window: The window of the sample as the dataset returned it.
+        gt: The ground truth that the host model passes to its losses: (B, C, H, W), (B, S, C, H, W) or (B*S, C, H, W).
+        lq: The input that the host model passes to the generator.
 
     Raises:
-        InvalidValueError: The frames of the sample are not in ``gt``, or it cannot be told where. The message goes on
-            after the name of the host model.
+        InvalidValueError: If the transform is unsupported or ambiguous. The caller must prefix the message with the
+            name of the host model.
     """
     restored = window.restored
     frames = _as_clips(gt, restored)
     if frames is not None and _is_same_memory(frames, restored):
         if window.gt._version != window.version:
-            raise InvalidValueError('changes gt in place, and with it some of the frames that T sees. Copy it first.')
+            raise InvalidValueError(
+                'modifies gt in place, which also changes the frames that the loss network sees. Clone gt first.'
+            )
         return window
     try:
         if frames is None:
-            raise _UnfollowedError('these are other numbers of samples or frames')
+            raise _UnfollowedError('the number of samples or frames differs')
         return _follow_samples(window, frames, lq)
     except _UnfollowedError as problem:
         raise InvalidValueError(
-            f'hands gt {tuple(gt.shape)} to its losses, which is not that of the sample, {tuple(window.gt.shape)}: '
-            f'{problem}. The window of T follows frames that are flipped, turned, reversed or cropped, and no others. '
-            'Make the change in the data set instead.'
+            f'passes gt {tuple(gt.shape)} to its losses, which does not match the gt {tuple(window.gt.shape)} from the '
+            f'dataset: {problem}. The loss network only supports host models that flip, rotate, reverse or crop '
+            'frames. Apply the transform in the dataset instead.'
         ) from None
 
 
 def _as_clips(gt: Tensor, restored: Tensor) -> Tensor | None:
-    """Return the host's ground truth as (B, S, C, h, w), None where it is nothing of that kind."""
+    """Reshape the host model's ground truth to (B, S, C, h, w), or return None if its shape is incompatible."""
     batch = restored.shape[0]
     if gt.dim() == 4 and len(gt) % batch == 0:  # (B*S, C, h, w) -> (B, S, C, h, w)
         gt = gt.unflatten(0, (batch, -1))
@@ -106,7 +109,7 @@ def _is_same_memory(one: Tensor, other: Tensor) -> bool:
 
 
 def _follow_samples(window: Window, frames: Tensor, lq: Tensor) -> Window:
-    """Follow a change of all samples at once, or else one for each."""
+    """Find and apply one transform for the whole batch or, failing that, one per sample."""
     samples: Iterable[int | slice] = (slice(None),)
     change = _find_change(window, frames, lq)
     if change is None and len(frames) > 1:
@@ -134,24 +137,24 @@ def _follow_samples(window: Window, frames: Tensor, lq: Tensor) -> Window:
 
 def _difference(expected: Tensor, frames: Tensor) -> str:
     if expected.shape != frames.shape:
-        return 'the frames of the sample are not in it'
-    return f'its values differ from those of the sample by up to {float((expected - frames).abs().max()):.3g}'
+        return 'it is not a crop of the original frames'
+    return f'the values differ by up to {float((expected - frames).abs().max()):.3g}'
 
 
 def _changed(window: Window, change: Change) -> tuple[Tensor, list[Tensor]]:
-    """Return the window of T and the inputs of its neighbours after a change."""
+    """Apply a transform to the ground-truth window and to the low-quality inputs of the neighboring frames."""
     scale = window.gt.shape[-1] // window.lq.shape[-1]
     if window.lq_neighbours and any(value % scale for value in change.crop or ()):
-        raise _UnfollowedError(f'it is cropped at {change.crop}, which are no whole pixels of lq')
+        raise _UnfollowedError(f'the crop {change.crop} is not aligned to the pixels of lq')
     neighbours = [change.apply(each, in_time=False, scale=scale) for each in window.lq_neighbours]
     return change.apply(window.gt_window, in_time=window.is_clip), neighbours
 
 
 def _find_change(window: Window, frames: Tensor, lq: Tensor) -> Change | None:
-    """Return the change that turns the restored frames of a window into those of the host, None where none does.
+    """Return the transform that maps a window's ground truth to the host model's, or None if there is none.
 
     Raises:
-        _UnfollowedError: Several do, with different windows.
+        _UnfollowedError: If several transforms match but produce different windows.
     """
     found = []
     for change in _changes(window.restored, frames):
@@ -164,12 +167,12 @@ def _find_change(window: Window, frames: Tensor, lq: Tensor) -> Change | None:
         return min(found, key=lambda change: change != Change(), default=None)
     first, *others = (change.apply(window.gt_window, in_time=window.is_clip) for change in found)
     if not all(torch.equal(first, other) for other in others):
-        raise _UnfollowedError('it is a part of the sample, but several places look the same')
+        raise _UnfollowedError('the crop position is ambiguous, because several regions are identical')
     return found[0]
 
 
 def _changes(expected: Tensor, frames: Tensor) -> Iterator[Change]:
-    """Go through the changes that turn clips (B, S, C, H, W) into others."""
+    """Yield every transform that maps the clips ``expected`` (B, S, C, H, W) to ``frames``."""
     for order in _orders(expected.shape[1], frames.shape[1]):
         for transposed in (False, True):
             for flipped in _FLIPS:
@@ -184,7 +187,7 @@ def _changes(expected: Tensor, frames: Tensor) -> Iterator[Change]:
 
 
 def _orders(num_frame: int, num_taken: int) -> list[tuple[int, ...] | None]:
-    """Return which frames of a clip, in which order, a host may have taken."""
+    """Return the candidate frame selections and orders that a host model may have applied to a clip."""
     forwards = tuple(range(num_frame))
     if num_taken == num_frame:
         return [None, forwards[::-1]] if num_frame > 1 else [None]
@@ -195,18 +198,18 @@ def _orders(num_frame: int, num_taken: int) -> list[tuple[int, ...] | None]:
 
 
 def _places(clip: Tensor, part: Tensor) -> list[tuple[int, int]]:
-    """Return where clips (B, T, C, H, W) hold smaller ones (B, T, C, h, w): top and left, for all samples the same."""
+    """Return the (top, left) offsets at which ``part`` occurs in ``clip``, with one offset for the whole batch."""
     height, width = part.shape[-2:]
     places = _likely_places(clip[:, :1], part[:, :1])
-    if len(places) > _MOST_CROPS:  # the first frame is flat; the others may not be
-        places = _likely_places(clip, part)[:_MOST_CROPS]
+    if len(places) > _MAX_CROPS:  # the first frame is flat; the others may not be
+        places = _likely_places(clip, part)[:_MAX_CROPS]
     return [
         (top, left) for top, left in places if torch.equal(clip[..., top : top + height, left : left + width], part)
     ]
 
 
 def _likely_places(clip: Tensor, part: Tensor) -> list[tuple[int, int]]:
-    """Return where some pixels of the smaller clips are those of the larger ones."""
+    """Return the candidate crop offsets at which a few probe pixels of ``part`` match ``clip``."""
     height, width = part.shape[-2:]
     rows, columns = clip.shape[-2] - height + 1, clip.shape[-1] - width + 1
     fits = torch.ones(rows, columns, dtype=torch.bool, device=clip.device)
@@ -224,18 +227,18 @@ def _as_clip(lq: Tensor) -> Tensor:
 
 
 def _input_clip(window: Window, lq: Tensor) -> Tensor:
-    """Return what the host got to hand to G, as (B, T, C, h, w)."""
+    """Return the generator input before the host model's transform, as (B, T, C, h, w)."""
     clip = _as_clip(window.lq)
     middle = clip.shape[1] // 2
     return clip[:, middle : middle + 1] if lq.dim() == 4 else clip
 
 
 def _turns_into(window: Window, change: Change, lq: Tensor) -> bool:
-    """Tell whether a change turns the input that the host got into the one that it hands to G."""
+    """Return True if a transform maps the original low-quality input to the input that the generator receives."""
     clip, scale = _input_clip(window, lq), window.gt.shape[-1] // window.lq.shape[-1]
     if any(value % scale for value in change.crop or ()):
         return False
     inputs = [change.apply(clip, in_time=window.is_clip, scale=scale)]
-    if not window.is_clip:  # the order of neighbours says nothing about the frame in the middle
+    if not window.is_clip:  # reversing the neighbors does not change the center frame
         inputs.append(inputs[0].flip(1))
     return any(torch.equal(each, _as_clip(lq)) for each in inputs)

@@ -1,7 +1,7 @@
-"""What a model over a host model asks of it, and what a host model may say about itself.
+"""The requirements on a host model, and the optional protocols that it can implement.
 
-A host model calls ``self.cri_perceptual(output, gt)`` in its ``optimize_parameters``; in which iterations, and how
-often in one, is its own affair.
+A host model must call ``self.cri_perceptual(output, gt)`` in ``optimize_parameters``. It may skip iterations or call it
+several times per iteration.
 """
 
 from typing import Any, Protocol, runtime_checkable
@@ -12,65 +12,65 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.models.host_models import PLAIN_HOSTS, GeneratorType
 
 PATIENCE = 3
-"""Iterations in which a host model should have called its perceptual loss, and has not, before that is an error."""
+"""The number of expected perceptual loss calls that a host model may miss before an error is raised."""
 
 
 @runtime_checkable
 class PicksOutput(Protocol):
-    """A host model of a generator that gives more than the restored frames."""
+    """A host model whose generator returns other outputs in addition to the restored frames."""
 
     def pick_output(self, output: Any) -> Tensor:
-        """Return the restored frames in what the generator gives."""
+        """Return the restored frames from the generator's output."""
 
 
 @runtime_checkable
 class BeginsLater(Protocol):
-    """A host model that calls its perceptual loss only after some iterations."""
+    """A host model that starts calling its perceptual loss at a later iteration."""
 
     first_perceptual_iter: int
-    """Iteration of the first call; 1 is the first one in which G learns."""
+    """The iteration of the first call, where 1 is the first iteration that trains the generator."""
 
 
 @runtime_checkable
 class HasDiscriminator(Protocol):
-    """A model of BasicSR with a discriminator, which leaves out the losses of G in some iterations."""
+    """A BasicSR GAN model, which skips the generator's losses in some iterations."""
 
     net_d_iters: int
-    """Every how many iterations G learns."""
+    """The number of iterations per generator update."""
 
     net_d_init_iters: int
-    """Iterations before G begins to."""
+    """The number of iterations before the first generator update."""
 
 
 class PerceptualCalls:
-    """Finds out whether a host model ever calls its perceptual loss.
+    """Detects a host model that never calls its perceptual loss.
 
     Args:
-        host: Name of the class.
-        generator_type: What its generator takes and gives.
+        host: Class name of the host model.
+        generator_type: Type of the generator.
 
     Attributes:
-        seen: Whether it has been called.
+        seen: Whether the perceptual loss has been called.
     """
 
     def __init__(self, host: str, generator_type: GeneratorType) -> None:
         self.host, self.generator_type, self.seen = host, generator_type, False
-        self._first_iter: int | None = None  # of this process
+        self._first_iter: int | None = None  # the first iteration run by this process
         self._missed: frozenset[int] = frozenset()
 
     def check(self, model: Any, current_iter: int) -> None:
-        """Take note of an iteration that is over.
+        """Record a finished iteration, and raise an error if the perceptual loss has still not been called.
 
-        Iterations count in which the model should have called: those after ``first_perceptual_iter`` or
-        ``net_d_init_iters``, every ``net_d_iters``. A run that is resumed after the first ``PATIENCE`` of them is taken
-        to have passed, because a model may stop calling.
+        A call is expected every ``net_d_iters`` iterations, from ``first_perceptual_iter`` and after
+        ``net_d_init_iters``. A run that resumes after the first ``PATIENCE`` expected calls is not checked, because a
+        model may stop calling the loss later on.
 
         Args:
             model: The host model.
-            current_iter: Iteration, from 1 where G begins to learn.
+            current_iter: The iteration, where 1 is the first iteration that trains the generator.
 
         Raises:
-            InvalidValueError: It has not called in ``PATIENCE`` such iterations.
+            InvalidValueError: If the first ``PATIENCE`` expected calls were all missed.
         """
         if self._first_iter is None:
             self._first_iter = current_iter
@@ -86,9 +86,9 @@ class PerceptualCalls:
         if len(self._missed) < PATIENCE:
             return
         raise InvalidValueError(
-            f'host_model: {self.host} has not called its perceptual loss in the iterations '
-            f'{", ".join(map(str, sorted(self._missed)))} in which G learns, so that T does not learn, nor G from T. '
-            f'Set host_model: {PLAIN_HOSTS[self.generator_type]}, or let optimize_parameters of {self.host} call '
-            'self.cri_perceptual(output, gt). A model that begins later says so by its attribute '
-            'first_perceptual_iter.'
+            f'host_model: {self.host} did not call its perceptual loss in generator iterations '
+            f'{", ".join(map(str, sorted(self._missed)))}, so the loss network is neither trained nor used. '
+            f'Set host_model: {PLAIN_HOSTS[self.generator_type]}, or call self.cri_perceptual(output, gt) in '
+            f'{self.host}.optimize_parameters. If the model starts calling it later, set its first_perceptual_iter '
+            'attribute.'
         )

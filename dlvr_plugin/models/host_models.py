@@ -1,4 +1,4 @@
-"""Which models of the host may train G, and what kind of a generator G is."""
+"""Lookup of the supported host models and of the generator type."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -26,53 +26,54 @@ PLAIN_HOSTS: dict[GeneratorType, str] = {
 }
 """The simplest host model for each kind of generator."""
 
-_NO_HOSTS: tuple[tuple[type[Any], str], ...] = (
-    (HiFaceGANModel, 'restores in training mode alone, in validation, too'),
-    (RealESRGANModel, 'makes its low-quality images itself, of single images'),
-    (RealESRNetModel, 'makes its low-quality images itself, of single images'),
+_UNSUPPORTED_HOSTS: tuple[tuple[type[Any], str], ...] = (
+    (HiFaceGANModel, 'always runs the generator in training mode, even during validation'),
+    (RealESRGANModel, 'synthesizes its own low-quality inputs from single images'),
+    (RealESRNetModel, 'synthesizes its own low-quality inputs from single images'),
 )
 
 
 def host_models() -> tuple[dict[str, type[Any]], dict[str, str]]:
-    """Return which registered models may be the host model.
+    """Return the registered models that can and cannot be used as ``host_model``.
 
     Returns:
-        Those that train one generator with a perceptual loss, by name; and why others of these cannot, by name.
+        Two dicts keyed by model name. The first contains the supported classes, which train one generator with a
+        perceptual loss. The second contains the reason why each other ``SRModel`` subclass is not supported.
     """
-    hosts, refused = {}, {}
+    hosts, unsupported = {}, {}
     for name, model in sorted(MODEL_REGISTRY):
         if not isinstance(model, type) or not issubclass(model, SRModel):
             continue
-        reason = next((why for base, why in _NO_HOSTS if issubclass(model, base)), None)
+        reason = next((why for base, why in _UNSUPPORTED_HOSTS if issubclass(model, base)), None)
         if reason is None:
             hosts[name] = model
         else:
-            refused[name] = f'{name} {reason}, which does not go with a loss network T.'
-    return hosts, refused
+            unsupported[name] = f'{name} is not supported with a loss network, because it {reason}.'
+    return hosts, unsupported
 
 
 def find_host_model(opt: Mapping[str, Any]) -> type[Any]:
-    """Return the class of the host's model registry that ``host_model`` names.
+    """Return the registered BasicSR model class that the ``host_model`` option specifies.
 
     Raises:
-        InvalidValueError: No or an unknown name, or a class that does not train one generator with a perceptual loss.
+        InvalidValueError: If ``host_model`` is missing, unknown or not supported.
     """
     name = opt.get('host_model')
-    hosts, refused = host_models()
+    hosts, unsupported = host_models()
     if name not in hosts:
-        hint = f' {refused[name]}' if name in refused else nearest(name, hosts)
+        hint = f' {unsupported[name]}' if name in unsupported else nearest(name, hosts)
         raise InvalidValueError(f'host_model must be one of {", ".join(hosts)}, got {name!r}.{hint}')
     return hosts[name]
 
 
 def find_generator_type(opt: Mapping[str, Any], host_model: type[Any]) -> GeneratorType:
-    """Tell what the generator takes and gives: frame to frame, clip to middle frame, or clip to clip.
+    """Return the generator type: image (frame to frame), sliding window (clip to frame) or recurrent (clip to clip).
 
-    The spec of its arch says so. Of an arch without a spec, the option ``generator_type`` does, and last the class of
-    the host model.
+    The type is taken from the architecture's spec. Without a spec, it is taken from the ``generator_type`` option or,
+    if that is not set, inferred from the host model class.
 
     Raises:
-        InvalidValueError: Unknown ``generator_type``, or one that contradicts the spec or the host model.
+        InvalidValueError: If ``generator_type`` is unknown, or contradicts the spec or the host model.
     """
     given = opt.get('generator_type')
     if given is not None:
@@ -84,8 +85,8 @@ def find_generator_type(opt: Mapping[str, Any], host_model: type[Any]) -> Genera
         found = 'recurrent' if spec.gives == 'clip' else found
         if given not in (None, found):
             raise InvalidValueError(
-                f'generator_type must be {found}, because network_g ({spec.arch}) takes a {spec.takes} and gives a '
-                f'{spec.gives}; got {given}. Remove generator_type.'
+                f'generator_type must be {found}, got {given}: network_g ({spec.arch}) takes a {spec.takes} and '
+                f'returns a {spec.gives}. Remove generator_type.'
             )
     elif given is not None:
         found = given
@@ -95,7 +96,7 @@ def find_generator_type(opt: Mapping[str, Any], host_model: type[Any]) -> Genera
         found = 'sliding_window' if issubclass(host_model, VideoBaseModel) else 'image'
     if found != 'recurrent' and issubclass(host_model, VideoRecurrentGANModel):
         raise InvalidValueError(
-            f'generator_type must be recurrent, because {host_model.__name__} takes clips apart for its discriminator; '
-            f'network_g is {found}. Use VideoGANModel or SRGANModel.'
+            f'generator_type must be recurrent, got {found}: {host_model.__name__} splits restored clips into frames '
+            'for its discriminator. Use VideoGANModel or SRGANModel for this network_g.'
         )
     return found

@@ -1,6 +1,7 @@
-"""A model that trains a generator G and the loss network T in alternation, over any model of the host.
+"""The base class that alternately trains a generator G and the loss network T on top of any BasicSR model.
 
-Shape legend: B batch, T frames of a clip, N temporal radius, C channels, H, W size of the ground truth.
+Shapes: B is the batch size, T the number of frames in a clip, N the temporal radius and C the number of channels.
+Ground-truth frames are H x W.
 """
 
 from collections import OrderedDict
@@ -31,49 +32,54 @@ from dlvr_plugin.weights.checkpoint import load_weights
 if TYPE_CHECKING:
     from basicsr.models.sr_model import SRModel as HostModel
 else:
-    HostModel = object  # the real one comes with the composition
+    HostModel = object  # the actual base class is added in __new__
 
 
-_LOG_KEYS = {'l_pix': 'l_g_pix', 'l_style': 'l_g_style'}  # of the host's losses, which have no letter of a network
+_LOG_KEYS = {'l_pix': 'l_g_pix', 'l_style': 'l_g_style'}  # adds the network letter to BasicSR's loss names
 
 
 class LossNetworkModel(HostModel):
-    """Trains G by losses that the loss network T computes, with the host's own training step, and T in alternation.
+    """Base class for models that alternately train a generator G and a loss network T.
 
-    A derived class says what G learns from T (``losses_of_g``) and what T learns (``loss_of_t``). Calling it composes
-    it with the host's class that ``host_model`` names, and returns an instance of the composition. The host's step
-    stays as it is. It finds in its slot for a perceptual loss a criterion that runs T once, on a detached copy of the
-    output, and hands back the gradient of G's losses; T's own gradients come from the same graph. T's weights do not
-    move in between, so the result is that of two separate passes: a step of G with T held fixed, then one of T on the
-    same output, detached. T steps where the host has called that criterion, and only then; a criterion that is called
-    several times adds up, for T as for the host.
+    A subclass defines the generator's losses in ``losses_of_g`` and T's loss in ``loss_of_t``. Instantiating it creates
+    a class that inherits from both the subclass and the BasicSR model that the ``host_model`` option specifies.
 
-    The first ``init_t_iters`` iterations train T alone. What the options say about G (schedule, warm-up, frozen
-    parts) counts from the iteration after them.
+    The host model's training step runs unchanged, but its perceptual loss is replaced by ``learn_from_t``. That method
+    runs T once on a detached copy of G's output and computes the gradients of both networks from the same graph. The
+    result equals two separate passes: an update of G with T fixed, then an update of T on the same, detached output.
+    T is only updated in iterations in which the host model calls its perceptual loss. If it calls the loss several
+    times, the gradients accumulate for both networks.
+
+    The first ``init_t_iters`` iterations train only T. The generator's iteration-based options (learning rate schedule,
+    warm-up and frozen layers) count from the end of that phase.
+
+    Args:
+        opt: The parsed BasicSR options.
 
     Raises:
-        InvalidValueError: An option or a checkpoint that cannot be used. InvalidTypeError: a value of the wrong type.
+        InvalidValueError: If an option or a checkpoint is invalid.
+        InvalidTypeError: If an option has the wrong type.
     """
 
     TrainOptions: ClassVar[type[Any]] = LossNetworkTrainOptions
     network_letters: ClassVar = ('t',)
     host_models: ClassVar = staticmethod(host_models)
     Options: ClassVar[type[LossNetworkOptions]]
-    without_window: ClassVar[str]  # what the log says where a data set gives single frames
+    without_window: ClassVar[str]  # start of the log message for datasets that return single frames
 
     options: LossNetworkOptions
-    sample_window: Window  # of the last batch, as the data set gave it
-    window: Window  # the same as the host's ground truth has it
-    num_frame: int  # of a sample of it
-    radius: int  # of the windows of the last batch, 0 for single images
-    generator_iter: int  # iteration as G counts it, from 1; 0 and less while T trains alone
-    cri_perceptual: Any  # the host's slot
-    perceptual_loss: nn.Module | None  # of perceptual_opt, which the host built for the slot
-    log_dict: dict[str, Any]  # of the last batch: tensors or numbers, by name
-    sequence_losses: list[SequenceLoss]  # T's, of the last batch, one for each call of the criterion
+    sample_window: Window  # the last batch as the dataset returned it
+    window: Window  # the last batch after the host model's augmentation
+    num_frame: int  # frames per sample in the last batch
+    radius: int  # temporal radius for the last batch, 0 for single images
+    generator_iter: int  # G's own iteration count, from 1; 0 or negative while only T is trained
+    cri_perceptual: Any  # the perceptual loss that the host model calls
+    perceptual_loss: nn.Module | None  # the loss that the host model built from perceptual_opt
+    log_dict: dict[str, Any]  # tensors or numbers from the last batch, by name
+    sequence_losses: list[SequenceLoss]  # T's losses on the last batch, one per call of cri_perceptual
 
     def __new__(cls, opt: dict[str, Any]) -> 'LossNetworkModel':
-        """Compose this class with the host's class that ``host_model`` names."""
+        """Create an instance of a class that inherits from both this class and the ``host_model`` class."""
         host_model = find_host_model(opt)
         return super().__new__(type(f'{cls.__name__}Over{host_model.__name__}', (cls, host_model), {}))
 
@@ -86,17 +92,17 @@ class LossNetworkModel(HostModel):
             self.options.check_generator(self.generator_type)
             pixel_opt = opt['train'].get('pixel_opt', {'type': 'HuberLoss'})
             self.has_pixel_loss = bool(pixel_opt)
-            # The host builds no model without any loss, and does not know of the one that it gets.
+            # BasicSR requires at least one loss, and the loss from T is only added after that check.
             opt = {**opt, 'train': {**opt['train'], 'pixel_opt': pixel_opt or {'type': 'HuberLoss'}}}
         super().__init__(opt)
 
     def init_training_settings(self) -> None:
-        """Build T, then let the host build the rest, then fill the slot for the perceptual loss."""
+        """Build T, run the host model's setup, and install ``learn_from_t`` as the perceptual loss."""
         self.said_no_window = False
-        self.has_fitted = False  # whether G has given what the host compares with the ground truth
+        self.has_fitted = False  # whether a step has succeeded, which shows that G's output is compatible
         self.generator_losses: dict[str, Tensor] = {}
         self.sequence_losses = []
-        self.t_is_due = False  # whether a batch has left gradients in T
+        self.t_is_due = False  # whether T has gradients to apply
         self._build_net_t()
         super().init_training_settings()
         self.perceptual_loss, self.cri_perceptual = self.cri_perceptual, self.learn_from_t
@@ -109,19 +115,19 @@ class LossNetworkModel(HostModel):
         path = self.opt['path']
         if path.get('pretrain_network_t'):
             load_weights(net_t, path['pretrain_network_t'], param_key=path.get('param_key_t', 'params'))
-            get_root_logger().info(f'T is loaded from {path["pretrain_network_t"]}.')
+            get_root_logger().info(f'Loaded the loss network T from {path["pretrain_network_t"]}.')
         self.net_t = self.model_to_device(net_t.train())
         self.print_network(self.net_t)
 
     def setup_optimizers(self) -> None:
-        """Set up the host's optimizers, then T's."""
+        """Set up the host model's optimizers, then T's optimizer."""
         super().setup_optimizers()
         optim_t = dict(self.opt['train']['optim_t'])
         self.optimizer_t = self.get_optimizer(optim_t.pop('type'), self.net_t.parameters(), **optim_t)
         self.optimizers.append(self.optimizer_t)
 
     def setup_schedulers(self) -> None:
-        """Set up one schedule for G and one for T: ``train.scheduler_t``, or the same as G's."""
+        """Set up the learning rate schedulers. T uses ``train.scheduler_t``, which defaults to ``train.scheduler``."""
         train = self.opt['train']
         scheduler_t = dict(train.get('scheduler_t') or train['scheduler'])
         *optimizers_g, optimizer_t = self.optimizers
@@ -132,7 +138,7 @@ class LossNetworkModel(HostModel):
 
     @contextmanager
     def _replaced(self, **attributes: Any) -> Iterator[None]:
-        """Let a method of the host see other attributes for a moment."""
+        """Temporarily override attributes while calling a method of the host model."""
         originals = {name: getattr(self, name) for name in attributes}
         self.__dict__.update(attributes)
         try:
@@ -141,7 +147,7 @@ class LossNetworkModel(HostModel):
             self.__dict__.update(originals)
 
     def update_learning_rate(self, current_iter: int, warmup_iter: int = -1) -> None:
-        """Step the schedules: T's from the first iteration on, G's from the start of the alternation."""
+        """Step the schedulers. T's scheduler starts at iteration 1, and G's starts after ``init_t_iters``."""
         counts = self.schedule_iters(current_iter)
         for optimizer, schedule, count in zip(self.optimizers, self.schedulers, counts, strict=True):
             if count > 0:
@@ -149,41 +155,41 @@ class LossNetworkModel(HostModel):
                     super().update_learning_rate(count, warmup_iter)
 
     def schedule_iters(self, current_iter: int) -> list[int]:
-        """Return which iteration each schedule counts: T's, the last one, all of them."""
+        """Return each scheduler's own iteration count. T's scheduler comes last and counts all iterations."""
         generator_iter = current_iter - self.options.init_t_iters
         return [generator_iter] * (len(self.schedulers) - 1) + [current_iter]
 
     def phase(self, current_iter: int) -> str:
-        """Return what an iteration, counted from 1, trains."""
+        """Return a description of the training phase at an iteration (counted from 1), for the log."""
         if current_iter <= self.options.init_t_iters:
-            return f'training T alone until iteration {self.options.init_t_iters}'
-        return 'training G and T in alternation'
+            return f'training only the loss network T until iteration {self.options.init_t_iters}'
+        return 'alternately training the generator G and the loss network T'
 
     def feed_data(self, data: dict[str, Any]) -> None:
-        """Give the host what its generator takes, and keep the ground-truth window beside it.
+        """Pass the generator's input to the host model, and store the ground-truth window for T.
 
         Args:
-            data: ``lq`` (B, C, h, w) or (B, T, C, h, w), and ``gt`` (B, C, H, W) or (B, T, C, H, W).
+            data: A batch with ``lq`` (B, C, h, w) or (B, T, C, h, w), and ``gt`` (B, C, H, W) or (B, T, C, H, W).
 
         Raises:
-            InvalidValueError: One of these is missing, or fewer frames than a window needs.
+            InvalidValueError: If a training batch is missing ``lq`` or ``gt``, or has too few frames for T's window.
         """
         if missing := [name for name in ('lq', 'gt') if self.is_train and name not in data]:
             raise InvalidValueError(
-                f'A sample of datasets.train has no {" and no ".join(missing)}, but {", ".join(data)}. '
-                f'{self.opt["model_type"]} over {self.perceptual_calls.host} needs lq and gt: use a data set of pairs, '
-                'such as ClipDataset.'
+                f'Samples from datasets.train are missing {" and ".join(missing)} (found {", ".join(data)}). '
+                f'{self.opt["model_type"]} with host_model {self.perceptual_calls.host} requires lq and gt. Use a '
+                'paired dataset such as ClipDataset.'
             )
         tensors = {name: value for name, value in data.items() if torch.is_tensor(value)}
         data = {**data, **{name: value.to(self.device, non_blocking=True) for name, value in tensors.items()}}
         if self.is_train:
-            self._keep_window(data)
+            self._store_window(data)
         if self.generator_type == 'image' and data['lq'].dim() == 5:
             data['lq'] = data['lq'][:, data['lq'].shape[1] // 2]
         super().feed_data(data)
 
-    def _keep_window(self, data: dict[str, Any]) -> None:
-        """Keep the ground-truth frames that T looks at, and leave in ``data`` what the host's step takes."""
+    def _store_window(self, data: dict[str, Any]) -> None:
+        """Store the ground-truth window for T, and reduce ``data`` to the frames that the host model needs."""
         options = self.options
         self.sample_window = self.window = take_window(
             data['lq'],
@@ -198,27 +204,25 @@ class LossNetworkModel(HostModel):
         self.num_frame = data['lq'].shape[1] if data['lq'].dim() == 5 else 1
         self.radius = options.radius if self.window.has_neighbours else 0
         if self.radius < options.radius and not self.said_no_window:
-            get_root_logger().info(
-                f'{self.without_window}: the dataset gives single ground-truth frames, and so no window.'
-            )
+            get_root_logger().info(f'{self.without_window}, because the dataset returns single ground-truth frames.')
             self.said_no_window = True
 
     def optimize_parameters(self, current_iter: int) -> None:
-        """Train T alone during the first ``init_t_iters`` iterations, then G and T once each.
+        """Update only T during the first ``init_t_iters`` iterations, and both G and T afterward.
 
         Args:
-            current_iter: Iteration, from 1.
+            current_iter: The iteration, counted from 1.
 
         Raises:
-            InvalidValueError: G gives something else than restored frames, or the host never calls its perceptual
-                loss, or it changes the ground truth in a way that T cannot follow.
+            InvalidValueError: If G does not return restored frames, the host model never calls its perceptual loss, or
+                the host model applies an unsupported transform to the ground truth.
         """
         self.optimizer_t.zero_grad()
         self.generator_losses, self.sequence_losses, self.log_dict = {}, [], {}
         self.generator_iter, self.t_is_due = current_iter - self.options.init_t_iters, False
         with self._failures_explained():
             if self.generator_iter < 1:
-                self._train_t_alone()
+                self._train_only_t()
             else:
                 super().optimize_parameters(self.generator_iter)
         if self.generator_iter > 0:
@@ -228,7 +232,7 @@ class LossNetworkModel(HostModel):
 
     @contextmanager
     def _failures_explained(self) -> Iterator[None]:
-        """Say of a generator that does not go with its host model what is wrong; other failures are not touched."""
+        """Raise a descriptive error if the generator is incompatible with the host model. Re-raise other errors."""
         try:
             yield
         except UserError:
@@ -248,8 +252,8 @@ class LossNetworkModel(HostModel):
             generator_type=self.generator_type,
         )
 
-    def _train_t_alone(self) -> None:
-        """Train T on what G restores, and leave G alone."""
+    def _train_only_t(self) -> None:
+        """Compute T's gradients on the generator's output without updating the generator."""
         self._follow_ground_truth(self.gt)
         self.output = self._restore_without_graph(self.lq)
         frames = self._frames_of(self.output, self.window.restored.shape)
@@ -257,7 +261,15 @@ class LossNetworkModel(HostModel):
         self.log_dict = self.reduce_loss_dict(OrderedDict())
 
     def learn_from_t(self, output: Tensor, gt: Tensor) -> tuple[Tensor, Tensor | None]:
-        """Stand in the host's slot for a perceptual loss: return T's losses and those of the slot, and a style loss."""
+        """Compute the generator's losses and T's gradients. The host model calls this as its perceptual loss.
+
+        Args:
+            output: The generator's output.
+            gt: The corresponding ground truth.
+
+        Returns:
+            The sum of ``losses_of_g`` and the optional ``perceptual_opt`` loss, and the style loss or None.
+        """
         self.perceptual_calls.seen = True
         self._follow_ground_truth(gt)
         frames = self._frames_of(output, self.window.restored.shape)
@@ -273,25 +285,25 @@ class LossNetworkModel(HostModel):
         return loss if perceptual is None else loss + perceptual, style
 
     def losses_of_g(self, joint: JointPass) -> dict[str, Tensor]:
-        """Return what G learns from a pass of T: weighted losses, scalars, by the names that they have in the log."""
+        """Return the generator's weighted scalar losses for a pass of T, keyed by their names in the training log."""
         raise NotImplementedError
 
     def loss_of_t(self, joint: JointPass) -> SequenceLoss:
-        """Return T's own loss of a pass."""
+        """Return T's classification loss for a pass of T."""
         raise NotImplementedError
 
     def is_t_trained_by(self, joint: JointPass) -> bool:
-        """Tell whether T learns from a pass; all processes come to the same answer."""
+        """Return True if this pass should update T. The result must be the same in all processes."""
         return True
 
     def keep_for_log(self, losses: dict[str, Tensor]) -> None:
-        """Add to the losses of G that are logged, and checked before a step."""
+        """Accumulate generator losses for logging and for the divergence check before the optimizer step."""
         for name, value in losses.items():
             before = self.generator_losses.get(name)
             self.generator_losses[name] = value.detach() if before is None else before + value.detach()
 
     def _add_gradients_of_t(self, joint: JointPass) -> None:
-        """Add to T's gradients, which frees its graph before the backward pass of G needs memory."""
+        """Accumulate T's gradients. This frees T's graph before G's backward pass needs the memory."""
         loss = self.loss_of_t(joint)
         if self.is_t_trained_by(joint):
             loss.total.backward(inputs=list(self.net_t.parameters()))
@@ -299,7 +311,7 @@ class LossNetworkModel(HostModel):
         self.sequence_losses.append(SequenceLoss(*(value.detach() for value in loss)))
 
     def _follow_ground_truth(self, gt: Tensor) -> None:
-        """Let the window be that of the ground truth that the host compares with."""
+        """Update T's window to match the ground truth that the host model passes to its losses."""
         host, num_needed = self.perceptual_calls.host, 2 * self.radius + 1
         try:
             self.window = follow(self.sample_window, gt, self.lq)
@@ -307,12 +319,12 @@ class LossNetworkModel(HostModel):
             raise InvalidValueError(f'host_model: {host} {error}') from None
         if self.window.gt_window.shape[1] < num_needed:
             raise InvalidValueError(
-                f'host_model: {host} hands {self.window.gt_window.shape[1]} frames of a clip to its perceptual loss, '
-                f'but the window of T has {num_needed}. Lower train.{self.options.section}.radius.'
+                f'host_model: {host} passes {self.window.gt_window.shape[1]} frames per clip to its perceptual loss, '
+                f'but the loss network requires {num_needed}. Reduce train.{self.options.section}.radius.'
             )
 
     def _run_t(self, restored: Tensor, frames: Tensor) -> JointPass:
-        """Run T on the window and the frames (B, S, C, H, W) that get a gradient, out of all that G restored."""
+        """Run T on the ground-truth window and G's output. ``restored`` is the part of ``frames`` with a gradient."""
         radius, generated = self.radius, [restored]
         if self.options.fake == 'generated' and self.generator_type == 'recurrent':
             clip, num_left = frames.detach(), (frames.shape[1] - restored.shape[1]) // 2
@@ -331,7 +343,7 @@ class LossNetworkModel(HostModel):
         return joint
 
     def _frames_of(self, output: Any, shape: torch.Size) -> Tensor:
-        """Return the restored frames in G's output, in the shape of the ground truth (B, S, C, H, W)."""
+        """Extract the restored frames from G's output and reshape them to the ground-truth shape (B, S, C, H, W)."""
         if not torch.is_tensor(output) and isinstance(self, PicksOutput):
             output = self.pick_output(output)
         frames = find_frames(output, shape)
@@ -340,13 +352,13 @@ class LossNetworkModel(HostModel):
         raise InvalidValueError(
             self._explain_generator()
             or (
-                f'host_model: {self.perceptual_calls.host} hands {describe(output)} to its perceptual loss, with gt of '
-                f'{tuple(shape)}. It must hand the restored frames in the shape of their ground truth.'
+                f'host_model: {self.perceptual_calls.host} passes {describe(output)} to its perceptual loss, but gt '
+                f'has shape {tuple(shape)}. It must pass restored frames with the same shape as gt.'
             )
         )
 
     def frames_for_t(self, frames: Tensor) -> Tensor:
-        """Return those of all restored frames (B, S, C, H, W) that get a gradient from T: here, with a full window."""
+        """Select the restored frames (B, S, C, H, W) that get a gradient from T: the frames with a full window."""
         if self.generator_type != 'recurrent':
             return frames
         return frames[:, self.radius : frames.shape[1] - self.radius]
@@ -362,18 +374,18 @@ class LossNetworkModel(HostModel):
     def validation(
         self, dataloader: DataLoader, current_iter: int | str, tb_logger: Any, save_img: bool = False
     ) -> None:
-        """Validate as the host does; T has no part in it."""
+        """Run the host model's validation, which does not use T."""
         with self._replaced(is_train=False):
             super().validation(dataloader, current_iter, tb_logger, save_img)
 
     def current_losses(self) -> list[Tensor]:
-        """Return the losses of this iteration that no criterion of the host computes."""
+        """Return the current iteration's losses that are not computed by the host model's own criteria."""
         return [*self.generator_losses.values(), *(loss.total for loss in self.sequence_losses)]
 
     def reduce_loss_dict(self, loss_dict: dict[str, Tensor]) -> dict[str, Tensor]:
-        """Keep the losses for the log, under the plugin's keys."""
+        """Prepare the losses for logging, renaming BasicSR's keys and adding the values from T."""
         losses = {_LOG_KEYS.get(name, name): value for name, value in loss_dict.items()}
-        for name in ('l_percep', 'l_g_percep'):  # the sum of those that follow
+        for name in ('l_percep', 'l_g_percep'):  # the sum of the individual losses added below
             losses.pop(name, None)
         losses.update(self.generator_losses)
         self.generator_losses = {}
@@ -382,11 +394,11 @@ class LossNetworkModel(HostModel):
         return super().reduce_loss_dict(losses)
 
     def values_of_t(self) -> dict[str, Tensor]:
-        """Return what is logged of T: its losses and accuracies."""
+        """Return T's losses and accuracies for the log."""
         loss = add_up(self.sequence_losses)
         return {'l_t_real': loss.real, 'l_t_fake': loss.fake, 't_acc_real': loss.acc_real, 't_acc_fake': loss.acc_fake}
 
     def save(self, epoch: int, current_iter: int) -> None:
-        """Save T, then the host's networks and the training state, which holds T's optimizer and schedule, too."""
+        """Save T, the host model's networks, and the training state, which includes T's optimizer and scheduler."""
         self.save_network(self.net_t, 'net_t', current_iter)
         super().save(epoch, current_iter)

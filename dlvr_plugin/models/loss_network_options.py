@@ -1,4 +1,4 @@
-"""Options that all models read which train a generator with a loss network T."""
+"""Options shared by all models that train a generator with a loss network T."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
@@ -13,12 +13,12 @@ from dlvr_plugin.models.host_models import GeneratorType
 
 @dataclass(frozen=True, kw_only=True)
 class LossNetworkTrainOptions:
-    """Keys of ``train`` that every model with a loss network T reads, beside those of its host model.
+    """The ``train`` options that every model with a loss network T adds to its host model's options.
 
     Attributes:
-        optim_t: optimizer of the loss network T
-        scheduler_t: schedule of T; that of G unless it is given
-        init_t_iters: Iterations that train T alone, at the start; total_iter counts them.
+        optim_t: Optimizer for the loss network T.
+        scheduler_t: Learning rate scheduler for T, which defaults to the generator's scheduler.
+        init_t_iters: Number of initial iterations that train only T; they count toward total_iter.
     """
 
     optim_t: Annotated[Mapping[str, Any], Built('optimizer')]
@@ -28,22 +28,24 @@ class LossNetworkTrainOptions:
 
 @dataclass(frozen=True, kw_only=True)
 class LossNetworkOptions:
-    """What a section of ``train`` and its neighbours say about T; a derived class adds what G learns from T.
+    """Base class for the loss network options in a ``train`` subsection. Subclasses add the generator's loss options.
 
     Attributes:
-        fake: 'mixed' for a generated frame between true neighbours in T's fake sequences; 'generated' for generated
-            neighbours, too, so that a sliding-window G needs 2N more frames in num_frame.
-        bn_statistics: 'joint' for norms over real and fake sequences together; 'per_sequence' for each apart.
-        random_shift: Rows and columns cut off what T looks at, at a place drawn for each iteration; 0 as in the paper,
-            16 for each phase of T's strides as often.
-        init_t_iters: That of ``LossNetworkTrainOptions``.
+        fake: Type of fake sequence for T: 'mixed' puts a generated frame between ground-truth neighbors, and
+            'generated' also uses generated neighbors, so a sliding-window generator needs 2N more frames in num_frame.
+        bn_statistics: Batch norm statistics in T: 'joint' computes them over real and fake sequences together, and
+            'per_sequence' computes them separately.
+        random_shift: Number of rows and columns to crop from T's input, at a random offset per iteration; the paper
+            uses 0, and 16 samples all phases of T's strides equally often.
+        init_t_iters: Number of initial iterations that train only T, copied from ``train.init_t_iters``.
 
     Raises:
-        InvalidValueError: A value out of range. InvalidTypeError: of the wrong type.
+        InvalidValueError: If a value is out of range.
+        InvalidTypeError: If a value has the wrong type.
     """
 
     section: ClassVar[str]
-    """Of ``train``; all but ``init_t_iters`` stands there."""
+    """The name of the ``train`` subsection that contains all of these options except ``init_t_iters``."""
 
     fake: Fake = 'mixed'
     bn_statistics: BNStatistics = 'joint'
@@ -57,63 +59,63 @@ class LossNetworkOptions:
 
     @property
     def radius(self) -> int:
-        """Temporal radius N."""
+        """The temporal radius N."""
         raise NotImplementedError
 
     def check_generator(self, generator_type: GeneratorType) -> None:
-        """Demand that the generator is of a kind that the options go with; here any is.
+        """Check that the options are compatible with the generator type. The base class accepts every type.
 
         Raises:
-            InvalidValueError: It is not.
+            InvalidValueError: If they are incompatible.
         """
 
     @classmethod
     def from_options(cls, opt: Mapping[str, Any]) -> 'LossNetworkOptions':
-        """Read the options of a training run.
+        """Create an instance from the options of a training run.
 
         Args:
-            opt: All options.
+            opt: The full option dict.
 
         Raises:
-            InvalidValueError: A key or a value that is not known, or a section that is missing.
-            InvalidTypeError: Not a number.
+            InvalidValueError: If a key or value is unknown, or a required section is missing.
+            InvalidTypeError: If a value has the wrong type.
         """
         train = opt['train']
         for section, key in (('the options', 'network_t'), ('train', 'optim_t')):
             if not (opt if section == 'the options' else train).get(key):  # missing, or ~
                 raise InvalidValueError(
-                    f'{key} is missing in {section}. The loss network T needs it: see docs/options.md.'
+                    f'{key} is missing from {section}, but the loss network T requires it. See docs/options.md.'
                 )
         values = cls.read_section(dict(train.get(cls.section) or {}), opt)
         return cls(**values, init_t_iters=train.get('init_t_iters', 0))
 
     @classmethod
     def read_section(cls, given: dict[str, Any], opt: Mapping[str, Any]) -> dict[str, Any]:
-        """Return the values of fields that the section of this class gives.
+        """Return the field values from this class's ``train`` subsection.
 
         Args:
-            given: The section.
-            opt: All options.
+            given: The contents of the subsection.
+            opt: The full option dict.
 
         Raises:
-            InvalidValueError: A key that is not known.
+            InvalidValueError: If the subsection contains an unknown option.
         """
         cls.refuse_unknown(given, [item.name for item in fields(cls) if item.name != 'init_t_iters'])
         return given
 
     @classmethod
     def refuse_unknown(cls, given: Mapping[str, Any], known: list[str]) -> None:
-        """Demand that the section has no keys but known ones."""
+        """Raise InvalidValueError if the subsection contains a key that is not in ``known``."""
         for name in given:
             if name not in known:
-                raise InvalidValueError(f'train.{cls.section}.{name} is not an option.{nearest(name, known)}')
+                raise InvalidValueError(f'train.{cls.section}.{name}: unknown option.{nearest(name, known)}')
 
 
 def check_norm(norm: str | None, *, on_gpu: bool, where: str = 'network_t') -> None:
-    """Refuse synchronised norms of the section ``where`` on a CPU.
+    """Check that synchronized batch norm is only used on a GPU. ``where`` is the option section to report.
 
     Raises:
-        InvalidValueError: ``norm`` is 'sync' and there is no GPU.
+        InvalidValueError: If ``norm`` is 'sync' and the model runs on a CPU.
     """
     if norm == 'sync' and not on_gpu:
-        raise InvalidValueError(f'{where}.norm: sync works on GPUs only. On a CPU use batch or frozen.')
+        raise InvalidValueError(f'{where}.norm: sync requires a GPU. On a CPU, use batch or frozen.')

@@ -1,6 +1,7 @@
-"""What of a training sample goes to the generator G, and what the loss network T looks at.
+"""Splitting of a training sample into the generator's input and the loss network's ground-truth window.
 
-Shape legend: B batch, T frames of a clip, N temporal radius, C channels, h, w and H, W sizes of both kinds of frames.
+Shapes: B is the batch size, T the number of frames in a clip, N the temporal radius and C the number of channels.
+Low-quality frames are h x w, and ground-truth frames are H x W.
 """
 
 from typing import NamedTuple
@@ -13,16 +14,16 @@ from dlvr_plugin.models.loss_network_options import Fake
 
 
 class Window(NamedTuple):
-    """A sample, divided.
+    """A training sample, split into the parts for the generator and for the loss network.
 
     Attributes:
-        gt_window: Ground-truth frames that T looks at, (B, T, C, H, W), T = 2N + 1 but for recurrent generators and
-            single images.
-        lq: What G takes.
-        gt: The ground truth of what G gives.
-        lq_neighbours: Inputs to restore the other frames of the window from, where the fake needs them.
-        has_neighbours: Whether there is more than the restored frame, and so a relation to match.
-        version: How often ``gt`` was written to in place when the sample was divided.
+        gt_window: Ground-truth frames for the loss network, (B, T, C, H, W). T is 2N + 1, except for recurrent
+            generators and single images.
+        lq: The generator's input.
+        gt: The ground truth for the generator's output.
+        lq_neighbours: Inputs for restoring the other frames in the window, used with ``fake: generated``.
+        has_neighbours: Whether the sample has neighboring frames, which the relation loss requires.
+        version: The version counter of ``gt`` when the sample was split, used to detect in-place changes.
     """
 
     gt_window: Tensor
@@ -34,12 +35,12 @@ class Window(NamedTuple):
 
     @property
     def is_clip(self) -> bool:
-        """Whether G restores all frames of the window, as recurrent generators do."""
+        """Whether the generator restores every frame in the window, as recurrent generators do."""
         return self.gt.dim() == 5
 
     @property
     def restored(self) -> Tensor:
-        """Ground truth of what G restores, (B, S, C, H, W), S = T or 1."""
+        """The ground truth for the restored frames, (B, S, C, H, W), where S is T or 1."""
         return self.gt if self.is_clip else self.gt.unsqueeze(1)
 
 
@@ -53,27 +54,27 @@ def take_window(
     section: str,
     taken: int | None = None,
 ) -> Window:
-    """Divide a sample.
+    """Split a training sample into the generator's input and the loss network's ground-truth window.
 
     Args:
         lq: Low-quality frames, (B, C, h, w) or (B, T, C, h, w).
         gt: Ground truth, (B, C, H, W) or (B, T, C, H, W).
-        generator_type: What G takes and gives.
+        generator_type: Type of the generator.
         radius: Temporal radius N.
-        fake: 'mixed' or 'generated'; the latter needs N frames more at each end of a sliding window.
-        section: Of ``train``, where the radius stands, for errors.
-        taken: Frames that G takes at once, None where that is not known.
+        fake: 'mixed' or 'generated'. With 'generated', a sliding window needs N extra frames at each end.
+        section: Name of the ``train`` subsection that sets the radius, for error messages.
+        taken: Number of input frames that the generator expects, or None if unknown.
 
     Raises:
-        InvalidValueError: Fewer frames than a window needs.
+        InvalidValueError: If the sample has the wrong number of frames for the window.
     """
     if gt.dim() == 4:  # (B, C, H, W) -> (B, 1, C, H, W)
         return Window(gt.unsqueeze(1), lq, gt, [], has_neighbours=False, version=gt._version)
     num_frame = gt.shape[1]
     if num_frame < 2 * radius + 1:
         raise InvalidValueError(
-            f'datasets.train.num_frame must be at least {2 * radius + 1}, the window of T with train.{section}.radius '
-            f'{radius}; got {num_frame}.'
+            f"datasets.train.num_frame must be at least {2 * radius + 1} to fill the loss network's window with "
+            f'train.{section}.radius: {radius}, got {num_frame}.'
         )
     if generator_type == 'recurrent':
         return Window(gt, lq, gt, [], has_neighbours=True, version=gt._version)
@@ -81,14 +82,14 @@ def take_window(
     gt_window = gt[:, middle - radius : middle + radius + 1]
     if fake == 'mixed':
         return Window(gt_window, lq, gt[:, middle], [], has_neighbours=True, version=gt._version)
-    # A sample has the frames that G takes, and N more at each end to restore the neighbours from.
+    # The sample contains the generator's input, plus N frames at each end for restoring the neighbors.
     length = 1 if generator_type == 'image' else num_frame - 2 * radius
     if taken not in (None, length) and generator_type == 'sliding_window':
         raise InvalidValueError(
-            f'datasets.train.num_frame must be {taken + 2 * radius}: {taken} frames for network_g and {2 * radius} '
-            f'more for train.{section}.fake: generated; got {num_frame}.'
+            f'datasets.train.num_frame must be {taken + 2 * radius} ({taken} frames for network_g plus {2 * radius} '
+            f'for train.{section}.fake: generated), got {num_frame}.'
         )
     start = middle - length // 2
-    # The framework's EDVR views its input as frames, which takes frames that lie one after the other.
+    # BasicSR's EDVR calls view() on its input, so the input must be contiguous.
     inputs = [lq[:, start + n : start + n + length].contiguous() for n in range(-radius, radius + 1)]
     return Window(gt_window, inputs.pop(radius), gt[:, middle], inputs, has_neighbours=True, version=gt._version)

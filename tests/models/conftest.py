@@ -1,4 +1,4 @@
-"""A small generator for every kind of host model, and options to build models from."""
+"""Tiny generators for each type of host model, and options for building test models."""
 
 from copy import deepcopy
 from typing import Any
@@ -9,7 +9,7 @@ from torch import nn
 
 
 class TinyImageNet(nn.Module):
-    """(B, 3, h, w) -> (B, 3, 2h, 2w)."""
+    """A single-image generator that maps (B, 3, h, w) to (B, 3, 2h, 2w)."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -21,7 +21,7 @@ class TinyImageNet(nn.Module):
 
 
 class TinyWindowNet(TinyImageNet):
-    """(B, num_frame, 3, h, w) -> (B, 3, 2h, 2w), the middle frame."""
+    """A sliding-window generator that maps (B, num_frame, 3, h, w) to the center frame (B, 3, 2h, 2w)."""
 
     def __init__(self, num_frame: int = 3) -> None:
         super().__init__()
@@ -32,7 +32,7 @@ class TinyWindowNet(TinyImageNet):
 
 
 class TinyRecurrentNet(TinyImageNet):
-    """(B, T, 3, h, w) -> (B, T, 3, 2h, 2w)."""
+    """A whole-clip generator that maps (B, T, 3, h, w) to (B, T, 3, 2h, 2w)."""
 
     def forward(self, x):
         return super().forward(x.flatten(0, 1)).unflatten(0, x.shape[:2])
@@ -69,7 +69,7 @@ OPTIONS: dict[str, Any] = {
 
 
 def model_options(host_model: str = 'EDVRModel', **discriminative_opt: Any) -> dict[str, Any]:
-    """Return options of a model over a tiny generator."""
+    """Return the options for a model with a tiny generator."""
     opt = deepcopy(OPTIONS)
     opt['host_model'], opt['network_g'] = host_model, dict(NETWORKS[host_model])
     opt['train']['discriminative_opt'] = discriminative_opt
@@ -86,7 +86,7 @@ def sample(num_frame: int = 3, batch: int = 2, dtype: torch.dtype = torch.float3
 
 
 def train_on(model: Any, batches: list[dict[str, Any]], first: int, last: int) -> None:
-    """Take the iterations from the first to the last one, each with its batch; counted from 1."""
+    """Train from iteration ``first`` to ``last`` (counted from 1), with one batch per iteration."""
     for iteration in range(first, last + 1):
         model.update_learning_rate(iteration)
         model.feed_data(batches[iteration - 1])

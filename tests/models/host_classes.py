@@ -1,4 +1,4 @@
-"""Host models that do with their perceptual loss what hosts of users do, and networks for them."""
+"""Custom host models that call their perceptual loss in unusual ways, and networks for testing them."""
 
 from contextlib import contextmanager
 
@@ -18,7 +18,7 @@ NETWORK_OF = {SRModel: 'TinyImageNet', VideoBaseModel: 'TinyWindowNet', VideoRec
 
 @contextmanager
 def registered():
-    """Register everything of this file for a while."""
+    """Temporarily register all models and networks in this file."""
     maps = [dict(registry._obj_map) for registry in (ARCH_REGISTRY, MODEL_REGISTRY)]
     for model in MODELS:
         MODEL_REGISTRY.register(model)
@@ -34,13 +34,13 @@ def registered():
 
 @pytest.fixture(autouse=True)
 def own_hosts():
-    """What a module imports to have them in all of its tests."""
+    """Register the custom host models for every test in a module that imports this fixture."""
     with registered():
         yield
 
 
 def options_over(host_model, *, network_g=None, train=None, **discriminative_opt):
-    """Return options of a model over a class of this file, or of BasicSR."""
+    """Return model options with a host model from this file or from BasicSR."""
     opt = model_options('SRModel', **discriminative_opt)
     model = MODEL_REGISTRY.get(host_model)
     opt['host_model'] = host_model
@@ -64,7 +64,7 @@ def options_over(host_model, *, network_g=None, train=None, **discriminative_opt
 
 
 class SkippingEverySecond(SRModel):
-    """Does nothing at all in even iterations, the log included."""
+    """Skips even iterations entirely, including logging."""
 
     def optimize_parameters(self, current_iter):
         if current_iter % 2:
@@ -89,7 +89,7 @@ class BeginningLater(NeverCalling):
 
 
 class CallingTwice(SRModel):
-    """Compares the restored frames, and darker ones."""
+    """Calls its perceptual loss twice: on the restored frames and on a darkened copy."""
 
     def optimize_parameters(self, current_iter):
         criterion = self.cri_perceptual
@@ -103,7 +103,7 @@ class CallingTwice(SRModel):
 
 
 class SkippingBatches(SRModel):
-    """Calls its perceptual loss for every second batch alone."""
+    """Calls its perceptual loss only for every second batch."""
 
     num_batches = 0
 
@@ -114,7 +114,7 @@ class SkippingBatches(SRModel):
 
 
 class TakingTheSecond(SRModel):
-    """Of a generator that gives two tensors of the size of gt."""
+    """A host model for a generator that returns two tensors with the shape of gt."""
 
     def pick_output(self, output):
         return output[1]
@@ -126,7 +126,7 @@ class TakingTheSecond(SRModel):
 
 
 class TakingTheFirst(SRModel):
-    """Of a generator that gives restored frames and what it got."""
+    """A host model for a generator that returns the restored frames and its input."""
 
     def init_training_settings(self):
         super().init_training_settings()
@@ -140,7 +140,7 @@ MODELS = [
 
 
 class TinyDiscriminator(nn.Module):
-    """(B, 3, H, W) -> (B, 1, H, W)."""
+    """A discriminator that maps (B, 3, H, W) to (B, 1, H, W)."""
 
     def __init__(self):
         super().__init__()
@@ -151,14 +151,14 @@ class TinyDiscriminator(nn.Module):
 
 
 class NetWithInput(TinyImageNet):
-    """Restored frames, and what they were made of."""
+    """Returns the restored frames and the input."""
 
     def forward(self, x):
         return super().forward(x), x
 
 
 class NetOfTwo(TinyImageNet):
-    """Two stages of restored frames."""
+    """Returns restored frames from two stages."""
 
     def forward(self, x):
         coarse = super().forward(x)
@@ -166,14 +166,14 @@ class NetOfTwo(TinyImageNet):
 
 
 class FlatRecurrentNet(TinyRecurrentNet):
-    """(B, T, 3, h, w) -> (B*T, 3, 2h, 2w)."""
+    """Folds time into the batch dimension, mapping (B, T, 3, h, w) to (B*T, 3, 2h, 2w)."""
 
     def forward(self, x):
         return super().forward(x).flatten(0, 1)
 
 
 class WrongSizeNet(TinyWindowNet):
-    """Frames that are too small."""
+    """Returns frames that are too small."""
 
     def forward(self, x):
         return super().forward(x)[..., ::2, ::2]

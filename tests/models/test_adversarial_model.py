@@ -1,4 +1,4 @@
-"""T as a discriminator, against plain GAN code and against the host's own runs."""
+"""Tests of AdversarialModel against a standard GAN implementation and against plain BasicSR runs."""
 
 import math
 from copy import deepcopy
@@ -23,7 +23,7 @@ G_KEYS = ['l_g_pix', 'l_g_gan']
 
 
 class TinyPerceptualLoss(nn.Module):
-    """A perceptual and a style loss of frames or clips."""
+    """A minimal perceptual and style loss for frames or clips."""
 
     def __init__(self, loss_weight: float = 1.0):
         super().__init__()
@@ -37,14 +37,14 @@ class TinyPerceptualLoss(nn.Module):
 
 @pytest.fixture(autouse=True)
 def tiny_perceptual_loss():
-    """A perceptual loss, registered for a while."""
+    """Temporarily register TinyPerceptualLoss."""
     LOSS_REGISTRY.register(TinyPerceptualLoss)
     yield
     del LOSS_REGISTRY._obj_map['TinyPerceptualLoss']
 
 
 def options(host_model='EDVRModel', *, train=None, **adversarial_opt):
-    """Return options of a model over a tiny generator, with a weight that shows."""
+    """Return options for a tiny generator, with an adversarial weight large enough to have a visible effect."""
     opt = as_adversarial(model_options(host_model), weight=0.5)
     opt['train']['adversarial_opt'].update(adversarial_opt)
     opt['train'].update(train or {})
@@ -56,7 +56,7 @@ def num_frame_of(host_model, fake):
 
 
 class PlainGAN:
-    """GAN code as it is usually written: a pass of T for the step of G, and another one for T's own."""
+    """A standard GAN implementation, with separate discriminator passes for the generator and discriminator steps."""
 
     def __init__(self, model):
         self.g, self.t = deepcopy(model.net_g), deepcopy(model.net_t)
@@ -65,7 +65,7 @@ class PlainGAN:
         self.options, self.is_recurrent = model.options, model.generator_type == 'recurrent'
 
     def restore(self, lq):
-        """Return the restored frame and its neighbours, (B, 3, ...), the middle one with a graph; or a clip."""
+        """Restore a clip, or the center frame and its neighbors (B, 3, ...) with a gradient only for the center."""
         if self.is_recurrent:
             return self.g(lq)
         if self.options.fake == 'mixed':
@@ -82,7 +82,7 @@ class PlainGAN:
             fake[:, 1] = (restored[:, 1:-1] if self.is_recurrent else restored).flatten(0, 1)
         if self.options.bn_statistics == 'per_sequence':
             return [self.t.classify(self.t.extract(each)[-1]) for each in (real, fake)]
-        # Joint statistics are those of each frame once.
+        # Joint statistics count each frame once.
         generated = restored[:, 1:-1] if self.is_recurrent and self.options.fake == 'mixed' else restored
         deepest = self.t.extract(torch.cat((gt, generated), dim=1))[-1]
         gt_deepest, gen_deepest = deepest[:, : gt.shape[1]], deepest[:, gt.shape[1] :]
@@ -132,7 +132,7 @@ class PlainGAN:
     ('gan_type', 'bn_statistics'),
     [('vanilla', 'joint'), ('vanilla', 'per_sequence'), ('lsgan', 'joint'), ('relativistic', 'per_sequence')],
 )
-def test_one_pass_equals_a_plain_gan_step(host_model, bn_statistics, fake, gan_type):
+def test_joint_step_matches_standard_gan_step(host_model, bn_statistics, fake, gan_type):
     torch.manual_seed(0)
     model = build_model(options(host_model, bn_statistics=bn_statistics, fake=fake, gan_type=gan_type))
     model.net_g.double(), model.net_t.double()
@@ -147,15 +147,15 @@ def test_one_pass_equals_a_plain_gan_step(host_model, bn_statistics, fake, gan_t
             net.named_parameters(), plain_net.parameters(), net_before.parameters(), strict=True
         ):
             torch.testing.assert_close(one, other, atol=1e-10, rtol=0)
-            # A number that is added to all logits says nothing to the relativistic loss.
+            # The relativistic loss is invariant to an offset on all logits, so the final bias has no gradient.
             assert not torch.equal(one, first) or (gan_type, name) == ('relativistic', 'classifier.3.bias'), name
 
 
 @pytest.mark.parametrize('host_model', ['EDVRModel', 'VideoRecurrentModel', 'SRModel'])
 @pytest.mark.parametrize('loss_weight', [0.0, 2.0])
 @pytest.mark.parametrize('is_adversarial', [True, False])
-def test_without_the_weight_of_t_g_learns_as_in_the_hosts_own_run(host_model, loss_weight, is_adversarial):
-    """Bit for bit; with a perceptual loss of weight 0 that is the run with a pixel loss alone."""
+def test_zero_loss_network_weight_matches_plain_host_model(host_model, loss_weight, is_adversarial):
+    """The results are bit-exact. With a perceptual weight of 0, they match a run with only a pixel loss."""
     pixel_opt, perceptual_opt = {'type': 'HuberLoss'}, {'type': 'TinyPerceptualLoss', 'loss_weight': loss_weight}
     losses = {'pixel_opt': pixel_opt, 'perceptual_opt': perceptual_opt, 'ema_decay': 0.9}
     opt, of_t = options(host_model, weight=0.0, train=losses), ['l_g_gan']
@@ -183,7 +183,7 @@ def test_without_the_weight_of_t_g_learns_as_in_the_hosts_own_run(host_model, lo
         model.optimize_parameters(iteration)
     for net, other in ((host.net_g, model.net_g), (host.net_g_ema, model.net_g_ema)):
         assert all(map(torch.equal, net.state_dict().values(), other.state_dict().values()))
-    assert not any(torch.equal(before[name], value) for name, value in model.net_t.named_parameters())  # it goes on
+    assert not any(torch.equal(before[name], value) for name, value in model.net_t.named_parameters())  # T is trained
     log, of_host = model.get_current_log(), host.get_current_log()
     assert set(log) == {'l_g_pix', *of_t, 'l_g_percep', 'l_g_style', *T_KEYS}
     assert log['l_g_pix'] == of_host['l_pix']
@@ -193,7 +193,7 @@ def test_without_the_weight_of_t_g_learns_as_in_the_hosts_own_run(host_model, lo
 
 @pytest.mark.parametrize('host_model', ['EDVRModel', 'VideoRecurrentModel', 'SRModel'])
 @pytest.mark.parametrize('fake', ['mixed', 'generated'])
-def test_t_and_g_get_no_gradient_of_one_another(host_model, fake):
+def test_generator_and_discriminator_gradients_are_isolated(host_model, fake):
     model = build_model(options(host_model, fake=fake))
     model.feed_data(sample(num_frame_of(host_model, fake)))
     model.generator_iter = 1
@@ -204,24 +204,24 @@ def test_t_and_g_get_no_gradient_of_one_another(host_model, fake):
     assert style is None
     assert all(torch.equal(p.grad, own) for p, own in zip(model.net_t.parameters(), of_own_loss, strict=True))
     by_frame = gradient.abs().sum((0, -3, -2, -1)) > 0
-    if host_model == 'VideoRecurrentModel':  # with true neighbours those at the ends are in no fake
+    if host_model == 'VideoRecurrentModel':  # with mixed fakes, the edge frames are not in any fake sequence
         assert by_frame.tolist() == [fake == 'generated', True, True, True, fake == 'generated']
     else:
         assert by_frame
 
 
-def test_no_step_is_taken_with_a_perceptual_loss_that_is_not_finite():
+def test_non_finite_perceptual_loss_prevents_update():
     train = {'perceptual_opt': {'type': 'TinyPerceptualLoss', 'loss_weight': math.inf}}
     model = build_model(options(train=train))
     updates, before = GuardedUpdates(model), deepcopy([*model.net_g.parameters(), *model.net_t.parameters()])
     model.feed_data(sample())
-    with updates.batch(0), pytest.raises(DivergenceError, match='a loss is not finite before the step of net_g'):
+    with updates.batch(0), pytest.raises(DivergenceError, match='loss is NaN.*net_g'):
         model.optimize_parameters(1)
     assert all(map(torch.equal, before, [*model.net_g.parameters(), *model.net_t.parameters()]))
 
 
 def updates_of(model, num_iters):
-    """Return in which iterations T moves, Adam's moments included."""
+    """Return the iterations that update T, and check that Adam's moments are unchanged in the others."""
     moved = []
     for iteration in range(1, num_iters + 1):
         before = deepcopy([[*model.net_t.parameters()], model.optimizer_t.state_dict()['state']])
@@ -237,14 +237,14 @@ def updates_of(model, num_iters):
     return moved
 
 
-def test_t_learns_alone_then_every_third_iteration_of_g():
+def test_discriminator_is_pretrained_then_updated_every_third_iteration():
     model = build_model(options(update_interval=3, train={'init_t_iters': 2}))
     assert updates_of(model, 9) == [1, 2, 5, 8]
     assert 't_lead' not in model.get_current_log()
 
 
 @pytest.mark.parametrize('gan_type', ['vanilla', 'relativistic'])
-def test_t_waits_while_it_is_ahead(gan_type):
+def test_discriminator_update_is_skipped_above_threshold(gan_type):
     torch.manual_seed(0)
     model = build_model(options(update_threshold=1e3, gan_type=gan_type, train={'init_t_iters': 1}))
     logits = []
@@ -256,14 +256,14 @@ def test_t_waits_while_it_is_ahead(gan_type):
     lead = torch.log(torch.sigmoid(real)).mean() - torch.log(torch.sigmoid(fake)).mean()
     assert model.get_current_log()['t_lead'] == pytest.approx(lead.item(), abs=1e-6)
 
-    for margin in (0.3, 0.5):  # behind, then ahead
+    for margin in (0.3, 0.5):  # below the threshold, then above it
         model = build_model(options(update_threshold=0.4, gan_type=gan_type))
-        _tell_apart(model.net_t, margin if gan_type == 'relativistic' else 3 * margin)
+        _force_margin(model.net_t, margin if gan_type == 'relativistic' else 3 * margin)
         assert updates_of(model, 2) == ([1, 2] if margin < 0.4 else [])
 
 
-def _tell_apart(net_t, margin):
-    """Let T give real sequences logits that are higher by a number, and learn next to nothing."""
+def _force_margin(net_t, margin):
+    """Make T's real logits exceed its fake logits by a fixed margin, with almost no gradient."""
     plain = net_t.forward
 
     def forward(*clips, **settings):
@@ -273,8 +273,8 @@ def _tell_apart(net_t, margin):
     net_t.forward = forward
 
 
-def test_accumulated_batches_in_which_t_waits():
-    """T steps with the mean of the batches that it learns from, as if they had been alone."""
+def test_skipped_batches_are_excluded_from_accumulated_discriminator_gradient():
+    """T's update averages only the batches that it is trained on."""
     torch.manual_seed(1)
     batches = [sample(), sample()]
     models = []
@@ -293,7 +293,7 @@ def test_accumulated_batches_in_which_t_waits():
     assert not any(map(torch.equal, models[0].net_g.parameters(), models[1].net_g.parameters()))
 
 
-def test_a_host_with_a_discriminator_has_two_adversarial_losses():
+def test_gan_host_model_logs_both_adversarial_losses():
     opt = as_adversarial(options_over('SRGANModel'))
     model = build_model(opt)
     model.feed_data(sample())
@@ -302,6 +302,6 @@ def test_a_host_with_a_discriminator_has_two_adversarial_losses():
     assert {'l_g_gan_t', 'l_d_real', *T_KEYS} <= set(model.get_current_log())
 
 
-def test_a_threshold_of_a_loss_without_probabilities_is_refused():
-    with pytest.raises(ValueError, match='train.adversarial_opt.update_threshold must be ~ with gan_type: lsgan'):
+def test_update_threshold_with_lsgan_is_rejected():
+    with pytest.raises(ValueError, match='train.adversarial_opt.update_threshold.*lsgan'):
         build_model(options(update_threshold=0.4, gan_type='lsgan'))

@@ -22,7 +22,7 @@ def huber(a, b):
 
 
 def plain_losses(gen_features, gt_features, radius):
-    """Equation 6 for one restored frame, from its features and those of the frames of its window, by layer."""
+    """Compute equation 6 for one restored frame from the per-layer features of the frame and its window."""
     content = relation = 0.0
     for x, window in zip(gen_features, gt_features, strict=True):
         y = window[radius].detach()
@@ -36,7 +36,7 @@ def plain_losses(gen_features, gt_features, radius):
 
 
 class TwoPasses:
-    """The method as plain GAN code would have it: one pass of T for G's update, another for T's own."""
+    """A reference implementation with separate passes of T for the generator update and for T's own update."""
 
     def __init__(self, model):
         self.g, self.t = deepcopy(model.net_g), deepcopy(model.net_t)
@@ -45,7 +45,7 @@ class TwoPasses:
         self.options = model.options
 
     def frames_and_sequences(self, gt, restored, num_gt):
-        """Return F's features of every frame, by sequence, real and fake."""
+        """Return the per-frame features of the real sequence and of the fake sequence."""
         middle = num_gt // 2
         fake = torch.stack([restored if i == middle else gt[:, i] for i in range(num_gt)], dim=1)
         if self.options.bn_statistics == 'per_sequence':
@@ -67,13 +67,13 @@ class TwoPasses:
         real_logits, fake_logits = self.t.classify(real[-1]), self.t.classify(fake[-1])
         loss = F.binary_cross_entropy_with_logits(real_logits, torch.ones_like(real_logits))
         loss = loss + F.binary_cross_entropy_with_logits(fake_logits, torch.zeros_like(fake_logits))
-        self.optimizer_t.zero_grad()  # and with it what G's loss left in T
+        self.optimizer_t.zero_grad()  # also clears the gradients from G's loss
         loss.backward()
         self.optimizer_t.step()
 
 
 @pytest.mark.parametrize('bn_statistics', ['joint', 'per_sequence'])
-def test_one_pass_equals_two_separate_passes(bn_statistics):
+def test_joint_step_matches_two_separate_passes(bn_statistics):
     model = build_model(model_options(bn_statistics=bn_statistics))
     model.net_g.double(), model.net_t.double()
     plain = TwoPasses(model)
@@ -89,7 +89,7 @@ def test_one_pass_equals_two_separate_passes(bn_statistics):
 
 @pytest.mark.parametrize('fake', ['mixed', 'generated'])
 @pytest.mark.parametrize('host_model', ['EDVRModel', 'VideoRecurrentModel'])
-def test_t_sees_a_part_of_the_frames_and_the_pixel_loss_all(host_model, fake):
+def test_random_shift_crops_loss_network_input_but_not_pixel_loss(host_model, fake):
     model = build_model(model_options(host_model, fake=fake, random_shift=8))
     seen = []
     model.net_t.register_forward_pre_hook(lambda net, clips: seen.append(clips))
@@ -119,7 +119,7 @@ def test_t_sees_a_part_of_the_frames_and_the_pixel_loss_all(host_model, fake):
     assert model.log_dict['l_g_pix'] == pytest.approx(float(huber(model.output.detach(), model.gt)))
 
 
-def test_init_phase_trains_t_alone():
+def test_init_phase_trains_only_loss_network():
     opt = model_options()
     opt['train']['init_t_iters'] = 2
     model = build_model(opt)
@@ -141,7 +141,7 @@ def test_init_phase_trains_t_alone():
 @pytest.mark.parametrize('host_model', ['EDVRModel', 'VideoRecurrentModel', 'SRModel'])
 @pytest.mark.parametrize('fake', ['mixed', 'generated'])
 @pytest.mark.parametrize('bn_statistics', ['joint', 'per_sequence'])
-def test_every_kind_of_generator_trains(host_model, fake, bn_statistics):
+def test_every_generator_type_trains(host_model, fake, bn_statistics):
     model = build_model(model_options(host_model, fake=fake, bn_statistics=bn_statistics))
     before = state_of(model.net_g)
     for iteration in (1, 2):
@@ -153,7 +153,7 @@ def test_every_kind_of_generator_trains(host_model, fake, bn_statistics):
     assert not any(torch.equal(value, before[name]) for name, value in model.net_g.state_dict().items())
 
 
-def test_window_and_input_of_each_kind_of_generator():
+def test_feed_data_selects_input_and_window_for_each_generator_type():
     data = sample(num_frame=5)
     for host_model, lq_shape, gt_shape, num_window in (
         ('SRModel', (2, 3, 16, 16), (2, 3, 32, 32), 3),
@@ -170,7 +170,7 @@ def test_window_and_input_of_each_kind_of_generator():
     assert torch.equal(model.gt, data['gt'][:, 2])
 
 
-def test_all_generated_fakes_restore_the_neighbours_from_their_own_frames():
+def test_generated_neighbors_are_restored_from_shifted_input_windows():
     model = build_model(model_options(fake='generated'))
     data = sample(num_frame=5)
     model.feed_data(data)
@@ -183,9 +183,9 @@ def test_all_generated_fakes_restore_the_neighbours_from_their_own_frames():
 
 @pytest.mark.parametrize(
     ('is_adversarial', 'losses', 'note'),
-    [(False, ['l_g_pix', 'l_g_content'], 'No relation loss'), (True, ['l_g_pix', 'l_g_gan'], 'T judges single frames')],
+    [(False, ['l_g_pix', 'l_g_content'], 'relation loss'), (True, ['l_g_pix', 'l_g_gan'], 'single frames')],
 )
-def test_single_images_have_no_window_and_the_log_says_so_once(host_log, is_adversarial, losses, note):
+def test_single_images_disable_temporal_window_and_log_once(host_log, is_adversarial, losses, note):
     opt = model_options('SRModel')
     model = build_model(as_adversarial(opt) if is_adversarial else opt)
     for iteration in (1, 2):
@@ -195,7 +195,7 @@ def test_single_images_have_no_window_and_the_log_says_so_once(host_log, is_adve
     assert sum(note in message for message in host_log) == 1
 
 
-def test_weights_reach_the_generator():
+def test_loss_weights_scale_generator_gradient():
     gradients = []
     torch.manual_seed(1)
     data = sample()
@@ -208,7 +208,7 @@ def test_weights_reach_the_generator():
     torch.testing.assert_close(3 * gradients[0], gradients[1])
 
 
-def test_generators_clock_starts_with_the_alternation():
+def test_generator_schedule_starts_after_init_phase():
     opt = model_options()
     opt['train'].update(init_t_iters=3, scheduler={'type': 'MultiStepLR', 'milestones': [2], 'gamma': 0.1})
     opt['train']['scheduler_t'] = {'type': 'MultiStepLR', 'milestones': [1], 'gamma': 0.5}
@@ -224,7 +224,7 @@ def test_generators_clock_starts_with_the_alternation():
     assert rate_t == pytest.approx([2e-4] + [1e-4] * 6)
 
 
-def test_hosts_own_warm_up_counts_the_generators_iterations():
+def test_tsa_iter_counts_generator_iterations():
     opt = model_options()
     opt['train'].update(init_t_iters=2, tsa_iter=2)
     model = build_model(opt)
@@ -232,7 +232,7 @@ def test_hosts_own_warm_up_counts_the_generators_iterations():
     for iteration in range(1, 6):
         before = model.net_g.conv.weight.clone()
         model.feed_data(sample())
-        # The host freezes all but 'fusion' at G's first iteration, and releases it at the second.
+        # EDVRModel freezes everything except 'fusion' at G's first iteration, and unfreezes it at the second.
         if iteration == 3:
             with pytest.raises(RuntimeError, match='does not require grad'):
                 model.optimize_parameters(iteration)
@@ -242,7 +242,7 @@ def test_hosts_own_warm_up_counts_the_generators_iterations():
     assert moved == [False, False, False, True, True]
 
 
-def test_test_mode_needs_no_t():
+def test_test_mode_does_not_build_loss_network():
     opt = model_options()
     opt['is_train'] = False
     del opt['network_t']
@@ -257,15 +257,15 @@ def test_test_mode_needs_no_t():
 @pytest.mark.parametrize(
     ('change', 'message'),
     [
-        ({'host_model': 'EDVRModle'}, "host_model must be one of .*got 'EDVRModle'. Did you mean EDVRModel?"),
-        ({'generator_type': 'video'}, 'generator_type must be one of image, sliding_window, recurrent'),
-        ({'network_t': {'type': 'LossNetT', 'norm': 'sync'}}, 'works on GPUs only'),
-        ({'train.discriminative_opt': {'deltas': 1}}, 'deltas is not an option. Did you mean delta?'),
-        ({'train.init_t_iters': -1}, 'train.init_t_iters must be .*at least 0'),
+        ({'host_model': 'EDVRModle'}, 'host_model .*EDVRModle.*Did you mean EDVRModel?'),
+        ({'generator_type': 'video'}, 'generator_type must be .*video'),
+        ({'network_t': {'type': 'LossNetT', 'norm': 'sync'}}, 'network_t.norm.*GPU'),
+        ({'train.discriminative_opt': {'deltas': 1}}, 'deltas.*Did you mean delta?'),
+        ({'train.init_t_iters': -1}, 'train.init_t_iters must be .*got -1'),
     ],
 )
-def test_unusable_options_are_refused_without_the_commands_too(change, message):
-    """What the commands refuse in front of a run stands in ``training/test_refused_runs.py``."""
+def test_build_model_rejects_invalid_options(change, message):
+    """The checks that the commands run before training are tested in ``training/test_refused_runs.py``."""
     opt = model_options()
     for key, value in change.items():
         section = opt['train'] if key.startswith('train.') else opt
@@ -275,26 +275,26 @@ def test_unusable_options_are_refused_without_the_commands_too(change, message):
 
 
 @pytest.mark.parametrize('train', [{}, {'optim_t': None}])
-def test_a_missing_section_is_named(train):
+def test_missing_optim_t_is_reported(train):
     opt = model_options()
     del opt['train']['optim_t']
     opt['train'].update(train)
-    with pytest.raises(ValueError, match='optim_t is missing in train'):
+    with pytest.raises(ValueError, match='optim_t is missing'):
         build_model(opt)
 
 
 @pytest.mark.parametrize(
     ('host_model', 'network', 'expected'),
     [
-        ('EDVRModel', {'type': 'SRVGGNetCompact'}, 'image'),  # by the spec, whatever the host model usually trains
+        ('EDVRModel', {'type': 'SRVGGNetCompact'}, 'image'),  # the spec takes precedence over the host model
         ('SRModel', {'type': 'EDVR'}, 'sliding_window'),
         ('EDVRModel', {'type': 'BasicVSR'}, 'recurrent'),
-        ('EDVRModel', {'type': 'TinyImageNet'}, 'sliding_window'),  # no spec: by the host model
+        ('EDVRModel', {'type': 'TinyImageNet'}, 'sliding_window'),  # no spec, so the host model decides
         ('VideoRecurrentModel', {'type': 'TinyRecurrentNet'}, 'recurrent'),
         ('SRModel', {'type': 'TinyImageNet'}, 'image'),
     ],
 )
-def test_generator_type_by_the_spec_then_by_the_host_model(host_model, network, expected):
+def test_generator_type_comes_from_spec_then_host_model(host_model, network, expected):
     opt = {'host_model': host_model, 'network_g': network}
     assert find_generator_type(opt, find_host_model(opt)) == expected
     assert find_generator_type({**opt, 'generator_type': expected}, find_host_model(opt)) == expected

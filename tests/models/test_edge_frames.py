@@ -1,4 +1,4 @@
-"""Content and relation loss on the first and last frames of what a recurrent generator restores."""
+"""Tests of the content and relation losses on the first and last frames of a recurrent generator's output."""
 
 from copy import deepcopy
 
@@ -19,7 +19,7 @@ KEYS = {
 
 
 def edge_options(*, radius=1, **discriminative_opt):
-    """Return options with a small T, and relations of the weight of contents."""
+    """Return options with a small loss network, and a relation loss scaled to the magnitude of the content loss."""
     opt = model_options(
         'VideoRecurrentModel', edge_frames=True, radius=radius, relation_weight=100.0, **discriminative_opt
     )
@@ -36,7 +36,7 @@ def cross_entropy(logits, label):
 
 
 class WrittenOut:
-    """The method frame by frame and pair by pair, with a pass of T for G's update and another for T's own."""
+    """A frame-by-frame reference implementation with separate passes of T for the generator and T updates."""
 
     def __init__(self, model, *, radius, fake, random_shift):
         self.g, self.t = deepcopy(model.net_g), deepcopy(model.net_t)
@@ -45,7 +45,7 @@ class WrittenOut:
         self.radius, self.fake, self.random_shift = radius, fake, random_shift
 
     def features(self, gt, restored):
-        """Return F's features of each frame, by layer, from one pass over all of them."""
+        """Return the features of each frame, per layer, from one pass over all frames."""
         both = torch.cat((gt, restored), dim=1)[..., self.top : self.top + self.side, self.left : self.left + self.side]
         layers = [feature.unbind(1) for feature in self.t.extract(both)]
         return [layer[: gt.shape[1]] for layer in layers], [layer[gt.shape[1] :] for layer in layers]
@@ -90,7 +90,7 @@ class WrittenOut:
             sum(losses.values()).backward()
             self.optimizer_g.step()
         losses_of_t = self.losses_of_t(data['gt'], restored.detach())
-        self.optimizer_t.zero_grad()  # and with it what G's loss left in T
+        self.optimizer_t.zero_grad()  # also clears the gradients from G's loss
         sum(losses_of_t.values()).backward()
         self.optimizer_t.step()
         return losses | losses_of_t
@@ -99,7 +99,7 @@ class WrittenOut:
 @pytest.mark.parametrize('random_shift', [0, 8])
 @pytest.mark.parametrize('fake', ['mixed', 'generated'])
 @pytest.mark.parametrize('radius', [1, 2])
-def test_equals_the_method_written_out(radius, fake, random_shift):
+def test_edge_frames_match_reference_implementation(radius, fake, random_shift):
     opt = edge_options(radius=radius, fake=fake, random_shift=random_shift)
     opt['train']['init_t_iters'] = 1
     model = build_model(opt)
@@ -113,7 +113,7 @@ def test_equals_the_method_written_out(radius, fake, random_shift):
         torch.manual_seed(iteration)
         expected = plain.step(data, learns_g=iteration > 1)
         log = model.get_current_log()
-        assert {KEYS[key]: log[key] for key in KEYS if key in log} == {  # the log has 32 bits
+        assert {KEYS[key]: log[key] for key in KEYS if key in log} == {  # the log uses float32
             name: pytest.approx(float(value.detach()), rel=1e-6) for name, value in expected.items()
         }
     for net, plain_net in ((model.net_g, plain.g), (model.net_t, plain.t)):
@@ -124,7 +124,7 @@ def test_equals_the_method_written_out(radius, fake, random_shift):
 
 @pytest.mark.parametrize('edge_frames', [False, True])
 @pytest.mark.parametrize('fake', ['mixed', 'generated'])
-def test_which_frames_get_a_gradient_from_t(fake, edge_frames):
+def test_edge_frames_get_gradient_only_if_enabled(fake, edge_frames):
     opt = edge_options(radius=2, fake=fake)
     opt['train']['discriminative_opt']['edge_frames'] = edge_frames
     model = build_model(opt)
@@ -136,19 +136,19 @@ def test_which_frames_get_a_gradient_from_t(fake, edge_frames):
     (gradient,) = torch.autograd.grad(loss, output)
     reached = gradient.abs().sum((0, 2, 3, 4)) > 0
     assert reached.tolist() == ([True] * 6 if edge_frames else [False, False, True, True, False, False])
-    assert passes == [[6, 6 if edge_frames or fake == 'generated' else 2]]  # one, over true and restored frames
+    assert passes == [[6, 6 if edge_frames or fake == 'generated' else 2]]  # one pass over all input frames
 
 
 @pytest.mark.parametrize(
     ('host_model', 'options', 'message'),
     [
-        ('EDVRModel', {}, 'edge_frames must be false, because G is sliding_window'),
-        ('VideoRecurrentModel', {'bn_statistics': 'per_sequence'}, 'must be false with bn_statistics: per_sequence'),
-        ('VideoRecurrentModel', {'radius': 0}, 'must be false with radius: 0'),
+        ('EDVRModel', {}, 'sliding_window'),
+        ('VideoRecurrentModel', {'bn_statistics': 'per_sequence'}, 'bn_statistics: per_sequence'),
+        ('VideoRecurrentModel', {'radius': 0}, 'radius: 0'),
     ],
 )
-def test_refused_where_there_are_no_such_frames_or_no_statistics_for_them(host_model, options, message):
-    with pytest.raises(ValueError, match=f'train.discriminative_opt.*{message}'):
+def test_edge_frames_with_incompatible_options_is_rejected(host_model, options, message):
+    with pytest.raises(ValueError, match=f'train.discriminative_opt.edge_frames.*{message}'):
         build_model(model_options(host_model, edge_frames=True, **options))
     model = build_model(model_options(host_model, edge_frames=False, **options))
     train_on(model, [sample()], 1, 1)

@@ -35,7 +35,7 @@ def sample(*, num_frame=4, palindrome=False):
 
 
 def warped(frame, flow):
-    """Sample a frame where its flow points to, pixel by pixel."""
+    """Warp a frame by its flow with bilinear sampling, one pixel at a time."""
     height, width = frame.shape[-2:]
     out = torch.empty_like(frame)
     for y in range(height):
@@ -51,7 +51,7 @@ def warped(frame, flow):
     return out
 
 
-def test_gradients_are_those_of_the_written_out_losses():
+def test_gradients_match_reference_losses():
     model = build_model(
         frvsr_options(warp_opt={**HUBER, 'loss_weight': 2.0}, pingpong_opt={**HUBER, 'loss_weight': 0.5})
     )
@@ -75,7 +75,7 @@ def test_gradients_are_those_of_the_written_out_losses():
     assert log['l_pingpong'] == pytest.approx(pingpong.item(), rel=1e-4)
 
 
-def test_without_its_losses_it_is_the_framework_s_model():
+def test_model_without_extra_losses_matches_video_recurrent_model():
     opt = frvsr_options()
     found, expected = build_model(deepcopy(opt)), build_model({**deepcopy(opt), 'model_type': 'VideoRecurrentModel'})
     expected.net_g.load_state_dict(found.net_g.state_dict())
@@ -86,7 +86,7 @@ def test_without_its_losses_it_is_the_framework_s_model():
         assert torch.equal(one, two)
 
 
-def test_it_is_a_host_model():
+def test_frvsr_model_works_as_host_model():
     model = build_model(frvsr_options(over_space=True, warp_opt=HUBER))
     before = deepcopy(model.net_g.fnet.state_dict())
     model.feed_data(sample())
@@ -98,22 +98,22 @@ def test_it_is_a_host_model():
     assert model.output.shape == (2, 4, 3, 32, 32)
 
 
-def test_a_sample_that_does_not_come_back_is_refused():
+def test_pingpong_loss_rejects_non_palindrome_clips():
     model = build_model(frvsr_options(pingpong_opt=HUBER))
     model.feed_data(sample())
-    with pytest.raises(InvalidValueError, match='Set datasets.train.palindrome: true'):
+    with pytest.raises(InvalidValueError, match='datasets.train.palindrome'):
         model.optimize_parameters(1)
 
 
-def test_a_generator_without_flow_is_refused():
-    with pytest.raises(InvalidValueError, match='such as FRNet; STFAN takes no with_flow'):
+def test_warp_loss_rejects_generator_without_flow():
+    with pytest.raises(InvalidValueError, match='STFAN.*with_flow'):
         build_model(frvsr_options(network={'type': 'STFAN', 'num_feat': 4}, warp_opt=HUBER))
 
 
-def test_its_losses_need_a_pixel_loss():
+def test_extra_losses_require_pixel_loss():
     opt = frvsr_options(over_space=True, warp_opt=HUBER)
     opt['train']['pixel_opt'] = None
     model = build_model(opt)
     model.feed_data(sample())
-    with pytest.raises(InvalidValueError, match='belong to a pixel loss. Set train.pixel_opt'):
+    with pytest.raises(InvalidValueError, match='train.pixel_opt'):
         model.optimize_parameters(1)

@@ -1,4 +1,4 @@
-"""Generators that give something else than one tensor of restored frames, or are taken for another kind."""
+"""Tests of generators that return more than the restored frames or do not match their ``generator_type``."""
 
 import pytest
 import torch
@@ -30,8 +30,8 @@ def weights(model):
 @pytest.mark.parametrize(
     ('host_model', 'network_g'), [('TakingTheFirst', 'NetWithInput'), ('TakingTheSecond', 'NetOfTwo')]
 )
-def test_of_several_tensors_the_restored_frames_count(host_model, network_g, init_t_iters, fake):
-    """Bit for bit what a generator of the restored frames alone gives."""
+def test_restored_frames_are_selected_from_multiple_outputs(host_model, network_g, init_t_iters, fake):
+    """The result is bit-exact with a generator that returns only the restored frames."""
     options = {'train': {'init_t_iters': init_t_iters}, 'fake': fake}
     several = build(host_model, network_g=network_g, **options)
     single = build('SRModel', **options)
@@ -43,7 +43,7 @@ def test_of_several_tensors_the_restored_frames_count(host_model, network_g, ini
     assert several.get_current_log() == single.get_current_log()
 
 
-def test_frames_in_the_batch_are_understood_while_t_trains_alone():
+def test_frames_folded_into_batch_are_supported_during_init_phase():
     models = [
         build('VideoRecurrentModel', network_g=name, train={'init_t_iters': 2})
         for name in ('FlatRecurrentNet', 'TinyRecurrentNet')
@@ -59,16 +59,16 @@ def test_frames_in_the_batch_are_understood_while_t_trains_alone():
 @pytest.mark.parametrize(
     ('host_model', 'network_g', 'generator_type', 'message'),
     [
-        ('SRModel', 'NetOfTwo', None, r'gives a list of 2 \(a tensor \(2, 3, 32, 32\), a tensor .*pick_output'),
-        ('VideoBaseModel', 'WrongSizeNet', None, r'gives a tensor \(2, 3, 16, 16\), but gt is \(2, 3, 32, 32'),
-        ('SRModel', 'TinyImageNet', 'sliding_window', r'does not take its input: .*Set generator_type: image'),
-        ('SRModel', 'TinyWindowNet', None, r'does not take its input: .*Set generator_type: sliding_window'),
-        ('SRModel', 'TinyRecurrentNet', None, r'generator_type is image.* Set generator_type: recurrent, with a'),
-        ('VideoBaseModel', 'TinyRecurrentNet', None, r'gives a tensor \(2, 3, 3, 32, 32\), .*Set .*: recurrent'),
-        ('VideoRecurrentModel', 'TinyWindowNet', None, r'gives a tensor \(2, 3, 32, 32\), but .*Set .*: sliding'),
+        ('SRModel', 'NetOfTwo', None, r'list of 2 .*\(2, 3, 32, 32\).*pick_output'),
+        ('VideoBaseModel', 'WrongSizeNet', None, r'\(2, 3, 16, 16\).*gt .*\(2, 3, 32, 32\)'),
+        ('SRModel', 'TinyImageNet', 'sliding_window', r'fails.*generator_type: image'),
+        ('SRModel', 'TinyWindowNet', None, r'fails.*generator_type: sliding_window'),
+        ('SRModel', 'TinyRecurrentNet', None, r'generator_type is image.*generator_type: recurrent'),
+        ('VideoBaseModel', 'TinyRecurrentNet', None, r'tensor \(2, 3, 3, 32, 32\).*generator_type: recurrent'),
+        ('VideoRecurrentModel', 'TinyWindowNet', None, r'tensor \(2, 3, 32, 32\).*generator_type: sliding_window'),
     ],
 )
-def test_generators_that_do_not_go_with_their_host_are_refused_before_a_step(
+def test_incompatible_generator_is_rejected_before_any_update(
     host_model, network_g, generator_type, message, init_t_iters
 ):
     opt = options_over(host_model, network_g=network_g, train={'init_t_iters': init_t_iters})
@@ -81,28 +81,26 @@ def test_generators_that_do_not_go_with_their_host_are_refused_before_a_step(
     assert all(map(torch.equal, before, weights(model)))
 
 
-def test_frames_in_the_batch_without_a_host_that_takes_them_are_refused():
+def test_frames_folded_into_batch_are_rejected_by_incompatible_host_model():
     model = build('VideoRecurrentModel', network_g='FlatRecurrentNet')
     model.feed_data(sample())
-    with pytest.raises(
-        InvalidValueError, match=r'\(FlatRecurrentNet\) gives a tensor \(6, 3, 32, 32\), but gt is \(2, 3, 3'
-    ):
+    with pytest.raises(InvalidValueError, match=r'FlatRecurrentNet.*\(6, 3, 32, 32\).*gt .*\(2, 3, 3, 32, 32\)'):
         model.optimize_parameters(1)
 
 
-def test_a_defect_of_the_network_keeps_its_error():
+def test_unrelated_network_error_is_propagated():
     model = build('SRModel')
 
     def fail(x):
-        raise RuntimeError('of its own')
+        raise RuntimeError('network bug')
 
     model.net_g.forward = fail
     model.feed_data(sample())
-    with pytest.raises(RuntimeError, match='of its own'):
+    with pytest.raises(RuntimeError, match='network bug'):
         model.optimize_parameters(1)
 
 
-def test_several_outputs_in_sixteen_bits():
+def test_mixed_precision_supports_nested_outputs():
     model = build('TakingTheFirst', network_g='NetWithInput')
     Precision(model, amp='bf16')
     train(model, sample())

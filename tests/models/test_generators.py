@@ -1,4 +1,4 @@
-"""The plugin's generators learn in the discriminative space, each over the host model that the pages name."""
+"""Tests that each of the plugin's generators trains in the discriminative space with its documented host model."""
 
 from copy import deepcopy
 
@@ -18,7 +18,7 @@ CASES = {
 
 
 @pytest.mark.parametrize('name', CASES)
-def test_two_iterations(name):
+def test_generator_trains_for_two_iterations(name):
     host_model, arguments, scale = CASES[name]
     opt = {
         **deepcopy(OPTIONS),

@@ -1,4 +1,4 @@
-"""Hosts that change the ground truth in feed_data: T's window follows, or they are refused by name."""
+"""Tests of host models that transform the ground truth in ``feed_data``."""
 
 import pytest
 import torch
@@ -16,7 +16,7 @@ from tests.models.host_classes import options_over, own_hosts  # noqa: F401
 
 
 def host_that_changes(name, base, change):
-    """Register a host model that changes lq and gt after they were put where the framework expects them."""
+    """Register a host model that transforms lq and gt after BasicSR's ``feed_data`` has stored them."""
 
     def feed_data(self, data):
         base.feed_data(self, data)
@@ -26,7 +26,7 @@ def host_that_changes(name, base, change):
     MODEL_REGISTRY.register(type(name, (base,), {'feed_data': feed_data}))
 
 
-CHANGES = {  # of a clip, a window or a frame, whose size is a multiple of that of lq
+CHANGES = {  # each transform takes a clip, window or frame, and its scale relative to lq
     'FlippingFrames': (SRModel, lambda clip, scale: clip.flip(-1)),
     'FlippingWindows': (VideoBaseModel, lambda clip, scale: clip.flip(-2)),
     'TurningClips': (VideoRecurrentModel, lambda clip, scale: clip.transpose(-2, -1).flip(-1)),
@@ -41,8 +41,8 @@ CHANGES = {  # of a clip, a window or a frame, whose size is a multiple of that 
 
 @pytest.mark.parametrize('fake', ['mixed', 'generated'])
 @pytest.mark.parametrize('host_model', CHANGES)
-def test_a_host_that_changes_samples_learns_as_one_that_gets_them_so(host_model, fake):
-    """Bit for bit the same as with the framework's model on samples that were changed before, in both phases."""
+def test_host_side_augmentation_matches_dataset_augmentation(host_model, fake):
+    """In both training phases, the result is bit-exact with BasicSR's model on samples that are already augmented."""
     base, change = CHANGES[host_model]
     host_that_changes(host_model, base, lambda lq, gt: (change(lq, 1), change(gt, 2)))
     num_frame = 5 if base is VideoRecurrentModel or fake == 'generated' else 3
@@ -72,17 +72,17 @@ def test_a_host_that_changes_samples_learns_as_one_that_gets_them_so(host_model,
         (
             'Sharpening',
             lambda gt: gt * 1.1,
-            r'hands gt \(2, 3, 32, 32\) to its losses, .*: its values differ from those of the sample by',
+            r'.*gt \(2, 3, 32, 32\).*values differ',
         ),
         (
             'Halving',
             lambda gt: torch.nn.functional.avg_pool2d(gt, 2),
-            r'hands gt \(2, 3, 16, 16\) to its losses, which is not that of the sample, \(2, 3, 32, 32\)',
+            r'.*gt \(2, 3, 16, 16\).*\(2, 3, 32, 32\)',
         ),
-        ('WritingInPlace', lambda gt: gt.mul_(2).sub_(1), 'changes gt in place'),
+        ('WritingInPlace', lambda gt: gt.mul_(2).sub_(1), '.*gt in place'),
     ],
 )
-def test_other_changes_are_refused_with_the_name_of_the_host(host_model, change, message, init_t_iters):
+def test_unsupported_transform_is_rejected_with_host_model_name(host_model, change, message, init_t_iters):
     host_that_changes(host_model, SRModel, lambda lq, gt: (lq, change(gt)))
     model = build_model(options_over(host_model, train={'init_t_iters': init_t_iters, 'pixel_opt': None}))
     before = [p.clone() for p in (*model.net_g.parameters(), *model.net_t.parameters())]
@@ -98,8 +98,8 @@ def windows_of(gt, lq, generator_type='sliding_window', fake='mixed'):
     return take_window(lq, gt, generator_type=generator_type, radius=1, fake=fake, section='discriminative_opt')
 
 
-def test_the_input_tells_where_the_ground_truth_does_not():
-    """The frame in the middle is black, its neighbours are not: only the input shows the flip."""
+def test_input_disambiguates_transform_of_black_ground_truth():
+    """The center frame is black but its neighbors are not, so only the input reveals the flip."""
     torch.manual_seed(0)
     gt, lq = torch.rand(2, 3, 3, 8, 8), torch.rand(2, 3, 3, 4, 4)
     gt[:, 1] = 0
@@ -107,37 +107,37 @@ def test_the_input_tells_where_the_ground_truth_does_not():
     followed = follow(window, window.gt.flip(-1), lq.flip(-1))
     assert torch.equal(followed.gt_window, gt.flip(-1))
     assert torch.equal(follow(window, window.gt.clone(), lq).gt_window, gt)
-    noisy = lq + 0.1  # says nothing
+    noisy = lq + 0.1  # matches no transform
     assert torch.equal(follow(window, window.gt.clone(), noisy).gt_window, gt)
     crop = window.gt[..., 2:6, 0:4]
     assert torch.equal(follow(window, crop, lq[..., 1:3, 0:2]).gt_window, gt[..., 2:6, 0:4])
-    with pytest.raises(InvalidValueError, match='several places look the same'):
+    with pytest.raises(InvalidValueError, match='ambiguous'):
         follow(window, crop.clone(), noisy[..., 1:3, 0:2])
 
 
-def test_frames_in_the_batch_are_those_of_the_clip():
+def test_ground_truth_folded_into_batch_is_matched_to_clip():
     gt, lq = torch.rand(2, 5, 3, 8, 8), torch.rand(2, 5, 3, 4, 4)
     window = windows_of(gt, lq, generator_type='recurrent')
     assert follow(window, gt.view(-1, 3, 8, 8), lq) is window
     assert torch.equal(follow(window, gt.flip(1).view(-1, 3, 8, 8), lq.flip(1)).gt_window, gt.flip(1))
-    with pytest.raises(InvalidValueError, match=r'hands gt \(10, 3, 8, 8\) .* its values differ'):
+    with pytest.raises(InvalidValueError, match=r'gt \(10, 3, 8, 8\).*values differ'):
         follow(window, gt.transpose(0, 1).reshape(-1, 3, 8, 8), lq)  # (T*B, C, H, W)
-    with pytest.raises(InvalidValueError, match='other numbers of samples or frames'):
+    with pytest.raises(InvalidValueError, match='number of samples'):
         follow(window, gt[:1], lq)
 
 
-def test_a_crop_that_is_no_crop_of_the_input():
+def test_crop_not_aligned_to_input_pixels_is_rejected_for_generated_fakes():
     gt, lq = torch.rand(2, 5, 3, 16, 16), torch.rand(2, 5, 3, 8, 8)
     window = windows_of(gt, lq, fake='generated')
-    with pytest.raises(InvalidValueError, match=r'cropped at \(3, 0, 8, 8\), which are no whole pixels of lq'):
+    with pytest.raises(InvalidValueError, match=r'\(3, 0, 8, 8\).*lq'):
         follow(window, window.gt[..., 3:11, 0:8], lq[:, 1:4, :, 1:5, 0:4])
     mixed = windows_of(gt, lq)
     assert torch.equal(follow(mixed, mixed.gt[..., 3:11, 0:8], lq).gt_window, gt[:, 1:4, :, 3:11, 0:8])
 
 
-def test_a_sample_without_what_the_host_needs_is_named():
+def test_missing_sample_keys_are_reported():
     model = build_model(options_over('SRModel'))
-    with pytest.raises(InvalidValueError, match='has no lq, but gt, kernel1.*DiscriminativeSpaceModel over SRModel'):
+    with pytest.raises(InvalidValueError, match='missing lq.*gt, kernel1.*DiscriminativeSpaceModel.*SRModel'):
         model.feed_data({'gt': torch.rand(2, 3, 32, 32), 'kernel1': torch.rand(2, 21, 21)})
-    with pytest.raises(InvalidValueError, match='has no gt, but lq'):
+    with pytest.raises(InvalidValueError, match='missing gt'):
         model.feed_data({'lq': torch.rand(2, 3, 16, 16)})

@@ -1,4 +1,4 @@
-"""Hosts that call their perceptual loss sometimes, twice or never, and hosts with a discriminator."""
+"""Tests of GAN host models, and of host models that call their perceptual loss sometimes, twice or never."""
 
 from copy import deepcopy
 
@@ -22,7 +22,7 @@ def build(host_model, *, seed=0, **options):
 
 
 def state_of_t(model):
-    """Return copies of T's weights, statistics, and Adam's state."""
+    """Return copies of T's weights, batch norm statistics and Adam state."""
     optimizer = deepcopy(model.optimizer_t.state_dict()['state'])
     return {name: value.clone() for name, value in model.net_t.state_dict().items()}, optimizer
 
@@ -36,7 +36,7 @@ def same(one, other):
 
 
 def moved(model, iteration):
-    """Take a step, and tell whether anything of T has changed."""
+    """Run a training step and return True if any of T's state changed."""
     before = state_of_t(model)
     model.feed_data(sample())
     model.optimize_parameters(iteration)
@@ -54,7 +54,7 @@ def moved(model, iteration):
         ('SRGANModel', {'net_d_iters': 2, 'init_t_iters': 2}, [1, 2, 4, 6]),
     ],
 )
-def test_t_stays_as_it_is_where_the_host_skips_its_perceptual_loss(host_model, train, learns):
+def test_loss_network_is_not_updated_when_host_skips_perceptual_loss(host_model, train, learns):
     model = build(host_model, train=train)
     for iteration in range(1, 7):
         assert moved(model, iteration) == (iteration in learns), iteration
@@ -69,36 +69,32 @@ def test_t_stays_as_it_is_where_the_host_skips_its_perceptual_loss(host_model, t
 
 
 @pytest.mark.parametrize('init_t_iters', [0, 2])
-def test_a_host_that_never_calls_its_perceptual_loss_is_an_error(init_t_iters):
+def test_host_model_that_never_calls_perceptual_loss_is_rejected(init_t_iters):
     model = build('NeverCalling', train={'init_t_iters': init_t_iters})
     for iteration in range(1, init_t_iters + 3):
         assert moved(model, iteration) == (iteration <= init_t_iters)
     model.feed_data(sample())
-    with pytest.raises(
-        InvalidValueError,
-        match='host_model: NeverCalling has not called its perceptual loss in the iterations 1, 2, 3 .*'
-        'Set host_model: SRModel, or let optimize_parameters of NeverCalling call self.cri_perceptual',
-    ):
+    with pytest.raises(InvalidValueError, match='host_model: NeverCalling .*1, 2, 3.*SRModel.*cri_perceptual'):
         model.optimize_parameters(init_t_iters + 3)
 
 
-def test_only_iterations_that_should_have_called_count():
+def test_missed_calls_are_counted_only_in_generator_iterations():
     model = build('SRGANModel', train={'net_d_iters': 2, 'net_d_init_iters': 3})
-    model.cri_perceptual = None  # as a host that lost it
+    model.cri_perceptual = None  # simulate a host model that dropped the loss
     for iteration in range(1, 8):
         model.feed_data(sample())
         model.optimize_parameters(iteration)
-    with pytest.raises(InvalidValueError, match='in the iterations 4, 6, 8 in which G learns'):
+    with pytest.raises(InvalidValueError, match='iterations 4, 6, 8'):
         model.optimize_parameters(8)
     resumed = build('SRGANModel', train={'net_d_iters': 2, 'net_d_init_iters': 3})
-    resumed.cri_perceptual = None  # a host may stop calling, and be resumed after that
+    resumed.cri_perceptual = None  # a host model may stop calling the loss and be resumed later
     for iteration in range(9, 16):
         resumed.feed_data(sample())
         resumed.optimize_parameters(iteration)
     assert not resumed.perceptual_calls.seen
 
 
-def test_both_calls_of_an_iteration_count():
+def test_two_perceptual_loss_calls_accumulate():
     model = build('CallingTwice')
     data = sample()
     model.feed_data(data)
@@ -124,8 +120,8 @@ def test_both_calls_of_an_iteration_count():
 
 
 @pytest.mark.parametrize('amp', [None, 'fp16'])
-def test_t_steps_with_the_mean_of_the_batches_that_were_looked_at(amp):
-    """Of two batches one is skipped, the last one; the step is that of a run that has the other alone."""
+def test_accumulation_averages_only_batches_that_call_perceptual_loss(amp):
+    """The second of two batches is skipped, so the update matches a run with only the first batch."""
     torch.manual_seed(1)
     batches = [sample() for _ in range(3)]
     skipping, plain = build('SkippingBatches'), build('SRModel')
@@ -147,7 +143,7 @@ def test_t_steps_with_the_mean_of_the_batches_that_were_looked_at(amp):
     assert same(skipping.net_g.state_dict(), plain.net_g.state_dict())
 
 
-def test_no_stale_gradient_is_scaled_clipped_or_logged():
+def test_stale_gradients_are_not_scaled_clipped_or_logged():
     model = build('SkippingEverySecond')
     updates = GuardedUpdates(model, accum_iter=2, max_norms={'t': 1e-3}, scalers=Precision(model, amp='fp16').scalers)
     scale = updates.scalers['t'].state_dict()
@@ -163,8 +159,8 @@ def test_no_stale_gradient_is_scaled_clipped_or_logged():
 
 
 @pytest.mark.parametrize('fake', ['mixed', 'generated'])
-def test_recurrent_model_with_a_discriminator_learns_as_one_without(fake):
-    """Without weight of its adversarial loss, G and T learn what they do over VideoRecurrentModel, bit for bit."""
+def test_recurrent_gan_host_with_zero_gan_weight_matches_recurrent_host(fake):
+    """With an adversarial weight of 0, G and T are bit-exact with a run that uses VideoRecurrentModel."""
     gan_opt = {'type': 'GANLoss', 'gan_type': 'vanilla', 'loss_weight': 0.0}
     train = {'gan_opt': gan_opt, 'fix_flow': None, 'init_t_iters': 1}
     models = [build('VideoRecurrentGANModel', train=train, fake=fake)]
