@@ -1,1 +1,1 @@
-"""Training runs: the loop, the order of the data, precision, and what ends a run or keeps it going."""
+"""The training loop, data loading, mixed precision, divergence handling and resuming."""

@@ -1,4 +1,4 @@
-"""Runs that repeat themselves bit for bit where torch can, and the name of the operator where it cannot."""
+"""Deterministic training, and error messages that identify nondeterministic operators."""
 
 import os
 import re
@@ -13,24 +13,25 @@ from torch.utils._pytree import tree_leaves
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.training.protocols import LETTERS, networks_of
 
-_NO_DETERMINISTIC_FORM = re.compile(r'^(\S+) does not have a deterministic implementation')
+_NONDETERMINISTIC_ERROR = re.compile(r'^(\S+) does not have a deterministic implementation')
 _CUBLAS = 'CUBLAS_WORKSPACE_CONFIG'
 _CUBLAS_DETERMINISTIC = (':4096:8', ':16:8')
 
 
 @contextmanager
 def chosen_algorithms(*, deterministic: bool) -> Iterator[None]:
-    """Let torch take its deterministic algorithms alone, or those that it measures as the fastest.
+    """Temporarily select PyTorch's deterministic algorithms, or let cuDNN benchmark and pick the fastest.
 
     Args:
-        deterministic: Which; torch then raises a ``RuntimeError`` at an operator that has no deterministic form.
+        deterministic: Whether to allow only deterministic algorithms. PyTorch then raises a ``RuntimeError`` for any
+            operator without a deterministic implementation.
     """
     cudnn = torch.backends.cudnn
     before = cudnn.benchmark, cudnn.deterministic
     mode = torch.get_deterministic_debug_mode()
     if deterministic:
         if os.environ.get(_CUBLAS) not in _CUBLAS_DETERMINISTIC:
-            os.environ[_CUBLAS] = _CUBLAS_DETERMINISTIC[0]  # which cuBLAS reads when a process first calls it
+            os.environ[_CUBLAS] = _CUBLAS_DETERMINISTIC[0]  # cuBLAS reads this on its first call in a process
         torch.use_deterministic_algorithms(True)
     cudnn.benchmark, cudnn.deterministic = not deterministic, deterministic
     try:
@@ -41,10 +42,10 @@ def chosen_algorithms(*, deterministic: bool) -> Iterator[None]:
 
 
 class OperatorWatch:
-    """Tells in which network an operator without a deterministic form was called.
+    """Tracks the running network, so that errors can report where a nondeterministic operator was called.
 
     Args:
-        model: Model of the host with ``net_g``.
+        model: A BasicSR model with ``net_g``.
     """
 
     def __init__(self, model: Any) -> None:
@@ -53,7 +54,7 @@ class OperatorWatch:
             self._follow(net, f'network_{letter}: {type(model.get_bare_model(net)).__name__}')
 
     def _follow(self, net: nn.Module, part: str) -> None:
-        """Know when a network runs forward, and when a gradient comes back into it."""
+        """Register hooks that record when a network's forward or backward pass is running."""
 
         def enter(*_: Any) -> None:
             self._part = part
@@ -69,21 +70,21 @@ class OperatorWatch:
 
     @contextmanager
     def naming(self) -> Iterator[None]:
-        """Surround a step.
+        """Wrap a training step and turn PyTorch's nondeterminism error into one that names the network.
 
         Raises:
-            InvalidValueError: An operator in it has no deterministic form.
+            InvalidValueError: If an operator in the step has no deterministic implementation.
         """
         self._part = ''
         try:
             yield
         except RuntimeError as error:
-            if (found := _NO_DETERMINISTIC_FORM.match(str(error))) is None:
+            if (found := _NONDETERMINISTIC_ERROR.match(str(error))) is None:
                 raise
-            where = self._part or 'a loss, or what lies between the networks'
-            cpu = ', train on the CPU (num_gpu: 0), where nearly all have one' if self._is_on_gpu else ''
+            where = self._part or 'a loss or other code outside the networks'
+            cpu = ', train on the CPU (num_gpu: 0), where most operators are deterministic,' if self._is_on_gpu else ''
             raise InvalidValueError(
-                f'deterministic: true: torch has no deterministic form of the operator {found[1]}, called in '
-                f'{where}. Choose another{cpu}, or leave deterministic out: the order of samples, their augmentation '
-                'and all seeds stay as they are, and only the rounding of sums differs from run to run.'
+                f'deterministic: true is set, but PyTorch has no deterministic implementation of {found[1]}, called in '
+                f'{where}. Use a different network or loss{cpu} or remove the deterministic option. Without it, the '
+                'sample order, augmentation and seeds stay the same, and runs differ only in floating-point rounding.'
             ) from error

@@ -1,4 +1,4 @@
-"""Try a run of an option file without running it: build it, and take its first step."""
+"""Dry runs, which build the run that an option file describes and try its first step without writing anything."""
 
 import gc
 import time
@@ -18,32 +18,32 @@ from dlvr_plugin.training.setup import Training, prepare
 
 
 def try_run(document: Document, root: Path, *, is_train: bool | None = None) -> None:
-    """Do what a run does before it writes anything, in this process.
+    """Build and check a training or test run in this process, without writing any files.
 
     Args:
-        document: What an option file says.
-        root: Folder of ``experiments`` and ``results``.
-        is_train: Whether it is a training run; None for what the file looks like.
+        document: The parsed option file.
+        root: Folder that contains ``experiments`` and ``results``.
+        is_train: Whether this is a training run. If None, it is inferred from the options.
 
     Raises:
-        UserError: The run could not begin; the message names the place in the file.
+        UserError: If the run cannot start. The message includes the location in the option file.
     """
     is_train = is_training(document.value) if is_train is None else is_train
     with muted():
         if is_train:
-            with _begun(document, root):
+            with _prepared_training(document, root):
                 return
         prepare_test(*_complete(document, root, is_train=False))
 
 
 def measure_step(document: Document, root: Path) -> float:
-    """Return the seconds that an iteration of a training run takes here, or its data, where these take longer.
+    """Return the time per training iteration in seconds: the slower of the training step and data loading.
 
-    Args, Raises: as ``try_run``.
+    See ``try_run`` for the arguments and exceptions.
     """
     workers = document.value['datasets']['train']['num_worker_per_gpu']
-    with muted(), _begun(document, root) as training:
-        next(training.batches)  # which is there already
+    with muted(), _prepared_training(document, root) as training:
+        next(training.batches)  # skip the first batch, which is already loaded
         start = time.perf_counter()
         batch = next(training.batches)
         reading = time.perf_counter() - start
@@ -53,15 +53,15 @@ def measure_step(document: Document, root: Path) -> float:
 
 
 @contextmanager
-def _begun(document: Document, root: Path) -> Iterator[Training]:
-    """Yield a training run before it writes anything, whose first step was tried."""
+def _prepared_training(document: Document, root: Path) -> Iterator[Training]:
+    """Yield a training run that has passed its trial step but has not written any files."""
     training = prepare(*_complete(document, root, is_train=True))
     try:
         yield training
     finally:
         training.batches.close()
         del training
-        gc.collect()  # networks and their hooks know of one another
+        gc.collect()  # networks and their hooks form reference cycles
 
 
 def _complete(document: Document, root: Path, *, is_train: bool) -> tuple[dict[str, Any], GivenOptions]:

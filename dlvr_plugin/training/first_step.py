@@ -1,7 +1,7 @@
-"""Take the first step of a run before it writes anything, and leave the run as it was.
+"""A trial training step that is run and rolled back before a run writes any files.
 
-Whatever would end a run at its first step ends it here. The step is that of the last iteration, in which all networks
-learn.
+Errors that would abort the first iteration are raised here instead. The trial uses the number of the last iteration,
+so that all networks are trained.
 """
 
 import time
@@ -28,33 +28,34 @@ from dlvr_plugin.weights.training_state import learned_losses_of
 _LOSSES = {
     'cri_pix': 'pixel_opt',
     'cri_perceptual': 'perceptual_opt',
-    'perceptual_loss': 'perceptual_opt',  # of models with T, which take the slot of the one above
+    'perceptual_loss': 'perceptual_opt',  # models with a loss network use cri_perceptual for T
     'cri_gan': 'gan_opt',
 }
 
 
 def take_first_step(model: BaseModel, batch: Mapping[str, Any], updates: GuardedUpdates, last_iter: int) -> float:
-    """Take one step with a batch, take it back, and return the seconds that it took.
+    """Run one training step on a batch, undo it, and return its duration in seconds.
+
+    Divergence errors are ignored, because the training loop handles them. Other errors from the step are propagated.
 
     Args:
-        model: Model of the host.
-        batch: What its data set gives.
-        updates: What stands in front of its optimizers.
-        last_iter: Last iteration of the run.
+        model: A BasicSR model.
+        batch: A batch from the training dataset.
+        updates: The wrapper around the model's optimizers.
+        last_iter: The last iteration of the run.
 
     Raises:
-        InvalidValueError: The sample, the networks and the losses do not go together. Exception: what the step raises
-            else, but for numbers with which no step can be taken: with these the run itself deals.
+        InvalidValueError: If the batch, the networks and the losses are incompatible.
     """
     results: dict[str, Any] = {}
-    with _left_as_it_was(model, updates.scalers.values()), muted(), _results_seen(model, results):
+    with _state_restored(model, updates.scalers.values()), muted(), _recording_losses(model, results):
         try:
             with suppress(DivergenceError), updates.only_batch():
                 start = time.perf_counter()
                 model.feed_data(for_each_tensor(dict(batch), torch.clone))
                 _check_input(model)
                 model.optimize_parameters(last_iter)
-            model.get_current_log()  # which waits for a GPU
+            model.get_current_log()  # synchronizes with the GPU
             seconds = time.perf_counter() - start
         except UserError:
             raise
@@ -62,7 +63,7 @@ def take_first_step(model: BaseModel, batch: Mapping[str, Any], updates: Guarded
             if problem := _explain_results(results) or _explain_shapes(model) or _explain_error(model, str(error)):
                 raise InvalidValueError(problem) from error
             raise
-        if problem := _explain_shapes(model):  # whose difference PyTorch may compute all the same
+        if problem := _explain_shapes(model):  # broadcasting can hide a shape mismatch
             raise InvalidValueError(problem)
     return seconds
 
@@ -74,8 +75,8 @@ def _check_input(model: BaseModel) -> None:
 
 
 @contextmanager
-def _results_seen(model: BaseModel, results: dict[str, Any]) -> Iterator[None]:
-    """Keep what the losses of a model give, by their names in the options."""
+def _recording_losses(model: BaseModel, results: dict[str, Any]) -> Iterator[None]:
+    """Record the output of each of the model's losses in ``results``, keyed by option name."""
     handles = [
         criterion.register_forward_hook(lambda _, __, result, name=name: results.update({name: result}))
         for attribute, name in _LOSSES.items()
@@ -89,57 +90,57 @@ def _results_seen(model: BaseModel, results: dict[str, Any]) -> Iterator[None]:
 
 
 def _explain_results(results: Mapping[str, Any]) -> str | None:
-    """Say which loss does not give what the framework's step takes, None for none."""
+    """Return an error message if a loss returned a value that BasicSR's training step cannot use, or else None."""
     for name, result in results.items():
-        if isinstance(result, ScalarLoss):  # suits both options
+        if isinstance(result, ScalarLoss):  # valid as both pixel_opt and perceptual_opt
             continue
         if name == 'perceptual_opt' and not (isinstance(result, tuple) and len(result) == 2):
             return (
-                f'train.{name} must give two numbers, a perceptual and a style loss, as PerceptualLoss and '
-                'DiscriminativeSpaceLoss do. Losses that give one belong to pixel_opt.'
+                f'train.{name} must return two values, a perceptual loss and a style loss, as PerceptualLoss and '
+                'DiscriminativeSpaceLoss do. Move a loss that returns a single value to train.pixel_opt.'
             )
         if name != 'perceptual_opt' and isinstance(result, tuple):
             return (
-                f'train.{name} must return one number, but this loss returns a perceptual and a style loss. Move it to '
-                'train.perceptual_opt.'
+                f'train.{name} must return a scalar, but this loss returns a perceptual loss and a style loss. Move it '
+                'to train.perceptual_opt.'
             )
         values = result if isinstance(result, tuple) else (result,)
         if any(torch.is_tensor(value) and value.numel() != 1 for value in values):
-            return f'train.{name} must give one number. Look at its type and its reduction.'
+            return f'train.{name} must return a scalar. Check its type and reduction options.'
     return None
 
 
 def _explain_error(model: BaseModel, error: str) -> str | None:
-    """Return the option to change for PyTorch errors that name none, or None for other errors."""
+    """Return a message that names the option to change for a known PyTorch error, or None for other errors."""
     if 'Expected more than 1 value per channel' in error:
         return (
             'datasets.train.batch_size_per_gpu must be at least 2, because a batch norm layer gets only one value per '
-            'sample. To save memory, lower gt_size instead.'
+            'sample. To save memory, reduce gt_size instead.'
         )
     lq = vars(model).get('lq')
     if not (torch.is_tensor(lq) and lq.dim() == 5 and 'conv2d' in error):
         return None
     return (
-        f'datasets.train must give single frames, which network_g seems to take; got {lq.shape[1]} at once. Take the '
-        'model of single frames, SRModel, as host_model or, with num_frame: 1 there, as model_type.'
+        f'datasets.train must return single frames, got {lq.shape[1]} per sample, because network_g appears to be a '
+        'single-image network. Set host_model: SRModel, or set model_type: SRModel and datasets.train.num_frame: 1.'
     )
 
 
 def _explain_shapes(model: BaseModel) -> str | None:
-    """Say of frames that are compared with clips, or the other way round, how to get the right ground truth."""
+    """Return an error message if single frames are compared with clips or vice versa, or else None."""
     output, gt = (vars(model).get(name) for name in ('output', 'gt'))
     if not (torch.is_tensor(output) and torch.is_tensor(gt)) or {output.dim(), gt.dim()} != {4, 5}:
         return None
-    frames, names = ('the middle frame', 'middle') if output.dim() == 4 else ('all frames', 'all')
+    frames, names = ('the center frame', 'middle') if output.dim() == 4 else ('all frames', 'all')
     return (
-        f'datasets.train must give the ground truth of {frames}, which is what network_g restores: '
-        f'{tuple(output.shape)}, got {tuple(gt.shape)}. Set gt_frames: {names}, or take a data set that does so.'
+        f'datasets.train must return the ground truth for {frames} to match the output of network_g: expected '
+        f'{tuple(output.shape)}, got {tuple(gt.shape)}. Set gt_frames: {names}, or use a different dataset.'
     )
 
 
 @contextmanager
-def _left_as_it_was(model: BaseModel, scalers: Iterable[GradScaler]) -> Iterator[None]:
-    """Give a model its attributes, weights, optimizers and random numbers back; the copies do not lie on a GPU."""
+def _state_restored(model: BaseModel, scalers: Iterable[GradScaler]) -> Iterator[None]:
+    """Restore the model's attributes, weights, optimizers and random state on exit. Backups are stored on the CPU."""
     parts = [value for value in vars(model).values() if hasattr(value, '__dict__')]
     networks = [value for value in parts if isinstance(value, nn.Module)]
     networks += [loss.learner for loss in learned_losses_of(model).values()]

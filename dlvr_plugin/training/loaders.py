@@ -1,7 +1,7 @@
-"""The data loaders of a run. The order and augmentation of training samples are reproducible on resume.
+"""Data loaders with a reproducible sample order and augmentation.
 
-Neither depends on how many workers read, on how many processes share a batch, on what a process has drawn before, or
-on where a run was resumed.
+Both are independent of the number of workers, the number of processes, the random state of the process, and the
+iteration from which the run was resumed.
 """
 
 from collections.abc import Callable, Generator, Iterator, Mapping
@@ -25,41 +25,41 @@ from dlvr_plugin.data.sample_errors import read_sample
 from dlvr_plugin.options.error_context import naming_sections
 from dlvr_plugin.training.protocols import GivenOptions
 
-Place = tuple[int, int]  # epoch, place in the enlarged data set
+Place = tuple[int, int]  # epoch, index in the enlarged dataset
 
 _ITERATION = 1  # distinguishes the seeds of iterations from the seeds of samples
-_MOST_SAMPLES = 10**8  # of an epoch, whose order takes 8 bytes for each
+_MAX_SAMPLES = 10**8  # per epoch; the permutation takes 8 bytes per sample
 
 
 def check_epoch(num_samples: int) -> None:
-    """Demand that the samples of an epoch, each as often as it is drawn, can be put in order in memory.
+    """Check that the shuffled indices of one epoch, including repeated samples, fit in memory.
 
     Raises:
-        InvalidValueError: They are too many.
+        InvalidValueError: If the epoch has too many samples.
     """
-    if num_samples > _MOST_SAMPLES:
+    if num_samples > _MAX_SAMPLES:
         raise InvalidValueError(
-            f'datasets.train.dataset_enlarge_ratio must be lower: it makes {num_samples} samples an epoch, at most '
-            f'{_MOST_SAMPLES} are possible. A run goes through as many epochs as it needs.'
+            f'datasets.train.dataset_enlarge_ratio is too large: it gives {num_samples} samples per epoch, and the '
+            f'limit is {_MAX_SAMPLES}. Reduce it. Training runs for as many epochs as total_iter requires.'
         )
 
 
 @dataclass(frozen=True, kw_only=True)
 class DataOrder:
-    """The order of the samples of a run.
+    """The order in which a run reads its training samples.
 
     Attributes:
-        num_samples: Samples of the data set.
-        enlarge_ratio: How often each is drawn in an epoch (``dataset_enlarge_ratio``).
-        batch_size: Samples of a batch of one process.
-        seed: ``manual_seed``.
-        accum_iter: Batches that each process takes for one iteration.
-        variant: Number of the order; another one after each roll-back.
-        rank: Process that draws.
-        world_size: Processes that share the samples.
+        num_samples: Number of samples in the dataset.
+        enlarge_ratio: Number of times each sample occurs per epoch (``dataset_enlarge_ratio``).
+        batch_size: Batch size per process.
+        seed: The ``manual_seed`` of the run.
+        accum_iter: Number of gradient accumulation steps per iteration.
+        variant: Index that selects a different order. It is incremented after each rollback.
+        rank: Rank of this process.
+        world_size: Number of processes.
 
     Raises:
-        InvalidValueError: An epoch has fewer samples than an iteration takes, or more than can be put in order.
+        InvalidValueError: If an epoch has too few samples for one iteration, or too many to shuffle in memory.
     """
 
     num_samples: int
@@ -75,33 +75,33 @@ class DataOrder:
         check_epoch(self.num_samples * self.enlarge_ratio)
         if self.iters_per_epoch < 1:
             raise InvalidValueError(
-                f'datasets.train has {self.num_samples * self.enlarge_ratio} samples an epoch, but an iteration takes '
-                f'{self.global_batch}. Raise dataset_enlarge_ratio or lower batch_size_per_gpu.'
+                f'datasets.train has {self.num_samples * self.enlarge_ratio} samples per epoch, but one iteration '
+                f'requires {self.global_batch}. Increase dataset_enlarge_ratio or reduce batch_size_per_gpu.'
             )
 
     @property
     def samples_per_iter(self) -> int:
-        """Samples that one process takes for one iteration, all its batches together."""
+        """The number of samples per iteration in one process, including gradient accumulation."""
         return self.batch_size * self.accum_iter
 
     @property
     def global_batch(self) -> int:
-        """Samples that all processes take together for one iteration."""
+        """The number of samples per iteration across all processes."""
         return self.samples_per_iter * self.world_size
 
     @property
     def iters_per_epoch(self) -> int:
-        """Iterations of an epoch; samples that fill none are left out, others in each epoch."""
+        """The number of iterations per epoch. Leftover samples, which differ between epochs, are dropped."""
         return self.num_samples * self.enlarge_ratio // self.global_batch
 
     def epoch_of(self, current_iter: int) -> int:
-        """Return the epoch, from 0, of an iteration, from 1."""
+        """Return the 0-based epoch that contains a 1-based iteration."""
         return (current_iter - 1) // self.iters_per_epoch
 
     def places(self, epoch: int) -> np.ndarray:
-        """Return the places that this process draws in an epoch, in order.
+        """Return the indices into the enlarged dataset that this process reads in an epoch, in order.
 
-        The order of all is cut into global batches, and these into batches, which the processes take in turn.
+        The global permutation is split into batches, which are assigned to the processes round-robin.
         """
         generator = torch.Generator().manual_seed(mix_seeds(self.seed, self.variant, epoch))
         places = torch.randperm(self.num_samples * self.enlarge_ratio, generator=generator).numpy()
@@ -109,20 +109,20 @@ class DataOrder:
         return batches[:, self.rank].ravel()
 
     def batch_in_iteration(self, index: int) -> int:
-        """Return which batch of an iteration, over all processes, this process takes as its own one of an index."""
+        """Convert this process's batch index within an iteration to the batch index across all processes."""
         return index * self.world_size + self.rank
 
     @property
     def division(self) -> dict[str, int]:
-        """Return how an iteration's samples are divided, for a training state."""
+        """The number of processes, accumulation steps and batch size, as stored in a training state."""
         return {'world_size': self.world_size, 'accum_iter': self.accum_iter, 'batch_size': self.batch_size}
 
 
 def random_numbers_of(order: DataOrder, current_iter: int, index: int) -> AbstractContextManager[None]:
-    """Seed the step for a batch by its place in the iteration, whichever process takes it.
+    """Seed the random generators from the iteration and the batch's global index, independently of the process.
 
     Returns:
-        A context in which ``shared_generator`` is the same for all batches of the iteration.
+        A context manager in which ``shared_generator`` yields the same numbers for all batches of the iteration.
     """
     numbers = order.seed, order.variant, current_iter
     seed_everything(*numbers, order.batch_in_iteration(index), _ITERATION)
@@ -130,12 +130,12 @@ def random_numbers_of(order: DataOrder, current_iter: int, index: int) -> Abstra
 
 
 class ResumableSampler(Sampler[Place]):
-    """Draws the samples of the iterations from one to another, over as many epochs as that takes.
+    """A sampler that yields the samples for a range of iterations, spanning as many epochs as needed.
 
     Args:
-        order: Order of the samples.
-        start_iter: Iterations done already.
-        total_iter: Last iteration.
+        order: The sample order.
+        start_iter: Number of completed iterations.
+        total_iter: The last iteration.
     """
 
     def __init__(self, order: DataOrder, start_iter: int, total_iter: int) -> None:
@@ -157,13 +157,13 @@ class ResumableSampler(Sampler[Place]):
 
 
 class SeededDataset(Dataset):
-    """A data set whose random choices for a sample follow from seed, epoch and place.
+    """A dataset wrapper that seeds each sample's augmentation from the run's seed, the epoch and the sample index.
 
-    Python's, NumPy's and torch's random states are as before after each sample; a GPU's is not touched.
+    The Python, NumPy and PyTorch CPU random states are restored after each sample. The GPU random state is not touched.
 
     Args:
-        dataset: Data set that draws from Python's, NumPy's or torch's global generator.
-        order: Order of the samples.
+        dataset: A dataset that uses the global Python, NumPy or PyTorch random generator.
+        order: The sample order.
     """
 
     def __init__(self, dataset: Dataset, order: DataOrder) -> None:
@@ -175,13 +175,13 @@ class SeededDataset(Dataset):
 
     def __getitem__(self, place: Place) -> Any:
         epoch, index = place
-        with cpu_states_kept():  # what a dataset draws, it draws on the CPU
+        with cpu_states_kept():  # datasets only use the CPU random generators
             seed_cpu(self.order.seed, self.order.variant, epoch, index)
             return read_sample(self.dataset, index % self.order.num_samples)
 
 
 def build_val_loaders(opt: Mapping[str, Any], given: GivenOptions) -> dict[str, DataLoader]:
-    """Build the loaders of all validation sets by phase, in the order of the options."""
+    """Build the validation loaders, keyed by phase, in the order in which the options list them."""
     loaders = {}
     for phase, dataset in opt['datasets'].items():
         if phase.split('_')[0] == 'val':
@@ -193,21 +193,21 @@ def build_val_loaders(opt: Mapping[str, Any], given: GivenOptions) -> dict[str, 
 def build_train_loader(
     opt: Mapping[str, Any], *, accum_iter: int, seed: int, variant: int, start_iter: int, total_iter: int
 ) -> tuple[DataLoader, DataOrder]:
-    """Build the loader of the training samples, and say how many there are.
+    """Build the training data loader and log the dataset statistics.
 
     Args:
-        opt: Options, parsed and checked.
-        accum_iter: Batches of an iteration.
-        seed: Of the order and of what is random in a sample.
-        variant: Number of the order; another one after each roll-back.
-        start_iter: Iterations done already.
-        total_iter: Last iteration.
+        opt: The parsed and validated options.
+        accum_iter: Number of gradient accumulation steps per iteration.
+        seed: Seed for the sample order and augmentation.
+        variant: Index that selects a different order. It is incremented after each rollback.
+        start_iter: Number of completed iterations.
+        total_iter: The last iteration.
 
     Returns:
-        The loader, and the order in which it draws.
+        The loader and its sample order.
 
     Raises:
-        InvalidValueError: An epoch has fewer samples than an iteration takes.
+        InvalidValueError: If an epoch has too few samples for one iteration.
     """
     options = opt['datasets']['train']
     dataset = build_checked_dataset(options)
@@ -226,15 +226,15 @@ def build_train_loader(
     loader = _build_loader(opt, SeededDataset(dataset, order), without_racing_thread(options), sampler)
     loader.worker_init_fn = partial(_start_worker, loader.worker_init_fn)
     get_root_logger().info(
-        f'Training statistics:\n\tSamples: {len(dataset)}, {order.enlarge_ratio} times an epoch'
-        f'\n\tSamples an iteration: {order.global_batch} in {order.world_size} process(es)'
-        f'\n\tIterations: {order.iters_per_epoch} an epoch, {total_iter} in all, {start_iter} done'
+        f'Training statistics:\n\tSamples: {len(dataset)}, enlarge ratio: {order.enlarge_ratio}'
+        f'\n\tSamples per iteration: {order.global_batch} across {order.world_size} process(es)'
+        f'\n\tIterations: {order.iters_per_epoch} per epoch, {total_iter} total, {start_iter} completed'
     )
     return loader, order
 
 
 def without_racing_thread(options: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return the options of a training set without ``prefetch_mode: cpu`` if the set has no workers.
+    """Return the training dataset options, with ``prefetch_mode: cpu`` disabled if there are no workers.
 
     The prefetching thread would read the samples itself, and reseed the random generators in the middle of a step.
     """
@@ -245,7 +245,7 @@ def without_racing_thread(options: Mapping[str, Any]) -> Mapping[str, Any]:
 def prefetch(
     loader: DataLoader, opt: Mapping[str, Any]
 ) -> tuple[dict[str, Any] | None, Generator[dict[str, Any], None, None]]:
-    """Return the first batch, and a generator of all, by the prefetcher that ``prefetch_mode`` names."""
+    """Start the prefetcher selected by ``prefetch_mode``. Return the first batch and a generator over all batches."""
     on_gpu = opt['datasets']['train'].get('prefetch_mode') == 'cuda'
     prefetcher = CUDAPrefetcher(loader, opt) if on_gpu else CPUPrefetcher(loader)
     first = prefetcher.next()

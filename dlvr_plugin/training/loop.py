@@ -1,4 +1,4 @@
-"""The training loop: the host's steps in the host's order, which can be stopped, killed and resumed at any moment."""
+"""The training loop. It follows BasicSR's order of steps, and can be stopped or killed at any time and then resumed."""
 
 import gc
 import warnings
@@ -31,39 +31,39 @@ from dlvr_plugin.weights.training_state import add_validation, remove_old_states
 
 
 def train(opt: dict[str, Any], opt_file: str, given: GivenOptions) -> None:
-    """Train as the options say; nothing is made or moved on the disk before all is built and the first batch is read.
+    """Run training. No files are created or moved until the run is fully built and the first batch is loaded.
 
     Args:
-        opt: Options, parsed and checked.
-        opt_file: Their file, which is copied to the experiment.
-        given: The options without what was made of them.
+        opt: The parsed and validated options.
+        opt_file: Path to the option file, which is copied to the experiment folder.
+        given: The options as the user wrote them, without derived values.
 
     Raises:
-        ValueError: Data, checkpoints, or options for a run that goes on, that cannot be used. OSError: a checkpoint
-            cannot be written.
-        DivergenceError: The numbers went wrong, and the options do not say to go on.
-        InUseError: Another process trains a run of this name.
-        StopRequested: Ctrl-C or SIGTERM; everything is saved.
+        ValueError: If the data or a checkpoint is invalid, or the options are incompatible with the resumed run.
+        OSError: If a checkpoint cannot be written.
+        DivergenceError: If training diverges and is not rolled back.
+        InUseError: If another process is training a run with the same name.
+        StopRequested: On Ctrl-C or SIGTERM, after the run has been saved.
     """
-    # A resumed run steps the schedule first, rightly: the optimizer's step before it was taken before the stop.
+    # A resumed run correctly steps the scheduler first, because the optimizer already stepped before the run stopped.
     warnings.filterwarnings('ignore', r'Detected call of `lr_scheduler.step\(\)` before', UserWarning)
     uses_tb = opt['logger'].get('use_tb_logger') and 'debug' not in opt['name']
     tb_folder = Path(opt['root_path']) / 'tb_logger' / opt['name'] if uses_tb else None
-    option_file = Path(opt_file).read_bytes() if opt['rank'] == 0 else b''  # it may lie in a folder that is moved
+    option_file = Path(opt_file).read_bytes() if opt['rank'] == 0 else b''  # read now: its folder may be archived
     with RunFolder(opt, tb_folder) as folder, chosen_algorithms(deterministic=opt.get('deterministic', False)):
         log_start(opt)
         with StopRequest() as stop_request:
             training = prepare(opt, given)
             done = training.position.current_iter
             if uses_tb and (opt['logger'].get('wandb') or {}).get('project'):
-                init_wandb_logger(opt)  # before TensorBoard's writer, which it watches
+                init_wandb_logger(opt)  # must precede the TensorBoard writer, which wandb syncs from
             folder.take(resumes=training.is_resumed)
             set_up_log(Path(opt['path']['log']) / f'train_{opt["name"]}_{get_time_str()}.log')
             tb_logger = None
             if opt['rank'] == 0:
                 keep_option_file(option_file, folder.path / Path(opt_file).name, done)
                 if tb_folder is not None:
-                    # What a killed run logged after the checkpoint is done, and logged, once more.
+                    # Purge events that a killed run logged after its last checkpoint, since those iterations repeat.
                     tb_logger = SummaryWriter(str(tb_folder), purge_step=done + 1 if folder.goes_on else None)
             get_root_logger().info(f'Training on {name_device(training.model.device)}.')
             try:
@@ -78,10 +78,10 @@ def train(opt: dict[str, Any], opt_file: str, given: GivenOptions) -> None:
 
 
 class TrainingLoop:
-    """Trains a built run from its position: validate, step, log, save, and stop if asked.
+    """Runs a prepared training run from its current iteration: validate, step, log, save, and stop on request.
 
     Args:
-        training: The run.
+        training: The prepared run.
         tb_logger: The TensorBoard writer, or None.
         stop_request: Signals when to stop early.
     """
@@ -93,7 +93,7 @@ class TrainingLoop:
         self.balance = BalanceMonitor()
         samples_per_iter = training.order.samples_per_iter * self.opt['world_size']
         self.progress = Progress(self.opt, self.position.current_iter, samples_per_iter, tb_logger)
-        self.sample_names = ''  # of the current iteration, for the error message if it diverges
+        self.sample_names = ''  # the current iteration's samples, for the error message if training diverges
         self.phase = ''
 
     def run(self) -> dict[str, Any] | None:
@@ -113,43 +113,44 @@ class TrainingLoop:
         return None
 
     def _state_to_roll_back_to(self, error: DivergenceError) -> dict[str, Any]:
-        """Return the last good state, with which to go on in another order of the data.
+        """Return the last saved training state, from which the run continues with a different data order.
 
         Raises:
-            DivergenceError: The options say to stop, or it was rolled back too often, or there is no state.
+            DivergenceError: If the divergence policy is 'stop', the rollback limit is reached, or there is no state.
         """
-        where = f'Iteration {self.position.current_iter}, samples {self.sample_names}: {error}.'
+        where = f'Training diverged at iteration {self.position.current_iter} (samples {self.sample_names}): {error}.'
         advice = (
-            'No step was taken with these numbers, and the checkpoints are intact. Lower the learning rates, set '
-            'train.grad_clip_g and grad_clip_t, or look at these samples; --auto_resume goes on with what you change.'
+            'The update was not applied, and the checkpoints are intact. Reduce the learning rates, set '
+            'train.grad_clip_g and train.grad_clip_t, or inspect these samples. Then resume with --auto_resume, which '
+            'applies your changes.'
         )
         divergence = self.training.options.divergence
         if divergence.policy == 'stop':
             raise DivergenceError(
-                f'{where} {advice} With train.divergence.policy: rollback, a run goes on from its last checkpoint, in '
-                'another order of the data.'
+                f'{where} {advice} To retry automatically from the last checkpoint with a different data order, set '
+                'train.divergence.policy: rollback.'
             ) from error
         if self.position.rollbacks >= divergence.max_rollbacks:
             raise DivergenceError(
-                f'{where} It was rolled back {self.position.rollbacks} times before. {advice}'
+                f'{where} The run has already been rolled back {self.position.rollbacks} times. {advice}'
             ) from error
-        # Its own checkpoints hold every network, those too that the run began without.
+        # The run's own checkpoints contain every network, including any that were ignored when it resumed.
         self.opt['path'].pop('ignore_resume_networks', None)
         state = load_state({**self.opt, 'auto_resume': True}, self.training.given)
         if state is None:
             raise DivergenceError(f'{where} There is no checkpoint yet to roll back to. {advice}') from error
         self.logger.warning(
-            f'{where} Rolling back to iteration {state["iter"]}, in another order of the data: '
-            f'{self.position.rollbacks + 1} of at most {divergence.max_rollbacks} times.'
+            f'{where} Rolling back to iteration {state["iter"]} with a different data order '
+            f'(rollback {self.position.rollbacks + 1} of {divergence.max_rollbacks}).'
         )
         return {**state, 'rollbacks': self.position.rollbacks + 1}
 
     def _iterate(self, batches: Iterator[dict[str, Any]]) -> None:
-        """Take the batches of an iteration, and a step."""
+        """Load the batches for one iteration and run the training step on each."""
         self.progress.start_iteration()
         own_batches = self._read_batches(batches)
         self.position.current_iter += 1
-        self._say_phase()
+        self._log_phase()
         self.model.update_learning_rate(
             self.position.current_iter, warmup_iter=self.opt['train'].get('warmup_iter', -1)
         )
@@ -165,10 +166,10 @@ class TrainingLoop:
         self.progress.end_iteration()
 
     def _read_batches(self, batches: Iterator[dict[str, Any]]) -> list[dict[str, Any]]:
-        """Read all batches of the next iteration before it changes anything, so that a failure can save the run.
+        """Load all batches for the next iteration up front, so that the run can still be saved if loading fails.
 
         Raises:
-            DataError: The loader failed in one of the processes. The finished iterations are saved.
+            DataError: If the loader fails in any process. The completed iterations are saved first.
         """
         own_batches, failure = [], None
         try:
@@ -183,7 +184,7 @@ class TrainingLoop:
         # After saving, because a launcher kills all processes when the first one exits.
         problem = next(filter(None, gather(failure and describe_loader_error(failure))))
         saved = (
-            f' Iteration {self.position.current_iter} is saved. Resume with --auto_resume.'
+            f' Progress was saved at iteration {self.position.current_iter}. Resume with --auto_resume.'
             if self.position.current_iter
             else ''
         )
@@ -194,8 +195,8 @@ class TrainingLoop:
             self.model.feed_data(batch)
             self.model.optimize_parameters(self.position.current_iter)
 
-    def _say_phase(self) -> None:
-        """Log what is trained, where that changes."""
+    def _log_phase(self) -> None:
+        """Log the training phase if it has changed."""
         phase = self.model.phase(self.position.current_iter) if isinstance(self.model, HasPhases) else ''
         if phase != self.phase:
             self.logger.info(f'From iteration {self.position.current_iter}: {phase}.')
@@ -225,7 +226,7 @@ class TrainingLoop:
             self._validate()
 
     def _validate(self) -> None:
-        """Validate an iteration that is on the disk, and add the best metrics to its state."""
+        """Save the current iteration if necessary, validate it, and add the best metrics to its training state."""
         if self.position.last_saved != self.position.current_iter:
             self._save(is_spare=True)
         try:
@@ -236,12 +237,12 @@ class TrainingLoop:
                         self.model, loader, self.position.current_iter, self.tb_logger, save_img, self.stop_request
                     )
         except StopRequested:
-            self._say_stopped()
+            self._log_stopped()
             raise
         except Exception:
             self.logger.warning(
-                f'The validation of iteration {self.position.current_iter} failed; the iteration itself is saved. '
-                'Fix what follows, and go on with --auto_resume, which begins with this validation.'
+                f'Validation failed at iteration {self.position.current_iter}, but the checkpoint was saved. '
+                'Fix the error below and resume with --auto_resume, which reruns this validation first.'
             )
             raise
         self.position.last_validated = self.position.current_iter
@@ -262,7 +263,7 @@ class TrainingLoop:
                 remove_old_states(self.opt, self.training.options.keep_last)
 
     def _flush_log(self) -> None:
-        """Let TensorBoard's file hold all that a run which goes on from here does not log again."""
+        """Flush TensorBoard events to disk, because a resumed run does not log them again."""
         if self.tb_logger is not None:
             self.tb_logger.flush()
 
@@ -270,19 +271,17 @@ class TrainingLoop:
         if signal_number := self.stop_request.agreed(self.model.device):
             if self.position.last_saved != self.position.current_iter:
                 self._save()
-            self._say_stopped()
+            self._log_stopped()
             raise StopRequested(signal_number)
 
-    def _say_stopped(self) -> None:
-        self.logger.warning(
-            f'Stopped and saved at iteration {self.position.current_iter}: --auto_resume goes on from here.'
-        )
+    def _log_stopped(self) -> None:
+        self.logger.warning(f'Stopped and saved at iteration {self.position.current_iter}. Resume with --auto_resume.')
 
     def _finish(self) -> None:
-        """Save the last weights, then validate them."""
+        """Save the final weights, then validate them."""
         if self.position.last_saved != self.position.current_iter:
             self._save()
-        self.logger.info('Save the latest model.')
+        self.logger.info('Saving the latest model.')
         self.model.save(epoch=-1, current_iter=-1)
         if self.opt.get('val') is not None and self.position.last_validated != self.position.current_iter:
             self._validate()

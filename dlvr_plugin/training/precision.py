@@ -1,4 +1,4 @@
-"""Networks in 16 bits, in another memory format, compiled; losses and weights stay in float32."""
+"""Mixed precision, channels-last memory format and compilation for networks. Losses and weights stay in float32."""
 
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
@@ -18,7 +18,7 @@ _DTYPES = {'bf16': torch.bfloat16, 'fp16': torch.float16}
 
 
 class _ScaleGradient(torch.autograd.Function):
-    """The identity, whose gradient is multiplied."""
+    """An identity function that scales the gradient in the backward pass."""
 
     @staticmethod
     def forward(ctx: Any, value: Tensor, factor: Tensor) -> Tensor:
@@ -32,9 +32,9 @@ class _ScaleGradient(torch.autograd.Function):
 
 
 def _match_optimizer_layout(model: BaseModel) -> None:
-    """Give resumed optimizer moments the memory format of their weights.
+    """Convert the resumed optimizer moments to the memory format of their weights.
 
-    Fused optimizers pair elements by their position in memory. With another format, they raise an error on CUDA and
+    Fused optimizers pair elements by their position in memory. If the formats differ, they raise an error on CUDA and
     silently update the wrong elements on the CPU.
     """
     for optimizer in getattr(model, 'optimizers', ()):
@@ -45,22 +45,22 @@ def _match_optimizer_layout(model: BaseModel) -> None:
 
 
 class Precision:
-    """How the networks of a model compute in training; validation computes in float32, not compiled.
+    """Applies mixed precision and compilation to a model's networks. Validation runs in float32 without compilation.
 
-    With fp16 the gradient is scaled where it enters a network and scaled back where it leaves it, so that what is
-    outside, losses included, knows nothing of it; the gradients of the weights are left scaled, for ``scalers``.
+    With fp16, gradients are scaled on entering a network and unscaled on leaving it, so the losses and other code
+    outside the network are unaffected. Weight gradients stay scaled until ``scalers`` unscale them.
 
     Args:
-        model: Model of the host with ``net_g``, and ``net_t`` where it has one.
-        amp: 'bf16' or 'fp16'; None for float32.
-        channels_last: Keep the generator's weights and activations as (B, H, W, C) in memory.
-        compiled: Names of networks to compile, of 'net_g' and 'net_t'.
+        model: A BasicSR model with ``net_g`` and optionally ``net_t``.
+        amp: 'bf16' or 'fp16', or None for float32.
+        channels_last: Whether to store the generator's weights and activations in channels-last memory format.
+        compiled: Names of the networks to compile: 'net_g', 'net_t' or both.
 
     Attributes:
-        scalers: Scalers of gradients with fp16, by the letter of the network.
+        scalers: Gradient scalers for fp16, keyed by network letter.
 
     Raises:
-        InvalidValueError: Several GPUs in one process.
+        InvalidValueError: If mixed precision or compilation is used with several GPUs in one process.
     """
 
     def __init__(
@@ -70,8 +70,8 @@ class Precision:
         self._device_type, self._dtype = model.device.type, _DTYPES[amp] if amp else None
         if (amp or compiled) and isinstance(model.net_g, nn.DataParallel):
             raise InvalidValueError(
-                'train.amp and train.compile need one process a GPU. Start with scripts/dist_train.sh, or set num_gpu '
-                'to 1.'
+                'train.amp and train.compile require one process per GPU. Launch training with scripts/dist_train.sh, '
+                'or set num_gpu to 1.'
             )
         if channels_last:
             model.net_g.to(memory_format=torch.channels_last)
@@ -104,7 +104,7 @@ class Precision:
 
     @contextmanager
     def suspended(self) -> Iterator[None]:
-        """Compute in float32, not compiled, for a while."""
+        """Temporarily run the networks in float32 and without compilation."""
         self.is_active = False
         try:
             yield

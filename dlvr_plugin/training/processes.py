@@ -1,4 +1,4 @@
-"""Agreement between the processes of a distributed run. All processes must call these functions together."""
+"""Collective operations for distributed training. All processes must call these functions together."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""Reports the progress of a run to the terminal, the log, TensorBoard and Weights & Biases."""
+"""Training progress reporting for the terminal, the log file, TensorBoard and Weights & Biases."""
 
 import datetime
 import shlex
@@ -18,17 +18,17 @@ from tqdm.contrib.logging import logging_redirect_tqdm
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.system import peak_memory
 
-_FIRST_SECONDS = 20.0  # after which the time left is told, whenever the first line of the log comes
+_FIRST_SECONDS = 20.0  # log the remaining time after this many seconds if no log line has shown it yet
 
 
 class Progress:
-    """Times the iterations, writes the lines of the log, and shows a bar on terminals.
+    """Times the iterations, writes the training log, and shows a progress bar in a terminal.
 
     Args:
-        opt: Options.
-        start_iter: Iterations done already.
-        samples_per_iter: Samples of an iteration, over all processes.
-        tb_logger: Writer for TensorBoard, or None.
+        opt: The parsed options.
+        start_iter: Number of completed iterations.
+        samples_per_iter: Number of samples per iteration across all processes.
+        tb_logger: The TensorBoard writer, or None.
     """
 
     def __init__(self, opt: dict[str, Any], start_iter: int, samples_per_iter: int, tb_logger: Any) -> None:
@@ -40,13 +40,13 @@ class Progress:
             initial=start_iter,
             unit='iter',
             dynamic_ncols=True,
-            disable=None if self._is_first_process else True,  # None: where there is no terminal
+            disable=None if self._is_first_process else True,  # None disables the bar if there is no terminal
         )
         self._redirect = logging_redirect_tqdm([get_root_logger()]) if not self._bar.disable else None
-        self._num_iters, self._seconds, self._data_seconds = 0, 0.0, 0.0  # since the last line of the log
-        self._run_iters, self._run_seconds, self._began = 0, 0.0, time.perf_counter()
-        self._first_ended = self._began  # when the first iteration did, in which networks may be compiled
-        self._has_told = False
+        self._num_iters, self._seconds, self._data_seconds = 0, 0.0, 0.0  # since the last log line
+        self._run_iters, self._run_seconds, self._started = 0, 0.0, time.perf_counter()
+        self._first_ended = self._started  # end of the first iteration, which may include compilation
+        self._has_logged_eta = False
 
     def __enter__(self) -> 'Progress':
         if self._redirect is not None:
@@ -59,45 +59,45 @@ class Progress:
             self._redirect.__exit__(*error)
 
     def start_iteration(self) -> None:
-        """Start the clock."""
-        self._iteration_began = time.perf_counter()
+        """Start timing an iteration."""
+        self._iteration_started = time.perf_counter()
 
     @contextmanager
     def waiting_for_data(self) -> Iterator[None]:
-        """Count the time within as waiting for data."""
-        began = time.perf_counter()
+        """Record the time spent in this context as data loading time."""
+        started = time.perf_counter()
         yield
-        self._data_seconds += time.perf_counter() - began
+        self._data_seconds += time.perf_counter() - started
 
     def end_iteration(self) -> None:
-        """Stop the clock."""
-        seconds = time.perf_counter() - self._iteration_began
+        """Stop timing an iteration and advance the progress bar."""
+        seconds = time.perf_counter() - self._iteration_started
         self._num_iters, self._seconds = self._num_iters + 1, self._seconds + seconds
         self._run_iters, self._run_seconds = self._run_iters + 1, self._run_seconds + seconds
         self._bar.update()
         if self._run_iters == 1:
             self._first_ended = time.perf_counter()
-        elif not self._has_told and time.perf_counter() > self._first_ended + _FIRST_SECONDS:
-            self._has_told = True
+        elif not self._has_logged_eta and time.perf_counter() > self._first_ended + _FIRST_SECONDS:
+            self._has_logged_eta = True
             done = self._start_iter + self._run_iters
             if self._is_first_process and done < self._total_iter:
                 get_root_logger().info(f'{done} of {self._total_iter} iterations done, {self._left(done)} left.')
 
     def _left(self, current_iter: int) -> datetime.timedelta:
-        """Return the time that the rest of the iterations takes, as fast as those after the first one."""
+        """Estimate the remaining time from the average iteration time, excluding the first iteration."""
         num_iters = max(self._run_iters - 1, 1)
-        began = self._first_ended if self._run_iters > 1 else self._began
-        seconds = (time.perf_counter() - began) / num_iters * (self._total_iter - current_iter)
+        started = self._first_ended if self._run_iters > 1 else self._started
+        seconds = (time.perf_counter() - started) / num_iters * (self._total_iter - current_iter)
         return datetime.timedelta(seconds=int(seconds))
 
     def log(self, epoch: int, current_iter: int, learning_rates: Sequence[float], values: Mapping[str, float]) -> None:
-        """Write a line, and the values to TensorBoard.
+        """Write a line to the training log, and write the values to TensorBoard.
 
         Args:
-            epoch: Epoch, from 0.
-            current_iter: Iteration, from 1.
-            learning_rates: Of the groups of parameters of the first optimizer.
-            values: Losses, accuracies and the like, by name.
+            epoch: The epoch, counted from 0.
+            current_iter: The iteration, counted from 1.
+            learning_rates: Learning rates of the first optimizer's parameter groups.
+            values: Losses, accuracies and other scalars, by name.
         """
         speed = self._samples_per_iter * self._num_iters / self._seconds
         if self._tb_logger is not None:
@@ -111,18 +111,18 @@ class Progress:
                 f'{self._seconds / self._num_iters:.3f} s/iter (data {self._data_seconds / self._num_iters:.3f}), '
                 f'{speed:.1f} samples/s, {self._left(current_iter)} left'
             )
-            self._has_told = True
+            self._has_logged_eta = True
         self._num_iters, self._seconds, self._data_seconds = 0, 0.0, 0.0
 
     def summarize(self, model: BaseModel, opt: Mapping[str, Any]) -> None:
-        """Log what the run has done, its best metrics, and where its networks are."""
+        """Log a final summary with the speed, peak memory, best metrics and checkpoint folder."""
         lines = [f'End of training at iteration {self._start_iter + self._run_iters}.']
         if self._run_iters:
-            total = datetime.timedelta(seconds=int(time.perf_counter() - self._began))
+            total = datetime.timedelta(seconds=int(time.perf_counter() - self._started))
             speed = self._run_seconds / self._run_iters
             lines.append(
-                f'{self._run_iters} iterations in {total}, validation and saving included: {speed:.3f} s an iteration, '
-                f'{self._samples_per_iter / speed:.1f} samples a second'
+                f'{self._run_iters} iterations in {total} (including validation and saving), {speed:.3f} s/iter, '
+                f'{self._samples_per_iter / speed:.1f} samples/s'
             )
         if (peak := peak_memory()) is not None:
             lines.append(f'Peak memory of this process: {peak:.0f} MiB')
@@ -130,8 +130,8 @@ class Progress:
             lines.append(f'Peak memory on the GPU: {torch.cuda.max_memory_allocated() / 2**20:.0f} MiB')
         for set_name, metrics in getattr(model, 'best_metric_results', {}).items():
             for name, best in metrics.items():
-                lines.append(f'Best {name} of {set_name}: {best["val"]:.4f} at iteration {best["iter"]}')
-        lines.append(f'Networks: {opt["path"]["models"]}')
+                lines.append(f'Best {name} on {set_name}: {best["val"]:.4f} at iteration {best["iter"]}')
+        lines.append(f'Checkpoints: {opt["path"]["models"]}')
         if (network := Path(opt['path']['models'], 'net_g_latest.pth')).exists():
             words = [
                 '--model',
@@ -143,7 +143,7 @@ class Progress:
 
 
 def format_value(name: str, value: float) -> str:
-    """Return a value for people: accuracies with two decimals, all else with four significant digits.
+    """Format a value for the log, with two decimals for accuracies and four significant digits otherwise.
 
     >>> format_value('t_acc_real', 0.9349)
     '0.93'
@@ -157,13 +157,13 @@ def format_value(name: str, value: float) -> str:
 
 @master_only
 def init_wandb_logger(opt: dict[str, Any]) -> None:
-    """Start a run as the host's function of this name does, which current versions of wandb break.
+    """Start a Weights & Biases run. This replaces BasicSR's function, which fails with current wandb versions.
 
     Args:
-        opt: Options with ``logger.wandb.project``, and ``logger.wandb.resume_id`` to go on with a run.
+        opt: Options with ``logger.wandb.project``, and optionally ``logger.wandb.resume_id`` to resume a wandb run.
 
     Raises:
-        InvalidValueError: wandb refuses, because nobody is logged in, for example.
+        InvalidValueError: If wandb fails to start, for example because the user is not logged in.
     """
     import wandb
 
@@ -179,6 +179,6 @@ def init_wandb_logger(opt: dict[str, Any]) -> None:
         )
     except wandb.Error as error:
         raise InvalidValueError(
-            f'logger.wandb: {error} Log in by "wandb login", set WANDB_MODE=offline, or set logger.wandb.project to ~.'
+            f'logger.wandb: {error} Run "wandb login", set WANDB_MODE=offline, or set logger.wandb.project to ~.'
         ) from error
-    get_root_logger().info(f'Use wandb logger with id={run.id}; project={options["project"]}.')
+    get_root_logger().info(f'Using the wandb logger with id={run.id}; project={options["project"]}.')

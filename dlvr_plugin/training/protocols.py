@@ -1,4 +1,4 @@
-"""What the training loop asks of a model beyond BasicSR's ``BaseModel``; a model has what it needs, and no more."""
+"""Optional interfaces that the training loop uses in addition to BasicSR's ``BaseModel``."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -10,31 +10,31 @@ from torch.optim import Optimizer
 from dlvr_plugin.options.error_context import Refuses
 
 LETTERS = ('g', 't', 'd')
-"""Of networks and their optimizers: generator, loss network, discriminator."""
+"""The suffixes of network and optimizer attributes: generator, loss network and discriminator."""
 
 
 @runtime_checkable
 class HasOwnLosses(Protocol):
-    """A model with losses that no criterion in a slot ``cri_*`` of BasicSR computes."""
+    """A model with losses that are not computed by one of BasicSR's ``cri_*`` attributes."""
 
     def current_losses(self) -> list[Tensor]:
-        """Return those of the batch whose step comes next; none is taken where one of them is not finite."""
+        """Return the current batch's losses. The optimizer step is not taken if any of them is not finite."""
 
 
 @runtime_checkable
 class HasPhases(Protocol):
-    """A model that trains different things at different times."""
+    """A model whose training has several phases."""
 
     def phase(self, current_iter: int) -> str:
-        """Return what an iteration, counted from 1, trains, in a few words for the log."""
+        """Return a short description of the training phase at an iteration (counted from 1), for the log."""
 
 
 @runtime_checkable
 class CountsIterations(Protocol):
-    """A model whose schedules do not all begin with the first iteration; its ``update_learning_rate`` goes by this."""
+    """A model whose ``update_learning_rate`` starts some schedulers later, as reported by ``schedule_iters``."""
 
     def schedule_iters(self, current_iter: int) -> list[int]:
-        """Return which iteration each schedule counts in an iteration, counted from 1; below 1 where it rests."""
+        """Return each scheduler's own 1-based iteration count, which is below 1 if it has not started yet."""
 
 
 @runtime_checkable
@@ -42,37 +42,37 @@ class HasAverage(Protocol):
     """A model with an exponential moving average of its generator."""
 
     ema_decay: float
-    """Weight of the past in the average; 0 leaves it as it is."""
+    """The EMA decay rate. With 0, the EMA weights are not updated."""
 
 
 class GivenOptions(Refuses, Protocol):
-    """The options of a run as they were given, which know what may differ from those of a training state.
+    """The options as the user wrote them, with methods to compare them with the options in a training state.
 
-    Training states keep their ``values`` under ``options``.
+    Training states store ``values`` under the key ``options``.
     """
 
     def changes_since(self, state: Mapping[str, Any]) -> list[str] | None:
-        """Return what is applied where a run goes on from a state, a line each; None where the state has no options."""
+        """Return one log line per option that changes on resume, or None if the state does not record its options."""
 
     def check_resumable(self, state: Mapping[str, Any], file: Path) -> None:
-        """Refuse, with a ``UserError``, to go on from a state of a file with options that cannot be applied to it."""
+        """Raise a ``UserError`` if these options are incompatible with the training state loaded from ``file``."""
 
 
 class WatchesOffsets(Protocol):
-    """A deformable convolution whose offsets are watched, by the repaired forward pass of ``DCNv2Pack``."""
+    """A deformable convolution whose offsets are monitored by the patched forward pass of ``DCNv2Pack``."""
 
     largest_offset: Tensor
-    """Set to zero by the loop: largest mean of absolute offsets since then, in pixels, a scalar."""
+    """The largest mean absolute offset in pixels, as a scalar, since the training loop last reset it to zero."""
 
 
 def networks_of(model: Any, letters: str) -> dict[str, nn.Module]:
-    """Return the networks ``net_*`` of a model by letter, of those that are asked for.
+    """Return the model's ``net_*`` networks for the requested letters, keyed by letter and skipping missing ones.
 
-    Every model has ``net_g``, the one that restores; it may be wrapped for several devices.
+    Every model has the generator ``net_g``, which may be wrapped for multi-GPU training.
     """
     return {letter: vars(model)[f'net_{letter}'] for letter in letters if f'net_{letter}' in vars(model)}
 
 
 def optimizers_of(model: Any) -> dict[str, Optimizer]:
-    """Return the optimizers ``optimizer_*`` of a model by the letter of their network."""
+    """Return the model's ``optimizer_*`` optimizers, keyed by network letter."""
     return {letter: vars(model)[f'optimizer_{letter}'] for letter in LETTERS if f'optimizer_{letter}' in vars(model)}

@@ -1,10 +1,10 @@
-"""Resuming a run: its learning-rate schedules, random state and changed options.
+"""Resuming a run: learning rate schedules, random state and changed options.
 
-Schedules of the framework multiply the rate of the iteration before, and the warm-up sets it, so that a rate follows
-from all that came before. But most iterations change nothing, and are left out here.
+BasicSR's schedulers multiply the previous iteration's learning rate, and warm-up overwrites it, so the current rate
+depends on the whole history. Most iterations leave it unchanged, however, and are skipped when a schedule is replayed.
 
-Every random number follows from the seed, the number of roll-backs, and the iteration, sample or batch that it is for;
-no generator's state has to be saved, neither for one process nor for any other number of them.
+Every random number is derived from the seed, the number of rollbacks, and the iteration, sample or batch. No random
+generator state needs to be saved, regardless of the number of processes.
 """
 
 import re
@@ -28,20 +28,20 @@ from dlvr_plugin.weights.training_state import advise_new_run
 
 _DIVISION = ('world_size', 'accum_iter', 'batch_size')
 
-# As the framework heads its copies, once for each start.
-_HEADS = re.compile(rb'\A(# GENERATE TIME: .*\n# CMD:\n# .*\n\n)*')
+# The header that BasicSR adds to copies of option files. There is one per start of the run.
+_HEADERS = re.compile(rb'\A(# GENERATE TIME: .*\n# CMD:\n# .*\n\n)*')
 
 
 def advance_schedules(model: Any, current_iter: int, warmup_iter: int) -> None:
-    """Bring the schedules of a model that was just built to where a run has them in an iteration.
+    """Fast-forward the learning rate schedulers of a newly built model to an iteration.
 
-    The rates, and the states of the schedules, are those that ``update_learning_rate`` leaves when it is called for
-    each iteration from the first on; a model that has one of its own, and does not say how it counts, is called so.
+    The result is the same as calling ``update_learning_rate`` for every iteration from 1. If the model overrides that
+    method without also defining ``schedule_iters``, it is in fact called for every iteration.
 
     Args:
-        model: Model of the framework; its schedules have taken no step.
-        current_iter: The iteration; 0 for none.
-        warmup_iter: Iterations that raise the learning rate from 0; -1 for none.
+        model: A BasicSR model whose schedulers have not been stepped yet.
+        current_iter: The iteration to advance to. 0 leaves the schedulers unchanged.
+        warmup_iter: Number of learning rate warm-up iterations, or -1 for no warm-up.
     """
     owner = next(each for each in type(model).__mro__ if 'update_learning_rate' in vars(each))
     if owner is BaseModel:
@@ -57,16 +57,16 @@ def advance_schedules(model: Any, current_iter: int, warmup_iter: int) -> None:
 
 
 def _advance(schedule: LRScheduler, current_iter: int, warmup_iter: int) -> None:
-    model = BaseModel.__new__(BaseModel)  # with what its update_learning_rate reads, and no more
+    model = BaseModel.__new__(BaseModel)  # a stub with only the attributes that update_learning_rate reads
     model.optimizers, model.schedulers = [schedule.optimizer], [schedule]
-    for iteration in sorted(_iterations_that_count(schedule, current_iter, warmup_iter)):
-        # As the iteration before has left them.
+    for iteration in sorted(_iterations_to_replay(schedule, current_iter, warmup_iter)):
+        # Set the counters to their values after the previous iteration.
         schedule.last_epoch, schedule._step_count = max(iteration - 2, 0), max(iteration - 1, 1)
         model.update_learning_rate(iteration, warmup_iter=warmup_iter)
 
 
-def _iterations_that_count(schedule: Any, current_iter: int, warmup_iter: int) -> set[int]:
-    """Return from which iterations the rate of the last one follows; it is one of them, unless there is none."""
+def _iterations_to_replay(schedule: Any, current_iter: int, warmup_iter: int) -> set[int]:
+    """Return the iterations that determine the learning rate at ``current_iter``, including that iteration."""
     if type(schedule) is CosineAnnealingRestartLR:
         changes: Iterable[int] = ()
     elif type(schedule) is MultiStepRestartLR:
@@ -79,54 +79,54 @@ def _iterations_that_count(schedule: Any, current_iter: int, warmup_iter: int) -
 
 
 def with_new_options(model: Any, state: Mapping[str, Any], *, warmup_iter: int, total_iter: int) -> dict[str, Any]:
-    """Return a state with which a model goes on by its own options, in place of those that the state was saved with.
+    """Return a copy of a training state that uses the model's current options instead of the saved options.
 
-    What the optimizers have gathered about each weight stays. Their other values are those of the options, and the
-    learning rates and schedules are those that a run with these options has at the iteration of the state.
+    The per-parameter optimizer state is preserved, and the optimizer hyperparameters come from the current options.
+    Learning rates and schedulers are set as if the run had used these options from the start.
 
     Args:
-        model: Model of the framework, just built; its schedules are taken to that iteration.
-        state: Training state.
-        warmup_iter: Iterations that raise the learning rate from 0; -1 for none.
-        total_iter: Last iteration of the run.
+        model: A newly built BasicSR model. Its schedulers are advanced to the state's iteration.
+        state: The training state.
+        warmup_iter: Number of learning rate warm-up iterations, or -1 for no warm-up.
+        total_iter: The last iteration of the run.
 
     Raises:
-        CheckpointError: The state is that of other optimizers.
+        CheckpointError: If the state was saved with incompatible optimizers.
     """
     if len(state['optimizers']) != len(model.optimizers):
         raise CheckpointError(
-            f'The state of iteration {state["iter"]} has {len(state["optimizers"])} optimizers, and the model '
-            f'{len(model.optimizers)}: it is that of another model_type.'
+            f'The training state from iteration {state["iter"]} has {len(state["optimizers"])} optimizers, but the '
+            f'model has {len(model.optimizers)}. Resume with the model_type that the state was saved with.'
         )
     for optimizer, saved in zip(model.optimizers, state['optimizers'], strict=True):
         kinds = [bool(groups['param_groups'][0].get('amsgrad')) for groups in (saved, optimizer.state_dict())]
         if kinds[0] != kinds[1]:
             raise CheckpointError(
-                f'The state of iteration {state["iter"]} is of an optimizer with amsgrad: {str(kinds[0]).lower()}. Set '
-                'that in train.optim_* to go on from it.'
+                f'The training state from iteration {state["iter"]} was saved with amsgrad: {str(kinds[0]).lower()}. '
+                'Set the same value in train.optim_* to resume from it.'
             )
     advance_schedules(model, min(state['iter'], total_iter), warmup_iter)
     optimizers = model.optimizers
-    if any(map(_is_divided_otherwise, optimizers, state['optimizers'])):
-        optimizers = _optimizers_of_the_state(model, state)
+    if any(map(_param_groups_differ, optimizers, state['optimizers'])):
+        optimizers = _rebuild_saved_optimizers(model, state)
     return {
         **state,
-        'optimizers': list(map(_moved, state['optimizers'], optimizers, model.optimizers)),
+        'optimizers': list(map(_remap_state, state['optimizers'], optimizers, model.optimizers)),
         'schedulers': [schedule.state_dict() for schedule in model.schedulers],
     }
 
 
-def _is_divided_otherwise(optimizer: Optimizer, saved: Mapping[str, Any]) -> bool:
-    """Tell whether the weights are in other groups, as those with a learning rate of their own are."""
+def _param_groups_differ(optimizer: Optimizer, saved: Mapping[str, Any]) -> bool:
+    """Return True if the parameter group sizes differ from the saved sizes, as after adding a per-group rate."""
     sizes = [[len(group['params']) for group in groups] for groups in (optimizer.param_groups, saved['param_groups'])]
     return sizes[0] != sizes[1]
 
 
-def _optimizers_of_the_state(model: Any, state: Mapping[str, Any]) -> list[Optimizer]:
-    """Return optimizers of the model's weights, divided as those of the state are."""
+def _rebuild_saved_optimizers(model: Any, state: Mapping[str, Any]) -> list[Optimizer]:
+    """Build optimizers for the model with the same parameter groups as in the training state."""
     attributes, logger = dict(vars(model)), get_root_logger()
     try:
-        logger.disabled = True  # what is said here is not what counts
+        logger.disabled = True  # messages about these temporary optimizers would be misleading
         model.opt = {**model.opt, 'train': deepcopy((state.get('options') or model.opt)['train'])}
         model.optimizers = []
         model.setup_optimizers()
@@ -135,16 +135,16 @@ def _optimizers_of_the_state(model: Any, state: Mapping[str, Any]) -> list[Optim
         logger.disabled = False
         vars(model).clear()
         vars(model).update(attributes)
-    if any(map(_is_divided_otherwise, found, state['optimizers'])):
+    if any(map(_param_groups_differ, found, state['optimizers'])):
         raise CheckpointError(
-            f'The state of iteration {state["iter"]} divides the weights into other groups than these options do, and '
-            'does not say by which options. Go on with those that it was saved with: train.dcn_lr_mul, flow_lr_mul.'
+            f'The training state from iteration {state["iter"]} has different parameter groups and does not record the '
+            'options that created them. Resume with the original values of train.dcn_lr_mul and train.flow_lr_mul.'
         )
     return found
 
 
-def _moved(saved: Mapping[str, Any], before: Optimizer, after: Optimizer) -> dict[str, Any]:
-    """Return what an optimizer has gathered, in the order of another one, with the other values of that."""
+def _remap_state(saved: Mapping[str, Any], before: Optimizer, after: Optimizer) -> dict[str, Any]:
+    """Convert a state dict from the parameter order of ``before`` to the order and hyperparameters of ``after``."""
     indices = {id(weight): index for index, weight in enumerate(_weights_of(after))}
     order = [indices[id(weight)] for weight in _weights_of(before)]
     return {
@@ -158,49 +158,49 @@ def _weights_of(optimizer: Optimizer) -> list[Any]:
 
 
 def check_random_state(state: Mapping[str, Any], file: Path, *, manual_seed: int | None) -> None:
-    """Refuse a state from which the random numbers of its run cannot be told.
+    """Check that a training state contains the entries needed to reproduce the run's random numbers.
 
     Args:
-        state: Training state.
-        file: Its file.
-        manual_seed: The seed in the options, which counts for states of the framework, which have none; None where
-            they have none either.
+        state: The training state.
+        file: Path to the state, for error messages.
+        manual_seed: The seed from the options, or None if it is not set. It is used for states that BasicSR saved,
+            which do not record a seed.
 
     Raises:
-        CheckpointError: An entry is missing, or is not what a run saves.
+        CheckpointError: If an entry is missing or invalid.
     """
     problem = _find_problem(state)
     if problem is None:
         return
     how = 'Resume from another state'
-    if _is_of_the_framework(state):
+    if _is_basicsr_state(state):
         if manual_seed is not None:
             return
-        how = 'Set manual_seed to the one that its run had'
+        how = 'Set manual_seed to the seed of the original run'
     raise CheckpointError(
-        f'{file} has no random state to go on with: {problem}. {how}, or {advise_new_run(file, state["iter"])}'
+        f'{file} does not contain a valid random state: {problem}. {how}, or {advise_new_run(file, state["iter"])}'
     )
 
 
 def compare_divisions(before: Mapping[str, int] | None, after: Mapping[str, int]) -> str:
-    """Return a line for the log where an iteration's samples are divided otherwise than before, or ''.
+    """Return a log line if the number of processes, accumulation steps or batch size changed on resume, or else ''.
 
     Args:
-        before: ``DataOrder.division`` of the state, None where it is not known.
-        after: That of the run that goes on.
+        before: The ``DataOrder.division`` stored in the training state, or None if unknown.
+        after: The ``DataOrder.division`` of the resumed run.
     """
     if before is None or before == after:
         return ''
     sizes = [each['world_size'] * each['accum_iter'] * each['batch_size'] for each in (before, after)]
-    changed = f'From {_describe(before)} to {_describe(after)}: '
+    changed = f'The batch layout changed from {_describe(before)} to {_describe(after)}. '
     if sizes[0] != sizes[1]:
         return (
-            f'{changed}an iteration has {sizes[1]} samples instead of {sizes[0]}, and takes those that it has in a run '
-            'with as many from the start.'
+            f'{changed}Each iteration now has {sizes[1]} samples instead of {sizes[0]}, chosen as if the run had used '
+            'this batch size from the start.'
         )
     return (
-        f'{changed}an iteration has the same {sizes[0]} samples in the same order, and what is random follows from the '
-        'seed, the iteration and the place in it.'
+        f'{changed}Each iteration still has the same {sizes[0]} samples in the same order. Random numbers depend on '
+        'the seed, the iteration and the position within it.'
     )
 
 
@@ -208,49 +208,49 @@ def _describe(division: Mapping[str, int]) -> str:
     return '{world_size} process(es) with {accum_iter} batch(es) of {batch_size}'.format(**division)
 
 
-def _is_of_the_framework(state: Mapping[str, Any]) -> bool:
-    """Tell states that never had a seed; those of the plugin have entries of it."""
+def _is_basicsr_state(state: Mapping[str, Any]) -> bool:
+    """Return True if BasicSR saved the state, in which case it has no seed and none of the plugin's entries."""
     return not {'seed', 'rollbacks', 'division', 'options'} & set(state)
 
 
 def _find_problem(state: Mapping[str, Any]) -> str | None:
     entries = {name: state.get(name) for name in ('seed', 'rollbacks')}
-    if 'division' in state:  # not so in states of 0.2.0
+    if 'division' in state:  # missing in states from version 0.2.0
         division = state['division']
         if not isinstance(division, dict) or set(division) != set(_DIVISION):
-            return f'division must be {", ".join(_DIVISION)}'
+            return f'division must have the keys {", ".join(_DIVISION)}'
         entries.update({f'division.{name}': division[name] for name in _DIVISION})
     for name, value in entries.items():
         lowest = int(name.startswith('division'))
         if name not in state and not lowest:
-            return f'it has no {name}'
+            return f'{name} is missing'
         if not isinstance(value, int) or isinstance(value, bool) or value < lowest:
             kind = str(value) if isinstance(value, (int, float)) else f'a {type(value).__name__}'
-            return f'{name} is {kind}, and must be a whole number of at least {lowest}'
+            return f'{name} must be an integer of at least {lowest}, got {kind}'
     return None
 
 
 def keep_option_file(content: bytes, target: Path, last_iter: int) -> None:
-    """Copy an option file to an experiment, headed by the time and the command.
+    """Copy an option file to the experiment folder, with a header that records the time and the command.
 
-    A copy of the same text gets one more head. One of another text goes on under a name that says until which iteration
-    it counted, ``NAME_until_1200.yml``.
+    If an existing copy has the same content, another header is added to it. If it differs, it is first renamed after
+    the last iteration that used it, for example to ``NAME_until_1200.yml``.
 
     Args:
-        content: The file; it may be a copy with heads itself.
-        target: Where the copy is to be.
-        last_iter: Iteration from which the run goes on.
+        content: Contents of the option file, which may already have headers.
+        target: Path of the copy.
+        last_iter: The iteration from which the run resumes.
 
     Raises:
-        OSError: It cannot be written.
+        OSError: If the copy cannot be written.
     """
     command = ' '.join(' '.join(sys.argv).split())
-    head = f'# GENERATE TIME: {time.asctime()}\n# CMD:\n# {command}\n\n'.encode(errors='surrogateescape')
-    text = _HEADS.sub(b'', content)
+    header = f'# GENERATE TIME: {time.asctime()}\n# CMD:\n# {command}\n\n'.encode(errors='surrogateescape')
+    text = _HEADERS.sub(b'', content)
     if target.exists():
         old = target.read_bytes()
-        if _HEADS.sub(b'', old) == text:
+        if _HEADERS.sub(b'', old) == text:
             text = old
         else:
             target.rename(free_name(target, f'_until_{last_iter}'))
-    write_atomic(target, head + text)
+    write_atomic(target, header + text)

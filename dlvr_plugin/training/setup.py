@@ -1,4 +1,4 @@
-"""Builds a training run: its data, its model and its position, from the start or from a training state."""
+"""Setup of a training run's data, model and counters, from scratch or from a training state."""
 
 from contextlib import nullcontext
 from dataclasses import dataclass
@@ -30,7 +30,7 @@ from dlvr_plugin.weights.training_state import load_resume_state
 
 @dataclass
 class Position:
-    """The counters of a run, which training states store."""
+    """The progress counters of a run, which are saved in its training states."""
 
     seed: int
     current_iter: int = 0
@@ -60,7 +60,7 @@ def prepare(opt: dict[str, Any], given: GivenOptions) -> 'Training':
     """Build a run and try its first step, without writing anything. See ``loop.train`` for arguments and errors."""
     state = load_state(opt, given)
     with naming_sections(given, 'val'):
-        load_metrics(opt.get('val'))  # before the work: what they need may have to be downloaded
+        load_metrics(opt.get('val'))  # load them before training, because their weights may have to be downloaded
     training = Training(opt, given, state)
     training.try_out()
     return training
@@ -77,13 +77,13 @@ def load_state(opt: dict[str, Any], given: GivenOptions) -> dict[str, Any] | Non
 
 
 class Training:
-    """The data, the model and the position of a run.
+    """The data loaders, model and progress counters of a training run.
 
     The constructor builds everything and starts the data loader. ``loop.TrainingLoop`` trains it, and closing
     ``batches`` stops the data loader. A rollback builds a new instance.
 
     Args:
-        opt: The parsed and checked options.
+        opt: The parsed and validated options.
         given: The options as the user wrote them.
         state: The training state to resume from, or None to start from the beginning.
         val_loaders: Validation loaders to reuse.
@@ -149,7 +149,7 @@ class Training:
         }
 
     def _resume(self, state: dict[str, Any]) -> None:
-        """Give the model what a state holds, and say what the options change from here on."""
+        """Load a training state into the model, and log the options that have changed."""
         logger = get_root_logger()
         for message in state.get('left_out', ()):
             logger.warning(message)
@@ -157,8 +157,8 @@ class Training:
         changes = self.given.changes_since(state)
         if changes is None:
             logger.info(
-                'The state does not say with which options it was saved, so differences cannot be told. Those of '
-                f'{self.opt["name"]} count from iteration {state["iter"] + 1}.'
+                'The training state does not record its options, so changes cannot be detected. The current options '
+                f'of {self.opt["name"]} apply from iteration {state["iter"] + 1}.'
             )
         for change in changes or ():
             logger.info(change)
@@ -171,7 +171,7 @@ class Training:
         self.model.resume_training(state)
 
     def try_out(self) -> None:
-        """Take a step with the first batch, restore a frame of each validation set, and leave all as it was."""
+        """Run a trial training step and restore one frame per validation set, without changing the run's state."""
         if self.first_batch is None:  # the run is finished
             return
         with naming_sections(self.given), self.naming_operators():

@@ -1,6 +1,6 @@
-"""What makes BasicSR's models faster: fused optimizers, losses read when they are logged, frames aligned at once.
+"""Speedups for BasicSR's models: fused optimizers, deferred loss reduction and batched frame alignment in EDVR.
 
-These are no repairs: the numbers are the framework's, up to rounding. Training commands install them.
+These are not bug fixes: the results match BasicSR's up to rounding. The training commands install them.
 """
 
 import functools
@@ -28,28 +28,28 @@ _BASICSR_GET_OPTIMIZER = getattr(BaseModel, 'get_optimizer', None)
 
 
 def get_optimizer(self: BaseModel, optim_type: str, params: Iterable[Any], lr: float, **kwargs: Any) -> Optimizer:
-    """Build an optimizer, fused into one kernel where it can be, unless the options say otherwise.
+    """Build an optimizer, using its fused implementation if there is one and the options do not disable it.
 
     Raises:
-        InvalidValueError: Neither the plugin nor this BasicSR has the type.
+        InvalidValueError: If neither the plugin nor the installed BasicSR supports the optimizer type.
     """
     if optim_type not in OPTIMIZERS:
         with suppress(NotImplementedError):
             if _BASICSR_GET_OPTIMIZER is not None:
                 return _BASICSR_GET_OPTIMIZER(self, optim_type, params, lr, **kwargs)
-        raise InvalidValueError(f'The type of an optimizer must be one of {", ".join(OPTIMIZERS)}, got {optim_type!r}.')
+        raise InvalidValueError(f'The optimizer type must be one of {", ".join(OPTIMIZERS)}, got {optim_type!r}.')
     if 'fused' in inspect.signature(OPTIMIZERS[optim_type]).parameters and not kwargs.get('foreach'):
         kwargs.setdefault('fused', True)
     return OPTIMIZERS[optim_type](params, lr=lr, **kwargs)
 
 
 def reduce_loss_dict(self: BaseModel, loss_dict: Mapping[str, Tensor]) -> dict[str, Tensor]:
-    """Keep the losses of this process where they are; ``get_current_log`` averages and reads them."""
+    """Detach the losses and leave them on their device until ``get_current_log`` averages and reads them."""
     return OrderedDict((name, value.detach().mean()) for name, value in loss_dict.items())
 
 
 def get_current_log(self: BaseModel) -> dict[str, float]:
-    """Return the losses of the last iteration, averaged over processes; all processes must call it."""
+    """Return the last iteration's losses, averaged across processes. All processes must call this together."""
     if not self.log_dict or not all(torch.is_tensor(value) for value in self.log_dict.values()):
         return self.log_dict
     losses = torch.stack([value.float() for value in self.log_dict.values()])
@@ -59,8 +59,8 @@ def get_current_log(self: BaseModel) -> dict[str, float]:
     return OrderedDict(zip(self.log_dict, losses.tolist(), strict=True))
 
 
-# With the source hashes of the methods that they replace, which only work as a pair.
-_OF_LOSSES: dict[Any, str] = {reduce_loss_dict: 'b14c18fe64b64077', get_current_log: '5ccd722ebb827b0b'}
+# These two only work as a pair. The values are the source hashes of the methods that they replace.
+_LOSS_PATCHES: dict[Any, str] = {reduce_loss_dict: 'b14c18fe64b64077', get_current_log: '5ccd722ebb827b0b'}
 
 
 def add_optimizers() -> None:
@@ -70,10 +70,11 @@ def add_optimizers() -> None:
 
 @functools.cache
 def install() -> None:
-    """Let BasicSR's models use these functions, except where a fork has changed the originals."""
+    """Patch these speedups into BasicSR, skipping any method that a fork has modified."""
     add_optimizers()
-    if [hash_source(getattr(BaseModel, each.__name__, None)) for each in _OF_LOSSES] == list(_OF_LOSSES.values()):
-        for function in _OF_LOSSES:
+    hashes = [hash_source(getattr(BaseModel, each.__name__, None)) for each in _LOSS_PATCHES]
+    if hashes == list(_LOSS_PATCHES.values()):
+        for function in _LOSS_PATCHES:
             setattr(BaseModel, function.__name__, functools.wraps(getattr(BaseModel, function.__name__))(function))
     if hash_source(getattr(EDVR, 'forward', None)) == edvr_parts.EDVR_PARTS.source:
         EDVR.forward = functools.wraps(EDVR.forward)(edvr_parts.forward)

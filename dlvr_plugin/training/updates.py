@@ -1,4 +1,4 @@
-"""The path from gradients to weights: accumulation, unscaling, divergence checks and clipping."""
+"""Optimizer updates with gradient accumulation, unscaling, divergence checks and clipping."""
 
 import functools
 import math
@@ -22,10 +22,10 @@ DCNv2Pack = from_basicsr('archs.arch_util', 'DCNv2Pack')
 
 
 class BalanceMonitor:
-    """Tells when T wins or collapses for long.
+    """Detects when the loss network T saturates, collapses or stays at chance level for many iterations.
 
     Args:
-        patience: Iterations over which the accuracies are averaged.
+        patience: Number of iterations to average the accuracies over.
     """
 
     def __init__(self, patience: int = 1000) -> None:
@@ -34,11 +34,11 @@ class BalanceMonitor:
         self._accuracies: list[tuple[float, float]] = []
 
     def advice(self, current_iter: int, log: dict[str, Any]) -> str | None:
-        """Take the accuracies of an iteration, and return what is to be said about those since the last advice.
+        """Record an iteration's accuracies. Every ``patience`` iterations, return a warning if they show a problem.
 
         Args:
-            current_iter: Iteration of the log.
-            log: Values by name; ``t_acc_real`` and ``t_acc_fake`` in [0, 1] count.
+            current_iter: The iteration that the values belong to.
+            log: Logged values by name. Only ``t_acc_real`` and ``t_acc_fake``, both in [0, 1], are used.
         """
         if 't_acc_real' not in log or 't_acc_fake' not in log:
             return None
@@ -47,46 +47,51 @@ class BalanceMonitor:
         if current_iter - self._start < self.patience:
             return None
         real, fake = (math.fsum(values) / len(values) for values in zip(*self._accuracies, strict=True))
-        found = f'For {current_iter - self._start} iterations T has told {real:.0%} of the real and {fake:.0%} of the '
+        found = (
+            f'Over the last {current_iter - self._start} iterations, the loss network T had an accuracy of {real:.0%} '
+            f'on real patches and {fake:.0%} on fake patches. '
+        )
         self._start, self._accuracies = None, []
         if min(real, fake) > 0.99:
             return found + (
-                'fake patches rightly: it wins, and may no longer change in what G can still learn. '
-                'Lower train.optim_t.lr, or init_t_iters.'
+                'T has saturated and may no longer adapt to the remaining errors of the generator. '
+                'Reduce train.optim_t.lr or train.init_t_iters.'
             )
         if max(real, fake) > 0.99 and min(real, fake) < 0.01:
             return found + (
-                'fake patches rightly: it takes everything for the same and gives no signal. Go back to an earlier '
-                'checkpoint with a lower train.optim_t.lr, or train T alone for longer (init_t_iters).'
+                'T has collapsed to a single class and provides no training signal. Resume from an earlier '
+                'checkpoint with a lower train.optim_t.lr, or pretrain T for longer with train.init_t_iters.'
             )
         if max(abs(real - 0.5), abs(fake - 0.5)) < 0.02:
             return found + (
-                'fake patches rightly: it guesses. Train T alone for longer (init_t_iters) or raise train.optim_t.lr; '
-                'if G restores perfectly, all is well.'
+                'T is at chance level. Increase train.init_t_iters or train.optim_t.lr, unless the generator already '
+                'restores the frames perfectly.'
             )
         return None
 
 
 class GuardedUpdates:
-    """Stands in front of a model's optimizers; the model's own training step stays as it is.
+    """Wraps a model's optimizers to add gradient accumulation, divergence checks and clipping.
 
-    An optimizer steps once an iteration, with the mean of the gradients of the batches that asked for a step. One that
-    no batch asked for does not step, nor one without gradients, so that its weights and its state stay as they are.
+    The model's training step is unchanged. Each optimizer steps once per iteration, using the mean gradient of the
+    batches that called its ``step``. If no batch called it, or there are no gradients, the optimizer does not step, and
+    its weights and state are unchanged.
 
     Args:
-        model: Model of the host; which optimizers and losses are its own, ``protocols`` says.
-        accum_iter: Batches whose gradients make one step.
-        max_norms: Largest gradient norm by letter of the optimizer ('g', 't'), above which gradients are scaled down.
-        max_offset: Largest mean of absolute offsets of a deformable convolution, in pixels; None for any.
-        scalers: Scalers of gradients of 16 bits, by letter.
+        model: A BasicSR model. See ``protocols`` for how its optimizers and losses are found.
+        accum_iter: Number of batches to accumulate per optimizer step.
+        max_norms: Gradient clipping norm per optimizer letter ('g', 't').
+        max_offset: Limit on the mean absolute offset of a deformable convolution in pixels, or None for no limit.
+        scalers: Gradient scalers for fp16, keyed by optimizer letter.
 
     Attributes:
-        grad_norms: Norms of the gradients, before clipping, by letter of those that stepped in this iteration.
-        offset: Largest mean of absolute offsets before the step of G in this iteration, in pixels; None without such
-            layers or step.
+        grad_norms: Gradient norms before clipping for the optimizers that stepped in this iteration, keyed by letter.
+        offset: Largest mean absolute offset in pixels before this iteration's generator update. It is None if there
+            are no deformable convolutions or the generator was not updated.
 
-    Raises (in the model's step):
-        DivergenceError: Losses, gradients or offsets that no step should be taken with.
+    Raises:
+        DivergenceError: During the model's training step, if a loss or gradient is not finite or the offsets exceed
+            ``max_offset``.
     """
 
     def __init__(
@@ -103,8 +108,8 @@ class GuardedUpdates:
         self.offset: Tensor | None = None
         self._losses: list[Tensor] = []
         self._batch = 0
-        self._asked: dict[str, set[int]] = {}  # batches that asked for a step, by letter
-        self._late_steps: dict[str, Callable[[], None]] = {}  # of those that asked, but not in the last batch
+        self._asked: dict[str, set[int]] = {}  # the batches that called step, by letter
+        self._late_steps: dict[str, Callable[[], None]] = {}  # steps requested before, but not in, the last batch
         self._dcns = self._watch_offsets()
         for name, criterion in vars(model).items():
             if name.startswith('cri_') and isinstance(criterion, nn.Module):
@@ -124,7 +129,7 @@ class GuardedUpdates:
 
     @contextmanager
     def batch(self, index: int) -> Iterator[None]:
-        """Surround the model's step for one of the batches of an iteration, counted from 0."""
+        """Wrap the model's training step for one batch. ``index`` is the batch's 0-based position in the iteration."""
         self._batch = index
         if index == 0:
             self.grad_norms, self.offset = {}, None
@@ -132,7 +137,7 @@ class GuardedUpdates:
             self._late_steps.clear()
         nets = [net for net in vars(self.model).values() if isinstance(net, DistributedDataParallel)]
         with ExitStack() as stack:
-            if not self._is_last:  # processes exchange gradients once an iteration
+            if not self._is_last:  # gradients are synchronized only once per iteration
                 for net in nets:
                     stack.enter_context(net.no_sync())
                 if isinstance(self.model, HasAverage):
@@ -147,7 +152,7 @@ class GuardedUpdates:
 
     @contextmanager
     def only_batch(self) -> Iterator[None]:
-        """Surround the model's step for a batch that is an iteration of its own, whatever ``accum_iter`` says."""
+        """Wrap the model's training step for a single-batch iteration, ignoring ``accum_iter``."""
         accum_iter, self.accum_iter = self.accum_iter, 1
         try:
             with self.batch(0):
@@ -161,7 +166,7 @@ class GuardedUpdates:
         return self._batch == self.accum_iter - 1
 
     def _guard(self, optimizer: Optimizer, letter: str, max_norm: float | None) -> None:
-        """Put checks in front of an optimizer's step, and let it clear gradients once an iteration."""
+        """Add checks to an optimizer's ``step``, and make its ``zero_grad`` run only once per iteration."""
         plain_step, plain_zero_grad = optimizer.step, optimizer.zero_grad
         scaler = self.scalers.get(letter)
 
@@ -176,11 +181,11 @@ class GuardedUpdates:
                 plain_step()
                 return
             vars(optimizer)['step'] = plain_step
-            scaler.step(optimizer)  # leaves out a step whose gradients overflow
+            scaler.step(optimizer)  # skips the step if the gradients overflowed
             scaler.update()
             vars(optimizer)['step'] = step
 
-        @functools.wraps(plain_step)  # with the mark that the schedule has set on it
+        @functools.wraps(plain_step)  # preserves the marker attribute that the scheduler has set
         def step() -> None:
             self._asked.setdefault(letter, set()).add(self._batch)
             if self._is_last:
@@ -197,7 +202,7 @@ class GuardedUpdates:
         vars(optimizer).update(step=step, zero_grad=zero_grad)
 
     def _exchange_gradients(self, letter: str) -> None:
-        """Average gradients over processes, which do that themselves in the last batch alone."""
+        """Average gradients across processes. DDP does this automatically only in an iteration's last batch."""
         if not dist.is_initialized():
             return
         for gradient in _gradients(_with_gradient(optimizers_of(self.model)[letter])):
@@ -207,7 +212,7 @@ class GuardedUpdates:
     def _prepare(
         self, parameters: Sequence[Tensor], letter: str, max_norm: float | None, scaler: GradScaler | None
     ) -> None:
-        """Average the gradients of several batches, check all numbers, and clip."""
+        """Average the accumulated gradients, check for divergence, and clip the gradients."""
         gradients = _gradients(parameters)
         if (num_batches := len(self._asked[letter])) > 1:
             torch._foreach_div_(gradients, num_batches)
@@ -218,7 +223,7 @@ class GuardedUpdates:
             nn.utils.clip_grads_with_norm_(parameters, max_norm, norm)
 
     def _check(self, letter: str, norm: Tensor, scaler: GradScaler | None) -> None:
-        """Refuse a step with numbers that no process may use; all processes come to the same decision."""
+        """Raise DivergenceError in all processes if any process has a non-finite loss or gradient, or large offsets."""
         losses = torch.stack([*self._losses, *self._losses_of_model(), norm.new_zeros(())])
         problems = [~losses.isfinite().all(), ~norm.isfinite()]
         if letter == 'g' and self._dcns:
@@ -232,16 +237,16 @@ class GuardedUpdates:
             dist.all_reduce(found, dist.ReduceOp.MAX)
         bad_loss, bad_gradient, *bad_offset = (value > 0 for value in found.tolist())
         if bad_gradient and not bad_loss and scaler is not None and scaler.get_scale() >= 1:
-            return  # the scale was too large for 16 bits; the scaler lowers it
+            return  # the loss scale overflowed fp16, and the scaler will reduce it
         name = f'net_{letter}'
         if bad_loss:
-            raise DivergenceError(f'a loss is not finite before the step of {name}')
+            raise DivergenceError(f'a loss is NaN or infinite before the update of {name}')
         if bad_gradient:
-            raise DivergenceError(f'the gradient of {name} is not finite')
+            raise DivergenceError(f'the gradient of {name} is NaN or infinite')
         if any(bad_offset):
             raise DivergenceError(
-                f'the offsets of a deformable convolution have grown to a mean of {self.offset:.0f} pixels, '
-                f'above train.divergence.max_offset {self.max_offset:g}'
+                f'the mean offset of a deformable convolution reached {self.offset:.0f} pixels, which exceeds '
+                f'train.divergence.max_offset ({self.max_offset:g})'
             )
 
     def _losses_of_model(self) -> list[Tensor]:
@@ -250,7 +255,7 @@ class GuardedUpdates:
 
 
 def _with_gradient(optimizer: Optimizer) -> list[Tensor]:
-    """Return the parameters that a step would move."""
+    """Return the optimizer's parameters that have a gradient."""
     return [p for group in optimizer.param_groups for p in group['params'] if p.grad is not None]
 
 

@@ -1,4 +1,4 @@
-"""Training runs in processes of their own, which may be killed, and their results to compare."""
+"""Helpers that run training in subprocesses, inject faults, and compare the results."""
 
 import multiprocessing
 import os
@@ -20,7 +20,7 @@ from dlvr_plugin.evaluation import validation
 from tests.forkserver import CONTEXT
 from tests.helpers import write_options
 
-TIMEOUT = 120  # seconds; no run of a test takes longer, unless it hangs
+TIMEOUT = 120  # seconds; a test run only takes longer if it hangs
 
 
 def start(
@@ -32,17 +32,18 @@ def start(
     environment: Mapping[str, str] | None = None,
     **faults: int,
 ) -> BaseProcess:
-    """Start a run; its log goes to ``LABEL.log`` in the root of the experiments.
+    """Start a training run in a subprocess that logs to ``LABEL.log`` in the experiment root.
 
     Args:
-        opt: Options.
-        root: Root of the experiments.
-        *flags: Of the train command.
-        label: Tells runs apart that share a root.
-        begin: Where runs that begin at once wait for one another, see ``barrier``.
-        environment: Variables that are set for it.
-        **faults: ``kill_at_sync``: number of the file whose writing is cut off by SIGKILL, from 1; ``kill_at_frame``:
-            number of the frame whose measurement in a validation is; ``largest_file``: bytes that a file may have.
+        opt: The options.
+        root: The experiment root.
+        *flags: Flags for the train command.
+        label: Distinguishes runs that share a root.
+        begin: A barrier for starting several runs at the same time, see ``barrier``.
+        environment: Environment variables for the subprocess.
+        **faults: Faults to inject. ``kill_at_sync=n`` sends SIGKILL while the n-th file is being written, counted from
+            1. ``kill_at_frame=n`` sends it while the n-th validation frame is being evaluated. ``largest_file`` limits
+            the file size in bytes.
     """
     root.mkdir(exist_ok=True)
     path = write_options(opt, root / f'{label}.yml')
@@ -55,14 +56,14 @@ def start(
 
 
 def start_together(opt: dict[str, Any], root: Path, *flags: str, number: int, **environment: str) -> list[BaseProcess]:
-    """Start a run of several processes, as torchrun does; each logs to ``RANK.log``.
+    """Start a distributed run in the same way as torchrun. Each process logs to ``RANK.log``.
 
     Args:
-        opt: Options.
-        root: Root of the experiments.
-        *flags: Of the train command.
-        number: Processes.
-        **environment: Variables that are set for them, with ``{rank}`` for the number of each.
+        opt: The options.
+        root: The experiment root.
+        *flags: Flags for the train command.
+        number: Number of processes.
+        **environment: Environment variables for the processes, in which ``{rank}`` is replaced by each rank.
     """
     with socket.socket() as free:
         free.bind(('127.0.0.1', 0))
@@ -85,14 +86,14 @@ def start_together(opt: dict[str, Any], root: Path, *flags: str, number: int, **
 
 
 def barrier(number: int) -> Barrier:
-    """Return where a number of runs wait for one another in front of their first line."""
+    """Return a barrier that makes ``number`` runs start at the same time."""
     return CONTEXT.Barrier(number)
 
 
 def finish(process: BaseProcess) -> int:
     """Wait for a run, and return its exit code."""
     process.join(TIMEOUT)
-    assert not process.is_alive(), 'the run hangs'
+    assert not process.is_alive(), 'the run timed out'
     assert process.exitcode is not None
     return process.exitcode
 
@@ -102,7 +103,7 @@ def _run(
 ) -> None:
     from dlvr_plugin import train
 
-    # As in a process that was not forked by the server: workers are children of the run, and end with it.
+    # Behave like a process started without the fork server: workers are children of the run and exit with it.
     multiprocessing.set_start_method('fork', force=True)
     os.environ.update(environment)
     torch.set_num_threads(1)
@@ -123,7 +124,7 @@ _KILLED_AT = {'kill_at_sync': (os, 'fsync'), 'kill_at_frame': (validation, 'meas
 
 
 def _kill_at_call(owner: Any, name: str, number: int) -> None:
-    """Kill this process in the middle of something: a file that is synced has not got its name yet."""
+    """Kill this process at the n-th call of a function. At ``fsync``, the file has not been renamed into place yet."""
     original, left = getattr(owner, name), [number]
 
     def call_or_die(*args: Any, **kwargs: Any) -> Any:
@@ -136,15 +137,15 @@ def _kill_at_call(owner: Any, name: str, number: int) -> None:
 
 
 def wait_for(path: Path) -> None:
-    """Wait until a file is there."""
+    """Wait until a file exists."""
     deadline = time.monotonic() + TIMEOUT
     while not path.exists():
-        assert time.monotonic() < deadline, f'{path} does not come'
+        assert time.monotonic() < deadline, f'{path} was not created in time'
         time.sleep(0.01)
 
 
 def wait_for_text(root: Path, pattern: str) -> None:
-    """Wait until a run has logged something."""
+    """Wait until the run's log matches a pattern."""
     wait_for(root / 'run.log')
     deadline = time.monotonic() + TIMEOUT
     while not re.search(pattern, (root / 'run.log').read_text()):
@@ -153,19 +154,19 @@ def wait_for_text(root: Path, pattern: str) -> None:
 
 
 def everything(root: Path, name: str, iteration: int) -> dict[str, Any]:
-    """Return all networks and the training state of an iteration, without what differs from run to run."""
+    """Return all networks and the training state of an iteration, excluding entries that differ between runs."""
     folder = root / 'experiments' / name
     files = [*folder.glob(f'models/net_*_{iteration}.pth'), folder / f'training_states/{iteration}.state']
     content = {path.name: torch.load(path, weights_only=True) for path in sorted(files)}
     state = content[f'{iteration}.state']
-    del state['networks'], state['options']  # hashes of files; the name, and how often is saved
+    del state['networks'], state['options']  # file hashes, run name and checkpoint frequency
     for each in content.values():
-        each.pop('description', None)  # it has the name of the run
+        each.pop('description', None)  # contains the run name
     return content
 
 
 def logged(root: Path, name: str) -> dict[int, str]:
-    """Return what the logs of a run say of each iteration: epoch, learning rates, losses; without times."""
+    """Return the logged epoch, learning rates and losses for each iteration, without timings."""
     text = ''.join(path.read_text() for path in sorted((root / 'experiments' / name).glob('*.log')))
     return {int(iteration): line for line, iteration in re.findall(r'(epoch: \d+, iter: *(\d+), .* \| .*) \| ', text)}
 
@@ -180,7 +181,7 @@ def go_back_to(root: Path, name: str, iteration: int) -> None:
 
 
 def assert_equal(one: Any, other: Any, where: str = '') -> None:
-    """Compare nested containers bit for bit."""
+    """Assert that two nested containers are bit-exact."""
     if torch.is_tensor(one):
         assert torch.equal(one, other), where
     elif isinstance(one, dict):

@@ -1,4 +1,4 @@
-"""Runs on several GPUs or machines, with the documented behaviour of NCCL injected where it is needed."""
+"""Tests of multi-GPU and multi-node runs, simulating NCCL's documented behavior where necessary."""
 
 import os
 import signal
@@ -24,7 +24,7 @@ from tests.training.runs import TIMEOUT, finish, start_together, wait_for_text
         ('gloo', DataError('in this process only'), True),
     ],
 )
-def test_nccl_group_is_destroyed_only_if_all_processes_end(monkeypatch, backend, error, is_destroyed):
+def test_nccl_group_is_destroyed_only_if_all_processes_exit(monkeypatch, backend, error, is_destroyed):
     calls = []
     monkeypatch.setattr(dist, 'is_initialized', lambda: True)
     monkeypatch.setattr(dist, 'get_backend', lambda: backend)
@@ -36,7 +36,7 @@ def test_nccl_group_is_destroyed_only_if_all_processes_end(monkeypatch, backend,
 
 
 @pytest.mark.slow
-def test_machines_without_a_shared_disk_do_not_resume(clip_root, tmp_path):
+def test_resuming_without_shared_disk_is_rejected(clip_root, tmp_path):
     opt, roots = tiny_options(clip_root), str(tmp_path / 'machine{rank}')
     assert [finish(each) for each in start_together(opt, tmp_path, number=2, DLVR_ROOT=roots)] == [0, 0]
     opt['train']['total_iter'] = 4
@@ -48,7 +48,7 @@ def test_machines_without_a_shared_disk_do_not_resume(clip_root, tmp_path):
 
 
 @pytest.mark.slow
-def test_sigusr1_to_the_launcher_saves_the_run(clip_root, tmp_path):
+def test_sigusr1_to_launcher_saves_checkpoint(clip_root, tmp_path):
     path = write_options(tiny_options(clip_root, total_iter=500), tmp_path / 'tiny.yml')
     environment = {**os.environ, 'PYTHON': sys.executable, 'DLVR_ROOT': str(tmp_path)}
     with (tmp_path / 'run.log').open('w') as log:

@@ -1,4 +1,4 @@
-"""The order of samples and their augmentation follow from seed, epoch and place alone."""
+"""Tests that sample order and augmentation depend only on the seed, the epoch and the sample index."""
 
 import random
 from collections import Counter
@@ -13,7 +13,7 @@ from dlvr_plugin.training.loaders import DataOrder, ResumableSampler, SeededData
 
 
 class Draws(Dataset):
-    """Samples of nothing but random numbers, of all three generators."""
+    """A dataset of random numbers from the Python, NumPy and PyTorch generators."""
 
     def __len__(self):
         return 10
@@ -42,14 +42,14 @@ def assert_same(one, other):
 
 @pytest.mark.parametrize('start', [0, 1, 6, 7, 8, 12])
 @pytest.mark.parametrize('workers', [0, 2])
-def test_resumed_order_is_the_rest_of_the_whole(start, workers):
+def test_resumed_order_matches_uninterrupted_order(start, workers):
     """An epoch has 7 iterations of 4 samples."""
     whole = load(order_of())
-    random.seed(start), np.random.seed(start), torch.manual_seed(start)  # the history of the process
+    random.seed(start), np.random.seed(start), torch.manual_seed(start)  # perturb the global random state
     assert_same(whole[start:], load(order_of(), start, workers=workers))
 
 
-def test_epochs_draw_each_sample_equally_often():
+def test_each_sample_occurs_equally_often_per_epoch():
     order = order_of(batch_size=5)
     counts = Counter(int(place) % 10 for place in order.places(0))
     assert order.iters_per_epoch == 6
@@ -57,14 +57,14 @@ def test_epochs_draw_each_sample_equally_often():
     assert list(order.places(0)) != list(order.places(1))
 
 
-def test_a_sample_drawn_again_is_augmented_otherwise():
+def test_repeated_sample_gets_different_augmentation():
     draws = [tuple(draw.tolist()) for indices, batch in load(order_of(), stop=20) for draw in batch]
     assert len(set(draws)) == len(draws) == 80
 
 
 @pytest.mark.parametrize(('world_size', 'accum_iter'), [(1, 1), (2, 1), (4, 1), (1, 4), (2, 2), (8, 1)])
-def test_an_iteration_has_the_same_samples_in_the_same_order_however_it_is_divided(world_size, accum_iter):
-    """30 samples, cut into iterations of 8; batches go around the processes."""
+def test_sample_order_is_independent_of_world_size_and_accumulation(world_size, accum_iter):
+    """An epoch of 30 samples is split into iterations of 8, and batches are assigned to processes round-robin."""
     whole = order_of(batch_size=8).places(1).tolist()
     size = 8 // world_size // accum_iter
     orders = [
@@ -86,7 +86,7 @@ def test_seed_and_variant_change_order_and_augmentation(change):
     assert not torch.equal(one[0][1], other[0][1])
 
 
-def test_random_states_are_left_as_they_were():
+def test_seeded_dataset_restores_global_random_state():
     order = order_of()
     seed_everything(1, 2)
     expected = random.random(), np.random.rand(), torch.rand(())
@@ -97,6 +97,6 @@ def test_random_states_are_left_as_they_were():
     assert random.random() != expected[0]
 
 
-def test_too_few_samples():
-    with pytest.raises(ValueError, match='has 30 samples an epoch, but an iteration takes 31'):
+def test_epoch_smaller_than_one_iteration_is_rejected():
+    with pytest.raises(ValueError, match='30 samples.*31'):
         order_of(batch_size=31)

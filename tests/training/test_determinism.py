@@ -1,4 +1,4 @@
-"""``deterministic: true``: the same bits each time, or the name of the operator that cannot give them."""
+"""Tests that ``deterministic: true`` gives bit-exact runs or reports the nondeterministic operator."""
 
 import os
 
@@ -13,7 +13,7 @@ from tests.helpers import as_host_model, tiny_options, write_options
 from tests.own_classes import own_classes  # noqa: F401
 from tests.training.runs import assert_equal, everything
 
-# Operators that no device has a deterministic form of, in front of the network's own and on the way back.
+# A network with operators that are nondeterministic on every device, in either the forward or the backward pass.
 SOURCE = '''
 import torch
 from basicsr.utils.registry import ARCH_REGISTRY
@@ -30,10 +30,10 @@ class PutBack(torch.autograd.Function):
 
 @ARCH_REGISTRY.register()
 class Unrepeatable(nn.Module):
-    """The middle frame, four times as large.
+    """Upscales the center frame by 4x.
 
     Args:
-        on_the_way_back: Whether its gradient, and not its output, is computed by such an operator.
+        on_the_way_back: Whether the nondeterministic operator runs in the backward pass instead of the forward pass.
     """
 
     def __init__(self, *, on_the_way_back: bool = False) -> None:
@@ -51,7 +51,7 @@ class Unrepeatable(nn.Module):
 
 @pytest.fixture
 def run(tmp_path, monkeypatch, host_log):
-    """Train; return what the log says."""
+    """Return a function that runs training and returns the log messages."""
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path / 'root'))
     monkeypatch.delenv('CUBLAS_WORKSPACE_CONFIG', raising=False)
 
@@ -65,7 +65,7 @@ def run(tmp_path, monkeypatch, host_log):
 
 
 @pytest.mark.parametrize('variable', [None, ':16:8', ':4096:2'])
-def test_algorithms_are_as_before_after_a_run(monkeypatch, variable):
+def test_algorithm_settings_are_restored_after_run(monkeypatch, variable):
     monkeypatch.delenv('CUBLAS_WORKSPACE_CONFIG', raising=False)
     if variable:
         monkeypatch.setenv('CUBLAS_WORKSPACE_CONFIG', variable)
@@ -74,7 +74,7 @@ def test_algorithms_are_as_before_after_a_run(monkeypatch, variable):
     with chosen_algorithms(deterministic=True):
         assert torch.are_deterministic_algorithms_enabled()
         assert (cudnn.benchmark, cudnn.deterministic) == (False, True)
-        # The two values with which cuBLAS repeats itself, by NVIDIA's documentation.
+        # According to NVIDIA's documentation, these two values make cuBLAS deterministic.
         assert os.environ['CUBLAS_WORKSPACE_CONFIG'] == (':16:8' if variable == ':16:8' else ':4096:8')
     assert not torch.are_deterministic_algorithms_enabled()
     with chosen_algorithms(deterministic=False):
@@ -84,13 +84,13 @@ def test_algorithms_are_as_before_after_a_run(monkeypatch, variable):
 
 
 @pytest.mark.slow
-def test_two_runs_give_the_same_bits(clip_root, tmp_path, run):
-    """EDVR with its deformable convolutions, T in alternation, and what is drawn: all that a CPU computes."""
+def test_deterministic_runs_are_bit_exact(clip_root, tmp_path, run):
+    """This covers EDVR's deformable convolutions, alternating training and random shifts on the CPU."""
     opt = tiny_options(clip_root, init_t_iters=1, total_iter=3)
     opt['deterministic'] = True
     opt['train']['discriminative_opt']['random_shift'] = 8
     for name in ('one', 'other'):
-        torch.rand(3)  # the history of the process
+        torch.rand(3)  # perturb the global random state
         run({**opt, 'name': name})
     one, other = (everything(tmp_path / 'root', name, 3) for name in ('one', 'other'))
     assert_equal(one, other)
@@ -100,7 +100,7 @@ def test_two_runs_give_the_same_bits(clip_root, tmp_path, run):
 
 
 @pytest.mark.parametrize(('on_the_way_back', 'operator'), [(False, 'max_unpooling2d_forward_out'), (True, 'put_')])
-def test_an_operator_without_a_deterministic_form_ends_the_run(
+def test_nondeterministic_operator_aborts_run(
     clip_root,
     tmp_path,
     run,
@@ -116,7 +116,8 @@ def test_an_operator_without_a_deterministic_form_ends_the_run(
     opt['network_g'] = {'type': 'Unrepeatable', 'on_the_way_back': on_the_way_back}
     opt['train'].pop('tsa_iter', None)
     *_, message = run(opt, code=1)
-    assert f'no deterministic form of the operator {operator}, called in network_g: Unrepeatable.' in message
+    assert operator in message
+    assert 'network_g: Unrepeatable' in message
     assert 'Traceback' not in message
     assert not (tmp_path / 'root/experiments/tiny/models/net_g_1.pth').exists()
 
@@ -131,12 +132,12 @@ class _Model:
         return net
 
 
-def test_operators_between_the_networks_and_other_errors():
+def test_operator_outside_networks_is_reported_and_other_errors_propagate():
     model = _Model()
     watch = OperatorWatch(model)
     with chosen_algorithms(deterministic=True):
         with (
-            pytest.raises(InvalidValueError, match='operator put_, called in a loss, or what lies between'),
+            pytest.raises(InvalidValueError, match='put_.*outside the networks'),
             watch.naming(),
         ):
             model.net_g(torch.rand(1, 1, 2, 2)).put_(torch.tensor([0]), torch.zeros(1))

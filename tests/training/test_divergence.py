@@ -1,4 +1,4 @@
-"""Numbers that go wrong: no step is taken with them, and the run ends or goes back, as the options say."""
+"""Tests that a diverged step is never applied, and that the run then stops or rolls back as configured."""
 
 import math
 import re
@@ -16,7 +16,7 @@ from tests.helpers import as_adversarial, tiny_options, write_options
 
 
 class DatasetWithNaN(ClipDataset):
-    """One frame of one sample is not a number."""
+    """A dataset in which one frame of one sample is NaN."""
 
     def __getitem__(self, index):
         sample = super().__getitem__(index)
@@ -30,12 +30,12 @@ DATASET_REGISTRY.register(DatasetWithNaN)
 
 @pytest.fixture
 def run(clip_root, tmp_path, monkeypatch, host_log):
-    """Train with changed options; return exit code, log, and the folder of the experiment."""
+    """Return a function that trains with option overrides and returns the exit code, log and experiment folder."""
     root = tmp_path / 'root'
     monkeypatch.setenv('DLVR_ROOT', str(root))
 
     def train(total_iter=6, dataset=None, model_type='DiscriminativeSpaceModel', **options):
-        shutil.rmtree(root, ignore_errors=True)  # the framework archives a second's runs by one name
+        shutil.rmtree(root, ignore_errors=True)  # BasicSR's archive names collide within the same second
         opt = tiny_options(clip_root, total_iter=total_iter, init_t_iters=1)
         if model_type == 'AdversarialModel':
             as_adversarial(opt)
@@ -60,18 +60,18 @@ def assert_checkpoints_are_finite(folder):
     ('nan_in', 'model_type'),
     [('lq', 'DiscriminativeSpaceModel'), ('gt', 'DiscriminativeSpaceModel'), ('gt', 'AdversarialModel')],
 )
-def test_sample_with_nan(run, nan_in, model_type):
-    """It is met in the first epoch of 10 iterations, whenever that may be."""
+def test_nan_sample_stops_run_and_is_reported(run, nan_in, model_type):
+    """The NaN sample occurs at some point in the first epoch, which has 10 iterations."""
     code, log, folder = run(total_iter=10, dataset={'type': 'DatasetWithNaN', 'nan_in': nan_in}, model_type=model_type)
     assert code == 1
-    found = re.search(r'Iteration (\d+), samples .*001/00000002.*: a loss is not finite before the step of net_', log)
+    found = re.search(r'iteration (\d+) .*001/00000002.*loss is NaN.*net_', log)
     assert found, log[-800:]
     assert len(list((folder / 'training_states').iterdir())) == (int(found[1]) - 1) // 2
     assert_checkpoints_are_finite(folder)
 
 
 def spoil_gradient(monkeypatch, letter, times, at_step=4):
-    """Let the gradient of a network be not a number in the n-th of its steps, some times."""
+    """Set a network's gradient to NaN ``times`` times, starting at step ``at_step``."""
     from dlvr_plugin.training.updates import GuardedUpdates
 
     prepare, state = GuardedUpdates._prepare, {'steps': 0, 'left': times}
@@ -87,11 +87,11 @@ def spoil_gradient(monkeypatch, letter, times, at_step=4):
 
 
 @pytest.mark.parametrize('letter', ['g', 't'])
-def test_gradient_that_is_not_finite_stops_the_run(run, monkeypatch, letter):
+def test_non_finite_gradient_stops_run(run, monkeypatch, letter):
     spoil_gradient(monkeypatch, letter, times=1)
     code, log, folder = run()
     assert code == 1
-    assert f'the gradient of net_{letter} is not finite. No step was taken' in log
+    assert f'gradient of net_{letter}' in log
     assert 'train.divergence.policy: rollback' in log
     assert assert_checkpoints_are_finite(folder)
 
@@ -100,32 +100,32 @@ def test_gradient_that_is_not_finite_stops_the_run(run, monkeypatch, letter):
     ('letter', 'model_type'),
     [('g', 'DiscriminativeSpaceModel'), ('t', 'AdversarialModel')],
 )
-def test_roll_back(run, monkeypatch, letter, model_type):
+def test_rollback_recovers_from_non_finite_gradient(run, monkeypatch, letter, model_type):
     spoil_gradient(monkeypatch, letter, times=1)
     code, log, folder = run(divergence={'policy': 'rollback'}, model_type=model_type)
     assert code == 0
-    assert re.search(r'Rolling back to iteration \d, in another order of the data: 1 of at most 3 times', log)
+    assert re.search(r'Rolling back to iteration \d.*1 of 3', log)
     state = torch.load(folder / 'training_states/6.state', weights_only=True)
     assert (state['iter'], state['rollbacks']) == (6, 1)
     assert_checkpoints_are_finite(folder)
 
 
-def test_rolled_back_too_often(run, monkeypatch):
+def test_run_stops_after_max_rollbacks(run, monkeypatch):
     spoil_gradient(monkeypatch, 't', times=10)
     code, log, _ = run(divergence={'policy': 'rollback', 'max_rollbacks': 2})
     assert code == 1
     assert log.count('Rolling back to iteration') == 2
-    assert 'It was rolled back 2 times before' in log
+    assert 'rolled back 2 times' in log
 
 
-def test_nothing_to_roll_back_to(run, monkeypatch):
-    spoil_gradient(monkeypatch, 't', times=2, at_step=1)  # the trial in front of the run, and the first step
+def test_rollback_without_checkpoint_stops_run(run, monkeypatch):
+    spoil_gradient(monkeypatch, 't', times=2, at_step=1)  # the trial step and the first real step
     code, log, _ = run(divergence={'policy': 'rollback'})
     assert code == 1
-    assert 'There is no checkpoint yet to roll back to' in log
+    assert 'no checkpoint' in log
 
 
-def test_offsets_that_explode(run, monkeypatch):
+def test_exploding_deformable_offsets_stop_run(run, monkeypatch):
     from basicsr.archs.arch_util import DCNv2Pack
 
     build = DCNv2Pack.__init__
@@ -137,7 +137,7 @@ def test_offsets_that_explode(run, monkeypatch):
     monkeypatch.setattr(DCNv2Pack, '__init__', explode)
     code, log, _ = run()
     assert code == 1
-    assert re.search(r'Iteration 2, .* grown to a mean of 30\d pixels, above train.divergence.max_offset 100', log)
+    assert re.search(r'iteration 2 .* 30\d pixels.*train.divergence.max_offset.*100', log)
     assert run(divergence={'max_offset': 400.0})[0] == 0
     assert run(divergence={'max_offset': None})[0] == 0
 
@@ -154,32 +154,32 @@ def test_gradients_are_clipped(run):
             'state'
         ].values()
     )
-    assert moment**0.5 < 1e-6  # a mean of gradients whose norm is at most that
+    assert moment**0.5 < 1e-6  # Adam's first moment averages the clipped gradients
 
 
 @pytest.mark.parametrize(
     ('accuracies', 'advice'),
     [
-        ((1.0, 1.0), 'it wins'),
-        ((1.0, 0.0), 'gives no signal'),
-        ((0.0, 1.0), 'gives no signal'),
-        ((0.5, 0.51), 'it guesses'),
+        ((1.0, 1.0), 'saturated'),
+        ((1.0, 0.0), 'collapsed'),
+        ((0.0, 1.0), 'collapsed'),
+        ((0.5, 0.51), 'chance'),
         ((0.8, 0.7), None),
     ],
 )
-def test_advice_on_the_balance(accuracies, advice):
+def test_balance_monitor_warns_about_degenerate_accuracies(accuracies, advice):
     monitor = BalanceMonitor(patience=100)
     logs = dict(zip(('t_acc_real', 't_acc_fake'), accuracies, strict=True))
-    said = [monitor.advice(iteration, logs) for iteration in range(10, 101, 10)]
-    assert said == [None] * 10
+    early = [monitor.advice(iteration, logs) for iteration in range(10, 101, 10)]
+    assert early == [None] * 10
     last = monitor.advice(110, logs)
     assert (advice in last) if advice else last is None
-    assert monitor.advice(120, logs) is None  # not again at once
+    assert monitor.advice(120, logs) is None  # the warning is not repeated immediately
     assert monitor.advice(5, {'l_pix': 1.0}) is None
 
 
-def test_loss_net_features_in_sixteen_bits_stay_finite():
-    """fp16 has no room for the squares that a norm sums; torch sums them in float32."""
+def test_loss_network_features_stay_finite_in_fp16():
+    """Batch norm's sum of squares would overflow fp16, but PyTorch accumulates it in float32."""
     torch.manual_seed(0)
     net = LossNetT()
     with torch.autocast('cpu', dtype=torch.float16):

@@ -1,4 +1,4 @@
-"""A run that was stopped and resumed ends with the same bits as one that was not."""
+"""Tests that a stopped and resumed run is bit-exact with an uninterrupted run."""
 
 import os
 import signal
@@ -22,7 +22,7 @@ TOTAL = 8
 
 
 def validated(opt):
-    """The best metrics survive, those of a validation at the iteration of the checkpoint, too."""
+    """Enable validation. The best metrics must be preserved, including those from the checkpoint's iteration."""
     clip_root = Path(opt['datasets']['train']['dataroot_gt']).parent
     opt['datasets']['val'] = video_test_set(make_clips(clip_root / 'val', number=2, length=4), num_frame=3)
     metrics = {'psnr': {'type': 'calculate_psnr_fast', 'crop_border': 8}}
@@ -31,7 +31,7 @@ def validated(opt):
 
 
 def degraded(opt):
-    """The schedule rises, falls and begins again; workers draw how each sample is degraded."""
+    """Use a schedule with warm-up, decay and a restart, and sample random degradations in worker processes."""
     opt['datasets']['train'].update(
         num_worker_per_gpu=2, dataroot_lq=None, degradation={'type': 'realistic', 'preset': 'real_basicvsr'}
     )
@@ -51,13 +51,13 @@ def in_bf16(opt):
 
 
 def in_fp16(opt):
-    """Parts of G are frozen until the second iteration behind those of T alone."""
+    """Use fp16, and freeze parts of the generator until the second iteration after the init phase."""
     opt['network_g']['with_tsa'] = True
     opt['train'].update(amp='fp16', tsa_iter=4)
 
 
 def stock(opt):
-    """The framework's own model, for the pretraining."""
+    """Use a plain BasicSR model, as in pretraining."""
     as_host_model(opt)
     opt['datasets']['train']['gt_frames'] = 'middle'
     opt['network_g']['with_tsa'] = True
@@ -65,13 +65,13 @@ def stock(opt):
 
 
 def adversarial(opt):
-    """T waits in some iterations, by its turn and by its lead."""
+    """Use adversarial training in which ``update_interval`` and ``update_threshold`` skip some updates of T."""
     as_adversarial(opt, weight=0.1, fake='mixed', update_interval=2, update_threshold=0.4, random_shift=8)
     opt['train'].update(ema_decay=0.9, accum_iter=2, grad_clip_t=0.1)
 
 
 def recurrent(opt):
-    """RRN learns by Muon, with the warping loss beside those of T."""
+    """Train RRN with Muon, using the warping loss in addition to the losses from T."""
     opt.update(host_model='VideoRecurrentModel', network_g={'type': 'RRN', 'num_feat': 4, 'num_block': 1})
     opt['train'].update(optim_g={'type': 'Muon', 'lr': 1e-3}, perceptual_opt={'type': 'WarpingLoss'})
 
@@ -85,7 +85,7 @@ def run(opt, tmp_path, *flags):
 
 
 def compare(opt, stops, tmp_path, monkeypatch, total=TOTAL):
-    """Compare a run, without workers, with what it gives when it was stopped, and resumed by flag or by name."""
+    """Compare an uninterrupted run without workers to runs resumed with ``--auto_resume`` or ``resume_state``."""
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path / 'root'))
     opt['train']['total_iter'] = total
     opt['logger']['save_checkpoint_freq'] = 1
@@ -103,36 +103,36 @@ def compare(opt, stops, tmp_path, monkeypatch, total=TOTAL):
         else:
             run(opt, tmp_path, '--auto_resume')
         assert_equal(whole, everything(tmp_path / 'root', 'tiny', total))
-        with pytest.raises(AssertionError):  # it did train in between
+        with pytest.raises(AssertionError):  # the weights did change after resuming
             assert_equal(first[f'net_g_{stop}.pth'], whole[f'net_g_{total}.pth'])
 
 
 @pytest.mark.parametrize('case', CASES)
-def test_every_kind_of_run(clip_root, tmp_path, monkeypatch, host_log, case):
-    """Stopped in the middle of an epoch; some also in the phase of T alone, and in the next epoch."""
+def test_resume_is_bit_exact(clip_root, tmp_path, monkeypatch, host_log, case):
+    """All cases stop in the middle of an epoch. Some also stop in the init phase and in the next epoch."""
     opt = tiny_options(clip_root, init_t_iters=2)
     opt['datasets']['train']['batch_size_per_gpu'] = 3  # 7 iterations an epoch
     case(opt)
     compare(opt, (1, 4, 7) if case in (validated, degraded, adversarial) else (4,), tmp_path, monkeypatch)
 
 
-def test_a_validation_cut_short_costs_no_training_and_is_done_when_resuming(clip_root, tmp_path, monkeypatch, host_log):
-    """A signal comes during the first one, and the last one fails; then the clip is mended."""
+def test_interrupted_validation_loses_no_progress_and_reruns_on_resume(clip_root, tmp_path, monkeypatch, host_log):
+    """A signal interrupts the first validation. The last validation fails, and succeeds once the clip is fixed."""
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
     opt = tiny_options(clip_root, total_iter=4)
     validated(opt)
     opt['logger']['save_checkpoint_freq'] = 1000
     run({**opt, 'name': 'undisturbed'}, tmp_path)
-    assert [path.name for path in tmp_path.glob('experiments/undisturbed/*/*.state')] == ['4.state']  # as it was told
+    assert [path.name for path in tmp_path.glob('experiments/undisturbed/*/*.state')] == ['4.state']  # as configured
     path, measure_frame = write_options(opt, tmp_path / 'options.yml'), validation.measure_frame
-    frames = iter(range(1, 100))  # 8 in each validation
+    frames = iter(range(1, 100))  # 8 frames per validation
 
     def measure(*args, **options):
         number = next(frames)
         if number == 3:
             os.kill(os.getpid(), signal.SIGUSR1)
         if number > 20:
-            raise DataError('00000003.png is cut off')
+            raise DataError('00000003.png is truncated')
         return measure_frame(*args, **options)
 
     monkeypatch.setattr(validation, 'measure_frame', measure)
@@ -140,7 +140,7 @@ def test_a_validation_cut_short_costs_no_training_and_is_done_when_resuming(clip
     assert any('Stopped and saved at iteration 2' in message for message in host_log)
     frames = iter(range(9, 100))
     assert train_command.main(['-opt', str(path), '--auto_resume']) == 1
-    assert any('validation of iteration 4 failed; the iteration itself is saved' in message for message in host_log)
+    assert any('Validation failed at iteration 4' in message for message in host_log)
     assert (tmp_path / 'experiments/tiny/models/net_g_latest.pth').exists()
     monkeypatch.setattr(validation, 'measure_frame', measure_frame)
     run(opt, tmp_path, '--auto_resume')
@@ -148,8 +148,8 @@ def test_a_validation_cut_short_costs_no_training_and_is_done_when_resuming(clip
 
 
 @pytest.mark.parametrize('host_model', ['VideoRecurrentModel', 'VideoRecurrentGANModel'])
-def test_recurrent_with_frozen_flow(tmp_path, monkeypatch, host_log, host_model):
-    """In the discriminative space, and with a discriminator as the framework's own model."""
+def test_recurrent_model_with_frozen_flow_resumes_exactly(tmp_path, monkeypatch, host_log, host_model):
+    """This covers training in the discriminative space and BasicSR's own GAN model."""
     for index in range(2):
         make_clip(tmp_path / 'GT' / f'{index:03d}', 4, (144, 160), seed=index)
     opt = tiny_options(tmp_path, init_t_iters=1)
@@ -171,7 +171,7 @@ def test_recurrent_with_frozen_flow(tmp_path, monkeypatch, host_log, host_model)
     compare(opt, (2,), tmp_path, monkeypatch, total=5)
 
 
-def test_samples_are_not_seeded_in_a_thread_beside_the_step(clip_root, tmp_path, monkeypatch):
+def test_samples_are_seeded_in_main_thread_without_workers(clip_root, tmp_path, monkeypatch):
     """Threads share the random generators, so a prefetching thread without workers would race with the step."""
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
     threads, seed_cpu = set(), loaders.seed_cpu

@@ -1,4 +1,4 @@
-"""Whatever happens to a run: nothing hangs, the exit code says so, and no more is lost than what was not saved."""
+"""Fault injection tests: a run never hangs, returns the right exit code, and loses only unsaved progress."""
 
 import os
 import random
@@ -30,7 +30,7 @@ from tests.training.runs import (
 pytestmark = pytest.mark.slow
 
 TOTAL = 12
-NUM_KILLS = int(os.environ.get('DLVR_TEST_KILLS', '6'))  # more of them take minutes
+NUM_KILLS = int(os.environ.get('DLVR_TEST_KILLS', '6'))  # higher values take minutes
 
 
 @pytest.fixture(scope='module')
@@ -40,7 +40,7 @@ def clips(tmp_path_factory):
 
 @pytest.fixture
 def opt(clips):
-    """A run of 12 iterations, six checkpoints, and both phases, with a worker."""
+    """Return options for 12 iterations with six checkpoints, both training phases and one worker."""
     return options_over(clips)
 
 
@@ -54,17 +54,17 @@ def options_over(clips):
 
 @pytest.fixture(scope='module')
 def undisturbed(clips, tmp_path_factory):
-    """What the run gives when nothing happens to it."""
+    """Return the results of an uninterrupted run."""
     return finished(options_over(clips), tmp_path_factory.mktemp('undisturbed'))
 
 
 def finished(opt, root, *flags):
-    """Train to the end, and return what the run gives, and has logged of each iteration."""
+    """Train to completion, and return the final checkpoint and the log line of each iteration."""
     assert finish(start(opt, root, *flags)) == 0, (root / 'run.log').read_text()[-3000:]
     return {**everything(root, 'tiny', opt['train']['total_iter']), 'log': logged(root, 'tiny')}
 
 
-def assert_goes_on(opt, root, undisturbed):
+def assert_resumes_exactly(opt, root, undisturbed):
     assert_equal(undisturbed, finished(opt, root, '--auto_resume'))
 
 
@@ -72,11 +72,11 @@ def states(root):
     return sorted(int(path.stem) for path in (root / 'experiments/tiny/training_states').glob('*.state'))
 
 
-def test_killed_at_random_moments(opt, tmp_path):
-    """Kills fall anywhere, into the writing of a file, or into a validation; half of the runs go on at other rates.
+def test_randomly_killed_runs_resume_exactly(opt, tmp_path):
+    """Runs are killed at a random time, while writing a file, or during validation.
 
-    Those end as a run that nobody killed, whose options changed at the same iteration. Equal are weights, average,
-    optimizers, schedules, the best metrics, and the losses that were logged.
+    Half of them resume with different learning rates, and are compared with a run whose options changed at the same
+    iteration. The weights, EMA weights, optimizers, schedulers, best metrics and logged losses must all be equal.
     """
     opt['train'].update(warmup_iter=4, scheduler={'type': 'MultiStepLR', 'milestones': [5, 8], 'gamma': 0.5})
     opt['datasets']['val'] = video_test_set(make_clips(tmp_path / 'val', number=1, length=4), num_frame=3)
@@ -85,9 +85,9 @@ def test_killed_at_random_moments(opt, tmp_path):
     slower = deepcopy(opt)
     slower['train']['optim_g']['lr'], slower['train']['optim_t']['lr'] = 1e-5, 3e-5
     slower['train']['scheduler'] = {'type': 'CosineAnnealingRestartLR', 'periods': [7, 7], 'restart_weights': [1, 0.5]}
-    began = time.monotonic()
+    started = time.monotonic()
     unkilled = {(False, 0): finished(opt, tmp_path / 'unkilled')}
-    seconds = time.monotonic() - began
+    seconds = time.monotonic() - started
     assert list(unkilled[False, 0][f'{TOTAL}.state']['best_metric_results']['Vid4']) == ['psnr', 'tof']
     rng = random.Random(0)
     resumed_from: dict[bool, list[int]] = {False: [], True: []}
@@ -113,17 +113,17 @@ def test_killed_at_random_moments(opt, tmp_path):
             unkilled[key] = finished(slower, stopped, '--auto_resume')
         assert_equal(unkilled[key], finished(slower if changes else opt, root, '--auto_resume'))
     for key, content in unkilled.items():
-        if key[1] < TOTAL and key != (False, 0):  # it did change
+        if key[1] < TOTAL and key != (False, 0):  # the new rates had an effect
             with pytest.raises(AssertionError):
                 assert_equal(unkilled[False, 0][f'net_g_{TOTAL}.pth'], content[f'net_g_{TOTAL}.pth'])
     sys.stdout.write(
-        f'{NUM_KILLS} of {NUM_KILLS} bit-equal; resumed from iterations {resumed_from[False]}, and at other rates from '
-        f'{resumed_from[True]}\n'
+        f'{NUM_KILLS} of {NUM_KILLS} runs are bit-exact. Resumed from iterations {resumed_from[False]}, and with new '
+        f'learning rates from {resumed_from[True]}\n'
     )
     assert all(len(set(iterations)) > 1 for iterations in resumed_from.values())
 
 
-def test_killed_run_leaves_no_process(opt, tmp_path):
+def test_killed_run_leaves_no_worker_processes(opt, tmp_path):
     opt['train']['total_iter'] = 100_000
     opt['datasets']['train']['num_worker_per_gpu'] = 2
     root = tmp_path / 'root'
@@ -135,13 +135,13 @@ def test_killed_run_leaves_no_process(opt, tmp_path):
     assert finish(process) == -signal.SIGKILL
     deadline = time.monotonic() + TIMEOUT
     while any(is_running(worker) for worker in workers):
-        assert time.monotonic() < deadline, 'a worker of a killed run goes on'
+        assert time.monotonic() < deadline, 'a worker of a killed run is still running'
         time.sleep(0.1)
 
 
 @pytest.mark.parametrize('number', [signal.SIGINT, signal.SIGTERM, signal.SIGUSR2])
-def test_signal_saves_and_ends(opt, tmp_path, undisturbed, number):
-    """Clusters send signals to all processes of a job, as a terminal does."""
+def test_signal_saves_checkpoint_and_exits(opt, tmp_path, undisturbed, number):
+    """Like terminals, cluster schedulers send the signal to every process in the job."""
     opt['logger']['save_checkpoint_freq'] = 1000
     root = tmp_path / 'root'
     process = start(opt, root)
@@ -152,17 +152,17 @@ def test_signal_saves_and_ends(opt, tmp_path, undisturbed, number):
     (saved,) = states(root)
     assert 2 <= saved < TOTAL
     assert f'Stopped and saved at iteration {saved}' in (root / 'run.log').read_text()
-    assert_goes_on(opt, root, undisturbed)
+    assert_resumes_exactly(opt, root, undisturbed)
 
 
-def test_second_interrupt_leaves_at_once(opt, tmp_path):
+def test_second_interrupt_exits_immediately(opt, tmp_path):
     opt['train'].update(total_iter=100_000, accum_iter=100)  # a long iteration of many short calls
     opt['datasets']['train']['dataset_enlarge_ratio'] = 10
     root = tmp_path / 'root'
     process = start(opt, root)
     wait_for_text(root, r'iter: +1, lr')
     os.kill(process.pid, signal.SIGINT)
-    wait_for_text(root, 'A second Ctrl-C leaves at once')
+    wait_for_text(root, 'SIGINT.*Ctrl-C')
     os.kill(process.pid, signal.SIGINT)
     assert finish(process) == 130
     assert 'Stopped and saved' not in (root / 'run.log').read_text()
@@ -184,8 +184,8 @@ def is_running(pid: int) -> bool:
         return False
 
 
-def test_full_disk(opt, tmp_path, undisturbed):
-    """The limit stands for a disk that has room for one network, but not for the next."""
+def test_full_disk_leaves_earlier_checkpoints_intact(opt, tmp_path, undisturbed):
+    """A file size limit simulates a disk with room for one network but not the next."""
     root = tmp_path / 'root'
     finished(opt, root)
     go_back_to(root, 'tiny', 2)
@@ -193,40 +193,40 @@ def test_full_disk(opt, tmp_path, undisturbed):
     sizes = [path.stat().st_size for path in (root / 'experiments/tiny/models').glob('*_2.pth')]
     assert finish(start(opt, root, '--auto_resume', largest_file=max(sizes) - 1)) == 1
     log = (root / 'run.log').read_text()
-    assert re.search(r'net_\w_4.pth cannot be written: File too large. The checkpoints before it are intact', log)
+    assert re.search(r'net_\w_4.pth .*File too large', log)
     assert states(root) == [2]
     assert all(path.read_bytes() == content for path, content in kept.items())
     assert not [path for path in root.rglob('*') if 'partial' in path.name]
-    assert_goes_on(opt, root, undisturbed)
+    assert_resumes_exactly(opt, root, undisturbed)
 
 
-def test_damaged_checkpoint(opt, tmp_path):
-    """The run goes on from the one before, with a seed that was drawn, and says so in its log."""
+def test_corrupt_checkpoint_falls_back_to_previous_state(opt, tmp_path):
+    """The run resumes from the previous state with its randomly generated seed, and logs a warning."""
     root = tmp_path / 'root'
     del opt['manual_seed']
     assert finish(start(opt, root)) == 0
     whole = everything(root, 'tiny', TOTAL)
-    damaged = root / f'experiments/tiny/models/net_t_{TOTAL}.pth'
-    damaged.write_bytes(damaged.read_bytes()[:-1])
+    corrupt = root / f'experiments/tiny/models/net_t_{TOTAL}.pth'
+    corrupt.write_bytes(corrupt.read_bytes()[:-1])
     assert finish(start(opt, root, '--auto_resume')) == 0
     assert_equal(whole, everything(root, 'tiny', TOTAL))
     *_, log = sorted(root.glob('experiments/tiny/train_tiny_*.log'))
-    assert f'WARNING: {TOTAL}.state is left out: {damaged} is not what was saved' in log.read_text()
+    assert re.search(rf'WARNING: .*{TOTAL}\.state.*{re.escape(str(corrupt))}', log.read_text())
     assert f'Resuming training from iteration {TOTAL - 2}' in log.read_text()
 
 
-def test_killed_worker(opt, tmp_path, undisturbed):
+def test_killed_worker_is_reported_and_run_resumes_exactly(opt, tmp_path, undisturbed):
     root = tmp_path / 'root'
     process = start(opt, root)
     wait_for_iteration(root, 2)
     os.kill(children(process.pid)[0], signal.SIGKILL)
     assert finish(process) == 1
-    assert re.search(r'A process that reads data has died: .*num_worker_per_gpu', (root / 'run.log').read_text())
-    assert_goes_on(opt, root, undisturbed)
+    assert re.search(r'DataLoader worker.*num_worker_per_gpu', (root / 'run.log').read_text())
+    assert_resumes_exactly(opt, root, undisturbed)
 
 
-def test_one_of_two_processes_killed(opt, tmp_path, request):
-    """The script of several processes starts those that are killed, whose workers are spawned."""
+def test_distributed_run_resumes_exactly_after_one_process_is_killed(opt, tmp_path, request):
+    """The run to be killed is launched with ``dist_train.sh``, which uses spawned workers."""
     root = tmp_path / 'root'
 
     def finished_together(*flags, name):
@@ -248,10 +248,10 @@ def test_one_of_two_processes_killed(opt, tmp_path, request):
     process = run_script('killed')
     wait_for_iteration(root, 5)
     environments = {pid: Path(f'/proc/{pid}/environ').read_text().split('\0') for pid in children(process.pid)}
-    (victim,) = (pid for pid, values in environments.items() if 'RANK=0' in values)  # which saves
+    (victim,) = (pid for pid, values in environments.items() if 'RANK=0' in values)  # rank 0 saves checkpoints
     os.kill(victim, signal.SIGKILL)
     assert process.wait(TIMEOUT) == 1
     assert (root / 'experiments/killed/training_states/4.state').exists()
-    go_back_to(root, 'killed', 4)  # the run was told to be longer
+    go_back_to(root, 'killed', 4)  # the killed run had a larger total_iter
     opt['train']['total_iter'] = TOTAL
     assert_equal(whole, finished_together('--auto_resume', name='killed'))

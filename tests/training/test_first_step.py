@@ -1,4 +1,4 @@
-"""The first step of a run is taken in front of it, and leaves nothing behind."""
+"""Tests of the trial step that runs before training and must leave no side effects."""
 
 import copy
 import random
@@ -35,7 +35,7 @@ def everything(training):
 
 
 @pytest.mark.parametrize('changes', [{}, {'amp': 'fp16'}, {'ema_decay': 0.9, 'accum_iter': 2}])
-def test_a_trial_leaves_the_run_as_it_was(run, monkeypatch, changes):
+def test_trial_step_leaves_training_state_unchanged(run, monkeypatch, changes):
     seen = []
     try_out = setup.Training.try_out
 
@@ -50,7 +50,7 @@ def test_a_trial_leaves_the_run_as_it_was(run, monkeypatch, changes):
     torch.testing.assert_close(after, before, rtol=0, atol=0, equal_nan=True)
 
 
-def test_a_frame_that_cannot_be_validated_ends_the_run_before_it_writes(clip_root, tmp_path, monkeypatch, host_log):
+def test_invalid_validation_setup_fails_before_writing_files(clip_root, tmp_path, monkeypatch, host_log):
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path / 'root'))
     opt = tiny_options(clip_root)
     opt['datasets']['val'] = video_test_set(clip_root, num_frame=3)

@@ -1,4 +1,4 @@
-"""The data of a training are open as long as it lasts."""
+"""Tests that datasets stay open only for the duration of a training run."""
 
 import gc
 import weakref
@@ -11,8 +11,8 @@ from tests.helpers import tiny_options, video_test_set, write_options
 
 
 @pytest.mark.slow
-def test_the_data_set_is_released_with_the_training(clip_root, tmp_path, monkeypatch, host_log):
-    """Without waiting for the garbage collector, so that a second training may open its LMDBs."""
+def test_dataset_is_released_when_training_ends(clip_root, tmp_path, monkeypatch, host_log):
+    """The dataset is freed without garbage collection, so that a second run can open the same LMDBs."""
     opt = tiny_options(clip_root, init_t_iters=1, total_iter=2)
     opt['datasets']['val'] = video_test_set(clip_root, num_frame=3)
     opt['val'] = {'val_freq': 2, 'save_img': False, 'metrics': {'psnr': {'type': 'calculate_psnr_fast'}}}
@@ -31,5 +31,5 @@ def test_the_data_set_is_released_with_the_training(clip_root, tmp_path, monkeyp
         assert train_command.main(['-opt', str(write_options(opt, tmp_path / 'x.yml'))]) == 0
         (dataset,) = (known() for known in built)
     finally:
-        gc.enable()  # and collects at once
+        gc.enable()  # this triggers a collection immediately
     assert dataset is None

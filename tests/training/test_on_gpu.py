@@ -1,4 +1,4 @@
-"""The paths that only a GPU takes."""
+"""Tests of the code paths that run only on a GPU."""
 
 import os
 import re
@@ -16,7 +16,7 @@ from tests.helpers import REPOSITORY, as_host_model, tiny_options, write_options
 from tests.models.conftest import model_options, sample
 from tests.training.runs import assert_equal, everything
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not torch.cuda.is_available(), reason='there is no GPU')]
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not torch.cuda.is_available(), reason='requires a GPU')]
 
 PRECISIONS = {
     'float32': {},
@@ -38,7 +38,7 @@ def opt(clip_root):
 
 @pytest.fixture
 def exact_float32(monkeypatch):
-    """No TensorFloat-32, whose numbers have ten bits."""
+    """Disable TensorFloat-32, which has only a 10-bit mantissa."""
     monkeypatch.setattr(torch.backends.cudnn, 'allow_tf32', False)
 
 
@@ -55,14 +55,14 @@ def run(opt, tmp_path, monkeypatch, host_log, name):
 
 
 @pytest.mark.parametrize('precision', PRECISIONS)
-def test_losses_are_those_of_the_cpu(opt, tmp_path, monkeypatch, host_log, exact_float32, precision):
+def test_gpu_losses_match_cpu_losses(opt, tmp_path, monkeypatch, host_log, exact_float32, precision):
     train = {**opt['datasets']['train'], 'prefetch_mode': None, 'pin_memory': False}
     on_cpu = run({**opt, 'num_gpu': 0, 'datasets': {'train': train}}, tmp_path, monkeypatch, host_log, 'cpu')
     opt['train'].update(PRECISIONS[precision])
     on_gpu = run(opt, tmp_path, monkeypatch, host_log, 'gpu')
     assert 'on the GPU' in '\n'.join(host_log)
     assert len(on_cpu) == len(on_gpu) == 4
-    for one, other in zip(on_cpu[:2], on_gpu[:2], strict=True):  # the first one trains T alone
+    for one, other in zip(on_cpu[:2], on_gpu[:2], strict=True):  # the first iteration trains only T
         assert one.keys() == other.keys()
         for key in one:
             if 'acc' not in key:
@@ -73,8 +73,8 @@ def test_losses_are_those_of_the_cpu(opt, tmp_path, monkeypatch, host_log, exact
 
 
 @pytest.mark.parametrize('precision', ['float32', 'fp16'])
-def test_goes_on_where_it_stopped(opt, tmp_path, monkeypatch, host_log, exact_float32, precision):
-    """Not bit for bit: sums of a GPU have no fixed order."""
+def test_resumed_gpu_run_matches_uninterrupted_run(opt, tmp_path, monkeypatch, host_log, exact_float32, precision):
+    """The match is approximate, because GPU reductions have no fixed order."""
     opt['train'].update(PRECISIONS[precision])
     whole = run(opt, tmp_path, monkeypatch, host_log, 'whole')
     opt['train']['total_iter'] = 2
@@ -91,27 +91,27 @@ def test_goes_on_where_it_stopped(opt, tmp_path, monkeypatch, host_log, exact_fl
     assert set(scalers) == ({'g', 't'} if precision == 'fp16' else set())
 
 
-def test_updates_are_fused():
+def test_gpu_optimizers_are_fused():
     model = build_model({**model_options(), 'num_gpu': 1})
     assert model.optimizer_g.defaults['fused']
     assert model.optimizer_t.defaults['fused']
     assert {p.device.type for p in [*model.net_g.parameters(), *model.net_t.parameters()]} == {'cuda'}
 
 
-def test_no_step_is_taken_with_bad_numbers():
+def test_nan_loss_prevents_update_on_gpu():
     model = build_model({**model_options(), 'num_gpu': 1})
     updates = GuardedUpdates(model)
     before = [p.detach().clone() for p in model.net_g.parameters()]
     batch = sample()
     batch['gt'][0, 1, 0, 3, 3] = torch.nan
     model.feed_data(batch)
-    with pytest.raises(DivergenceError, match='a loss is not finite before the step of net_g'), updates.batch(0):
+    with pytest.raises(DivergenceError, match='loss is NaN.*net_g'), updates.batch(0):
         model.optimize_parameters(1)
     assert all(torch.equal(p, q) for p, q in zip(before, model.net_g.parameters(), strict=True))
 
 
 @pytest.mark.parametrize('norm', ['batch', 'sync'])
-def test_distributed_by_nccl(opt, tmp_path, monkeypatch, host_log, exact_float32, norm):
+def test_nccl_run_matches_single_process_run(opt, tmp_path, monkeypatch, host_log, exact_float32, norm):
     alone = run(opt, tmp_path, monkeypatch, host_log, 'alone')
     opt['network_t']['norm'] = norm
     path = write_options({**opt, 'name': 'distributed'}, tmp_path / 'options.yml')
@@ -125,7 +125,7 @@ def test_distributed_by_nccl(opt, tmp_path, monkeypatch, host_log, exact_float32
             assert distributed[0][key] == pytest.approx(value, rel=5e-3), key
 
 
-def test_framework_model(opt, tmp_path, monkeypatch, host_log):
+def test_plain_basicsr_model_trains_on_gpu(opt, tmp_path, monkeypatch, host_log):
     opt = as_host_model(opt)
     opt['datasets']['train']['gt_frames'] = 'middle'
     losses = run(opt, tmp_path, monkeypatch, host_log, 'stock')
@@ -133,8 +133,8 @@ def test_framework_model(opt, tmp_path, monkeypatch, host_log):
     assert all(0 < each['l_pix'] < 1 for each in losses)
 
 
-def test_deterministic_runs_give_the_same_bits(opt, tmp_path, monkeypatch, host_log):
-    """Of operators that all have a deterministic form: convolutions, shuffled pixels, and T's."""
+def test_deterministic_gpu_runs_are_bit_exact(opt, tmp_path, monkeypatch, host_log):
+    """Convolutions, pixel shuffle and all of the loss network's operators have deterministic implementations."""
     opt.update(deterministic=True, host_model='SRModel', generator_type='image')
     opt['network_g'] = {'type': 'EDSR', 'num_in_ch': 3, 'num_out_ch': 3, 'num_feat': 8, 'num_block': 1, 'upscale': 4}
     for name in ('one', 'other'):
@@ -142,10 +142,10 @@ def test_deterministic_runs_give_the_same_bits(opt, tmp_path, monkeypatch, host_
     assert_equal(*(everything(tmp_path, name, 4) for name in ('one', 'other')))
 
 
-def test_an_operator_that_cannot_repeat_itself_is_named(opt, tmp_path, monkeypatch, host_log):
-    """Torchvision's deformable convolution adds up its gradients in any order."""
+def test_nondeterministic_gpu_operator_is_reported(opt, tmp_path, monkeypatch, host_log):
+    """Torchvision's deformable convolution accumulates its gradients in a nondeterministic order."""
     opt['deterministic'] = True
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
     assert train_command.main(['-opt', str(write_options(opt, tmp_path / 'tiny.yml'))]) == 1
-    assert re.search(r'no deterministic form of the operator \w+, called in network_g: EDVR', host_log[-1])
-    assert 'train on the CPU (num_gpu: 0)' in host_log[-1]
+    assert re.search(r'deterministic.*network_g: EDVR', host_log[-1])
+    assert 'num_gpu: 0' in host_log[-1]

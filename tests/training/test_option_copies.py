@@ -1,11 +1,11 @@
-"""An experiment loses none of the option files that it went by."""
+"""Tests that an experiment folder preserves every option file that the run has used."""
 
 import sys
 
 from dlvr_plugin.training.resume import keep_option_file
 
 
-def test_every_text_is_kept(tmp_path, monkeypatch):
+def test_changed_option_files_are_archived(tmp_path, monkeypatch):
     target = tmp_path / 'my.clips.yml'
     monkeypatch.setattr(sys, 'argv', ['dlvr', 'train', '-opt', 'a\nb.yml'])
     for content, last_iter in ((b'one', 0), (b'two', 1200), (b'three', 1200), (b'two', 2400)):
@@ -20,8 +20,8 @@ def test_every_text_is_kept(tmp_path, monkeypatch):
     assert target.read_bytes().split(b'\n')[2] == b'# dlvr train -opt a b.yml'
 
 
-def test_one_head_for_each_start_of_the_same_text(tmp_path, monkeypatch):
-    """A copy of a copy is the same text, and begins with one head elsewhere."""
+def test_unchanged_option_file_gets_one_header_per_start(tmp_path, monkeypatch):
+    """Headers are ignored when comparing contents, and a copy to a new path starts with a single header."""
     target, other = tmp_path / 'a.yml', tmp_path / 'b.yml'
     text = b'# my own remark\n\nname: \xff\n'
     for number in range(3):

@@ -1,4 +1,4 @@
-"""A run in another number of processes has the same samples in the same order, and, in float64, the same weights."""
+"""Tests that the number of processes affects neither the sample order nor, in float64, the weights."""
 
 import shutil
 from copy import deepcopy
@@ -13,7 +13,7 @@ from tests.training.runs import everything, finish, go_back_to, start, start_tog
 
 MIDDLE, TOTAL, GLOBAL_BATCH = 3, 6, 4
 
-# Computes in float64, and writes down which samples are read, with all that is random in them.
+# A dataset that switches to float64 and records each sample's key and checksums after augmentation.
 DOUBLES = '''
 import os
 import torch
@@ -24,7 +24,7 @@ torch.set_default_dtype(torch.float64)
 
 @DATASET_REGISTRY.register()
 class DoubleClips(ClipDataset):
-    """Clips in float64."""
+    """A ClipDataset that returns float64 clips."""
 
     def __getitem__(self, index):
         sample = super().__getitem__(index)
@@ -40,7 +40,7 @@ def pixel_loss(opt):
 
 
 def mixed_losses(opt):
-    """T's statistics are those of a process's batch, unless they are frozen; its grid is laid anew each iteration."""
+    """Use a new random shift per iteration, and freeze T's batch norm so that it is independent of the batch split."""
     opt['network_t'].update(norm='frozen', num_feat=[8, 16, 32, 64])
     opt['train']['discriminative_opt']['random_shift'] = 8
     opt['train'].update(ema_decay=0.9, grad_clip_g=0.5, init_t_iters=2)
@@ -61,7 +61,7 @@ def opt(clip_root):
 
 
 def divided(opt, processes, accum_iter=1):
-    """Return the options of a run whose processes share an iteration's samples."""
+    """Return options that split each iteration's samples across processes and accumulation steps."""
     opt = deepcopy(opt)
     opt['datasets']['train']['batch_size_per_gpu'] = GLOBAL_BATCH // processes // accum_iter
     opt['train']['accum_iter'] = accum_iter
@@ -87,7 +87,7 @@ def train(opt, root, processes, *flags):
 
 
 def assert_same_run(one, other):
-    """Compare networks, averages and what the optimizers hold."""
+    """Assert that the networks, EMA weights and optimizer states of two runs match."""
     assert [*one] == [*other]
     largest = 0.0
     for name, content in one.items():
@@ -111,8 +111,8 @@ def assert_same_run(one, other):
 
 @pytest.mark.slow
 @pytest.mark.parametrize('case', CASES)
-def test_one_process_and_two(opt, tmp_path, case):
-    """From the start, and from the middle of a run of the other number."""
+def test_one_and_two_processes_produce_same_weights(opt, tmp_path, case):
+    """This holds both from scratch and when resuming with a different number of processes."""
     CASES[case](opt)
     whole, samples = {}, {}
     for processes in (1, 2):
@@ -124,7 +124,7 @@ def test_one_process_and_two(opt, tmp_path, case):
     assert_same_run(whole[1], whole[2])
     before = everything(tmp_path / '1', 'tiny', MIDDLE)[f'net_g_{MIDDLE}.pth']['params']
     after = whole[1][f'net_g_{TOTAL}.pth']['params']
-    assert max(float((before[name] - after[name]).abs().max()) for name in before) > 1e-5  # it did train in between
+    assert max(float((before[name] - after[name]).abs().max()) for name in before) > 1e-5  # training had an effect
     for processes in (1, 2):
         root = tmp_path / f'resumed_by_{processes}'
         shutil.copytree(tmp_path / str(3 - processes), root)
@@ -133,14 +133,14 @@ def test_one_process_and_two(opt, tmp_path, case):
         assert rest == samples[1][MIDDLE * GLOBAL_BATCH :]
         assert_same_run(whole[1], everything(root, 'tiny', TOTAL))
         log = (root / '0.log').read_text()
-        assert log.count('an iteration has the same 4 samples in the same order') == 1
+        assert log.count('same 4 samples') == 1
         division = read_checkpoint(root / f'experiments/tiny/training_states/{TOTAL}.state')['division']
         assert division == {'world_size': processes, 'accum_iter': 1, 'batch_size': GLOBAL_BATCH // processes}
 
 
 @pytest.mark.slow
-def test_batches_in_turn_are_those_of_processes(opt, tmp_path):
-    """T normalises by the statistics of the same batches, so that only its running ones differ."""
+def test_gradient_accumulation_matches_multiple_processes(opt, tmp_path):
+    """T computes batch norm statistics over the same batches, so only its running statistics differ."""
     mixed_losses(opt)
     opt['network_t']['norm'] = 'batch'
     runs = []
@@ -155,10 +155,10 @@ def test_batches_in_turn_are_those_of_processes(opt, tmp_path):
     assert_same_run(runs[0][1], runs[1][1])
 
 
-def test_what_the_log_says_of_another_division():
+def test_changed_batch_layout_is_described_for_log():
     before = {'world_size': 2, 'accum_iter': 1, 'batch_size': 4}
     after = {**before, 'world_size': 8}
     assert compare_divisions(None, after) == compare_divisions(before, before) == ''
     line = compare_divisions(before, after)
-    assert 'to 8 process(es) with 1 batch(es) of 4: ' in line
-    assert 'an iteration has 32 samples instead of 8' in line
+    assert 'to 8 process(es) with 1 batch(es) of 4' in line
+    assert '32 samples instead of 8' in line

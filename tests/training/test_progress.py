@@ -1,4 +1,4 @@
-"""Lines of the log, and what TensorBoard gets."""
+"""Tests of the training log format and the TensorBoard scalars."""
 
 import re
 
@@ -10,7 +10,7 @@ VALUES = {'l_g_pix': 0.00427331, 'l_t_real': 0.69314, 't_acc_real': 0.93491, 'gr
 
 
 class Writer:
-    """Keeps what TensorBoard gets."""
+    """A fake TensorBoard writer that records scalars."""
 
     def __init__(self):
         self.scalars = []
@@ -27,7 +27,7 @@ def log(opt_name='my_pretraining_run', rank=0, writer=None):
         progress.log(2, 1234, [1e-5, 1e-5], VALUES)
 
 
-def test_line_is_for_people(host_log):
+def test_log_line_is_human_readable(host_log):
     log()
     (line,) = host_log
     assert line.startswith('[my_pretraining_run] epoch: 2, iter:   1,234, lr: 1.00e-05 | ')
@@ -35,12 +35,12 @@ def test_line_is_for_people(host_log):
     assert re.search(r'\| \d\.\d{3} s/iter \(data 0\.000\), \d+\.\d samples/s, \d:\d\d:\d\d left$', line)
 
 
-def test_the_time_left_is_told_soon_and_once_without_the_first_iteration(host_log, monkeypatch):
+def test_remaining_time_is_logged_once_and_excludes_first_iteration(host_log, monkeypatch):
     now = 0.0
     monkeypatch.setattr('time.perf_counter', lambda: now)
     opt = {'name': 'run', 'rank': 0, 'train': {'total_iter': 100}}
     with Progress(opt, start_iter=0, samples_per_iter=1, tb_logger=None) as progress:
-        for seconds in (300, 15, 15, 15):  # the first one compiles
+        for seconds in (300, 15, 15, 15):  # the first iteration includes compilation
             progress.start_iteration()
             now += seconds
             progress.end_iteration()
@@ -49,12 +49,12 @@ def test_the_time_left_is_told_soon_and_once_without_the_first_iteration(host_lo
     assert host_log[1].endswith('0:24:00 left')
 
 
-def test_other_processes_are_silent(host_log):
+def test_only_rank_zero_logs(host_log):
     log(rank=1)
     assert host_log == []
 
 
-def test_tags_of_tensorboard():
+def test_tensorboard_tags_group_losses():
     writer = Writer()
     log(writer=writer)
     assert [(tag, iteration) for tag, _, iteration in writer.scalars] == [
@@ -78,5 +78,5 @@ def test_tags_of_tensorboard():
         ('l_pix', float('nan'), 'nan'),
     ],
 )
-def test_values(name, value, expected):
+def test_format_value_rounds_losses_and_accuracies(name, value, expected):
     assert format_value(name, value) == expected

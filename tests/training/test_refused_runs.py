@@ -1,7 +1,7 @@
-"""What a person gets wrong in an option file ends the run before it writes anything, in words that lead to the place.
+"""Tests that mistakes in an option file abort the run with a helpful error before any files are written.
 
-Each case names the words that a person needs: the section or the key, and what to change or the value. How a run finds
-out is not tested here.
+Each case lists the words that the error must contain: the section or key, and the offending value or the fix. The tests
+do not depend on how the mistake is detected.
 """
 
 import random
@@ -46,7 +46,7 @@ def options(clip_root, kind, changes):
 @pytest.mark.parametrize(
     ('kind', 'changes', 'words'),
     [
-        # What is misspelt, missing, or of another type.
+        # Misspelled, missing or wrongly typed options.
         (SPACE, {'network_g.num_feats': 8}, ['network_g.num_feats', 'num_feat?']),
         (SPACE, {'train.warmup_iters': 5}, ['train.warmup_iters', 'warmup_iter?']),
         (SPACE, {'datasets.train.gt_sizes': 32}, ['datasets.train.gt_sizes', 'gt_size?']),
@@ -58,16 +58,16 @@ def options(clip_root, kind, changes):
         (SPACE, {'train.total_iter': REMOVED}, ['train.total_iter', 'missing']),
         (SPACE, {'network_t': REMOVED}, ['network_t', 'missing']),
         (SPACE, {'train.pixel_opt.delta': -1}, ['train.pixel_opt.delta', '-1']),
-        (SPACE, {'train.ema_decay': 1}, ['train.ema_decay', 'below 1']),
-        # What is not there.
+        (SPACE, {'train.ema_decay': 1}, ['train.ema_decay', 'got 1']),
+        # Missing files, clips and devices.
         (SPACE, {'datasets.train.dataroot_gt': 'nowhere'}, ['datasets.train', 'nowhere does not exist']),
         (SPACE, {'path.pretrain_network_g': 'nowhere.pth'}, ['nowhere.pth does not exist']),
         (SPACE, {'path.pretrain_network_t': 'nowhere.pth'}, ['nowhere.pth does not exist']),
         (SPACE, {'datasets.train.exclude_clips': ['017']}, ['exclude_clips', '017']),
         (SPACE, {'num_gpu': 1}, ['num_gpu', 'GPU']),
-        # Frames that do not fit.
-        (SPACE, {'datasets.train.gt_size': 34}, ['gt_size', 'multiple of', '34']),
-        (SPACE, {'datasets.train.gt_size': 40}, ['EDVR', 'multiples of 4']),
+        # Incompatible frame sizes and counts.
+        (SPACE, {'datasets.train.gt_size': 34}, ['gt_size', 'multiple', '34']),
+        (SPACE, {'datasets.train.gt_size': 40}, ['EDVR', 'multiple', '4']),
         (SPACE, {'datasets.train.gt_size': 96}, ['gt_size', '96', '64x80']),
         (SPACE, {'datasets.train.gt_size': 16}, ['16', 'T']),
         (SPACE, {'train.discriminative_opt.random_shift': 30}, ['gt_size']),
@@ -91,7 +91,7 @@ def options(clip_root, kind, changes):
         (GAN, {'network_d': {'type': 'LossNetT'}}, ['network_d', 'LossNetT']),
         # Losses.
         (GAN, {'train.gan_opt': {'type': 'L1Loss'}}, ['train.gan_opt', 'L1Loss']),
-        (PIXELS, {'train.pixel_opt': {'type': 'L1Loss', 'reduction': 'none'}}, ['train.pixel_opt', 'one number']),
+        (PIXELS, {'train.pixel_opt': {'type': 'L1Loss', 'reduction': 'none'}}, ['train.pixel_opt', 'scalar']),
         (PIXELS, {'train.pixel_opt': {'type': 'GANLoss', 'gan_type': 'lsgan'}}, ['train.pixel_opt', 'GANLoss']),
         (PIXELS, {'train.perceptual_opt': {'type': 'L1Loss'}}, ['train.perceptual_opt', 'style loss']),
         (PIXELS, {'train.pixel_opt': REMOVED}, ['pixel', 'perceptual']),
@@ -100,29 +100,29 @@ def options(clip_root, kind, changes):
         (SPACE, {'train.discriminative_opt.radius': 3}, ['num_frame', 'radius', '7']),
         (SPACE, {'train.discriminative_opt.fake': 'generated'}, ['num_frame', 'generated']),
         (SPACE, {'train.discriminative_opt.edge_frames': True}, ['edge_frames', 'recurrent']),
-        # Optimizers, and sums that a first step does not tell.
+        # Optimizers, and inconsistent settings that the trial step cannot detect.
         (SPACE, {'train.optim_g.differentiable': True}, ['train.optim_g', 'differentiable']),
         (SPACE, {'train.init_t_iters': 4}, ['train.init_t_iters', 'total_iter', '3']),
-        (SPACE, {'train.scheduler.milestones': [9, 5]}, ['train.scheduler.milestones', 'rise']),
+        (SPACE, {'train.scheduler.milestones': [9, 5]}, ['train.scheduler.milestones', '[9, 5]']),
         (SPACE, {'train.scheduler': {**COSINE, 'restart_weights': [1]}}, ['restart_weights', 'periods']),
         (SPACE, {'datasets.train.persistent_workers': True}, ['persistent_workers', 'num_worker']),
     ],
     ids=lambda value: ' '.join(value) if isinstance(value, dict) else None,
 )
-def test_a_run_is_refused_before_it_writes(clip_root, tmp_path, monkeypatch, host_log, kind, changes, words):
+def test_invalid_options_fail_before_writing_files(clip_root, tmp_path, monkeypatch, host_log, kind, changes, words):
     if 'num_gpu' in changes and torch.cuda.is_available():
-        pytest.skip('there is a GPU')
+        pytest.skip('requires a machine without a GPU')
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path / 'root'))
     path = write_options(options(clip_root, kind, changes), tmp_path / 'wrong.yml')
     assert train_command.main(['-opt', str(path)]) == 1
-    said = next(line for line in reversed(host_log) if 'Error' in line)
-    assert [word for word in words if word not in said] == [], said
-    assert 'This is a defect' not in said
+    message = next(line for line in reversed(host_log) if 'Error' in line)
+    assert [word for word in words if word not in message] == [], message
+    assert 'a bug' not in message
     assert list((tmp_path / 'root').rglob('*')) == []
 
 
 @pytest.mark.parametrize('kind', [SPACE, PIXELS, GAN])
-def test_the_same_runs_without_a_mistake(clip_root, tmp_path, monkeypatch, kind):
+def test_valid_options_train_successfully(clip_root, tmp_path, monkeypatch, kind):
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path / 'root'))
     path = write_options(options(clip_root, kind, {}), tmp_path / 'right.yml')
     assert train_command.main(['-opt', str(path)]) == 0
@@ -135,8 +135,8 @@ def keys_of(section, path=()):
             yield from keys_of(value, (*path, name))
 
 
-def test_whatever_is_changed_ends_well(clip_root, tmp_path, monkeypatch, host_log):
-    """Values of another kind or size for keys drawn at random: refused by name, or the run works."""
+def test_fuzzed_options_are_rejected_cleanly_or_train(clip_root, tmp_path, monkeypatch, host_log):
+    """Random options are set to values of a different type or size, which must never cause an unexpected error."""
     draw = random.Random(0)
     outcomes = []
     for number in range(80):
@@ -149,7 +149,7 @@ def test_whatever_is_changed_ends_well(clip_root, tmp_path, monkeypatch, host_lo
         outcomes.append(
             train_command.main(['-opt', str(write_options(options(clip_root, kind, {key: value}), tmp_path / 'x.yml'))])
         )
-        said = '\n'.join(host_log)
-        assert 'This is a defect' not in said, (kind, key, value, said[-2000:])
-        assert outcomes[-1] == 0 or 'iter: ' in said or not list(root.rglob('*')), (kind, key, value)
+        log = '\n'.join(host_log)
+        assert 'a bug' not in log, (kind, key, value, log[-2000:])
+        assert outcomes[-1] == 0 or 'iter: ' in log or not list(root.rglob('*')), (kind, key, value)
     assert 20 < sum(outcomes) < 70

@@ -1,4 +1,4 @@
-"""A run that goes back loads the networks of its own checkpoint, those too that it began without."""
+"""Tests that a rollback loads every network from the run's checkpoint, including networks ignored on resume."""
 
 import math
 
@@ -11,7 +11,7 @@ from dlvr_plugin.weights.checkpoint import read_weights
 from tests.helpers import tiny_options, write_options
 
 
-def test_networks_that_resuming_ignored_come_from_the_checkpoint(clip_root, tmp_path, monkeypatch):
+def test_rollback_loads_networks_that_were_ignored_on_resume(clip_root, tmp_path, monkeypatch):
     root = tmp_path / 'root'
     monkeypatch.setenv('DLVR_ROOT', str(root))
     opt = tiny_options(clip_root, total_iter=2)
@@ -20,7 +20,7 @@ def test_networks_that_resuming_ignored_come_from_the_checkpoint(clip_root, tmp_
     assert train_command.main(['-opt', str(path)]) == 0
     folder = root / 'experiments/tiny'
 
-    # It goes on with another T, diverges once after its first checkpoint, and goes back to that.
+    # The run resumes with a different T, diverges once after its next checkpoint, and rolls back to that checkpoint.
     first_t = tmp_path / 'first_t.pth'
     weights = read_weights(folder / 'models/net_t_2.pth')
     torch.save({'params': {name: value + 1 for name, value in weights.items()}}, first_t)

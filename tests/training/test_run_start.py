@@ -1,4 +1,4 @@
-"""A run begins whole or not at all: one process a name, and nothing is made or moved for one that fails to start."""
+"""Tests that starting a run is atomic: one process owns each name, and a failed start creates or moves nothing."""
 
 import os
 import re
@@ -18,7 +18,7 @@ from tests.training.runs import assert_equal, barrier, everything, finish, start
 
 pytestmark = pytest.mark.slow
 
-NUM_PAIRS = int(os.environ.get('DLVR_TEST_PAIRS', '2'))  # more of them take minutes
+NUM_PAIRS = int(os.environ.get('DLVR_TEST_PAIRS', '2'))  # higher values take minutes
 TOTAL = 8
 FAILING = """
 import time
@@ -60,13 +60,13 @@ def opt(clip_root):
 
 @pytest.fixture
 def root(tmp_path, monkeypatch):
-    """Root of experiments."""
+    """Return the experiment root."""
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path / 'root'))
     return tmp_path / 'root'
 
 
 def tree(root):
-    """Return all paths below the folders of runs, and what files hold but logs, which one process shares."""
+    """Return all paths and file contents in the run folders, except for logs, which runs in one process share."""
     folders = [root / name for name in ('experiments', 'tb_logger', 'results')]
     paths = [path for folder in folders for path in (folder, *folder.rglob('*')) if path.exists()]
     return {
@@ -76,9 +76,9 @@ def tree(root):
     }
 
 
-def test_of_two_starts_at_once_one_runs_and_one_is_refused(opt, tmp_path):
-    """What was finished is kept, and what the one run gives is what it gives alone."""
-    total_iter = 5 * TOTAL  # some seconds, so that neither ends before the other begins, even on a busy machine
+def test_only_one_of_two_simultaneous_starts_succeeds(opt, tmp_path):
+    """An earlier finished run is archived, and the successful run gives the same result as a run started alone."""
+    total_iter = 5 * TOTAL  # long enough for the two runs to overlap, even on a busy machine
     opt['train']['total_iter'] = total_iter
     opt['logger']['save_checkpoint_freq'] = total_iter
     alone = tmp_path / 'alone'
@@ -87,7 +87,7 @@ def test_of_two_starts_at_once_one_runs_and_one_is_refused(opt, tmp_path):
     ran = []
     for index in range(NUM_PAIRS):
         root = tmp_path / str(index)
-        if index % 2:  # beside a finished run of this name
+        if index % 2:  # a finished run with this name already exists
             first = {**opt, 'train': {**opt['train'], 'init_t_iters': 0, 'total_iter': 1}}
             assert finish(start(first, root)) == 0
         before = {path.name: path.read_bytes() for path in root.glob('experiments/X/*/*.pth')}
@@ -97,8 +97,8 @@ def test_of_two_starts_at_once_one_runs_and_one_is_refused(opt, tmp_path):
         assert sorted(codes) == [0, 1], codes
         winner = codes.index(0)
         ran.append(winner + 1)
-        refused = (root / f'{("two", "one")[winner]}.log').read_text()
-        assert f'experiments/X is in use: process {processes[winner].pid} on' in refused
+        rejected = (root / f'{("two", "one")[winner]}.log').read_text()
+        assert re.search(rf'experiments/X is in use.*process {processes[winner].pid}\b', rejected)
         assert_equal(whole, everything(root, 'X', total_iter))
         archives = list((root / 'experiments').glob('X_archived_*'))
         assert len(archives) == len(list((root / 'tb_logger').glob('X_archived_*'))) == index % 2
@@ -106,13 +106,11 @@ def test_of_two_starts_at_once_one_runs_and_one_is_refused(opt, tmp_path):
         assert kept == before
         assert not list(root.rglob('*.lock'))
         assert len(list((root / 'experiments/X').glob('*.log'))) == 1
-    sys.stdout.write(
-        f'{NUM_PAIRS} of {NUM_PAIRS} pairs: one ran, one was refused; the first or the second ran: {ran}\n'
-    )
+    sys.stdout.write(f'{NUM_PAIRS} of {NUM_PAIRS} pairs: one run succeeded and one was rejected. Winners: {ran}\n')
 
 
-def test_a_start_that_fails_leaves_all_where_it_was(opt, tmp_path):
-    """Data, the first batch, workers, schedules and weights fail, without a run before, and beside one."""
+def test_failed_start_leaves_files_unchanged(opt, tmp_path):
+    """The dataset, first batch, workers, scheduler or weights fail, with and without an existing run."""
     root = tmp_path / 'root'
     root.mkdir()
     (tmp_path / 'failing.py').write_text(FAILING)
@@ -136,7 +134,7 @@ def test_a_start_that_fails_leaves_all_where_it_was(opt, tmp_path):
 
 
 @pytest.mark.parametrize('number', [signal.SIGINT, signal.SIGTERM])
-def test_a_signal_while_the_first_batch_is_read(opt, tmp_path, number):
+def test_signal_during_first_batch_saves_checkpoint(opt, tmp_path, number):
     root = tmp_path / 'root'
     (tmp_path / 'slow.py').write_text(FAILING)
     opt['imports'] = [str(tmp_path / 'slow.py')]
@@ -166,7 +164,7 @@ def test_restarts_before_the_first_checkpoint_share_a_folder(opt, tmp_path):
     assert logged.count('X: dlvr_plugin') == 3  # starts within a second share a file
 
 
-def test_the_copied_option_file_starts_a_run(opt, tmp_path, root):
+def test_copied_option_file_can_resume_or_restart_run(opt, tmp_path, root):
     assert train_command.main(['-opt', str(write_options(opt, tmp_path / 'X.yml'))]) == 0
     copy = root / 'experiments/X/X.yml'
     text = copy.read_text()
@@ -178,20 +176,20 @@ def test_the_copied_option_file_starts_a_run(opt, tmp_path, root):
         assert each.read_text().endswith(text.partition('\n\n')[2])
     (log,) = (root / 'experiments/X').glob('*.log')
     logged = log.read_text()
-    assert f'was there before: it is kept as {archive}.' in logged
+    assert str(archive) in logged
     assert logged.index('X: dlvr_plugin') < logged.index('Network [') < logged.index('iter:       1, lr')
 
 
-def test_a_run_in_use_is_refused_to_all_of_several_processes(opt, root):
+def test_locked_run_is_rejected_in_all_processes(opt, root):
     with FolderLock(lock_beside(root / 'experiments/X'), 'X'):
         assert [finish(process) for process in start_together(opt, root, number=2)] == [1, 1]
         assert tree(root).keys() == {'experiments', 'experiments/.X.lock'}
-    said = (root / '0.log').read_text() + (root / '1.log').read_text()
-    assert re.search(rf'InUseError: .*experiments/X is in use: process {os.getpid()} on', said)
-    assert 'Traceback' not in said
+    log = (root / '0.log').read_text() + (root / '1.log').read_text()
+    assert re.search(rf'InUseError: .*experiments/X is in use.*process {os.getpid()}\b', log)
+    assert 'Traceback' not in log
 
 
-def test_a_test_takes_its_folder_when_it_can_begin(opt, tmp_path, root, host_log):
+def test_test_command_archives_results_only_after_successful_start(opt, tmp_path, root, host_log):
     assert train_command.main(['-opt', str(write_options(opt, tmp_path / 'X.yml'))]) == 0
     clip_root = Path(opt['datasets']['train']['dataroot_gt']).parent
     options = {
@@ -206,8 +204,8 @@ def test_a_test_takes_its_folder_when_it_can_begin(opt, tmp_path, root, host_log
     before = tree(root)
     with FolderLock(lock_beside(root / 'results/T'), 'T'):
         assert test_command.main(['-opt', str(path)]) == 1
-    assert any(f'results/T is in use: process {os.getpid()} on' in message for message in host_log)
-    options['network_g']['num_feat'] = 16  # other weights
+    assert any(re.search(rf'results/T is in use.*process {os.getpid()}\b', message) for message in host_log)
+    options['network_g']['num_feat'] = 16  # no longer matches the checkpoint
     assert test_command.main(['-opt', str(write_options(options, path))]) == 1
     assert tree(root) == before
     options['network_g']['num_feat'] = 8

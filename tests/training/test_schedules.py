@@ -1,4 +1,4 @@
-"""Learning rates at an iteration are those of a run that made all iterations before it."""
+"""Tests that fast-forwarded learning rate schedules match schedules stepped through every iteration."""
 
 import random
 import time
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.filterwarnings('ignore:Detected call of')
 
 
 def model_with(schedule, model_class=BaseModel, **options):
-    """Return a model of two optimizers, the first with two groups."""
+    """Return a model with two optimizers, the first of which has two parameter groups."""
     model = model_class({'num_gpu': 0, 'is_train': True})
     for rates in ((1e-3, 3e-4), (7e-5,)):
         groups = [{'params': [torch.nn.Parameter(torch.zeros(1))], 'lr': rate} for rate in rates]
@@ -42,8 +42,8 @@ def random_schedule(rng):
 
 
 @pytest.mark.parametrize('seed', range(40))
-def test_as_if_every_iteration_was_made(seed):
-    """Rates and states are the same bits, warm-up or not, and stay so when both go on."""
+def test_advance_schedules_matches_stepping_every_iteration(seed):
+    """Learning rates and scheduler states are bit-exact with and without warm-up, and stay so in later steps."""
     rng = random.Random(seed)
     schedule, options = random_schedule(rng)
     warmup_iter = rng.choice([-1, 0, 1, 2, 7, 40])
@@ -59,7 +59,7 @@ def test_as_if_every_iteration_was_made(seed):
         assert states(advanced) == states(stepped)
 
 
-def test_no_iteration():
+def test_advancing_to_iteration_zero_changes_nothing():
     model = model_with(MultiStepRestartLR, milestones=[0], gamma=0.5)
     before = states(model)
     advance_schedules(model, 0, 10)
@@ -67,14 +67,14 @@ def test_no_iteration():
 
 
 class OwnWarmup(BaseModel):
-    """A model of a user, which says nothing of how it counts."""
+    """A custom model that overrides ``update_learning_rate`` without defining ``schedule_iters``."""
 
     def update_learning_rate(self, current_iter, warmup_iter=-1):
         super().update_learning_rate(current_iter // 2, warmup_iter)
 
 
 @pytest.mark.parametrize('model_class', [BaseModel, OwnWarmup])
-def test_schedules_and_models_of_others(model_class):
+def test_advance_schedules_supports_custom_schedulers_and_models(model_class):
     stepped, advanced = (model_with(ExponentialLR, model_class, gamma=0.9) for _ in range(2))
     for iteration in range(1, 24):
         stepped.update_learning_rate(iteration, 5)
@@ -82,13 +82,13 @@ def test_schedules_and_models_of_others(model_class):
     assert states(advanced) == states(stepped)
 
 
-def test_a_long_run_takes_no_time():
+def test_advancing_long_schedule_is_fast():
     for schedule, options in (
         (MultiStepRestartLR, {'milestones': [300_000, 400_000], 'gamma': 0.5}),
         (CosineAnnealingRestartLR, {'periods': [300_000, 400_000], 'restart_weights': [1, 0.5]}),
     ):
         model = model_with(schedule, **options)
-        began = time.perf_counter()
+        started = time.perf_counter()
         advance_schedules(model, 600_000, 5000)
-        assert time.perf_counter() - began < 0.1  # 6 to 9 s, where each iteration is made
+        assert time.perf_counter() - started < 0.1  # stepping through every iteration takes 6 to 9 s
         assert model.schedulers[0].last_epoch == 599_999

@@ -1,4 +1,4 @@
-"""Fused optimizers and losses that are read late give the same numbers."""
+"""Tests that fused optimizers and deferred loss reduction do not change the results."""
 
 import pytest
 import torch
@@ -12,7 +12,7 @@ def model():
 
 
 @pytest.mark.parametrize('name', ['Adam', 'AdamW'])
-def test_optimizers_are_fused_and_equal_the_plain_ones(model, name):
+def test_optimizers_are_fused_and_match_unfused_results(model, name):
     torch.manual_seed(0)
     start = torch.rand(50)
     results = []
@@ -29,11 +29,11 @@ def test_optimizers_are_fused_and_equal_the_plain_ones(model, name):
     assert [fused for _, fused in results] == [True, None]
     torch.testing.assert_close(results[0][0], results[1][0], rtol=1e-6, atol=1e-7)
     assert model.get_optimizer(name, [parameter], 1e-2, fused=False).param_groups[0]['fused'] is False
-    with pytest.raises(ValueError, match="must be one of Adam, AdamW, Muon, got 'SGD'"):
+    with pytest.raises(ValueError, match="Adam, AdamW, Muon.* 'SGD'"):
         model.get_optimizer('SGD', [parameter], 1e-2)
 
 
-def test_losses_are_read_when_they_are_logged(model):
+def test_losses_are_detached_and_read_at_log_time(model):
     loss = torch.tensor([1.0, 2.0], requires_grad=True)
     model.log_dict = model.reduce_loss_dict({'l_pix': loss.sum(), 'l_percep': loss * 2})
     assert not any(value.requires_grad for value in model.log_dict.values())

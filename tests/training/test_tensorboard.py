@@ -1,4 +1,4 @@
-"""TensorBoard starts in this environment, and shows what a run has logged."""
+"""Tests that TensorBoard starts in this environment and serves logged scalars."""
 
 import json
 import re
@@ -10,11 +10,11 @@ from urllib.request import urlopen
 import pytest
 from torch.utils.tensorboard import SummaryWriter
 
-SECONDS = 90  # that it may take
+SECONDS = 90  # timeout
 
 
 def wait_for(found, process, log):
-    """Return what a function finds, at last."""
+    """Poll a function until it returns a truthy value, and return that value."""
     deadline = time.monotonic() + SECONDS
     while not (result := found()):
         assert process.poll() is None, log.read_text()
@@ -29,7 +29,7 @@ def read(address):
 
 
 @pytest.mark.slow
-def test_tensorboard_shows_a_run(tmp_path):
+def test_tensorboard_serves_logged_scalars(tmp_path):
     with SummaryWriter(str(tmp_path / 'tb_logger' / 'my_run')) as writer:
         writer.add_scalar('losses/l_pix', 0.5, 1)
     log = tmp_path / 'log'

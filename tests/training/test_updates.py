@@ -1,4 +1,4 @@
-"""Accumulated, clipped and 16-bit steps, against plain ones."""
+"""Tests of gradient accumulation, clipping and mixed precision against plain optimizer steps."""
 
 from copy import deepcopy
 
@@ -20,7 +20,7 @@ def build(host_model='EDVRModel', precision=None, *, is_adversarial=False, **gua
     opt = model_options(host_model)
     if is_adversarial:
         as_adversarial(opt, weight=1.0)
-    opt['network_t']['norm'] = 'frozen'  # statistics of a batch would tell one of two from two of one
+    opt['network_t']['norm'] = 'frozen'  # batch statistics would depend on how the batch is split
     model = build_model(opt)
     used = Precision(model, **(precision or {}))
     return model, GuardedUpdates(model, scalers=used.scalers, **guards), used
@@ -41,7 +41,7 @@ def step(model, updates, batches, iteration=1):
     ('host_model', 'is_adversarial'),
     [('EDVRModel', False), ('SRModel', False), ('VideoRecurrentModel', False), ('VideoRecurrentModel', True)],
 )
-def test_two_batches_make_the_step_of_one_of_both(host_model, is_adversarial):
+def test_two_accumulated_batches_match_one_combined_batch(host_model, is_adversarial):
     torch.manual_seed(1)
     batches = [sample(5 if host_model == 'VideoRecurrentModel' else 3) for _ in range(2)]
     both = {name: torch.cat([batch[name] for batch in batches]) for name in ('lq', 'gt')}
@@ -54,10 +54,10 @@ def test_two_batches_make_the_step_of_one_of_both(host_model, is_adversarial):
                 whole[1].grad_norms[letter], accumulated[1].grad_norms[letter], rtol=1e-4, atol=0
             )
     for one, other in zip(parameters(whole[0]), parameters(accumulated[0]), strict=True):
-        torch.testing.assert_close(one, other, rtol=0, atol=2e-4)  # Adam turns rounding of small gradients into steps
+        torch.testing.assert_close(one, other, rtol=0, atol=2e-4)  # Adam amplifies rounding errors in small gradients
 
 
-def test_gradient_norm_is_torch_s_and_is_clipped():
+def test_gradient_norm_is_recorded_and_clipped():
     model, updates, _ = build(max_norms={'t': 1e-3})
     seen = []
 
@@ -71,7 +71,7 @@ def test_gradient_norm_is_torch_s_and_is_clipped():
 
 
 @pytest.mark.parametrize(('amp', 'is_adversarial'), [('bf16', False), ('fp16', False), ('fp16', True)])
-def test_sixteen_bits_come_close_to_float32(amp, is_adversarial):
+def test_mixed_precision_is_close_to_float32(amp, is_adversarial):
     torch.manual_seed(1)
     batch = sample()
     plain, half = (build(precision=each, is_adversarial=is_adversarial) for each in ({}, {'amp': amp}))
@@ -89,7 +89,7 @@ def test_sixteen_bits_come_close_to_float32(amp, is_adversarial):
         assert torch.equal(half[0].net_g(batch['lq']), type(half[0].net_g).forward(half[0].net_g, batch['lq']))
 
 
-def test_overflow_of_sixteen_bits_skips_a_step_and_lowers_the_scale():
+def test_fp16_overflow_skips_step_and_reduces_scale():
     model, updates, precision = build(precision={'amp': 'fp16'})
     before = [p.detach().clone() for p in model.net_t.parameters()]
     precision.scalers['t'].load_state_dict({**precision.scalers['t'].state_dict(), 'scale': 2.0**60})
@@ -100,18 +100,18 @@ def test_overflow_of_sixteen_bits_skips_a_step_and_lowers_the_scale():
 
 
 @pytest.mark.parametrize('is_adversarial', [False, True])
-def test_no_step_is_taken_with_bad_numbers(is_adversarial):
+def test_nan_loss_prevents_update(is_adversarial):
     model, updates, _ = build(is_adversarial=is_adversarial)
     before = [p.detach().clone() for p in parameters(model)]
     batch = sample()
     batch['gt'][0, 1, 0, 3, 3] = torch.nan
-    with pytest.raises(DivergenceError, match='a loss is not finite before the step of net_g'):
+    with pytest.raises(DivergenceError, match='loss is NaN.*net_g'):
         step(model, updates, [batch])
     assert all(torch.equal(p, q) for p, q in zip(before, parameters(model), strict=True))
 
 
 @pytest.mark.parametrize('set_to_none', [True, False])
-def test_a_model_may_say_how_gradients_are_cleared(set_to_none):
+def test_zero_grad_respects_set_to_none_and_clears_once_per_iteration(set_to_none):
     model, updates, _ = build(accum_iter=2)
     parameter = next(model.net_t.parameters())
     for index in range(2):
@@ -123,7 +123,7 @@ def test_a_model_may_say_how_gradients_are_cleared(set_to_none):
 
 
 @pytest.mark.slow
-def test_compiled_networks_compute_the_same():
+def test_compiled_networks_match_eager_networks():
     torch.manual_seed(1)
     batches = [sample() for _ in range(2)]
     plain, compiled = build(), build(precision={'compiled': ('net_g', 'net_t')})
@@ -137,7 +137,7 @@ def test_compiled_networks_compute_the_same():
 
 
 @pytest.mark.slow
-def test_processes_agree_on_a_step_that_the_last_batch_did_not_ask_for(tmp_path):
+def test_processes_stay_synchronized_when_last_batch_skips_step(tmp_path):
     torch.multiprocessing.spawn(train_in_two, (str(tmp_path),), nprocs=2)
     one, other = (torch.load(tmp_path / f'{rank}.pth') for rank in range(2))
     assert all(map(torch.equal, one, other))

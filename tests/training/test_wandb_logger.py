@@ -1,4 +1,4 @@
-"""Weights & Biases, where it is installed; without its server."""
+"""Tests of Weights & Biases logging. They are skipped if wandb is not installed, and do not use its server."""
 
 import os
 import subprocess
@@ -28,7 +28,7 @@ def run(clip_root, tmp_path):
     return train
 
 
-def test_offline(run, tmp_path):
+def test_wandb_offline_mode_records_losses(run, tmp_path):
     code, log = run('offline')
     assert code == 0, log[-2000:]
     assert 'project=tests.' in log
@@ -36,9 +36,9 @@ def test_offline(run, tmp_path):
     assert b'l_g_content' in saved.read_bytes()
 
 
-def test_nobody_is_logged_in(run):
+def test_missing_wandb_login_is_reported(run):
     code, log = run('online')
     assert code == 1
     assert 'ValueError: logger.wandb: ' in log
-    assert 'Log in by "wandb login"' in log
+    assert 'wandb login' in log
     assert 'Traceback' not in log

@@ -1,6 +1,6 @@
-"""What one of two processes does, which begins without anything imported."""
+"""The entry point for a spawned worker in two-process tests, which starts with no modules imported."""
 
-import dlvr_plugin  # noqa: F401  # makes the framework importable
+import dlvr_plugin  # noqa: F401  # makes BasicSR importable
 
 # isort: split
 import torch
@@ -14,7 +14,7 @@ from tests.models.host_classes import options_over, registered
 
 
 def train_in_two(rank: int, folder: str) -> None:
-    """Take two steps over two batches each, the second of which is left out, and save the weights."""
+    """Train for two iterations of two batches each, skipping every second batch, and save the weights."""
     torch.set_num_threads(1)
     dist.init_process_group('gloo', init_method=f'file://{folder}/meeting', rank=rank, world_size=2)
     with registered():
