@@ -1,6 +1,7 @@
-"""What option files say: read safely, described, checked, and completed for a run; nothing is written or built here.
+"""Safe loading, validation and completion of option files. No models or datasets are built here.
 
-``yaml_reader`` reads files and ``--force_yml``. ``declare`` makes of the signature of a class the section that it
-takes; ``registered``, ``basicsr_models`` and ``basicsr_datasets`` add what BasicSR does not say itself, ``run`` the
-rest of a file. ``find_problems`` checks a file by that, ``parse`` completes it, ``write`` writes the description down.
+``yaml_reader`` parses files and ``--force_yml``. ``declare`` derives the schema of a section from the signature of a
+class. ``registered``, ``basicsr_models`` and ``basicsr_datasets`` add the options that BasicSR does not declare, and
+``run`` describes the rest of the file. ``find_problems`` validates a file against this schema, ``parse`` adds the
+derived options, and ``write`` exports the schema.
 """

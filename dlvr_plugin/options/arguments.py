@@ -1,4 +1,4 @@
-"""Command-line arguments of runs, and input paths that are checked before PyTorch is loaded."""
+"""Command-line arguments for training and testing, and input path checks that run before PyTorch is imported."""
 
 import argparse
 import os
@@ -10,7 +10,7 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.names import nearest_beside
 from dlvr_plugin.core.user_modules import add_import_flag
 
-DEBUG_FREQ = 8  # iterations between validations, and between checkpoints, with ``--debug``
+DEBUG_FREQ = 8  # validation and checkpoint interval with ``--debug``, in iterations
 
 
 def check_launcher(*, is_distributed: bool) -> None:
@@ -22,40 +22,59 @@ def check_launcher(*, is_distributed: bool) -> None:
         )
 
 
-def add_run_arguments(parser: argparse.ArgumentParser) -> None:
-    """Add the flags of training and tests to a parser."""
-    parser.add_argument('-opt', type=input_text, required=True, metavar='FILE', help='option file (YAML)')
+def add_run_arguments(parser: argparse.ArgumentParser, *, is_train: bool = True) -> None:
+    """Add the training and test flags to a parser.
+
+    Like BasicSR's test script, a test run also accepts the training flags. They are hidden from its help.
+    """
+
+    def training_help(text: str) -> str:
+        return text if is_train else argparse.SUPPRESS
+
+    parser.add_argument('-opt', type=input_text, required=True, metavar='FILE', help='path to the YAML option file')
     parser.add_argument(
-        '--launcher', choices=['none', 'pytorch', 'slurm'], default='none', help='what started the processes'
+        '--launcher',
+        choices=['none', 'pytorch', 'slurm'],
+        default='none',
+        help='job launcher for distributed runs (default: none)',
     )
-    parser.add_argument('--auto_resume', action='store_true', help='go on from the newest checkpoint of this run')
     parser.add_argument(
-        '--debug', action='store_true', help=f'validate and save every {DEBUG_FREQ} iterations, no TensorBoard'
+        '--auto_resume', action='store_true', help=training_help('resume from the latest checkpoint of this run')
     )
     parser.add_argument(
-        '--local_rank', '--local-rank', type=int, default=0, help='passed by torch.distributed.launch; not used'
+        '--debug',
+        action='store_true',
+        help=training_help(f'validate and save a checkpoint every {DEBUG_FREQ} iterations, and disable TensorBoard'),
     )
+    parser.add_argument(
+        '--local_rank',
+        '--local-rank',
+        type=int,
+        default=0,
+        help='ignored; accepted for compatibility with torch.distributed.launch',
+    )
+    example = 'train:total_iter=1000 datasets:train:interval_list=[1,2]' if is_train else 'val:save_img=false'
     parser.add_argument(
         '--force_yml',
         nargs='+',
         metavar='SECTION:KEY=VALUE',
-        help='set options, with values as in a file: train:total_iter=1000 datasets:train:interval_list=[1,2]',
+        help=f'override options from the file, using YAML syntax for the values, for example {example}',
     )
     add_import_flag(parser)
 
 
 def input_path(text: str) -> Path:
-    """Return the path of a file or a folder that is read; the type of such an argument."""
+    """Convert an argument to a path. As an argparse type, it marks a file or folder that must exist."""
     return Path(text)
 
 
 def input_text(text: str) -> str:
-    """Return a path or a pattern of files that are read, or ``NAME=PATH``; the type of such an argument."""
+    """Return an argument unchanged. As an argparse type, it marks an input path, glob pattern or ``NAME=PATH``."""
     return text
 
 
 def missing_input(parser: argparse.ArgumentParser, args: argparse.Namespace) -> str | None:
-    """Return what is wrong where an argument of a parser names what does not exist, None where all is there."""
+    """Return an error message for the first input path that does not exist, or None if all of them exist."""
     inputs = [getattr(args, action.dest) for action in parser._actions if action.type in (input_path, input_text)]
     for path in _paths_in(inputs):
         if not path.exists():
@@ -64,7 +83,7 @@ def missing_input(parser: argparse.ArgumentParser, args: argparse.Namespace) -> 
 
 
 def _paths_in(value: Any) -> Iterator[Path]:
-    """Return all paths of inputs, without patterns."""
+    """Yield the paths in the value of an input argument, skipping glob patterns."""
     if isinstance(value, list):
         for each in value:
             yield from _paths_in(each)

@@ -1,6 +1,6 @@
-"""The sections of ``datasets``: what BasicSR's dataset classes and their loader read.
+"""Schemas of the ``datasets`` sections: the options of BasicSR's dataset classes and data loader.
 
-A dataset class of ours, or of a user, declares its options in a dataclass, its attribute ``Options``.
+Plugin datasets and custom datasets declare their options in a dataclass attribute named ``Options``.
 """
 
 from collections.abc import Iterable, Mapping
@@ -17,63 +17,63 @@ from dlvr_plugin.options.sections import Option, Section, Variants, section
 _COUNT = Annotated[int, POSITIVE]
 
 _LOADER = {
-    'num_worker_per_gpu': Option(Annotated[int, NOT_NEGATIVE], 'processes that read, for each GPU or process'),
-    'batch_size_per_gpu': Option(_COUNT, 'samples of a batch, for each GPU or process', on_resume=ANOTHER_ORDER),
+    'num_worker_per_gpu': Option(Annotated[int, NOT_NEGATIVE], 'number of data loader workers per GPU or process'),
+    'batch_size_per_gpu': Option(_COUNT, 'batch size per GPU or process', on_resume=ANOTHER_ORDER),
     'dataset_enlarge_ratio': Option(
-        _COUNT, 'how often an epoch goes through the set', default=1, on_resume=ANOTHER_ORDER
+        _COUNT, 'number of passes over the dataset per epoch', default=1, on_resume=ANOTHER_ORDER
     ),
-    'pin_memory': Option(bool, 'whether batches lie in page-locked memory, as prefetch_mode: cuda needs'),
-    'persistent_workers': Option(bool, 'whether the reading processes live on from epoch to epoch'),
-    'prefetch_mode': Option(Literal['cpu', 'cuda'] | None, 'how batches are fetched ahead'),
-    'num_prefetch_queue': Option(_COUNT, 'batches fetched ahead with prefetch_mode: cpu'),
+    'pin_memory': Option(bool, 'whether to load batches into pinned memory; required for prefetch_mode: cuda'),
+    'persistent_workers': Option(bool, 'whether to keep the data loader workers alive between epochs'),
+    'prefetch_mode': Option(Literal['cpu', 'cuda'] | None, 'device on which batches are prefetched'),
+    'num_prefetch_queue': Option(_COUNT, 'number of batches to prefetch with prefetch_mode: cpu'),
 }
 _LOADER = {name: each if each.on_resume else replace(each, on_resume=FREE) for name, each in _LOADER.items()}
 
 _LMDB = Section(
     {
-        'readonly': Option(bool, 'whether the LMDB is opened for reading only'),
-        'lock': Option(bool, 'whether the LMDB is locked'),
-        'readahead': Option(bool, 'whether the system reads ahead'),
+        'readonly': Option(bool, 'whether to open the LMDB in read-only mode'),
+        'lock': Option(bool, 'whether to use LMDB locking'),
+        'readahead': Option(bool, "whether to enable the operating system's readahead"),
     }
 )
 _MEMCACHED = Section(
     {
-        'server_list_cfg': Option(TEXT, 'file that lists the servers', is_required=True),
-        'client_cfg': Option(TEXT, 'file that configures the client', is_required=True),
-        'sys_path': Option(TEXT | None, 'folder of the module mc'),
+        'server_list_cfg': Option(TEXT, 'path to the memcached server list', is_required=True),
+        'client_cfg': Option(TEXT, 'path to the memcached client configuration', is_required=True),
+        'sys_path': Option(TEXT | None, 'folder that contains the mc module'),
     }
 )
 
 
 def _backends(name: str, **sections: Section) -> Variants:
-    return Variants(name, {'disk': Section({}), **sections}, 'how files are read')
+    return Variants(name, {'disk': Section({}), **sections}, 'storage backend')
 
 
 def _backend(name: str, **sections: Section) -> Option:
-    return section(_backends(name, **sections), 'how files are read', is_required=True)
+    return section(_backends(name, **sections), 'storage backend', is_required=True)
 
 
 BUILT['io_backend'] = partial(_backends, 'io_backend_of_clips', lmdb=_LMDB)
 _IO_BACKEND = _backend('io_backend', memcached=_MEMCACHED, lmdb=_LMDB)
-_TEST_BACKEND = _backend('io_backend_of_test_clips', memcached=_MEMCACHED)  # the test sets of clips take no LMDB
+_TEST_BACKEND = _backend('io_backend_of_test_clips', memcached=_MEMCACHED)  # video test datasets cannot read LMDBs
 
-_GT = {'dataroot_gt': Option(TEXT, 'ground truth: a folder or an LMDB')}
-_LQ = {'dataroot_lq': Option(TEXT, 'low-quality frames: a folder or an LMDB')}
+_GT = {'dataroot_gt': Option(TEXT, 'folder or LMDB with the ground-truth frames')}
+_LQ = {'dataroot_lq': Option(TEXT, 'folder or LMDB with the low-quality frames')}
 _META = {'meta_info_file': Option(TEXT, 'file that lists the clips')}
 _CROP = {
-    'gt_size': Option(_COUNT, 'side of the ground-truth crop in pixels, a multiple of the scale'),
-    'use_hflip': Option(bool, 'whether to flip left and right at random'),
-    'use_rot': Option(bool, 'whether to flip top and bottom, and swap height and width, at random'),
+    'gt_size': Option(_COUNT, 'size of the ground-truth crop in pixels; must be a multiple of the scale'),
+    'use_hflip': Option(bool, 'whether to apply random horizontal flips'),
+    'use_rot': Option(bool, 'whether to apply random vertical flips and transpositions'),
 }
-_NUM_FRAME = {'num_frame': Option(_COUNT, 'frames of a sample')}
-_INTERVALS = {'interval_list': Option(Annotated[list[_COUNT], NOT_EMPTY], 'steps in time to choose from')}
-_REVERSE = {'random_reverse': Option(bool, 'whether to reverse time at random')}
+_NUM_FRAME = {'num_frame': Option(_COUNT, 'number of frames per sample')}
+_INTERVALS = {'interval_list': Option(Annotated[list[_COUNT], NOT_EMPTY], 'frame intervals to sample from')}
+_REVERSE = {'random_reverse': Option(bool, 'whether to randomly reverse the frame order')}
 _NORMALIZE = {
-    'mean': Option(list[float] | None, 'of the channels, to subtract'),
-    'std': Option(list[Annotated[float, Range(above=0)]] | None, 'of the channels, to divide by'),
+    'mean': Option(list[float] | None, 'per-channel mean for normalization'),
+    'std': Option(list[Annotated[float, Range(above=0)]] | None, 'per-channel standard deviation for normalization'),
 }
-_COLOR = {'color': Option(Literal['y', 'rgb', 'RGB', 'n'] | None, 'y for the luma alone')}
-# Of BasicSR before 1.4, whose training sets have always been shuffled.
+_COLOR = {'color': Option(Literal['y', 'rgb', 'RGB', 'n'] | None, 'color space; y uses only the luma channel')}
+# Used in option files for BasicSR versions before 1.4. Training sets are always shuffled.
 _NO_LONGER_READ = {'use_shuffle': 'BasicSR'}
 
 
@@ -81,7 +81,7 @@ def _required(options: Mapping[str, Option], without: Iterable[str] = ()) -> dic
     return {name: replace(each, is_required=name not in without) for name, each in options.items()}
 
 
-_PARTITION = Option(Literal['official', 'REDS4'], 'clips kept for validation: 240 to 269, or four')
+_PARTITION = Option(Literal['official', 'REDS4'], 'validation split: clips 240 to 269, or the four REDS4 clips')
 _REDS = {
     **_required({**_GT, **_LQ, **_META, 'val_partition': _PARTITION, **_NUM_FRAME, **_CROP}),
     'io_backend': _IO_BACKEND,
@@ -92,11 +92,11 @@ _TEST_CLIPS = {
     **_required({**_GT, **_LQ}),
     **_META,
     'io_backend': _TEST_BACKEND,
-    'cache_data': Option(bool, 'whether to keep all frames in memory', is_required=True),
-    'num_frame': Option(_COUNT, 'frames that the network takes', is_required=True),
+    'cache_data': Option(bool, 'whether to cache all frames in memory', is_required=True),
+    'num_frame': Option(_COUNT, 'number of input frames for the network', is_required=True),
     'padding': Option(
         Literal['replicate', 'reflection', 'reflection_circle', 'circle'],
-        'what stands for frames beyond the ends of a clip',
+        'padding mode for frames beyond the start or end of a clip',
         is_required=True,
     ),
 }
@@ -104,12 +104,12 @@ _WITHOUT_PADDING = {name: each for name, each in _TEST_CLIPS.items() if name != 
 
 
 def _sections(phase: str) -> dict[str, Section]:
-    """Return what BasicSR's dataset classes read in a phase."""
+    """Return the schema of each BasicSR dataset class for the given phase."""
     pairs = {
         **_required({**_GT, **_LQ}),
-        'meta_info_file': Option(TEXT | None, 'file that lists the images; ~ takes all'),
+        'meta_info_file': Option(TEXT | None, 'file that lists the images; ~ uses all images'),
         'io_backend': _IO_BACKEND,
-        'filename_tmpl': Option(TEXT, 'name of a low-quality image, {} standing for that of the ground truth'),
+        'filename_tmpl': Option(TEXT, 'file name template for low-quality images; {} is the ground-truth name'),
         **(_required(_CROP) if phase == 'train' else _CROP),
         **_NORMALIZE,
         **_COLOR,
@@ -117,20 +117,20 @@ def _sections(phase: str) -> dict[str, Section]:
     sections = {
         'REDSDataset': {
             **_REDS,
-            'dataroot_flow': Option(TEXT | None, 'optical flow: a folder or an LMDB', is_required=True),
+            'dataroot_flow': Option(TEXT | None, 'folder or LMDB with the optical flow', is_required=True),
             **_required({**_INTERVALS, **_REVERSE}),
         },
         'REDSRecurrentDataset': {
             **_REDS,
             **_INTERVALS,
             **_REVERSE,
-            'test_mode': Option(bool, 'whether to take the clips kept for validation', is_required=True),
+            'test_mode': Option(bool, 'whether to use the validation clips', is_required=True),
         },
         'Vimeo90KDataset': _VIMEO,
         'Vimeo90KRecurrentDataset': {
             **_VIMEO,
-            'num_frame': Option(int, 'any number: a sample has all 7 frames', is_required=True),
-            'flip_sequence': Option(bool, 'whether to append the clip in reverse', is_required=True),
+            'num_frame': Option(int, 'ignored, because each sample contains all 7 frames', is_required=True),
+            'flip_sequence': Option(bool, 'whether to append a reversed copy of the clip', is_required=True),
         },
         'PairedImageDataset': pairs,
         'SingleImageDataset': {**_required(_LQ), **_META, 'io_backend': _IO_BACKEND, **_NORMALIZE, **_COLOR},
@@ -141,17 +141,19 @@ def _sections(phase: str) -> dict[str, Section]:
         'VideoTestDataset': _TEST_CLIPS,
         'VideoTestDUFDataset': {
             **_TEST_CLIPS,
-            'use_duf_downsampling': Option(bool, 'whether low quality is made of the ground truth', is_required=True),
+            'use_duf_downsampling': Option(
+                bool, 'whether to generate the input by downsampling the ground truth', is_required=True
+            ),
         },
         'VideoTestVimeo90KDataset': {
             **_WITHOUT_PADDING,
             **_required(_META),
-            'cache_data': Option(Literal[False], 'false: this class works no other way', is_required=True),
+            'cache_data': Option(Literal[False], 'must be false for this dataset class', is_required=True),
         },
         'VideoRecurrentTestDataset': {
             **_WITHOUT_PADDING,
-            'num_frame': Option(Annotated[int, Range(minimum=-1)], '-1, for all frames of a clip', is_required=True),
-            'cache_data': Option(Literal[True], 'true: this class works no other way', is_required=True),
+            'num_frame': Option(Annotated[int, Range(minimum=-1)], '-1 uses all frames of a clip', is_required=True),
+            'cache_data': Option(Literal[True], 'must be true for this dataset class', is_required=True),
         },
     }
     known = {key for options in sections.values() for key in options}
@@ -163,26 +165,26 @@ def _sections(phase: str) -> dict[str, Section]:
 
 @once_a_registry
 def datasets(phase: str) -> Variants:
-    """Return the sections of datasets in a phase, 'train' or 'val', which stands for tests, too.
+    """Return the schemas of all registered datasets for the phase 'train' or 'val'. Tests also use 'val'.
 
-    Of a dataset class that is not known here and declares no options, only what its loader reads is checked.
+    For an unknown dataset class that declares no options, only the data loader options are validated.
     """
-    name = {'name': Option(FolderName, 'name of the set, in logs and folders', is_required=True, on_resume=FREE)}
+    name = {'name': Option(FolderName, 'dataset name for logs and folders', is_required=True, on_resume=FREE)}
     common = {**_LOADER, **name}
     if phase == 'train':
         common = {**name, **_required(_LOADER, without=_LOADER.keys() - {'num_worker_per_gpu', 'batch_size_per_gpu'})}
     known = _sections(phase)
-    derived = {key: 'It is set by the program: scale stands at the top.' for key in ('scale', 'phase')}
+    derived = {key: 'It is set automatically. Set scale at the top level of the file.' for key in ('scale', 'phase')}
     sections = {}
     for key, dataset in sorted(DATASET_REGISTRY):
         declared = declared_by(dataset, 'Options')
         if key in known:
             found = known[key]
-        elif declared and getattr(dataset, 'of_phase', phase) == phase:  # else the class says so itself
+        elif declared and getattr(dataset, 'of_phase', phase) == phase:  # the class itself reports a wrong phase
             found = section_of(declared, skip=('name', 'type', 'phase', 'scale'))
         else:
             found = Section({}, is_open=True)
         is_known = not found.is_open or is_of_host(dataset)
         unread = {**found.unread, **(_NO_LONGER_READ if is_known else {})}
         sections[key] = found.with_options(common, elsewhere=derived, unread=unread)
-    return Variants(f'dataset_{phase}', sections, 'class of the dataset')
+    return Variants(f'dataset_{phase}', sections, 'class name of the dataset')

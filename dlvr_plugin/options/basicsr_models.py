@@ -1,9 +1,9 @@
-"""What each model class reads: networks, keys of ``train`` and of ``val``.
+"""The options that each model class uses: its networks, and the keys of ``train`` and ``val``.
 
-A class of a user, of another plugin or of this one reads what the nearest of its base classes does that is described
-here, and what it declares itself: keys of ``train`` as fields of a dataclass ``TrainOptions``, and further networks by
-their ``network_letters``. One that is composed over another class has a function ``host_models``, which returns those
-that ``host_model`` may name, and why others may not. Of a class without a base that is described, every key is taken.
+A plugin model or custom model inherits the options of its nearest base class that is described here. It can declare
+more ``train`` keys as fields of a ``TrainOptions`` dataclass, and more networks in ``network_letters``. A model that
+wraps another model has a ``host_models`` function, which returns the valid values of ``host_model`` and the reasons why
+other models are not supported. If none of the base classes is described here, any key is accepted.
 """
 
 import dataclasses
@@ -36,51 +36,51 @@ _DECAY = Annotated[float, Range(minimum=0, below=1)]
 
 @dataclass(frozen=True)
 class ModelOptions:
-    """What a model class reads."""
+    """The options that a model class uses."""
 
-    networks: tuple[str, ...] = ('g',)  # letters of its networks, ``g`` for ``network_g``
-    train: Mapping[str, Option] = field(default_factory=dict)  # keys of ``train``, beside those of the training loop
-    val: Mapping[str, Option] = field(default_factory=dict)  # keys of ``val``, beside those of every validation
-    is_known: bool = True  # whether that is all
-    note: str = ''  # what to say of other keys of ``train``
+    networks: tuple[str, ...] = ('g',)  # network suffixes, such as ``g`` for ``network_g``
+    train: Mapping[str, Option] = field(default_factory=dict)  # ``train`` keys, excluding the training loop's keys
+    val: Mapping[str, Option] = field(default_factory=dict)  # ``val`` keys, excluding the keys that all models share
+    is_known: bool = True  # False if the model may use other keys as well
+    note: str = ''  # appended to the error for an unknown ``train`` key
 
 
 @once_a_registry
 def models() -> dict[type[Any], ModelOptions]:
-    """Return what BasicSR's model classes read."""
+    """Return the options that each of BasicSR's model classes uses."""
     loss = losses()
     generator = {
-        'ema_decay': Option(_DECAY, 'decay of the moving average of G; 0 for none', default=0),
-        'optim_g': section(optimizers(), 'optimizer of G', is_required=True),
-        'scheduler': section(schedulers(), 'schedule of the learning rate', is_required=True),
+        'ema_decay': Option(_DECAY, "decay of the generator's EMA weights; 0 disables EMA", default=0),
+        'optim_g': section(optimizers(), 'generator optimizer', is_required=True),
+        'scheduler': section(schedulers(), 'learning rate scheduler', is_required=True),
         'pixel_opt': section(loss, 'pixel loss', or_nothing=True),
-        'perceptual_opt': section(loss, 'loss in a feature space', or_nothing=True),
+        'perceptual_opt': section(loss, 'perceptual loss', or_nothing=True),
     }
     edvr = {
-        'tsa_iter': Option(_COUNT | None, 'iterations that train the TSA module alone'),
-        'dcn_lr_mul': Option(_FACTOR, 'factor of the learning rate of deformable convolutions', default=1),
+        'tsa_iter': Option(_COUNT | None, 'number of initial iterations that train only the TSA module'),
+        'dcn_lr_mul': Option(_FACTOR, 'learning rate multiplier for the deformable convolutions', default=1),
     }
-    flow = Option(_COUNT | None, 'iterations that keep the flow network as it is')
+    flow = Option(_COUNT | None, 'number of initial iterations during which the flow network is frozen')
     recurrent = {
         'fix_flow': flow,
-        'flow_lr_mul': Option(_FACTOR, 'factor of the learning rate of the flow network', default=1),
+        'flow_lr_mul': Option(_FACTOR, 'learning rate multiplier for the flow network', default=1),
     }
     discriminator = {
-        'optim_d': section(optimizers(), 'optimizer of the discriminator', is_required=True),
+        'optim_d': section(optimizers(), 'discriminator optimizer', is_required=True),
         'gan_opt': section(loss, 'adversarial loss', is_required=True),
-        'net_d_iters': Option(_COUNT, 'iterations of the discriminator for one of G', default=1),
-        'net_d_init_iters': Option(_COUNT_OR_0, 'iterations that train the discriminator alone', default=0),
+        'net_d_iters': Option(_COUNT, 'number of discriminator updates per generator update', default=1),
+        'net_d_init_iters': Option(_COUNT_OR_0, 'initial iterations that train only the discriminator', default=0),
     }
-    gan = {**generator, **discriminator, 'ldl_opt': section(loss, 'loss on artifacts', or_nothing=True)}
+    gan = {**generator, **discriminator, 'ldl_opt': section(loss, 'LDL artifact loss', or_nothing=True)}
     recurrent_gan = {
         **generator,
         **discriminator,
         'fix_flow': dataclasses.replace(flow, is_required=True),
-        'lr_flow': Option(_FACTOR, 'learning rate of the flow network, where fix_flow is set'),
+        'lr_flow': Option(_FACTOR, 'learning rate of the flow network if fix_flow is set'),
     }
     clips = {
-        'flip_seq': Option(bool, 'whether to restore the clip backwards, too, and take the mean'),
-        'center_frame_only': Option(bool, 'whether the middle frame alone counts'),
+        'flip_seq': Option(bool, 'whether to also restore the reversed clip and average both results'),
+        'center_frame_only': Option(bool, 'whether to evaluate only the center frame'),
     }
     return {
         **dict.fromkeys((SRModel, SwinIRModel, VideoBaseModel), ModelOptions(train=generator)),
@@ -92,7 +92,7 @@ def models() -> dict[type[Any], ModelOptions]:
 
 
 def options_of(name: str) -> ModelOptions:
-    """Return what a class of the model registry reads; see the top of this file."""
+    """Return the options that a registered model class uses, including inherited and declared options."""
     model = MODEL_REGISTRY.get(name)
     if model in (described := models()):
         return _with_keys_of_fork(model, described[model])
@@ -106,19 +106,23 @@ def options_of(name: str) -> ModelOptions:
         networks=tuple(dict.fromkeys((*described[base].networks, *letters))),
         train={**described[base].train, **(own or {})},
         is_known=bool(letters) or own is not None,
-        note='' if is_ours else f'(Keys that {name} reads itself are declared in its TrainOptions.)',
+        note='' if is_ours else f'(If {name} uses this key, declare it in its TrainOptions.)',
     )
 
 
 def _with_keys_of_fork(model: Any, known: ModelOptions) -> ModelOptions:
     """Add the keys of ``train`` that a fork's version of a BasicSR class reads, such as SAFMN's ``fft_opt``."""
     keys = re.findall(r"train_opt(?:\.get\(|\[)['\"](\w+)['\"]", source_of(model))
-    added = {key: Option(doc='read by this fork') for key in keys if key not in known.train}
+    added = {key: Option(doc='option added by this fork') for key in keys if key not in known.train}
     return dataclasses.replace(known, train={**known.train, **added}) if added else known
 
 
 def declared_of(model: Any, base: type[Any] | None = None) -> tuple[tuple[str, ...], dict[str, Option] | None]:
-    """Return the letters and the keys of ``train`` that a class declares, with its bases up to one; None for none."""
+    """Return the network letters and the ``train`` keys that a model class declares.
+
+    Keys are collected from the class and its base classes, stopping before ``base``. The second value is None if none
+    of these classes has ``TrainOptions``.
+    """
     lineage = list(getattr(model, '__mro__', ()))
     declared = [declared_by(each, 'TrainOptions') for each in lineage[: lineage.index(base) if base else None]]
     own = {name: each for made in reversed(declared) if made for name, each in section_of(made).options.items()}
@@ -126,7 +130,7 @@ def declared_of(model: Any, base: type[Any] | None = None) -> tuple[tuple[str, .
 
 
 def _nearest_described(model: Any) -> type[Any] | None:
-    """Return the nearest base class that is described; None where one of the host's that is not comes first."""
+    """Return the nearest base class with known options, or None if an unknown BasicSR class comes first."""
     for base in model.__mro__ if isinstance(model, type) else ():
         if base in models():
             return base

@@ -1,4 +1,4 @@
-"""The data sets that option files name, for commands that look at data alone."""
+"""Reads the dataset sections of an option file, for commands that only inspect data."""
 
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -13,19 +13,20 @@ from dlvr_plugin.options.yaml_reader import read_file
 
 
 def read_datasets(path: Path, imports: Sequence[str] = ()) -> Iterator[tuple[str, int, dict[str, Any]]]:
-    """Yield phase, scale and section of the data sets that an option file names, read as a run would.
+    """Yield the phase, the scale and the options of each dataset in an option file, parsed as for a run.
 
-    What is wrong elsewhere in the file, and keys that are missing, do not matter here.
+    Missing keys, and problems in other sections of the file, are ignored.
 
     Raises:
-        OptionsError: It is no option file, or the section of a data set has a key or a value that cannot be used.
-        DataError: It has no data sets. UserModuleError: a module of ``imports`` cannot be loaded.
+        OptionsError: The file is not an option file, or a dataset section has an invalid key or value.
+        DataError: The file has no ``datasets`` section.
+        UserModuleError: A module in ``imports`` cannot be loaded.
     """
     document = read_file(path)
     load_classes_of(document, imports)
     resolve_output_paths(document.value, project_root())
     if not isinstance(document.value.get('datasets'), dict):
-        raise DataError(f'{path} is no option file: it has no section datasets.')
+        raise DataError(f'{path} is not an option file, because it has no datasets section.')
     opt, problems = check_types(document.value, is_train=is_training(document.value))
     refuse(document, [each for each in problems if each.key[0] in ('datasets', 'scale') and not each.is_missing])
     for phase, dataset in opt['datasets'].items():

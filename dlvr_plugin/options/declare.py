@@ -1,7 +1,7 @@
-"""The section of options that a class or function takes, by its signature and its docstring.
+"""Derives the schema of an option section from the signature and docstring of a class or function.
 
-Types and ranges come from annotations (``core.declarations``); where the framework has none, types from its docstrings
-(``num_feat (int): ...``), and last from default values.
+Types and ranges come from annotations (see ``core.declarations``). BasicSR has no annotations, so its types come from
+docstrings (``num_feat (int): ...``) or, as a last resort, from default values.
 """
 
 import dataclasses
@@ -30,23 +30,23 @@ TEXT = Annotated[str, NOT_EMPTY]
 
 _ANY_TEXT = Annotated[str, Length(0)]
 
-BUILT: dict[str, Callable[[], Variants]] = {}  # the sections that something is built of, by what ``Built`` calls it
-_KNOWN_PACKAGES = ('basicsr', 'dlvr_plugin', 'torch')  # whose **kwargs only swallow misspelt keys
+BUILT: dict[str, Callable[[], Variants]] = {}  # schemas of networks, losses etc., keyed by the name passed to ``Built``
+_KNOWN_PACKAGES = ('basicsr', 'dlvr_plugin', 'torch')  # in these packages, **kwargs would only hide misspelled keys
 _DOCUMENTED = {'bool': bool, 'int': int, 'float': float, 'str': TEXT, 'list': Sequence[Any], 'tuple': Sequence[Any]}
 _DOCUMENTED |= {'dict': Mapping, 'None': type(None), 'none': type(None)}
-# An argument in a docstring: its name, its type in parentheses, its text until the next argument of this indentation.
+# Matches one argument in a docstring: the name, an optional type in parentheses, and the description.
 _DOC_ARGUMENT = re.compile(r'^( +)(\w+)(?: \(([^:]*)\))?: *(.*(?:\n\1 +.*)*)', re.MULTILINE)
 
 
 def section_of(
     function: Callable[..., Any], *, skip: Collection[str] = (), types_of: Mapping[str, Any] | None = None
 ) -> Section:
-    """Return the section of the arguments of a class or function.
+    """Return the section schema for the arguments of a class or function.
 
     Args:
-        function: What is called with the section's keys; a dataclass that declares them, too.
-        skip: Arguments that do not come from the options.
-        types_of: Annotations, or options, of arguments that say less about themselves than is known.
+        function: The callable that receives the keys of the section, or a dataclass that declares them.
+        skip: Arguments that do not come from the option file.
+        types_of: Annotations or ``Option`` objects that override the declared types of some arguments.
     """
     annotations, docs = _annotations(function), _docs(function)
     fields = dataclasses.fields(function) if dataclasses.is_dataclass(function) else ()
@@ -78,10 +78,10 @@ def section_of(
 
 
 def declared_by(owner: Any, attribute: str) -> type[Any] | None:
-    """Return the dataclass of options that a class itself has as an attribute; None where it has none.
+    """Return the options dataclass that a class defines under the given attribute, or None if it has none.
 
-    That of a base class does not count: a class that reads more declares all of it, in a dataclass that may derive from
-    the other.
+    Inherited attributes are ignored. A subclass with additional options must declare all of them in its own dataclass,
+    which may extend the dataclass of its base class.
     """
     declared = vars(owner).get(attribute) if isinstance(owner, type) else None
     return declared if isinstance(declared, type) and dataclasses.is_dataclass(declared) else None
@@ -96,7 +96,7 @@ def _fields_of(markers: Sequence[Any], **arguments: Any) -> dict[str, Option]:
 
 
 def _option_of(annotation: Any) -> Option:
-    """Return the option of an annotation, in which dataclasses and marked mappings stand for sections."""
+    """Convert an annotation to an ``Option``. Dataclasses and marked mappings become nested sections."""
     markers = markers_of(annotation)
     parts = [annotation]
     if get_origin(annotation) in (Union, types.UnionType):
@@ -110,7 +110,7 @@ def _option_of(annotation: Any) -> Option:
         content = Section(fields)
     elif kinds:
         content = section_of(kinds[0]) if len(kinds) == 1 else _variants(kinds)  # type: ignore[arg-type]
-    # No option that says something is an empty text.
+    # An empty string is never a valid value for a string option.
     plain = [Mapping if part in kinds or _is_mapping(part) else TEXT if part is str else part for part in parts]
     return Option(reduce(or_, dict.fromkeys(plain)), section=content)
 
@@ -122,7 +122,7 @@ def _is_mapping(annotation: Any) -> bool:
 
 
 def _variants(kinds: Sequence[Any]) -> Variants:
-    """Return the sections of several dataclasses, each of which says by a field ``type`` which values ask for it."""
+    """Return the variants for a union of dataclasses. The ``type`` field of each lists the values that select it."""
     sections: dict[str, Section] = {}
     for kind in kinds:
         found = section_of(kind)
@@ -136,14 +136,14 @@ def _variants(kinds: Sequence[Any]) -> Variants:
 def _annotations(function: Callable[..., Any]) -> Mapping[str, Any]:
     try:
         return annotations_of(function)
-    except (NameError, TypeError):  # of names that exist for the type checker only
+    except (NameError, TypeError):  # the annotations use names that exist only during type checking
         return {}
 
 
 def _docs(function: Callable[..., Any]) -> dict[str, tuple[str, str]]:
-    """Return type and first sentence of each argument, as docstrings of class and constructor say.
+    """Return the documented type and first sentence for each argument, from the class and constructor docstrings.
 
-    Fields that a dataclass has of its base classes are described there.
+    For a dataclass, the docstrings of its base classes are also searched, because they describe the inherited fields.
     """
     found: dict[str, tuple[str, str]] = {}
     described: Sequence[Any] = (getattr(function, '__init__', None) if inspect.isclass(function) else None, function)
@@ -158,14 +158,14 @@ def _docs(function: Callable[..., Any]) -> dict[str, tuple[str, str]]:
 
 
 def _first_sentence(text: str) -> str:
-    """Return the first sentence, with YAML's word for nothing."""
+    """Return the first sentence of a description, with ``None`` replaced by YAML's ``~``."""
     text = ' '.join(re.sub(r'\bDefaults?: .*', '', text, flags=re.DOTALL).split())
     text = re.split(r'(?<=\w[\w)\]])\.(?= [A-Z]|$)', text)[0].rstrip('.') if text else ''
     return re.sub(r'\bNone\b', '~', text)
 
 
 def _documented(doc_type: str, default: Any) -> Any:
-    """Return the annotation that a docstring gives in parentheses; of types that are not known, that of the default."""
+    """Convert a docstring type to an annotation. If the type is not recognized, infer it from the default value."""
     parts = [part.strip() for part in re.split(r'[|,]| or ', doc_type) if part.strip() not in ('', 'optional')]
     found: list[Any] = []
     for part in parts:
@@ -188,7 +188,7 @@ def _typed_by(default: Any) -> Any:
         return type(default)
     if isinstance(default, (list, tuple)) and default:
         kinds = {type(each) for each in default}
-        if kinds <= {int, float}:  # 1 in a default may stand for any number
+        if kinds <= {int, float}:  # an integer in a default does not mean that floats are invalid
             return Sequence[float]
         if kinds <= {str, bool}:
             return list_of(type(default[0]))

@@ -1,7 +1,7 @@
-"""The options that a run was given: what its training states keep, and how a run that goes on differs from them.
+"""The original options of a run, which are saved in training states and compared when the run is resumed.
 
-What becomes of a difference is said where the option is declared (``core.declarations.OnResume``). The differences are
-found by the description of the options that checks them, so an option that is declared is compared.
+Each option declares whether it may change on resume (see ``core.declarations.OnResume``). The comparison uses the same
+schema as validation, so it covers every declared option.
 """
 
 import re
@@ -22,9 +22,9 @@ _NOT_DESCRIBED = Option()
 
 
 class GivenOptions:
-    """Options as a file and the command line give them, without what a run makes of them.
+    """The options from the file and the command line, without the values that are derived for a run.
 
-    ``values`` are the checked ones, as text, numbers, truth values, lists and sections, nothing else.
+    ``values`` contains the validated options as plain strings, numbers, booleans, lists and dictionaries.
     """
 
     def __init__(self, document: Document, checked: Mapping[str, Any]) -> None:
@@ -32,11 +32,12 @@ class GivenOptions:
         self.values: dict[str, Any] = plain(checked)
 
     def refusal(self, section: KeyPath, message: str) -> OptionsError | None:
-        """Return the error of options that a run cannot begin with; None where neither argument says a place.
+        """Return an OptionsError that points to the offending option, or None if it cannot be located.
 
         Args:
-            section: Where the cause stands; empty where that is not known.
-            message: What is wrong. It may begin with a key, of the section or a whole one, or with the value of one.
+            section: The section that caused the error, or an empty tuple if it is unknown.
+            message: The error message. If it starts with a key (absolute or relative to the section) or with the value
+                of an option, the error points to that option.
         """
         key, message = self._find_key(section, ' '.join(message.split()))
         if not key:
@@ -47,7 +48,7 @@ class GivenOptions:
     def _find_key(self, section: KeyPath, message: str) -> tuple[KeyPath, str]:
         match = re.match(r'([\w.]+)(?::|(?= must| is| has| names)) *(.*)', message)
         parts = tuple(match[1].split('.')) if match else ()
-        # The name of a data set stands for its section.
+        # A message may use the name of a dataset in place of its section.
         for key in (parts, (*section, *parts), (*section, *parts[1:])):
             if match and key and value_at(self.values, key) is not None:
                 return key, match[2]
@@ -59,7 +60,7 @@ class GivenOptions:
         return section, message
 
     def changes_since(self, state: Mapping[str, Any]) -> list[str] | None:
-        """Return what is applied where a run goes on from a state, a line each; None where the state has no options."""
+        """Return a log line for each change that takes effect on resume, or None if the state contains no options."""
         before = _options_in(state)
         if before is None:
             return None
@@ -71,7 +72,7 @@ class GivenOptions:
         ]
 
     def check_resumable(self, state: Mapping[str, Any], file: Path) -> None:
-        """Raise OptionsError where options cannot be applied to the training state of a file, with both values."""
+        """Raise an OptionsError with the old and new values if options changed that must stay the same on resume."""
         found = [
             each
             for each in find_differences(_options_in(state) or self.values, self.values)
@@ -80,19 +81,19 @@ class GivenOptions:
         if not found:
             return
         lines = [f'{self._document.place(each.key)}: {each}: {each.on_resume.note}.' for each in found]
-        report = format_report(f'{self._document.name}, with which {file} cannot be resumed', lines)
+        report = format_report(f'{self._document.name} ({file} cannot be resumed with these changes)', lines)
         raise OptionsError(
-            f'{report}\nSet these back to go on. Or {advise_new_run(file, state["iter"])}',
+            f'{report}\nRevert these options to resume. Or {advise_new_run(file, state["iter"])}',
             [Problem(each.key, each.on_resume.note) for each in found],
         )
 
 
 @dataclass(frozen=True)
 class Difference:
-    """One option that has another value."""
+    """An option whose value has changed."""
 
     key: KeyPath
-    before: Any  # None for ``~``, and where there was none
+    before: Any  # None if the option was ``~`` or absent
     after: Any
     on_resume: OnResume
 
@@ -101,9 +102,9 @@ class Difference:
 
 
 def find_differences(before: Mapping[str, Any], after: Mapping[str, Any]) -> list[Difference]:
-    """Return the options of a training run that count in one way and another, in the order of the file.
+    """Return the differences between two sets of training options, in file order.
 
-    An option that is not there counts as its default, where the code declares one, and else as ``~``.
+    An absent option is treated as its declared default, or as ``~`` if it has no default.
     """
     return list(_differences(run_options(True), before, after, (), OnResume()))
 
@@ -136,6 +137,6 @@ def _value(section: Mapping[str, Any], name: str, option: Option | None) -> Any:
 
 
 def _options_in(state: Mapping[str, Any]) -> dict[str, Any] | None:
-    """Return the options that a state was saved with; None for one of the framework, or of an older version."""
+    """Return the options saved in a training state, or None if BasicSR or an older plugin version saved it."""
     options = state.get('options')
     return plain(options) if isinstance(options, dict) else None

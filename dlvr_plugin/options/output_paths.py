@@ -1,4 +1,4 @@
-"""Paths of option files that lie in the folders which runs write: what one stage has made, the next one finds."""
+"""Resolves option paths that point into output folders, so that one training stage finds the outputs of another."""
 
 import os
 from pathlib import Path
@@ -8,11 +8,14 @@ _FOLDERS = ('experiments', 'results', 'tb_logger')
 
 
 def resolve_output_paths(opt: dict[Any, Any], root: Path) -> list[str]:
-    """Let relative paths below ``experiments``, ``results`` and ``tb_logger`` begin at the root of the outputs.
+    """Resolve relative paths under ``experiments``, ``results`` and ``tb_logger`` against the output root, in place.
 
-    Stages of a chain name each other's outputs so, wherever these go and wherever the command is started. A path stays
-    relative to the current folder where the root is that, or where the file is there alone. The options are changed in
-    place; what was changed is returned, a line each, for the log.
+    This lets a training stage refer to the outputs of an earlier stage, regardless of the output root and the current
+    folder. A path is left unchanged if the root is the current folder, or if the file exists only in the current
+    folder.
+
+    Returns:
+        A log line for each path that was changed.
     """
     notes: list[str] = []
     if root.resolve() != Path.cwd().resolve():
@@ -27,6 +30,6 @@ def _resolve(part: Any, root: Path, key: str, notes: list[str]) -> None:
             _resolve(value, root, place, notes)
         elif isinstance(value, str) and len(Path(value).parts) > 1 and Path(value).parts[0] in _FOLDERS:
             resolved = root / value
-            if os.path.exists(resolved) or not os.path.exists(value):  # unlike Path's, with any text
+            if os.path.exists(resolved) or not os.path.exists(value):  # unlike Path.exists, this never raises
                 part[name] = str(resolved)
-                notes.append(f'{place}: {value} is {resolved}.')
+                notes.append(f'{place}: {value} resolves to {resolved}.')

@@ -1,4 +1,4 @@
-"""Parse the command line of training and tests, and make of an option file what they take."""
+"""Parses the command line and the option file of a training or test run."""
 
 import argparse
 import random
@@ -23,22 +23,22 @@ from dlvr_plugin.options.yaml_reader import Document, force, read_file
 def parse_options(
     root_path: str | Path, is_train: bool = True, argv: Sequence[str] | None = None
 ) -> tuple[dict[str, Any], argparse.Namespace]:
-    """Read, check and complete the options of a run, as the framework's function of this name does.
+    """Read, validate and complete the options of a run. This replaces BasicSR's ``parse_options``.
 
-    Nothing is created on disk, and nothing that a file or an argument says is executed, but for the modules that
-    ``imports`` and ``--import`` name. Folders of results lie below the root.
+    Nothing is written to disk, and no code is executed except the modules listed in ``imports`` and ``--import``. The
+    output folders are located under ``root_path``.
 
     Returns:
-        The options with what the host derives from them, and the arguments. Where there are any, ``notes`` in the
-        options says which paths were resolved, and ``warnings`` which keys have no effect, for the log. ``given`` of
-        the arguments are the options without what is derived, which training states keep.
+        The options, including the values that BasicSR derives, and the parsed arguments. If present, ``opt['notes']``
+        lists the resolved paths and ``opt['warnings']`` lists the keys that have no effect. ``args.given`` contains the
+        options without the derived values, as they are saved in training states.
 
     Raises:
-        OptionsError: Options that cannot be used; the message is a report of all that is wrong with them.
-        UserModuleError: A module of ``--import`` that cannot be loaded.
+        OptionsError: The options are invalid. The message lists all problems.
+        UserModuleError: A module passed to ``--import`` cannot be loaded.
     """
     parser = argparse.ArgumentParser()
-    add_run_arguments(parser)
+    add_run_arguments(parser, is_train=is_train)
     args = parser.parse_args(argv)
     check_launcher(is_distributed=args.launcher != 'none')
     document = read_file(args.opt)
@@ -54,13 +54,16 @@ def parse_options(
 def complete_options(
     document: Document, root: Path, *, is_train: bool, launcher: str = 'none', is_debugged: bool = False
 ) -> tuple[dict[str, Any], GivenOptions]:
-    """Check what a file says, and return the options of a run, and those that were given; errors as ``parse_options``.
+    """Validate a document, and return both the completed options and the original options.
 
-    The classes that the document names are loaded. A run that is debugged saves and validates often, under a name of
-    its own.
+    Custom classes that the document refers to must already be loaded. A debug run gets a ``debug_`` name prefix, and
+    saves and validates more often.
+
+    Raises:
+        OptionsError: The options are invalid.
     """
     notes = resolve_output_paths(document.value, root)
-    # A launcher says itself how many processes there are, one a GPU.
+    # With a launcher, the launcher determines the number of processes, one per GPU.
     num_gpu = torch.cuda.device_count() if launcher == 'none' else None
     opt = check_options(document, is_train=is_train, num_gpu=num_gpu)
     given = GivenOptions(document, opt)
@@ -107,19 +110,19 @@ def _start_processes(opt: dict[str, Any], launcher: str) -> None:
     opt['dist'] = launcher != 'none'
     if opt['dist']:
         params = dict(opt.get('dist_params') or {})
-        if launcher == 'pytorch':  # torchrun says itself where the first process listens
+        if launcher == 'pytorch':  # torchrun sets the port itself
             params.pop('port', None)
         dist_util.init_dist(launcher, **params)
     opt['rank'], opt['world_size'] = dist_util.get_dist_info()
 
 
 def _seed(opt: dict[str, Any]) -> None:
-    """Seed every process by its rank; a seed that is not given is drawn once, for all of them."""
+    """Seed each process with the run's seed plus its rank. If no seed is set, sample one seed for all processes."""
     if opt.get('manual_seed') is None:
-        drawn = [random.randint(1, 10000)]
+        sampled = [random.randint(1, 10000)]
         if opt['dist']:
-            dist.broadcast_object_list(drawn)
-        opt['manual_seed'] = drawn[0]
+            dist.broadcast_object_list(sampled)
+        opt['manual_seed'] = sampled[0]
     set_random_seed(opt['manual_seed'] + opt['rank'])
 
 

@@ -1,4 +1,4 @@
-"""What is wrong with options, and the report of it."""
+"""Validation problems in option files, and the error that reports them."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -12,9 +12,9 @@ _MOST_SHOWN = 20
 
 
 class OptionsError(UserError, ValueError):
-    """Options that cannot be used; the message is a report of one line a problem.
+    """Raised for invalid options. The message lists one problem per line.
 
-    ``problems`` have the keys that they concern; there are none where a file cannot be read at all.
+    ``problems`` identifies the offending keys. It is empty if the file cannot be parsed at all.
     """
 
     def __init__(self, message: str, problems: Sequence['Problem'] = ()) -> None:
@@ -24,16 +24,16 @@ class OptionsError(UserError, ValueError):
 
 @dataclass(frozen=True)
 class Problem:
-    """One thing that is wrong."""
+    """A single validation problem."""
 
-    key: KeyPath  # a missing one is named, too
-    message: str  # what was expected, what came, and how to fix it
+    key: KeyPath  # the offending or missing key
+    message: str  # the expected value, the actual value and the fix
     is_missing: bool = False
-    is_harmless: bool = False  # whether a run goes on, after a warning
+    is_harmless: bool = False  # True if the problem is only a warning
 
 
 def dotted(key: KeyPath) -> str:
-    """Return a key as it is written in text, ``datasets.train.gt_size``; entries of lists as ``betas[1]``."""
+    """Format a key path in dotted notation, such as ``datasets.train.gt_size`` or ``betas[1]``."""
     text = ''
     for part in key:
         text += f'[{part}]' if isinstance(part, int) else f'.{part}'
@@ -41,14 +41,14 @@ def dotted(key: KeyPath) -> str:
 
 
 def value_at(values: Any, key: KeyPath) -> Any:
-    """Return the value of a key, None where there is none."""
+    """Return the value at a key path, or None if the key does not exist."""
     for part in key:
         values = values.get(part) if isinstance(values, dict) else None
     return values
 
 
 def format_report(title: str, lines: Sequence[str]) -> str:
-    """Return a report of one line a problem, of one screen at most."""
+    """Format a report with one problem per line, truncated to fit on one screen."""
     number = len(lines)
     shown = [*lines[:_MOST_SHOWN], *([f'... and {number - _MOST_SHOWN} more.'] if number > _MOST_SHOWN else [])]
     return '\n'.join([f'{number} problem{"s" * (number > 1)} in {title}:', *shown])

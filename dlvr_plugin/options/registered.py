@@ -1,4 +1,4 @@
-"""Networks, losses, metrics, optimizers and schedules: sections of which something registered is built."""
+"""Option schemas for networks, losses, metrics, optimizers and learning rate schedulers."""
 
 import functools
 from collections.abc import Callable
@@ -17,15 +17,15 @@ from dlvr_plugin.options.sections import Option, Section, Variants, section
 OPTIMIZERS = {'Adam': Adam, 'AdamW': AdamW, 'Muon': Muon}
 
 IMAGE_ARGUMENTS = ('img', 'img2', 'previous_img', 'previous_img2')
-"""What the functions of metrics are called with beside their options."""
+"""The arguments that validation passes to metric functions in addition to their options."""
 
-# What the framework's signatures and docstrings do not say.
+# Constraints that are missing from BasicSR's signatures and docstrings.
 _POSITIVE_NUMBER = Annotated[float, Range(above=0)]
 _REDUCTION = Literal['none', 'mean', 'sum']
 _GAN_TYPE = Literal['vanilla', 'lsgan', 'wgan', 'wgan_softplus', 'hinge']
-_LAYERS = Section({}, {r'(conv|relu|pool|bn)[\d_]+': Option(float, 'weight of a layer of VGG')})
+_LAYERS = Section({}, {r'(conv|relu|pool|bn)[\d_]+': Option(float, 'loss weight for this VGG layer')})
 _VGG = one_of(f'vgg{depth}{bn}' for bn in ('', '_bn') for depth in (11, 13, 16, 19))
-_CRITERION = Annotated[Literal['l1', 'fro'], Refused('l2', 'The l2 of the framework does not exist in torch.')]
+_CRITERION = Annotated[Literal['l1', 'fro'], Refused('l2', 'BasicSR maps l2 to a loss that is not in PyTorch.')]
 _LOSS_TYPES: dict[str, dict[str, Any]] = {
     'L1Loss': {'reduction': _REDUCTION},
     'MSELoss': {'reduction': _REDUCTION},
@@ -41,25 +41,25 @@ _METRIC_TYPES: dict[str, Any] = {
     'convert_to': Literal['y', 'gray'],
 }
 _OF_TENSORS = {
-    'calculate_psnr_pt': 'It takes batches of tensors, and validation has images: write calculate_psnr.',
-    'calculate_ssim_pt': 'It takes batches of tensors, and validation has images: write calculate_ssim.',
+    'calculate_psnr_pt': 'It expects tensor batches, but validation passes images. Use calculate_psnr instead.',
+    'calculate_ssim_pt': 'It expects tensor batches, but validation passes images. Use calculate_ssim instead.',
 }
 _RATE = Annotated[float, NOT_NEGATIVE]
 _BETA = Annotated[float, Range(minimum=0, below=1)]
 _OPTIMIZER_TYPES: dict[str, tuple[Any, str]] = {
     'lr': (_RATE, 'learning rate'),
-    'betas': (tuple[_BETA, _BETA], 'decay of the means of gradient and squared gradient'),
-    'momentum': (_BETA, 'decay of the mean of gradients'),
-    'eps': (_RATE, 'added to the denominator'),
-    'weight_decay': (_RATE, 'of AdamW decoupled from the gradient'),
-    'amsgrad': (bool, 'whether to use the largest squared gradient so far'),
-    'maximize': (bool, 'whether to climb'),
-    'foreach': (bool | None, 'whether to update all tensors at once'),
-    'fused': (bool | None, 'whether one kernel makes the update'),
-    'capturable': (bool, 'whether the update can be part of a CUDA graph'),
-    'differentiable': (bool, 'whether gradients flow through the update'),
+    'betas': (tuple[_BETA, _BETA], 'decay rates for the running averages of the gradient and its square'),
+    'momentum': (_BETA, 'momentum factor'),
+    'eps': (_RATE, 'term added to the denominator for numerical stability'),
+    'weight_decay': (_RATE, 'weight decay; AdamW decouples it from the gradient'),
+    'amsgrad': (bool, 'whether to use the AMSGrad variant'),
+    'maximize': (bool, 'whether to maximize the objective instead of minimizing it'),
+    'foreach': (bool | None, 'whether to use the multi-tensor (foreach) implementation'),
+    'fused': (bool | None, 'whether to use the fused implementation'),
+    'capturable': (bool, 'whether the optimizer step can be captured in a CUDA graph'),
+    'differentiable': (bool, 'whether autograd tracks the optimizer step'),
 }
-_OTHER_STATE = OnResume('refused', 'the state holds what another optimizer keeps of each weight')
+_OTHER_STATE = OnResume('refused', 'the saved state belongs to a different optimizer')
 _ITERATIONS = list[Annotated[int, NOT_NEGATIVE]]
 _SCHEDULER_TYPES: dict[str, Any] = {
     'milestones': _ITERATIONS,
@@ -74,7 +74,7 @@ _Description = TypeVar('_Description')
 
 
 def once_a_registry(function: Callable[..., _Description]) -> Callable[..., _Description]:
-    """Call a function once, and again when another class was registered."""
+    """Cache the result of a function until another class is registered."""
     cached = functools.lru_cache(lambda registered, *args: function(*args))
     registries = (ARCH_REGISTRY, DATASET_REGISTRY, LOSS_REGISTRY, METRIC_REGISTRY, MODEL_REGISTRY)
 
@@ -87,21 +87,22 @@ def once_a_registry(function: Callable[..., _Description]) -> Callable[..., _Des
 
 @once_a_registry
 def networks() -> Variants:
-    """Return the sections ``network_*``."""
-    return Variants('network', {name: section_of(each) for name, each in sorted(ARCH_REGISTRY)}, 'class of the network')
+    """Return the schemas for the ``network_*`` sections."""
+    sections = {name: section_of(each) for name, each in sorted(ARCH_REGISTRY)}
+    return Variants('network', sections, 'class name of the network')
 
 
 @once_a_registry
 def losses() -> Variants:
-    """Return the sections ``*_opt`` of losses."""
+    """Return the schemas for the ``*_opt`` loss sections."""
     sections = {name: section_of(each, types_of=_LOSS_TYPES.get(name)) for name, each in sorted(LOSS_REGISTRY)}
-    return Variants('loss', sections, 'class of the loss')
+    return Variants('loss', sections, 'class name of the loss')
 
 
 @once_a_registry
 def metrics() -> Variants:
-    """Return the sections of ``val.metrics``."""
-    better = {'better': Option(Literal['higher', 'lower'] | None, 'which values are better')}
+    """Return the schemas for the entries of ``val.metrics``."""
+    better = {'better': Option(Literal['higher', 'lower'] | None, 'whether higher or lower values are better')}
     sections = {}
     for name, each in sorted(METRIC_REGISTRY):
         if is_of_host(each) and name not in _OF_TENSORS:
@@ -110,12 +111,12 @@ def metrics() -> Variants:
             sections[name] = found.with_options(better, unread=dict.fromkeys(unread, name))
         elif name not in _OF_TENSORS:
             sections[name] = section_of(each, skip=IMAGE_ARGUMENTS).with_options(better)
-    return Variants('metric', sections, 'function of the metric', refused=_OF_TENSORS)
+    return Variants('metric', sections, 'name of the metric function', refused=_OF_TENSORS)
 
 
 @once_a_registry
 def optimizers() -> Variants:
-    """Return the sections ``optim_*``."""
+    """Return the schemas for the ``optim_*`` sections."""
     sections = {}
     for name, built in OPTIMIZERS.items():
         defaults = section_of(built, skip=('params', 'lr')).options
@@ -131,23 +132,23 @@ def optimizers() -> Variants:
             if key == 'lr' or key in defaults
         }
         sections[name] = Section(options)
-    return Variants('optimizer', sections, 'class of the optimizer', on_resume=_OTHER_STATE)
+    return Variants('optimizer', sections, 'class name of the optimizer', on_resume=_OTHER_STATE)
 
 
 @once_a_registry
 def schedulers() -> Variants:
-    """Return the sections ``scheduler*``."""
+    """Return the schemas for the ``scheduler*`` sections."""
     of_optimizer = ('optimizer', 'last_epoch')
     steps, cosine = (
         section_of(each, skip=of_optimizer, types_of=_SCHEDULER_TYPES)
         for each in (MultiStepRestartLR, CosineAnnealingRestartLR)
     )
     sections = {'MultiStepLR': steps, 'MultiStepRestartLR': steps, 'CosineAnnealingRestartLR': cosine}
-    return Variants('scheduler', sections, 'class of the schedule of the learning rate')
+    return Variants('scheduler', sections, 'class name of the learning rate scheduler')
 
 
 def is_of_host(made: Any) -> bool:
-    """Tell whether a class or function is one of BasicSR's own."""
+    """Return True if a class or function is defined in BasicSR."""
     return str(made.__module__).startswith('basicsr.')
 
 

@@ -1,4 +1,4 @@
-"""The whole of an option file: the top level, and the sections that do not depend on classes."""
+"""The schema of a complete option file: the top-level keys, and the sections that do not depend on a class."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
@@ -17,22 +17,22 @@ from dlvr_plugin.options.validation_options import ValidationOptions
 
 _NETWORKS = {'g': 'generator G', 'd': 'discriminator', 't': 'loss network T'}
 _COUNT = Annotated[int, POSITIVE]
-# Keys at the top of files of BasicSR that it does not read any more.
+# Top-level keys from older option files that BasicSR no longer uses.
 _NO_LONGER_READ = ('suffix', 'crop_border', 'save_img', 'gpu_ids', 'set_CUDA_VISIBLE_DEVICES')
-_OTHER_MODEL = OnResume('refused', 'the state is that of another model')
-_OTHER_NETWORK = OnResume('refused', 'the saved weights are those of another network')
-_OTHER_SCALE = OnResume('refused', 'the networks have learned another factor')
-_OTHER_SEED = OnResume(note='without one, a run keeps that of its state')
+_OTHER_MODEL = OnResume('refused', 'the training state belongs to a different model')
+_OTHER_NETWORK = OnResume('refused', 'the saved weights belong to a different network')
+_OTHER_SCALE = OnResume('refused', 'the networks were trained for a different scale')
+_OTHER_SEED = OnResume(note='if no seed is set, the saved seed is used')
 _FREE = ('name', 'imports', 'find_unused_parameters', 'dist_params', 'path', 'val', 'logger')
 _NUM_GPU = Annotated[int, NOT_NEGATIVE] | Literal['auto']
 _PORT = Annotated[int, Range(minimum=1, maximum=65535)]
-# NumPy takes seeds of 32 bits, and ranks and workers count up from this one.
+# NumPy requires 32-bit seeds. The limit leaves room for the offsets that ranks and workers add.
 _SEED = Annotated[int, Range(minimum=0, maximum=2**32 - 2**20)]
 
 
 @once_a_registry
 def run_options(is_train: bool) -> Variants:
-    """Return the description of all options of a training run, or of a test."""
+    """Return the schema of all options for a training run or a test."""
     phase = 'training' if is_train else 'test'
     sections: dict[str, Section | Variants] = {}
     for name, model in sorted(MODEL_REGISTRY):
@@ -40,8 +40,9 @@ def run_options(is_train: bool) -> Variants:
             sections[name] = _over_host(model, f'{phase}.{name}.over', is_train)
         else:
             sections[name] = _top_level(name, options_of(name), is_train)
-    renamed = {'BasicVSRModel': 'BasicSR calls it VideoRecurrentModel now.'}
-    return Variants(phase, sections, 'class of the model', key='model_type', refused=renamed, on_resume=_OTHER_MODEL)
+    renamed = {'BasicVSRModel': 'BasicSR renamed it to VideoRecurrentModel.'}
+    doc = 'class name of the model'
+    return Variants(phase, sections, doc, key='model_type', refused=renamed, on_resume=_OTHER_MODEL)
 
 
 def _over_host(model: Any, name: str, is_train: bool) -> Variants:
@@ -52,37 +53,37 @@ def _over_host(model: Any, name: str, is_train: bool) -> Variants:
         known = options_of(host)
         read = replace(known, networks=(*known.networks, *letters), train={**known.train, **(own or {})})
         over[host] = _top_level(f'{model.__name__} over {host}', read, is_train)
-    doc = "the framework's model class that trains G"
+    doc = 'BasicSR model class that trains the generator'
     variants = Variants(name, over, doc, key='host_model', refused=refused, on_resume=_OTHER_MODEL)
-    doc = 'what G takes and gives; ~ for what its host model says'
+    doc = 'input and output layout of the generator; ~ infers it from the host model'
     return variants.with_options({'generator_type': Option(GeneratorType | None, doc, on_resume=_OTHER_MODEL)})
 
 
 def _top_level(name: str, model: ModelOptions, is_train: bool) -> Section:
-    """Return the options of a run of one model; the name is what messages call it."""
+    """Return the top-level schema for one model class. ``name`` identifies the model in error messages."""
     options = {
-        'name': Option(FolderName, 'name of the run and of its folder', is_required=True),
-        'imports': Option(list[TEXT] | None, 'modules, or paths of files, that register classes of your own'),
+        'name': Option(FolderName, 'name of the run and its output folder', is_required=True),
+        'imports': Option(list[TEXT] | None, 'modules or Python files that register custom classes'),
         'num_gpu': Option(
-            _NUM_GPU, 'GPUs to use; 0 for the CPU, auto for all', is_required=True, on_resume=ANOTHER_ORDER
+            _NUM_GPU, 'number of GPUs; 0 uses the CPU, auto uses all GPUs', is_required=True, on_resume=ANOTHER_ORDER
         ),
         'scale': Option(
-            _COUNT, 'factor between the sizes of ground truth and low quality', default=1, on_resume=_OTHER_SCALE
+            _COUNT, 'upscaling factor from low-quality to ground-truth frames', default=1, on_resume=_OTHER_SCALE
         ),
-        'manual_seed': Option(_SEED | None, 'seed of all random numbers; ~ draws one', on_resume=_OTHER_SEED),
-        'find_unused_parameters': Option(bool, 'whether processes look for weights without gradient'),
-        'dist_params': section(_DIST_PARAMS, 'how processes find one another', or_nothing=True),
+        'manual_seed': Option(_SEED | None, 'random seed; ~ picks one at random', on_resume=_OTHER_SEED),
+        'find_unused_parameters': Option(bool, 'whether DDP searches for parameters that receive no gradient'),
+        'dist_params': section(_DIST_PARAMS, 'distributed training settings', or_nothing=True),
         'datasets': section(_datasets(is_train), 'training, validation and test sets', is_required=True),
-        'path': section(_path(name, model), 'files to load', is_required=True),
-        'train': section(_train(name, model), 'the training', is_required=is_train),
+        'path': section(_path(name, model), 'checkpoints to load and output folders', is_required=True),
+        'train': section(_train(name, model), 'training settings', is_required=is_train),
         'val': section(
-            _val(name, model, is_train), 'validation and tests', or_nothing=is_train, is_required=not is_train
+            _val(name, model, is_train), 'validation and test settings', or_nothing=is_train, is_required=not is_train
         ),
-        'logger': section(_logger(), 'what is logged and saved', is_required=is_train),
+        'logger': section(_logger(), 'logging and checkpoint settings', is_required=is_train),
     }
     options.update({name: replace(options[name], on_resume=FREE) for name in _FREE})
     if is_train:
-        doc = 'whether a run on one GPU repeats itself bit for bit, by slower operators'
+        doc = 'whether to use slower deterministic algorithms, which make single-GPU runs bit-exact'
         options['deterministic'] = Option(bool, doc, default=False)
     network = section(_trained_networks(), 'a network', on_resume=_OTHER_NETWORK)
     for letter in model.networks:
@@ -93,20 +94,20 @@ def _top_level(name: str, model: ModelOptions, is_train: bool) -> Section:
         options,
         {} if model.is_known else {r'network_\w+': network},
         is_open=not model.is_known,
-        elsewhere=dict.fromkeys(others, f'{name} does not read it. Remove it, or choose the model_type that does.'),
+        elsewhere=dict.fromkeys(others, f'{name} does not use it. Remove it, or choose a model_type that does.'),
         unread=_unread(name, model, ['network_d', *_NO_LONGER_READ], options),
     )
 
 
 def _unread(name: str, model: ModelOptions, keys: Iterable[str], options: Iterable[str]) -> dict[str, str]:
-    """Return those keys of BasicSR's models that one of them does not read; files of other models are not BasicSR's."""
+    """Return the keys that a BasicSR model ignores, mapped to its name. Other models get an empty mapping."""
     is_one = model.is_known and name in MODEL_REGISTRY and is_of_host(MODEL_REGISTRY.get(name))
     return dict.fromkeys(sorted(set(keys) - set(options)), name) if is_one else {}
 
 
 @once_a_registry
 def _trained_networks() -> Variants:
-    """Return the sections of networks whose weights a resumed run has, whatever files they began with."""
+    """Return the network schemas, with ``*_path`` options free to change because resuming loads the saved weights."""
     sections = {}
     for name, found in networks().sections.items():
         files = {key: each for key, each in found.merged().options.items() if key.endswith('_path')}
@@ -116,8 +117,8 @@ def _trained_networks() -> Variants:
 
 _DIST_PARAMS = Section(
     {
-        'backend': Option(Literal['nccl', 'gloo'], 'how processes talk; without a GPU always gloo'),
-        'port': Option(_PORT, 'port of the first process, with --launcher slurm'),
+        'backend': Option(Literal['nccl', 'gloo'], 'distributed backend; gloo is always used without a GPU'),
+        'port': Option(_PORT, 'port of the master process for --launcher slurm'),
     }
 )
 
@@ -133,26 +134,26 @@ def _datasets(is_train: bool) -> Section:
 
 
 def _path(name: str, model: ModelOptions) -> Section:
-    """Return the section ``path``; the host makes a folder of every other key."""
+    """Return the schema of the ``path`` section. BasicSR would create a folder for any other key."""
     options = {
-        'resume_state': Option(TEXT | None, 'training state to go on from'),
-        'experiments_root': Option(TEXT | None, 'folder that contains the folders of training runs'),
-        'results_root': Option(TEXT | None, 'folder that contains the folders of tests'),
-        'ignore_resume_networks': Option(list[TEXT] | None, 'networks that resuming does not load'),
+        'resume_state': Option(TEXT | None, 'training state to resume from'),
+        'experiments_root': Option(TEXT | None, 'parent folder for the outputs of training runs'),
+        'results_root': Option(TEXT | None, 'parent folder for test results'),
+        'ignore_resume_networks': Option(list[TEXT] | None, 'networks that are not loaded when resuming'),
     }
     of_a_network = {
-        'pretrain_network': Option(TEXT | None, 'weights to start from'),
-        'strict_load': Option(bool, 'whether the weights must be those of the network, all of them'),
-        'param_key': Option(TEXT | None, 'key of the weights in the file; ~ where the file is the weights'),
+        'pretrain_network': Option(TEXT | None, 'path to the pretrained weights'),
+        'strict_load': Option(bool, 'whether the checkpoint must match the network exactly'),
+        'param_key': Option(TEXT | None, 'key of the weights in the checkpoint; ~ for a plain state dict'),
     }
     for letter in model.networks:
         for prefix, option in of_a_network.items():
-            if (prefix, letter) != ('strict_load', 't'):  # T is always loaded so
+            if (prefix, letter) != ('strict_load', 't'):  # T is always loaded strictly
                 doc = f'{_NETWORKS.get(letter, "a network")}: {option.doc}'
                 options[f'{prefix}_{letter}'] = replace(option, doc=doc)
     patterns = {rf'{prefix}_\w+': option for prefix, option in of_a_network.items()}
     letters = ''.join(model.networks) if model.is_known else 'any'
-    renamed = {f'pretrain_model_{letter}': f'BasicSR calls it pretrain_network_{letter} now.' for letter in 'gd'}
+    renamed = {f'pretrain_model_{letter}': f'BasicSR renamed it to pretrain_network_{letter}.' for letter in 'gd'}
     unread = _unread(name, model, [f'{prefix}_d' for prefix in of_a_network], options)
     return Section(
         options, {} if model.is_known else patterns, elsewhere=renamed, unread=unread, name=f'path.{letters}'
@@ -161,7 +162,7 @@ def _path(name: str, model: ModelOptions) -> Section:
 
 @once_a_registry
 def _keys_of_train() -> Mapping[str, bool]:
-    """Return the keys of ``train`` that any model reads, and whether one of BasicSR does."""
+    """Return the ``train`` keys of all models, each mapped to True if a BasicSR model uses it."""
     found = {key: True for options in models().values() for key in options.train}
     for _, model in MODEL_REGISTRY:
         found |= {key: False for key in declared_of(model)[1] or {} if key not in found}
@@ -171,11 +172,11 @@ def _keys_of_train() -> Mapping[str, bool]:
 def _train(name: str, model: ModelOptions) -> Section:
     loop = section_of(RunOptions, skip=('keep_last',) if 't' in model.networks else ('keep_last', 'grad_clip_t'))
     elsewhere = {
-        key: f'{name} does not read it. Remove it, or choose the model_type that does.'
+        key: f'{name} does not use it. Remove it, or choose a model_type that does.'
         for key in _keys_of_train().keys() - model.train.keys()
     }
     if 'fix_flow' in model.train:
-        elsewhere['fix_iter'] = 'BasicSR calls it fix_flow now.'
+        elsewhere['fix_iter'] = 'BasicSR renamed it to fix_flow.'
     return Section(
         {**loop.options, **model.train},
         is_open=not model.is_known,
@@ -187,20 +188,20 @@ def _train(name: str, model: ModelOptions) -> Section:
 
 
 def _val(name: str, model: ModelOptions, is_train: bool) -> Section:
-    of_framework = {key for other in models().values() for key in other.val}
+    basicsr_keys = {key for other in models().values() for key in other.val}
     phase, reader = 'training' if is_train else 'test', ''.join(f'.{key}' for key in model.val)
-    each = Section({}, {r'.+': section(metrics(), 'a metric, by the name it has in logs')})
+    each = Section({}, {r'.+': section(metrics(), 'a metric; the key is its name in the logs')})
     return Section(
         {
-            'val_freq': Option(_COUNT, 'iterations between two validations', is_required=is_train),
+            'val_freq': Option(_COUNT, 'validation interval in iterations', is_required=is_train),
             'save_img': Option(bool, 'whether to save restored frames', is_required=True),
-            'suffix': Option(FolderName | None, 'of the names of saved frames; ~ for the name of the run'),
-            'metrics': section(each, 'what to measure', or_nothing=True),
+            'suffix': Option(FolderName | None, 'file name suffix for saved frames; ~ uses the run name'),
+            'metrics': section(each, 'metrics to compute', or_nothing=True),
             **section_of(ValidationOptions).options,
             **model.val,
         },
         is_open=not model.is_known,
-        unread=_unread(name, model, of_framework, model.val),
+        unread=_unread(name, model, basicsr_keys, model.val),
         name=f'val.{phase}{reader if model.is_known else ".any"}',
     )
 
@@ -208,15 +209,15 @@ def _val(name: str, model: ModelOptions, is_train: bool) -> Section:
 def _logger() -> Section:
     wandb = Section(
         {
-            'project': Option(TEXT | None, 'project at Weights & Biases; ~ for none'),
-            'resume_id': Option(TEXT | None, 'run to go on with'),
+            'project': Option(TEXT | None, 'Weights & Biases project; ~ disables it'),
+            'resume_id': Option(TEXT | None, 'ID of the Weights & Biases run to resume'),
         }
     )
     return Section(
         {
-            'print_freq': Option(_COUNT, 'iterations between two lines of the log', is_required=True),
-            'save_checkpoint_freq': Option(_COUNT, 'iterations between two checkpoints', is_required=True),
-            'use_tb_logger': Option(bool, 'whether to log for TensorBoard', is_required=True),
+            'print_freq': Option(_COUNT, 'logging interval in iterations', is_required=True),
+            'save_checkpoint_freq': Option(_COUNT, 'checkpoint interval in iterations', is_required=True),
+            'use_tb_logger': Option(bool, 'whether to write TensorBoard logs', is_required=True),
             'wandb': section(wandb, 'Weights & Biases', or_nothing=True),
             'keep_last': section_of(RunOptions).options['keep_last'],
         },

@@ -1,4 +1,4 @@
-"""What the options say about the run itself."""
+"""Options of the training loop."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -17,12 +17,12 @@ _OF_LOGGER = ('keep_last',)
 
 @dataclass(frozen=True, kw_only=True)
 class DivergenceOptions:
-    """What ``train.divergence`` says.
+    """Options in ``train.divergence``.
 
     Attributes:
-        policy: 'stop' the run, or 'rollback' to the last good checkpoint and go on with another order of the data.
-        max_rollbacks: How often a run may go back to its last good checkpoint.
-        max_offset: Largest mean of absolute offsets of a deformable convolution, in pixels; None for any.
+        policy: 'stop' aborts the run, and 'rollback' resumes from the last good checkpoint with a different data order.
+        max_rollbacks: Maximum number of rollbacks per run.
+        max_offset: Limit on the mean absolute offset of a deformable convolution, in pixels; None disables the check.
     """
 
     policy: Policy = 'stop'
@@ -35,19 +35,19 @@ class DivergenceOptions:
 
 @dataclass(frozen=True, kw_only=True)
 class RunOptions:
-    """Keys of ``train``, and one of ``logger``, that the training loop reads, for models of any type.
+    """Training loop options for all model types. They belong in ``train``, except ``logger.keep_last``.
 
     Attributes:
-        total_iter: Iterations of the run.
-        warmup_iter: Iterations that raise the learning rate from 0; -1 for none.
-        amp: Precision of the networks; None for float32.
-        channels_last: Whether the generator's channels lie side by side in memory.
-        compile: Which networks to compile; true for all.
-        accum_iter: Batches whose gradients make one iteration.
-        grad_clip_g: Largest norm of the gradient of G; None for any.
-        grad_clip_t: Largest norm of the gradient of T; None for any.
-        divergence: What to do where the numbers go wrong.
-        keep_last: How many checkpoints to keep; None for all.
+        total_iter: Total number of training iterations.
+        warmup_iter: Number of iterations for the learning rate warmup from 0; -1 disables warmup.
+        amp: Data type for mixed precision training; None uses float32.
+        channels_last: Whether to use the channels-last memory format for the generator.
+        compile: Networks to compile with ``torch.compile``; true compiles all networks.
+        accum_iter: Number of batches per iteration for gradient accumulation.
+        grad_clip_g: Maximum gradient norm for the generator G; None disables clipping.
+        grad_clip_t: Maximum gradient norm for the loss network T; None disables clipping.
+        divergence: Settings for detecting and handling a diverged run.
+        keep_last: Number of recent checkpoints to keep; None keeps all checkpoints.
     """
 
     total_iter: Annotated[int, POSITIVE]
@@ -68,14 +68,14 @@ class RunOptions:
 
     @property
     def networks_to_compile(self) -> tuple[str, ...]:
-        """Names of networks."""
+        """The names of the networks to compile."""
         if isinstance(self.compile, bool):
             return get_args(CompiledNetwork) if self.compile else ()
         return tuple(self.compile)
 
     @classmethod
     def from_options(cls, opt: Mapping[str, Any]) -> 'RunOptions':
-        """Read the options of a training run."""
+        """Create the training loop options from a parsed option file."""
         sections = {name: opt['logger' if name in _OF_LOGGER else 'train'] for name in cls.__annotations__}
         given = {name: section[name] for name, section in sections.items() if name in section}
         return cls(**{**given, 'divergence': DivergenceOptions(**(given.get('divergence') or {}))})

@@ -1,4 +1,4 @@
-"""Sections of options: which keys they have, which must be there, and which section a ``type`` asks for."""
+"""Schema classes for option files: single options, sections, and sections whose keys depend on ``type``."""
 
 import inspect
 import re
@@ -27,24 +27,24 @@ Define = Callable[[str, Callable[[], JsonSchema]], JsonSchema]
 """Turns a schema that is used in several places into a reference."""
 
 NOT_DECLARED: Any = inspect.Parameter.empty
-_SUFFIX = '_basicsr'  # which BasicSR's registries add to a name that they do not know
-_ALIKE = 0.9  # of two keys, of which one is the other, misspelt
-_LEAST_ALIKE = 0.6  # of two words, of which one may be the other, misspelt
+_SUFFIX = '_basicsr'  # BasicSR's registries retry an unknown name with this suffix
+_MIN_KEY_SIMILARITY = 0.9  # for treating a key as a misspelling of another key
+_MIN_WORD_SIMILARITY = 0.6  # for treating one word of a key as a misspelling
 
 
 @dataclass(frozen=True)
 class Option:
-    """A key of a section."""
+    """The schema of a single option."""
 
-    type: Any = Any  # annotation of its value, ``Mapping`` for a section
-    doc: str = ''  # what it means, in one line
+    type: Any = Any  # type annotation of the value, or ``Mapping`` for a section
+    doc: str = ''  # one-line description
     is_required: bool = False
-    default: Any = NOT_DECLARED  # as far as the code declares one
-    on_resume: OnResume | None = None  # None for what the section around it says
-    section: 'Section | Variants | None' = None  # what may stand here; None for any
+    default: Any = NOT_DECLARED  # set only if the code declares a default
+    on_resume: OnResume | None = None  # None inherits the rule of the enclosing section
+    section: 'Section | Variants | None' = None  # schema of the nested section; None accepts any keys
 
     def check(self, value: Any, key: KeyPath, problems: list[Problem]) -> Any:
-        """Return the value, converted, and append what is wrong with it to the problems."""
+        """Validate a value and return it converted to the declared type. Errors are appended to ``problems``."""
         if self.section is not None and isinstance(value, dict):
             return self.section.check(value, key, problems)
         try:
@@ -66,38 +66,38 @@ class Option:
 
 
 def section(content: 'Section | Variants', doc: str = '', *, or_nothing: bool = False, **others: Any) -> Option:
-    """Return the option of a section, which may be ``~`` as well with ``or_nothing``."""
+    """Return an option whose value is a nested section. With ``or_nothing``, the value may also be ``~``."""
     return Option(Mapping | None if or_nothing else Mapping, doc, section=content, **others)
 
 
 @dataclass(frozen=True)
 class Section:
-    """Keys and their values."""
+    """The schema of a section, which maps keys to options."""
 
     options: Mapping[str, Option]
-    patterns: Mapping[str, Option] = field(default_factory=dict)  # regular expressions, for names that users choose
-    is_open: bool = False  # whether other keys are fine, because nobody knows what reads them
-    elsewhere: Mapping[str, str] = field(default_factory=dict)  # where a key that is unknown here is read
-    note: str = ''  # what to say of a key that is unknown
-    name: str = ''  # name in the JSON Schema, unique; empty where it stands in one place
-    unread: Mapping[str, str] = field(default_factory=dict)  # keys of BasicSR's files, and what does not read them
+    patterns: Mapping[str, Option] = field(default_factory=dict)  # regular expressions for user-chosen keys
+    is_open: bool = False  # accept unknown keys, because the code that reads the section is unknown
+    elsewhere: Mapping[str, str] = field(default_factory=dict)  # hints for keys that belong somewhere else
+    note: str = ''  # appended to the error for an unknown key
+    name: str = ''  # unique name in the JSON Schema; empty if the section is used only once
+    unread: Mapping[str, str] = field(default_factory=dict)  # ignored BasicSR keys, and the class that ignores each
 
     def with_options(self, options: Mapping[str, Option], **changes: Any) -> 'Section':
-        """Return this section with more keys."""
+        """Return a copy of this section with additional options."""
         return replace(self, options={**self.options, **options}, name='', **changes)
 
     def merged(self) -> 'Section':
-        """Return this section; ``Variants`` make one of theirs."""
+        """Return this section unchanged. This mirrors ``Variants.merged``."""
         return self
 
     def find_in(self, value: Mapping[Any, Any], name: Any) -> Option | None:
-        """Return the option of a key, None where it is not known; ``Variants`` choose by the value of the section."""
+        """Return the option for a key, or None if it is unknown. Only ``Variants.find_in`` uses ``value``."""
         if name in self.options:
             return self.options[name]
         return next((each for pattern, each in self.patterns.items() if re.fullmatch(pattern, str(name))), None)
 
     def check(self, value: Any, key: KeyPath, problems: list[Problem]) -> Any:
-        """Check every key, and whether those are there that must be; return the section, converted."""
+        """Validate all keys, check that the required keys are present, and return the converted section."""
         if not isinstance(value, dict):
             problems.append(Problem(key, f'expected a section, got {describe(value)}.'))
             return value
@@ -106,7 +106,7 @@ class Section:
             if (option := self.find_in(value, name)) is not None:
                 checked[name] = option.check(each, (*key, name), problems)
             elif name in self.unread:
-                message = f'{self.unread[name]} does not read it: it has no effect and can be removed.'
+                message = f'has no effect, because {self.unread[name]} does not use it. You can remove it.'
                 problems.append(Problem((*key, name), message, is_harmless=True))
             else:
                 checked[name] = each
@@ -121,10 +121,10 @@ class Section:
 
     def _unknown(self, name: Any, value: Mapping[Any, Any]) -> str:
         if name in self.elsewhere:
-            return f'is not read here. {self.elsewhere[name]}'
+            return f'is not supported here. {self.elsewhere[name]}'
         alike = [each for each in self.options if _is_misspelt(str(name), each)]
         near = nearest(name, [each for each in alike if each not in value]) or nearest(name, alike)
-        known = f' The options are {", ".join(self.options)}.'
+        known = f' Valid options are {", ".join(self.options)}.'
         return f'unknown option.{near or known}{" " * bool(self.note)}{self.note}'
 
     def json_schema(self, define: Define) -> JsonSchema:
@@ -147,18 +147,18 @@ class Section:
 
 @dataclass(frozen=True)
 class Variants:
-    """A section whose keys depend on the value of one of them."""
+    """The schema of a section whose valid keys depend on a selector key, such as ``type``."""
 
-    name: str  # name of all the sections together, unique
-    sections: 'Mapping[str, Section | Variants]'  # the other keys, by the value of the selecting one
-    doc: str  # what the selecting key means
+    name: str  # unique name for this group of sections
+    sections: 'Mapping[str, Section | Variants]'  # the schema for each value of the selector
+    doc: str  # description of the selector; if it starts with 'class', errors also mention ``imports``
     key: str = 'type'
-    refused: Mapping[str, str] = field(default_factory=dict)  # why other values that somebody may give are refused
-    on_resume: OnResume | None = None  # of the selecting key
+    refused: Mapping[str, str] = field(default_factory=dict)  # unsupported selector values, with the reasons
+    on_resume: OnResume | None = None  # resume rule for the selector
 
     @property
     def selector(self) -> Option:
-        """The selecting key."""
+        """The option for the selector key."""
         refused = [
             Refused(name, why) for each, why in self.refused.items() for name in {each, each.removesuffix(_SUFFIX)}
         ]
@@ -167,11 +167,11 @@ class Variants:
 
     @property
     def names(self) -> dict[str, str]:
-        """The keys of the sections by what may be written for them."""
+        """A mapping from each accepted spelling of a selector value to its key in ``sections``."""
         return {each.removesuffix(_SUFFIX): each for each in self.sections} | {each: each for each in self.sections}
 
     def merged(self) -> Section:
-        """Return the keys of all the sections as one; what they do not agree on may be anything."""
+        """Merge all variants into one section. A key whose type differs between variants accepts any value."""
         parts = [each.merged() for each in self.sections.values()]
         options = {self.key: self.selector}
         for name, option in [each for part in parts for each in part.options.items()]:
@@ -186,17 +186,17 @@ class Variants:
         return None if name is None else self.sections[name].with_options({self.key: replace(self.selector, type=Any)})
 
     def find_in(self, value: Mapping[Any, Any], name: Any) -> Option | None:
-        """Return the option of a key in the section that a value asks for, None where it is not known there."""
+        """Return the option for a key in the variant that ``value`` selects, or None if the key is unknown."""
         found = self._chosen(value) or Section({self.key: self.selector})
         return found.find_in(value, name)
 
     def with_options(self, options: Mapping[str, Option], **changes: Any) -> 'Variants':
-        """Return these sections with more keys, each."""
+        """Return a copy with additional options in every variant."""
         sections = {name: each.with_options(options, **changes) for name, each in self.sections.items()}
         return replace(self, sections=sections)
 
     def check(self, value: Any, key: KeyPath, problems: list[Problem]) -> Any:
-        """Check by the section that the selecting key asks for; without it, what no section has is unknown."""
+        """Validate a section against the selected variant, or against all variants if the selector is invalid."""
         if (found := self._chosen(value)) is not None:
             return found.check({**value, self.key: self.names[value[self.key]]}, key, problems)
         merged = self.merged()
@@ -205,12 +205,12 @@ class Variants:
         checked = replace(merged, is_open=is_open).check(value, key, found_problems)
         for each in found_problems:
             if each.key == (*key, self.key) and not each.is_missing and self.doc.startswith('class'):
-                each = replace(each, message=f'{each.message} Name the file of your own class under imports.')
+                each = replace(each, message=f'{each.message} To use a custom class, list its file under imports.')
             problems.append(each)
         return checked
 
     def json_schema(self, define: Define) -> JsonSchema:
-        """Return the JSON Schema, each section by a condition."""
+        """Return the JSON Schema, with one if/then condition per variant."""
         return define(self.name, lambda: self._conditions(define))
 
     def _conditions(self, define: Define) -> JsonSchema:
@@ -228,13 +228,16 @@ class Variants:
 
 
 def _is_misspelt(name: str, known: str) -> bool:
-    """Tell whether a key may be another one, misspelt: word by word, as ``use_shuffle`` is not ``use_hflip``."""
+    """Return True if ``name`` looks like a misspelling of ``known``.
+
+    Keys are also compared word by word, so that ``use_shuffle`` does not match ``use_hflip``.
+    """
     one, other = (each.replace('_', '').lower() for each in (name, known))
-    if SequenceMatcher(a=one, b=other).ratio() >= _ALIKE:
+    if SequenceMatcher(a=one, b=other).ratio() >= _MIN_KEY_SIMILARITY:
         return True
     few, many = sorted((name.lower().split('_'), known.lower().split('_')), key=len)
     others = iter(many)
-    return all(any(SequenceMatcher(a=word, b=each).ratio() >= _LEAST_ALIKE for each in others) for word in few)
+    return all(any(SequenceMatcher(a=word, b=each).ratio() >= _MIN_WORD_SIMILARITY for each in others) for word in few)
 
 
 def _schemas(options: Mapping[str, Option], define: Define) -> JsonSchema:

@@ -1,4 +1,4 @@
-"""Classes of users that an option file or the command line names, loaded before options are checked."""
+"""Loads the custom classes named in an option file or on the command line, before the options are validated."""
 
 from collections.abc import Sequence
 
@@ -8,17 +8,18 @@ from dlvr_plugin.options.yaml_reader import Document
 
 
 def load_classes_of(document: Document, flags: Sequence[str] = ()) -> None:
-    """Load what installed packages offer, what ``--import`` names, and what the option ``imports`` names.
+    """Load custom classes from installed packages, from ``--import`` and from the ``imports`` option.
 
-    The ``imports`` of the document become all modules, those of the flags included.
+    Modules passed with ``--import`` are added to the ``imports`` of the document.
 
     Raises:
-        UserModuleError: A module of the command line cannot be loaded. OptionsError: one of the file.
+        UserModuleError: A module passed on the command line cannot be loaded.
+        OptionsError: A module listed in the option file cannot be loaded.
     """
     load_user_classes(flags)
     named = document.value.get('imports')
     if named is not None and not (isinstance(named, list) and all(isinstance(each, str) for each in named)):
-        return  # the check of the options says so
+        return  # validation reports this later
     for index, name in enumerate(named or ()):
         try:
             load_user_classes([name])

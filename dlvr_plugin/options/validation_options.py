@@ -1,4 +1,4 @@
-"""What the section ``val`` of an option file may say beside what the framework reads of it."""
+"""Options that the plugin adds to the ``val`` section of an option file."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, fields
@@ -10,14 +10,14 @@ from dlvr_plugin.core.declarations import NOT_NEGATIVE, check_fields
 
 @dataclass(frozen=True, kw_only=True)
 class ValidationOptions:
-    """Options of validation and tests.
+    """Validation and test options.
 
     Attributes:
-        skip_frames: frames at each end of a clip that no metric counts
-        nan: whether a value that is not a number is an error, or its frame is left out
-        picture_clips: clips to show in TensorBoard
-        keep_best: metric, or SET/METRIC, whose best checkpoint is kept
-        pbar: whether to show progress
+        skip_frames: Number of frames at the start and end of each clip that are excluded from the metrics.
+        nan: Whether a NaN metric value raises an error or excludes its frame.
+        picture_clips: Clips to show in TensorBoard.
+        keep_best: Metric that selects the best checkpoint to keep, as METRIC or SET/METRIC.
+        pbar: Whether to show a progress bar.
     """
 
     skip_frames: Annotated[int, NOT_NEGATIVE] = 0
@@ -31,5 +31,5 @@ class ValidationOptions:
 
     @classmethod
     def from_section(cls, section: Mapping[str, Any]) -> 'ValidationOptions':
-        """Return the options of a section ``val``, whose other keys are those of the framework."""
+        """Create the options from a ``val`` section, ignoring the keys that belong to BasicSR."""
         return cls(**{each.name: section[each.name] for each in fields(cls) if section.get(each.name) is not None})

@@ -1,7 +1,7 @@
-"""Read YAML without running what it says, and keep the line of every key.
+"""A safe YAML reader that records the line number of every key.
 
-YAML can name Python objects to make; nothing here does so. A file must be plain text, numbers, truth values, lists and
-sections; anchors (``&name``), aliases (``*name``) and merge keys (``<<``) are fine.
+Tags that construct Python objects are rejected. A file may contain only strings, numbers, booleans, lists and mappings.
+Anchors (``&name``), aliases (``*name``) and merge keys (``<<``) are supported.
 """
 
 import math
@@ -17,39 +17,44 @@ from dlvr_plugin.core import regular_files
 from dlvr_plugin.core.names import nearest_beside, shorten
 from dlvr_plugin.options.problems import KeyPath, OptionsError, dotted
 
-_MOST_BYTES = 2**18  # the longest of ours has 3,000
-_MOST_NODES = 5_000  # values and keys as they are written: reading them takes half a second
-_MOST_VALUES = 20_000  # aliases written out; a file that says more is made to exhaust the memory
+_MOST_BYTES = 2**18  # the largest bundled option file has about 3,000 bytes
+_MOST_NODES = 5_000  # keys and values before aliases are expanded; parsing this many takes half a second
+_MOST_VALUES = 20_000  # after aliases are expanded; protects against files crafted to exhaust memory
 _DEEPEST = 50
-_MOST_DIGITS = 100  # of a number; no float holds one of 310
-# Spaces of web pages and word processors, which YAML takes for letters.
+_MOST_DIGITS = 100  # per number; 310 digits would overflow a float
+# Unicode spaces that are often pasted from web pages and word processors. YAML does not treat them as whitespace.
 _ODD_SPACE = r'[\u00a0\u1680\u2000-\u200b\u202f\u205f\u3000\ufeff]'
-_ODD_IN_VALUE = re.compile(rf'^{_ODD_SPACE}|{_ODD_SPACE}$|:{_ODD_SPACE}|{_ODD_SPACE}#')  # elsewhere it may be meant
+# In other positions, such a space may be intentional.
+_ODD_IN_VALUE = re.compile(rf'^{_ODD_SPACE}|{_ODD_SPACE}$|:{_ODD_SPACE}|{_ODD_SPACE}#')
 _CORE = 'tag:yaml.org,2002:'
 _TAGS = {_CORE + name for name in ('null', 'bool', 'int', 'float', 'str', 'seq', 'map', 'merge', 'timestamp')}
 
 
 @dataclass
 class Document:
-    """What a YAML text says."""
+    """A parsed YAML document with the source location of each key."""
 
-    name: str  # file, or what else the text is called
-    value: Any  # lists and sections are never shared between two places
+    name: str  # file name or other label for error messages
+    value: Any  # aliases are copied, so no list or section is shared between two keys
     places: dict[KeyPath, str] = field(default_factory=dict)  # ``FILE:LINE``, or an entry of ``--force_yml``
 
     def place(self, key: KeyPath) -> str:
-        """Return where a key stands; for one that is not there, where the section around it begins."""
+        """Return the source location of a key. For a missing key, return the location of its enclosing section."""
         while key not in self.places and key:
             key = key[:-1]
         return self.places.get(key, self.name)
 
     def set(self, key: KeyPath, value: Any, place: str) -> None:
-        """Set what a place says, whatever stood there; sections around it are made. OptionsError: one is a value."""
+        """Set the value and source location of a key, creating parent sections as needed.
+
+        Raises:
+            OptionsError: A parent of the key is not a section.
+        """
         section = self.value
         for depth, part in enumerate(key[:-1], 1):
             section = section.setdefault(part, {})
             if not isinstance(section, dict):
-                raise OptionsError(f'{place}: {dotted(key[:depth])} is no section, it is {_shorten(section)}.')
+                raise OptionsError(f'{place}: {dotted(key[:depth])} is not a section, got {_shorten(section)}.')
         section[key[-1]] = value
         for known in [each for each in self.places if each[: len(key)] == key]:
             del self.places[known]
@@ -61,29 +66,31 @@ def read_file(path: str | Path) -> Document:
     """Read an option file.
 
     Raises:
-        OptionsError: It does not exist, is no regular file, cannot be read, is no YAML of plain values, or no section;
-            the message names the line.
+        OptionsError: The path is not a readable regular file, or the file is not a YAML mapping of plain values. The
+            message includes the line number, if there is one.
     """
     path = Path(path)
     if not path.exists():
         raise OptionsError(
-            f'{path} does not exist.{nearest_beside(path)} Relative paths count from the current folder, {Path.cwd()}.'
+            f'{path} does not exist.{nearest_beside(path)} Paths are relative to the current folder, {Path.cwd()}.'
         )
     if path.is_dir():
-        raise OptionsError(f'{path} is a folder. Give an option file (.yml).')
+        raise OptionsError(f'{path} is a folder. Pass an option file (.yml).')
     document = read_text(regular_files.read_text(path, most_bytes=_MOST_BYTES, error=OptionsError), str(path))
     if document.value is None:
         raise OptionsError(f'{path} is empty. Expected sections like datasets, network_g and path.')
     if not isinstance(document.value, dict):
-        raise OptionsError(f'{path} is no option file: expected lines "key: value", got {_shorten(document.value)}.')
+        raise OptionsError(
+            f'{path} is not an option file: expected "key: value" lines, got {_shorten(document.value)}.'
+        )
     return document
 
 
 def read_text(text: str, name: str, *, with_lines: bool = True) -> Document:
-    """Read a YAML text; ``name`` is what errors call it, such as a file.
+    """Parse a YAML string. ``name`` identifies the source in error messages.
 
     Raises:
-        OptionsError: It is no YAML of plain values; the message names the line.
+        OptionsError: The text is not valid YAML, or does not consist of plain values. The message includes the line.
     """
     places: dict[KeyPath, str] = {}
     try:
@@ -95,33 +102,33 @@ def read_text(text: str, name: str, *, with_lines: bool = True) -> Document:
         problem = '. '.join(' '.join(part.split()) for part in (error.context, error.problem) if part)
         where = f'{name}:{mark.line + 1}' if with_lines else name
         cause = _find_odd_space(text, mark) if with_lines else ''
-        raise OptionsError(f'{where}, column {mark.column + 1}: no YAML: {problem}.{cause}') from error
+        raise OptionsError(f'{where}, column {mark.column + 1}: invalid YAML: {problem}.{cause}') from error
     except yaml.YAMLError as error:
-        raise OptionsError(f'{name}: no YAML: {" ".join(str(error).split())}.') from error
+        raise OptionsError(f'{name}: invalid YAML: {" ".join(str(error).split())}.') from error
 
 
 def _find_odd_space(text: str, mark: yaml.Mark) -> str:
-    """Return a sentence on the last space that YAML does not know, up to the line of an error; empty without one."""
+    """Return a hint about the last Unicode space up to the line of an error, or an empty string if there is none."""
     lines = re.split('\r\n|[\r\n\x85\u2028\u2029]', text)[: mark.line + 1]
     for number, line in reversed(list(enumerate(lines, start=1))):
         if found := re.search(_ODD_SPACE, re.split(r'(?:^|\s)#', line)[0]):
-            return f' Line {number} has {_explain_space(found[0])}'
+            return f' Line {number} contains {_explain_space(found[0])}'
     return ''
 
 
 def _explain_space(found: str) -> str:
     name = unicodedata.name(found).lower()
-    return f'the character U+{ord(found):04X} ({name}), which YAML takes for a letter. Type an ordinary space instead.'
+    return f'U+{ord(found):04X} ({name}), which YAML does not treat as whitespace. Replace it with a regular space.'
 
 
 class _Loader(yaml.SafeLoader):
-    """Makes plain values of a text, and stops at once where it goes deep or on and on."""
+    """A YAML loader that builds only plain values, and fails fast on oversized or deeply nested input."""
 
     def __init__(self, text: str, source: str, with_lines: bool, places: dict[KeyPath, str]) -> None:
         super().__init__(text)
         self.source, self.with_lines, self.places = source, with_lines, places
         self.num_nodes = self.num_values = self.depth = 0
-        self.extents: dict[yaml.Node, tuple[int, int]] = {}  # values in a node, and how deep they are nested
+        self.extents: dict[yaml.Node, tuple[int, int]] = {}  # number of values and nesting depth of each node
 
     def place(self, node: yaml.Node | yaml.Event) -> str:
         mark: Any = node.start_mark
@@ -131,13 +138,13 @@ class _Loader(yaml.SafeLoader):
         return OptionsError(f'{self.place(node)}: {message}')
 
     def compose_node(self, parent: yaml.Node | None, index: Any) -> yaml.Node:
-        """Make a node, and count what it holds with all aliases written out."""
+        """Compose a node, and enforce the size and depth limits with all aliases expanded."""
         event = self.peek_event()
         self.num_nodes, self.depth = self.num_nodes + 1, self.depth + 1
         if self.depth > _DEEPEST:
-            raise self.error(event, f'sections and lists are nested more than {_DEEPEST} deep.')
+            raise self.error(event, f'sections and lists are nested more than {_DEEPEST} levels deep.')
         if self.num_nodes > _MOST_NODES:
-            raise self.error(event, f'no option file says so much: more than {_MOST_NODES} keys and values.')
+            raise self.error(event, f'the file is too large: it has more than {_MOST_NODES} keys and values.')
         node: Any = super().compose_node(parent, index)
         is_alias = isinstance(event, yaml.AliasEvent)
         if not is_alias:
@@ -150,19 +157,19 @@ class _Loader(yaml.SafeLoader):
         size, height = self.extents[node]
         self.num_values += size if is_alias else 1
         if self.num_values > _MOST_VALUES:
-            raise self.error(event, f'aliases make more of this text than {_MOST_VALUES} values.')
+            raise self.error(event, f'aliases expand to more than {_MOST_VALUES} values.')
         self.depth -= 1
         if self.depth + height > _DEEPEST:
-            raise self.error(event, f'aliases make sections of this text that are nested more than {_DEEPEST} deep.')
+            raise self.error(event, f'aliases expand to sections that are nested more than {_DEEPEST} levels deep.')
         return node
 
     def build(self, node: yaml.Node, key: KeyPath) -> Any:
-        """Return the value of a node."""
+        """Convert a node to a plain Python value, and record the locations of its keys."""
         if node.tag not in _TAGS:
             raise self.error(
                 node,
-                f'the tag {node.tag.replace(_CORE, "!!")} is not allowed; options are plain text, numbers, truth '
-                'values, lists and sections. Nothing was executed.',
+                f'the tag {node.tag.replace(_CORE, "!!")} is not allowed. Options may contain only strings, numbers, '
+                'booleans, lists and sections. Nothing was executed.',
             )
         if isinstance(node, yaml.ScalarNode):
             return self._build_scalar(node)
@@ -177,23 +184,23 @@ class _Loader(yaml.SafeLoader):
         return values if isinstance(node, yaml.MappingNode) else list(values.values())
 
     def _entries(self, node: yaml.MappingNode) -> dict[str | int, tuple[yaml.Node, yaml.Node]]:
-        """Return the entries of a section, those of merged sections included, own ones first in rank."""
+        """Return the entries of a mapping, including merged entries. Its own entries take precedence."""
         own: dict[str | int, tuple[yaml.Node, yaml.Node]] = {}
         merged: dict[str | int, tuple[yaml.Node, yaml.Node]] = {}
         for name_node, value_node in node.value:
             if name_node.tag == _CORE + 'merge':
                 for each in value_node.value if isinstance(value_node, yaml.SequenceNode) else [value_node]:
                     if not isinstance(each, yaml.MappingNode):
-                        raise self.error(value_node, '<< takes a section, or a list of sections.')
+                        raise self.error(value_node, 'the merge key << requires a section or a list of sections.')
                     for name, entry in self._entries(each).items():
                         merged.setdefault(name, entry)
                 continue
             name = self.build(name_node, ())
             if isinstance(name, bool) or not isinstance(name, (str, int)):
-                raise self.error(name_node, f'a key must be text or a whole number, got {_shorten(name)}. Quote it.')
+                raise self.error(name_node, f'a key must be a string or an integer, got {_shorten(name)}. Quote it.')
             if name in own:
                 first = self.place(own[name][0])
-                message = f'the key {name} stands here for the second time; the first is at {first}. Remove one.'
+                message = f'duplicate key {name}, first defined at {first}. Remove one of them.'
                 raise self.error(name_node, message)
             own[name] = (name_node, value_node)
         return {**merged, **own}
@@ -201,24 +208,24 @@ class _Loader(yaml.SafeLoader):
     def _build_scalar(self, node: yaml.ScalarNode) -> Any:
         tag, shown = node.tag.replace(_CORE, '!!'), _shorten(node.value)
         if node.style is None and (found := _ODD_IN_VALUE.search(node.value)):
-            raise self.error(node, f'{shown} has {_explain_space(found[0].strip(":#"))}')
+            raise self.error(node, f'{shown} contains {_explain_space(found[0].strip(":#"))}')
         if tag in ('!!int', '!!float') and len(node.value) > _MOST_DIGITS:
             raise self.error(
                 node,
-                f'{shown} has {len(node.value)} characters, too many for a number; expected at most {_MOST_DIGITS}. '
-                'Quote it where it is text.',
+                f'{shown} has {len(node.value)} characters, but a number may have at most {_MOST_DIGITS}. '
+                'If it is a string, put it in quotes.',
             )
         try:
             value = self.construct_object(node)
         except (ValueError, TypeError, KeyError, AttributeError, OverflowError, yaml.YAMLError) as error:
-            raise self.error(node, f'{shown} cannot be read as {tag}.') from error
+            raise self.error(node, f'{shown} cannot be parsed as {tag}.') from error
         if isinstance(value, float) and math.isinf(value) and 'inf' not in node.value.lower():
-            raise self.error(node, f'{shown} is larger than any number here.')
+            raise self.error(node, f'{shown} is too large for a floating-point number.')
         return value
 
 
 def force(document: Document, entries: list[str]) -> None:
-    """Set values in a document, by entries ``section:key=value`` of ``--force_yml``, each read as in a file."""
+    """Apply ``--force_yml`` overrides of the form ``section:key=value`` to a document. Values are parsed as YAML."""
     for entry in entries:
         name = f'--force_yml {entry}'
         path, equals, text = entry.partition('=')

@@ -1,4 +1,4 @@
-"""Option files of the repository, and what is wrong with options, line by line."""
+"""Helpers that read the repository's option files and return validation errors as strings."""
 
 import json
 from pathlib import Path
@@ -14,13 +14,13 @@ from tests.helpers import REPOSITORY
 
 
 def lines(opt, *, is_train=True):
-    """Return what options say themselves."""
+    """Return one line for each problem that static validation finds."""
     _, problems = find_problems(opt, is_train=is_train, num_gpu=torch.cuda.device_count())
     return [f'{dotted(problem.key)}: {problem.message}' for problem in problems]
 
 
 def refusal(opt):
-    """Return what a run says before it writes anything, '' for nothing."""
+    """Return the error message from a dry run of the options, or an empty string if the dry run succeeds."""
     host.apply()
     try:
         try_run(Document('x.yml', json.loads(json.dumps(opt))), Path('nowhere'))

@@ -1,6 +1,6 @@
-"""Option files that BasicSR runs are accepted; what it ignores is named, what is misspelt refused.
+"""Valid BasicSR option files are accepted, ignored keys cause warnings, and misspelled keys are rejected.
 
-A case is a file, what is changed in it, and words of the refusal, or of each warning.
+Each test case consists of changes to a base file, and the expected error text or the keys that cause a warning.
 """
 
 from copy import deepcopy
@@ -76,7 +76,7 @@ TEST_OF_CLIPS = {**CLIPS, **{key: None for key in CLIPS if key.startswith(('trai
 
 
 def read(changes):
-    """Return a document with the changes; None removes a key."""
+    """Return the base file as a document with the changes applied. A value of None removes the key."""
     document = read_text(IMAGES, 'x.yml')
     for key, value in changes.items():
         *sections, name = key.split('.')
@@ -115,44 +115,43 @@ def read(changes):
          ['train.optim_d', 'train.gan_opt', 'train.tsa_iter', 'network_d', 'path.pretrain_network_d']),
     ],
 )  # fmt: skip
-def test_what_basicsr_runs(changes, ignored):
+def test_valid_basicsr_files_are_accepted_with_warnings_for_unused_keys(changes, ignored):
     document = read(changes)
     check_options(document, is_train='train' in document.value)
     warnings = find_warnings(document, is_train='train' in document.value)
     assert {each.split(': ')[1] for each in warnings} == set(ignored)
-    assert all(each.endswith(' does not read it: it has no effect and can be removed.') for each in warnings)
+    assert all('no effect' in each for each in warnings)
 
 
 @pytest.mark.parametrize(
-    ('changes', 'words'),
+    ('changes', 'pattern'),
     [
         ({'datasets.train.use_flip': True}, 'datasets.train.use_flip: unknown option. Did you mean use_hflip?'),
-        ({'datasets.train.use_crop': True}, 'datasets.train.use_crop: unknown option. The options are'),
-        ({'datasets.train.use_shufle': True}, 'datasets.train.use_shufle: unknown option. The options are'),
+        ({'datasets.train.use_crop': True}, 'datasets.train.use_crop: unknown option. Valid options'),
+        ({'datasets.train.use_shufle': True}, 'datasets.train.use_shufle: unknown option. Valid options'),
         ({'datasets.train.batch_size': 4}, 'batch_size: unknown option. Did you mean batch_size_per_gpu?'),
-        ({**CLIPS, 'train.fix_iter': 50}, 'train.fix_iter: is not read here. BasicSR calls it fix_flow now.'),
-        ({'path.pretrain_model_g': 'x.pth'}, 'BasicSR calls it pretrain_network_g now.'),
+        ({**CLIPS, 'train.fix_iter': 50}, 'train.fix_iter: .*renamed.*fix_flow'),
+        ({'path.pretrain_model_g': 'x.pth'}, 'path.pretrain_model_g: .*renamed.*pretrain_network_g'),
         ({'path.strict_load': False}, 'path.strict_load: unknown option. Did you mean strict_load_g?'),
-        ({'train.discriminative_opt': {}}, 'train.discriminative_opt: is not read here. SRModel does not read it.'),
-        ({'model_type': 'BasicVSRModel'}, 'BasicSR calls it VideoRecurrentModel now.'),
+        ({'train.discriminative_opt': {}}, 'train.discriminative_opt: .*not supported.*SRModel'),
+        ({'model_type': 'BasicVSRModel'}, 'model_type: .*renamed.*VideoRecurrentModel'),
         ({'model_type': 'RealESRGANModle'}, 'Did you mean RealESRGANModel?'),
         ({**GAN, 'model_type': 'SRGANModel', 'network_d.type': 'UNetDiscriminatorSM'}, 'mean UNetDiscriminatorSN?'),
         ({'model_type': 'SRGANModel'}, 'network_d: is missing'),
         ({'model_type': 'VideoGANModel'}, 'train.optim_d: is missing'),
         ({**CLIPS_GAN, 'train.fix_flow': None}, 'train.fix_flow: is missing'),
         ({**GAN, 'model_type': 'SRGANModel', 'train.gan_opt.gan_type': 'vanila'}, 'Did you mean vanilla?'),
-        ({**VIMEO, 'datasets.train.num_frame': 'all'}, 'datasets.train.num_frame: expected a whole number'),
+        ({**VIMEO, 'datasets.train.num_frame': 'all'}, 'datasets.train.num_frame: .*an integer'),
     ],
 )  # fmt: skip
-def test_what_is_misspelt_or_fails_there(changes, words):
+def test_misspelled_renamed_and_missing_keys_are_rejected(changes, pattern):
     document = read(changes)
-    with pytest.raises(OptionsError) as caught:
+    with pytest.raises(OptionsError, match=pattern):
         check_options(document, is_train=True)
-    assert words in str(caught.value)
 
 
-def test_a_scale_that_a_test_does_not_read(clip_root):
-    """Frames for TOFlow are enlarged before, and BasicSR's file says all the same by what."""
+def test_unused_scale_is_accepted_in_a_test_file(clip_root):
+    """TOFlow takes frames that are already upscaled, but BasicSR's option file still specifies the scale."""
     clips = {**video_test_set(clip_root, 7), 'dataroot_lq': str(clip_root / 'GT')}
     network = {'model_type': 'VideoBaseModel', 'network_g': {'type': 'TOFlow'}}
     check_options(read({**TEST, **network, 'datasets.test': clips}), is_train=False)

@@ -1,4 +1,4 @@
-"""What a resumed run changes: found by the description of the options, with the rule that stands there."""
+"""Detection of options that changed when a run is resumed, and the resume rule that applies to each."""
 
 import re
 from copy import deepcopy
@@ -19,7 +19,7 @@ FILE = REPOSITORY / 'options/demo/2_discriminative_space.yml'
 
 
 def given(value):
-    """Return given options of a value, checked without files."""
+    """Return ``GivenOptions`` for a dictionary, validated without reading any files."""
     document = Document('options.yml', deepcopy(value))
     return GivenOptions(document, check_options(document, is_train=True))
 
@@ -35,11 +35,11 @@ def changes(before, after):
     return {str(each): each.on_resume.rule for each in find_differences(given(before).values, given(after).values)}
 
 
-def test_the_same_options(opt):
+def test_identical_options_have_no_differences(opt):
     assert changes(opt, opt) == {}
 
 
-def test_each_difference_with_its_rule(opt):
+def test_each_difference_has_its_resume_rule(opt):
     after = deepcopy(opt)
     after['train']['optim_g'].update(lr=2e-5, betas=[0.8, 0.99])
     after['train']['optim_t'].update(type='AdamW', amsgrad=True)
@@ -64,7 +64,7 @@ def test_each_difference_with_its_rule(opt):
     }
 
 
-def test_defaults_are_no_difference(opt):
+def test_explicit_defaults_are_not_differences(opt):
     after = deepcopy(opt)
     after['train'].update(
         accum_iter=1, amp=None, channels_last=False, grad_clip_t=None, divergence={'max_rollbacks': 3}
@@ -79,7 +79,7 @@ def test_defaults_are_no_difference(opt):
     assert changes(after, opt) == {}
 
 
-def test_sections_of_another_kind(opt):
+def test_changing_a_section_type_reports_each_changed_key(opt):
     after = deepcopy(opt)
     opt['train']['scheduler'] = {'type': 'MultiStepLR', 'milestones': [100, 150]}
     after['train']['scheduler'] = {'type': 'CosineAnnealingRestartLR', 'periods': [10**6], 'eta_min': 1e-7}
@@ -95,8 +95,7 @@ def test_sections_of_another_kind(opt):
     }
 
 
-def test_what_the_weights_began_with_does_not_matter(opt):
-    """The files of a network's first weights; those of its section that say what it is do."""
+def test_pretrained_weight_paths_may_change_but_the_architecture_may_not(opt):
     opt['host_model'] = 'VideoRecurrentModel'
     opt['network_g'] = {'type': 'BasicVSR', 'num_feat': 8, 'num_block': 1, 'spynet_path': 'there.pth'}
     opt['datasets']['train'].update(gt_size=144)
@@ -108,7 +107,7 @@ def test_what_the_weights_began_with_does_not_matter(opt):
     }
 
 
-def test_another_model(opt):
+def test_changing_the_model_type_is_rejected(opt):
     after = deepcopy(opt)
     after['host_model'] = 'VideoBaseModel'
     assert changes(opt, after)['host_model: EDVRModel -> VideoBaseModel'] == 'refused'
@@ -123,7 +122,7 @@ def test_another_model(opt):
         assert found >= {'model_type', 'host_model', 'network_t.type'}
 
 
-def test_refusal_names_all_that_is_needed(opt, tmp_path):
+def test_resume_error_lists_the_rejected_change_and_the_fix(opt, tmp_path):
     state = {'iter': 1200, 'options': given(opt).values}
     file = tmp_path / 'experiments/a/training_states/1200.state'
     given(opt).check_resumable(state, file)
@@ -132,21 +131,21 @@ def test_refusal_names_all_that_is_needed(opt, tmp_path):
     with pytest.raises(OptionsError) as error:
         given(opt).check_resumable(state, file)
     message = str(error.value)
-    assert f'1 problem in options.yml, with which {file} cannot be resumed:' in message
-    assert 'train.optim_g.type: Adam -> AdamW: the state holds' in message
+    assert '1 problem in options.yml' in message
+    assert f'{file} cannot be resumed' in message
+    assert 'train.optim_g.type: Adam -> AdamW' in message
     assert f'path.pretrain_network_g: {tmp_path}/experiments/a/models/net_g_1200.pth' in message
     assert 'lr' not in message
     assert [problem.key for problem in error.value.problems] == [('train', 'optim_g', 'type')]
 
 
-def test_a_state_without_options_can_be_resumed(opt):
+def test_state_without_options_can_be_resumed(opt):
     for state in ({'iter': 1}, {'iter': 1, 'options': None}):
         assert given(opt).changes_since(state) is None
         given(opt).check_resumable(state, REPOSITORY)
 
 
-def test_kept_options_are_plain_and_few(opt, tmp_path):
-    """They are read without running anything, and come back as they were."""
+def test_saved_options_are_small_and_load_with_weights_only(opt, tmp_path):
     path = tmp_path / 'options.pth'
     torch.save(given(opt).values, path)
     assert torch.load(path, weights_only=True) == given(opt).values
@@ -155,7 +154,7 @@ def test_kept_options_are_plain_and_few(opt, tmp_path):
 
 
 def rules(section, prefix=''):
-    """Yield what options say themselves, those of the networks and their optimizers together."""
+    """Yield each key that declares a resume rule. Network and optimizer keys are grouped with a wildcard."""
     is_several = isinstance(section, Variants)
     for each in section.sections.values() if is_several else ():
         yield from rules(each, prefix)
@@ -163,17 +162,20 @@ def rules(section, prefix=''):
         key = prefix + re.sub(r'^(network_|optim_|val_).*|.*(?=_path$)', r'\1*', name, count=1)
         if option.on_resume is not None:
             yield key, option.on_resume
-        if option.section is not None and option.on_resume != FREE:  # and with it all that is in it
+        if option.section is not None and option.on_resume != FREE:  # everything inside a free section is also free
             yield from rules(option.section, f'{key}.')
 
 
-def test_the_page_has_the_rules_of_the_declarations():
+def test_documented_resume_rules_match_the_declarations():
     page = (REPOSITORY / 'docs/train.md').read_text()
-    rows = page.partition('| another value when resuming |\n|---|---|\n')[2].partition('\n\n')[0].split('\n')
-    cells = [row.strip('| ').split(' | ') for row in rows]
-    words = {'refused': 'is refused', 'applied': 'is applied', 'free': 'changes nothing in the run'}
-    said = {key: what for keys, what in cells for key in keys.split(', ')}
-    expected = {
-        f'`{key}`': words[each.rule] + f': {each.note}' * bool(each.note) for key, each in rules(run_options(True))
-    }
-    assert said == {**expected, 'every other': 'is applied'}
+    (table,) = (block for block in page.split('\n\n') if '\n| `model_type`, `host_model`' in block)
+    *rows, default = (row.strip('| ').split(' | ') for row in table.split('\n')[2:])
+    documented = {key.strip('`'): text for keys, text in rows for key in keys.split(', ')}
+    declared = dict(rules(run_options(True)))
+    keywords = {'refused': 'refused|rejected|error', 'applied': 'applied', 'free': 'nothing|no effect'}
+    assert documented.keys() == declared.keys()
+    for key, each in declared.items():
+        rule, _, note = documented[key].partition(': ')
+        assert re.search(keywords[each.rule], rule.lower()), key
+        assert note == each.note, key
+    assert 'applied' in default[1].lower()

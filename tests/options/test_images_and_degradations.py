@@ -1,5 +1,6 @@
-"""Folders of single images are datasets, and generated option files state their degradation."""
+"""Folders of single images work as datasets, and generated option files specify their degradation."""
 
+import re
 from pathlib import Path
 
 import cv2
@@ -80,7 +81,7 @@ def test_photographs_train_without_temporal_terms(flags):
 
 
 @pytest.mark.parametrize('target', ['gt.lmdb', 'gt'])
-def test_prepare_and_check_pairs_of_folders(target, capsys):
+def test_paired_image_folders_can_be_prepared_checked_and_trained_on(target, capsys):
     lq = target.replace('gt', 'lq')
     assert main(['data', 'check', 'photos', '--lq', 'small', '--jobs', '1']) == 0
     assert '5 single images' in capsys.readouterr().out
@@ -92,7 +93,7 @@ def test_prepare_and_check_pairs_of_folders(target, capsys):
     run_all()
 
 
-def test_check_names_a_corrupt_image_and_a_missing_partner(capsys):
+def test_data_check_reports_corrupt_and_unpaired_images(capsys):
     Path('photos/b.png').write_bytes(Path('photos/b.png').read_bytes()[:100])
     Path('small/0007x4.png').unlink()
     assert main(['data', 'check', 'photos', '--lq', 'small', '--jobs', '1']) == 1
@@ -113,11 +114,11 @@ def test_unrelated_tiles_in_a_subfolder_get_a_warning(host_log, capsys):
 
 
 @pytest.mark.parametrize('scale', [2, 3])
-def test_clips_train_at_the_scales_that_edvr_does_not_have(scale, host_log):
+def test_clips_train_at_scales_that_edvr_does_not_support(scale, host_log):
     assert new('--gt', 'GT', '--scale', str(scale)) == 0
     for opt in run_all():
         assert {each['degradation'] for each in opt['datasets'].values()} == {'BI'}
-    assert any(f'degradation BI (bicubic), x{scale}' in line for line in host_log)
+    assert any(f'BI (bicubic), x{scale}' in line for line in host_log)
     assert cv2.imread(str(next(Path('results').rglob('*.png')))).shape[:2] == (64 // scale * scale, 80 // scale * scale)
 
 
@@ -141,7 +142,7 @@ def test_unclear_or_impossible_degradation_is_rejected(host_log, flags, named):
     assert not Path('mine').exists()
 
 
-def test_existing_files_keep_their_default_and_log_it(host_log):
+def test_default_degradation_is_used_and_logged(host_log):
     options = {'dataroot_gt': 'GT', 'io_backend': {'type': 'disk'}, 'num_frame': 3, 'gt_size': 32, 'scale': 1}
     assert ClipDataset(options).degradation.type == 'motion_blur'
-    assert 'motion_blur (7 frames), x1. This is the default' in host_log[-1]
+    assert re.search('motion_blur.*x1.*default', host_log[-1])

@@ -1,4 +1,4 @@
-"""The JSON Schema that editors read says the same as the checks."""
+"""The JSON Schema for editors agrees with the option validation."""
 
 import json
 from copy import deepcopy
@@ -21,17 +21,17 @@ def validator():
     return jsonschema.Draft202012Validator(schema)
 
 
-def test_the_file_is_what_the_command_prints():
-    """In a process of its own: tests register networks that others do not have."""
+def test_committed_schema_is_up_to_date():
+    """The command runs in a separate process, because other tests register additional networks."""
     command = ['-m', 'dlvr_plugin.cli', 'options', 'schema', '--out', '-']
     printed = run_python(command).stdout
     assert printed == (OPTIONS / 'schema.json').read_text(), (
-        'Write it anew: dlvr options schema --out options/schema.json'
+        'Regenerate it: dlvr options schema --out options/schema.json'
     )
 
 
 @pytest.mark.parametrize('path', OPTION_FILES, ids=lambda path: path.stem)
-def test_files_are_valid_and_name_the_schema(validator, path):
+def test_option_files_are_valid_and_reference_the_schema(validator, path):
     assert [error.message for error in validator.iter_errors(read_file(path).value)] == []
     first = path.read_text().split('\n')[0]
     assert first.startswith('# yaml-language-server: $schema=')
@@ -39,14 +39,14 @@ def test_files_are_valid_and_name_the_schema(validator, path):
 
 
 def sections_of(opt):
-    """Yield every section, but that of metrics, whose names the user chooses."""
+    """Yield every section except ``metrics``, whose keys are chosen by the user."""
     yield opt
     for name, value in opt.items():
         if isinstance(value, dict):
             yield from value.values() if name == 'metrics' else sections_of(value)
 
 
-def test_misspelt_keys_are_invalid(validator):
+def test_misspelled_keys_are_invalid(validator):
     number = 0
     for path in (OPTIONS / 'demo/2_discriminative_space.yml', OPTION_FILES[-1], OPTION_FILES[3]):
         original = read_file(path).value
@@ -67,7 +67,7 @@ VALUES = [
     ('train.optim_g.betas', [0.9], False),
     ('train.total_iter', 5e2, True),
     ('train.total_iter', 0, False),
-    ('train.pixel_opt.type', 'L1Loss', False),  # which has no delta
+    ('train.pixel_opt.type', 'L1Loss', False),  # L1Loss has no delta
     ('train.compile', ['net_g'], True),
     ('train.amp', None, True),
     ('train.amp', 'fp8', False),
@@ -81,13 +81,13 @@ VALUES = [
     ('network_g.type', 'EDSR', False),
     ('num_gpu', 'all', False),
     ('host_model', 'SRModell', False),
-    ('model_type', 'EDVRModel', False),  # which reads neither network_t nor host_model
+    ('model_type', 'EDVRModel', False),  # EDVRModel uses neither network_t nor host_model
     ('logger.keep_last', 3, True),
 ]
 
 
 @pytest.mark.parametrize(('key', 'value', 'is_valid'), VALUES)
-def test_the_schema_and_the_checks_agree(validator, key, value, is_valid):
+def test_schema_agrees_with_option_validation(validator, key, value, is_valid):
     opt = read_file(OPTIONS / 'demo/2_discriminative_space.yml').value
     section = opt
     *sections, name = key.split('.')
@@ -101,7 +101,7 @@ def test_the_schema_and_the_checks_agree(validator, key, value, is_valid):
 
 
 @pytest.mark.parametrize('key', ['name', 'train', 'logger', 'network_t'])
-def test_what_is_missing_is_invalid(validator, key):
+def test_missing_required_keys_are_invalid(validator, key):
     opt = read_file(OPTIONS / 'demo/2_discriminative_space.yml').value
     del opt[key]
     assert not validator.is_valid(opt)

@@ -1,5 +1,6 @@
-"""``dlvr options new`` writes files that are right and run as they stand."""
+"""``dlvr options new`` generates valid option files that run without changes."""
 
+import re
 import shutil
 import subprocess
 import sys
@@ -21,14 +22,14 @@ from tests.restoration.videos import NETWORKS, tiny_generator
 
 @pytest.fixture
 def here(clip_root, monkeypatch):
-    """The current folder, with clips and their low-quality frames where ``dlvr data prepare`` would have put them."""
+    """Change to a folder with clips, whose low-quality frames are where ``dlvr data prepare`` would write them."""
     monkeypatch.chdir(clip_root)
     monkeypatch.setenv('DLVR_ROOT', str(clip_root))
     shutil.move('X4', 'GT_BIx4')
     return clip_root
 
 
-def test_the_files_are_right(here, capsys):
+def test_generated_files_are_valid(here, capsys):
     assert main(['options', 'new', 'mine', '--gt', 'GT']) == 0
     assert 'dlvr test -opt mine/3_test.yml' in capsys.readouterr().out
     assert main(['options', 'check', 'mine/1_pretrain.yml']) == 0
@@ -41,21 +42,21 @@ def test_the_files_are_right(here, capsys):
     assert read_options(here / 'mine/3_test.yml')['path']['pretrain_network_g'].split('/')[1] == opt['name']
 
 
-def test_one_clip_of_the_smallest_frames(here, host_log, capsys):
+def test_single_clip_with_small_frames_is_supported(here, host_log, capsys):
     make_clip(here / 'small' / '0', 13, (40, 40))
     assert main(['options', 'new', 'mine', '--gt', 'small']) == 0
-    assert 'small has one clip' in host_log[-1]
+    assert 'only one clip' in host_log[-1]
     space = here / 'mine/2_discriminative_space.yml'
     assert main(['options', 'check', str(space)]) == 1
-    assert capsys.readouterr().out.count('problem') == 1  # the weights of step 1
+    assert capsys.readouterr().out.count('problem') == 1  # only the weights from step 1 are missing
     space.write_text(space.read_text().replace('random_shift: 0', 'random_shift: 16'))
     assert main(['options', 'check', str(space)]) == 1
     out = capsys.readouterr().out
     assert 'net_g_latest.pth does not exist' in out
-    assert 'Raise gt_size' in out
+    assert 'gt_size' in out
 
 
-def test_names_clips_and_deblurring(here):
+def test_name_validation_clips_and_scale_flags_are_applied(here):
     make_clip(here / 'sharp' / '1', 7, (96, 208))
     make_clip(here / 'sharp' / '2', 7, (160, 208))
     make_clip(here / 'sharp' / 'a b', 7, (96, 96))
@@ -69,7 +70,7 @@ def test_names_clips_and_deblurring(here):
 
 
 @pytest.mark.parametrize('scale', [4, 1])
-def test_an_lmdb_whose_low_quality_frames_are_made_while_training(here, scale):
+def test_lmdb_without_low_quality_frames_generates_them_during_training(here, scale):
     make_lmdb(here / 'GT', here / 'GT.lmdb')
     assert main(['options', 'new', 'mine', '--gt', 'GT.lmdb', '--scale', str(scale)]) == 0
     assert read_options(here / 'mine/1_pretrain.yml')['datasets']['train']['dataroot_lq'] is None
@@ -81,26 +82,26 @@ def test_an_lmdb_whose_low_quality_frames_are_made_while_training(here, scale):
     [
         (['--gt', 'nowhere', '--lq', 'GT_BIx4'], 'nowhere does not exist'),
         (['--gt', 'nowhere'], 'nowhere does not exist'),
-        (['--gt', 'GT', '--val-clips', '9'], 'GT has no clip 9. It has: 000, 001, 002'),
-        (['--gt', 'GT', '--name', '../x'], "The name '../x' is that of a folder"),
-        (['--gt', 'GT.lmdb', '--lq', 'GT_BIx4'], 'one is an LMDB, one a folder'),
-        (['--gt', 'GT', '--opt', 'GT'], '--opt goes with --finetune'),
-        (['--gt', 'tiny', '--lq', 'tiny'], 'sides of 32 pixels and more, the smallest has 24'),
+        (['--gt', 'GT', '--val-clips', '9'], 'clip 9.*000, 001, 002'),
+        (['--gt', 'GT', '--name', '../x'], "'../x' is not a valid"),
+        (['--gt', 'GT.lmdb', '--lq', 'GT_BIx4'], 'GT.lmdb and GT_BIx4.*same format'),
+        (['--gt', 'GT', '--opt', 'GT'], '--opt.*--finetune'),
+        (['--gt', 'tiny', '--lq', 'tiny'], '32 pixels.*24'),
     ],
 )
-def test_what_cannot_be_is_told_and_nothing_is_written(here, host_log, flags, message):
+def test_invalid_arguments_are_reported_and_nothing_is_written(here, host_log, flags, message):
     make_lmdb(here / 'GT', here / 'GT.lmdb')
     make_clip(here / 'tiny' / '0', 7, (24, 48))
     assert main(['options', 'new', 'mine', *flags]) == 1
-    assert message in host_log[-1]
+    assert re.search(message, host_log[-1])
     assert not (here / 'mine').exists()
 
 
-def test_no_file_is_replaced(here, host_log):
+def test_existing_files_are_not_overwritten(here, host_log):
     (here / 'mine').mkdir()
     (here / 'mine/3_test.yml').write_text('mine')
     assert main(['options', 'new', 'mine', '--gt', 'GT']) == 1
-    assert 'mine/3_test.yml exists already' in host_log[-1]
+    assert 'mine/3_test.yml already exists' in host_log[-1]
     assert [path.name for path in (here / 'mine').iterdir()] == ['3_test.yml']
 
 
@@ -111,11 +112,11 @@ def test_no_file_is_replaced(here, host_log):
         (1, 1, 16, 4, 34_000),
         (3, 1, 32, 4, 25_000),
         (0.01, 1, 16, 4, 340),
-        (100, 0.5, 64, 8, 210_000),  # twice the batch, for which there is memory, but no more
+        (100, 0.5, 64, 8, 210_000),  # the batch size doubles once, because a larger batch runs out of memory
         (10**4, 0.001, 64, 8, 600_000),
     ],
 )
-def test_settings_for_some_hours(here, monkeypatch, hours, seconds, num_feat, batch_size, iterations):
+def test_hours_selects_settings_that_fit(here, monkeypatch, hours, seconds, num_feat, batch_size, iterations):
     def measure(document, root):
         size, batch = document.value['network_g']['num_feat'], document.value['datasets']['train']['batch_size_per_gpu']
         if batch > 8:
@@ -131,7 +132,7 @@ def test_settings_for_some_hours(here, monkeypatch, hours, seconds, num_feat, ba
     assert (opt['train']['total_iter'], second['train']['total_iter']) == (iterations, iterations // 2)
 
 
-def test_a_gpu_that_has_bfloat16_gets_it(here, monkeypatch):
+def test_hours_enables_bfloat16_if_the_gpu_supports_it(here, monkeypatch):
     monkeypatch.setattr(time_budget, 'measure_step', lambda document, root: 0.1)
     monkeypatch.setattr(time_budget, '_has_bf16', lambda: True)
     assert main(['options', 'new', 'mine', '--gt', 'GT', '--hours', '1']) == 0
@@ -142,7 +143,7 @@ def test_a_gpu_that_has_bfloat16_gets_it(here, monkeypatch):
     ('name', 'num_frame', 'host_model'),
     [('SRVGGNetCompact', 3, 'SRModel'), ('EDVR', 5, 'VideoBaseModel'), ('FRNet', 7, 'VideoRecurrentModel')],
 )
-def test_a_trained_network_learns_on(here, monkeypatch, name, num_frame, host_model):
+def test_finetune_generates_files_for_a_pretrained_network(here, monkeypatch, name, num_frame, host_model):
     monkeypatch.setattr(time_budget, 'measure_step', lambda document, root: 3.0)
     weights = write_model(here / 'trained.pth', name)
     assert main(['options', 'new', 'mine', '--gt', 'GT', '--finetune', weights, '--hours', '1']) == 0
@@ -153,24 +154,24 @@ def test_a_trained_network_learns_on(here, monkeypatch, name, num_frame, host_mo
     assert main(['options', 'check', 'mine/1_discriminative_space.yml']) == 0
 
 
-def test_an_option_file_says_what_published_weights_are(here, host_log):
+def test_finetune_requires_opt_for_weights_without_a_description(here, host_log):
     torch.save(tiny_generator('FRNet').net.state_dict(), here / 'published.pth')
     words = ['options', 'new', 'mine', '--gt', 'GT', '--finetune', 'published.pth']
     assert main(words) == 1
-    assert 'does not say which network it holds' in host_log[-1]
+    assert re.search('published.pth.*--opt', host_log[-1])
     write_options({'network_g': NETWORKS['FRNet']}, here / 'any.yml')
     assert main([*words, '--opt', 'any.yml']) == 0
     assert main(['options', 'check', 'mine/1_discriminative_space.yml']) == 0
 
 
 @pytest.mark.slow
-def test_settings_that_are_measured(here):
+def test_hours_with_real_timing_generates_valid_files(here):
     assert main(['options', 'new', 'mine', '--gt', 'GT', '--hours', '0.5']) == 0
     assert main(['options', 'check', 'mine/1_pretrain.yml']) == 0
 
 
 @pytest.mark.slow
-def test_the_three_steps_run(here, host_log):
+def test_all_three_generated_files_run(here, host_log):
     assert main(['options', 'new', 'mine', '--gt', 'GT']) == 0
     small = ['num_feat=8', 'deformable_groups=2', 'num_extract_block=1', 'num_reconstruct_block=1']
     flags = ['--force_yml', 'num_gpu=0', *(f'network_g:{each}' for each in small)]
@@ -184,7 +185,7 @@ def test_the_three_steps_run(here, host_log):
     assert main(['options', 'check', *(f'mine/{file}' for file in FILES), *flags]) == 0
 
 
-def test_an_installed_package_has_the_templates(tmp_path):
+def test_built_package_includes_the_templates(tmp_path):
     command = [sys.executable, 'setup.py', '-q', 'build_py', '--build-lib', str(tmp_path)]
     subprocess.run(command, cwd=REPOSITORY, check=True, capture_output=True, timeout=100)
     made = {path.name for path in (tmp_path / 'dlvr_plugin/training/scaffold/templates').iterdir()}

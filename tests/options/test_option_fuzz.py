@@ -1,4 +1,4 @@
-"""Every key of every shipped option file, misspelt or with a wrong type, is refused by its name."""
+"""Misspelling any key of a bundled option file, or giving it the wrong type, causes an error that names the key."""
 
 from copy import deepcopy
 
@@ -23,7 +23,7 @@ def section_of(opt, key):
 
 
 def is_free(key):
-    """Tell whether the user chooses the name, or only VGG knows it."""
+    """Return True if the key is a user-chosen metric name or a VGG layer name."""
     return (key[:2] == ('val', 'metrics') and len(key) == 3) or 'layer_weights' in key[:-1]
 
 
@@ -43,10 +43,10 @@ def wrong_values(value):
     return [-1.5, 'text', [1]] if isinstance(value, dict) else [-1.5, {'wrong': 1}, [{'wrong': 1}]]
 
 
-def not_refused(change):
-    """Return the keys whose changes are not refused by them; ``change`` yields changed options, and what to expect.
+def unreported_keys(change):
+    """Return the keys whose invalid variants are not reported. ``change`` yields options and a test for the problem.
 
-    A key that an earlier file has with a value of its type, in the same kind of run and of section, is left out.
+    A key is skipped if an earlier file already covered it with the same value type, section type and kind of run.
     """
     seen, number, failed = set(), 0, []
     for file in OPTION_FILES:
@@ -67,7 +67,7 @@ def not_refused(change):
 
 
 @pytest.mark.slow
-def test_misspelt_keys():
+def test_misspelled_keys_are_reported():
     def misspell(opt, key):
         for name in misspellings(key[-1]):
             changed = deepcopy(opt)
@@ -76,17 +76,17 @@ def test_misspelt_keys():
             section[name] = section.pop(key[-1])
             yield changed, lambda problem, name=name: problem.key == (*key[:-1], name) and key[-1] in problem.message
 
-    assert not_refused(misspell) == []
+    assert unreported_keys(misspell) == []
 
 
 @pytest.mark.slow
-def test_wrong_types():
+def test_values_of_the_wrong_type_are_reported():
     def mistype(opt, key):
         for value in wrong_values(section_of(opt, key)[key[-1]]):
-            if key[-1] == 'dataroot_lq' and value == 'text':  # in place of a list of several
+            if key[-1] == 'dataroot_lq' and value == 'text':  # a single path is also valid in place of a list
                 continue
             changed = deepcopy(opt)
             section_of(changed, key)[key[-1]] = value
             yield changed, lambda problem: problem.key[: len(key)] == key
 
-    assert not_refused(mistype) == []
+    assert unreported_keys(mistype) == []

@@ -1,8 +1,9 @@
-"""Types of values, sections by signature, and what each model reads."""
+"""Type checks for values, schemas derived from signatures, and the options of each model."""
 
 import dataclasses
 import datetime
 import inspect
+import re
 from collections.abc import Sequence
 from copy import deepcopy
 from typing import Annotated as Limited
@@ -27,54 +28,54 @@ PRETRAIN = REPOSITORY / 'options/train/EDVR/pretrain_EDVR_M_x4_SR_REDS.yml'
 
 
 @pytest.mark.parametrize(
-    ('annotation', 'value', 'message'),
+    ('annotation', 'value', 'pattern'),
     [
-        (float, '1e-4', "expected a number, got '1e-4' (text). Write 1.0e-4 or !!float 1e-4."),
-        (float, '5E3', "expected a number, got '5E3' (text). Write 5.0e+3 or !!float 5E3."),
-        (float, '0.5', "expected a number, got '0.5' (text). Write it without quotes."),
-        (float, None, 'expected a number, got ~ (nothing).'),
-        (bool, 'on', "expected true or false, got 'on' (text)."),
-        (str, 7, 'expected text, got 7 (a number). Put it in quotes.'),
-        (str, datetime.date(2024, 1, 2), 'expected text, got 2024-01-02 (a date). Put it in quotes.'),
-        (TEXT, '', "expected text, got '' (text)."),
-        (Literal['mean', 'sum'], 'maen', "expected one of mean, sum, got 'maen' (text). Did you mean mean?"),
-        (tuple[float, float], [1], 'expected a list of 2, each entry a number, got [1] (a list).'),
-        (float | None, 'None', "expected a number or ~, got 'None' (text). Write ~ for nothing."),
-        (int | Literal['auto'], 'atuo', "or one of auto, got 'atuo' (text). Did you mean auto?"),
-        (int, 10**400, 'got a number of about 400 digits (a number). It is larger than can be'),
-        (FolderName, '../x', 'As a name, it has a separator of folders, /.'),
+        (float, '1e-4', "a number, got '1e-4'.* 1.0e-4 or !!float 1e-4"),
+        (float, '5E3', r"a number, got '5E3'.* 5.0e\+3 or !!float 5E3"),
+        (float, '0.5', "a number, got '0.5'.*quotes"),
+        (float, None, 'a number, got ~'),
+        (bool, 'on', "true or false, got 'on'"),
+        (str, 7, 'a string, got 7.*quotes'),
+        (str, datetime.date(2024, 1, 2), 'a string, got 2024-01-02.*quotes'),
+        (TEXT, '', "string, got ''"),
+        (Literal['mean', 'sum'], 'maen', "mean, sum, got 'maen'.*Did you mean mean"),
+        (tuple[float, float], [1], r'list of 2.*got \[1\]'),
+        (float | None, 'None', "a number or ~, got 'None'.*~"),
+        (int | Literal['auto'], 'atuo', "auto, got 'atuo'.*Did you mean auto"),
+        (int, 10**400, '400 digits.*too large'),
+        (FolderName, '../x', 'separator.*/'),
     ],
 )
-def test_values_that_are_refused(annotation, value, message):
+def test_invalid_values_are_rejected_with_a_hint(annotation, value, pattern):
     problems: list[Problem] = []
     Option(annotation).check(value, ('key',), problems)
     assert [problem.key for problem in problems] == [('key',)]
-    assert message in problems[0].message
+    assert re.search(pattern, problems[0].message)
 
 
-def test_values_are_converted():
+def test_values_are_converted_to_the_declared_type():
     assert [type(each) for each in check_type([5e3, 2], Sequence[int])] == [int, int]
     assert type(check_type(1e5, int | None)) is int
     assert type(check_type(1.0, bool | int)) is int
     assert type(check_type(1, float)) is float
 
 
-def test_entries_of_lists_are_named():
+def test_invalid_list_entry_is_reported_with_its_index():
     problems: list[Problem] = []
     Option(Sequence[float]).check([1, '1e-3'], ('betas',), problems)
     assert [problem.key for problem in problems] == [('betas', 1)]
 
 
 class Documented:
-    """A class as the host writes them.
+    """A class that is documented in BasicSR's style.
 
     Args:
         num_feat (int): Channels.
             Default: 64.
         scale (float): Factor. Two sentences.
-        size (int | tuple(int)): Of the image.
-        mode (str): Kind of it. Default: None.
-        untyped: Nothing is said.
+        size (int | tuple(int)): Image size.
+        mode (str): Padding mode. Default: None.
+        untyped: An argument without a documented type.
     """
 
     def __init__(self, num_feat, scale=1, size=3, mode=None, untyped=(1, 2), flag=False): ...
@@ -94,10 +95,10 @@ def accepts(option, value):
 
 @dataclasses.dataclass(kw_only=True)
 class Declared:
-    """Options of something.
+    """Example options.
 
     Attributes:
-        share: A share; None for all. Second sentence.
+        share: A fraction; None uses all. Second sentence.
         sizes: Sizes.
         inner: A section.
         scale: Set by the program.
@@ -125,18 +126,18 @@ class Declared:
         (Declared, 'sizes', [[2]], [[1], []]),
     ],
 )
-def test_docstrings_annotations_and_declarations_give_types(declared, name, good, bad):
+def test_types_are_derived_from_docstrings_annotations_and_dataclasses(declared, name, good, bad):
     option = section_of(declared).options[name]
     assert [value for value in [*good, *bad] if accepts(option, value)] == good
 
 
-def test_docstrings_say_what_arguments_mean():
+def test_descriptions_are_taken_from_docstrings():
     options = section_of(Documented).options
     assert [name for name, option in options.items() if option.is_required] == ['num_feat']
     assert [options[name].doc for name in ('num_feat', 'scale')] == ['Channels', 'Factor']
 
 
-def test_keywords_are_the_fields_of_a_dataclass():
+def test_fields_of_expands_kwargs_to_dataclass_fields():
     def loss(path: str, **options: Limited[dict, FieldsOf(Declared)]): ...
 
     own, section = section_of(Declared).options, section_of(loss)
@@ -145,13 +146,13 @@ def test_keywords_are_the_fields_of_a_dataclass():
     assert not section.is_open
     share = section.options['share']
     assert share == own['share']
-    assert (share.doc, share.default, share.is_required) == ('A share; ~ for all', None, False)
-    assert words_for(share.type) == 'a number above 0 and below 1 or ~'
+    assert (share.doc, share.default, share.is_required) == ('A fraction; ~ uses all', None, False)
+    assert re.fullmatch('a number .* 0 and .* 1 or ~', words_for(share.type))
     limits = {'type': 'number', 'exclusiveMinimum': 0, 'exclusiveMaximum': 1}
     assert json_schema_of(Limited[float, Range(above=0, below=1)]) == limits
 
 
-def test_every_argument_of_the_optimizers_that_is_known_here_is_one():
+def test_optimizer_options_exist_in_pytorch():
     for name, section in optimizers().sections.items():
         assert set(section.options) <= set(inspect.signature(getattr(torch.optim, name)).parameters)
 
@@ -160,7 +161,7 @@ def problems_of(opt):
     return {'.'.join(map(str, each.key)) for each in find_problems(opt, is_train=True)[1]}
 
 
-def test_classes_of_other_plugins(monkeypatch):
+def test_third_party_classes_are_validated_as_far_as_they_are_declared(monkeypatch):
     class ThirdNet:
         def __init__(self, num_feat: int, **kwargs): ...
 
@@ -186,10 +187,10 @@ def test_classes_of_other_plugins(monkeypatch):
     opt['train'] = {'total_iter': 10, 'anything': {'a': 1}}
     opt['path'].update(pretrain_network_x=None, oddity='folder')
     monkeypatch.setitem(MODEL_REGISTRY._obj_map, 'ThirdModel', ThirdModel)
-    assert problems_of(opt) == {'network_x.num_feats', 'path.oddity'}  # the host would make a folder of the latter
+    assert problems_of(opt) == {'network_x.num_feats', 'path.oddity'}  # BasicSR would create a folder for path.oddity
 
 
-def test_new_keys_of_the_training_loop():
+def test_training_loop_options_are_validated():
     opt = read_file(DISCRIMINATIVE_SPACE).value
     good = {
         'amp': 'bf16', 'channels_last': True, 'compile': ['net_g'], 'accum_iter': 2, 'grad_clip_g': 1.5,
@@ -209,7 +210,7 @@ def test_new_keys_of_the_training_loop():
     assert problems_of(opt) == {f'train.{key}' for key in keys}
 
 
-def test_the_options_are_left_as_they_were():
+def test_validation_does_not_modify_the_input():
     opt = read_file(DISCRIMINATIVE_SPACE).value
     before = deepcopy(opt)
     checked, problems = find_problems(opt, is_train=True)

@@ -1,4 +1,4 @@
-"""Paths to what other stages have made, with outputs elsewhere than in the current folder."""
+"""Paths to the outputs of earlier stages are resolved when the output root is not the current folder."""
 
 import pytest
 
@@ -31,7 +31,7 @@ def options():
     }
 
 
-def test_outputs_are_found_below_the_root(tmp_path, monkeypatch):
+def test_output_paths_are_resolved_against_the_root(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     root = tmp_path / 'elsewhere'
     opt = options()
@@ -41,10 +41,10 @@ def test_outputs_are_found_below_the_root(tmp_path, monkeypatch):
     assert opt['more'][0] == f'{root}/tb_logger/one'
     assert opt['more'][1:4] == ['my_experiments/x', '/experiments/x', 'experiments']
     assert opt['name'] == 'experiments'
-    assert f'path.pretrain_network_g: {NAME} is {root / NAME}.' in notes
+    assert any(note.startswith('path.pretrain_network_g: ') and str(root / NAME) in note for note in notes)
 
 
-def test_a_file_in_the_current_folder_alone_is_taken_as_before(tmp_path, monkeypatch):
+def test_path_is_unchanged_if_the_file_exists_only_in_the_current_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     touch(tmp_path / NAME)
     opt = options()
@@ -55,7 +55,7 @@ def test_a_file_in_the_current_folder_alone_is_taken_as_before(tmp_path, monkeyp
     assert opt['path']['pretrain_network_g'] == str(tmp_path / 'elsewhere' / NAME)
 
 
-def test_nothing_changes_where_outputs_go_to_the_current_folder(tmp_path, monkeypatch):
+def test_paths_are_unchanged_if_the_root_is_the_current_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     opt = options()
     assert resolve_output_paths(opt, tmp_path) == []
@@ -63,7 +63,7 @@ def test_nothing_changes_where_outputs_go_to_the_current_folder(tmp_path, monkey
 
 
 @pytest.mark.parametrize('folder', ['work', 'root'])
-def test_a_chain_of_stages_works_with_outputs_elsewhere(clip_root, tmp_path, monkeypatch, host_log, folder):
+def test_second_stage_finds_first_stage_weights_under_dlvr_root(clip_root, tmp_path, monkeypatch, host_log, folder):
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path / 'root'))
     (tmp_path / folder).mkdir()
     monkeypatch.chdir(tmp_path / folder)
@@ -75,6 +75,6 @@ def test_a_chain_of_stages_works_with_outputs_elsewhere(clip_root, tmp_path, mon
     path = write_options(second, tmp_path / 'two.yml')
     assert dlvr(['options', 'check', str(path)]) == 0
     assert dlvr(['train', '-opt', str(path)]) == 0
-    said = any(f'{NAME} is {tmp_path / "root" / NAME}' in message for message in host_log)
-    assert said == (folder != 'root')
+    is_logged = any(f'{NAME} resolves to {tmp_path / "root" / NAME}' in message for message in host_log)
+    assert is_logged == (folder != 'root')
     assert (tmp_path / 'root/experiments/two/models/net_t_latest.pth').is_file()

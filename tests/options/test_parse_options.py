@@ -1,4 +1,4 @@
-"""The command line and an option file become what the host's function would make of them, safely."""
+"""``parse_options`` returns the same result as BasicSR's function, without executing code from the file."""
 
 import os
 import random
@@ -34,13 +34,13 @@ def path(clip_root, tmp_path):
 
 
 def plain(value):
-    """Return dictionaries without the host's order."""
+    """Recursively convert BasicSR's ordered dictionaries to plain dictionaries."""
     return {key: plain(each) for key, each in value.items()} if isinstance(value, (dict, OrderedDict)) else value
 
 
 @pytest.mark.parametrize('flags', [[], ['--debug'], ['--auto_resume'], ['--force_yml', 'train:total_iter=7', 'name=y']])
 @pytest.mark.parametrize('is_train', [True, False])
-def test_the_result_is_that_of_the_host(path, tmp_path, monkeypatch, flags, is_train):
+def test_parsed_options_match_basicsr(path, tmp_path, monkeypatch, flags, is_train):
     if not is_train:
         opt = read_options(path)
         del opt['datasets']['train']
@@ -56,17 +56,17 @@ def test_the_result_is_that_of_the_host(path, tmp_path, monkeypatch, flags, is_t
     assert type(opt['logger']['save_checkpoint_freq']) is int
 
 
-def test_the_home_folder(path, tmp_path, monkeypatch):
+def test_tilde_expands_to_the_home_folder(path, tmp_path, monkeypatch):
     monkeypatch.setenv('HOME', str(tmp_path))
     opt, _ = parse_options(str(tmp_path), argv=['-opt', str(path), '--force_yml', 'datasets:train:dataroot_gt=~/GT'])
     assert opt['datasets']['train']['dataroot_gt'] == str(tmp_path / 'GT')
 
 
-def test_seeds(path, tmp_path):
+def test_manual_seed_is_applied_or_sampled(path, tmp_path):
     parse_options(str(tmp_path), argv=['-opt', str(path), '--force_yml', 'manual_seed=3'])
-    drawn = random.random(), torch.rand(1)
+    sampled = random.random(), torch.rand(1)
     opt, _ = parse_options(str(tmp_path), argv=['-opt', str(path), '--force_yml', 'manual_seed=3'])
-    assert (random.random(), torch.rand(1)) == drawn
+    assert (random.random(), torch.rand(1)) == sampled
     assert opt['manual_seed'] == 3
     opt, _ = parse_options(str(tmp_path), argv=['-opt', str(path), '--force_yml', 'manual_seed=~'])
     assert 1 <= opt['manual_seed'] <= 10000
@@ -75,21 +75,18 @@ def test_seeds(path, tmp_path):
 @pytest.mark.parametrize(
     ('entry', 'message'),
     [
-        ('train:optim_g:lr=1e-5', r"--force_yml .*: train.optim_g.lr: .*got '1e-5' \(text\). Write 1.0e-5"),
+        ('train:optim_g:lr=1e-5', r"--force_yml .*: train.optim_g.lr: .*got '1e-5'.* 1.0e-5"),
         ('train:optim_g:lrr=1.0e-5', r'--force_yml train:optim_g:lrr=1.0e-5: train.optim_g.lrr: unknown option'),
         ('train:new:key=5', r'--force_yml .*: train.new: unknown option'),
-        (
-            'name=../x',
-            r"--force_yml name=../x: name: expected a plain name of .*, got '../x' .*a separator of folders, /",
-        ),
-        ('name=.', r'--force_yml name=.: name: .* begins with a dot'),
-        ('datasets:train:name=a/b', r'datasets.train.name: expected a plain name of at most 221 characters'),
-        ('val:suffix=../../esc', r'val.suffix: .* it has a separator of folders, /'),
+        ('name=../x', r"--force_yml name=../x: name: .*got '../x' .*separator"),
+        ('name=.', r'--force_yml name=.: name: .* a dot'),
+        ('datasets:train:name=a/b', r'datasets.train.name: .*221 characters'),
+        ('val:suffix=../../esc', r'val.suffix: .*separator'),
         ('network_g=~', r'--force_yml network_g=~: network_g: expected a section, got ~'),
         ('train:total_iter=!!python/name:os.system', 'the tag .* is not allowed'),
     ],
 )
-def test_forced_values_are_checked_as_those_of_files(path, tmp_path, entry, message):
+def test_force_yml_values_are_validated(path, tmp_path, entry, message):
     with pytest.raises(OptionsError, match=message):
         parse_options(str(tmp_path), argv=['-opt', str(path), '--force_yml', entry])
 
@@ -108,7 +105,7 @@ def test_forced_values_are_checked_as_those_of_files(path, tmp_path, entry, mess
         lambda text, marker: '',
     ],
 )
-def test_nothing_is_created_nor_executed(path, tmp_path, monkeypatch, host_log, damage, main):
+def test_invalid_file_creates_no_output_and_executes_no_code(path, tmp_path, monkeypatch, host_log, damage, main):
     root = tmp_path / 'root'
     root.mkdir()
     monkeypatch.setenv('DLVR_ROOT', str(root))
@@ -124,7 +121,7 @@ def test_nothing_is_created_nor_executed(path, tmp_path, monkeypatch, host_log, 
     assert not marker.exists()
 
 
-def test_the_modules_keep_their_own_function(path):
+def test_commands_do_not_replace_basicsr_parse_options(path):
     originals = host_test.parse_options, host_train.parse_options
     train_command.main(['-opt', str(path), '--force_yml', 'name=5'])
     test_command.main(['-opt', str(path), '--force_yml', 'name=5'])
@@ -132,7 +129,7 @@ def test_the_modules_keep_their_own_function(path):
 
 
 def host_run(opt):
-    """Do what the host's pipeline does up to the first iteration, with its own classes."""
+    """Run the steps of BasicSR's pipeline up to the first iteration, using only BasicSR's classes."""
     section = {**opt['datasets']['train'], 'phase': 'train', 'scale': opt['scale']}
     dataset = build_dataset(section)
     build_dataloader(dataset, section, num_gpu=opt['num_gpu'], dist=False, sampler=None, seed=0)
@@ -158,7 +155,7 @@ REQUIRED_BY_THE_HOST = [
 
 @pytest.fixture(scope='module')
 def reds_options(tmp_path_factory):
-    """Options of a run of the host's own model and dataset, and what they need, made once."""
+    """Options and data for a run with BasicSR's own model and dataset, created once per module."""
     root = tmp_path_factory.mktemp('clips')
     make_clip(root / 'GT' / '001', 100, (64, 80))
     make_lq(root / 'GT', root / 'X4')
@@ -174,7 +171,7 @@ def reds_options(tmp_path_factory):
 
 
 @pytest.mark.parametrize('key', REQUIRED_BY_THE_HOST)
-def test_what_must_be_there_the_host_needs(reds_options, tmp_path, key):
+def test_required_keys_are_also_required_by_basicsr(reds_options, tmp_path, key):
     opt = deepcopy(reds_options)
     host_run(deepcopy(opt))
     *sections, name = key.split('.')
@@ -186,9 +183,9 @@ def test_what_must_be_there_the_host_needs(reds_options, tmp_path, key):
         host_run(deepcopy(opt))
     assert name in str(caught.value) or name == 'type'
     path = write_options(opt, tmp_path / 'x.yml')
-    with pytest.raises(OptionsError) as refused:
+    with pytest.raises(OptionsError) as error:
         parse_options(str(tmp_path), argv=['-opt', str(path)])
-    assert tuple(key.split('.')) in [problem.key for problem in refused.value.problems if problem.is_missing]
+    assert tuple(key.split('.')) in [problem.key for problem in error.value.problems if problem.is_missing]
 
 
 PRINT_SEED = """
@@ -209,8 +206,8 @@ torch.distributed.destroy_process_group()
 
 
 @pytest.mark.slow
-def test_processes_draw_one_seed(path, tmp_path):
-    """Without a seed in the options each of the host's processes would draw its own."""
+def test_processes_share_one_random_seed(path, tmp_path):
+    """Without ``manual_seed``, BasicSR would sample a different seed in each process."""
     script = tmp_path / 'seed.py'
     script.write_text(PRINT_SEED)
     command = ['-m', 'torch.distributed.run', '--standalone', '--nproc_per_node=2', str(script)]

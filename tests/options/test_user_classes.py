@@ -1,4 +1,6 @@
-"""Classes of users are loaded before options are checked, are trained with, and are checked as the plugin's own."""
+"""Custom classes are loaded before validation, can be trained, and are validated like the plugin's classes."""
+
+import re
 
 import pytest
 import torch
@@ -25,7 +27,7 @@ def opt(clip_root):
 
 
 @pytest.mark.parametrize('way', ['flag', 'key', 'name'])
-def test_training_of_ones_own_arch_loss_model_and_data(opt, own_classes, tmp_path, monkeypatch, host_log, way):  # noqa: F811
+def test_custom_arch_loss_model_and_dataset_train(opt, own_classes, tmp_path, monkeypatch, host_log, way):  # noqa: F811
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
     flags = []
     if way == 'flag':
@@ -37,25 +39,25 @@ def test_training_of_ones_own_arch_loss_model_and_data(opt, own_classes, tmp_pat
         monkeypatch.syspath_prepend(str(own_classes.parent))
     path = write_options(opt, tmp_path / 'mine.yml')
     assert train_command.main(['-opt', str(path), *flags]) == 0, host_log[-1]
-    assert any(f'is loaded from {own_classes}' in line for line in host_log)
+    assert any(re.search(f'(?i)loaded.*{re.escape(str(own_classes))}', line) for line in host_log)
     weights = torch.load(tmp_path / 'experiments/tiny/models/net_g_latest.pth', weights_only=True)['params']
     assert weights['layers.0.weight'].shape == (4, 3, 3, 3)
 
 
-def test_a_network_of_single_frames_gets_the_advice_to_read_them(opt, own_classes, tmp_path, monkeypatch, host_log):  # noqa: F811
+def test_image_network_error_suggests_num_frame_1(opt, own_classes, tmp_path, monkeypatch, host_log):  # noqa: F811
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
     own_classes.write_text(own_classes.read_text().replace('clip[:, clip.shape[1] // 2]', 'clip'))
     path = write_options(opt, tmp_path / 'mine.yml')
     assert train_command.main(['-opt', str(path), '--import', str(own_classes)]) == 1
-    assert 'must give single frames' in host_log[-1]
+    assert 'single' in host_log[-1]
     assert 'num_frame: 1' in host_log[-1]
 
 
 @pytest.mark.parametrize('way', ['flag', 'key', pytest.param('workers', marks=pytest.mark.slow)])
-def test_ones_own_arch_restores(own_classes, tmp_path, way, host_log):  # noqa: F811
+def test_custom_arch_restores_frames(own_classes, tmp_path, way, host_log):  # noqa: F811
     own_classes.write_text(
         f'{own_classes.read_text()}\nfrom dlvr_plugin.archs import ArchSpec\n'
-        "MyNet.spec = ArchSpec(takes='window', gives='frame', num_frame=3, scale='upscale')\n"  # which it lacks
+        "MyNet.spec = ArchSpec(takes='window', gives='frame', num_frame=3, scale='upscale')\n"  # MyNet has no spec
     )
     network, model = {'type': 'MyNet'}, tmp_path / 'net_g.pth'
     layers = torch.nn.Sequential(torch.nn.Conv2d(3, 8, 3), torch.nn.ReLU(), torch.nn.Conv2d(8, 48, 3))
@@ -65,8 +67,8 @@ def test_ones_own_arch_restores(own_classes, tmp_path, way, host_log):  # noqa: 
     source = write_frames(tmp_path / 'in', moving_images(2, (16, 20)))
     opt = write_options({'imports': [str(own_classes)], 'network_g': network}, tmp_path / 'net_g.yml')
     words = ['restore', source, '--model', str(model), '-o', str(tmp_path / 'out')]
-    assert main(words) == 1  # what lies beside the checkpoint runs no code
-    assert 'MyNet, which is no registered arch' in host_log[-1]
+    assert main(words) == 1  # an option file next to the checkpoint must not import code
+    assert re.search('MyNet.*registered', host_log[-1])
     more = {'flag': ['--import', str(own_classes)], 'key': ['--opt', str(opt)]}
     more['workers'] = [*more['flag'], '--devices', 'cpu,cpu', '--segment', '1']
     assert main([*words, *more[way]]) == 0, host_log[-1]
@@ -77,19 +79,19 @@ def test_ones_own_arch_restores(own_classes, tmp_path, way, host_log):  # noqa: 
     ('key', 'value', 'message'),
     [
         ('network_g.num_feats', 4, 'unknown option. Did you mean num_feat?'),
-        ('network_g.num_feat', 0, 'expected a whole number of at least 1, got 0'),
+        ('network_g.num_feat', 0, 'at least 1, got 0'),
         ('train.pixel_opt.exponnet', 2, 'unknown option. Did you mean exponent?'),
-        ('train.pixel_opt.exponent', 0.5, 'expected a number of at least 1, got 0.5'),
-        ('train.darknes', 0.5, 'unknown option. Did you mean darkness? (Keys that MyModel reads itself are'),
-        ('train.darkness', 2, 'expected a number above 0 and of at most 1, got 2'),
-        ('train.tsa_iter', 2, 'is not read here. MyModel does not read it.'),
+        ('train.pixel_opt.exponent', 0.5, 'at least 1, got 0.5'),
+        ('train.darknes', 0.5, 'unknown option. Did you mean darkness.*MyModel.*TrainOptions'),
+        ('train.darkness', 2, 'at most 1, got 2'),
+        ('train.tsa_iter', 2, 'not supported.*MyModel'),
         ('train.total_itre', 2, 'unknown option.'),
         ('datasets.train.lenght', 2, 'unknown option. Did you mean length?'),
-        ('datasets.train.length', 0, 'expected a whole number of at least 1, got 0'),
-        ('network_d', {'type': 'MyNet'}, 'is not read here. MyModel does not read it.'),
+        ('datasets.train.length', 0, 'at least 1, got 0'),
+        ('network_d', {'type': 'MyNet'}, 'not supported.*MyModel'),
     ],
 )
-def test_their_options_are_checked_as_those_of_the_plugin(opt, own_classes, key, value, message):  # noqa: F811
+def test_custom_class_options_are_validated(opt, own_classes, key, value, message):  # noqa: F811
     load_user_classes([str(own_classes)])
     assert find_problems(opt, is_train=True)[1] == []
     *sections, name = key.split('.')
@@ -99,10 +101,10 @@ def test_their_options_are_checked_as_those_of_the_plugin(opt, own_classes, key,
     section[name] = value
     (problem,) = find_problems(opt, is_train=True)[1]
     assert dotted(problem.key) == key
-    assert message in problem.message
+    assert re.search(message, problem.message)
 
 
-def test_a_model_that_declares_no_keys_may_read_any(opt, own_classes, monkeypatch):  # noqa: F811
+def test_model_without_declared_options_accepts_any_key(opt, own_classes, monkeypatch):  # noqa: F811
     load_user_classes([str(own_classes)])
     monkeypatch.setitem(MODEL_REGISTRY._obj_map, 'Undeclared', type('Undeclared', (SRModel,), {}))
     opt.update(model_type='Undeclared')
@@ -112,14 +114,14 @@ def test_a_model_that_declares_no_keys_may_read_any(opt, own_classes, monkeypatc
     assert len(find_problems(opt, is_train=True)[1]) == 1
 
 
-def test_classes_derived_from_models_read_what_these_read(opt, own_classes):  # noqa: F811
+def test_model_subclasses_inherit_the_options_of_their_base(opt, own_classes):  # noqa: F811
     own_classes.write_text(
         own_classes.read_text()
         + '''
 
 @MODEL_REGISTRY.register()
 class MyGAN(MyModel):
-    """Declares nothing itself but another network."""
+    """Declares only an additional network."""
 
     network_letters = ('d',)
 
@@ -129,7 +131,7 @@ from basicsr.models.realesrgan_model import RealESRGANModel
 
 @MODEL_REGISTRY.register()
 class MyRealESRGAN(RealESRGANModel):
-    """Of a class that is not described."""
+    """Extends a class whose options are unknown."""
 '''
     )
     load_user_classes([str(own_classes)])
@@ -145,7 +147,7 @@ class MyRealESRGAN(RealESRGANModel):
     assert MODEL_REGISTRY.get('MyGAN').network_letters == ('d',)
 
 
-def test_ones_own_model_can_be_the_host_of_the_discriminative_space(clip_root, own_classes):  # noqa: F811
+def test_custom_model_can_be_the_host_model(clip_root, own_classes):  # noqa: F811
     load_user_classes([str(own_classes)])
     opt = tiny_options(clip_root)
     opt.update(host_model='MyModel', network_g={'type': 'MyNet'})
@@ -156,7 +158,7 @@ def test_ones_own_model_can_be_the_host_of_the_discriminative_space(clip_root, o
     assert dotted(problem.key) == 'train.darknes'
 
 
-def test_a_broken_file_is_told_with_the_line_that_names_it(opt, own_classes, tmp_path, monkeypatch, host_log):  # noqa: F811
+def test_failing_import_is_reported_with_its_line(opt, own_classes, tmp_path, monkeypatch, host_log):  # noqa: F811
     root = tmp_path / 'root'
     root.mkdir()
     monkeypatch.setenv('DLVR_ROOT', str(root))
@@ -166,17 +168,17 @@ def test_a_broken_file_is_told_with_the_line_that_names_it(opt, own_classes, tmp
     line = path.read_text().split('\n').index('imports:') + 2
     assert train_command.main(['-opt', str(path)]) == 1
     error = host_log[-1]
-    assert f'{path}:{line}: imports[0]: {own_classes} cannot be imported' in error
+    assert f'{path}:{line}: imports[0]: {own_classes}' in error
     assert f'File "{own_classes}", line 3' in error
     assert 'AttributeError' in error
     assert error.count('\n') < 12
     assert list(root.iterdir()) == []
     opt['imports'] = own_classes.name
     assert train_command.main(['-opt', str(write_options(opt, path))]) == 1
-    assert 'imports: expected a list, each entry text or ~' in host_log[-1]
+    assert 'imports: expected a list' in host_log[-1]
 
 
-def test_the_commands_that_read_option_files_take_the_flag(opt, own_classes, tmp_path, capsys, host_log):  # noqa: F811
+def test_option_and_data_commands_accept_the_import_flag(opt, own_classes, tmp_path, capsys, host_log):  # noqa: F811
     path = str(write_options(opt, tmp_path / 'mine.yml'))
     assert main(['options', 'check', path]) == 1
     assert 'model_type: expected one of' in capsys.readouterr().out

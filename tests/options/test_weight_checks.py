@@ -1,6 +1,7 @@
-"""Weights that options name: missing, unreadable, or those of another network."""
+"""Validation of the weight files in an option file: missing, unreadable, or for a different network."""
 
 import pickle
+import re
 
 import pytest
 import torch
@@ -13,7 +14,7 @@ from tests.options.checking import refusal
 
 @pytest.fixture
 def weights(clip_root, tmp_path):
-    """Options that start from weights of their own generator."""
+    """Options with pretrained weights that match the generator."""
     opt = tiny_options(clip_root)
     path = tmp_path / 'net_g.pth'
     torch.save({'params': build_network(opt['network_g']).state_dict()}, path)
@@ -21,7 +22,7 @@ def weights(clip_root, tmp_path):
     return opt
 
 
-def test_weights_that_fit(weights, tmp_path):
+def test_matching_weights_are_accepted(weights, tmp_path):
     assert refusal(weights) == ''
     state = torch.load(weights['path']['pretrain_network_g'], weights_only=True)['params']
     named = {f'module.{name}': value for name, value in state.items()}
@@ -31,33 +32,33 @@ def test_weights_that_fit(weights, tmp_path):
         assert refusal(weights) == ''
 
 
-def test_weights_of_another_network(weights):
+def test_mismatched_weights_are_rejected_only_with_strict_loading(weights):
     weights['network_g']['num_feat'] = 16
     line = refusal(weights)
     assert line.startswith('path.pretrain_network_g: ')
-    assert 'holds another network than EDVR' in line
-    assert 'conv_first.weight is (8, 3, 3, 3) in the file and (16, 3, 3, 3) in the network' in line
+    assert 'does not match EDVR' in line
+    assert all(part in line for part in ('conv_first.weight', '(8, 3, 3, 3)', '(16, 3, 3, 3)'))
     assert len(line) < 500
     weights['path']['strict_load_g'] = False
-    assert refusal(weights) == ''  # the host leaves out what does not fit
+    assert refusal(weights) == ''  # BasicSR skips the tensors that do not match
     weights['network_g'] = {'type': 'EDSR', 'num_in_ch': 3, 'num_out_ch': 3}
     weights['host_model'] = 'SRModel'
-    assert refusal(weights) == ''  # conv_first fits
+    assert refusal(weights) == ''  # conv_first matches
 
 
-def test_weights_that_cannot_be_read(weights, tmp_path):
+def test_truncated_checkpoint_and_missing_key_are_reported(weights, tmp_path):
     path = tmp_path / 'net_g.pth'
     content = path.read_bytes()
     path.write_bytes(content[:1000])
-    assert 'cannot be read as a checkpoint' in refusal(weights)
+    assert 'truncated' in refusal(weights)
     path.write_bytes(content)
     weights['path']['param_key_g'] = 'weights'
-    assert refusal(weights) == ''  # the host takes params then
+    assert refusal(weights) == ''  # BasicSR falls back to params
     torch.save({'net': {}}, path)
-    assert "has no key 'weights', only net" in refusal(weights)
+    assert re.search(r"key 'weights'.*\bnet\b", refusal(weights))
 
 
-def test_weights_of_t(clip_root, tmp_path):
+def test_loss_network_weights_are_validated(clip_root, tmp_path):
     opt = tiny_options(clip_root)
     path = tmp_path / 'net_t.pth'
     opt['path']['pretrain_network_t'] = str(path)
@@ -65,18 +66,18 @@ def test_weights_of_t(clip_root, tmp_path):
     torch.save({'params': build_network(opt['network_t']).state_dict()}, path)
     assert refusal(opt) == ''
     opt['network_t']['num_feat_classifier'] = 128
-    assert 'net_t.pth holds another network than LossNetT' in refusal(opt)
+    assert 'net_t.pth does not match LossNetT' in refusal(opt)
 
 
 @pytest.mark.parametrize('network', ['g', 't', 'loss'])
 @pytest.mark.parametrize(
     ('content', 'message'),
     [
-        (torch.ones(2), 'net.pth is no checkpoint: it holds a Tensor'),
-        ({'params': None}, 'net.pth, key params, holds no tensors by name, and so no weights: it is None'),
+        (torch.ones(2), 'net.pth is not a checkpoint.*Tensor'),
+        ({'params': None}, 'net.pth.*params.*None'),
     ],
 )
-def test_files_that_hold_no_weights_are_named(weights, tmp_path, network, content, message):
+def test_files_without_weights_are_reported(weights, tmp_path, network, content, message):
     path = tmp_path / 'net.pth'
     torch.save(content, path)
     key = f'path.pretrain_network_{network}'
@@ -88,10 +89,10 @@ def test_files_that_hold_no_weights_are_named(weights, tmp_path, network, conten
         weights['path'][f'pretrain_network_{network}'] = str(path)
     line = refusal(weights)
     assert line.startswith(key)
-    assert message in line
+    assert re.search(message, line)
 
 
-def test_lpips_of_an_option_file_never_runs_what_is_in_the_cache(weights, clip_root, tmp_path, monkeypatch):
+def test_lpips_never_executes_code_from_the_cache(weights, clip_root, tmp_path, monkeypatch):
     monkeypatch.setenv('TORCH_HOME', str(tmp_path))
     path = tmp_path / 'hub' / 'checkpoints' / 'alexnet-owt-7be5be79.pth'
     path.parent.mkdir(parents=True)
@@ -100,9 +101,10 @@ def test_lpips_of_an_option_file_never_runs_what_is_in_the_cache(weights, clip_r
     weights['val'] = {'val_freq': 1, 'save_img': False, 'metrics': {'lpips': {'type': 'calculate_lpips'}}}
     line = refusal(weights)
     assert line.startswith('val.metrics.lpips: LPIPS: ')
-    assert 'alexnet-owt-7be5be79.pth has the SHA-256' in line
+    assert 'alexnet-owt-7be5be79.pth' in line
+    assert 'SHA-256' in line
     words = ['--gt', str(clip_root / 'GT'), '--results', f'x={clip_root / "GT"}', '--metrics', 'lpips', '--jobs', '1']
     assert main(['evaluate', *words]) == 1
     assert not (tmp_path / 'executed').exists()
     pickle.loads(path.read_bytes())
-    assert (tmp_path / 'executed').exists()  # it would have been
+    assert (tmp_path / 'executed').exists()  # confirms that unsafe loading would have run the payload

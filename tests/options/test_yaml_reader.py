@@ -1,4 +1,4 @@
-"""Option files are read without running what they say, and every key keeps its line."""
+"""The YAML reader executes no code, and records the line number of every key."""
 
 import os
 import time
@@ -15,11 +15,11 @@ def read(text):
 
 
 def seconds_of(action):
-    """Return the least processor time of three calls: one alone may wait for a cache, or clean up after other tests."""
+    """Return the minimum CPU time of three calls. One call may be slowed by a cold cache or garbage collection."""
     return min(timeit.repeat(action, timer=time.process_time, number=1, repeat=3))
 
 
-def test_values_and_their_order():
+def test_values_are_parsed_in_file_order():
     text = 'b: 1\na: {c: [1, 2.5, ~, yes], d: !!float 1e-4}\ne: 1e-4\nf: !!str 5\n'
     value = read(text).value
     assert value == {'b': 1, 'a': {'c': [1, 2.5, None, True], 'd': 1e-4}, 'e': '1e-4', 'f': '5'}
@@ -27,7 +27,7 @@ def test_values_and_their_order():
     assert type(value) is dict
 
 
-def test_lines():
+def test_keys_have_line_numbers():
     document = read('a: 1\n\nb:\n  c: 2\n  d:\n    - e: 3\n      f: 4\n')
     assert document.place(('a',)) == 'x.yml:1'
     assert document.place(('b', 'c')) == 'x.yml:4'
@@ -36,14 +36,14 @@ def test_lines():
     assert document.place(('missing',)) == 'x.yml'
 
 
-def test_anchors_and_merged_sections():
+def test_anchors_and_merge_keys_are_resolved():
     document = read('base: &base {a: 1, b: [2]}\nx:\n  <<: *base\n  a: 3\ny: *base\nz: {<<: [{a: 4}, *base]}\n')
     value = document.value
     assert read('{<<: {a: 1}, <<: {a: 2, b: 3}}').value == {'a': 1, 'b': 3}
     assert value['x'] == {'a': 3, 'b': [2]}
     assert value['y'] == {'a': 1, 'b': [2]}
     assert value['z'] == {'a': 4, 'b': [2]}
-    assert value['x']['b'] is not value['y']['b']  # changing one leaves the other
+    assert value['x']['b'] is not value['y']['b']  # aliases are copied
     assert document.place(('x', 'a')) == 'x.yml:4'
     assert document.place(('x', 'b')) == 'x.yml:1'
 
@@ -59,10 +59,10 @@ def test_anchors_and_merged_sections():
         '!!binary aGVsbG8=',
     ],
 )
-def test_tags_are_refused(tmp_path, value):
+def test_unsafe_tags_are_rejected(tmp_path, value):
     marker = tmp_path / 'marker'
     text = 'a: 1\nb:\n  c: ' + value.replace('{marker}', str(marker)) + '\n'
-    with pytest.raises(OptionsError, match=r'x\.yml:3: the tag \S+ is not allowed.*Nothing was executed'):
+    with pytest.raises(OptionsError, match=r'x\.yml:3: the tag \S+ is not allowed'):
         read(text)
     document = read('a: 1')
     with pytest.raises(OptionsError, match=r'--force_yml a=.*the tag \S+ is not allowed'):
@@ -73,83 +73,83 @@ def test_tags_are_refused(tmp_path, value):
 @pytest.mark.parametrize(
     ('text', 'message'),
     [
-        ('a: 1\nb: 2\na: 3\n', r'x\.yml:3: the key a stands here for the second time; the first is at x\.yml:1'),
-        ('a: [1, 2\nb: 3\n', r'x\.yml:2, column \d+: no YAML: .*flow sequence'),
-        ('a:\n\tb: 1\n', r'x\.yml:2, column 1: no YAML: .*cannot start any token'),
-        ('a: b: c\n', r'x\.yml:1, column 5: no YAML: mapping values are not allowed here'),
-        ('a: *nowhere\n', r'x\.yml:1, column 4: no YAML: found undefined alias'),
-        ('a: 1\n---\nb: 2\n', r'x\.yml:2, column 1: no YAML: .*document'),
-        ('a: !!float one\n', r"x\.yml:1: 'one' cannot be read as !!float"),
-        ('a: !!timestamp today\n', r"x\.yml:1: 'today' cannot be read as !!timestamp"),
-        ('yes: 1\n', r'x\.yml:1: a key must be text or a whole number, got True. Quote it'),
-        ('? {a: 1}\n: 2\n', r'x\.yml:1: a key must be text'),
-        ('a: {<<: 1}\n', r'x\.yml:1: << takes a section'),
-        ('a: \x07\n', r'x\.yml: no YAML: .*special characters'),
-        ('&a [*a]', r'x\.yml:1: the section or list a contains itself'),
-        ('a: &a {<<: *a}', r'x\.yml:1: the section or list a contains itself'),
-        ('a: 1\nb: ' + '[' * 5000, r'x\.yml:2: sections and lists are nested more than 50 deep'),
-        ('? ' * 120_000, r'x\.yml:1: sections and lists are nested more than 50 deep'),
-        ('a: 1\nb: ' + '9' * 20_000, r"x\.yml:2: '999.* has 20000 characters, too many for a number"),
-        ('a: 1\nb: 0x' + 'f' * 20_000, r"x\.yml:2: '0xff.* has 20002 characters, too many for a number"),
-        ('a: 1\n' + '9' * 900 + ': 2', r"x\.yml:2: '999.* has 900 characters, too many for a number"),
-        ('a: 1\nb: 1' + ':59' * 80_000, r"x\.yml:2: '1:59:59.* has 240001 characters, too many for a number"),
-        ('a: 1\nb: 1.0e+99999', r"x\.yml:2: '1.0e\+99999' is larger than any number"),
-        ('a: 1\nb: !!int ' + 'x' * 90, r"x\.yml:2: 'xxx.* cannot be read as !!int"),
-        ('a: [' + '1, ' * 80_000 + '1]', r'x\.yml:1: no option file says so much: more than 5000 keys and values'),
-        ('\n'.join(f'k{i}: 1' for i in range(20_000)), r'x\.yml:2500: no option file says so much'),
+        ('a: 1\nb: 2\na: 3\n', r'x\.yml:3: duplicate key a\b.*x\.yml:1'),
+        ('a: [1, 2\nb: 3\n', r'x\.yml:2, column \d+: .*flow sequence'),
+        ('a:\n\tb: 1\n', r'x\.yml:2, column 1: .*cannot start any token'),
+        ('a: b: c\n', r'x\.yml:1, column 5: .*mapping values'),
+        ('a: *nowhere\n', r'x\.yml:1, column 4: .*undefined alias'),
+        ('a: 1\n---\nb: 2\n', r'x\.yml:2, column 1: .*document'),
+        ('a: !!float one\n', r"x\.yml:1: 'one' .*!!float"),
+        ('a: !!timestamp today\n', r"x\.yml:1: 'today' .*!!timestamp"),
+        ('yes: 1\n', r'x\.yml:1: .*key must be.*got True'),
+        ('? {a: 1}\n: 2\n', r'x\.yml:1: .*key must be'),
+        ('a: {<<: 1}\n', r'x\.yml:1: .*<<'),
+        ('a: \x07\n', r'x\.yml: .*special characters'),
+        ('&a [*a]', r'x\.yml:1: .*contains itself'),
+        ('a: &a {<<: *a}', r'x\.yml:1: .*contains itself'),
+        ('a: 1\nb: ' + '[' * 5000, r'x\.yml:2: .*nested.* 50'),
+        ('? ' * 120_000, r'x\.yml:1: .*nested.* 50'),
+        ('a: 1\nb: ' + '9' * 20_000, r"x\.yml:2: '999.* 20000 characters"),
+        ('a: 1\nb: 0x' + 'f' * 20_000, r"x\.yml:2: '0xff.* 20002 characters"),
+        ('a: 1\n' + '9' * 900 + ': 2', r"x\.yml:2: '999.* 900 characters"),
+        ('a: 1\nb: 1' + ':59' * 80_000, r"x\.yml:2: '1:59:59.* 240001 characters"),
+        ('a: 1\nb: 1.0e+99999', r"x\.yml:2: '1.0e\+99999' is too large"),
+        ('a: 1\nb: !!int ' + 'x' * 90, r"x\.yml:2: 'xxx.*!!int"),
+        ('a: [' + '1, ' * 80_000 + '1]', r'x\.yml:1: .*5000 keys'),
+        ('\n'.join(f'k{i}: 1' for i in range(20_000)), r'x\.yml:2500: .*5000 keys'),
     ],
 )
-def test_what_is_no_option_file(text, message):
-    def refused():
+def test_invalid_yaml_is_rejected_quickly_with_its_location(text, message):
+    def check_rejected():
         with pytest.raises(OptionsError, match=message) as caught:
             read(text)
         assert len(str(caught.value)) < 500
 
-    assert seconds_of(refused) < 1
+    assert seconds_of(check_rejected) < 1
 
 
 @pytest.mark.parametrize(
     ('text', 'place'),
     [
-        ('name:~x\nscale: 4\n', 'x.yml:2, column 6: no YAML: .* Line 1 has'),
-        ('a: 1\n\n-~b\nc: 2\n', 'x.yml:4, column 1: no YAML: .* Line 3 has'),
-        ('train:\n  lr:~4\n', 'x.yml:2: .* has'),
-        ('train:\n~~lr: 4\n~~fused: true\n', 'x.yml:2: .* has'),
-        ('a: 1\nb: 4~\n', 'x.yml:2: .* has'),
-        ('a: 1\nb: 4~# of web pages\n', 'x.yml:2: .* has'),
-        ('a: 1\nb: [1,~2]\n', 'x.yml:2: .* has'),
+        ('name:~x\nscale: 4\n', 'x.yml:2, column 6: .* Line 1 '),
+        ('a: 1\n\n-~b\nc: 2\n', 'x.yml:4, column 1: .* Line 3 '),
+        ('train:\n  lr:~4\n', 'x.yml:2: '),
+        ('train:\n~~lr: 4\n~~fused: true\n', 'x.yml:2: '),
+        ('a: 1\nb: 4~\n', 'x.yml:2: '),
+        ('a: 1\nb: 4~# a comment\n', 'x.yml:2: '),
+        ('a: 1\nb: [1,~2]\n', 'x.yml:2: '),
     ],
 )
-def test_spaces_of_web_pages(text, place):
+def test_unicode_spaces_used_as_whitespace_are_reported(text, place):
     for space, name in {'\xa0': r'U\+00A0 \(no-break space\)', '\u3000': r'U\+3000 \(ideographic space\)'}.items():
-        with pytest.raises(OptionsError, match=f'{place} the character {name}.*Type an ordinary space instead'):
+        with pytest.raises(OptionsError, match=f'{place}.*{name}'):
             read(text.replace('~', space))
 
 
-def test_spaces_that_are_meant():
+def test_unicode_spaces_inside_values_and_comments_are_allowed():
     text = 'a: Mes~photos/1  # taille~: 5\nb: "x~"\n'.replace('~', '\xa0')
     assert read(text).value == {'a': 'Mes\xa0photos/1', 'b': 'x\xa0'}
     with pytest.raises(OptionsError, match=r'mapping values are not allowed here\.$'):
         read('# taille\xa0: 5\na: b: 1\n')
 
 
-def test_infinity_is_written_as_such():
+def test_explicit_infinity_is_accepted():
     assert read('a: .inf\nb: -.INF\n').value == {'a': float('inf'), 'b': -float('inf')}
 
 
 @pytest.mark.parametrize('num_keys', [1000, 2400])
-def test_wide_merges_take_a_moment(num_keys):
+def test_large_merges_are_rejected_quickly(num_keys):
     sections = ['{' + ', '.join(f'{name}{index}: 1' for index in range(num_keys // 2)) + '}' for name in 'ab']
     text = f'a: &a {sections[0]}\nb: &b {sections[1]}\n' + ''.join(f'c{i}: {{<<: [*a, *b]}}\n' for i in range(40))
 
-    def refused():
-        with pytest.raises(OptionsError, match=r'x\.yml:\d+: (aliases make more|no option file says so much)'):
+    def check_rejected():
+        with pytest.raises(OptionsError, match=r'x\.yml:\d+: .*(20000 values|5000 keys)'):
             read(text)
 
-    assert seconds_of(refused) < 1
+    assert seconds_of(check_rejected) < 1
 
 
-def test_many_narrow_merges_take_a_moment():
+def test_many_small_merges_are_parsed_quickly():
     lines = [f'a{index}: &a{index} {{k{index}: 1}}' for index in range(900)]
     text = '\n'.join([*lines, 'c: {<<: [' + ', '.join(f'*a{index}' for index in range(900)) + ']}'])
     assert len(read(text).value['c']) == 900
@@ -157,7 +157,7 @@ def test_many_narrow_merges_take_a_moment():
 
 
 @pytest.mark.parametrize('kind', ['lists', 'merges'])
-def test_aliases_that_multiply_are_refused(kind):
+def test_exponential_alias_expansion_is_rejected(kind):
     lines = ['a0: &a0 {x: 1}' if kind == 'merges' else 'a0: &a0 [1, 1]']
     for index in range(1, 40):
         twice = f'[*a{index - 1}, *a{index - 1}]'
@@ -171,32 +171,32 @@ def test_aliases_that_multiply_are_refused(kind):
     [
         (b'', 'is empty'),
         (b'# nothing but a comment\n', 'is empty'),
-        (b'- a\n- b\n', 'expected lines "key: value"'),
-        (b'text', "expected lines .* got 'text'"),
-        (b'a: 1\nb: 2\nc: \xe4\n', r'byte 13 is not UTF-8 text \(line 3\). Save the file as UTF-8'),
-        (b'# ' + b'x' * 2**18, r'more than .* \(262144\)'),
+        (b'- a\n- b\n', 'is not an option file'),
+        (b'text', "is not an option file.* got 'text'"),
+        (b'a: 1\nb: 2\nc: \xe4\n', r'byte 13 .*UTF-8.*line 3'),
+        (b'# ' + b'x' * 2**18, '262144'),
     ],
 )
-def test_what_is_no_file_of_options(tmp_path, content, message):
+def test_files_without_a_valid_mapping_are_rejected(tmp_path, content, message):
     path = tmp_path / 'x.yml'
     path.write_bytes(content)
     with pytest.raises(OptionsError, match=message):
         read_file(path)
 
 
-def test_what_is_no_file_is_named_at_once(tmp_path):
+def test_missing_paths_and_special_files_are_rejected_without_blocking(tmp_path):
     os.mkfifo(tmp_path / 'fifo.yml')
     for name, message in {
-        'nowhere.yml': 'nowhere.yml does not exist. Relative paths count from the current folder',
-        '': 'is a folder. Give an option file',
-        'fifo.yml': 'fifo.yml is a FIFO, not a file',
-        '/dev/zero': '/dev/zero is a device, not a file',
+        'nowhere.yml': 'nowhere.yml does not exist.*current folder',
+        '': 'is a folder',
+        'fifo.yml': 'fifo.yml is a FIFO',
+        '/dev/zero': '/dev/zero is a device',
     }.items():
         with pytest.raises(OptionsError, match=message):
             read_file(tmp_path / name)
 
 
-def test_force():
+def test_force_yml_sets_values_and_records_their_source():
     document = read('train:\n  total_iter: 5\n  optim_g: {lr: 1.0, betas: [1, 2]}\n')
     force(document, ['train:total_iter=1000', 'datasets:train:interval_list=[1,2]', 'train:optim_g={lr: 2}', 'x=~'])
     assert document.value == {
@@ -216,11 +216,11 @@ def test_force():
         ('train', 'expected SECTION:KEY=VALUE'),
         ('=5', 'expected SECTION:KEY=VALUE'),
         ('train::x=5', 'expected SECTION:KEY=VALUE'),
-        ('name:x=5', "name is no section, it is 'run'"),
-        ('train:x=[1', 'no YAML'),
+        ('name:x=5', "name is not a section.*'run'"),
+        ('train:x=[1', 'invalid YAML'),
     ],
 )
-def test_wrong_entries(entry, message):
+def test_malformed_force_yml_entries_are_rejected(entry, message):
     with pytest.raises(OptionsError, match=message) as caught:
         force(read('name: run\ntrain: {}'), [entry])
     assert str(caught.value).startswith(f'--force_yml {entry}')
