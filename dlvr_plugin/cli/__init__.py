@@ -1,1 +1,1 @@
-"""The ``dlvr`` command: one module a subcommand, which reads arguments and leaves the work to the package."""
+"""The ``dlvr`` command. Each subcommand has a module that parses its arguments and calls the library."""

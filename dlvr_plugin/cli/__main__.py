@@ -1,4 +1,4 @@
-"""``python -m dlvr_plugin.cli``, the same as ``dlvr``."""
+"""Entry point for ``python -m dlvr_plugin.cli``, which is equivalent to ``dlvr``."""
 
 import sys
 

@@ -9,40 +9,46 @@ from typing import Any, TypeVar
 
 from dlvr_plugin.core.errors import InvalidValueError
 
-LOG = logging.getLogger('basicsr')  # what get_root_logger() returns, without loading the framework
+LOG = logging.getLogger('basicsr')  # the same logger as get_root_logger(), without importing BasicSR
 
 _Options = TypeVar('_Options')
 
 
 def add_jobs(parser: argparse.ArgumentParser) -> None:
-    """Add the number of processes."""
-    parser.add_argument('--jobs', type=int, default=os.cpu_count() or 1, metavar='N', help='processes (default: cores)')
+    """Add the ``--jobs`` flag."""
+    parser.add_argument(
+        '--jobs',
+        type=int,
+        default=os.cpu_count() or 1,
+        metavar='N',
+        help='number of worker processes (default: number of CPU cores)',
+    )
 
 
 def add_smooth(parser: argparse.ArgumentParser) -> None:
-    """Add the smoothing of curves, for ``check_smooth``."""
+    """Add the ``--smooth`` flag. Use ``check_smooth`` to validate its value."""
     parser.add_argument(
         '--smooth',
         type=float,
         default=0.9,
         metavar='S',
-        help='weight of the past in averages, in [0, 1) (default: 0.9)',
+        help='smoothing factor for the exponential moving average of the curves, in [0, 1) (default: 0.9)',
     )
 
 
 def add_sweep(parser: argparse.ArgumentParser) -> None:
-    """Add a sweep that is there, for ``find_sweep``."""
-    parser.add_argument('sweep', metavar='SWEEP', help='sweeps/NAME, the file of the sweep, or its name')
+    """Add the positional argument that names an existing sweep. Use ``find_sweep`` to resolve it."""
+    parser.add_argument('sweep', metavar='SWEEP', help='sweep folder (sweeps/NAME), sweep file or sweep name')
 
 
 def check_smooth(args: argparse.Namespace) -> None:
-    """Raise InvalidValueError where curves cannot be smoothed so."""
+    """Raise InvalidValueError if ``--smooth`` is outside [0, 1)."""
     if not 0 <= args.smooth < 1:
         raise InvalidValueError(f'--smooth must be in [0, 1), got {args.smooth}.')
 
 
 def check_least(args: argparse.Namespace, least: int, *names: str) -> None:
-    """Raise InvalidValueError where an argument of these names is given, and below a number."""
+    """Raise InvalidValueError if any of the named arguments is set to a value below ``least``."""
     for name in names:
         value = getattr(args, name)
         if value is not None and value < least:
@@ -57,6 +63,6 @@ def reject_unused(args: argparse.Namespace, names: str, reason: str) -> None:
 
 
 def options_of(args: argparse.Namespace, kind: Callable[..., _Options], **others: Any) -> _Options:
-    """Make options of the arguments that have the names of their fields, and of ``others``."""
+    """Create an options object from the parsed arguments that match its field names. ``others`` takes precedence."""
     names = inspect.signature(kind).parameters.keys() - others.keys()
     return kind(**{name: getattr(args, name) for name in names}, **others)

@@ -1,4 +1,4 @@
-"""A parser whose errors name what somebody may have meant."""
+"""An argument parser that suggests corrections for misspelled commands and flags."""
 
 import argparse
 import sys
@@ -18,15 +18,15 @@ class RecordValues(argparse.Action):
 
 
 class CommandParser(argparse.ArgumentParser):
-    """Parses commands and their subcommands, whose parsers are of this class, too."""
+    """Argument parser for ``dlvr`` and its subcommands, with "Did you mean" hints in error messages."""
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
         self._words: list[str] = []
-        self.set_defaults(parser=self)  # in the result: that of the innermost command
+        self.set_defaults(parser=self)  # after parsing, ``args.parser`` is the parser of the innermost subcommand
 
     def parse_command(self, words: Sequence[str]) -> argparse.Namespace:
-        """Parse all words; every command that does something must have set ``module``."""
+        """Parse a command line. Print the help and exit if it does not select a command that sets ``module``."""
         args, unknown = self.parse_known_args(words)
         command: CommandParser = args.parser
         if unknown:
@@ -37,12 +37,12 @@ class CommandParser(argparse.ArgumentParser):
         return args
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
-        """Parse as the base class does, and remember the words for errors."""
+        """Parse the arguments as usual, and store them for use in error messages."""
         self._words = list(args)
         return super().parse_known_args(args, namespace)
 
     def error(self, message: str) -> NoReturn:
-        """End with a message, and with the flags that are nearest to those that do not exist."""
+        """Print an error message and exit, suggesting the closest valid flag for each unknown flag."""
         flags = [word.split('=')[0] for word in self._words if word.startswith('--') and len(word) > 2]
         known = self._option_string_actions
         misspelt = [flag for flag in flags if not any(each.startswith(flag) for each in known)]

@@ -1,4 +1,4 @@
-"""The ``dlvr`` command: it reads its arguments first, and loads what does the work when there is work."""
+"""Entry point of the ``dlvr`` command. Arguments are parsed before slow imports such as PyTorch."""
 
 import argparse
 import importlib
@@ -11,79 +11,86 @@ from dlvr_plugin.cli.command_parser import CommandParser
 from dlvr_plugin.core.version import __version__
 from dlvr_plugin.options.arguments import add_run_arguments, missing_input
 
-_INTERRUPTED = 130  # as shells have it for Ctrl-C
+_INTERRUPTED = 130  # the conventional shell exit code for Ctrl-C
 _EPILOG = """
-start here:
-  bash scripts/demo.sh                   in a checkout: the whole job on built-in clips, in minutes
-  dlvr options check FILE.yml            what is wrong with an option file, before a run
-  dlvr train -opt FILE.yml               options/demo and options/train have files that run as they stand
+getting started:
+  bash scripts/demo.sh                   run a short demo on built-in clips (requires a checkout)
+  dlvr options check FILE.yml            validate an option file before a run
+  dlvr train -opt FILE.yml               see options/demo and options/train for ready-to-run files
   dlvr test -opt FILE.yml
   dlvr restore VIDEO --model CHECKPOINT
   dlvr evaluate --gt DIR --results ours=DIR --out DIR    then: dlvr report DIR
 
-Results go to experiments/ and results/ in the checkout, else in the current folder, or below $DLVR_ROOT.
+Outputs are written to experiments/ and results/ under $DLVR_ROOT. If it is not set,
+the checkout is used, or the current folder if there is no checkout.
 """
-_GROUPS = {  # what they are for, and their commands
-    'survey': ('let people compare methods blindly, and count what they prefer', 'make serve collect table'),
-    'data': ('prepare, check and look at training data', 'prepare check show'),
-    'options': ('start, check and describe option files', 'new check table schema'),
-    'sweep': ('train and compare many cases of one file', 'run measure table curves report'),
+_GROUPS = {  # the help text and subcommands of each command group
+    'survey': ('run a blind user study and analyze the preferences', 'make serve collect table'),
+    'data': ('prepare, check and preview training data', 'prepare check show'),
+    'options': ('create, validate and document option files', 'new check table schema'),
+    'sweep': ('train and compare variants of an option file', 'run measure table curves report'),
 }
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Run a subcommand with arguments; None are those of the command line.
+    """Run a ``dlvr`` subcommand. ``argv`` defaults to ``sys.argv[1:]``.
 
     Returns:
-        Exit code: 0, 1 after an error that was printed, or what the subcommand says; 2 for wrong arguments, 130 when
-        it was interrupted.
+        The exit code: 0 on success, 1 after an error, 2 for invalid arguments, 130 if interrupted, or the code that the
+        subcommand returns.
     """
     args = parse(argv)
-    # Where PyTorch is loaded already, nothing is gained, and the command's own check writes to the log.
+    # This early check only avoids importing PyTorch. If it is already loaded, the command logs the error itself.
     if 'torch' not in sys.modules and (problem := missing_input(args.parser, args)) is not None:
         sys.stderr.write(f'ERROR: {problem}\n')
         return 1
     try:
         return _run(args)
-    except KeyboardInterrupt:  # while modules load; later, exit_code_of takes it
+    except KeyboardInterrupt:  # during imports; exit_code_of handles later interrupts
         sys.stderr.write('Interrupted.\n')
         return _INTERRUPTED
 
 
 def parse(argv: Sequence[str] | None = None) -> argparse.Namespace:
-    """Parse arguments; None are those of the command line.
+    """Parse the ``dlvr`` command line. ``argv`` defaults to ``sys.argv[1:]``.
 
-    In the result, ``module`` names the module whose function ``run`` takes them, and ``words`` are those after the name
-    of the command.
+    In the result, ``module`` is the name of the module whose ``run`` function implements the command, and ``words``
+    contains the raw arguments after the command name.
     """
+    words = sys.argv[1:] if argv is None else list(argv)
+    args = build_parser().parse_command(words)
+    args.words = words[1:]
+    return args
+
+
+def build_parser() -> CommandParser:
+    """Return the argument parser for ``dlvr``, with all subcommands."""
     parser = CommandParser(
         prog='dlvr',
-        description='Train video restoration networks in a discriminative space, restore, and compare the results.',
+        description='Train video restoration models with a learned perceptual loss, restore videos, and compare '
+        'results.',
         epilog=_EPILOG,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument('--version', action='version', version=f'dlvr_plugin {__version__}')
     commands = parser.add_subparsers(metavar='COMMAND')
-    for name, what in (
-        ('train', 'train as an option file says'),
-        ('test', 'restore the test sets of an option file, and measure them'),
+    for name, summary in (
+        ('train', 'train a model from an option file'),
+        ('test', 'evaluate a model on the test sets in an option file'),
     ):
-        command = commands.add_parser(name, help=what, description=f'{what[0].upper()}{what[1:]}.')
+        command = commands.add_parser(name, help=summary, description=f'{summary[0].upper()}{summary[1:]}.')
         command.set_defaults(module=f'dlvr_plugin.{name}')
-        add_run_arguments(command)
+        add_run_arguments(command, is_train=name == 'train')
     _add_commands(commands, 'restore evaluate report figure')
-    for group, (what, names) in _GROUPS.items():
-        in_group = commands.add_parser(group, help=what).add_subparsers(metavar='COMMAND')
+    for group, (summary, names) in _GROUPS.items():
+        in_group = commands.add_parser(group, help=summary).add_subparsers(metavar='COMMAND')
         _add_commands(in_group, names, f'{group}.')
     _add_commands(commands, 'convert blend export register')
-    words = sys.argv[1:] if argv is None else list(argv)
-    args = parser.parse_command(words)
-    args.words = words[1:]
-    return args
+    return parser
 
 
 def _add_commands(commands: Any, names: str, group: str = '') -> None:
-    """Add commands, each of which is a module: ``dlvr data check`` is ``data.check``."""
+    """Add subcommands from their modules. For example, ``dlvr data check`` is defined in ``cli.data.check``."""
     for name in names.split():
         module = f'dlvr_plugin.cli.{group}{name}'
         importlib.import_module(module).add_parser(commands)
@@ -109,6 +116,6 @@ def _run(args: argparse.Namespace) -> int:
     from dlvr_plugin.core.command import exit_code_of
 
     work = importlib.import_module(args.module)
-    if args.module.startswith('dlvr_plugin.cli.'):  # runs of several processes set up their logs themselves
+    if args.module.startswith('dlvr_plugin.cli.'):  # train and test configure logging themselves, per process
         get_root_logger().setLevel(logging.INFO)
     return exit_code_of(lambda: work.run(args))

@@ -18,7 +18,7 @@ def add_parser(commands: Any) -> None:
     parser.set_defaults(needs_basicsr=False)  # removing the hook must work even if BasicSR is broken
     action = parser.add_mutually_exclusive_group()
     action.add_argument('--remove', action='store_true', help='remove the hook')
-    action.add_argument('--status', action='store_true', help='print whether the hook is installed; change nothing')
+    action.add_argument('--status', action='store_true', help='only print whether the hook is installed')
 
 
 def run(args: argparse.Namespace) -> int:

@@ -8,7 +8,7 @@ from dlvr_plugin.evaluation.evaluation_file import GROUND_TRUTH
 
 
 def parse_results(items: Sequence[str]) -> dict[str, Path]:
-    """Read folders by name from ``NAME=DIR`` each; all after the first ``=`` is the folder, which need not exist."""
+    """Parse ``NAME=DIR`` arguments into a dictionary, splitting at the first ``=``. The folders need not exist."""
     folders: dict[str, Path] = {}
     for item in items:
         name, equals, folder = item.partition('=')
@@ -17,10 +17,10 @@ def parse_results(items: Sequence[str]) -> dict[str, Path]:
         if not name.strip() or not folder:
             raise InvalidValueError(f'--results: the {"folder" if name.strip() else "name"} is empty in {item!r}.')
         if name.strip() in folders:
-            raise InvalidValueError(f'--results: two folders have the name {name.strip()!r}. Give each its own.')
+            raise InvalidValueError(f'--results: duplicate name {name.strip()!r}. Use a unique name for each folder.')
         if name.strip() == GROUND_TRUTH:
             raise InvalidValueError(
-                f'--results: the name {GROUND_TRUTH} stands for the ground truth. Choose another one.'
+                f'--results: the name {GROUND_TRUTH} is reserved for the ground truth. Choose a different name.'
             )
         folders[name.strip()] = Path(folder)
     return folders

@@ -1,7 +1,10 @@
-"""The ``dlvr`` command as a whole: it answers before it loads anything, and starts what it names."""
+"""The ``dlvr`` entry point: help texts, usage errors without slow imports, and dispatch to subcommands."""
 
+import argparse
+import importlib
 import json
 import os
+import re
 import subprocess
 import sys
 
@@ -10,9 +13,10 @@ import pytest
 from dlvr_plugin.cli.main import main, parse
 from dlvr_plugin.core.program import let_threads_sleep
 from dlvr_plugin.core.version import __version__
+from tests.docs.commands import PARSERS
 from tests.helpers import REPOSITORY
 
-# Ends as the command does, and says which of the slow packages it has loaded.
+# At exit, prints the slow packages that the command has imported.
 _PROBE = """
 import atexit, json, sys
 atexit.register(lambda: sys.stderr.write(json.dumps(sorted({'torch', 'basicsr', 'cv2', 'numpy'} & set(sys.modules)))))
@@ -21,8 +25,8 @@ atexit.register(lambda: sys.stderr.write(json.dumps(sorted({'torch', 'basicsr', 
 
 @pytest.fixture(params=['console script', 'module'])
 def command(request, tmp_path):
-    """Run the command in a process of its own: return its exit code, output, and the slow packages that it loaded."""
-    script = tmp_path / 'dlvr'  # as pip writes it
+    """Run ``dlvr`` in a subprocess, and return its exit code, its output and the slow packages that it imported."""
+    script = tmp_path / 'dlvr'  # the console script that pip generates
     script.write_text('import sys\nfrom dlvr_plugin.cli.main import main\nsys.exit(main())\n')
     (tmp_path / 'sitecustomize.py').write_text(_PROBE)
     start = [str(script)] if request.param == 'console script' else ['-m', 'dlvr_plugin.cli']
@@ -39,8 +43,8 @@ def command(request, tmp_path):
 @pytest.mark.parametrize(
     ('words', 'code', 'expected'),
     [
-        (['--help'], 0, ['train ', 'test ', 'start here:', 'dlvr train -opt FILE.yml']),
-        ([], 2, ['usage: dlvr', 'start here:']),
+        (['--help'], 0, ['train ', 'test ', 'getting started:', 'dlvr train -opt FILE.yml']),
+        ([], 2, ['usage: dlvr', 'getting started:']),
         (['--version'], 0, [f'dlvr_plugin {__version__}']),
         (['data', '--help'], 0, ['prepare', 'check', 'show']),
         (['data'], 2, ['usage: dlvr data']),
@@ -56,7 +60,7 @@ def command(request, tmp_path):
         (['evaluate', '--gt', str(REPOSITORY), '--results', 'a=b', f'c={REPOSITORY}'], 1, ['ERROR: b does not exist']),
     ],
 )
-def test_help_and_errors_of_usage_load_nothing(command, words, code, expected):
+def test_help_and_usage_errors_do_not_import_slow_packages(command, words, code, expected):
     returned, output, loaded = command(*words)
     assert returned == code
     for text in expected:
@@ -73,22 +77,22 @@ def test_help_and_errors_of_usage_load_nothing(command, words, code, expected):
         (['-c', 'import dlvr_plugin'], None),
     ],
 )
-def test_threads_of_commands_sleep_while_they_wait(monkeypatch, words, policy):
+def test_only_plugin_commands_set_the_passive_openmp_wait_policy(monkeypatch, words, policy):
     monkeypatch.setattr(sys, 'orig_argv', ['python', *words])
-    monkeypatch.setenv('OMP_WAIT_POLICY', '')  # so that it is set back afterwards
+    monkeypatch.setenv('OMP_WAIT_POLICY', '')  # makes monkeypatch restore the variable after the test
     monkeypatch.delenv('OMP_WAIT_POLICY')
     let_threads_sleep()
     assert os.environ.get('OMP_WAIT_POLICY') == policy
 
 
-def test_a_command_loads_what_it_needs(command, tmp_path):
+def test_command_imports_torch_and_basicsr_when_it_runs(command, tmp_path):
     code, output, loaded = command('options', 'schema', '--out', str(tmp_path / 'schema.json'))
     assert code == 0, output
     assert 'DiscriminativeSpaceModel' in (tmp_path / 'schema.json').read_text()
     assert {'torch', 'basicsr'} <= set(loaded)
 
 
-def test_an_interrupt_while_modules_load_is_no_traceback(monkeypatch, capsys):
+def test_interrupt_during_imports_exits_without_a_traceback(monkeypatch, capsys):
     def interrupt():
         raise KeyboardInterrupt
 
@@ -98,9 +102,32 @@ def test_an_interrupt_while_modules_load_is_no_traceback(monkeypatch, capsys):
 
 
 @pytest.mark.parametrize('name', ['train', 'test'])
-def test_train_and_test_take_the_flags_of_the_modules(name, tmp_path, host_log):
+def test_train_and_test_forward_their_flags_to_the_modules(name, tmp_path, host_log):
     args = parse([name, '-opt', 'x.yml', '--auto_resume', '--force_yml', 'name=a', 'scale=2'])
     assert args.module == f'dlvr_plugin.{name}'
     assert args.words == ['-opt', 'x.yml', '--auto_resume', '--force_yml', 'name=a', 'scale=2']
     assert main([name, '-opt', str(tmp_path / 'nowhere.yml')]) == 1
     assert 'nowhere.yml' in host_log[-1]
+
+
+@pytest.mark.parametrize('name', ['train', 'test'])
+@pytest.mark.parametrize('as_module', [False, True], ids=['dlvr', 'python -m'])
+def test_training_flags_are_accepted_everywhere_but_shown_only_in_train_help(name, as_module, capsys, host_log):
+    run = importlib.import_module(f'dlvr_plugin.{name}').main if as_module else lambda words: main([name, *words])
+    with pytest.raises(SystemExit):
+        run(['--help'])
+    text = capsys.readouterr().out
+    assert '--force_yml' in text
+    for word in ('--auto_resume', '--debug', 'total_iter'):
+        assert (word in text) == (name == 'train')
+    assert run(['-opt', 'nowhere.yml', '--auto_resume', '--debug']) == 1  # an unknown flag would exit with 2
+    assert 'nowhere.yml' in host_log[-1]
+
+
+@pytest.mark.parametrize('name', PARSERS)
+def test_help_prints_each_default_at_most_once(name):
+    formatter = PARSERS[name]._get_formatter()
+    for action in PARSERS[name]._actions:
+        if action.help not in (None, argparse.SUPPRESS):
+            text = formatter._expand_help(action)  # includes a default that the formatter appends
+            assert len(re.findall(r'\(default\b|\bdefault:', text.lower())) <= 1, f'{action.dest}: {text}'

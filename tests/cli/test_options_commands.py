@@ -12,12 +12,12 @@ FILES = [str(path) for path in OPTION_FILES]
 
 
 @pytest.mark.slow
-def test_every_file_is_right(capsys):
+def test_bundled_option_files_pass_the_check(capsys):
     assert main(['options', 'check', '--no-files', *FILES]) == 0
     assert capsys.readouterr().out == ''.join(f'{path}: no problems\n' for path in FILES)
 
 
-def test_problems(clip_root, tmp_path, capsys):
+def test_check_reports_problems_per_file(clip_root, tmp_path, capsys):
     good = write_options(tiny_options(clip_root), tmp_path / 'good.yml')
     bad = tmp_path / 'bad.yml'
     bad.write_text(good.read_text().replace('total_iter', 'total_itre').replace('X4', 'X5'))
@@ -32,19 +32,19 @@ def test_problems(clip_root, tmp_path, capsys):
     assert main(['options', 'check', str(bad), '--no-files']) == 0
 
 
-def test_forced_values(clip_root, tmp_path, capsys):
+def test_check_validates_force_yml_values(clip_root, tmp_path, capsys):
     path = write_options(tiny_options(clip_root), tmp_path / 'x.yml')
     assert main(['options', 'check', str(path), '--force_yml', 'train:total_iter=!!float 3e5']) == 0
     assert main(['options', 'check', str(path), '--force_yml', 'train:total_iter=3e5']) == 1
-    assert '--force_yml train:total_iter=3e5: train.total_iter: expected a whole number' in capsys.readouterr().out
+    assert '--force_yml train:total_iter=3e5: train.total_iter: expected an integer' in capsys.readouterr().out
 
 
-def test_files_that_cannot_be_read(tmp_path, capsys):
+def test_check_continues_after_an_unreadable_file(tmp_path, capsys):
     path = tmp_path / 'x.yml'
     path.write_text('a: 1\na: 2\n')
     assert main(['options', 'check', str(path), FILES[0], '--no-files']) == 1
     out = capsys.readouterr().out
-    assert f'{path}:2: the key a stands here for the second time' in out
+    assert f'{path}:2: duplicate key a' in out
     assert f'{FILES[0]}: no problems' in out
     assert main(['options', 'check', str(tmp_path / 'nowhere.yml'), FILES[0], '--no-files']) == 1
     out = capsys.readouterr().out
@@ -52,14 +52,14 @@ def test_files_that_cannot_be_read(tmp_path, capsys):
     assert f'{FILES[0]}: no problems' in out
 
 
-def test_schema(tmp_path, monkeypatch, capsys):
+def test_schema_is_written_to_a_file_or_redirected_stdout(tmp_path, monkeypatch, capsys):
     path = tmp_path / 'given.json'
     assert main(['options', 'schema', '--out', str(path)]) == 0
     monkeypatch.chdir(tmp_path)
     for is_screen in (True, False):
         monkeypatch.setattr(sys.stdout, 'isatty', lambda is_screen=is_screen: is_screen)
         assert main(['options', 'schema']) == 0
-        # Nobody reads 200 kB on a screen.
+        # The 200 kB schema is not printed to a terminal.
         assert capsys.readouterr().out == ('' if is_screen else path.read_text())
         assert (tmp_path / 'schema.json').read_text() == path.read_text()
         (tmp_path / 'schema.json').unlink()
@@ -68,7 +68,7 @@ def test_schema(tmp_path, monkeypatch, capsys):
     assert json.loads(path.read_text())['$schema'].startswith('https://json-schema.org/')
 
 
-def test_the_data_commands_read_files_safely(tmp_path, host_log):
+def test_data_commands_reject_unsafe_yaml_tags(tmp_path, host_log):
     marker, path = tmp_path / 'marker', tmp_path / 'x.yml'
     path.write_text(f'datasets: !!python/object/apply:os.system ["touch {marker}"]\n')
     for command in ('check', 'show'):

@@ -1,4 +1,4 @@
-"""``dlvr options check``: say what is wrong with option files, without running them."""
+"""``dlvr options check``: validate option files without starting a run."""
 
 import argparse
 import sys
@@ -13,22 +13,22 @@ if TYPE_CHECKING:
 
 
 def add_parser(commands: Any) -> None:
-    """Add the subcommand to those of ``dlvr options``."""
+    """Add the ``check`` subcommand to ``dlvr options``."""
     parser = commands.add_parser(
         'check',
         help='check option files without running them',
-        description='Check option files, of training runs and tests. The exit code is 1 where there are problems.',
+        description='Check training and test option files. The exit code is 1 if any problems are found.',
     )
-    parser.add_argument('files', nargs='+', type=Path, metavar='FILE', help='option file (.yml)')
+    parser.add_argument('files', nargs='+', type=Path, metavar='FILE', help='YAML option files to check')
     parser.add_argument(
-        '--force_yml', nargs='+', default=[], metavar='SECTION:KEY=VALUE', help='set options, as for a run'
+        '--force_yml', nargs='+', default=[], metavar='SECTION:KEY=VALUE', help='override options, as in dlvr train'
     )
-    parser.add_argument('--no-files', action='store_true', help='leave out checks that look at data and weights')
+    parser.add_argument('--no-files', action='store_true', help='skip the checks that read data or weights')
     add_import_flag(parser)
 
 
 def run(args: argparse.Namespace) -> int:
-    """Check each file, print what is wrong, and return 1 where something is."""
+    """Check each file and print its problems. Return 1 if there are any problems, and 0 otherwise."""
     import torch
 
     from dlvr_plugin import host
@@ -55,7 +55,7 @@ def run(args: argparse.Namespace) -> int:
                 resolve_output_paths(document.value, project_root())
                 check_options(document, is_train=is_train, num_gpu=torch.cuda.device_count())
             else:
-                errors += _try(document, project_root())
+                errors += _dry_run_errors(document, project_root())
         except OptionsError as error:
             errors.append(error)
         sys.stdout.writelines(f'{each}\n' for each in [*map(str, errors)] or [f'{path}: no problems'])
@@ -63,8 +63,12 @@ def run(args: argparse.Namespace) -> int:
     return code
 
 
-def _try(document: 'Document', root: Path) -> list['OptionsError']:
-    """Return what a run would refuse, and what else where that is only weights, which an earlier run may save yet."""
+def _dry_run_errors(document: 'Document', root: Path) -> list['OptionsError']:
+    """Return the errors from a dry run.
+
+    If only the pretrained weights fail, try again without them to find further errors, because an earlier training
+    stage may not have saved them yet.
+    """
     from dlvr_plugin.options.problems import OptionsError
     from dlvr_plugin.training.dry_run import try_run
 
@@ -76,5 +80,5 @@ def _try(document: 'Document', root: Path) -> list['OptionsError']:
             return [error]
         for key in keys:
             document.set(key, None, document.place(key))
-        return [error, *_try(document, root)]
+        return [error, *_dry_run_errors(document, root)]
     return []

@@ -1,4 +1,4 @@
-"""``dlvr options new``: option files to start from, for clips of one's own."""
+"""``dlvr options new``: generate starter option files for a custom dataset."""
 
 import argparse
 import math
@@ -18,27 +18,27 @@ if TYPE_CHECKING:
 
 
 def add_parser(commands: Any) -> None:
-    """Add the subcommand to those of ``dlvr options``."""
+    """Add the ``new`` subcommand to ``dlvr options``."""
     parser = commands.add_parser(
         'new',
-        help='write option files for your own clips',
-        description='Write three commented option files for your own clips, with validation and test sets; or two that '
-        'train a network on, which is trained already.',
+        help='generate option files for a custom dataset',
+        description='Generate three commented option files for a custom dataset: pretraining, training with the '
+        'learned loss, and testing. With --finetune, generate two files that fine-tune and test a pretrained model.',
     )
-    parser.add_argument('folder', type=Path, metavar='DIR', help='folder to write them to')
+    parser.add_argument('folder', type=Path, metavar='DIR', help='output folder for the option files')
     parser.add_argument(
         '--gt',
         type=input_path,
         required=True,
         metavar='SOURCE',
-        help='an LMDB, a folder of clip folders, or a folder of images',
+        help='ground truth: an LMDB, a folder of clip folders, or a folder of images',
     )
     parser.add_argument(
         '--lq',
         type=Path,
         metavar='SOURCE',
-        help='low-quality frames of the same names (default: what dlvr data prepare made beside them, or else they are '
-        'made while training)',
+        help='low-quality frames with the same names as the ground truth (default: the output of dlvr data prepare '
+        'next to --gt if it exists, otherwise they are generated during training)',
     )
     parser.add_argument(
         '--scale',
@@ -50,38 +50,45 @@ def add_parser(commands: Any) -> None:
     parser.add_argument(
         '--degradation',
         choices=get_args(AnyDegradationType),
-        help='how to generate low-quality frames; --finetune requires it unless they are stored (default: BI, or '
-        'motion_blur at scale 1)',
+        help='degradation that generates the low-quality frames; required with --finetune unless the frames are '
+        'already on disk (default: BI, or motion_blur at scale 1)',
     )
     parser.add_argument(
-        '--preset', choices=get_args(RealisticPreset), help='preset of --degradation realistic (default: real_esrgan)'
+        '--preset', choices=get_args(RealisticPreset), help='preset for --degradation realistic (default: real_esrgan)'
     )
-    parser.add_argument('--name', help='first part of the names of the runs (default: name of DIR)')
+    parser.add_argument('--name', help='prefix for the run names (default: name of DIR)')
     parser.add_argument(
-        '--val-clips', nargs='+', default=[], metavar='CLIP', help='clips kept for validation (default: the last one)'
+        '--val-clips',
+        nargs='+',
+        default=[],
+        metavar='CLIP',
+        help='clips to hold out for validation (default: the last clip)',
     )
     parser.add_argument(
         '--hours',
         type=float,
         metavar='H',
-        help='time to train on this machine, by which it chooses network, batch and iterations, measuring a few steps '
-        '(default: EDVR-M, 150000 iterations)',
+        help='training time budget in hours; a few steps are timed on this machine to choose the network size, batch '
+        'size and number of iterations (default: EDVR-M, 150000 iterations)',
     )
     parser.add_argument(
         '--finetune',
         '--model',
         type=input_path,
         metavar='FILE',
-        help='checkpoint of a network to train on in the discriminative space, instead of a new one',
+        help='pretrained checkpoint to fine-tune with the learned loss, instead of training from scratch',
     )
     parser.add_argument(
-        '--opt', type=input_path, metavar='YML', help='option file with its network_g, where the checkpoint has none'
+        '--opt',
+        type=input_path,
+        metavar='YML',
+        help='option file that defines network_g, if the --finetune checkpoint does not specify its architecture',
     )
     add_import_flag(parser)
 
 
 def run(args: argparse.Namespace) -> None:
-    """Write the files, and say what to do with them."""
+    """Write the option files, and print the commands that run them."""
     from dlvr_plugin import host
     from dlvr_plugin.core.outputs import check_output
     from dlvr_plugin.core.project_root import project_root
@@ -115,15 +122,16 @@ def run(args: argparse.Namespace) -> None:
     write_json_schema(schema)
     commands = ['dlvr options check', *['dlvr train -opt'] * (len(paths) - 1), 'dlvr test -opt']
     steps = [f'{command} {path}' for command, path in zip(commands, [paths[0], *paths], strict=True)]
-    sys.stdout.write('\n'.join([f'{len(paths)} option files are in {args.folder}. One after the other:', *steps, '']))
+    heading = f'Wrote {len(paths)} option files to {args.folder}. Run these commands in order:'
+    sys.stdout.write('\n'.join([heading, *steps, '']))
 
 
 def _check_flags(args: argparse.Namespace) -> None:
     if args.hours is not None and not 0 < args.hours < math.inf:
-        raise InvalidValueError(f'--hours must be a number above 0, got {args.hours:g}.')
+        raise InvalidValueError(f'--hours must be a finite number greater than 0, got {args.hours:g}.')
     for flag, is_given in (('--opt', args.opt), ('--import', args.imports)):
         if is_given and args.finetune is None:
-            raise InvalidValueError(f'{flag} goes with --finetune, the network that it is for.')
+            raise InvalidValueError(f'{flag} requires --finetune, because it describes the pretrained network.')
     if args.finetune is None and not 1 <= args.scale <= 4:
         raise InvalidValueError(
             f'--scale must be from 1 to 4, got {args.scale}. For another scale, pass a pretrained model of that scale '
@@ -143,12 +151,12 @@ def _log_data(clips: 'Clips', scale: int) -> None:
     store = ClipStore(clips.gt)
     LOG.info(clips.describe_input(scale))
     if store.has_single_images:
-        LOG.info(f'{clips.gt} contains single images. If they are the frames of one clip, use the folder above.')
+        LOG.info(f'{clips.gt} contains single images. If they are the frames of one clip, pass the parent folder.')
     for clip in list(store.clips.values())[:3]:
         if problem := describe_unrelated(store, clip):
             LOG.warning(f'{clips.gt / clip.name} {problem}')
     if len(store.clips) == 1:
-        LOG.warning(f'{clips.gt} has one clip: validation measures what training sees. Add another.')
+        LOG.warning(f'{clips.gt} has only one clip, so validation will use the training data. Add another clip.')
 
 
 def _finetune(args: argparse.Namespace, clips: 'Clips') -> tuple[dict[Path, str], int]:
@@ -162,7 +170,9 @@ def _finetune(args: argparse.Namespace, clips: 'Clips') -> tuple[dict[Path, str]
     model = load_model(args.finetune, option_file=args.opt, imports=args.imports)
     generator = model.generator
     if args.scale != 4 and generator.spec is not None and generator.spec.scale != args.scale:
-        raise InvalidValueError(f'--scale {args.scale}: {args.finetune} has the scale {generator.spec.scale}.')
+        raise InvalidValueError(
+            f'--scale {args.scale} does not match {args.finetune}, which has scale {generator.spec.scale}.'
+        )
     scale = (generator.spec and generator.spec.scale) or 1
     if generator.spec is not None and args.degradation is None and clips.stored_lq(scale) is None:
         raise InvalidValueError(

@@ -1,4 +1,4 @@
-"""``dlvr options schema``: the description of all options, for editors."""
+"""``dlvr options schema``: export the JSON Schema of option files for use in editors."""
 
 import argparse
 import sys
@@ -12,17 +12,17 @@ DEFAULT_FILE = 'schema.json'
 
 
 def add_parser(commands: Any) -> None:
-    """Add the subcommand to those of ``dlvr options``."""
+    """Add the ``schema`` subcommand to ``dlvr options``."""
     parser = commands.add_parser(
         'schema',
-        help='write the JSON Schema of option files',
-        description='Write the JSON Schema of option files, by which editors complete and check them.',
+        help='write the JSON Schema for option files',
+        description='Write the JSON Schema for option files, which enables autocompletion and validation in editors.',
     )
     parser.add_argument(
         '--out',
         default=DEFAULT_FILE,
         metavar='FILE',
-        help='file to write; - prints it (default: %(default)s, and a pipe or a file behind > gets it, too)',
+        help='output file, or - for stdout (default: %(default)s, and also stdout if it is redirected)',
     )
     add_import_flag(parser)
 
@@ -37,9 +37,9 @@ def run(args: argparse.Namespace) -> None:
 
     load_user_classes(args.imports)
     if args.out == _STANDARD_OUTPUT or (args.out == DEFAULT_FILE and not sys.stdout.isatty()):
-        sys.stdout.write(format_json_schema())  # in the latter case for > FILE and | PROGRAM, beside the file
+        sys.stdout.write(format_json_schema())  # supports > FILE and | PROGRAM; the default file is still written
     if args.out == _STANDARD_OUTPUT:
         return
     write_json_schema(Path(args.out))
-    LOG.info(f'{args.out} is written. The first line of an option file names it to editors:')
+    LOG.info(f'Wrote {args.out}. To use it in your editor, start each option file with this line:')
     LOG.info(f'# yaml-language-server: $schema={args.out}')

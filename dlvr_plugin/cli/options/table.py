@@ -1,4 +1,4 @@
-"""``dlvr options table``: the plugin's own options as tables for people."""
+"""``dlvr options table``: print the reference for the plugin's options as Markdown tables."""
 
 import argparse
 import sys
@@ -7,13 +7,13 @@ from typing import Any
 
 
 def add_parser(commands: Any) -> None:
-    """Add the subcommand to those of ``dlvr options``."""
+    """Add the ``table`` subcommand to ``dlvr options``."""
     parser = commands.add_parser(
         'table',
-        help="print tables of the plugin's own options",
-        description="Print the plugin's own options in Markdown: key, default, what is expected, meaning.",
+        help="print a reference of the plugin's options",
+        description="Print the plugin's options as Markdown tables with their defaults, valid values and descriptions.",
     )
-    parser.add_argument('--out', type=Path, metavar='FILE', help='write them to a file instead')
+    parser.add_argument('--out', type=Path, metavar='FILE', help='write the tables to this file instead of stdout')
 
 
 def run(args: argparse.Namespace) -> None:
