@@ -17,10 +17,10 @@ from dlvr_plugin.data.preparation.items import Processing
 from dlvr_plugin.data.realistic import RealisticDegradation
 from dlvr_plugin.data.realistic.stored_copies import StoredCopy
 
-_LARGEST_CROP = 128  # the paper's
+_LARGEST_CROP = 128  # the crop size in the paper
 _STEP = 16  # EDVR requires ground-truth sizes that are multiples of this, at scale 4 and at scale 1
 _MOST_VALIDATION_IMAGES = 8
-_TEMPORAL_METRICS = '    tof:  # flicker and wrong motion; lower is better\n      type: calculate_tof\n'
+_TEMPORAL_METRICS = '    tof:  # measures flicker and motion errors; lower is better\n      type: calculate_tof\n'
 
 
 @dataclass(frozen=True)
@@ -75,22 +75,28 @@ def values_of_clips(clips: Clips, scale: int, *, step: int = _STEP, smallest: in
         smallest: The smallest crop size.
 
     Raises:
-        InvalidValueError: The name or the degradation is not usable. DataError: The clips are missing or not usable.
+        InvalidValueError: The name or the degradation is invalid.
+        DataError: The clips are missing or unusable.
     """
     name, gt, lq = clips.name, clips.gt, clips.stored_lq(scale)
     if not re.fullmatch(r'\w[\w.-]*', name):
-        raise InvalidValueError(f'The name {name!r} is that of a folder: use letters, digits, dots, - and _.')
+        raise InvalidValueError(
+            f'The name {name!r} is not a valid folder name. Use only letters, digits, dots, - and _.'
+        )
     store = ClipStore(gt)
     if lq is None:
         _check_degradation(clips.degradation_at(scale), scale, store)
     elif ClipStore(lq).is_lmdb != store.is_lmdb:
-        raise DataError(f'{gt} and {lq}: one is an LMDB, one a folder. Store both alike by dlvr data prepare.')
+        raise DataError(
+            f'{gt} and {lq} must have the same format, but one is an LMDB and the other is a folder. Convert one of '
+            'them with dlvr data prepare.'
+        )
     sides = _shorter_sides(store)
     # A few thumbnails among photographs must not shrink the crop for all of them.
     shortest = statistics.median_low(sides.values()) if store.has_single_images else min(sides.values())
     crop = min(shortest, max(_LARGEST_CROP, smallest)) // step * step
     if crop < smallest:
-        raise DataError(f'Frames must have sides of {smallest} pixels and more, the smallest has {shortest}.')
+        raise DataError(f'Frames must be at least {smallest} pixels high and wide, got {shortest}.')
     too_small = [key for key, side in sides.items() if side < crop]
     chosen = _choose(store, clips.val_clips, sides)
     held_out = chosen if len(store.clips) > len({*chosen, *too_small}) else []
@@ -167,7 +173,7 @@ def _choose(store: ClipStore, val_clips: Sequence[str], sides: Mapping[str, int]
     if unknown:
         known = list(store.clips)
         shown = f'{", ".join(known[:20])}{" ..." * (len(known) > 20)}'
-        raise DataError(f'{store.root} has no clip {unknown[0]}. It has: {shown}.{nearest(unknown[0], known)}')
+        raise DataError(f'{store.root} has no clip {unknown[0]}. Available clips: {shown}.{nearest(unknown[0], known)}')
     if val_clips or not store.has_single_images:
         return list(val_clips) or list(store.clips)[-1:]
     least = min(statistics.median_low(sides.values()), _LARGEST_CROP)

@@ -1,4 +1,4 @@
-"""Option files that train a network on, which is trained already, in the discriminative space."""
+"""Generates option files that fine-tune a pretrained network with the discriminative-space loss."""
 
 import json
 import math
@@ -16,16 +16,16 @@ from dlvr_plugin.training.scaffold.option_files import Clips, fill_in, fill_in_f
 from dlvr_plugin.weights.checkpoint import key_to_restore_with, read_checkpoint
 
 FILES = ('1_discriminative_space.yml', '2_test.yml')
-_FRAMES_OF_IMAGES, _FRAMES_OF_CLIPS = 3, 7  # of a sample: T sees the neighbours of a frame, too
+_FRAMES_OF_IMAGES, _FRAMES_OF_CLIPS = 3, 7  # frames per sample; T also needs the neighboring frames
 
 
 class Length(NamedTuple):
-    """How long the networks learn.
+    """The length of a fine-tuning run.
 
     Attributes:
-        alone: Iterations of T alone.
-        together: Iterations of both.
-        time: What the file says of them.
+        alone: Number of iterations that train only the loss network T.
+        together: Number of iterations that train both T and the generator.
+        time: The estimated duration, for a comment in the option file.
     """
 
     alone: int = 750
@@ -41,30 +41,30 @@ def make_finetuning(
     imports: Sequence[str] = (),
     length: Length | None = None,
 ) -> dict[Path, str]:
-    """Return two commented option files, of the training and of a test.
+    """Return the contents of two commented option files, one for fine-tuning and one for testing.
 
     Args:
-        clips: What they are for.
-        weights: Checkpoint of the network.
-        generator: The network.
-        imports: Modules that register its class.
-        length: How long it learns.
+        clips: The training data.
+        weights: The path of the pretrained checkpoint.
+        generator: The network loaded from that checkpoint.
+        imports: Modules that register the class of the network.
+        length: The number of iterations.
 
     Raises:
-        InvalidValueError: Nothing is known of the network, or a name that cannot be one. DataError: clips that cannot
-            be used.
+        InvalidValueError: The network has no ``ArchSpec`` or does not match the data, or the run name is invalid.
+        DataError: The clips are unusable.
     """
     spec = generator.spec
     if spec is None:
         raise InvalidValueError(
-            f'{weights}: {type(generator.net).__name__} does not say what it takes. Give it an ArchSpec, as '
-            'docs/own_code.md describes.'
+            f'{weights}: {type(generator.net).__name__} does not declare its input format. Add an ArchSpec to the '
+            'class, as described in docs/own_code.md.'
         )
     has_images = ClipStore(clips.gt).has_single_images
     if has_images and spec.takes != 'frame':
         raise InvalidValueError(
             f'{clips.gt} contains single images, but {weights} is a video network. Use clips, or a single-image '
-            'network. If the images are the frames of one clip, use the folder above.'
+            'network. If the images are the frames of one clip, pass the parent folder.'
         )
     length, scale = length or Length(), spec.scale or 1
     step = math.lcm(16, scale * spec.multiple)
@@ -96,7 +96,7 @@ def make_finetuning(
 
 
 def _values_of(spec: NetworkSpec) -> dict[str, str]:
-    """Return the model that trains a network, and the frames that it takes in training and in a test."""
+    """Return the template values for a network: its host model, and its frame counts for training and testing."""
     model, frames, test_frames = 'VideoBaseModel', spec.num_frame, spec.num_frame
     if spec.takes == 'frame':
         model, frames, test_frames = 'SRModel', _FRAMES_OF_IMAGES, 1

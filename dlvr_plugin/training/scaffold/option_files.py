@@ -1,4 +1,4 @@
-"""Option files to start from: pretraining, the discriminative space and a test, for clips of one's own."""
+"""Generates starter option files for a custom dataset: pretraining, discriminative-space training and testing."""
 
 import math
 import os
@@ -26,7 +26,7 @@ network_g:  # $network
   deformable_groups: $deformable_groups
   num_extract_block: $num_extract_block
   num_reconstruct_block: $num_reconstruct_block
-  hr_in: $hr_in  # true where the scale is 1
+  hr_in: $hr_in  # true if the scale is 1
   with_predeblur: $hr_in
   with_tsa: false
 """)
@@ -48,21 +48,21 @@ network_g:  # the compact single-image network of Real-ESRGAN
 
 @dataclass(frozen=True)
 class Size:
-    """How large a generator is, and how long it learns.
+    """The generator size and training schedule for generated option files.
 
     Attributes:
-        network: What the files call it.
-        num_feat: Its features.
-        num_extract_block: Blocks before the frames are aligned.
-        num_reconstruct_block: Blocks after that.
-        batch_size: Samples of a batch.
-        pretrain_iters: Iterations with a pixel loss. Half as many follow in the discriminative space.
-        precision: A line of the section ``train``, or nothing.
-        time: What the file says of the number of iterations.
-        lr: Of the generator while it is pretrained.
-        ema_decay: Of its average.
-        space_lr: Of both networks in the discriminative space.
-        validations: How often it validates while it is pretrained.
+        network: A description of the network, for a comment in the files.
+        num_feat: Number of feature channels.
+        num_extract_block: Number of residual blocks before frame alignment.
+        num_reconstruct_block: Number of residual blocks after frame alignment.
+        batch_size: Batch size per GPU.
+        pretrain_iters: Number of pretraining iterations with a pixel loss. The second stage uses half as many.
+        precision: The ``amp`` line of the ``train`` section, or an empty string.
+        time: The estimated duration, for a comment in the files.
+        lr: Learning rate for pretraining the generator.
+        ema_decay: Decay of the generator's EMA weights.
+        space_lr: Learning rate of both networks during discriminative-space training.
+        validations: Number of validation runs during pretraining.
         num_gpu: The value of ``num_gpu`` in the training files.
     """
 
@@ -81,7 +81,7 @@ class Size:
     num_gpu: str = 'auto'
 
     def values(self) -> dict[str, str]:
-        """Return the values of the templates."""
+        """Return the values to substitute into the templates."""
         others = {
             'deformable_groups': self.num_feat // 8,
             'num_conv': self.num_extract_block + self.num_reconstruct_block + 1,
@@ -106,24 +106,25 @@ def make_texts(
     degradation: AnyDegradationType | None = None,
     preset: RealisticPreset = 'real_esrgan',
 ) -> dict[Path, str]:
-    """Return a trio of commented option files.
+    """Return the contents of three commented option files, for pretraining, the learned loss and testing.
 
     Args:
-        folder: As for ``Clips``.
-        gt: The same.
-        lq: The same.
-        name: The same.
+        folder: The folder for the option files.
+        gt: The ground-truth dataset.
+        lq: The low-quality dataset. See ``Clips`` for the default.
+        name: The prefix of the run names.
         scale: The upscaling factor, from 1 to 4.
-        val_clips: As for ``Clips``.
-        size: How large the generator is, and how long it learns.
-        degradation: As for ``Clips``.
-        preset: As for ``Clips``.
+        val_clips: The clips or images to hold out for validation.
+        size: The generator size and training schedule.
+        degradation: The degradation to use if ``lq`` is None.
+        preset: The preset of the realistic degradation.
 
     Returns:
-        The texts of the option files, in the order of the steps.
+        A mapping from path to file contents, in the order in which the files are run.
 
     Raises:
-        InvalidValueError: A name that cannot be one. DataError: clips that cannot be used, or clips that are not there.
+        InvalidValueError: The name or the degradation is invalid.
+        DataError: The clips are missing or unusable.
     """
     clips = Clips(folder, name, gt, lq, val_clips, degradation, preset)
     has_images = ClipStore(gt).has_single_images
@@ -165,26 +166,22 @@ def fill_in_for_images(file: str, values: Mapping[str, str]) -> str:
 
 
 def fill_in(template: str, values: Mapping[str, str]) -> str:
-    """Return the text of a template."""
+    """Return the contents of a template with the values substituted."""
     return Template((_TEMPLATES / template).read_text('utf-8')).substitute(values)
 
 
 def check_new(texts: Mapping[Path, str]) -> None:
-    """Demand files that are not there.
-
-    Raises:
-        FileExistsError: One of them is.
-    """
+    """Raise FileExistsError if any of the files already exists."""
     for path in texts:
         if os.path.lexists(path):
-            raise FileExistsError(f'{path} exists already. Choose another folder.')
+            raise FileExistsError(f'{path} already exists. Choose another folder.')
 
 
 def write_texts(texts: Mapping[Path, str]) -> list[Path]:
-    """Write new files, all of them or none; return their paths.
+    """Write the option files and return their paths.
 
     Raises:
-        FileExistsError: One of them exists.
+        FileExistsError: One of the files already exists. In that case, nothing is written.
     """
     check_new(texts)
     for path, text in texts.items():

@@ -1,4 +1,4 @@
-"""Choose networks, batches and iterations of new option files for the hours that a machine has."""
+"""Chooses the network size, batch size and iteration count of generated option files to fit a time budget."""
 
 import gc
 from collections.abc import Callable, Mapping
@@ -16,49 +16,49 @@ from dlvr_plugin.training.dry_run import measure_step
 from dlvr_plugin.training.scaffold.finetune_files import Length
 from dlvr_plugin.training.scaffold.option_files import Size
 
-# From the largest on.
+# Ordered from largest to smallest.
 _SIZES = (
     Size(),
     Size(
-        'a small EDVR, which learns enough in the time',
+        'a small EDVR, chosen to fit the time budget',
         num_feat=32,
         num_extract_block=3,
         num_reconstruct_block=5,
     ),
-    Size('a tiny EDVR, for little time', num_feat=16, num_extract_block=2, num_reconstruct_block=3),
+    Size('a tiny EDVR, for a short time budget', num_feat=16, num_extract_block=2, num_reconstruct_block=3),
 )
-_FEWEST_ITERS = 10_000  # with a pixel loss, for which a larger generator is worth it
+_FEWEST_ITERS = 10_000  # a larger generator pays off only with at least this many pretraining iterations
 _MOST_ITERS, _LEAST_ITERS = 600_000, 100
 _LARGEST_BATCH = 32
-# With fewer. After 500 iterations on the demo's clips they gave 23.6 dB, the usual ones 23.3.
-_FOR_LITTLE_TIME = {'lr': '1e-3', 'ema_decay': '0.99', 'space_lr': '1e-4', 'validations': 5}
-_SHARE = 0.9  # of the hours; validation and saving take the rest
+# Settings for short runs. After 500 iterations on the demo clips, they reached 23.6 dB, versus 23.3 dB by default.
+_SHORT_RUN_SETTINGS = {'lr': '1e-3', 'ema_decay': '0.99', 'space_lr': '1e-4', 'validations': 5}
+_TRAINING_FRACTION = 0.9  # the rest of the time budget is reserved for validation and saving
 _SECONDS = 3600
 
 Texts = Callable[[Size], Mapping[Path, str]]
 
 
 def fit_hours(make_texts: Texts, hours: float, root: Path) -> Size:
-    """Return the size with which pretraining and training in the discriminative space take some hours here.
+    """Return the settings with which both training stages fit in the time budget on this machine.
 
-    The largest generator that has iterations enough is taken. Where time is left, batches grow as far as the memory
-    goes, then the iterations.
+    The largest generator that gets enough iterations is chosen. Any remaining time is used first for a larger batch
+    size, as far as memory allows, and then for more iterations.
 
     Args:
-        make_texts: Makes option files of a size; the first two are measured.
-        hours: For both together.
-        root: Folder of ``experiments``; nothing is written there.
+        make_texts: Generates the option files for a size. The first two files are timed.
+        hours: The time budget for both stages together.
+        root: The parent folder of ``experiments``. Nothing is written to it.
 
     Raises:
-        UserError: The clips cannot be trained on.
+        UserError: The clips cannot be used for training.
     """
     device = name_device(torch.device('cuda' if torch.cuda.is_available() else 'cpu'))
-    precision = '  amp: bf16  # faster, and takes less memory\n' if _has_bf16() else ''
+    precision = '  amp: bf16  # mixed precision: faster, and uses less memory\n' if _has_bf16() else ''
     # amp does not work with DataParallel, which num_gpu: auto would use on a machine with several GPUs.
     machine: dict[str, Any] = {'precision': precision, 'num_gpu': '1' if torch.cuda.is_available() else 'auto'}
     found: Size | None = None
     for size in _SIZES:
-        get_root_logger().info(f'Measuring a network with {size.num_feat} features on {device}.')
+        get_root_logger().info(f'Benchmarking a network with {size.num_feat} feature channels on {device}.')
         found = _measured(make_texts, replace(size, **machine), hours, root) or found
         if found is not None and found.pretrain_iters >= _FEWEST_ITERS:
             break
@@ -78,7 +78,7 @@ def fit_hours(make_texts: Texts, hours: float, root: Path) -> Size:
 
 
 def _measured(make_texts: Texts, size: Size, hours: float, root: Path) -> Size | None:
-    """Return a size with the iterations that there is time for; None where the memory does not hold it."""
+    """Return the size with its iteration count fitted to the time budget, or None if it runs out of memory."""
     seconds = []
     for path, text in list(make_texts(size).items())[:2]:
         try:
@@ -91,41 +91,44 @@ def _measured(make_texts: Texts, size: Size, hours: float, root: Path) -> Size |
         gc.collect()  # the traceback held the tensors of the failed step
         torch.cuda.empty_cache()
         return None
-    iters = _count(hours, seconds[0] + seconds[1] / 2)  # half as many follow in the discriminative space
-    faster: dict[str, Any] = _FOR_LITTLE_TIME if iters < _FEWEST_ITERS else {}
+    iters = _count_iterations(hours, seconds[0] + seconds[1] / 2)  # the second stage has half as many iterations
+    faster: dict[str, Any] = _SHORT_RUN_SETTINGS if iters < _FEWEST_ITERS else {}
     longer = 'longer than ' if iters == _LEAST_ITERS else ''
-    return replace(size, pretrain_iters=iters, time=f'steps 1 and 2 take {longer}{_say(hours)}; ', **faster)
+    return replace(size, pretrain_iters=iters, time=f'steps 1 and 2 take {longer}{_format_hours(hours)}; ', **faster)
 
 
 def fit_length(make_texts: Callable[[Length], Mapping[Path, str]], hours: float, root: Path) -> Length:
-    """Return how long a trained network can learn on in some hours here: T alone for half of the iterations.
+    """Return the fine-tuning length that fits in the time budget. The first half of the iterations trains only T.
 
     Args:
-        make_texts: Makes the option files; the first is measured.
-        hours: For the training.
-        root: As for ``fit_hours``, as the errors are.
+        make_texts: Generates the option files for a length. The first file is timed.
+        hours: The time budget.
+        root: The parent folder of ``experiments``. Nothing is written to it.
+
+    Raises:
+        UserError: The clips cannot be used for training.
     """
     path, text = next(iter(make_texts(Length()).items()))
-    half = _count(hours, _measure(path, text, root)) // 2
-    return Length(half, half, f'it takes {_say(hours)}; ')
+    half = _count_iterations(hours, _measure(path, text, root)) // 2
+    return Length(half, half, f'takes {_format_hours(hours)}; ')
 
 
 def _measure(path: Path, text: str, root: Path) -> float:
-    """Return the seconds of a step of an option file, of which neither weights nor validation sets are needed."""
+    """Return the seconds per training step for an option file, without loading its weights or validation set."""
     document = read_text(text, str(path))
     del document.value['val'], document.value['datasets']['val']
     document.value['path'] = {}
     return measure_step(document, root)
 
 
-def _count(hours: float, seconds: float) -> int:
-    """Return how often there is time for something, with two digits."""
-    count = min(max(int(_SHARE * _SECONDS * hours / seconds), _LEAST_ITERS), _MOST_ITERS)
+def _count_iterations(hours: float, seconds: float) -> int:
+    """Return the number of iterations that fit in the time budget, rounded down to two significant digits."""
+    count = min(max(int(_TRAINING_FRACTION * _SECONDS * hours / seconds), _LEAST_ITERS), _MOST_ITERS)
     digits = 10 ** (len(str(count)) - 2)
     return count // digits * digits
 
 
-def _say(hours: float) -> str:
+def _format_hours(hours: float) -> str:
     return f'{hours:g} {"hour" if hours == 1 else "hours"} on this machine'
 
 

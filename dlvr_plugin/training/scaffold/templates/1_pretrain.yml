@@ -1,11 +1,11 @@
 # yaml-language-server: $$schema=schema.json
-# Step 1: pretrain the generator with a pixel loss. The model is the framework's own.
+# Step 1: pretrain the generator with a pixel loss. This step uses a standard BasicSR model.
 # dlvr train -opt $folder/1_pretrain.yml --auto_resume
 name: ${name}_1_pretrain
 model_type: $host_model
-scale: $scale  # factor between the sizes of ground truth and low quality
+scale: $scale  # upscaling factor
 num_gpu: $num_gpu  # 0 for the CPU
-manual_seed: 0  # the same seed, data and options give the same run
+manual_seed: 0  # makes the run reproducible
 
 datasets:
   train:
@@ -16,27 +16,27 @@ datasets:
     degradation: $degradation  # generates the low-quality frames: BI, BD, motion_blur or realistic
     exclude_clips: $val_clips  # held out for validation, or smaller than gt_size
     io_backend:
-      type: $io_backend  # lmdb for stores that `dlvr data prepare` made, which are read several times faster
+      type: $io_backend  # use lmdb for datasets from `dlvr data prepare`, which load several times faster
 
     num_frame: $num_frame  # frames per sample
     gt_frames: $gt_frames  # the frames that the network restores
-    gt_size: $gt_size  # side of the crops, at most that of the smallest clip
+    gt_size: $gt_size  # crop size; must not exceed the frame size of the smallest clip
     interval_list: [1]
     random_reverse: true
     use_hflip: true
     use_rot: true
 
-    num_worker_per_gpu: 2  # processes that read; the number of cores at most
-    batch_size_per_gpu: $batch_size  # lower it where memory is short
+    num_worker_per_gpu: 2  # data loader workers; at most the number of CPU cores
+    batch_size_per_gpu: $batch_size  # reduce it if you run out of memory
     dataset_enlarge_ratio: 1
 
   val:
     name: $name
-    type: ClipTestDataset  # whole clips, in folders, LMDBs or videos
+    type: ClipTestDataset  # whole clips from folders, LMDBs or videos
     dataroot_gt: $val_gt
     dataroot_lq: $val_lq
     degradation: $val_degradation
-    clips: $chosen  # those kept for validation
+    clips: $chosen  # held out from training
     num_frame: $test_frames
     padding: $padding
 
@@ -53,10 +53,10 @@ $precision  ema_decay: $ema_decay
     betas: [0.9, 0.99]
   scheduler:
     type: CosineAnnealingRestartLR
-    periods: [$pretrain_iters]  # as total_iter
+    periods: [$pretrain_iters]  # keep it equal to total_iter
     restart_weights: [1]
     eta_min: !!float 1e-7
-  total_iter: $pretrain_iters  # ${time}the framework pretrains on REDS for 600000
+  total_iter: $pretrain_iters  # ${time}BasicSR pretrains on REDS for 600000 iterations
   pixel_opt:
     type: CharbonnierLoss
     loss_weight: 1.0
@@ -65,7 +65,7 @@ $precision  ema_decay: $ema_decay
 val:
   val_freq: $val_freq
   save_img: false
-  skip_frames: $skip_frames  # at each end of a clip, as the paper measures
+  skip_frames: $skip_frames  # frames to ignore at each end of a clip, as in the paper
   metrics:
     psnr:
       type: calculate_psnr_fast
@@ -80,4 +80,4 @@ logger:
   print_freq: $print_freq
   save_checkpoint_freq: $save_every
   use_tb_logger: true  # tensorboard --logdir tb_logger
-  keep_last: 3  # checkpoints; ~ for all
+  keep_last: 3  # number of checkpoints to keep; ~ keeps all

@@ -1,20 +1,20 @@
 # yaml-language-server: $$schema=schema.json
-# Restore the clips kept for validation, and measure them.
+# Restore the validation clips and compute their metrics.
 # dlvr test -opt $folder/$test.yml
 ${imports}name: ${name}_$test
 model_type: $host_model
-scale: $scale  # factor between the sizes of ground truth and low quality
+scale: $scale  # upscaling factor
 num_gpu: auto  # 0 for the CPU
-manual_seed: 0  # the same seed, data and options give the same run
+manual_seed: 0  # makes the run reproducible
 
 datasets:
   test:
     name: $name
-    type: ClipTestDataset  # whole clips, in folders, LMDBs or videos
+    type: ClipTestDataset  # whole clips from folders, LMDBs or videos
     dataroot_gt: $val_gt
     dataroot_lq: $val_lq
     degradation: $val_degradation
-    clips: $chosen  # those kept for validation
+    clips: $chosen  # held out from training
     num_frame: $test_frames
     padding: $padding
 
@@ -23,8 +23,8 @@ path:
   pretrain_network_g: experiments/$trained/models/net_g_latest.pth
 $average
 val:
-  save_img: true  # to results/${name}_$test
-  skip_frames: $skip_frames  # at each end of a clip, as the paper measures
+  save_img: true  # saved to results/${name}_$test
+  skip_frames: $skip_frames  # frames to ignore at each end of a clip, as in the paper
   metrics:
     psnr:
       type: calculate_psnr_fast

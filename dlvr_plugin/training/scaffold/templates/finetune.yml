@@ -1,12 +1,12 @@
 # yaml-language-server: $$schema=schema.json
-# Train the loss network T alone, then T and your trained generator in alternation.
+# Fine-tuning: train only the loss network T, then alternate between T and the pretrained generator G.
 # dlvr train -opt $folder/1_discriminative_space.yml --auto_resume
 ${imports}name: ${name}_1_discriminative_space
 model_type: DiscriminativeSpaceModel
 host_model: $host_model
-scale: $scale  # factor between the sizes of ground truth and low quality
+scale: $scale  # upscaling factor
 num_gpu: auto  # 0 for the CPU
-manual_seed: 0  # the same seed, data and options give the same run
+manual_seed: 0  # makes the run reproducible
 
 datasets:
   train:
@@ -17,26 +17,26 @@ datasets:
     degradation: $degradation  # generates the low-quality frames: BI, BD, motion_blur or realistic
     exclude_clips: $val_clips  # held out for validation, or smaller than gt_size
     io_backend:
-      type: $io_backend  # lmdb for stores that `dlvr data prepare` made, which are read several times faster
+      type: $io_backend  # use lmdb for datasets from `dlvr data prepare`, which load several times faster
 
-    num_frame: $num_frame  # frames of a sample
-    gt_size: $gt_size  # side of the crops, at most that of the smallest clip
+    num_frame: $num_frame  # frames per sample
+    gt_size: $gt_size  # crop size; must not exceed the frame size of the smallest clip
     interval_list: [1]
     random_reverse: true
     use_hflip: true
     use_rot: true
 
-    num_worker_per_gpu: 2  # processes that read; the number of cores at most
-    batch_size_per_gpu: 4  # lower it where memory is short
+    num_worker_per_gpu: 2  # data loader workers; at most the number of CPU cores
+    batch_size_per_gpu: 4  # reduce it if you run out of memory
     dataset_enlarge_ratio: 1
 
   val:
     name: $name
-    type: ClipTestDataset  # whole clips, in folders, LMDBs or videos
+    type: ClipTestDataset  # whole clips from folders, LMDBs or videos
     dataroot_gt: $val_gt
     dataroot_lq: $val_lq
     degradation: $val_degradation
-    clips: $chosen  # those kept for validation
+    clips: $chosen  # held out from training
     num_frame: $test_frames
     padding: $padding
 
@@ -59,17 +59,17 @@ train:
     type: Adam
     lr: !!float 1e-4
     betas: [0.9, 0.99]
-  scheduler:  # of G, from the start of the alternation
+  scheduler:  # for G, counted from the start of alternating training
     type: CosineAnnealingRestartLR
     periods: [$together]
     restart_weights: [1]
     eta_min: !!float 1e-6
   scheduler_t:
     type: MultiStepLR
-    milestones: [1000000]  # beyond the last iteration: no change
+    milestones: [1000000]  # never reached, so the learning rate is constant
     gamma: 0.5
-  init_t_iters: $alone  # T alone
-  total_iter: $total  # ${time}the alternation follows
+  init_t_iters: $alone  # iterations that train only T
+  total_iter: $total  # ${time}includes init_t_iters, followed by alternating training
   pixel_opt:
     type: HuberLoss
     loss_weight: 1.0
@@ -80,12 +80,12 @@ train:
     layers: [1, 2, 3, 4]
     delta: 0.01
     radius: 1
-    random_shift: $random_shift  # departs from the paper, against a grid in the output; 0 goes back
+    random_shift: $random_shift  # prevents grid artifacts; set it to 0 to match the paper
 
 val:
   val_freq: $save_every
   save_img: false
-  skip_frames: $skip_frames  # at each end of a clip, as the paper measures
+  skip_frames: $skip_frames  # frames to ignore at each end of a clip, as in the paper
   metrics:
     psnr:
       type: calculate_psnr_fast
@@ -100,4 +100,4 @@ logger:
   print_freq: 100
   save_checkpoint_freq: $save_every
   use_tb_logger: true  # tensorboard --logdir tb_logger
-  keep_last: 3  # checkpoints; ~ for all
+  keep_last: 3  # number of checkpoints to keep; ~ keeps all

@@ -3,9 +3,9 @@
 # dlvr train -opt $folder/$step.yml --auto_resume
 ${imports}name: ${name}_$step
 model_type: SRModel
-scale: $scale  # factor between the sizes of ground truth and low quality
+scale: $scale  # upscaling factor
 num_gpu: auto  # 0 for the CPU
-manual_seed: 0  # the same seed, data and options give the same run
+manual_seed: 0  # makes the run reproducible
 
 datasets:
   train:
@@ -16,7 +16,7 @@ datasets:
     degradation: $degradation  # generates the low-quality frames: BI, BD, motion_blur or realistic
     exclude_clips: $val_clips  # held out for validation, or smaller than gt_size
     io_backend:
-      type: $io_backend  # lmdb for stores that `dlvr data prepare` made, which are read several times faster
+      type: $io_backend  # use lmdb for datasets from `dlvr data prepare`, which load several times faster
 
     num_frame: 1
     gt_frames: middle
@@ -24,8 +24,8 @@ datasets:
     use_hflip: true
     use_rot: true
 
-    num_worker_per_gpu: 2  # processes that read; the number of cores at most
-    batch_size_per_gpu: 4  # lower it where memory is short
+    num_worker_per_gpu: 2  # data loader workers; at most the number of CPU cores
+    batch_size_per_gpu: 4  # reduce it if you run out of memory
     dataset_enlarge_ratio: 1
 
   val:
@@ -34,7 +34,7 @@ datasets:
     dataroot_gt: $val_gt
     dataroot_lq: $val_lq
     degradation: $val_degradation
-    clips: $chosen  # those kept for validation
+    clips: $chosen  # held out from training
     num_frame: 1
 
 $network_g
@@ -80,4 +80,4 @@ logger:
   print_freq: 100
   save_checkpoint_freq: $save_every
   use_tb_logger: true  # tensorboard --logdir tb_logger
-  keep_last: 3  # checkpoints; ~ for all
+  keep_last: 3  # number of checkpoints to keep; ~ keeps all
