@@ -9,7 +9,7 @@ from dlvr_plugin.host.repair import Repair
 
 
 def repair_imports() -> None:
-    """Make ``import basicsr`` work, if it does not."""
+    """Patch the missing torchvision module so that ``import basicsr`` works."""
     imports.provide_moved_module()
 
 
@@ -19,9 +19,9 @@ def restore_moved_names() -> None:
 
 
 def repairs() -> tuple[Repair, ...]:
-    """Return all repairs, in the order in which they are made."""
+    """Return all patches in the order in which they are applied."""
     repair_imports()
-    # These import basicsr.
+    # These modules import basicsr.
     from dlvr_plugin.host import data_errors, devices, numerics, resuming, saving, weight_files
 
     parts = (data_errors, devices, numerics, saving, resuming, weight_files)
@@ -29,9 +29,9 @@ def repairs() -> tuple[Repair, ...]:
 
 
 def apply() -> list[Repair]:
-    """Repair the installed BasicSR, and return what was needed; a second call changes nothing.
+    """Patch the installed BasicSR and return the patches that were applied. Calling it again has no effect.
 
-    A function that is neither the broken one of BasicSR 1.4.2 nor repaired already is left as it is, with a warning.
+    A function that differs from BasicSR 1.4.2 is not patched, and a warning is emitted.
     """
     return [repair for repair in repairs() if repair.apply()]
 

@@ -1,4 +1,4 @@
-"""Errors of BasicSR's datasets that name the file or the LMDB key, and that end the run."""
+"""Patches that make BasicSR's datasets fail with an error that names the offending file or LMDB key."""
 
 from pathlib import Path
 from typing import Any
@@ -23,13 +23,13 @@ img_util = from_basicsr('utils.img_util')
 
 
 class SourcedBytes(bytes):
-    """Bytes that know the file or the LMDB key they were read from."""
+    """Bytes that record the file or LMDB key they were read from."""
 
     source: str = ''
 
 
 @mends(
-    'a missing LMDB key or an empty file becomes None or no bytes, without a name',
+    'a missing LMDB key or an empty file returns None or empty bytes instead of raising an error',
     (FileClient, 'get', '699abf60eca3d966'),
 )
 def _name_source(host_get: Function, self: Any, filepath: Any, client_key: str = 'default') -> Any:
@@ -38,7 +38,7 @@ def _name_source(host_get: Function, self: Any, filepath: Any, client_key: str =
         folder = dict(zip(self.client._client, self.client.db_paths, strict=True))[client_key]
         source = f'key {filepath} of {folder}'
     elif self.backend == 'disk':
-        check_regular(source)  # the framework opens it by its name
+        check_regular(source)  # BasicSR opens the path directly
     try:
         content = host_get(self, filepath, client_key)
     except OSError as error:
@@ -47,69 +47,69 @@ def _name_source(host_get: Function, self: Any, filepath: Any, client_key: str =
         raise DataError(f'{source} cannot be read: {error}.') from error
     if not content:
         raise DataError(f'{source} is {"missing" if content is None else "empty"}.')
-    if not isinstance(content, (bytes, memoryview)):  # it knows its source
+    if not isinstance(content, (bytes, memoryview)):  # a raw record already stores its source
         return content
     sourced = SourcedBytes(content)
     sourced.source = source
     return sourced
 
 
-@mends('reading an LMDB that was cut off kills the process', (LmdbBackend, '__init__', 'f6528f3e83539f88'))
-def _refuse_cut_off(host_init: Function, self: Any, *args: Any, **kwargs: Any) -> None:
+@mends('reading a truncated LMDB crashes the process', (LmdbBackend, '__init__', 'f6528f3e83539f88'))
+def _reject_truncated(host_init: Function, self: Any, *args: Any, **kwargs: Any) -> None:
     paths = args[0] if args else kwargs['db_paths']
     for root in paths if isinstance(paths, list) else [paths]:
         check_regular(Path(root) / 'data.mdb')
     try:
         host_init(self, *args, **kwargs)
     except lmdb.Error as error:
-        raise DataError(f'An LMDB cannot be opened: {error}.') from error
+        raise DataError(f'Cannot open the LMDB: {error}.') from error
     for env in self._client.values():
         if problem := find_cut(env, Path(env.path()) / 'data.mdb'):
             raise DataError(problem)
 
 
 @mends(
-    'an image that cannot be decoded fails on a None, without a name',
+    'an undecodable image causes a NoneType error that does not name the file',
     (img_util, 'imfrombytes', 'e8db1443d58385a5'),
     install=replace_everywhere,
 )
 def _name_undecodable(
     host_imfrombytes: Function, content: bytes, flag: Any = 'color', float32: bool = False
 ) -> np.ndarray:
-    if not isinstance(content, (bytes, memoryview)):  # the plugin's datasets have taught the other one to read it
+    if not isinstance(content, (bytes, memoryview)):  # a raw record, which the plugin's dataset patch decodes
         return host_imfrombytes(content, flag, float32)
     image = decode_image(content, getattr(content, 'source', 'the image'), flag=flag)
     return image.astype(np.float32) / 255.0 if float32 else image
 
 
 @mends(
-    'the test datasets fail on an undecodable or odd-sized frame without a name',
+    'the test datasets do not name a frame that is undecodable or has the wrong size',
     (data_util, 'read_img_seq', '8ffb859667f313e4'),
     install=replace_everywhere,
 )
 def _name_odd_frame(host_read: Function, path: Any, *args: Any, **kwargs: Any) -> torch.Tensor:
     paths = path if isinstance(path, list) else sorted(data_util.scandir(path, full_path=True))
     for name in paths:
-        check_regular(name)  # OpenCV opens it by its name
+        check_regular(name)  # OpenCV opens the path directly
     try:
         return host_read(path, *args, **kwargs)
     except cv2.error as error:
-        raise DataError(f'A frame of {Path(paths[0]).parent} cannot be decoded: {error.err or error}.') from error
+        raise DataError(f'A frame in {Path(paths[0]).parent} cannot be decoded: {error.err or error}.') from error
     except (AttributeError, RuntimeError) as error:
         sizes = {}
         for name in paths:
             image = cv2.imread(name)
             if image is None:
-                raise DataError(f'{name} cannot be decoded: it is cut off or damaged.') from error
+                raise DataError(f'{name} cannot be decoded. The file is truncated or corrupt.') from error
             sizes[name] = image.shape[:2]
         odd = next((name for name in paths if sizes[name] != sizes[paths[0]]), None)
         if odd is None:
             raise
-        raise DataError(f'{odd} is {sizes[odd]} (h, w), but {paths[0]} is {sizes[paths[0]]}.') from error
+        raise DataError(f'{odd} has size {sizes[odd]} (h, w), but {paths[0]} has size {sizes[paths[0]]}.') from error
 
 
 @mends(
-    'the REDS datasets check the size of the first frame only',
+    'the REDS datasets check only the size of the first frame',
     (reds_dataset, 'paired_random_crop', '459dc574dc48749f'),
 )
 def _check_all_sizes(
@@ -118,7 +118,7 @@ def _check_all_sizes(
     for name, images in (('GT', img_gts), ('LQ', img_lqs)):
         sizes = [image.shape[:2] for image in images] if isinstance(images, list) else []
         if len(set(sizes)) > 1:
-            raise DataError(f'{name} frames of the clip of {gt_path} differ in size: {sizes}.')
+            raise DataError(f'The {name} frames in the clip that contains {gt_path} differ in size: {sizes}.')
     try:
         return host_crop(img_gts, img_lqs, gt_patch_size, scale, gt_path)
     except ValueError as error:
@@ -126,20 +126,20 @@ def _check_all_sizes(
 
 
 @mends(
-    'with prefetch_mode cpu the reading thread dies of an error and training waits for ever',
+    'with prefetch_mode cpu, an error in the prefetch thread makes training hang',
     (PrefetchGenerator, 'run', 'faae2c8597aa922a'),
 )
-def _hand_error_over(host_run: Function, self: Any) -> None:
+def _forward_error(host_run: Function, self: Any) -> None:
     self.error = None
     try:
         host_run(self)
-    except Exception as error:  # handed to the training loop, which waits for the next sample
+    except Exception as error:  # forward it to the training loop, which is waiting for the next sample
         self.error = error
         self.queue.put(None)
 
 
 @mends(
-    'with prefetch_mode cpu the error of the reading thread is lost',
+    'with prefetch_mode cpu, errors in the prefetch thread are not reported',
     (PrefetchGenerator, '__next__', 'aca1781714747df5'),
 )
 def _raise_error(host_next: Function, self: Any) -> Any:
@@ -153,10 +153,10 @@ def _raise_error(host_next: Function, self: Any) -> Any:
 
 REPAIRS = (
     *_name_source,
-    *_refuse_cut_off,
+    *_reject_truncated,
     *_name_undecodable,
     *_name_odd_frame,
     *_check_all_sizes,
-    *_hand_error_over,
+    *_forward_error,
     *_raise_error,
 )

@@ -1,4 +1,4 @@
-"""Run BasicSR on GPUs and CPUs alike: process groups, the DDP wrap, validation."""
+"""Patches that let BasicSR's process groups, DDP wrapping and validation run on CPUs as well as GPUs."""
 
 import os
 from collections import Counter
@@ -21,20 +21,20 @@ VideoRecurrentModel = from_basicsr('models.video_recurrent_model', 'VideoRecurre
 
 
 def init_dist_pytorch(backend: str = 'nccl', **kwargs: Any) -> None:
-    """Join the process group that torchrun describes in the environment.
+    """Initialize the process group from the environment variables that torchrun sets.
 
     Args:
-        backend: Backend for GPUs. Without a GPU it is gloo, the one that runs on CPUs.
-        **kwargs: Passed on to ``torch.distributed.init_process_group``.
+        backend: The backend to use with GPUs. Without a GPU, gloo is always used.
+        **kwargs: Passed to ``torch.distributed.init_process_group``.
 
     Raises:
-        InvalidValueError: Not started by torchrun, or more processes on this node than GPUs.
+        InvalidValueError: The process was not started by torchrun, or this node has more processes than GPUs.
     """
     missing = [name for name in ('RANK', 'LOCAL_RANK', 'WORLD_SIZE', 'MASTER_ADDR') if name not in os.environ]
     if missing:
         raise InvalidValueError(
-            f'--launcher pytorch needs the environment of torchrun, but {", ".join(missing)} is not set. '
-            'Start with scripts/dist_train.sh, or with torchrun --nproc_per_node=N -m dlvr_plugin.train ...'
+            f'--launcher pytorch requires torchrun, but these environment variables are not set: {", ".join(missing)}. '
+            'Use scripts/dist_train.sh, or torchrun --nproc_per_node=N -m dlvr_plugin.train ...'
         )
     num_gpus = torch.cuda.device_count()
     if num_gpus == 0:
@@ -43,13 +43,14 @@ def init_dist_pytorch(backend: str = 'nccl', **kwargs: Any) -> None:
         local_rank = int(os.environ['LOCAL_RANK'])
         if local_rank >= num_gpus:
             raise InvalidValueError(
-                f'Process {local_rank} of this node has no GPU: it has {num_gpus}. Start at most {num_gpus} a node.'
+                f'Local rank {local_rank} has no GPU, because this node has only {num_gpus}. Set --nproc_per_node to '
+                f'at most {num_gpus}.'
             )
         torch.cuda.set_device(local_rank)
     dist.init_process_group(backend=backend, **kwargs)
 
 
-@mends('the DDP wrap names a CUDA device even on a CPU', (BaseModel, 'model_to_device', 'e3172982283d2c12'))
+@mends('the DDP wrapper requests a CUDA device even on a CPU', (BaseModel, 'model_to_device', 'e3172982283d2c12'))
 def _wrap_on_cpu(host_model_to_device: Function, self: BaseModel, net: nn.Module) -> nn.Module:
     if self.opt['dist'] and self.device.type == 'cpu':
         return DistributedDataParallel(
@@ -59,7 +60,7 @@ def _wrap_on_cpu(host_model_to_device: Function, self: BaseModel, net: nn.Module
 
 
 @mends(
-    'validation keeps metrics on CUDA, and for the first set only',
+    'validation allocates its metric buffers on CUDA, and only for the first dataset',
     (VideoBaseModel, 'dist_validation', 'ef63d84273095373'),
     (VideoRecurrentModel, 'dist_validation', '6c9e45bfd391fb50'),
 )
@@ -67,7 +68,7 @@ def _keep_metrics_on_device(
     host_validation: Function, self: BaseModel, dataloader: DataLoader, *args: Any, **kwargs: Any
 ) -> None:
     metrics = self.opt['val'].get('metrics')
-    if metrics is not None:  # the results of this set, where the host would look for those of the first
+    if metrics is not None:  # allocate buffers for this dataset; BasicSR would reuse the first dataset's buffers
         dataset: Any = dataloader.dataset
         counts = Counter(dataset.data_info['folder'])
         self.metric_results = {
@@ -77,18 +78,18 @@ def _keep_metrics_on_device(
 
 
 @mends(
-    'on a CPU the validation of recurrent models squeezes what the model works on',
+    'on a CPU, the validation of recurrent models squeezes the model inputs in place',
     (VideoRecurrentModel, 'feed_data', '9c397e655ee4deaf'),
 )
 def _keep_dimensions(host_feed_data: Function, self: BaseModel, data: dict[str, Any]) -> None:
     host_feed_data(self, data)
-    # On a CPU these are the tensors of the sample themselves, whose dimensions the validation changes in place.
+    # On a CPU, these tensors are not copies of the sample, and validation squeezes the sample in place.
     self.lq = self.lq.view_as(self.lq)
     if 'gt' in data:
         self.gt = self.gt.view_as(self.gt)
 
 
-_LAUNCHER = 'the pytorch launcher divides by the GPU count (zero on a CPU) and takes RANK for LOCAL_RANK'
+_LAUNCHER = 'the pytorch launcher divides by the GPU count (zero on a CPU) and uses RANK instead of LOCAL_RANK'
 REPAIRS = (
     Repair(_LAUNCHER, dist_util, '_init_dist_pytorch', '221ad79b2125418e', lambda broken: init_dist_pytorch),
     *_wrap_on_cpu,

@@ -14,20 +14,20 @@ _MOVED_MODULE = 'torchvision.transforms.functional_tensor'
 
 
 def provide_moved_module() -> None:
-    """Provide the module that is gone, with the one function that BasicSR takes from it."""
+    """Install a stub for the removed torchvision module, with the one function that BasicSR imports from it."""
     if _MOVED_MODULE in sys.modules or importlib.util.find_spec('torchvision') is None:
         return
     if importlib.util.find_spec(_MOVED_MODULE) is not None:
         return
     from torchvision.transforms.functional import rgb_to_grayscale
 
-    module = ModuleType(_MOVED_MODULE, 'Stands in for the module that torchvision 0.17 removed.')
+    module = ModuleType(_MOVED_MODULE, 'Stub for the module that torchvision 0.17 removed.')
     module.rgb_to_grayscale = rgb_to_grayscale  # type: ignore[attr-defined]
     sys.modules[_MOVED_MODULE] = module
 
 
 def provide_moved_functions() -> None:
-    """Provide the color conversions in ``matlab_functions``, from which BasicSR 1.4 moved them.
+    """Restore the color conversion functions that BasicSR 1.4 moved out of ``matlab_functions``.
 
     HAT and other projects written for BasicSR 1.3 import them from there, and installing the plugin upgrades BasicSR.
     """

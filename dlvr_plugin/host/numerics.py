@@ -1,4 +1,4 @@
-"""Numbers that BasicSR gets wrong: moving averages without buffers, deformable convolutions that crash."""
+"""Patches for numerical bugs in BasicSR: EMA that ignores buffers, and deformable convolutions that crash."""
 
 from typing import Any
 
@@ -14,12 +14,12 @@ DCNv2Pack = from_basicsr('archs.arch_util', 'DCNv2Pack')
 
 
 def forward_dcn(self: Any, x: Tensor, feat: Tensor) -> Tensor:
-    """Align features (B, C, H, W) with offsets from others of that shape.
+    """Align the features ``x`` (B, C, H, W) using offsets predicted from ``feat``, which has the same shape.
 
-    In training, a buffer ``largest_offset``, where somebody has set one, keeps the largest mean of absolute offsets,
-    in pixels.
+    During training, if the module has a ``largest_offset`` buffer, it tracks the running maximum of the mean absolute
+    offset, in pixels.
     """
-    # In the type of the weights: products of 16 bits take a hundred times as long on a CPU that has none.
+    # Compute in the dtype of the weights. 16-bit products are 100 times slower on CPUs without native support.
     out = self.conv_offset(feat).to(self.weight.dtype)
     num_masks = out.shape[1] // 3
     offset, mask = out[:, : 2 * num_masks], out[:, 2 * num_masks :].sigmoid()
@@ -40,7 +40,7 @@ def forward_dcn(self: Any, x: Tensor, feat: Tensor) -> Tensor:
 
 
 @mends(
-    'the moving average of a network keeps the buffers that it began with',
+    'the EMA network never updates its buffers',
     (BaseModel, 'model_ema', '8b2fa2559e51535d'),
 )
 def _average_buffers(host_model_ema: Function, self: BaseModel, decay: float = 0.999) -> None:
@@ -51,8 +51,8 @@ def _average_buffers(host_model_ema: Function, self: BaseModel, decay: float = 0
 
 
 _CONVOLUTION = (
-    'a deformable convolution is slow on a CPU, crashes at offsets that are not numbers, waits for the device to look '
-    'at them, breaks a compiled graph, and takes no 16 bits'
+    'the deformable convolution is slow on a CPU, crashes on NaN offsets, synchronizes the device to check the '
+    'offsets, causes a graph break in torch.compile, and does not support 16-bit inputs'
 )
 REPAIRS = (
     *_average_buffers,

@@ -1,4 +1,4 @@
-"""One repair of one defect of BasicSR."""
+"""Infrastructure for patching individual BasicSR functions."""
 
 import functools
 import inspect
@@ -16,19 +16,19 @@ _MARK = '_repair_of_dlvr_plugin'
 
 @dataclass(frozen=True)
 class Repair:
-    """One repair of one function of BasicSR."""
+    """A patch for one bug in one BasicSR function."""
 
-    defect: str  # what the function does wrong, in one line
-    owner: Any  # class or module that has the function
+    defect: str  # one-line description of the bug
+    owner: Any  # the class or module that defines the function
     name: str
-    source: str  # hash of its source in BasicSR 1.4.2, where it has the defect; see ``hash_source``
-    build: Callable[[Function], Function]  # makes the repaired function of the broken one
-    install: Callable[[Function, Function], None] | None = None  # by default it becomes the attribute of the owner
+    source: str  # hash of the buggy source code in BasicSR 1.4.2; see ``hash_source``
+    build: Callable[[Function], Function]  # takes the original function and returns the patched function
+    install: Callable[[Function, Function], None] | None = None  # by default, the attribute of the owner is replaced
 
     def apply(self) -> bool:
-        """Repair the function if it is the broken one, and tell whether it was.
+        """Patch the function if its source matches BasicSR 1.4.2, and return True if it was patched.
 
-        Warns where it is another one: then nobody knows whether it has the defect.
+        If the source differs, emit a warning instead, because the function may or may not have the bug.
         """
         function = getattr(self.owner, self.name, None)
         if function is None or is_missing(self.owner):  # a fork has deleted it
@@ -37,7 +37,7 @@ class Repair:
             return False
         if hash_source(function) != self.source:
             warnings.warn(
-                f'{self.place} is not that of BasicSR 1.4.2, and is left as it is. It may have this defect: '
+                f'{self.place} differs from BasicSR 1.4.2 and was not patched. It may have this bug: '
                 f'{self.defect}. Install basicsr==1.4.2.',
                 RuntimeWarning,
                 stacklevel=2,
@@ -53,7 +53,7 @@ class Repair:
 
     @property
     def place(self) -> str:
-        """Full name of the function."""
+        """The fully qualified name of the function."""
         if inspect.ismodule(self.owner):
             return f'{self.owner.__name__}.{self.name}'
         return f'{self.owner.__module__}.{self.owner.__qualname__}.{self.name}'
@@ -62,9 +62,10 @@ class Repair:
 def mends(
     defect: str, *places: tuple[Any, str, str], install: Callable[[Function, Function], None] | None = None
 ) -> Callable[[Function], tuple[Repair, ...]]:
-    """Make of a function the repairs of others, each of which it gets as its first argument when it is called.
+    """Return a decorator that turns a wrapper function into one ``Repair`` per target.
 
-    A place is the owner, the name and the source of a ``Repair``.
+    The wrapper receives the original function as its first argument. Each item of ``places`` is the ``(owner, name,
+    source)`` of a target.
     """
 
     def repairs_by(function: Function) -> tuple[Repair, ...]:

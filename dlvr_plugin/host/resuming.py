@@ -1,4 +1,4 @@
-"""Resume from the newest complete checkpoint, on any device, from any folder, with frozen parts still frozen."""
+"""Patches for resuming: find the latest complete checkpoint on any device, and keep frozen layers frozen."""
 
 from collections.abc import Callable
 from typing import Any
@@ -14,9 +14,9 @@ VideoRecurrentModel = from_basicsr('models.video_recurrent_model', 'VideoRecurre
 
 
 def _keep_frozen(last_iter: str, is_frozen: Callable[[str], bool]) -> Callable[[Callable[..., Any]], Any]:
-    """Return what builds a step that freezes again what the model's first iteration had frozen.
+    """Return a patch builder that freezes, after resuming, the parameters that the model freezes in iteration 1.
 
-    The attribute ``last_iter`` of the model says until which iteration.
+    ``last_iter`` is the name of the model attribute that specifies the iteration at which they are unfrozen.
     """
 
     def build(host_optimize_parameters: Callable[..., Any]) -> Callable[..., Any]:
@@ -33,9 +33,9 @@ def _keep_frozen(last_iter: str, is_frozen: Callable[[str], bool]) -> Callable[[
     return build
 
 
-_STATE = 'resuming needs a CUDA device, and automatic resuming looks below the current folder, at any file'
-_EDVR = 'EDVR forgets on resuming that all but its fusion is frozen'
-_FLOW = 'recurrent models forget on resuming that their flow network is frozen'
+_STATE = 'resuming requires a CUDA device, and auto-resume searches the current folder and accepts incomplete files'
+_EDVR = 'after resuming, EDVR no longer freezes the layers outside its fusion module'
+_FLOW = 'after resuming, recurrent models no longer freeze their flow network'
 _keep_fusion = _keep_frozen('train_tsa_iter', lambda name: 'fusion' not in name)
 _keep_flow = _keep_frozen('fix_flow_iter', lambda name: 'spynet' in name or 'edvr' in name)
 REPAIRS = (

@@ -1,4 +1,4 @@
-"""Checkpoints of BasicSR: written atomically, with what they hold; read without running anything."""
+"""Patches that save BasicSR checkpoints atomically with their metadata, and load them without executing code."""
 
 from pathlib import Path
 from typing import Any
@@ -29,9 +29,9 @@ def save_network(
     current_iter: int | str,
     param_key: str | list[str] = 'params',
 ) -> None:
-    """Save networks of one label as the host does, atomically, with their description.
+    """Save networks atomically in BasicSR's format, together with a description of their architecture.
 
-    ``saved_networks`` of the model keeps the hash of the file by its name, for the training state.
+    The hash of the file is recorded in the model's ``saved_networks``, so that the training state can refer to it.
     """
     nets = net if isinstance(net, list) else [net]
     keys = param_key if isinstance(param_key, list) else [param_key]
@@ -50,9 +50,9 @@ def save_network(
 
 @master_only
 def save_training_state(self: BaseModel, epoch: int, current_iter: int) -> None:
-    """Save what resuming needs, as the host does, and the names and hashes of the networks saved before it.
+    """Save the training state in BasicSR's format, plus the names and hashes of the matching network files.
 
-    What ``run_state`` of the model returns, where a training loop has set it, is saved with it.
+    If the training loop has set ``run_state`` on the model, its return value is also saved.
     """
     if current_iter == -1:
         return
@@ -74,15 +74,15 @@ def save_training_state(self: BaseModel, epoch: int, current_iter: int) -> None:
 def load_network(
     self: BaseModel, net: nn.Module, load_path: str | Path, strict: bool = True, param_key: str | None = 'params'
 ) -> None:
-    """Load a network as the host does, with an error of one screen where it is another one.
+    """Load the weights of a network as BasicSR does, but report a mismatch with a short error message.
 
-    A test takes the weights that validation takes, the averaged ones, unless ``path.param_key_g`` says otherwise. An
-    average begins with what its network begins with, where the file has none.
+    Like validation, a test uses the EMA weights unless ``path.param_key_g`` is set. If the file has no EMA weights, the
+    EMA network is initialized with the same weights as the generator.
 
     Raises:
-        CheckpointError: The file cannot be read, has no such key, or holds another network.
+        CheckpointError: The file cannot be read, does not have the key, or contains a different network.
     """
-    letter = next((name[4] for name, each in vars(self).items() if each is net), '*')  # g of net_g and net_g_ema
+    letter = next((name[4] for name, each in vars(self).items() if each is net), '*')  # 'g' for net_g and net_g_ema
     net, content, paths = self.get_bare_model(net), read_checkpoint(load_path), self.opt['path']
     if not self.is_train and 'param_key_g' not in paths:
         param_key = key_to_restore_with(content, load_path)
@@ -99,7 +99,7 @@ def load_network(
 
 
 @mends(
-    'the best metrics and the state of losses are lost on resuming', (BaseModel, 'resume_training', 'bfbdea3b99ef63d7')
+    'the best metrics and the loss states are lost when resuming', (BaseModel, 'resume_training', 'bfbdea3b99ef63d7')
 )
 def _remember_best_metrics(host_resume_training: Function, self: BaseModel, resume_state: dict[str, Any]) -> None:
     host_resume_training(self, resume_state)
@@ -110,10 +110,10 @@ def _remember_best_metrics(host_resume_training: Function, self: BaseModel, resu
             loss.load_state_dict(resume_state['losses'][name])
 
 
-_PARTS = 'a stop while saving leaves a part of a file, and a failed write lets training go on without it'
+_PARTS = 'an interrupted save leaves a partial file, and training continues after a failed save'
 _LOADING = (
-    'an environment variable makes loading run code, a wrong checkpoint fills the screen, tests take other weights '
-    'than validation, and an average cannot begin with published weights'
+    'an environment variable can make loading execute code, a mismatched checkpoint prints a very long error, tests '
+    'and validation use different weights, and EMA cannot be initialized from published weights'
 )
 REPAIRS = (
     Repair(_PARTS, BaseModel, 'save_network', 'bce5aca626e377e4', lambda broken: save_network),

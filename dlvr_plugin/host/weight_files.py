@@ -1,4 +1,4 @@
-"""Weights that networks of BasicSR load by themselves: read as all others, and never executed."""
+"""Patches that make BasicSR's networks load their own pretrained weights safely, without executing pickled code."""
 
 import inspect
 from collections.abc import Iterator
@@ -28,7 +28,7 @@ _SET_AFTER_LOADING = ('mean', 'std')  # buffers of SpyNet
 
 
 @mends(
-    'parts of networks load a file of weights that nobody has looked at',
+    'subnetworks load weight files without validating them',
     (SpyNet, '__init__', '79812c4f67e6a0f6'),
     (EDVRFeatureExtractor, '__init__', '350f3066d6bd4b4f'),
     (SPyNetTOF, '__init__', '5dd472559ea99ba3'),
@@ -44,14 +44,14 @@ def _load_by_reader(host_init: Function, self: nn.Module, *args: Any, **kwargs: 
         self.load_state_dict(weights, strict=False)
 
 
-@mends('the dictionary of faces is a file that nobody has looked at', (DFDNet, '__init__', 'b8e628efffe21925'))
-def _look_at_dictionary(host_init: Function, self: nn.Module, *args: Any, **kwargs: Any) -> None:
+@mends('DFDNet loads its face dictionary without validating it', (DFDNet, '__init__', 'b8e628efffe21925'))
+def _validate_dictionary(host_init: Function, self: nn.Module, *args: Any, **kwargs: Any) -> None:
     read_checkpoint(inspect.signature(host_init).bind(self, *args, **kwargs).arguments['dict_path'])
     host_init(self, *args, **kwargs)
 
 
 @mends(
-    'the VGG of the perceptual loss loads whatever lies in the cache, and runs it',
+    "the perceptual loss's VGG unpickles any cached file, which can execute code",
     (VGGFeatureExtractor, '__init__', 'f6afd3078e613de9'),
 )
 def _load_vgg_by_reader(host_init: Function, self: nn.Module, *args: Any, **kwargs: Any) -> None:
@@ -63,7 +63,7 @@ def _load_vgg_by_reader(host_init: Function, self: nn.Module, *args: Any, **kwar
 
 @contextmanager
 def _vgg_from_reader(name: str) -> Iterator[None]:
-    """Let the module build the network with weights that were read here: its own file's, or the published ones."""
+    """Make ``vgg_arch`` build VGG with safely loaded weights, from its local file or else the published weights."""
     path, models = vgg_arch.VGG_PRETRAIN_PATH, vgg_arch.vgg
 
     def build(*, pretrained: bool) -> nn.Module:
@@ -72,10 +72,10 @@ def _vgg_from_reader(name: str) -> Iterator[None]:
         if Path(path).exists():
             found = read_file(path, url)
             if not found.is_published:
-                get_root_logger().warning(f'{name} has weights that are not the published ones: {found.origin}.')
+                get_root_logger().warning(f'The {name} weights are not the published weights: {found.origin}.')
         else:
             found = NamedWeights(read_published(url), url, True)
-        features = net.get_submodule('features')  # all that is used
+        features = net.get_submodule('features')  # the classifier is not used
         load_weights(features, found, name, lambda weight: f'features.{weight}')
         return net
 
@@ -86,4 +86,4 @@ def _vgg_from_reader(name: str) -> Iterator[None]:
         vgg_arch.VGG_PRETRAIN_PATH, vgg_arch.vgg = path, models
 
 
-REPAIRS = (*_look_at_dictionary, *_load_vgg_by_reader, *_load_by_reader)
+REPAIRS = (*_validate_dictionary, *_load_vgg_by_reader, *_load_by_reader)

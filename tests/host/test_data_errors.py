@@ -9,7 +9,7 @@ from torch.utils.data import Dataset
 from dlvr_plugin.core.errors import DataError
 
 
-def test_missing_and_empty_files_are_named(tmp_path):
+def test_errors_name_missing_and_empty_files(tmp_path):
     client = FileClient('disk')
     with pytest.raises(DataError, match='nothing.png does not exist'):
         client.get(tmp_path / 'nothing.png')
@@ -18,7 +18,7 @@ def test_missing_and_empty_files_are_named(tmp_path):
         client.get(tmp_path / 'empty.png')
 
 
-def test_images_that_cannot_be_decoded_are_named(tmp_path):
+def test_error_names_an_undecodable_image(tmp_path):
     (tmp_path / 'broken.png').write_bytes(b'\x89PNG no more')
     with pytest.raises(DataError, match='broken.png cannot be decoded'):
         imfrombytes(FileClient('disk').get(tmp_path / 'broken.png'))
@@ -26,7 +26,7 @@ def test_images_that_cannot_be_decoded_are_named(tmp_path):
         imfrombytes(b'bytes without a source', float32=True)
 
 
-def test_the_hosts_reds_dataset_names_bad_frames(clip_root):
+def test_reds_dataset_errors_name_the_bad_frame(clip_root):
     import cv2
     from basicsr.data.reds_dataset import REDSRecurrentDataset
 
@@ -48,7 +48,7 @@ def test_the_hosts_reds_dataset_names_bad_frames(clip_root):
     assert dataset[0]['gt'].shape == (3, 3, 32, 32)
     path = clip_root / 'GT' / '000' / '00000001.png'
     cv2.imwrite(str(path), cv2.imread(str(path))[:60])
-    with pytest.raises(DataError, match='GT frames of the clip of .*000.* differ in size'):
+    with pytest.raises(DataError, match='GT frames.*000.* differ in size'):
         dataset[0]
     path.write_bytes(path.read_bytes()[:-200])
     with pytest.raises(DataError, match='00000001.png cannot be decoded'):
@@ -64,18 +64,18 @@ class FailingDataset(Dataset):
 
     def __getitem__(self, index):
         if index == 2:
-            raise DataError('frame 2 is damaged')
+            raise DataError('frame 2 is corrupt')
         return index
 
 
 def test_errors_reach_the_training_loop_through_the_prefetcher():
     iterator = iter(PrefetchDataLoader(num_prefetch_queue=1, dataset=FailingDataset(), batch_size=1))
     assert [int(next(iterator)), int(next(iterator))] == [0, 1]
-    with pytest.raises(DataError, match='frame 2 is damaged'):
+    with pytest.raises(DataError, match='frame 2 is corrupt'):
         next(iterator)
 
 
-def test_prefetching_ends_as_before():
+def test_prefetcher_stops_at_the_end_of_the_dataset():
     class Short(FailingDataset):
         def __len__(self):
             return 2
@@ -83,12 +83,12 @@ def test_prefetching_ends_as_before():
     assert len(list(PrefetchDataLoader(num_prefetch_queue=1, dataset=Short(), batch_size=1))) == 2
 
 
-def test_what_is_no_file_is_refused_at_once(tmp_path):
+def test_fifos_are_rejected_without_blocking(tmp_path):
     os.mkfifo(tmp_path / '0.png')
     os.mkfifo(tmp_path / 'data.mdb')
-    with pytest.raises(DataError, match='0.png is a FIFO, not a file'):
+    with pytest.raises(DataError, match='0.png is a FIFO'):
         FileClient('disk').get(tmp_path / '0.png')
-    with pytest.raises(DataError, match='0.png is a FIFO, not a file'):
+    with pytest.raises(DataError, match='0.png is a FIFO'):
         data_util.read_img_seq([str(tmp_path / '0.png')])
-    with pytest.raises(DataError, match='data.mdb is a FIFO, not a file'):
+    with pytest.raises(DataError, match='data.mdb is a FIFO'):
         FileClient('lmdb', db_paths=[str(tmp_path)], client_keys=['gt'])

@@ -1,4 +1,4 @@
-"""BasicSR on a CPU: process groups, and its own validation."""
+"""BasicSR's process group setup and built-in validation on a CPU."""
 
 import pytest
 import torch
@@ -9,25 +9,25 @@ from tests.helpers import as_host_model, make_test_set
 from tests.models.conftest import model_options
 
 
-def test_launcher_without_torchrun_says_how_to_start(monkeypatch):
+def test_launcher_without_torchrun_reports_the_missing_variables(monkeypatch):
     for name in ('RANK', 'LOCAL_RANK', 'WORLD_SIZE', 'MASTER_ADDR'):
         monkeypatch.delenv(name, raising=False)
-    with pytest.raises(ValueError, match='RANK, LOCAL_RANK, WORLD_SIZE, MASTER_ADDR is not set.*dist_train.sh'):
+    with pytest.raises(ValueError, match='RANK, LOCAL_RANK, WORLD_SIZE, MASTER_ADDR.*dist_train.sh'):
         init_dist_pytorch()
 
 
-@pytest.mark.skipif(torch.cuda.is_available(), reason='the refusal needs more processes than GPUs')
-def test_more_processes_than_gpus_are_refused(monkeypatch):
+@pytest.mark.skipif(torch.cuda.is_available(), reason='requires more processes than GPUs')
+def test_more_processes_than_gpus_are_rejected(monkeypatch):
     for name, value in {'RANK': '5', 'LOCAL_RANK': '1', 'WORLD_SIZE': '6', 'MASTER_ADDR': 'localhost'}.items():
         monkeypatch.setenv(name, value)
     monkeypatch.setattr(torch.cuda, 'device_count', lambda: 1)
-    with pytest.raises(ValueError, match='Process 1 of this node has no GPU: it has 1'):
+    with pytest.raises(ValueError, match='rank 1 has no GPU'):
         init_dist_pytorch()
 
 
 @pytest.mark.parametrize('host_model', ['EDVRModel', 'VideoRecurrentModel'])
-def test_the_frameworks_own_validation_runs_on_a_cpu(tmp_path, host_model):
-    """Its numbers are those of ours, for sets of different clips, one after the other."""
+def test_basicsr_validation_runs_on_a_cpu(tmp_path, host_model):
+    """Its metrics match the plugin's validation for consecutive datasets with different clips."""
     from dlvr_plugin.evaluation.validation import validate
 
     opt = model_options(host_model)

@@ -23,6 +23,6 @@ import pytest
         "assert imfrombytes(RawRecord(encode_raw(np.ones((2, 2, 3), np.uint8)), 'x')).shape == (2, 2, 3)",
     ],
 )
-def test_in_any_order(code):
+def test_plugin_can_be_imported_before_or_after_torch(code):
     done = subprocess.run([sys.executable, '-c', code], capture_output=True, text=True)
     assert done.returncode == 0, done.stderr

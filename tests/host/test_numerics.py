@@ -1,4 +1,4 @@
-"""Moving averages and deformable convolutions: the same numbers, and what was missing."""
+"""The EMA and deformable convolution patches fix their bugs and otherwise match BasicSR's results."""
 
 import pytest
 import torch
@@ -12,7 +12,7 @@ def model():
     return BaseModel({'num_gpu': 0, 'is_train': True, 'dist': False, 'rank': 0})
 
 
-def test_moving_average_carries_buffers(model):
+def test_ema_copies_buffers(model):
     model.net_g, model.net_g_ema = nn.BatchNorm1d(2), nn.BatchNorm1d(2)
     model.net_g(torch.rand(8, 2) + 5)
     with torch.no_grad():
@@ -23,7 +23,7 @@ def test_moving_average_carries_buffers(model):
     assert torch.equal(model.net_g_ema.weight, torch.full((2,), 2.0))
 
 
-def test_deformable_convolution_equals_the_host_s():
+def test_deformable_convolution_matches_basicsr():
     torch.manual_seed(0)
     layer = DCNv2Pack(8, 8, 3, padding=1, deformable_groups=2)
     nn.init.normal_(layer.conv_offset.weight, std=0.2)
@@ -39,7 +39,7 @@ def test_deformable_convolution_equals_the_host_s():
     torch.testing.assert_close(half.float(), expected, rtol=0.1, atol=0.05)
 
 
-def test_offsets_that_are_not_numbers_do_not_crash():
+def test_nan_offsets_do_not_crash():
     layer = DCNv2Pack(8, 8, 3, padding=1, deformable_groups=2)
     layer.register_buffer('largest_offset', torch.zeros(()), persistent=False)
     x = torch.rand(1, 8, 9, 9)

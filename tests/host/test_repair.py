@@ -1,4 +1,4 @@
-"""Which repairs are made, and how a function that needs one is told."""
+"""Applying patches to BasicSR, and detecting the functions that need them."""
 
 import subprocess
 import sys
@@ -22,7 +22,7 @@ print(*(repair.place for repair in dlvr_plugin.host.apply()))
 """
 
 
-def test_importing_leaves_basicsr_as_it_is_and_all_repairs_apply_to_1_4_2():
+def test_import_applies_no_patches_and_all_patches_match_basicsr_1_4_2():
     command = [sys.executable, '-W', 'error::RuntimeWarning', '-c', CODE]
     done = subprocess.run(command, capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
@@ -32,7 +32,7 @@ def test_importing_leaves_basicsr_as_it_is_and_all_repairs_apply_to_1_4_2():
     assert len({(repair.place, repair.defect) for repair in host.repairs()}) == len(made)
 
 
-def test_each_is_made_once_at_most():
+def test_patches_are_applied_only_once():
     assert host.apply() == []
 
 
@@ -48,7 +48,7 @@ def repair_of(name, source):
     return Repair('is broken', Framework, name, source, build=lambda broken: lambda self: f'no longer {broken(self)}')
 
 
-def test_a_broken_function_is_told_by_the_hash_of_its_source():
+def test_function_is_patched_if_its_source_hash_matches():
     repair = repair_of('broken', hash_source(Framework.broken))
     assert repair.apply()
     assert Framework().broken() == 'no longer broken'
@@ -56,9 +56,9 @@ def test_a_broken_function_is_told_by_the_hash_of_its_source():
     assert Framework().broken() == 'no longer broken'
 
 
-def test_an_unknown_function_is_named_and_left_alone():
+def test_modified_function_causes_a_warning_and_is_not_patched():
     repair = repair_of('of_another_version', hash_source(Framework.broken))
-    with pytest.warns(RuntimeWarning, match='Framework.of_another_version is not that of BasicSR 1.4.2.*is broken'):
+    with pytest.warns(RuntimeWarning, match='Framework.of_another_version .*BasicSR 1.4.2.*is broken'):
         assert not repair.apply()
     assert Framework().of_another_version() == 'other'
 

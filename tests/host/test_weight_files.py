@@ -1,6 +1,7 @@
-"""Networks of the framework load their own files of weights as all others are loaded."""
+"""BasicSR's networks load their own weight files through the plugin's safe reader."""
 
 import pickle
+import re
 
 import pytest
 import torch
@@ -17,7 +18,7 @@ from tests.helpers import Payload
 
 @pytest.fixture(autouse=True)
 def unforced(monkeypatch):
-    """Programs that call no command of ours."""
+    """Simulate a program that does not run a ``dlvr`` command, so that weights-only loading is not forced."""
     monkeypatch.delenv('TORCH_FORCE_WEIGHTS_ONLY_LOAD', raising=False)
 
 
@@ -36,35 +37,33 @@ def test_spynet_loads_its_file(tmp_path):
     assert loaded['mean'].flatten().tolist() == pytest.approx([0.485, 0.456, 0.406])
 
 
-def test_spynet_names_a_file_that_it_cannot_take(tmp_path):
+def test_spynet_rejects_invalid_weight_files(tmp_path):
     path = tmp_path / 'spynet.pth'
     for content, message in (
-        ({'params': [1]}, 'spynet.pth, key params, holds no tensors'),
+        ({'params': [1]}, 'spynet.pth.*params.*tensors'),
         ({'weights': {}}, "spynet.pth has no key 'params'"),
-        ({'params': {'conv': torch.ones(2)}}, 'spynet.pth holds another network than SpyNet'),
+        ({'params': {'conv': torch.ones(2)}}, 'spynet.pth does not match SpyNet'),
     ):
         torch.save(content, path)
         with pytest.raises(CheckpointError, match=message):
             SpyNet(str(path))
 
 
-def test_a_dictionary_of_faces_that_is_none_is_named(tmp_path):
+def test_dfdnet_rejects_an_invalid_dictionary_file(tmp_path):
     path = tmp_path / 'dictionary.pth'
     path.write_text('000 7 (720,1280,3)\n')
     with pytest.raises(CheckpointError, match='dictionary.pth cannot be read as a checkpoint'):
         DFDNet(8, str(path))
 
 
-def test_vgg_in_the_cache_is_never_executed(tmp_path, monkeypatch):
+def test_cached_vgg_file_is_never_executed(tmp_path, monkeypatch):
     monkeypatch.setenv('TORCH_HOME', str(tmp_path))
     monkeypatch.chdir(tmp_path)
     path = tmp_path / 'hub' / 'checkpoints' / 'vgg19-dcbb9e9d.pth'
     path.parent.mkdir(parents=True)
     with path.open('wb') as file:
         pickle.dump(Payload(tmp_path / 'executed'), file)
-    with pytest.raises(
-        CheckpointError, match=r'vgg19-dcbb9e9d.pth has the SHA-256 .* expected dcbb9e9d\.\.\..*remove it'
-    ):
+    with pytest.raises(CheckpointError, match='vgg19-dcbb9e9d.pth .*expected dcbb9e9d'):
         PerceptualLoss({'conv5_4': 1.0})
     own = tmp_path / 'experiments' / 'pretrained_models' / path.name
     own.parent.mkdir(parents=True)
@@ -75,7 +74,7 @@ def test_vgg_in_the_cache_is_never_executed(tmp_path, monkeypatch):
     assert vgg_arch.VGG_PRETRAIN_PATH == 'experiments/pretrained_models/vgg19-dcbb9e9d.pth'
 
 
-def test_vgg_has_the_weights_of_the_cache(tmp_path, monkeypatch):
+def test_vgg_loads_cached_weights(tmp_path, monkeypatch):
     monkeypatch.setenv('TORCH_HOME', str(tmp_path))
     monkeypatch.chdir(tmp_path)
     torch.manual_seed(0)
@@ -87,7 +86,7 @@ def test_vgg_has_the_weights_of_the_cache(tmp_path, monkeypatch):
     assert torch.equal(net.vgg_net.conv1_2.weight, weights['features.2.weight'])
 
 
-def test_vgg_takes_a_file_of_features_alone_and_says_what_it_is(tmp_path, monkeypatch, host_log):
+def test_vgg_accepts_a_features_only_file_with_a_warning(tmp_path, monkeypatch, host_log):
     monkeypatch.chdir(tmp_path)
     own = tmp_path / vgg_arch.VGG_PRETRAIN_PATH
     own.parent.mkdir(parents=True)
@@ -96,6 +95,6 @@ def test_vgg_takes_a_file_of_features_alone_and_says_what_it_is(tmp_path, monkey
     torch.save(weights, own)
     net = vgg_arch.VGGFeatureExtractor(['relu1_2'], vgg_type='vgg16')
     assert torch.equal(net.vgg_net.conv1_2.weight, weights['features.2.weight'])
-    assert 'vgg16 has weights that are not the published ones: experiments/pretrained_models/vgg19' in host_log[-1]
-    with pytest.raises(CheckpointError, match=r'weights of vgg19, experiments.*lack features.16.weight'):
+    assert re.search('vgg16.*not the published.*experiments/pretrained_models/vgg19', host_log[-1])
+    with pytest.raises(CheckpointError, match=r'vgg19.*experiments.*features.16.weight'):
         vgg_arch.VGGFeatureExtractor(['relu1_2'], vgg_type='vgg19')
