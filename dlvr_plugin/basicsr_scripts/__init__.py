@@ -15,7 +15,7 @@ from dlvr_plugin.core.replacing import replace_everywhere
 
 @functools.cache
 def install() -> None:
-    """Wrap the function through which a BasicSR script starts a run. A second call changes nothing."""
+    """Wrap the function that BasicSR's scripts call to start a run. Calling it again has no effect."""
     parse_options = from_basicsr('utils.options', 'parse_options')
     build_model = from_basicsr('models', 'build_model')
     if not is_missing(parse_options):

@@ -20,10 +20,11 @@ def _contents(folder: Path) -> dict[Path, bytes]:
 
 
 def install_hook(folder: Path) -> None:
-    """Write the files into a site-packages folder.
+    """Write the import hook and its ``.pth`` file to a site-packages folder.
 
     Raises:
-        FileExistsError: Another file has one of the names. OSError: The folder is not writable.
+        FileExistsError: An unrelated file with one of these names already exists.
+        OSError: The folder is not writable.
     """
     contents = _contents(folder)
     for path in contents:
@@ -34,7 +35,7 @@ def install_hook(folder: Path) -> None:
 
 
 def remove_hook(folder: Path) -> None:
-    """Delete the files and their bytecode, if present."""
+    """Delete the hook files and their bytecode, if present."""
     for path in reversed(_contents(folder)):
         remove_own(path, _is_own)
     for path in folder.glob('__pycache__/_dlvr_plugin_hook.*.pyc'):
@@ -42,7 +43,7 @@ def remove_hook(folder: Path) -> None:
 
 
 def hook_state(folder: Path) -> State:
-    """Return whether the files are installed, and whether they are those of this version."""
+    """Return whether the import hook is installed, and whether it is up to date."""
     contents = _contents(folder)
     if not all(map(_is_own, contents)):
         return 'not registered'

@@ -1,4 +1,4 @@
-"""Finds what an option file takes from the plugin, and rejects what only ``dlvr train`` can honour."""
+"""Detects option files that use the plugin, and rejects options that only ``dlvr train`` supports."""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -10,7 +10,7 @@ from dlvr_plugin.core.basicsr_api import source_of
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.options.validation_options import ValidationOptions
 
-# The options of the plugin's own training loop, with the values that ask for nothing.
+# The options of the plugin's own training loop, each with the values that disable it.
 _LOOP_OPTIONS: dict[tuple[str, str], tuple[Any, ...]] = {
     ('', 'deterministic'): (None, False),
     ('train', 'amp'): (None,),

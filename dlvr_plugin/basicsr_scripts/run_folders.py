@@ -1,4 +1,4 @@
-"""The input and output folders of a run under BasicSR's scripts."""
+"""Handles the input and output folders of a run that was started by BasicSR's scripts."""
 
 import os
 import sys
@@ -23,7 +23,7 @@ class PinnedOptions(OrderedDict[str, Any]):
 
 @contextmanager
 def accepting_lists_of_roots() -> Iterator[None]:
-    """Let BasicSR's parser pass on a list in ``dataroot_lq``. It calls ``osp.expanduser`` on the value."""
+    """Let BasicSR's parser accept a list in ``dataroot_lq``, although it calls ``osp.expanduser`` on the value."""
     options = sys.modules['basicsr.utils.options']
     if getattr(options, 'osp', None) is not os.path:
         yield
@@ -54,7 +54,7 @@ def choose_root(script_root: str | Path) -> Path:
 
 
 def apply_given_root(opt: dict[str, Any], file: str, forced: list[str]) -> None:
-    """Honour ``path.experiments_root`` and ``path.results_root``, which BasicSR up to 1.4.2 overwrites."""
+    """Apply ``path.experiments_root`` and ``path.results_root``, which BasicSR up to 1.4.2 overwrites."""
     key, given = 'experiments_root' if opt['is_train'] else 'results_root', None
     with suppress(UserError):  # a fork's file may use YAML features that only the fork's loader accepts
         document = read_file(file)

@@ -44,7 +44,7 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
         pipeline: The frame of the function that called ``parse_options``.
 
     Returns:
-        What ``parse`` returns: the options and the arguments, or in older versions only the options.
+        The result of ``parse``: the options and the arguments, or only the options in older BasicSR versions.
 
     Raises:
         InvalidValueError: ``--launcher`` is missing under a launcher, or an option requires ``dlvr train``.

@@ -12,7 +12,7 @@ from dlvr_plugin.training.processes import gather
 
 
 class SeededTraining(Sampler[Place]):
-    """A sampler that cuts the sample stream of ``dlvr train`` into the epochs that BasicSR's loop counts.
+    """A sampler that splits the sample stream of ``dlvr train`` into the epochs that BasicSR's loop expects.
 
     Args:
         opt: The parsed options.
@@ -30,13 +30,13 @@ class SeededTraining(Sampler[Place]):
             num_samples=len(dataset),
             enlarge_ratio=ratio,
             batch_size=batch_size * (1 if opt['dist'] else max(opt['num_gpu'], 1)),
-            seed=gather(opt['manual_seed'])[0],  # without a seed in the file, each process has drawn its own
+            seed=gather(opt['manual_seed'])[0],  # without a seed in the file, each process has sampled its own
             rank=opt['rank'],
             world_size=opt['world_size'],
         )
         self.dataset = SeededDataset(dataset, self._order)
         self._epoch_sampler, self._total_iter, self._start_iter = epoch_sampler, int(opt['train']['total_iter']), 0
-        # As the loop computes it. Shorter epochs would end the run before total_iter.
+        # This matches the formula in BasicSR's loop. Shorter epochs would end the run before total_iter.
         self._iters_per_epoch = math.ceil(len(dataset) * ratio / (batch_size * opt['world_size']))
         self._random_numbers = ExitStack()
 

@@ -17,7 +17,7 @@ INSTALLED = Path(basicsr.__file__).parent
 
 @pytest.fixture
 def python(tmp_path):
-    """Run Python in ``tmp_path``, with the hook's .pth file in a site folder of its own."""
+    """Run Python in ``tmp_path``, with the import hook installed in a temporary site folder."""
     site = tmp_path / 'site'
     site.mkdir()
     install_hook(site)
@@ -36,7 +36,7 @@ def python(tmp_path):
 
 @pytest.fixture
 def pipeline(tmp_path, monkeypatch):
-    """Call BasicSR's ``train_pipeline`` or ``test_pipeline`` here, which saves the seconds of starting Python."""
+    """Call BasicSR's ``train_pipeline`` or ``test_pipeline`` in this process, to avoid the Python startup time."""
     monkeypatch.setattr(sys, 'excepthook', sys.excepthook)
 
     def run(opt, *flags, root=tmp_path):

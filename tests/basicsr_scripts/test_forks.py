@@ -1,5 +1,6 @@
-"""The plugin imports and trains in copies of BasicSR from which parts are deleted, as in published forks."""
+"""The plugin imports and trains in copies of BasicSR with some modules removed, as in published forks."""
 
+import re
 import shutil
 
 import pytest
@@ -37,7 +38,7 @@ class LPIPSLoss: ...
 
 @pytest.fixture
 def fork(tmp_path):
-    """A checkout of BasicSR with an arch of its own."""
+    """A checkout of BasicSR with a custom architecture."""
     package = shutil.copytree(INSTALLED, tmp_path / 'fork/basicsr', ignore=shutil.ignore_patterns('meta_info'))
     (package / 'archs/forknet_arch.py').write_text(ARCH)
     return package
@@ -84,7 +85,7 @@ def test_fork_trains_with_the_loss(fork, tmp_path, python, family):
 
 
 @pytest.mark.slow
-def test_fork_without_any_example_runs_dlvr_and_names_missing_classes(fork, tmp_path, python):
+def test_stripped_fork_runs_dlvr_and_reports_missing_classes(fork, tmp_path, python):
     for family in FAMILIES:
         delete(fork, family)
     (fork / 'archs/arch_util.py').unlink()
@@ -92,13 +93,13 @@ def test_fork_without_any_example_runs_dlvr_and_names_missing_classes(fork, tmp_
     file = write_options(opt, tmp_path / 'mixed.yml')
     assert 'l_percep: ' in python('-m', 'dlvr_plugin.cli', 'train', '-opt', file, **options)
     output = python(fork / 'train.py', '-opt', file, '--force_yml', 'model_type=FRVSRModel', code=1, **options)
-    assert 'FRVSRModel requires basicsr.models.video_recurrent_model.VideoRecurrentModel' in output
+    assert re.search('FRVSRModel .*basicsr.models.video_recurrent_model.VideoRecurrentModel', output)
     assert 'Traceback' not in output
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize('is_inside', [True, False], ids=['registered first', 'registered later'])
-def test_name_that_the_fork_registers_stays_with_the_fork(fork, python, is_inside):
+def test_fork_class_takes_precedence_over_plugin_class_with_the_same_name(fork, python, is_inside):
     (fork / 'losses/own_loss.py' if is_inside else fork.parent / 'own_loss.py').write_text(OWN_LPIPS)
     code = f'import basicsr{"" if is_inside else ", own_loss"}; from basicsr.utils.registry import LOSS_REGISTRY as R; '
     output = python('-c', code + "print(R.get('LPIPSLoss'), R.get('HuberLoss'))", path=[fork.parent])

@@ -28,13 +28,13 @@ def test_register_status_and_remove(site_packages, capsys):
     assert list(site_packages.iterdir()) == []
 
 
-def test_register_preserves_a_foreign_file(site_packages, capsys):
+def test_register_preserves_an_unrelated_file(site_packages, capsys):
     (site_packages / 'dlvr_plugin_hook.pth').write_text('mine')
     assert [main(['register']), main(['register', '--remove'])] == [1, 0]
     assert [path.read_text() for path in site_packages.iterdir()] == ['mine']
 
 
-def test_program_that_only_looks_for_basicsr_loads_nothing(python):
+def test_find_spec_for_basicsr_does_not_load_the_plugin(python):
     code = "import importlib.util, sys; assert importlib.util.find_spec('basicsr'); assert 'torch' not in sys.modules"
     assert python('-c', code + PRINT_STATE, warm=False) == 'plugin loaded: False\n'
 

@@ -1,4 +1,4 @@
-"""The framework's own training script, in a copy with a line or two before it."""
+"""BasicSR's training pipeline, called from a script that imports the plugin first."""
 
 import os
 import re
@@ -18,7 +18,7 @@ TRAIN = 'from basicsr.train import train_pipeline\ntrain_pipeline({root!r})\n'
 
 @pytest.fixture
 def start(tmp_path):
-    """Run such a script in a folder of its own, and return exit code and output."""
+    """Run a training script in a temporary folder, and return its exit code and output."""
 
     def run(code, opt, *flags):
         script = tmp_path / 'train.py'
@@ -31,8 +31,8 @@ def start(tmp_path):
     return run
 
 
-def test_it_trains_validates_and_resumes(clip_root, tmp_path, start):
-    """With the plugin's model, over a BasicSR that is not repaired, and without a GPU."""
+def test_script_trains_validates_and_resumes(clip_root, tmp_path, start):
+    """The script uses the plugin's model on a CPU, without calling ``host.apply()``."""
     opt = tiny_options(clip_root)
     opt['train']['ema_decay'] = 0.9
     opt['datasets']['val'] = video_test_set(clip_root, 3)
@@ -52,7 +52,7 @@ def test_it_trains_validates_and_resumes(clip_root, tmp_path, start):
     assert re.search(r'iter: +3, lr', output)
 
 
-def test_it_trains_with_the_repairs(clip_root, start):
+def test_script_trains_after_applying_the_patches(clip_root, start):
     code, output = start(IMPORT + APPLY + TRAIN, tiny_options(clip_root))
     assert code == 0, output[-3000:]
     assert re.search(r'iter: +2, .*l_g_content: .*t_acc_fake: ', output)

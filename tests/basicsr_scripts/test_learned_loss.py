@@ -1,4 +1,4 @@
-"""``LearnedPerceptualLoss`` in BasicSR's stock models, by option file alone."""
+"""``LearnedPerceptualLoss`` in BasicSR's stock models, configured only through the option file."""
 
 from copy import deepcopy
 from functools import partial
@@ -92,7 +92,7 @@ def test_weights_match_discriminative_space_model(clip_root, model, frames):
 
 
 @pytest.mark.parametrize('slot', ['pixel_opt', 'perceptual_opt'])
-def test_real_esrgan_model(clip_root, monkeypatch, slot):
+def test_real_esrgan_model_trains_with_the_learned_loss(clip_root, monkeypatch, slot):
     monkeypatch.setattr(torch.nn.Module, 'cuda', lambda self: self)  # the model calls it unconditionally
     opt = as_built(stock_options(clip_root, 'SRModel', slot))
     opt.update(model_type='RealESRGANModel', network_d={'type': 'UNetDiscriminatorSN', 'num_in_ch': 3, 'num_feat': 4})

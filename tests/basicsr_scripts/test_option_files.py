@@ -1,4 +1,4 @@
-"""BasicSR's scripts accept every shipped and generated option file: they build it and try its validation sets."""
+"""BasicSR's scripts can build every bundled or generated option file and run a trial validation."""
 
 import shutil
 import sys
@@ -19,7 +19,7 @@ FILES = [path.relative_to(OPTIONS).as_posix() for path in (*OPTION_FILES, *sorte
 
 
 class ReadyError(Exception):
-    """Ends a run when everything is built, and its validation has been tried."""
+    """Raised to stop a run after setup and the trial validation."""
 
 
 def ready(*_, **__):
@@ -37,7 +37,7 @@ def test_shipped_file_is_built_by_the_script(prepare, reds, pipeline, tmp_path, 
         opt = prepare(name) | ({'imports': imports} if imports else {})
         if 'train' in opt:
             small_samples(opt, name)['logger']['use_tb_logger'] = False
-        elif 'BasicVSR' in name:  # its flow network needs frames above 32 pixels
+        elif 'BasicVSR' in name:  # its flow network needs frames larger than 32 pixels
             make_clip(tmp_path / 'GT/000', 3, (144, 144))
             make_clip(tmp_path / 'X4/000', 3, (36, 36))
             opt['datasets']['test'].update(dataroot_gt=str(tmp_path / 'GT'), dataroot_lq=str(tmp_path / 'X4'))

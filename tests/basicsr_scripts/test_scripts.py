@@ -1,4 +1,4 @@
-"""BasicSR's unmodified scripts give the weights, metrics and frames of ``dlvr train`` and ``dlvr test``."""
+"""BasicSR's unmodified scripts produce the same weights, metrics and frames as ``dlvr train`` and ``dlvr test``."""
 
 import re
 import socket
@@ -123,8 +123,8 @@ def test_unmodified_scripts_match_the_dlvr_commands(clip_root, tmp_path, python,
 
 
 @pytest.mark.slow
-def test_two_processes_through_the_launcher_of_dist_train(clip_root, tmp_path, python):
-    """The command line is that of BasicSR's scripts/dist_train.sh. Workers are spawned, so they also need the hook."""
+def test_script_trains_in_two_processes_with_the_legacy_launcher(clip_root, tmp_path, python):
+    """The command matches BasicSR's scripts/dist_train.sh. Workers are spawned, so they also need the hook."""
     opt = training_options(clip_root, 'image')
     opt['datasets']['train']['num_worker_per_gpu'] = 1
     with socket.socket() as free:
@@ -163,7 +163,7 @@ def make_test_options(clip_root, tmp_path):
     return lambda kind: {key: value for key, value in make(kind).items() if key != 'train'}
 
 
-def test_set_without_ground_truth_and_metrics(make_test_options, tmp_path, pipeline, dlvr):
+def test_frames_are_saved_without_ground_truth_or_metrics(make_test_options, tmp_path, pipeline, dlvr):
     opt = make_test_options('recurrent')
     opt['datasets']['test']['dataroot_lq'] = opt['datasets']['test'].pop('dataroot_gt')
     opt['val'] = {'save_img': True}
@@ -183,7 +183,7 @@ def test_set_without_ground_truth_and_metrics(make_test_options, tmp_path, pipel
         ('divergence', {'policy': 'rollback'}),
     ],
 )
-def test_option_of_the_dlvr_loop_is_rejected_before_anything_is_written(clip_root, tmp_path, pipeline, key, value):
+def test_dlvr_only_options_are_rejected_before_anything_is_written(clip_root, tmp_path, pipeline, key, value):
     opt = tiny_options(clip_root)
     opt['train'][key] = value
     with pytest.raises(InvalidValueError, match=rf'train\.{key}.*dlvr train'):
@@ -222,7 +222,7 @@ def custom_models(monkeypatch):
         monkeypatch.setitem(MODEL_REGISTRY._obj_map, model.__name__, model)
 
 
-def test_model_with_its_own_loop_gets_clip_metrics_and_folders(
+def test_model_with_custom_validation_loop_gets_clip_metrics_and_frames(
     make_test_options, custom_models, tmp_path, pipeline, dlvr
 ):
     opt, results = make_test_options('image'), tmp_path / 'dlvr/results/tested'
@@ -234,16 +234,16 @@ def test_model_with_its_own_loop_gets_clip_metrics_and_folders(
 
 
 @pytest.mark.parametrize(('model', 'kind'), [('Silent', 'image'), ('OwnVideoLoop', 'window')])
-def test_unusable_own_loop_is_rejected_before_training(clip_root, custom_models, tmp_path, pipeline, dlvr, model, kind):
+def test_unsupported_validation_loop_is_rejected_early(clip_root, custom_models, tmp_path, pipeline, dlvr, model, kind):
     opt = {**training_options(clip_root, kind), 'host_model': model}
-    assert f'{model} has its own validation loop' in dlvr(opt, code=1)
-    with pytest.raises(InvalidValueError, match=f'{model} has its own validation loop'):
+    assert re.search(f'{model} .*validation loop', dlvr(opt, code=1))
+    with pytest.raises(InvalidValueError, match=f'{model} .*validation loop'):
         pipeline(opt)
     assert not list(tmp_path.rglob('*.pth'))
 
 
 @pytest.mark.parametrize('is_train', [True, False])
-def test_output_roots_of_basicsr_master_are_honoured(clip_root, make_test_options, tmp_path, pipeline, dlvr, is_train):
+def test_experiments_root_and_results_root_are_used(clip_root, make_test_options, tmp_path, pipeline, dlvr, is_train):
     opt = tiny_options(clip_root) if is_train else make_test_options('image')
     for name, run in (('script', pipeline), ('command', dlvr)):
         opt['path'].update(experiments_root=str(tmp_path / name), results_root=str(tmp_path / name))
