@@ -1,4 +1,4 @@
-"""BasicSR plugin for learning the loss functions in a discriminative space.
+"""BasicSR plugin for video restoration with loss functions that are learned in a discriminative space.
 
 Importing it, before or after torch, makes ``basicsr`` importable and registers the plugin's archs, datasets, losses,
 metrics and models. BasicSR's bugs are patched only when one of its scripts or a ``dlvr`` command starts a run, or when
@@ -7,7 +7,7 @@ a program calls ``host.apply()``.
 Registering takes seconds, mostly to import PyTorch, so the ``dlvr`` command parses its arguments first.
 """
 
-import dlvr_plugin._compat.moved  # noqa: F401  first: it concerns what is imported after it
+import dlvr_plugin._compat.moved  # noqa: F401  must come first, because it affects later imports
 from dlvr_plugin import host
 from dlvr_plugin.core.program import is_dlvr_command, let_threads_sleep
 from dlvr_plugin.core.telemetry import disable_telemetry

@@ -14,9 +14,9 @@ HOOK_MODULE = '_dlvr_plugin_hook'
 
 @garbage_collection_paused()
 def register() -> None:
-    """Make ``basicsr`` importable, and register the plugin's classes. A second call changes nothing.
+    """Make ``basicsr`` importable, and register the plugin's classes. Calling it again has no effect.
 
-    In a fork without registries, or without any BasicSR, nothing is registered.
+    Nothing is registered if BasicSR is not installed, or if it is a fork without registries.
     """
     host.repair_imports()  # before anything imports basicsr
     from dlvr_plugin.core.registries import HAS_REGISTRIES
@@ -45,7 +45,7 @@ def is_basicsr_loading() -> bool:
 
 @cache
 def _warn_of_hidden_fork(folder: Path) -> None:
-    """Warn if the running script or the current folder belongs to another BasicSR than the imported one."""
+    """Warn if the running script or the current folder belongs to a copy of BasicSR that was not imported."""
     used = [Path(each).resolve() for each in getattr(sys.modules.get('basicsr'), '__path__', ())]
     script_folder = Path(getattr(sys.modules['__main__'], '__file__', None) or '.').resolve().parent
     forks = [each for each in (script_folder, folder.resolve() / 'basicsr') if each.name == 'basicsr' and each.is_dir()]
@@ -54,7 +54,7 @@ def _warn_of_hidden_fork(folder: Path) -> None:
     advice = f'set PYTHONPATH={forks[0].parent} or install the fork with pip install -e'
     if not (forks[0] / '__init__.py').is_file():
         advice = f'create the empty file {forks[0] / "__init__.py"}, and {advice}'
-    # Not get_root_logger: its first call decides whether the run gets a log file.
+    # Avoid get_root_logger, because its first call determines whether the run gets a log file.
     logging.getLogger('basicsr').warning(
-        f'dlvr_plugin: {forks[0]} is not used, but the installed {used[0]}. To use your copy, {advice}.'
+        f'dlvr_plugin: {forks[0]} is not used, because BasicSR was imported from {used[0]}. To use your copy, {advice}.'
     )

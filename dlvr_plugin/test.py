@@ -1,4 +1,4 @@
-"""Test with BasicSR and the plugin: ``python -m dlvr_plugin.test -opt FILE``."""
+"""Entry point for testing a model: ``python -m dlvr_plugin.test -opt FILE``."""
 
 import argparse
 import sys
@@ -13,22 +13,23 @@ from dlvr_plugin.options.parse import parse_options, process_group
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Test as the option file says; takes the flags of the framework's test script.
+    """Test a model with an option file. Accepts the same flags as BasicSR's test script.
 
     Args:
-        argv: Arguments; None for those of the command line.
+        argv: The command-line arguments. Defaults to ``sys.argv[1:]``.
 
     Returns:
-        Exit code.
+        The exit code.
     """
     return exit_code_of(lambda: _run(argv))
 
 
 def run(args: argparse.Namespace) -> None:
-    """Test for ``dlvr test``, whose parser has checked the arguments and left them in ``words``.
+    """Run ``dlvr test`` with the raw command-line arguments in ``args.words``.
 
     Raises:
-        UserError: What a person can fix. OSError: A file cannot be read or written.
+        UserError: The options, data or weights are invalid.
+        OSError: A file cannot be read or written.
     """
     _run(args.words)
 

@@ -1,4 +1,4 @@
-"""Train with BasicSR and the plugin: ``python -m dlvr_plugin.train -opt FILE``."""
+"""Entry point for training: ``python -m dlvr_plugin.train -opt FILE``."""
 
 import argparse
 import sys
@@ -15,35 +15,37 @@ from dlvr_plugin.training.loop import train
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Train as the option file says; takes the flags of the framework's train script.
+    """Train a model with an option file. Accepts the same flags as BasicSR's training script.
 
     Args:
-        argv: Arguments; None for those of the command line.
+        argv: The command-line arguments. Defaults to ``sys.argv[1:]``.
 
     Returns:
-        Exit code.
+        The exit code.
     """
     return exit_code_of(lambda: train_pipeline(project_root(), argv))
 
 
 def run(args: argparse.Namespace) -> None:
-    """Train for ``dlvr train``, whose parser has checked the arguments and left them in ``words``.
+    """Run ``dlvr train`` with the raw command-line arguments in ``args.words``.
 
     Raises:
-        UserError: What a person can fix. OSError: A file cannot be read or written.
+        UserError: The options, data or weights are invalid.
+        OSError: A file cannot be read or written.
     """
     train_pipeline(project_root(), args.words)
 
 
 def train_pipeline(root_path: str | Path, argv: Sequence[str] | None = None) -> None:
-    """Train for programs, as the framework's function of this name does.
+    """Run training from Python code. This replaces BasicSR's ``train_pipeline``.
 
     Args:
-        root_path: Folder of ``experiments`` and ``tb_logger``.
-        argv: Arguments; None for those of the command line.
+        root_path: The parent folder of ``experiments`` and ``tb_logger``.
+        argv: The command-line arguments. Defaults to ``sys.argv[1:]``.
 
     Raises:
-        UserError: What a person can fix. OSError: A file cannot be read or written.
+        UserError: The options, data or weights are invalid.
+        OSError: A file cannot be read or written.
     """
     host.apply()
     step_features.install()

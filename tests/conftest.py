@@ -14,16 +14,16 @@ import torch
 from dlvr_plugin import host
 from dlvr_plugin.training import step_features
 
-# How tests that were skipped can be had to run, by a part of the reason.
+# Instructions for enabling skipped tests, keyed by a substring of the skip reason.
 _REMEDIES = {
     'Chromium': 'install Chromium: apt-get install chromium',
     'Playwright': "pip install --editable '.[test]'",
     'mmcv': "pip install --editable '.[mmcv]'",
     'wandb': "pip install --editable '.[wandb]'",
     'ffmpeg': "pip install --editable '.[vmaf]'",
-    'GPU': 'run them on a machine with a GPU of NVIDIA',
-    'root may': 'run them as another user than root',
-    'clips': 'put the clips where the reason says',
+    'GPU': 'use a machine with an NVIDIA GPU',
+    'root': 'use a non-root user',
+    'clips': 'put the clips at the path in this message',
 }
 
 host.apply()  # as the commands do
@@ -31,20 +31,20 @@ step_features.install()
 
 
 def pytest_collection_finish():
-    gc.freeze()  # or each check of options, which collects garbage, searches all modules and tests
+    gc.freeze()  # otherwise, the garbage collection in each option check would scan all modules and tests
 
 
 def pytest_terminal_summary(terminalreporter):
-    """Say of every kind of test that was skipped why, and how to have it run."""
+    """Print the reason for each group of skipped tests, and how to enable them."""
     skipped = terminalreporter.stats.get('skipped', ())
-    # A file that is skipped as a whole is so twice, as tests and as examples.
+    # A skipped file is reported twice, once for its tests and once for its doctests.
     distinct = {(report.nodeid, report.longrepr[2].removeprefix('Skipped: ')) for report in skipped}
     for line in skip_lines(Counter(reason for _, reason in distinct)):
         terminalreporter.write_line(line)
 
 
 def skip_lines(reasons: Counter[str]) -> list[str]:
-    """Return a line for every reason why tests were skipped, with their number."""
+    """Return one line per skip reason, with the number of skipped tests."""
     lines = []
     for reason, count in sorted(reasons.items()):
         remedy = next((how for part, how in _REMEDIES.items() if part in reason), None)
@@ -60,7 +60,7 @@ def _seeded():
 
 
 def make_clip(folder: Path, num_frames: int, size: tuple[int, int], suffix: str = '.png', seed: int = 0) -> None:
-    """Write a clip of smooth noise that moves by one pixel a frame."""
+    """Write a clip of smooth noise that moves by one pixel per frame."""
     folder.mkdir(parents=True, exist_ok=True)
     noise = np.random.default_rng(seed).integers(0, 256, (size[0] + 8, size[1] + num_frames + 8, 3)).astype(np.uint8)
     texture = cv2.GaussianBlur(noise, (0, 0), 1.5)
@@ -70,7 +70,7 @@ def make_clip(folder: Path, num_frames: int, size: tuple[int, int], suffix: str 
 
 
 def make_clips(root: Path, *, number: int = 3, length: int = 7) -> Path:
-    """Make clips of 64x80 pixels below ``GT``, and their bicubic LQ below ``X4``."""
+    """Write 64x80 clips to ``GT``, and their bicubic downscaled versions to ``X4``."""
     from tests.helpers import make_lq
 
     for index in range(number):
@@ -81,13 +81,13 @@ def make_clips(root: Path, *, number: int = 3, length: int = 7) -> Path:
 
 @pytest.fixture
 def clip_root(tmp_path):
-    """Three clips of 7 frames, 64x80 pixels, below ``GT``, and their bicubic LQ below ``X4``."""
+    """A folder with three 7-frame clips of 64x80 pixels in ``GT``, and their bicubic downscaled versions in ``X4``."""
     return make_clips(tmp_path)
 
 
 @pytest.fixture
 def host_log():
-    """Messages that go to the host's logger."""
+    """The messages that BasicSR's logger receives during the test."""
     messages: list[str] = []
     handler = logging.Handler()
     handler.emit = lambda record: messages.append(record.getMessage())

@@ -1,4 +1,4 @@
-"""The fork server of the tests that kill runs. A process has only one, so all tests share its preloaded modules."""
+"""The fork server for tests that kill runs. A process can have only one, so all tests share its preloaded modules."""
 
 import multiprocessing
 

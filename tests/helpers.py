@@ -1,4 +1,4 @@
-"""Option files for tests: the demo's, brought down to a few iterations on tiny clips."""
+"""Test helpers: small datasets, and the demo's option files reduced to a few iterations on tiny clips."""
 
 import builtins
 import os
@@ -27,7 +27,7 @@ OPTION_FILES = sorted(
 
 
 def read_options(path: Path) -> dict[str, Any]:
-    """Read an option file as the host does."""
+    """Read an option file with BasicSR's YAML loader."""
     with path.open() as file:
         return yaml.load(file, Loader=ordered_yaml()[0])
 
@@ -40,10 +40,10 @@ def write_options(opt: dict[str, Any], path: Path) -> Path:
 
 
 def tiny_options(clip_root: Path, *, name: str = 'tiny', init_t_iters: int = 1, total_iter: int = 2) -> dict[str, Any]:
-    """Return the demo's option file of the discriminative space for the clips of the fixture ``clip_root``.
+    """Return the demo's discriminative-space options, scaled down for the clips of the ``clip_root`` fixture.
 
-    What makes the most of few iterations is left out: there are even fewer here, and crops smaller than its shift. T
-    has an eighth of its channels: whole, it takes most of the time of a run, and most of a checkpoint.
+    The demo's tuning for short runs is removed, because tests run even fewer iterations, on crops that are too small
+    for ``random_shift``. T has an eighth of its channels, because at full size it dominates run time and file size.
     """
     opt = read_options(REPOSITORY / 'options/demo/2_discriminative_space.yml')
     opt.update(name=name, num_gpu=0)
@@ -68,14 +68,14 @@ def tiny_options(clip_root: Path, *, name: str = 'tiny', init_t_iters: int = 1, 
 
 
 def as_in_the_paper(train: dict[str, Any]) -> None:
-    """Leave out of a section ``train`` of the demo what makes the most of few iterations."""
+    """Remove the demo's tuning for short runs from a ``train`` section."""
     del train['ema_decay'], train['scheduler_t'], train['discriminative_opt']['random_shift']
     train['scheduler'] = {'type': 'MultiStepLR', 'milestones': [1000000], 'gamma': 0.5}
     train['pixel_opt'].update(loss_weight=1.0)
 
 
 def as_host_model(opt: dict[str, Any]) -> dict[str, Any]:
-    """Leave of options of the discriminative space what its host model reads, and return them."""
+    """Convert discriminative-space options in place to options for the plain host model, and return them."""
     opt['model_type'] = opt.pop('host_model')
     opt.pop('network_t', None)
     for name in [name for name in opt['path'] if name.endswith('_t')]:
@@ -86,7 +86,7 @@ def as_host_model(opt: dict[str, Any]) -> dict[str, Any]:
 
 
 def as_adversarial(opt: dict[str, Any], **adversarial_opt: Any) -> dict[str, Any]:
-    """Make of options of the discriminative space those of training against T, and return them."""
+    """Convert discriminative-space options in place to adversarial training options, and return them."""
     opt['model_type'] = 'AdversarialModel'
     opt['train'].pop('discriminative_opt', None)
     opt['train']['adversarial_opt'] = adversarial_opt
@@ -95,7 +95,7 @@ def as_adversarial(opt: dict[str, Any], **adversarial_opt: Any) -> dict[str, Any
 
 @contextmanager
 def as_nobody() -> Iterator[None]:
-    """Give up root's right to read everything for a while, where the tests run as root."""
+    """Temporarily drop root privileges, if the tests run as root."""
     if os.getuid() != 0:
         yield
         return
@@ -107,18 +107,18 @@ def as_nobody() -> Iterator[None]:
 
 
 def make_lq(gt_root: Path, lq_root: Path, degradation: DegradationType = 'BI') -> None:
-    """Make low-quality frames, a quarter of the size, in folders."""
+    """Write 4x downscaled low-quality frames to clip folders."""
     made = Degradation(type=degradation, scale=4)
     prepare_store(gt_root, lq_root, processing=Processing(codec='png', degradation=made))
 
 
 def make_lmdb(root: Path, target: Path, codec: Codec = 'raw') -> None:
-    """Make an LMDB of clips in folders."""
+    """Convert clip folders to an LMDB."""
     prepare_store(root, target, processing=Processing(codec=codec))
 
 
 def video_test_set(clip_root: Path, num_frame: int) -> dict[str, Any]:
-    """Return the section of a validation or test set of the clips of the fixture ``clip_root``."""
+    """Return the options of a validation or test set for the clips of the ``clip_root`` fixture."""
     return {
         'name': 'Vid4',
         'type': 'VideoTestDataset',
@@ -137,7 +137,7 @@ def make_test_set(
     dataset_type: str = 'VideoTestDataset',
     clips: Sequence[tuple[str, int]] = (('000', 5), ('001', 6)),
 ) -> DataLoader:
-    """Make clips, names and numbers of frames, of 32x48 pixels, x2, and return the loader of a test set of them."""
+    """Write 32x48 clips for 2x upscaling, and return a test loader. ``clips`` lists the names and frame counts."""
     for index, (clip, length) in enumerate(clips):
         make_clip(root / 'GT' / clip, length, (32, 48), seed=index)
         make_clip(root / 'LQ' / clip, length, (16, 24), seed=index + 5)
@@ -156,7 +156,7 @@ def make_test_set(
 
 
 def write_video(path: Path, frames: Iterable[np.ndarray], *, rate: float = 25, codec: str = 'MJPG') -> None:
-    """Write frames (h, w, 3), BGR, uint8, as a video file."""
+    """Write uint8 BGR frames of shape (h, w, 3) to a video file."""
     frames = list(frames)
     video = cv2.VideoWriter(str(path), cv2.VideoWriter_fourcc(*codec), rate, frames[0].shape[1::-1])
     assert video.isOpened()
@@ -166,7 +166,7 @@ def write_video(path: Path, frames: Iterable[np.ndarray], *, rate: float = 25, c
 
 
 class Payload:
-    """Makes a file when it is unpickled the unsafe way."""
+    """A pickle payload that creates a file when it is loaded unsafely."""
 
     def __init__(self, path: Path) -> None:
         self.path = path

@@ -1,4 +1,4 @@
-"""What a user writes: an arch, a loss, a model and a data set of their own, in one file that nothing imports."""
+"""An example user module with a custom architecture, loss, model and dataset, which is not imported by default."""
 
 import sys
 from collections.abc import Iterator
@@ -25,10 +25,10 @@ from dlvr_plugin.core.declarations import Range, check_fields
 
 @ARCH_REGISTRY.register()
 class MyNet(nn.Module):
-    """The middle frame, four times as large.
+    """Upscales the center frame by a factor of 4.
 
     Args:
-        num_feat: Channels.
+        num_feat: Number of feature channels.
     """
 
     def __init__(self, *, num_feat: Annotated[int, Range(minimum=1)] = 8) -> None:
@@ -43,7 +43,7 @@ class MyNet(nn.Module):
 
 @LOSS_REGISTRY.register()
 class MyLoss(nn.Module):
-    """The mean of a power of the difference."""
+    """The mean absolute error, with each error raised to a power."""
 
     def __init__(self, *, exponent: Annotated[float, Range(minimum=1)] = 2.0) -> None:
         super().__init__()
@@ -55,10 +55,10 @@ class MyLoss(nn.Module):
 
 @dataclass(frozen=True, kw_only=True)
 class MyTrainOptions:
-    """Keys of ``train``.
+    """Additional options in ``train``.
 
     Attributes:
-        darkness: What the output is multiplied by.
+        darkness: Factor by which the output is multiplied.
     """
 
     darkness: Annotated[float, Range(above=0, maximum=1)] = 1.0
@@ -81,10 +81,10 @@ class MyModel(VideoBaseModel):
 
 @dataclass(frozen=True, kw_only=True)
 class MyDataOptions:
-    """Options of my data.
+    """Options for ``MyData``.
 
     Attributes:
-        length: Samples.
+        length: Number of samples.
     """
 
     length: Annotated[int, Range(minimum=1)]
@@ -109,7 +109,7 @@ class MyData(torch.utils.data.Dataset):
 
 @contextmanager
 def forgetting_classes(folder: Path) -> Iterator[None]:
-    """Forget at the end what was registered meanwhile, and modules that were imported from a folder."""
+    """On exit, restore the registries and ``sys.path``, and unload the modules imported from a folder."""
     paths, modules = list(sys.path), set(sys.modules)
     registered = [dict(registry._obj_map) for registry in REGISTRIES]
     yield
@@ -124,7 +124,7 @@ def forgetting_classes(folder: Path) -> Iterator[None]:
 
 @pytest.fixture
 def own_classes(tmp_path):
-    """Path of the file; what is registered and imported in a test is forgotten after it."""
+    """The path of the example module. Registrations and imports from the test are undone afterward."""
     path = tmp_path / 'elsewhere' / 'my_classes.py'
     path.parent.mkdir()
     path.write_text(SOURCE)
@@ -133,7 +133,7 @@ def own_classes(tmp_path):
 
 
 def use_own_classes(opt: dict) -> dict:
-    """Return options of a run of these classes, from those of ``tiny_options`` for a host's model."""
+    """Switch options from ``as_host_model(tiny_options(...))`` to the custom classes, and return them."""
     opt['model_type'] = 'MyModel'
     opt['network_g'] = {'type': 'MyNet', 'num_feat': 4}
     opt['datasets']['train'] = {

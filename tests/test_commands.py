@@ -1,4 +1,4 @@
-"""The commands as users start them: train, test, several processes."""
+"""End-to-end tests of the train and test commands, including multi-process training."""
 
 import os
 import re
@@ -33,7 +33,7 @@ SWINIR = {
 
 @pytest.fixture
 def root(tmp_path, monkeypatch):
-    """Root of experiments."""
+    """A temporary root folder for experiments and results."""
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path / 'root'))
     return tmp_path / 'root'
 
@@ -46,7 +46,7 @@ def run_command(command, **environment):
 
 
 def train_in_two(opt, root):
-    """Train in two processes that have imported everything already, and return what both print."""
+    """Train in two preloaded processes, and return their combined output."""
     processes = start_together(opt, root, number=2)
     codes = [finish(process) for process in processes]
     output = ''.join((root / f'{rank}.log').read_text() for rank in range(2))
@@ -54,7 +54,7 @@ def train_in_two(opt, root):
     return output
 
 
-def test_test_command_writes_pictures_and_metrics(clip_root, tmp_path, root, host_log):
+def test_test_command_writes_frames_and_metrics(clip_root, tmp_path, root, host_log):
     path = write_options(tiny_options(clip_root), tmp_path / 'tiny.yml')
     assert train_command.main(['-opt', str(path)]) == 0
     opt = tiny_options(clip_root, name='tiny_test')
@@ -89,29 +89,29 @@ LossNetworkModel.save = save
     ('losses', 'find_unused_parameters', 'by_script'),
     [('discriminative_opt', False, True), ('adversarial_opt', True, False)],
 )
-def test_two_processes_keep_equal_networks(clip_root, tmp_path, root, losses, find_unused_parameters, by_script):
-    """With saving by rank 0 alone, equality is shown by a checksum that every rank prints at the end."""
+def test_weights_stay_in_sync_across_processes(clip_root, tmp_path, root, losses, find_unused_parameters, by_script):
+    """Only rank 0 saves checkpoints, so each rank prints a checksum of its weights for the comparison."""
     (tmp_path / 'printing.py').write_text(PRINTING)
     opt = tiny_options(clip_root, init_t_iters=2, total_iter=5)
     opt['imports'] = [str(tmp_path / 'printing.py')]
     opt['find_unused_parameters'] = find_unused_parameters
-    if losses == 'adversarial_opt':  # which decides from all processes whether T is trained
+    if losses == 'adversarial_opt':  # all processes must agree on whether to update T
         as_adversarial(opt, gan_type='relativistic', update_interval=2, update_threshold=0.02)
     opt['train'].setdefault(losses, {})['random_shift'] = 8
     opt['datasets']['train']['num_worker_per_gpu'] = 0 if by_script else 1
-    if by_script:  # which starts everything anew
+    if by_script:  # the script starts fresh processes
         path = write_options(opt, tmp_path / 'tiny.yml')
         output = run_command(['bash', 'scripts/dist_train.sh', '2', str(path)], PYTHON=sys.executable)
     else:
         output = train_in_two(opt, root)
     for label in ('net_g', 'net_t'):
         digests = re.findall(rf'{label} (\w{{64}})', output)
-        assert len(digests) == 4  # of two processes, with the last state and as the latest
+        assert len(digests) == 4  # two processes, each saving the final iteration and the latest checkpoint
         assert len(set(digests)) == 1
 
 
 def test_two_processes_validate_a_network_with_buffers(clip_root, root):
-    """They share 21 frames, which do not divide by two; the second begins in the middle of a clip."""
+    """The 21 frames do not split evenly, and the second process starts in the middle of a clip."""
     opt = tiny_options(clip_root)
     opt.update(host_model='SwinIRModel', generator_type='image', network_g=SWINIR)
     opt['datasets']['val'] = video_test_set(clip_root, num_frame=1)
@@ -121,10 +121,10 @@ def test_two_processes_validate_a_network_with_buffers(clip_root, root):
     output = train_in_two(opt, root)
     found = re.findall(r'# tof: (\S+)\s+# 000: (\S+)\s+# 001: (\S+)\s+# 002: (\S+)', output)
     assert len(found) == 1  # the second iteration is the last
-    pictures = root / 'experiments/tiny/visualization/2/Vid4'
-    assert len(list(pictures.rglob('*.png'))) == 21
+    images = root / 'experiments/tiny/visualization/2/Vid4'
+    assert len(list(images.rglob('*.png'))) == 21
     for clip, value in zip(('000', '001', '002'), found[-1][1:], strict=True):
-        restored = [cv2.imread(str(path)) for path in sorted((pictures / clip).iterdir())]
-        truth = [cv2.imread(str(path)) for path in sorted((clip_root / 'GT' / clip).iterdir())]
-        expected = [tof(restored[t - 1], restored[t], truth[t - 1], truth[t]) for t in range(1, 7)]
+        restored = [cv2.imread(str(path)) for path in sorted((images / clip).iterdir())]
+        gt = [cv2.imread(str(path)) for path in sorted((clip_root / 'GT' / clip).iterdir())]
+        expected = [tof(restored[t - 1], restored[t], gt[t - 1], gt[t]) for t in range(1, 7)]
         assert float(value) == pytest.approx(sum(expected) / 6, abs=1e-4)

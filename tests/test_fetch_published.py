@@ -1,4 +1,4 @@
-"""The script that fetches published weights takes these alone, from their address or a file."""
+"""The script that fetches published weights accepts only the expected weights, from a URL or a local file."""
 
 import hashlib
 import struct
@@ -21,7 +21,7 @@ def test_weights_are_fetched_once_or_read_from_a_copy(published, tmp_path):
     fetch(published, tmp_path / 'new/a.pth')
     (tmp_path / 'theirs.pth').unlink()
     fetch(published, tmp_path / 'new/a.pth')
-    with pytest.raises(UserError, match=r'theirs\.pth elsewhere, and name the file by --file'):
+    with pytest.raises(UserError, match=r'theirs\.pth.*--file'):
         fetch(published, tmp_path / 'new/b.pth')
     torch.save({'head.bias': torch.tensor([1.0, 2.0])}, tmp_path / 'copy.pth')
     fetch(published, tmp_path / 'new/b.pth', tmp_path / 'copy.pth')
@@ -29,13 +29,13 @@ def test_weights_are_fetched_once_or_read_from_a_copy(published, tmp_path):
         assert torch.load(tmp_path / f'new/{name}.pth')['params']['model.0.bias'].tolist() == [1, 2]
 
 
-def test_other_weights_are_neither_taken_nor_replaced(published, tmp_path):
+def test_mismatched_weights_are_rejected_and_not_overwritten(published, tmp_path):
     torch.save({'model.0.bias': torch.tensor([1.0, 3.0])}, other := tmp_path / 'other.pth')
-    with pytest.raises(UserError, match=r'other\.pth does not hold the published weights'):
+    with pytest.raises(UserError, match=r'other\.pth .*published weights'):
         fetch(published, tmp_path / 'a.pth', other)
     assert not (tmp_path / 'a.pth').exists()
-    with pytest.raises(UserError, match=r'other\.pth does not hold'):
+    with pytest.raises(UserError, match=r'other\.pth .*published weights'):
         fetch(published, tmp_path / 'theirs.pth', other)
-    with pytest.raises(UserError, match='Move it away'):
+    with pytest.raises(UserError, match=r'other\.pth .*Move'):
         fetch(published, other)
     assert torch.load(other)['model.0.bias'].tolist() == [1, 3]

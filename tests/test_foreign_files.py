@@ -1,4 +1,4 @@
-"""Property: no command destroys a file that it did not write, whatever occupies its output paths."""
+"""Property test: no command destroys a file that it did not write, even if that file is at an output path."""
 
 import os
 import shutil
@@ -100,7 +100,7 @@ def files_in(folder):
 
 
 def plant(path, kind, inputs, outside):
-    """Put something foreign at a path, and return the files and links that must survive."""
+    """Create an unrelated file, folder or link at a path, and return the files and links that must survive."""
     if path.is_dir():
         shutil.rmtree(path)
     path.unlink(missing_ok=True)
@@ -129,20 +129,20 @@ def places_of(earlier):
     one_per_kind = {
         (len(path.parts), path.suffix or path.name, path.stem[:4].strip('0123456789')): path for path in written
     }
-    beside = {path.with_name(name) for path in one_per_kind.values() for name in ('notes.txt', 'mine.png')}
-    return sorted(one_per_kind.values()), sorted(beside)
+    siblings = {path.with_name(name) for path in one_per_kind.values() for name in ('notes.txt', 'mine.png')}
+    return sorted(one_per_kind.values()), sorted(siblings)
 
 
 @pytest.mark.parametrize('command', WITH_FORCE + WITHOUT_FORCE + ARCHIVING)
-def test_foreign_files_survive(command, inputs, tmp_path, host_log):
+def test_commands_preserve_files_that_they_did_not_write(command, inputs, tmp_path, host_log):
     words, earlier = [word.format(inputs) for word in command.split()], tmp_path / 'earlier'
     earlier.mkdir()
     with working_in(earlier):
         assert main(words) == 0
         if command in WITH_FORCE:
-            assert main([*words, '--force']) == 0  # its own output is replaceable
-    written, beside = places_of(earlier)
-    place = st.one_of(st.sampled_from(written), st.sampled_from(written), st.sampled_from(beside))
+            assert main([*words, '--force']) == 0  # a command may overwrite its own output
+    written, siblings = places_of(earlier)
+    place = st.one_of(st.sampled_from(written), st.sampled_from(written), st.sampled_from(siblings))
     given_inputs = snapshot(files_in(inputs))
 
     @settings(
@@ -165,7 +165,7 @@ def test_foreign_files_survive(command, inputs, tmp_path, host_log):
             host_log.clear()
             with working_in(folder):
                 main([*words, *force])
-            assert not [line for line in host_log if 'defect' in line]
+            assert not [line for line in host_log if 'a bug' in line]
             if command in ARCHIVING:
                 assert set(foreign.values()) <= set(
                     snapshot([*files_in(folder), *filter(Path.is_file, foreign)]).values()

@@ -1,4 +1,4 @@
-"""Imports go one way: from what people call down to what everything needs."""
+"""Packages import only from lower layers, from the entry points at the top down to ``core``."""
 
 import ast
 import subprocess
@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 PACKAGE = Path(__file__).resolve().parents[1] / 'dlvr_plugin'
-# From the bottom up. A package may import itself and the rows before its own.
+# Ordered from the lowest layer up. A package may import from itself and from earlier rows.
 LAYERS = [
     {'core'},
     {'ops', 'weights', 'video', '_compat'},
@@ -26,13 +26,13 @@ ROWS = {package: row for row, packages in enumerate(LAYERS) for package in packa
 
 
 def _package_of(parts):
-    """Some modules are kept in ``_compat``, but are part of another package."""
+    """Return the package that a module belongs to. Some modules in ``_compat`` count as part of another package."""
     owners = {('_compat', 'old_jobs'): 'restoration', ('_compat', 'optical_flow'): 'metrics'}
     return owners.get(tuple(parts[:2]), parts[0])
 
 
 def wrong_imports(package: Path) -> list[str]:
-    """Return 'FILE:LINE imports MODULE' for every import that goes upwards, sideways, or to a single repair."""
+    """Return 'FILE:LINE imports MODULE' for each import from the same or a higher layer, or of a single patch."""
     found = []
     for path in sorted(package.rglob('*.py')):
         own = _package_of(path.relative_to(package).with_suffix('').parts)
@@ -53,12 +53,12 @@ def wrong_imports(package: Path) -> list[str]:
     return found
 
 
-def test_imports_go_one_way():
+def test_packages_import_only_from_lower_layers():
     assert wrong_imports(PACKAGE) == []
 
 
 def test_method_does_not_import_basicsr():
-    """The package's ``__init__`` registers the plugin, so the method is imported without it."""
+    """``dlvr_plugin/__init__.py`` registers the plugin, so this test imports ``method`` without running it."""
     code = f"""
 import importlib, pkgutil, sys, types, torch
 sys.modules['dlvr_plugin'] = package = types.ModuleType('dlvr_plugin')
@@ -83,7 +83,7 @@ print(sorted(name for name in sys.modules if name.startswith('basicsr')))
         ('core/errors.py', 'from dlvr_plugin import train\n'),
     ],
 )
-def test_an_import_the_other_way_is_found(tmp_path, file, code):
+def test_layer_violations_are_detected(tmp_path, file, code):
     path = tmp_path / 'dlvr_plugin' / file
     path.parent.mkdir(parents=True)
     path.write_text(code)

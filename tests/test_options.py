@@ -1,4 +1,4 @@
-"""Every option file runs as it stands: its own paths, networks and losses, for a few iterations on small crops."""
+"""Every bundled option file runs with its own paths, networks and losses, for a few iterations on small crops."""
 
 import shutil
 from pathlib import Path
@@ -24,7 +24,7 @@ DEMO_TEST_FILES = [name for name in DEMO_FILES if name.endswith('_test.yml')]
 DEMO_TRAIN_FILES = [name for name in DEMO_FILES if name not in DEMO_TEST_FILES]
 
 
-def test_there_are_files_for_every_kind_of_generator():
+def test_every_generator_has_option_files():
     kinds = {'EDVR', 'BasicVSR', 'EDSR', 'TecoGAN', 'STFAN', 'OVD', 'DBN', 'small'}
     assert {Path(name).parts[1] for name in TRAIN_FILES} == kinds
     assert {Path(name).parts[1] for name in TEST_FILES} == kinds
@@ -32,7 +32,7 @@ def test_there_are_files_for_every_kind_of_generator():
 
 
 @pytest.mark.parametrize('name', TRAIN_FILES + TEST_FILES + DEMO_FILES)
-def test_name_is_that_of_the_file(name):
+def test_run_name_matches_the_file_name(name):
     stem = Path(name).stem
     assert read_options(OPTIONS / name)['name'] == (f'demo_{stem}' if name in DEMO_FILES else stem)
 
@@ -40,7 +40,7 @@ def test_name_is_that_of_the_file(name):
 @pytest.mark.parametrize(
     'name', [name for name in TRAIN_FILES if 'DiscriminativeSpace' in name and 'small' not in name]
 )
-def test_settings_of_the_paper(name):
+def test_discriminative_space_files_use_the_paper_settings(name):
     opt = read_options(OPTIONS / name)
     train = opt['train']
     assert (train['init_t_iters'], train['total_iter']) == (100_000, 100_000 + 30_000)
@@ -50,13 +50,13 @@ def test_settings_of_the_paper(name):
     assert train['discriminative_opt']['delta'] == 0.01
     assert train['discriminative_opt']['radius'] == 1
     assert train['discriminative_opt']['layers'] == [1, 2, 3, 4]
-    if 'BasicVSR' not in name:  # its flow network takes no crops of 32 pixels
+    if 'BasicVSR' not in name:  # its flow network does not support 32-pixel crops
         assert opt['datasets']['train']['gt_size'] == 128
 
 
 @pytest.fixture(scope='module')
 def reds(tmp_path_factory):
-    """A folder with ``datasets`` in the layout of REDS, Vid4 and DVD, small."""
+    """A folder with small datasets in the layouts of REDS, Vid4 and DVD."""
     root = tmp_path_factory.mktemp('reds')
     folder = root / 'datasets' / 'REDS'
     for clip in ('000', '001'):
@@ -105,7 +105,7 @@ def reds(tmp_path_factory):
 
 @pytest.fixture
 def prepare(reds, monkeypatch):
-    """Make the weights that a file names, with seeded random values, and return its options."""
+    """Return a function that reads an option file and creates seeded random weights for the paths that it lists."""
     monkeypatch.chdir(reds)
     monkeypatch.setenv('DLVR_ROOT', str(reds))
 
@@ -114,7 +114,7 @@ def prepare(reds, monkeypatch):
         torch.save({'params': state, 'params_ema': state}, path)
 
     def put_random_vgg19():
-        """Let the perceptual loss find another one where the published one would be downloaded."""
+        """Give the perceptual loss a random VGG19 instead of downloading the published weights."""
         net = torch.nn.Module()
         net.features = vgg.make_layers(vgg.cfgs['E'])
         monkeypatch.setattr(vgg, 'vgg19', lambda weights: net)
@@ -124,11 +124,11 @@ def prepare(reds, monkeypatch):
         opt = read_options(OPTIONS / name)
         opt.get('val', {})['skip_frames'] = 0  # the clips are short
         if opt['network_g'].get('spynet_path'):
-            # The framework loads it before it adds the buffers.
+            # BasicSR loads the weights before it adds the buffers.
             weights(opt['network_g']['spynet_path'], dict(SpyNet().named_parameters()))
         if opt['path'].get('pretrain_network_g'):
             weights(opt['path']['pretrain_network_g'], build_network(opt['network_g']).state_dict())
-        if opt.get('train', {}).get('perceptual_opt', {}).get('type') == 'LPIPSLoss':  # its weights are a download
+        if opt.get('train', {}).get('perceptual_opt', {}).get('type') == 'LPIPSLoss':  # avoid downloading weights
             opt['train']['perceptual_opt']['random_weights'] = True
         if opt.get('train', {}).get('perceptual_opt', {}).get('type') == 'PerceptualLoss':
             put_random_vgg19()
@@ -143,22 +143,22 @@ def small_samples(opt, name):
     opt['datasets']['train'].update(
         gt_size=144 if 'BasicVSR' in name else 64, batch_size_per_gpu=1, num_worker_per_gpu=0, dataset_enlarge_ratio=1
     )
-    if opt['datasets']['train']['num_frame'] > 5:  # recurrent generators take any number
+    if opt['datasets']['train']['num_frame'] > 5:  # recurrent generators accept any number of frames
         opt['datasets']['train']['num_frame'] = 3
     return opt
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize('name', TRAIN_FILES + DEMO_TRAIN_FILES)
-def test_training_file_takes_its_first_step(prepare, name):
+def test_training_option_file_completes_a_trial_step(prepare, name):
     assert refusal(small_samples(prepare(name), name)) == ''
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize('name', TEST_FILES + DEMO_TEST_FILES)
-def test_test_file_restores_and_measures(prepare, tmp_path, name):
+def test_test_option_file_completes_a_trial_evaluation(prepare, tmp_path, name):
     opt = prepare(name)
-    if 'BasicVSR' in name:  # its flow network takes no frames of 32 pixels and less
+    if 'BasicVSR' in name:  # its flow network needs frames larger than 32 pixels
         root = tmp_path / 'larger'
         make_clip(root / 'GT' / '000', 3, (144, 144))
         make_lq(root / 'GT', root / 'X4')
@@ -176,7 +176,7 @@ def test_test_file_restores_and_measures(prepare, tmp_path, name):
         ('train/small/pretrain_FRVSR_small.yml', ('l_pix', 'l_warp')),
     ],
 )
-def test_training_file_runs(prepare, reds, tmp_path, name, losses, host_log):
+def test_training_option_file_runs_and_logs_its_losses(prepare, reds, tmp_path, name, losses, host_log):
     opt = small_samples(prepare(name), name)
     opt['train'].update(total_iter=2, **({'init_t_iters': 1} if 'init_t_iters' in opt['train'] else {}))
     opt['logger'].update(print_freq=1, use_tb_logger=False)

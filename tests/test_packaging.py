@@ -1,4 +1,4 @@
-"""The package as it is installed, and the script that sets up its environment."""
+"""Package metadata, the environment setup script and the CI workflow."""
 
 import os
 import runpy
@@ -13,13 +13,13 @@ from packaging.requirements import Requirement
 from dlvr_plugin.core.version import __version__
 from tests.helpers import REPOSITORY
 
-# Stands in for the interpreter of an environment: notes what it was asked to install.
+# A fake Python interpreter that records the arguments of each call.
 PYTHON = """#!/usr/bin/env bash
 echo "$@" >> calls
 """
 
 
-def test_version_has_one_source():
+def test_setup_py_reports_the_package_version():
     done = subprocess.run(
         [sys.executable, 'setup.py', '--version'], cwd=REPOSITORY, capture_output=True, text=True, check=True
     )
@@ -28,7 +28,7 @@ def test_version_has_one_source():
 
 @pytest.fixture
 def checkout(tmp_path):
-    """A checkout with an environment in the making."""
+    """A minimal checkout whose virtual environment contains the fake interpreter."""
     for name in (
         'setup.py',
         'dlvr_plugin/core/version.py',
@@ -46,7 +46,7 @@ def checkout(tmp_path):
 
 
 def set_up(checkout):
-    """Source the script, and return what it has asked to install."""
+    """Source the setup script, and return the Python commands that it ran."""
     calls = checkout / 'calls'
     calls.unlink(missing_ok=True)
     subprocess.run(
@@ -55,7 +55,7 @@ def set_up(checkout):
     return calls.read_text().splitlines() if calls.is_file() else []
 
 
-def test_environment_is_set_up_anew_where_the_package_changes(checkout):
+def test_environment_is_reinstalled_only_if_package_metadata_changes(checkout):
     installed = [
         '-m pip install --quiet --upgrade pip wheel',
         'scripts/install_basicsr.py',
@@ -71,7 +71,7 @@ def test_environment_is_set_up_anew_where_the_package_changes(checkout):
         assert set_up(checkout) == []
 
 
-def test_requirements_cover_what_the_code_calls(monkeypatch):
+def test_requirements_include_the_needed_packages_and_versions(monkeypatch):
     arguments = {}
     monkeypatch.setattr(setuptools, 'setup', arguments.update)
     runpy.run_path(str(REPOSITORY / 'setup.py'))

@@ -1,4 +1,4 @@
-"""Commands open no network connection and write nothing into the home folder."""
+"""Commands open no network connections and write nothing to the home folder."""
 
 import os
 import subprocess
@@ -30,7 +30,7 @@ sys.addaudithook(guard)
 """
 
 
-def test_value_set_by_the_user_is_preserved(monkeypatch):
+def test_telemetry_variable_set_by_the_user_is_preserved(monkeypatch):
     monkeypatch.setenv(VARIABLES[0], '0')
     monkeypatch.delenv(VARIABLES[1])
     disable_telemetry()

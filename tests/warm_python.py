@@ -1,7 +1,7 @@
 """Runs Python commands in new processes that have already imported PyTorch, which saves four seconds per command.
 
 A server imports only third-party libraries and forks for each command. BasicSR and the plugin are imported by the
-command itself, from its own ``PYTHONPATH``. Tests of the interpreter's start-up pass ``warm=False``.
+command itself, from its own ``PYTHONPATH``. Tests of interpreter startup pass ``warm=False``.
 """
 
 import functools
@@ -46,7 +46,7 @@ def _server():
 
 def _next_job():
     """Serve until the test process exits. This returns only in a forked child, with the job to run."""
-    del sys.path[0]  # the folder of the tests
+    del sys.path[0]  # the tests folder
     for name in PRELOADED:
         importlib.import_module(name)
     gc.freeze()
