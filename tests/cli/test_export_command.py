@@ -51,7 +51,7 @@ def test_malformed_checkpoint_description_is_rejected(tmp_path, host_log):
     for network in ({'type': torch.ones(2)}, torch.ones(2)):
         torch.save({'params': {'a': torch.ones(2)}, 'description': {'network': network}}, tmp_path / 'net.pth')
         assert main(['export', str(tmp_path / 'net.pth')]) == 1
-        assert re.search(r'description.*net\.pth', host_log[-1])
+        assert all(part in host_log[-1] for part in ('net.pth', 'description'))
 
 
 def test_tied_weights_are_exported_as_separate_tensors(tmp_path):

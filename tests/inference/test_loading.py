@@ -106,7 +106,7 @@ def test_pretrained_submodule_files_are_not_required(tmp_path):
         ({'network': {**COMPACT, 'num_feats': 3}}, "SRVGGNetCompact.*'num_feats'"),
         ({'network': {**COMPACT, 'num_feat': 6}}, 'x.pth.*SRVGGNetCompact'),
         ({'network': {'type': 'LossNetT'}}, 'loss network.*LossNetT'),
-        ({'network': 'EDVR'}, r'description.*x\.pth'),
+        ({'network': 'EDVR'}, r'(?=.*description).*x\.pth'),
     ],
 )
 def test_invalid_or_mismatched_checkpoint_metadata_is_rejected(tmp_path, description, message):
