@@ -1,7 +1,8 @@
 """Exact conversion between PyAV's Y'CbCr frames and RGB arrays, including chroma siting and bit depth.
 
-libswscale is not used for this: with 16-bit output it lies 0.36 of 255 too low on average and 1.0 at most, and its
-8 bits of full-range 10-bit video 1.2 of 255 at most (libswscale 9.5, against the formulas in 64 bits).
+libswscale is not used for the matrix conversion because it is inaccurate. On a 0-255 scale, its 16-bit output is 0.36
+too low on average and up to 1.0 too low, and its 8-bit output for full-range 10-bit video is off by up to 1.2
+(libswscale 9.5, compared with the formulas in float64).
 """
 
 from fractions import Fraction
@@ -21,24 +22,25 @@ LUMA_WEIGHTS: dict[str, tuple[float, float]] = {
     'smpte240m': (0.212, 0.087),
     'bt2020nc': (0.2627, 0.0593),
 }
-"""Weights of red and blue in luma, by the name that FFmpeg gives a matrix. Source: ITU-T H.273, table 4."""
+"""The luma weights of red and blue for each FFmpeg color matrix name. Source: ITU-T H.273, table 4."""
 
 _FLAGS = 'flags=bicubic+accurate_rnd+full_chroma_int+full_chroma_inp+bitexact:sws_dither=none'
-_FINE = {(1, 1): 'yuv420p16le', (1, 0): 'yuv422p16le', (0, 0): 'yuv444p16le'}  # by halvings of width and height
-_RESAMPLING = 0xC4004  # _FLAGS, as numbers of libswscale/swscale.h: PyAV 17 has no names for them
+_FINE = {(1, 1): 'yuv420p16le', (1, 0): 'yuv422p16le', (0, 0): 'yuv444p16le'}  # by log2 subsampling of width and height
+_RESAMPLING = 0xC4004  # _FLAGS as a bit mask from libswscale/swscale.h, because PyAV 17 has no names for the flags
 _LOCATIONS = {
     (0.5, 0): 'left', (0.5, 0.5): 'center', (0, 0): 'topleft', (0, 0.5): 'top', (1, 0): 'bottomleft',
     (1, 0.5): 'bottom',
 }  # fmt: skip
-_LEAST_SIDE = 16  # of a frame that has room for what a filter makes of one sample
+_LEAST_SIDE = 16  # the minimum frame height and width that fits the filter response of one chroma sample
 _PLANAR_RGB_DEPTHS = (9, 10, 12, 14, 16)
-_SHORT_DEPTHS = (4, 5)  # least bits of a channel in pixels of 12, 15 and 16 bits
+_SHORT_DEPTHS = (4, 5)  # the smallest channel depths in 12-, 15- and 16-bit packed RGB formats
 
 
 def yuv_to_rgb(yuv: np.ndarray, *, matrix: str, is_full_range: bool, bit_depth: int, num_bits: int) -> np.ndarray:
-    """Convert Y'CbCr (h, w, 3), uint16, to R'G'B' of 8 or 16 bits over the whole range, rounded.
+    """Convert a uint16 Y'CbCr image (h, w, 3) to full-range R'G'B', rounded to 8 or 16 bits.
 
-    Codes of ``bit_depth`` bits are in the upper bits, fractions of them below. The matrix is one of ``LUMA_WEIGHTS``.
+    The upper ``bit_depth`` bits of the input are the code value, and the lower bits are its fractional part. ``matrix``
+    is a key of ``LUMA_WEIGHTS``.
 
     Source: ITU-T H.273, equations 23 to 49, solved for R'G'B'.
     """
@@ -51,9 +53,9 @@ def yuv_to_rgb(yuv: np.ndarray, *, matrix: str, is_full_range: bool, bit_depth: 
 
 
 def rgb_to_yuv(rgb: np.ndarray, *, matrix: str, is_full_range: bool, bit_depth: int) -> np.ndarray:
-    """Convert R'G'B' (h, w, 3) to Y'CbCr, the inverse of ``yuv_to_rgb``.
+    """Convert an R'G'B' image (h, w, 3) to Y'CbCr. This is the inverse of ``yuv_to_rgb``.
 
-    RGB is uint8, uint16, or float in [0, 1]; what lies beyond is cut off.
+    The input is uint8, uint16, or float in [0, 1]. Floats outside this range are clipped.
     """
     if np.issubdtype(rgb.dtype, np.floating):
         rgb, most = rgb.clip(0, 1), 1
@@ -65,7 +67,7 @@ def rgb_to_yuv(rgb: np.ndarray, *, matrix: str, is_full_range: bool, bit_depth: 
 
 
 def round_codes(fine: np.ndarray, bit_depth: int) -> np.ndarray:
-    """Round 16-bit numbers to codes of ``bit_depth`` bits, uint8 or uint16.
+    """Round 16-bit values to code values of ``bit_depth`` bits, returned as uint8 or uint16.
 
     >>> round_codes(np.array([127, 128, 65535], np.uint16), 8).tolist()
     [0, 1, 255]
@@ -73,13 +75,13 @@ def round_codes(fine: np.ndarray, bit_depth: int) -> np.ndarray:
     shift = 16 - bit_depth
     if shift:
         half = 1 << (shift - 1)
-        fine = np.minimum(fine, 2**16 - 1 - half)  # the largest code has nothing to be rounded to
+        fine = np.minimum(fine, 2**16 - 1 - half)  # prevents overflow when the largest code is rounded up
         fine = (fine + np.uint16(half)) >> shift
     return fine.astype(np.uint8 if bit_depth <= 8 else np.uint16)
 
 
 def spread_codes(codes: np.ndarray, bit_depth: int, num_bits: int) -> np.ndarray:
-    """Spread full-range codes of ``bit_depth`` bits over all numbers of 8 or 16 bits.
+    """Rescale full-range code values from ``bit_depth`` bits to the full range of 8 or 16 bits.
 
     >>> spread_codes(np.array([0, 1023], np.uint16), 10, 16).tolist()
     [0, 65535]
@@ -90,7 +92,7 @@ def spread_codes(codes: np.ndarray, bit_depth: int, num_bits: int) -> np.ndarray
 
 
 def _to_yuv(matrix: str) -> np.ndarray:
-    """Return the matrix from R'G'B' in [0, 1] to luma in [0, 1] and colour differences in [-0.5, 0.5]."""
+    """Return the matrix that maps R'G'B' in [0, 1] to luma in [0, 1] and chroma in [-0.5, 0.5]."""
     red, blue = LUMA_WEIGHTS[matrix]
     luma = np.array([red, 1 - red - blue, blue])
     return np.stack(
@@ -99,7 +101,7 @@ def _to_yuv(matrix: str) -> np.ndarray:
 
 
 def _code_ranges(is_full_range: bool, bit_depth: int) -> tuple[float, float, float]:
-    """Return what luma spans, where it begins, and what chroma spans, in numbers of 16 bits."""
+    """Return the luma range, the luma offset and the chroma range on a 16-bit scale."""
     if is_full_range:
         span = float((2**bit_depth - 1) << (16 - bit_depth))
         return span, 0.0, span
@@ -118,7 +120,7 @@ def _rounded(values: np.ndarray, num_bits: int) -> np.ndarray:
 
 
 class FrameDecoder:
-    """Makes arrays of RGB, of 8 or 16 bits, of decoded frames; arguments are named as in ``VideoInfo``."""
+    """Converts decoded video frames to 8-bit or 16-bit RGB arrays. See ``VideoInfo`` for the color arguments."""
 
     def __init__(self, *, matrix: str, is_full_range: bool, chroma_location: str, num_bits: int) -> None:
         self.matrix, self.is_full_range, self.num_bits = matrix, is_full_range, num_bits
@@ -126,7 +128,7 @@ class FrameDecoder:
         self._filters = _Filters()
 
     def __call__(self, frame: VideoFrame) -> np.ndarray:
-        """Return a frame as RGB (h, w, 3), uint8 or uint16, over the whole range."""
+        """Convert a frame to a full-range RGB array (h, w, 3), uint8 or uint16."""
         if self.matrix == 'gbr':
             return self._read_rgb(frame)
         depth = frame.format.components[0].bits
@@ -144,14 +146,14 @@ class FrameDecoder:
         )
 
     def _fine_planes(self, frame: VideoFrame, depth: int) -> list[np.ndarray]:
-        """Return luma and chroma, uint16, with the codes in the upper bits."""
+        """Return the luma and chroma planes as uint16, with the code values in the upper bits."""
         shift = 16 - depth
         num_bytes = 1 if depth <= 8 else 2
         if frame.format.name.startswith('gray') and _is_little_endian(frame):
             luma = _read_plane(frame.planes[0], num_bytes).astype(np.uint16) << shift
             return [luma, *(np.full_like(luma, 1 << 15) for _ in range(2))]
         if not _is_plain_yuv(frame):
-            # swscale changes the layout, no more: no range is named, and the depth stays
+            # swscale changes only the memory layout, because no range is specified and the bit depth is unchanged
             frame = self._filters(frame, _FLAGS, _plain_format(frame, depth))
         return [_read_plane(plane, num_bytes).astype(np.uint16) << shift for plane in frame.planes[:3]]
 
@@ -163,14 +165,14 @@ class FrameDecoder:
         if frame.format.name != wanted:
             frame = self._filters(frame, _FLAGS, wanted)
         green, blue, red = (_read_plane(plane, 1 if depth == 8 else 2) for plane in frame.planes)
-        if min(depths) in _SHORT_DEPTHS:  # swscale has shifted their codes up, so that white is grey
+        if min(depths) in _SHORT_DEPTHS:  # swscale only left-shifts these codes, which would turn white into gray
             codes = zip((red, green, blue), depths, strict=True)
             return cv2.merge([spread_codes(each >> (8 - bits), bits, self.num_bits) for each, bits in codes])
         return spread_codes(cv2.merge([red, green, blue]), depth, self.num_bits)
 
 
 class FrameEncoder:
-    """Makes frames to be encoded of arrays of RGB; other arguments are named as in ``VideoInfo``.
+    """Converts RGB arrays to Y'CbCr frames for encoding. See ``VideoInfo`` for the color arguments.
 
     Args:
         pixel_format: 'yuv420p', 'yuv422p' or 'yuv444p', followed by '10le' or '12le' for more than 8 bits.
@@ -185,7 +187,7 @@ class FrameEncoder:
         self._filters = _Filters()
 
     def __call__(self, rgb: np.ndarray) -> VideoFrame:
-        """Return the frame of RGB (h, w, 3): uint8, uint16, or float in [0, 1]."""
+        """Convert an RGB array (h, w, 3) to a video frame. The array is uint8, uint16, or float in [0, 1]."""
         yuv = rgb_to_yuv(rgb, matrix=self.matrix, is_full_range=self.is_full_range, bit_depth=self.bit_depth)
         fine = list(cv2.split(yuv))
         if self._fine_format != 'yuv444p16le':
@@ -195,10 +197,10 @@ class FrameEncoder:
 
 
 def find_chroma_location(frame: VideoFrame) -> str:
-    """Return where the chroma samples of a frame lie, by FFmpeg's name; 'center' also if it does not say.
+    """Return FFmpeg's name for the chroma sample location of a frame, or 'center' if it is unspecified.
 
-    PyAV does not give what the frame says, but its reformatter heeds it: this marks one sample of chroma, and looks
-    where that comes to lie in full resolution. The frame's own content is lost.
+    PyAV does not expose the location, but its reformatter respects it. This function therefore marks one chroma sample
+    and measures its position after upsampling. It overwrites the content of the frame.
     """
     if not _is_plain_yuv(frame) or min(frame.width, frame.height) < _LEAST_SIDE:
         return 'center'
@@ -221,7 +223,7 @@ def find_chroma_location(frame: VideoFrame) -> str:
 
 
 class _Filters:
-    """Runs frames through FFmpeg's filter ``scale``, which is set up again where their format changes."""
+    """Runs frames through FFmpeg's ``scale`` filter, and rebuilds the filter graph when the frame format changes."""
 
     def __init__(self) -> None:
         self._key: tuple[object, ...] = ()
@@ -259,7 +261,7 @@ def _is_plain_yuv(frame: VideoFrame) -> bool:
 
 
 def _plain_format(frame: VideoFrame, depth: int) -> str:
-    """Return the planar format that holds what a frame holds; where there is none, the one with more chroma."""
+    """Return the planar format that is equivalent to a frame's format, or 4:4:4 if there is no equivalent."""
     halvings = _halvings(frame.format.chroma_width(64)), _halvings(frame.format.chroma_height(64))
     base = _FINE.get(halvings, 'yuv444p16le').removesuffix('16le')
     return base if depth <= 8 else f'{base}{depth}le'

@@ -1,4 +1,4 @@
-"""Joining of segments of restored video with all else of their source that the container of the result can hold."""
+"""Joining of restored video segments, together with all source streams that the output container supports."""
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
@@ -18,15 +18,15 @@ from dlvr_plugin.video.muxer import MUXERS, Contents, Cut, check_file, write_fil
 from dlvr_plugin.video.probe import VideoInfo, error_text, open_video
 from dlvr_plugin.video.streams import Way, describe_stream, find_encoder, is_empty, kind_of, streams_beside
 
-_WITHOUT_ASPECT = ('.mkv', '.webm')  # PyAV cannot tell it; x264 and x265 say it in what they encode
+_WITHOUT_ASPECT = ('.mkv', '.webm')  # PyAV cannot set their aspect ratio; x264 and x265 store it in the bitstream
 _SAMPLE_FRAMES = 2
 
 
 class KeptStreams(NamedTuple):
-    """What of a source goes with its restored video into a container."""
+    """The source streams that are included in the output file along with the restored video."""
 
-    ways: Mapping[int, Way]  # how, for each stream by its number
-    changes: tuple[str, ...]  # what is encoded or left out, in words, because the container does not take it
+    ways: Mapping[int, Way]  # 'copy' or the encoder name, by stream index
+    changes: tuple[str, ...]  # messages about streams that are re-encoded or dropped because the container rejects them
 
 
 def join_segments(
@@ -39,22 +39,21 @@ def join_segments(
     last_duration: int = 0,
     mark: str = '',
 ) -> KeptStreams:
-    """Join segments of video, and copy from their source all other streams, chapters and metadata.
+    """Join video segments into one file, and copy the other streams, the chapters and the metadata from the source.
 
-    Packets are copied as they are; sound and text that the container does not take are encoded, and other streams that
-    it does not take are left out. The file is read through once, and gets its name when it is complete. Sound begins
-    with the first packet of the part that ``cut`` names, and keeps its place beside the frames. For other arguments,
-    see ``Contents``.
+    Packets are copied unchanged. Audio and text subtitles that the container does not support are re-encoded, and other
+    unsupported streams are dropped. The file is verified by reading it back and is then renamed into place. Audio
+    starts at the first packet inside ``cut`` and stays in sync with the frames. See ``Contents`` for other arguments.
 
     Raises:
-        DataError: A segment is empty, or they overlap; or the file that was written cannot be read.
-        InvalidValueError: The container of ``out`` cannot hold the video.
+        DataError: A segment is empty, segments overlap, or the written file cannot be read back.
+        InvalidValueError: The container format of ``out`` does not support the video.
         OSError: The file cannot be written.
     """
     contents = Contents(segments, info, cut or Cut(), last_duration, mark)
     partial = partial_path(out)
     try:
-        for is_sample in (True, False):  # what the first packets do not show is found with all of them
+        for is_sample in (True, False):  # if a test with the first packets misses a problem, retry with all packets
             kept = _find_kept(contents, out, without, is_sample=is_sample)
             remove_own(partial)
             problem = _try(partial, out, contents, kept.ways)
@@ -62,8 +61,8 @@ def join_segments(
                 partial.replace(out)
                 return kept
         raise DataError(
-            f'{out}: the video was put together, but the file cannot be used: {problem}. Write another kind of file by '
-            '-o, such as .mkv, or leave out streams by --without.'
+            f'{out}: the joined video failed verification: {problem}. Choose a different container with -o, such as '
+            '.mkv, or exclude streams with --without.'
         )
     except BaseException:
         remove_own(partial)
@@ -78,24 +77,24 @@ def check_container(
     size: tuple[int, int] | None = None,
     without: Collection[Kind] = (),
 ) -> KeptStreams:
-    """Find out what a container can hold, before anything is restored, by writing and reading a small one.
+    """Check which streams the output container supports by writing and reading a small test file before restoration.
 
-    The small file is made beside the result, ``out``, without a name; ``size`` is (H, W), None for that of the source.
+    The test file is a temporary file next to ``out``. ``size`` is the output size (H, W), by default the source size.
 
     Raises:
-        InvalidValueError: The suffix is unknown, or the container cannot hold the restored video, or the shape of its
-            pixels.
-        OSError: No file can be written there.
+        InvalidValueError: The file extension is unknown, or the container does not support the restored video or its
+            pixel aspect ratio.
+        OSError: The output folder is not writable.
     """
     suffix = out.suffix.lower()
     if suffix not in MUXERS:
         raise InvalidValueError(
-            f'{out}: a video can be written as {", ".join(MUXERS)}, not as {suffix or "no suffix"}.'
+            f'{out}: the video file extension must be one of {", ".join(MUXERS)}, got {suffix or "no extension"}.'
         )
     if info.sample_aspect_ratio not in (0, 1) and suffix in _WITHOUT_ASPECT and encoding.codec in ('av1', 'ffv1'):
         raise InvalidValueError(
-            f'{out}: pixels of {info.path} are {info.sample_aspect_ratio} times as wide as high, which {suffix} of '
-            f'{encoding.codec} would not say. Write .mp4 or .mov, or take x264 or x265.'
+            f'{out}: {info.path} has a pixel aspect ratio of {info.sample_aspect_ratio}, which cannot be stored in '
+            f'{suffix} with {encoding.codec}. Use .mp4 or .mov, or the x264 or x265 codec.'
         )
     with TemporaryDirectory() as folder:
         sample = Path(folder) / f'sample{SEGMENT_SUFFIX}'
@@ -108,17 +107,17 @@ def check_container(
 
 
 def _find_kept(contents: Contents, out: Path, without: Collection[Kind], *, is_sample: bool) -> KeptStreams:
-    """Try what a container takes: all streams as they are, else each by itself.
+    """Determine which streams the container supports, by testing all of them together and then each one separately.
 
     Raises:
-        InvalidValueError: It does not even take the video.
+        InvalidValueError: The container does not support the video stream itself.
     """
     with open_video(contents.info.path) as (source, restored):
         wanted = {each.index: each for each in streams_beside(source, restored) if kind_of(each) not in without}
         names = {index: describe_stream(each) for index, each in wanted.items()}
         found: dict[str, Way | None] = {str(index): None for index, each in wanted.items() if is_empty(each)}
         encoders = {index: find_encoder(each, MUXERS[out.suffix.lower()]) for index, each in wanted.items()}
-        # Films may have dozens of streams of one codec: in a sample, these fare alike.
+        # A movie can have dozens of streams with the same codec. In a sample test, one result applies to all of them.
         alike = {
             index: f'{kind_of(each)} {each.codec_context.name}'
             if is_sample and each.codec_context and str(index) not in found
@@ -128,17 +127,17 @@ def _find_kept(contents: Contents, out: Path, without: Collection[Kind], *, is_s
     contents = replace(contents, segments=contents.segments[:1])
 
     def problem(ways: Mapping[int, Way]) -> str:
-        beside = next(folder for folder in out.absolute().parents if folder.is_dir())
-        with naming(out), TemporaryFile(dir=beside) as file:
+        parent = next(folder for folder in out.absolute().parents if folder.is_dir())
+        with naming(out), TemporaryFile(dir=parent) as file:
             return _try(file, out, contents, ways, is_sample=is_sample)
 
     ways: dict[int, Way] = {index: 'copy' for index in wanted if str(index) not in found}
     if not problem(ways):
-        return KeptStreams(ways, tuple(f'{names[int(index)]} is left out' for index in found))
+        return KeptStreams(ways, tuple(f'{names[int(index)]} is dropped' for index in found))
     if reason := problem({}):
         raise InvalidValueError(
-            f'{out}: {out.suffix} cannot hold the restored video: {reason}. Write another kind of file by -o, or take '
-            'another --codec.'
+            f'{out}: the restored video is not supported in {out.suffix} files: {reason}. Choose a different container '
+            'with -o, or a different --codec.'
         )
     ways, changes = {}, []
     for index, name in names.items():
@@ -149,14 +148,15 @@ def _find_kept(contents: Contents, out: Path, without: Collection[Kind], *, is_s
         if way is not None:
             ways[index] = way
         if way != 'copy':
-            changes.append(f'{name} is left out' if way is None else f'{name} becomes {way.upper().replace("_", " ")}')
+            action = 'dropped' if way is None else f're-encoded as {way.upper().replace("_", " ")}'
+            changes.append(f'{name} is {action}')
     return KeptStreams(ways, tuple(changes))
 
 
 def _try(
     file: BinaryIO | Path, out: Path, contents: Contents, ways: Mapping[int, Way], *, is_sample: bool = False
 ) -> str:
-    """Write a file and read it; return why that did not work, nothing if it did."""
+    """Write a file and read it back. Return the reason for a failure, or an empty string on success."""
     try:
         with naming(out):
             written = write_file(file, out.suffix.lower(), contents, ways, is_sample=is_sample)

@@ -19,78 +19,80 @@ from dlvr_plugin.core.regular_files import open_regular
 from dlvr_plugin.video.probe import announced_frames, announced_rate, no_frame, open_video
 from dlvr_plugin.video.timestamps import FrameTimes, GivenTimes, can_seek, is_joinable, last_duration, read_packets
 
-_ROUNDING_SECONDS = Fraction(1, 5)  # by which the duration of a container may exceed that of its frames, by its sound
-_LARGEST_REPEAT = 19  # bytes of a packet of MPEG-4 that repeats a frame; libavcodec calls them MAX_NVOP_SIZE
+_ROUNDING_SECONDS = Fraction(1, 5)  # audio can make the container duration exceed the video duration by this much
+_LARGEST_REPEAT = 19  # the maximum bytes in an MPEG-4 packet that repeats a frame (MAX_NVOP_SIZE in libavcodec)
 
 OnCut = Callable[[str], None]
 FieldOrder = Literal['tff', 'bff']  # top or bottom field first
 
-_RUN_UPS = (1, 10)  # seconds before the wanted time at which to begin, so that what depends on earlier frames is past
+_RUN_UPS = (1, 10)  # seconds to seek before the target, so that the target frame's reference frames are decoded
 ALLOW_CUT = (
-    'Get the whole file, or use the readable part with --allow-cut-videos (in a test set: allow_cut_videos: true).'
+    'Use a complete copy of the file, or pass --allow-cut-videos to use the readable part (for a test dataset, set '
+    'allow_cut_videos: true).'
 )
 
 
 @dataclass
 class Progress:
-    """What was decoded of a file."""
+    """The decoding progress of a video file."""
 
-    is_whole: bool = True  # whether decoding began with the first frame, so that numbers of frames say something
+    is_whole: bool = True  # whether decoding started at the first frame, so that frame counts are meaningful
     num_read: int = 0
-    num_early: int = 0  # frames that are shown before the one that the file begins with: what a cut has left of them
+    num_early: int = 0  # frames that are displayed before the first packet's frame, left over from trimming
     last: int | None = None
-    end: int = 0  # when it ends, by its packet
-    is_torn: bool = False  # whether the file ends within a packet
-    # Timestamps of frames that were decoded in part, and of packets that were not.
+    end: int = 0  # the end time of the last frame, according to its packet
+    is_torn: bool = False  # whether the file ends in the middle of a packet
+    # The timestamps of partially decoded frames and of packets that could not be decoded.
     damaged: list[int] = field(default_factory=list)
 
 
 def find_end(path: Path, container: InputContainer, stream: VideoStream, done: Progress) -> str | None:
-    """Return in words that a video, decoded to its end, ended before the end that its file announces; None if not."""
+    """Return an error message if a fully decoded video is shorter than its header declares, or None otherwise."""
     announced = announced_frames(container, stream)
     if not announced or (done.is_whole and done.num_read >= announced):
         return None
     if done.is_whole and stream.frames and 'mp4' in container.format.name:
         announced = _listed_frames(stream)
-        lacks = done.num_read + done.num_early < announced
+        is_short = done.num_read + done.num_early < announced
     else:
-        lacks = _ends_early(path, container, stream, announced, done)
-    if not lacks:
+        is_short = _ends_early(path, container, stream, announced, done)
+    if not is_short:
         return None
     assert done.last is not None
-    can_be_read = f'{done.num_read} can be read' if done.is_whole else f'ends at {seconds(stream, done.last)}'
-    return f'{path} is cut off or damaged: it announces {announced} frames, and {can_be_read}'
+    # This text is saved in metrics.json (protocol.cut_videos), and sweeps compare it between runs.
+    found = f'{done.num_read} can be read' if done.is_whole else f'ends at {seconds(stream, done.last)}'
+    return f'{path} is cut off or damaged: it announces {announced} frames, and {found}'
 
 
 def _listed_frames(stream: VideoStream) -> int:
-    """Return how many frames an MP4 lists that are to be shown: not those that its edit list hides."""
+    """Return the number of displayed frames in an MP4 index, excluding frames that the edit list hides."""
     least = _LARGEST_REPEAT + 1 if stream.codec_context.name == 'mpeg4' else 1
     return sum(entry.size >= least and not entry.is_discard for entry in stream.index_entries)
 
 
 def _ends_early(path: Path, container: InputContainer, stream: VideoStream, announced: int, done: Progress) -> bool:
-    """Tell whether a video ends before the end that its file announces, by its clock.
+    """Return True if the timestamps show that a video ends before its declared duration.
 
-    The number alone would refuse sound videos: most containers announce a duration, of which the number is computed as
-    if all frames lasted equally long, and as if no sound went on after the last one.
+    Comparing frame counts would reject intact videos. Most containers declare only a duration, and the count derived
+    from it assumes a constant frame rate and no audio after the last frame.
     """
     rate = announced_rate(stream)
     if not rate or done.is_torn:
         return True
     assert stream.time_base is not None
-    is_avi = container.format.name == 'avi'  # whose header has a number of frames
+    is_avi = container.format.name == 'avi'  # an AVI header contains the frame count
     if is_avi and _has_index(path):
         return False
     duration = announced / rate if is_avi else Fraction(container.duration or 0, av.time_base)
     start = (stream.start_time or 0) * stream.time_base
-    # That of others counts from 0 or from the first frame, and no file says which.
+    # In other formats, the duration starts either at 0 or at the first frame, and the file does not specify which.
     end = duration + (start if is_joinable(container) or start > duration else 0)
     end -= Fraction(1, 2) / rate if is_avi else max(Fraction(3, 2) / rate, _ROUNDING_SECONDS)
-    return done.end * stream.time_base < end and not _goes_on_until(path, end)
+    return done.end * stream.time_base < end and not _has_packets_until(path, end)
 
 
 def _has_index(path: Path) -> bool:
-    """Tell whether an AVI of one part is whole: its index follows its frames. What lacks was dropped in recording."""
+    """Return True if a single-part AVI has its trailing index, in which case missing frames were dropped in capture."""
     with open_regular(path) as file:
         length = file.seek(0, SEEK_END)
         file.seek(4)
@@ -105,8 +107,8 @@ def _has_index(path: Path) -> bool:
     return False
 
 
-def _goes_on_until(path: Path, end: Fraction) -> bool:
-    """Tell whether a file has something, such as sound or subtitles, until a time in seconds: then it is not cut."""
+def _has_packets_until(path: Path, end: Fraction) -> bool:
+    """Return True if any stream, such as audio or subtitles, lasts until ``end`` seconds."""
     with open_video(path) as (container, _):
         for packet in container.demux():
             time = packet.dts if packet.pts is None else packet.pts
@@ -116,16 +118,17 @@ def _goes_on_until(path: Path, end: Fraction) -> bool:
 
 
 def describe_damage(path: Path, stream: VideoStream, done: Progress) -> str:
-    """Return in words that frames are damaged, of which there is at least one."""
+    """Return an error message about the corrupt frames of a video. There must be at least one such frame."""
     number = len(done.damaged)
     first = f'at {seconds(stream, done.damaged[0])}'
+    # This text is saved in metrics.json (protocol.cut_videos), and sweeps compare it between runs.
     if number == 1:
         return f'{path} is damaged: the frame {first} cannot be decoded whole'
     return f'{path} is damaged: {number} frames, the first {first}, cannot be decoded whole'
 
 
 def seconds(stream: VideoStream, pts: int) -> str:
-    """Return a timestamp in words."""
+    """Format a timestamp in seconds for a message."""
     return f'{float(pts * (stream.time_base or 0)):.3f} s'
 
 
@@ -143,21 +146,22 @@ def decode_video(
     """Decode a video file.
 
     Args:
-        path: The file.
-        start: Timestamp in ticks of the first frame wanted, None for the first one of the file.
-        deinterlace: Make a frame of the two fields of each interlaced one, instead of refusing them.
-        on_cut: Takes in words what lacks or is damaged, once, after the last frame; None makes that an error.
-        nearby: Whether frames near ``start`` do as well, where those from it on would take reading from the beginning.
-        old_times: Whether frames are to have the times that older versions found, to go on with what these began.
+        path: The video file.
+        start: The timestamp of the first frame to yield, in ticks. None starts at the beginning of the file.
+        deinterlace: Deinterlace interlaced frames instead of raising an error.
+        on_cut: Called once after the last frame with a message about missing or corrupt frames. If None, such frames
+            raise an error.
+        nearby: Accept frames near ``start`` if an exact seek would require decoding from the beginning.
+        old_times: Compute timestamps as older versions did, in order to resume a job that such a version started.
         field_order: With ``deinterlace``, deinterlace all frames in this order instead of following their flags.
         keep_fields: Yield interlaced frames unchanged.
 
     Yields:
-        Frames, with the duration that they are shown for, and their timestamps, each of which is larger than the one
-        before. Frames and timestamps do not depend on ``start``.
+        Each frame, with its display duration set, and its timestamp. Timestamps are strictly increasing. Frames and
+        timestamps do not depend on ``start``.
 
     Raises:
-        DataError: It cannot be opened or decoded, is interlaced, damaged, or ends before its end.
+        DataError: The file cannot be opened or decoded, or is interlaced, corrupt or truncated.
     """
     with open_video(path) as (container, stream):
         done = Progress()
@@ -192,10 +196,10 @@ def _wanted_frames(
     done: Progress,
     on_cut: OnCut | None,
 ) -> Iterator[tuple[VideoFrame, int]]:
-    """Yield the frames from a timestamp on, and tell what lacks or is damaged."""
+    """Yield the frames from ``start`` onward, and report missing or corrupt frames."""
     for frame, pts in frames:
         if start is not None and pts < start:
-            done.damaged.clear()  # what is not wanted may depend on what was not decoded
+            done.damaged.clear()  # skipped frames can depend on frames before the seek point
             continue
         if on_cut is None and done.damaged:
             raise DataError(f'{describe_damage(path, stream, done)}. {ALLOW_CUT}')
@@ -221,7 +225,7 @@ def _decode_from(
     nearby: bool,
     old_times: bool,
 ) -> Iterator[tuple[VideoFrame, int]]:
-    """Yield frames from the first one on, or from one that comes at least a little before a timestamp."""
+    """Yield frames from the beginning of the video, or from shortly before ``start`` if seeking is possible."""
     packets, times = read_packets(container, stream, old_times=old_times)
     if start is None or not can_seek(container, stream, times, nearby=nearby):
         done.is_whole = True
@@ -251,7 +255,7 @@ def _decode(packets: Iterator[Packet], times: FrameTimes, done: Progress) -> Ite
     while True:
         try:
             packet = next(packets)
-        except (StopIteration, av.FFmpegError):  # whether frames lack, their number and the clock tell
+        except (StopIteration, av.FFmpegError):  # missing frames are detected later from the count and the timestamps
             return
         times.mark(packet)
         first = packet.pts if first is None else first
@@ -261,7 +265,7 @@ def _decode(packets: Iterator[Packet], times: FrameTimes, done: Progress) -> Ite
         try:
             frames = packet.decode()
         except av.FFmpegError:
-            if done.last is not None:  # recordings may begin amid frames that depend on earlier ones
+            if done.last is not None:  # a recording can start with frames whose reference frames are missing
                 done.damaged.append(done.last if packet.pts is None else packet.pts)
             continue
         for frame in frames:
@@ -279,9 +283,9 @@ def _progressive(
     for frame, pts in frames:
         if frame.interlaced_frame:
             raise DataError(
-                f'{path} is interlaced: the frame at {seconds(stream, pts)} consists of two fields, each of its own '
-                'time. dlvr restore makes whole frames of them with --deinterlace. For other commands, convert it '
-                'first: ffmpeg -i VIDEO -map 0 -sn -dn -vf bwdif -c:v libx264 -crf 12 -c:a copy NEW_VIDEO.'
+                f'{path} is interlaced: the frame at {seconds(stream, pts)} consists of two fields. With dlvr restore, '
+                'pass --deinterlace. For other commands, convert the video first: '
+                'ffmpeg -i VIDEO -map 0 -sn -dn -vf bwdif -c:v libx264 -crf 12 -c:a copy NEW_VIDEO.'
             )
         yield frame, pts
 
@@ -289,7 +293,7 @@ def _progressive(
 def _deinterlace(
     stream: VideoStream, frames: Iterator[tuple[VideoFrame, int]], order: FieldOrder | None
 ) -> Iterator[tuple[VideoFrame, int]]:
-    """Interpolate the lines of the later field of each interlaced frame, which keeps its time."""
+    """Deinterlace frames by interpolating the lines of the later field. Timestamps are unchanged."""
     graph: Graph | None = None
     selection = 'deint=interlaced' if order is None else f'deint=all:parity={order}'
     tick = stream.time_base

@@ -1,4 +1,4 @@
-"""Writing of restored frames: segments of video that are joined, with all else that the source holds, at the end."""
+"""Encoding of restored frames into video segments, which are later joined with the other streams of the source."""
 
 import os
 from collections.abc import Mapping
@@ -24,22 +24,22 @@ VideoCodec = Literal['x264', 'x265', 'av1', 'ffv1']
 Quality = float | Literal['lossless']
 
 SEGMENT_SUFFIX = '.nut'
-"""Of the files of segments: a container that keeps any clock exactly, and can be read as far as it was written."""
+"""The file extension of segments. NUT preserves any time base exactly, and a partly written file is still readable."""
 
 
 @dataclass(frozen=True)
 class _Encoder:
-    """An encoder of FFmpeg."""
+    """The settings of an FFmpeg encoder."""
 
     name: str  # FFmpeg's name
-    quality: int | None  # what looks lossless; None where everything is lossless
+    quality: int | None  # the visually lossless CRF; None if the encoder is always lossless
     worst: int
-    options: dict[str, str]  # what it is told besides
-    lossless: dict[str, str] | None  # what it is told for losslessness, None where it cannot be
+    options: dict[str, str]  # additional encoder options
+    lossless: dict[str, str] | None  # the options for lossless encoding; None if it is not supported
 
 
 REPRODUCIBLE_X264 = {'x264-params': 'cpu-independent=1'}
-"""Options of x264 for the same bytes each time: without it, runs differ on processors with AVX-512."""
+"""The x264 options for bit-exact output. Without them, the output varies between runs on CPUs with AVX-512."""
 
 _ENCODERS: dict[VideoCodec, _Encoder] = {
     'x264': _Encoder('libx264', 12, 51, {'preset': 'medium', **REPRODUCIBLE_X264}, {'qp': '0'}),
@@ -53,11 +53,11 @@ _ENCODERS: dict[VideoCodec, _Encoder] = {
 class _Format:
     """A pixel format."""
 
-    chroma: int  # 0 for half the width and height, 1 for half the width, 2 for all of both
+    chroma: int  # the chroma subsampling: 0 for 4:2:0, 1 for 4:2:2, 2 for 4:4:4
     depth: int
 
     def fits(self, size: tuple[int, int]) -> bool:
-        """Tell whether encoders take frames of a height and width."""
+        """Return True if a frame size (H, W) is compatible with the chroma subsampling."""
         return size[1] % (1 if self.chroma == 2 else 2) == 0 and size[0] % (2 if self.chroma == 0 else 1) == 0
 
 
@@ -70,10 +70,10 @@ _FORMATS = {
 
 @dataclass(frozen=True)
 class Encoding:
-    """How frames are encoded."""
+    """The codec, quality and pixel format of the output video."""
 
     codec: VideoCodec
-    quality: Quality  # its constant rate factor, lower is better; or 'lossless'
+    quality: Quality  # the constant rate factor (lower is better), or 'lossless'
     pixel_format: str  # FFmpeg's name of the pixel format
 
 
@@ -85,22 +85,23 @@ def choose_encoding(
     quality: Quality | None = None,
     pixel_format: str | None = None,
 ) -> Encoding:
-    """Fill in what is not given, so that frames of size (H, W) look as they were restored.
+    """Choose defaults for the unspecified encoding settings that preserve the quality of frames of size (H, W).
 
-    That is x264 for 8 bits and x265 for more, the quality that looks lossless, and the source's subsampling of chroma
-    and depth, as far as the encoder has them.
+    The defaults are x264 for 8-bit sources and x265 for higher bit depths, a visually lossless quality, and the
+    source's chroma subsampling and bit depth if the encoder supports them.
 
     Raises:
-        InvalidValueError: The encoder is missing, or has no such quality or pixel format.
+        InvalidValueError: The encoder is not available, or does not support the quality or the pixel format.
     """
     chosen = codec or ('x264' if info.bit_depth <= 8 else 'x265')
     encoder = _ENCODERS[chosen]
     try:
         formats = [each.name for each in av.Codec(encoder.name, 'w').video_formats or ()]
     except av.codec.codec.UnknownCodecError as error:
-        there = [name for name, each in _ENCODERS.items() if each.name in av.codecs_available]
+        available = [name for name, each in _ENCODERS.items() if each.name in av.codecs_available]
         raise InvalidValueError(
-            f'codec {chosen}: the FFmpeg that PyAV comes with has no {encoder.name}. Take one of {", ".join(there)}.'
+            f'The codec {chosen} is not available, because the FFmpeg bundled with PyAV has no {encoder.name} encoder. '
+            f'Use one of {", ".join(available)}.'
         ) from error
     possible = {
         name: each for name, each in _FORMATS.items() if name in formats and (each.fits(size) or chosen == 'ffv1')
@@ -108,8 +109,8 @@ def choose_encoding(
     wanted = pixel_format or _nearest_format(info, possible)
     if wanted not in possible:
         raise InvalidValueError(
-            f'pixel format {wanted or "of the source"}: for frames of {size[1]}x{size[0]} pixels, {chosen} of this '
-            f'build takes {", ".join(possible) or "none; take another codec"}.'
+            f'The pixel format {wanted or "of the source"} is not supported for {size[1]}x{size[0]} frames with this '
+            f'build of {chosen}. Use {" or ".join(possible) or "a different codec"}.'
         )
     return Encoding(chosen, _check_quality(quality, chosen, encoder), wanted)
 
@@ -119,16 +120,20 @@ def _check_quality(quality: Quality | None, chosen: VideoCodec, encoder: _Encode
         quality = 'lossless' if encoder.quality is None else encoder.quality
     if quality == 'lossless':
         if encoder.lossless is None:
-            raise InvalidValueError(f'quality lossless: {chosen} cannot do that. Take x264, x265 or ffv1, or a number.')
+            raise InvalidValueError(
+                f'Lossless quality is not supported by {chosen}. Use x264, x265 or ffv1, or set a numeric quality.'
+            )
     elif encoder.quality is None:
-        raise InvalidValueError(f'quality {quality}: {chosen} is lossless always. Leave the quality out.')
+        raise InvalidValueError(
+            f'{chosen} is always lossless, so quality {quality} is not supported. Omit the quality.'
+        )
     elif not 0 <= quality <= encoder.worst:
-        raise InvalidValueError(f'quality {quality}: expected 0 (best) to {encoder.worst} for {chosen}.')
+        raise InvalidValueError(f'quality must be between 0 (best) and {encoder.worst} for {chosen}, got {quality}.')
     return quality
 
 
 def _nearest_format(info: VideoInfo, possible: Mapping[str, _Format]) -> str | None:
-    """Return the format that keeps chroma and depth of the source, or else the next one above, or else below."""
+    """Return the pixel format closest to the source's chroma subsampling and bit depth, rounding up if possible."""
     wanted = chroma_of_source(info)
 
     def loss(name: str) -> tuple[bool, bool, int, int]:
@@ -149,18 +154,18 @@ def chroma_of_source(info: VideoInfo) -> int:
 
 
 def chroma_of_encoding(encoding: Encoding) -> int:
-    """Return the chroma subsampling of an encoding, as ``chroma_of_source`` does."""
+    """Return the chroma subsampling of an encoding: 0 for 4:2:0, 1 for 4:2:2, 2 for 4:4:4."""
     return _FORMATS[encoding.pixel_format].chroma
 
 
 class VideoWriter:
-    """Encodes frames of size (H, W) into a segment of video, which gets its name when it is closed.
+    """Encodes frames of size (H, W) into a video segment, which is renamed into place when the writer is closed.
 
-    It has the clock of the source. Its colours are tagged as those of the source, with what was assumed of that. It
-    begins with a key frame, so that segments of the same source, size and encoding can be joined.
+    The segment has the source's time base and color tags, including any assumed values. It starts with a keyframe, so
+    segments with the same source, size and encoding can be concatenated.
 
     Raises:
-        InvalidValueError: The encoder does not take such frames.
+        InvalidValueError: The encoder does not support the frame size or pixel format.
     """
 
     def __init__(self, path: Path, info: VideoInfo, *, size: tuple[int, int], encoding: Encoding) -> None:
@@ -184,28 +189,28 @@ class VideoWriter:
         except (av.FFmpegError, ValueError) as error:
             self.discard()
             raise InvalidValueError(
-                f'{encoding.codec} does not take frames of {size[1]}x{size[0]} pixels in {encoding.pixel_format}: '
-                f'{error_text(error)}. Make smaller ones (--outscale), or files of frames (--write frames).'
+                f'{encoding.codec} cannot encode frames of {size[1]}x{size[0]} pixels in {encoding.pixel_format}: '
+                f'{error_text(error)}. Reduce the size with --outscale, or write image files with --write frames.'
             ) from error
 
     def write(self, rgb: np.ndarray, pts: int, duration: int = 0, *, is_last: bool = False) -> None:
-        """Encode a frame (h, w, 3), RGB: uint8, uint16, or float in [0, 1]; times are in ticks of the source.
+        """Encode an RGB frame (h, w, 3) of type uint8, uint16, or float in [0, 1]. Times are in source ticks.
 
-        If the video ends with it, ``is_last``, and it is shown for long, it becomes a key frame, so that none is coded
-        after it: MP4 can say only of the last one that is coded how long it is shown.
+        If the last frame of the video (``is_last``) has a long duration, it is encoded as a keyframe, so that it also
+        comes last in decoding order. MP4 can store a final duration only for that frame.
 
         Raises:
-            InvalidValueError: It has another size, or does not come after the one before.
+            InvalidValueError: The frame has the wrong size, or its timestamp is not after the previous frame's.
             OSError: The file cannot be written.
         """
         if rgb.shape != (*self.size, 3):
-            raise InvalidValueError(f'{self.path}: a frame has the shape {rgb.shape}; expected {(*self.size, 3)}.')
+            raise InvalidValueError(f'{self.path}: the frame shape must be {(*self.size, 3)}, got {rgb.shape}.')
         if self._last is not None and pts <= self._last:
-            raise InvalidValueError(f'{self.path}: a frame at {pts} ticks comes after one at {self._last} ticks.')
+            raise InvalidValueError(f'{self.path}: timestamps must increase, got {pts} ticks after {self._last} ticks.')
         is_long = is_last and self._last is not None and duration >= 2 * (pts - self._last)
         self._last = pts
         frame = self._convert(rgb)
-        # Segments count from the first frame of the source, as their container knows no time before 0.
+        # Segment timestamps are relative to the first source frame, because NUT does not allow negative timestamps.
         frame.pts, frame.time_base, frame.duration = pts - self.info.start, self.info.time_base, duration
         if is_long:
             frame.pict_type = PictureType.I
@@ -213,7 +218,7 @@ class VideoWriter:
             self._container.mux(self._stream.encode(frame))
 
     def close(self) -> None:
-        """Encode what is left, and give the segment its name."""
+        """Flush the encoder and rename the segment to its final path."""
         try:
             with naming(self.path):
                 self._container.mux(self._stream.encode(None))
@@ -224,7 +229,7 @@ class VideoWriter:
             raise
 
     def discard(self) -> None:
-        """Remove the segment, as far as it was written."""
+        """Delete the partly written segment."""
         with suppress(av.FFmpegError, OSError):
             self._container.close()
         remove_own(partial_path(self.path))
@@ -235,9 +240,9 @@ class VideoWriter:
         options = dict(encoder.options)
         if quality == 'lossless':
             options |= encoder.lossless or {}
-        elif self.encoding.codec == 'av1':  # FFmpeg's own option takes 0 for none given, and no halves
+        elif self.encoding.codec == 'av1':  # FFmpeg's crf option treats 0 as unset and accepts only integers
             options['svtav1-params'] = f'crf={quality}'
-            os.environ.setdefault('SVT_LOG', '1')  # errors only, not pages for each segment
+            os.environ.setdefault('SVT_LOG', '1')  # log only errors, instead of a long banner per segment
         else:
             options['crf'] = str(quality)
         options |= {
@@ -252,7 +257,7 @@ class VideoWriter:
         stream.height, stream.width = self.size
         stream.pix_fmt = self.encoding.pixel_format
         stream.time_base = stream.codec_context.time_base = self.info.time_base
-        stream.codec_context.thread_count = 0  # as many as it likes
+        stream.codec_context.thread_count = 0  # automatic
         if self.info.sample_aspect_ratio:
             stream.codec_context.sample_aspect_ratio = self.info.sample_aspect_ratio
         stream.codec_context.open()

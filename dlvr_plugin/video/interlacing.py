@@ -27,7 +27,7 @@ class Interlacing(NamedTuple):
 
 
 def find_interlacing(info: VideoInfo) -> Interlacing:
-    """Inspect a few frames of a video. Decoding errors are ignored here, because reading the video reports them."""
+    """Detect interlacing from a few sampled frames. Decoding errors are ignored here and reported during reading."""
     votes: Counter[FieldOrder | None] = Counter()
     for frames in _samples(info):
         if any(frame.interlaced_frame for frame in frames):

@@ -1,4 +1,4 @@
-"""One file of restored video and streams of its source: written packet by packet, and read back."""
+"""Muxing of restored video with the other streams of its source, and verification of the written file."""
 
 import heapq
 from collections import Counter
@@ -31,66 +31,68 @@ if TYPE_CHECKING:
     from av.container.core import Chapter
 
 MUXERS = {'.mp4': 'mp4', '.m4v': 'mp4', '.mov': 'mov', '.mkv': 'matroska', '.webm': 'webm'}
-_FILL = {1: (1, 1), 5: (5, 6), 6: (6, 6), 7: (7, 7), 9: (9, 1)}  # primaries and transfer that belong to a matrix
+_FILL = {1: (1, 1), 5: (5, 6), 6: (6, 6), 7: (7, 7), 9: (9, 1)}  # the default primaries and transfer per color matrix
 _UNSPECIFIED = 2
-_TS_DISCONT = 0x0200  # AVFMT_TS_DISCONT, of formats that are cut out of what is broadcast
-_LATE = Fraction(1)  # seconds after 0 at which no file begins whose clock is its own
-_ROUNDING = Fraction(1, 500)  # seconds, of containers that count in milliseconds
-_SAMPLE_PACKETS, _SAMPLE_LOOK = 8, 3000  # of each stream, and of all together, where a file is only tried
+_TS_DISCONT = 0x0200  # AVFMT_TS_DISCONT, set for broadcast formats whose timestamps can start anywhere
+_LATE = Fraction(1)  # a file that starts this many seconds after 0 or later has an arbitrary time origin
+_ROUNDING = Fraction(1, 500)  # the tolerance in seconds for containers with millisecond timestamps
+_SAMPLE_PACKETS, _SAMPLE_LOOK = 8, 3000  # the packet limits for a test file: per stream, and in total
 
 
 class Cut(NamedTuple):
-    """What of a source is joined, in seconds of its clock."""
+    """The time range of the source to include in the output, in seconds on the source's timeline."""
 
-    # What lies before is left out, and this becomes the time 0. None: all is kept, and times stay, but for clocks that
-    # begin anywhere, as those of television and DVDs do.
+    # Earlier content is dropped, and this time becomes 0. With None, everything is included and timestamps are
+    # preserved, except for sources with an arbitrary time origin, such as TV recordings and DVDs.
     begin: Fraction | None = None
-    end: Fraction | None = None  # what begins then or later is left out; None: nothing is
+    end: Fraction | None = None  # content that starts at or after this time is dropped; None means no limit
 
     @property
     def shift(self) -> Fraction:
-        """By how much all becomes earlier."""
+        """The offset in seconds that is subtracted from all timestamps."""
         return self.begin or Fraction(0)
 
     def keeps(self, time: Fraction) -> bool:
-        """Tell whether what begins at a time is kept."""
+        """Return True if a timestamp in seconds is inside the range."""
         return (self.begin is None or time >= self.begin) and (self.end is None or time < self.end)
 
 
 @dataclass(frozen=True)
 class Contents:
-    """What a file is made of."""
+    """The inputs from which an output file is assembled."""
 
-    segments: Sequence[Path]  # of ``VideoWriter`` for the same source, size and encoding, in the order of frames
+    segments: Sequence[Path]  # in frame order, written by ``VideoWriter`` with the same source, size and encoding
     info: VideoInfo
     cut: Cut
-    last_duration: int = 0  # how long the last frame is shown, in ticks of the source; 0 for as long as most
-    mark: str = ''  # what the file names as the encoder of its video
+    last_duration: int = 0  # the duration of the last frame in source ticks; 0 uses the median frame duration
+    mark: str = ''  # the encoder tag of the video stream
 
 
 class Written(NamedTuple):
-    """What a file must hold when it is read."""
+    """The expected contents of a written file, for verification."""
 
-    streams: Counter[str]  # how many streams with packets, by type and name; attachments and covers count as 'extra'
-    frames: int  # packets of its video
-    seconds: Fraction  # from the first frame to the last one
+    streams: Counter[str]  # the number of non-empty streams by type and name; attachments and covers count as 'extra'
+    frames: int  # the number of video packets
+    seconds: Fraction  # the time from the first frame to the last frame
 
 
 def write_file(
     file: BinaryIO | Path, suffix: str, contents: Contents, ways: Mapping[int, Way], *, is_sample: bool = False
 ) -> Written:
-    """Write an empty file, whose suffix names the container, with streams of the source that go with the video.
+    """Mux the video segments and the selected source streams into an empty file. ``suffix`` selects the container.
 
-    A sample has a few packets of each of them only.
+    With ``is_sample``, only the first few packets of each stream are written.
 
     Raises:
-        DataError: A segment is empty, or they overlap. OSError: The file cannot be written. FFmpegError, ValueError:
-            The container cannot hold a stream.
+        DataError: A segment is empty, or segments overlap.
+        OSError: The file cannot be written.
+        FFmpegError: The container does not support a stream.
+        ValueError: PyAV rejects a stream for this container.
     """
     info, cut, most = contents.info, contents.cut, _SAMPLE_PACKETS if is_sample else None
     with ExitStack() as stack:
         source, source_video = stack.enter_context(open_video(info.path))
-        # A clock of the container in whole milliseconds would move the beginning of a stream.
+        # The default millisecond timescale of the container would shift the start of a stream.
         options = {'movie_timescale': '90000'} if MUXERS[suffix] in ('mp4', 'mov') else {}
         if options and isinstance(file, Path):  # FFmpeg reopens the file by name to move the index to the front
             options['movflags'] = '+faststart'
@@ -120,10 +122,11 @@ def write_file(
 
 
 def check_file(file: BinaryIO | Path, written: Written) -> None:
-    """Read a file through, and demand what was written; its first and last frames are decoded.
+    """Verify a written file by reading all its packets and decoding its first and last frames.
 
     Raises:
-        ValueError: It holds something else, with what lacks in words. FFmpegError: It cannot be read.
+        ValueError: The contents differ from ``written``. The message describes the difference.
+        FFmpegError: The file cannot be read.
     """
     name = f'file:{file}' if isinstance(file, Path) else file
     if not isinstance(file, Path):
@@ -138,12 +141,12 @@ def check_file(file: BinaryIO | Path, written: Written) -> None:
             found[packet.stream.index] += packet.size > 0
         streams = Counter(_name(each) for each in container.streams if found[each.index] or each.type == 'attachment')
         if missing := written.streams - streams:
-            raise ValueError(f'it lacks {", ".join(missing)}')
+            raise ValueError(f'streams are missing ({", ".join(missing)})')
         if len(shown) != written.frames:
             raise ValueError(f'it has {len(shown)} frames instead of {written.frames}')
         assert video.time_base is not None
         if abs((max(shown) - min(shown)) * video.time_base - written.seconds) > _ROUNDING:
-            raise ValueError('its frames have other times')
+            raise ValueError('its frame timestamps are wrong')
         for time in (min(shown), max(shown)):
             container.seek(time, stream=video)
             if not any(frame.pts == time for frame in container.decode(video)):
@@ -151,17 +154,17 @@ def check_file(file: BinaryIO | Path, written: Written) -> None:
 
 
 def _name(stream: Stream) -> str:
-    """Return by what a stream is known in the file that is written and in the one that is read."""
+    """Return a label that identifies a kind of stream both when a file is written and when it is read back."""
     if stream.type == 'attachment' or is_picture(stream):
         return 'extra'
     return f'{stream.type} {getattr(stream, "name", None)}' if stream.type == 'data' else stream.type
 
 
 def _begin(source: InputContainer, info: VideoInfo) -> Fraction:
-    """Return which time of a source becomes 0: its own 0, but for clocks that begin anywhere.
+    """Return the source time that becomes time 0 in the output. It is 0 unless the source has an arbitrary time origin.
 
-    There it is the first picture, as players of MP4 leave out what sounds a moment before; a longer beginning without
-    pictures is kept.
+    For such sources, it is the time of the first frame, because MP4 players skip audio that starts slightly earlier. A
+    longer lead-in without video is preserved.
     """
     begin, picture = Fraction(source.start_time or 0, av.time_base), info.start * info.time_base
     if not source.format.flags & _TS_DISCONT and begin < _LATE:
@@ -177,11 +180,11 @@ def _add_video(target: OutputContainer, template: Stream, source: VideoStream, i
     if info.sample_aspect_ratio:
         stream.codec_context.sample_aspect_ratio = info.sample_aspect_ratio
     colors = info.color_numbers
-    if target.format.name in ('mp4', 'mov'):  # which say nothing of colours unless they know all three
+    if target.format.name in ('mp4', 'mov'):  # these containers write color tags only if all three are specified
         for name, number in zip(('color_primaries', 'color_trc'), _FILL.get(colors['colorspace'], ()), strict=False):
             colors[name] = number if colors[name] == _UNSPECIFIED else colors[name]
         if template.codec_context.codec.canonical_name == 'hevc':
-            stream.codec_context.codec_tag = 'hvc1'  # players of Apple take no other
+            stream.codec_context.codec_tag = 'hvc1'  # Apple's players require this tag
     for name, number in colors.items():
         setattr(stream.codec_context, name, number)
     stream.set_display_matrix(info.display_matrix)
@@ -190,7 +193,7 @@ def _add_video(target: OutputContainer, template: Stream, source: VideoStream, i
 
 
 def _chapters_in(source: InputContainer, cut: Cut, shift: Fraction) -> Iterator['Chapter']:
-    """Return the chapters of a part, those at its ends shortened."""
+    """Yield the chapters that overlap a time range, clipped to that range."""
     for chapter in source.chapters():
         clock = chapter['time_base'] or Fraction(1)
         start, end = chapter['start'] * clock, chapter['end'] * clock
@@ -202,10 +205,10 @@ def _chapters_in(source: InputContainer, cut: Cut, shift: Fraction) -> Iterator[
 
 
 class _Times:
-    """Timestamps of all packets of the segments, in the order of showing.
+    """The timestamps of all packets in the segments, in presentation order.
 
-    Each encoder made times of decoding for its own segment. Where segments meet, those would not rise, so all are made
-    anew: the times of showing in order, earlier by as many frames as a packet comes before its turn.
+    Each segment was encoded separately, so the decoding timestamps (DTS) would not increase across segment boundaries.
+    They are recomputed as the sorted presentation timestamps, shifted earlier by the maximum reordering delay.
     """
 
     def __init__(self, contents: Contents, most: int | None) -> None:
@@ -213,9 +216,9 @@ class _Times:
         for path in contents.segments:
             own = [_pts(packet, contents.info) for packet in _segment_packets(path, most)]
             if not own:
-                raise DataError(f'{path} holds no frame. Restore this segment again.')
+                raise DataError(f'{path} contains no frames. Restore this segment again.')
             if coded and min(own) <= max(coded):
-                raise DataError(f'{path} begins before the segment in front of it has ended. Restore it again.')
+                raise DataError(f'{path} overlaps the previous segment. Restore this segment again.')
             coded += own
         self._shown = sorted(coded)
         places = {pts: index for index, pts in enumerate(self._shown)}
@@ -229,16 +232,16 @@ class _Times:
         self.seconds = (self._shown[-1] - self._shown[0]) * contents.info.time_base
 
     def dts(self, index: int) -> int:
-        """Return when the packet of a number is decoded."""
+        """Return the decoding timestamp of the packet with the given index."""
         if index >= self._early:
             return self._shown[index - self._early]
         return self._shown[0] - (self._early - index) * self._usual
 
     def duration(self, pts: int) -> int:
-        """Return how long the frame of a timestamp is shown.
+        """Return the duration of the frame with the given timestamp.
 
-        Where a frame is coded after the last one that is shown, it gets what lacks to the end: MP4 knows the end only
-        by the sum of what it has in the order of decoding.
+        If the last packet in decoding order is not the last displayed frame, its duration extends to the end of the
+        video, because MP4 computes the total duration as a sum in decoding order.
         """
         if pts == self._coded_last != self._shown[-1]:
             return max(1, self._shown[-1] + self._last - self._shown[0] - (self.dts(self.number - 1) - self.dts(0)))
@@ -253,7 +256,7 @@ def _segment_packets(path: Path, most: int | None) -> Iterator[Packet]:
 
 
 def _pts(packet: Packet, info: VideoInfo) -> int:
-    """Return the timestamp of a segment's packet on the clock of the source."""
+    """Return the timestamp of a segment's packet on the source's timeline."""
     assert packet.pts is not None
     return info.start + int(packet.pts * packet.time_base / info.time_base)
 
@@ -275,22 +278,22 @@ def _kept_packets(
     source: InputContainer, kept: Mapping[int, KeptStream], cut: Cut, shift: Fraction, *, is_sample: bool
 ) -> Iterator[tuple[float, Packet]]:
     last = float('-inf')
-    begun: Counter[int] = Counter()  # packets of streams that can be decoded from their first packet of the part on
+    counts: Counter[int] = Counter()  # packets per stream, counted from its first keyframe inside the cut
     streams = [source.streams[index] for index, each in kept.items() if each.has_packets]
     for number, packet in enumerate(demux(source, streams) if streams else ()):
-        if is_sample and (number > _SAMPLE_LOOK or all(begun[each.index] >= _SAMPLE_PACKETS for each in streams)):
+        if is_sample and (number > _SAMPLE_LOOK or all(counts[each.index] >= _SAMPLE_PACKETS for each in streams)):
             break
         index, clock = packet.stream.index, packet.time_base
         if is_picture(packet.stream) and packet.size:
             packet.pts = packet.dts = 0
-            begun[index] = _SAMPLE_PACKETS
+            counts[index] = _SAMPLE_PACKETS
         else:
             time = packet.dts if packet.pts is None else packet.pts
             if time is None:  # the end of a stream
                 continue
-            if not cut.keeps(time * clock) or not (packet.is_keyframe or begun[index]):
+            if not cut.keeps(time * clock) or not (packet.is_keyframe or counts[index]):
                 continue
-            begun[index] += 1
+            counts[index] += 1
             ticks = round(shift / clock)
             packet.pts = None if packet.pts is None else packet.pts - ticks
             packet.dts = None if packet.dts is None else packet.dts - ticks

@@ -1,4 +1,4 @@
-"""What a video file says of its frames: size, clock, colours, and how they are to be shown."""
+"""Reading of video metadata: frame size, time base, color space and display orientation."""
 
 import struct
 from collections.abc import Iterator
@@ -23,11 +23,11 @@ from dlvr_plugin.video.color import LUMA_WEIGHTS, find_chroma_location
 from dlvr_plugin.video.timestamps import FrameTimes, can_seek, read_packets
 
 Untagged = Literal['auto', 'bt601', 'bt709', 'bt2020']
-"""What video that names no matrix is taken for; 'auto': BT.709 from 720 lines on, BT.601 below."""
+"""The color matrix to assume for untagged video. 'auto' means BT.709 for 720 or more lines, and BT.601 otherwise."""
 
 _UNTAGGED_MATRICES = {'bt601': 'smpte170m', 'bt709': 'bt709', 'bt2020': 'bt2020nc'}
 _HD_LINES = 720
-# Names of FFmpeg, by the numbers of ITU-T H.273, which it uses.
+# FFmpeg's names for the code points of ITU-T H.273.
 _MATRICES = {
     0: 'gbr', 1: 'bt709', 4: 'fcc', 5: 'bt470bg', 6: 'smpte170m', 7: 'smpte240m', 8: 'ycgco', 9: 'bt2020nc',
     10: 'bt2020c', 11: 'smpte2085', 12: 'chroma-derived-nc', 13: 'chroma-derived-c', 14: 'ictcp', 15: 'ipt-c2',
@@ -43,7 +43,7 @@ _PRIMARIES = {
     11: 'smpte431', 12: 'smpte432', 22: 'ebu3213',
 }  # fmt: skip
 UNKNOWN = 'unknown'
-"""Transfer or primaries that a file does not name."""
+"""The value for a transfer function or primaries that the file does not specify."""
 
 _HDR_TRANSFERS = ('smpte2084', 'arib-std-b67')
 _UNSPECIFIED = 2  # as a matrix, transfer or primaries
@@ -53,48 +53,48 @@ _IDENTITY = (65536, 0, 0, 0, 65536, 0, 0, 0, 1 << 30)
 _DEEPEST = 16
 _PQ_PEAK = 10_000  # cd/m2
 
-# Lists that name other files, or addresses, are no video files, whatever their name ends in.
+# Playlist formats are excluded regardless of the file extension, because they refer to other files or URLs.
 _FORMATS = (
     'mov,matroska,avi,mpeg,mpegvideo,mpegts,asf,flv,yuv4mpegpipe,nut,ogg,ivf,obu,mxf,dv,h264,hevc,m4v,rm,wtv,gif,apng'
 )
-_MOST_FRAMES = 2**28  # half a year; a file that announces more holds a placeholder
-_told: set[Path] = set()  # files of which the log says already what was assumed
+_MOST_FRAMES = 2**28  # about half a year of video; a larger declared count is a placeholder
+_logged_paths: set[Path] = set()  # files whose assumed color matrix has already been logged
 
 
 @dataclass(frozen=True)
 class VideoInfo:
-    """What a video file says of its video stream, and what was assumed where it says nothing."""
+    """The metadata of a video stream, with assumed values for properties that the file does not specify."""
 
     path: Path
-    size: tuple[int, int]  # height and width of its frames as they are coded, before they are turned
-    time_base: Fraction  # seconds of a tick, the unit of timestamps
-    start: int  # timestamp of the first frame in ticks
-    frame_rate: Fraction | None  # frames a second as the file has them on average, None if unknown
-    num_frames: int  # frames that the file announces, which may be off by some; 0 for none
+    size: tuple[int, int]  # the coded height and width, before rotation
+    time_base: Fraction  # seconds per tick, the unit of timestamps
+    start: int  # the timestamp of the first frame in ticks
+    frame_rate: Fraction | None  # the average frames per second, None if unknown
+    num_frames: int  # the declared frame count, which can be slightly off; 0 if unknown
     codec: str  # FFmpeg's name of the codec
     pixel_format: str  # FFmpeg's name of the pixel format
     bit_depth: int
-    matrix: str  # FFmpeg's name of the matrix between Y'CbCr and R'G'B'; 'gbr' where the file holds R'G'B'
-    transfer: str  # FFmpeg's name of the transfer characteristic, 'unknown' for none
-    primaries: str  # FFmpeg's name of the primaries, 'unknown' for none
+    matrix: str  # FFmpeg's name of the matrix between Y'CbCr and R'G'B'; 'gbr' if the file stores R'G'B'
+    transfer: str  # FFmpeg's name of the transfer characteristic, or 'unknown'
+    primaries: str  # FFmpeg's name of the primaries, or 'unknown'
     is_full_range: bool
-    chroma_location: str  # where chroma samples lie: 'left', 'center', 'topleft', 'top', 'bottomleft' or 'bottom'
-    sample_aspect_ratio: Fraction  # width of a pixel over its height as it is to be shown; 0 if unknown
-    display_matrix: tuple[int, ...] | None  # how a player turns frames, nine numbers of FFmpeg; None for not at all
-    is_interlaced: bool  # whether the file says that frames consist of two fields, each of its own time
-    assumed: frozenset[str]  # which of 'matrix', 'range' and 'chroma_location' the file does not say
-    has_alpha: bool = False  # whether it has an alpha channel, which is not read
-    can_seek: bool = True  # whether reading may begin anywhere; other files are read from their beginning each time
+    chroma_location: str  # the chroma siting: 'left', 'center', 'topleft', 'top', 'bottomleft' or 'bottom'
+    sample_aspect_ratio: Fraction  # the displayed width of a pixel divided by its height; 0 if unknown
+    display_matrix: tuple[int, ...] | None  # FFmpeg's 3x3 display transformation; None for the identity
+    is_interlaced: bool  # whether the file is flagged as interlaced
+    assumed: frozenset[str]  # the unspecified properties among 'matrix', 'range' and 'chroma_location'
+    has_alpha: bool = False  # whether the video has an alpha channel, which is ignored during reading
+    can_seek: bool = True  # whether exact seeking is possible; otherwise, decoding always starts from the beginning
     peak_luminance: float = 0  # cd/m2 according to the HDR10 metadata, 0 if there is none
 
     @property
     def is_hdr(self) -> bool:
-        """Whether the transfer characteristic is one of high dynamic range: PQ or HLG."""
+        """Whether the video has an HDR transfer characteristic (PQ or HLG)."""
         return self.transfer in _HDR_TRANSFERS
 
     @property
     def color_numbers(self) -> dict[str, int]:
-        """Numbers of ITU-T H.273 that restored video is tagged with, by PyAV's names; R'G'B' becomes BT.709."""
+        """The ITU-T H.273 color tags for the restored video, by PyAV attribute name. RGB sources are tagged BT.709."""
         matrix = 'bt709' if self.matrix == 'gbr' else self.matrix
         is_full_range = self.is_full_range and self.matrix != 'gbr'
         return {
@@ -106,12 +106,12 @@ class VideoInfo:
 
     @property
     def upright_size(self) -> tuple[int, int]:
-        """Height and width of frames as they are to be shown, but for the shape of pixels."""
+        """The frame height and width after rotation, ignoring the pixel aspect ratio."""
         return self.size[::-1] if self.rotation % 180 else self.size
 
     @property
     def rotation(self) -> int:
-        """By how many degrees a player turns frames, counter-clockwise: 0, 90, 180 or 270."""
+        """The counterclockwise display rotation in degrees: 0, 90, 180 or 270."""
         if self.display_matrix is None:
             return 0
         angle = np.degrees(np.arctan2(-self.display_matrix[1], self.display_matrix[0]))
@@ -119,12 +119,12 @@ class VideoInfo:
 
 
 def probe_video(path: str | Path, *, untagged: Untagged = 'auto', old_times: bool = False) -> VideoInfo:
-    """Read what a video file says of its frames, and decode the first one.
+    """Read the metadata of a video file, decoding only its first frame.
 
-    Where it names no matrix, it is taken for ``untagged``; ``old_times`` are those of ``decode_video``.
+    ``untagged`` is the color matrix to assume if the file does not specify one. See ``decode_video`` for ``old_times``.
 
     Raises:
-        DataError: It cannot be opened, holds no frame that can be decoded, or colours that cannot be converted.
+        DataError: The file cannot be opened, has no decodable frame, or uses an unsupported color format.
     """
     with open_video(path) as (container, stream):
         stream.thread_type = 'SLICE'  # one frame is enough
@@ -136,20 +136,20 @@ def probe_video(path: str | Path, *, untagged: Untagged = 'auto', old_times: boo
 
 @contextmanager
 def open_video(path: str | Path) -> Iterator[tuple[InputContainer, VideoStream]]:
-    """Open a video file, and find its video stream; pictures of a cover are none.
+    """Open a video file and yield the container and its video stream. Cover art does not count as a video stream.
 
     Raises:
-        DataError: It is no regular file, of an unknown format, or has no video.
+        DataError: The path is not a regular file, has an unknown format, or has no video stream.
     """
     check_regular(path)
     try:
-        # 'file:', so that no name is taken for an address
+        # The 'file:' prefix prevents FFmpeg from interpreting the name as a URL.
         container = av.open(
             f'file:{path}', container_options={'format_whitelist': _FORMATS}, metadata_errors='backslashreplace'
         )
     except (av.FFmpegError, OSError, ValueError) as error:
         raise DataError(
-            f'{path} cannot be opened as a video: it is damaged, or of an unknown format ({error_text(error)}).'
+            f'{path} cannot be opened as a video: it is corrupt or has an unknown format ({error_text(error)}).'
         ) from error
     with container:
         streams = [each for each in container.streams.video if not each.disposition & _COVER]
@@ -165,7 +165,7 @@ _COVER = av.stream.Disposition.attached_pic
 
 
 def announced_frames(container: InputContainer, stream: VideoStream) -> int:
-    """Return how many frames a file announces; 0 for none, as of a recording that nobody closed, and for nonsense."""
+    """Return the frame count that a file declares, or 0 if it is implausible or missing (an unfinalized recording)."""
     number = stream.frames
     if number <= 0:
         rate = announced_rate(stream)
@@ -177,27 +177,29 @@ def announced_frames(container: InputContainer, stream: VideoStream) -> int:
 
 
 def announced_rate(stream: VideoStream) -> Fraction | None:
-    """Return the frames a second that a file announces, None for none."""
+    """Return the frame rate that a file declares, or None if it is unknown."""
     return stream.guessed_rate or stream.average_rate or None
 
 
 def error_text(error: Exception) -> str:
-    """Return what an error of FFmpeg says, without number and file."""
+    """Return the message of an FFmpeg error, without the error number and file name."""
     return str(getattr(error, 'strerror', None) or error)
 
 
 def _describe(
     path: Path, container: InputContainer, stream: VideoStream, frame: VideoFrame, start: int, untagged: Untagged
 ) -> VideoInfo:
-    """Return what a file and its first frame say; colours that cannot be converted are a DataError."""
+    """Build the ``VideoInfo`` from a stream and its first frame. Raise DataError for unsupported color formats."""
     assumed: set[str] = set()
     depth = max(component.bits for component in frame.format.components)
     matrix, is_full_range = _matrix(path, frame, untagged, assumed), _is_full_range(stream, frame, assumed)
     has_alpha = _has_alpha(stream, frame)
     if depth > _DEEPEST or 'f' in frame.format.name.removesuffix('le').removeprefix('bayer')[-3:]:
-        raise DataError(f'{path} has frames of {frame.format.name}, which cannot be read. Convert it by ffmpeg first.')
+        raise DataError(
+            f'{path} has the pixel format {frame.format.name}, which is not supported. Convert it with ffmpeg first.'
+        )
     location = find_chroma_location(frame)
-    if location == 'center' and not _can_say_center(stream.codec_context.codec.canonical_name, frame.format.name):
+    if location == 'center' and not _is_center_explicit(stream.codec_context.codec.canonical_name, frame.format.name):
         location = 'left'
         assumed.add('chroma_location')
     assert stream.time_base is not None
@@ -209,7 +211,7 @@ def _describe(
         frame_rate=stream.average_rate or announced_rate(stream),
         num_frames=announced_frames(container, stream),
         codec=stream.codec_context.codec.canonical_name,
-        pixel_format=frame.format.name.replace('yuvj', 'yuv'),  # the range is told apart
+        pixel_format=frame.format.name.replace('yuvj', 'yuv'),  # the range is stored separately
         bit_depth=depth,
         matrix=matrix,
         transfer=_TRANSFERS.get(frame.color_trc, UNKNOWN),
@@ -218,19 +220,19 @@ def _describe(
         chroma_location=location,
         sample_aspect_ratio=stream.sample_aspect_ratio or Fraction(0),
         display_matrix=_display_matrix(frame),
-        # PyAV 17, the last for Python 3.10, tells of frames alone.
+        # PyAV 17, the last version for Python 3.10, exposes only the per-frame flag.
         is_interlaced=frame.interlaced_frame
         or getattr(stream.codec_context, 'field_order', None) in _INTERLACED_ORDERS,
         assumed=frozenset(assumed),
         has_alpha=has_alpha,
         peak_luminance=_peak_luminance(frame),
     )
-    _tell_assumed(info)
+    _log_assumed_matrix(info)
     return info
 
 
 def _first_frame(path: Path, packets: Iterator[Packet], times: FrameTimes) -> tuple[VideoFrame, int]:
-    """Return the first frame, and when it is shown."""
+    """Return the first decodable frame and its timestamp."""
     try:
         for packet in packets:
             times.mark(packet)
@@ -246,22 +248,22 @@ def _first_frame(path: Path, packets: Iterator[Packet], times: FrameTimes) -> tu
 
 
 def no_frame(path: Path) -> DataError:
-    """Return the error of a file without frames."""
-    return DataError(f'{path} holds no frame that can be decoded: it is cut off, damaged, or of an unknown codec.')
+    """Return the error for a video file without decodable frames."""
+    return DataError(f'{path} has no frame that can be decoded: it is truncated, is corrupt, or uses an unknown codec.')
 
 
 def _matrix(path: Path, frame: VideoFrame, untagged: Untagged, assumed: set[str]) -> str:
     if frame.format.is_rgb or frame.format.name == 'pal8':
         return 'gbr'
     matrix = _MATRICES.get(frame.colorspace)
-    if matrix is None or matrix == 'gbr':  # a tag that Y'CbCr cannot have
+    if matrix is None or matrix == 'gbr':  # 'gbr' is not a valid tag for Y'CbCr
         assumed.add('matrix')
         kind = ('bt709' if frame.height >= _HD_LINES else 'bt601') if untagged == 'auto' else untagged
         return _UNTAGGED_MATRICES[kind]
     if matrix not in LUMA_WEIGHTS:
         raise DataError(
-            f'{path} has colours of the matrix {matrix}, which cannot be converted; expected one of '
-            f'{", ".join(LUMA_WEIGHTS)}. Convert it by ffmpeg first.'
+            f'{path} uses the color matrix {matrix}, which is not supported. Convert it with ffmpeg to one of '
+            f'{", ".join(LUMA_WEIGHTS)}.'
         )
     return matrix
 
@@ -276,20 +278,20 @@ def _is_full_range(stream: VideoStream, frame: VideoFrame, assumed: set[str]) ->
 
 
 def _has_alpha(stream: VideoStream, frame: VideoFrame) -> bool:
-    if stream.metadata.get('alpha_mode') == '1':  # VP8 and VP9 keep it beside what is decoded
+    if stream.metadata.get('alpha_mode') == '1':  # VP8 and VP9 store alpha separately from the decoded frame
         return True
-    if frame.format.name == 'bgra' and stream.codec_context.codec.canonical_name == 'gif':  # as all GIFs are decoded
+    if frame.format.name == 'bgra' and stream.codec_context.codec.canonical_name == 'gif':  # GIFs always decode to BGRA
         return bool((frame.to_ndarray()[..., 3] < 255).any())
     return any(component.is_alpha for component in frame.format.components)
 
 
-def _can_say_center(codec: str, pixel_format: str) -> bool:
-    """Tell whether 'center' is what a file says, and not what is found where it says nothing."""
+def _is_center_explicit(codec: str, pixel_format: str) -> bool:
+    """Return True if a detected 'center' chroma location is specified by the format, rather than being a fallback."""
     return codec in ('mjpeg', 'mpeg1video') or (codec in ('h264', 'hevc', 'vvc') and '420' in pixel_format)
 
 
 def _display_matrix(frame: VideoFrame) -> tuple[int, ...] | None:
-    all_side_data: Any = frame.side_data  # its declared type lacks keys that it has
+    all_side_data: Any = frame.side_data  # its type stubs are incomplete
     side_data = all_side_data.get(SideDataType.DISPLAYMATRIX)
     if side_data is None:
         return None
@@ -298,7 +300,7 @@ def _display_matrix(frame: VideoFrame) -> tuple[int, ...] | None:
 
 
 def _peak_luminance(frame: VideoFrame) -> float:
-    """Return MaxCLL, or else the peak of the mastering display, or else 0.
+    """Return the peak luminance in cd/m2 from MaxCLL or, failing that, from the mastering display. The default is 0.
 
     Source: ``ff_determine_signal_peak`` in libavfilter; the layouts are in libavutil/mastering_display_metadata.h.
     """
@@ -312,14 +314,14 @@ def _peak_luminance(frame: VideoFrame) -> float:
     return min(peak, _PQ_PEAK)
 
 
-def _tell_assumed(info: VideoInfo) -> None:
-    if 'matrix' not in info.assumed or info.path in _told:
+def _log_assumed_matrix(info: VideoInfo) -> None:
+    if 'matrix' not in info.assumed or info.path in _logged_paths:
         return
-    _told.add(info.path)
+    _logged_paths.add(info.path)
     kind = next(kind for kind, matrix in _UNTAGGED_MATRICES.items() if matrix == info.matrix)
     get_root_logger().info(
-        f'{info.path} does not name the matrix of its colours; it has {info.size[0]} lines, and is taken '
-        f'for {kind.upper().replace("BT", "BT.")}.'
+        f'{info.path} does not specify a color matrix. Assuming {kind.upper().replace("BT", "BT.")} for this video '
+        f'of {info.size[0]} lines.'
     )
 
 

@@ -17,24 +17,24 @@ from dlvr_plugin.video.probe import Untagged, VideoInfo, announced_rate, open_vi
 
 VIDEO_SUFFIXES = (
     '.mp4', '.mkv', '.mov', '.avi', '.webm', '.m4v', '.mpg', '.mpeg', '.ts', '.wmv', '.flv', '.y4m',
-    '.mts', '.m2ts', '.m2t', '.tod', '.mod', '.vob', '.vro', '.m1v', '.m2v', '.mpv',  # camcorders, discs, television
+    '.mts', '.m2ts', '.m2t', '.tod', '.mod', '.vob', '.vro', '.m1v', '.m2v', '.mpv',  # camcorders, discs, TV recordings
     '.3gp', '.3g2', '.qt', '.f4v', '.divx', '.asf', '.ogv', '.rm', '.rmvb', '.wtv', '.dv', '.mxf', '.gif', '.apng',
     '.nut', '.ivf', '.obu', '.h264', '.264', '.hevc', '.h265', '.265',
 )  # fmt: skip
-"""Of all kinds of files that ``open_video`` takes, as they are called in lower case."""
+"""The lowercase file extensions of all formats that ``open_video`` supports."""
 
-_VIEW_SIZE = (160, 90)  # width, height at which scenes are compared
-_SUDDEN = 1.5  # a cut changes the picture by this factor more than the motion before it
+_VIEW_SIZE = (160, 90)  # the width and height at which frames are compared for scene detection
+_SUDDEN = 1.5  # at a scene cut, the frame difference exceeds the previous difference by this factor
 _MONOCHROME = 3.0  # code values of chroma that luma does not explain; 27 color clips measured 4.5 to 25
 
 
 @dataclass(frozen=True)
 class DecodedFrame:
-    """A frame."""
+    """A decoded RGB frame with its timing."""
 
-    rgb: np.ndarray  # (h, w, 3), RGB over the whole range of uint8 or uint16; as coded, not turned
-    pts: int  # when it is shown, in ticks
-    duration: int  # how long, in ticks; 0 if the file does not say
+    rgb: np.ndarray  # (h, w, 3), full-range RGB, uint8 or uint16, before rotation
+    pts: int  # the presentation timestamp in ticks
+    duration: int  # in ticks; 0 if the file does not specify it
     time_base: Fraction
 
 
@@ -52,16 +52,17 @@ def read_frames(
     field_order: FieldOrder | None = None,
     info: VideoInfo | None = None,
 ) -> Iterator[DecodedFrame]:
-    """Decode a video file, from the frame at ``start`` to the one before ``end``, timestamps in ticks.
+    """Decode a video file to RGB frames with timestamps from ``start`` (inclusive) to ``end`` (exclusive), in ticks.
 
-    A channel has ``num_bits``, 8 or 16, or as many as hold those of the file. For other arguments, see ``probe_video``
-    and ``decode_video``. Pass the result of ``probe_video`` as ``info`` to avoid probing the file again.
+    ``num_bits`` is 8 or 16 bits per channel. By default, it is the smallest depth that preserves the source. Pass the
+    result of ``probe_video`` as ``info`` to avoid probing the file again. See ``probe_video`` and ``decode_video`` for
+    the other arguments.
 
     Yields:
-        Frames, in the order of their timestamps, each of which is larger than the one before.
+        The frames, with strictly increasing timestamps.
 
     Raises:
-        DataError: As ``probe_video`` and ``decode_video``; or frames change their size.
+        DataError: The file cannot be probed or decoded, or the frame size changes.
     """
     info = info or probe_video(path, untagged=untagged, old_times=old_times)
     convert = FrameDecoder(
@@ -85,15 +86,16 @@ def read_frames(
                 return
             if (frame.height, frame.width) != info.size:
                 raise DataError(
-                    f'{path}: the frame at {float(pts * info.time_base):.3f} s has {frame.width}x{frame.height} '
-                    f'pixels, those before {info.size[1]}x{info.size[0]}. Give all one size first: ffmpeg -i VIDEO -vf '
-                    f'scale={info.size[1]}:{info.size[0]} -c:v libx264 -crf 12 -c:a copy NEW_VIDEO.mkv.'
+                    f'{path}: the frame size changes from {info.size[1]}x{info.size[0]} to '
+                    f'{frame.width}x{frame.height} at {float(pts * info.time_base):.3f} s. Resize the video to a '
+                    f'constant size first: ffmpeg -i VIDEO -vf scale={info.size[1]}:{info.size[0]} -c:v libx264 '
+                    '-crf 12 -c:a copy NEW_VIDEO.mkv.'
                 )
             yield DecodedFrame(convert(frame), pts, frame.duration or 0, info.time_base)
 
 
 def upright(image: np.ndarray, info: VideoInfo) -> np.ndarray:
-    """Turn and mirror a frame (h, w, c) as players show it, by right angles.
+    """Rotate (by multiples of 90 degrees) and flip a frame (h, w, c) according to the video's display matrix.
 
     Source: libavutil/display.h: x' = a x + c y, y' = b x + d y, for the matrix (a, b, u, c, d, v, x, y, w).
     """
@@ -113,15 +115,15 @@ class _View(NamedTuple):
 
 
 def count_frames(path: Path) -> tuple[int, tuple[int, int]]:
-    """Return the number of frames that a video file announces, which may be off by some, and their size (h, w)."""
+    """Return the declared frame count of a video file, which can be slightly off, and the frame size (h, w)."""
     info = probe_video(path)
     return info.num_frames, info.upright_size
 
 
 def count_decodable_frames(path: Path, *, on_cut: OnCut | None = None) -> int:
-    """Return the number of frames that a video file really holds, by decoding it; otherwise as ``read_video``."""
+    """Count the frames of a video file by decoding it. See ``read_video`` for ``on_cut`` and the exceptions."""
     problems: list[str] = []
-    number = sum(1 for _ in decode_video(path, on_cut=problems.append))  # to the end, to say how much there is
+    number = sum(1 for _ in decode_video(path, on_cut=problems.append))  # decode to the end to report the full count
     for problem in problems:
         if on_cut is None:
             raise DataError(f'{problem}. {ALLOW_CUT}')
@@ -130,23 +132,22 @@ def count_decodable_frames(path: Path, *, on_cut: OnCut | None = None) -> int:
 
 
 def read_frame_rate(path: Path) -> float:
-    """Return the frames a second that a video file announces."""
+    """Return the frame rate that a video file declares, or 0 if it is unknown."""
     with open_video(path) as (_, stream):
         return float(announced_rate(stream) or 0)
 
 
 def read_video(path: Path, *, on_cut: OnCut | None = None) -> Iterator[np.ndarray]:
-    """Decode a video file into 8-bit pictures as they are shown: the right way up, in the order of their time.
+    """Decode a video file to 8-bit frames in display orientation and presentation order.
 
-    What is missing or damaged, where the video ends before the frames that the file announces, or not all can be
-    decoded whole, is told ``on_cut`` in words; without one, it is an error.
+    If the video is truncated or has corrupt frames, ``on_cut`` is called with a message. Without ``on_cut``, an error
+    is raised instead.
 
     Yields:
         Frames (h, w, 3), BGR, uint8.
 
     Raises:
-        DataError: It cannot be opened, holds no frame that can be decoded, is interlaced or damaged, or ends before
-            its end.
+        DataError: The file cannot be opened, has no decodable frame, or is interlaced, corrupt or truncated.
     """
     info = probe_video(path)
     for frame in read_frames(path, info=info, num_bits=8, on_cut=on_cut):
@@ -156,24 +157,24 @@ def read_video(path: Path, *, on_cut: OnCut | None = None) -> Iterator[np.ndarra
 def split_scenes(
     frames: Iterable[np.ndarray], *, threshold: float = 27.0, min_frames: int = 1, every: int = 0
 ) -> Iterator[tuple[int, int, np.ndarray]]:
-    """Split frames where the picture changes.
+    """Split a sequence of frames into scenes at detected cuts.
 
     Args:
         frames: Frames (h, w, 3), BGR, uint8.
-        threshold: A scene ends where hue, saturation and value of a pixel change by more than this from one frame to
-            the next, in the mean over pixels and the three, in units of OpenCV's 8-bit HSV, and by half more than
-            before, so that fast motion is no cut. Between monochrome frames, whose hue and saturation show no cut, the
-            change in luma is also compared with the threshold. 0 never splits.
-        min_frames: Shorter scenes are left out.
-        every: Another scene begins after so many frames each time, too; 0 for never.
+        threshold: A cut is detected if the mean absolute difference between consecutive frames in OpenCV's 8-bit HSV
+            exceeds this value. It must also be 1.5 times the previous difference, so that fast motion is not mistaken
+            for a cut. For monochrome frames, whose hue and saturation do not change at a cut, the luma difference is
+            also compared with the threshold. 0 disables cut detection.
+        min_frames: Scenes with fewer frames are skipped.
+        every: Also start a new scene every N frames. 0 disables this.
 
     Yields:
-        Number of the scene, number of the frame in it, both from 0, and the frame.
+        The scene index, the frame index within the scene (both zero-based), and the frame.
 
-    Source: the measure and the threshold of PySceneDetect's content detector.
+    Source: the metric and the default threshold of PySceneDetect's content detector.
     """
     scene, num_frames = 0, 0
-    held: list[np.ndarray] = []  # the first frames of a scene, as long as it is too short
+    held: list[np.ndarray] = []  # the first frames of a scene, buffered until it reaches min_frames
     view: _View | None = None
     last_change = last_luma_change = float('inf')
     for number, frame in enumerate(frames):

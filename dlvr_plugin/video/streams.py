@@ -17,13 +17,13 @@ from dlvr_plugin.core.choices import Kind
 
 Codec = Literal['flac', 'alac', 'aac', 'srt', 'mov_text']
 
-_LAYOUTS = ('mono', 'stereo', '2.1', '4.0', '5.0', '5.1', '6.1', '7.1')  # of so many channels, where a file names none
-_BITS_OF_CHANNEL = 128_000  # a second, of AAC: sound that was coded before is to lose nothing more
-_GAP = Fraction(1, 20)  # seconds; below that, clocks are rounded
+_LAYOUTS = ('mono', 'stereo', '2.1', '4.0', '5.0', '5.1', '6.1', '7.1')  # the default layout for 1 to 8 channels
+_AAC_BITS_PER_CHANNEL = 128_000  # the AAC bit rate per channel, high enough to avoid audible loss when re-encoding
+_GAP = Fraction(1, 20)  # in seconds; smaller timestamp gaps are treated as rounding errors
 
 
 class EncodedSound:
-    """Sound in the file that is written, as its ``stream``; what cannot be decoded becomes a gap."""
+    """Re-encodes a source audio stream into ``stream`` of the output file. Undecodable packets leave a gap."""
 
     def __init__(self, target: OutputContainer, source: AudioStream, codec: Codec) -> None:
         self._source, encoder = source.codec_context, av.Codec(codec, 'w')
@@ -36,15 +36,15 @@ class EncodedSound:
         self._context.layout = _LAYOUTS[min(channels, len(_LAYOUTS)) - 1]
         self._context.format = min(encoder.audio_formats or [], key=lambda each: abs(each.bits - bits))
         if codec == 'aac':
-            self._context.bit_rate = _BITS_OF_CHANNEL * channels
+            self._context.bit_rate = _AAC_BITS_PER_CHANNEL * channels
         self._clock = Fraction(1, rate)
         self._form: object = None
         self._resampler: AudioResampler | None = None
-        self._next: int | None = None  # when the next sample is heard
-        self._end = 0  # of what was encoded
+        self._next: int | None = None  # the timestamp of the next sample
+        self._end = 0  # the end time of the encoded audio
 
     def encode(self, packet: Packet) -> Iterator[Packet]:
-        """Return what is written for a packet of the source."""
+        """Re-encode a source packet and yield the output packets."""
         try:
             frames = self._source.decode(packet)
         except av.FFmpegError:
@@ -52,7 +52,7 @@ class EncodedSound:
         yield from self._encode(frames)
 
     def end(self) -> Iterator[Packet]:
-        """Return what is left after the last packet."""
+        """Flush the decoder, resampler and encoder, and yield the remaining packets."""
         yield from self._encode(self._source.decode(None))
         yield from self._encode_resampled(None)
         yield from self._timed(self.stream.encode(None))
@@ -60,7 +60,7 @@ class EncodedSound:
     def _encode(self, frames: Iterable[AudioFrame]) -> Iterator[Packet]:
         for frame in frames:
             form = frame.format.name, frame.layout.name, frame.sample_rate
-            if form != self._form:  # television changes the number of channels between programmes
+            if form != self._form:  # in TV recordings, the channel count can change between programs
                 yield from self._encode_resampled(None)
                 self._form = form
                 self._resampler = AudioResampler(self._context.format, self._context.layout, self._context.sample_rate)
@@ -80,7 +80,7 @@ class EncodedSound:
             yield from self._timed(self.stream.encode(each))
 
     def _timed(self, packets: Iterable[Packet]) -> Iterator[Packet]:
-        """Give a time to those without one: the last ones, of some encoders."""
+        """Fill in missing packet timestamps, which some encoders omit for their last packets."""
         for packet in packets:
             if packet.size == 0 or packet.pts is None:
                 packet.pts = packet.dts = self._end
@@ -89,11 +89,11 @@ class EncodedSound:
 
 
 class EncodedText:
-    """Subtitles of text in the file that is written, as its ``stream``."""
+    """Re-encodes a text subtitle stream into ``stream`` of the output file."""
 
     def __init__(self, target: OutputContainer, source: SubtitleStream, codec: Codec) -> None:
         self._source = source.codec_context
-        self._source.open(strict=False)  # which makes the header, of styles
+        self._source.open(strict=False)  # this creates the style header
         stream = target.add_stream(codec)
         assert isinstance(stream, SubtitleStream)
         self.stream, self._context = stream, stream.codec_context
@@ -101,7 +101,7 @@ class EncodedText:
         self._context.subtitle_header = self._source.subtitle_header
 
     def encode(self, packet: Packet) -> Iterator[Packet]:
-        """Return what is written for a packet of the source."""
+        """Re-encode a source packet and yield the output packet."""
         text = self._source.decode2(packet)
         if text is not None:
             made = self._context.encode_subtitle(text)
@@ -115,12 +115,12 @@ class EncodedText:
             yield made
 
     def end(self) -> Iterable[Packet]:
-        """Return nothing: no text is held back."""
+        """Return no packets, because subtitles are not buffered."""
         return ()
 
 
 def add_encoded(target: OutputContainer, source: Stream, codec: Codec) -> EncodedSound | EncodedText:
-    """Add a stream of sound or text to a file, by an encoder that ``find_encoder`` has named."""
+    """Add a re-encoded audio or subtitle stream to an output file, using a codec chosen by ``find_encoder``."""
     if isinstance(source, SubtitleStream):
         return EncodedText(target, source, codec)
     assert isinstance(source, AudioStream)
@@ -128,9 +128,9 @@ def add_encoded(target: OutputContainer, source: Stream, codec: Codec) -> Encode
 
 
 def find_encoder(stream: Stream, container: str) -> Codec | None:
-    """Return by what a stream is encoded that a container does not take, None for what cannot be.
+    """Return the codec for re-encoding a stream that a container does not support, or None if it cannot be re-encoded.
 
-    It is what players of the container know; sound that was lossless stays so.
+    The codec is widely supported by players for that container. Lossless audio stays lossless.
     """
     is_apple = container in ('mp4', 'mov')
     if isinstance(stream, AudioStream) and stream.codec_context is not None:
@@ -141,7 +141,7 @@ def find_encoder(stream: Stream, container: str) -> Codec | None:
 
 
 def name_layout(copy: Stream) -> None:
-    """Name the places of channels where a source has only their number, which not all containers can write."""
+    """Set a default channel layout if a stream has only a channel count, which some containers cannot store."""
     if isinstance(copy, AudioStream):
         layout = copy.codec_context.layout
         if layout.name == f'{layout.nb_channels} channels' and layout.nb_channels <= len(_LAYOUTS):
@@ -149,73 +149,75 @@ def name_layout(copy: Stream) -> None:
 
 
 Way = Literal['copy'] | Codec
-"""How a stream gets into a result: as it is, or by an encoder."""
+"""The method for transferring a stream to the output: 'copy', or the name of the codec to re-encode it with."""
 
-_OF_TYPES: dict[str, Kind] = {
+_KIND_BY_TYPE: dict[str, Kind] = {
     'audio': 'audio', 'subtitle': 'subtitles', 'attachment': 'attachments', 'video': 'videos'
 }  # fmt: skip
-_OF_CONTAINERS = ('major_brand', 'minor_version', 'compatible_brands', 'encoder', 'creation_time')  # others are written
-_LEAST_SECONDS = Fraction(1, 1000)  # between packets whose times would not rise
+# These tags describe the source file. The muxer writes new values for them.
+_CONTAINER_TAGS = ('major_brand', 'minor_version', 'compatible_brands', 'encoder', 'creation_time')
+_LEAST_SECONDS = Fraction(1, 1000)  # the spacing for packets whose timestamps would otherwise not increase
 
 
 def kind_of(stream: Stream) -> Kind:
-    """Return by which word of ``KINDS`` a stream is known."""
-    return 'covers' if is_picture(stream) else _OF_TYPES.get(stream.type, 'data')
+    """Return the category of a stream, which is one of ``KINDS``."""
+    return 'covers' if is_picture(stream) else _KIND_BY_TYPE.get(stream.type, 'data')
 
 
 def is_picture(stream: Stream) -> bool:
-    """Tell whether a stream is the picture of a cover, a single packet."""
+    """Return True if a stream is cover art, which consists of a single packet."""
     return bool(stream.disposition & Disposition.attached_pic)
 
 
 def is_empty(stream: Stream) -> bool:
-    """Tell whether a source announces sound of which nothing comes, as a muted or a cut-off recording may."""
+    """Return True if an audio stream is declared but has no data, as can happen in muted or truncated recordings."""
     return isinstance(stream, AudioStream) and stream.codec_context is not None and not stream.codec_context.sample_rate
 
 
 def describe_stream(stream: Stream) -> str:
-    """Return what a stream is, in words; one that FFmpeg has no decoder for may lack a name."""
+    """Describe a stream's type, index and codec for a message. The codec is unknown if FFmpeg has no decoder for it."""
     known = stream.codec_context.name if stream.codec_context is not None else getattr(stream, 'name', None)
-    name = known or ', '.join(['of an unknown kind', *filter(None, [stream.metadata.get('handler_name')])])
+    name = known or ', '.join(['unknown codec', *filter(None, [stream.metadata.get('handler_name')])])
     kind = 'cover' if is_picture(stream) else stream.type
     return f'{kind} stream {stream.index} ({"".join(filter(str.isprintable, name))})'
 
 
 def streams_beside(source: InputContainer, restored: Stream) -> Iterator[Stream]:
-    """Return the streams of a source but the restored one, and but what muxers make of the metadata.
+    """Yield all source streams except the restored video and the tracks that the muxer generates from metadata.
 
-    These are the clock, and the names of chapters.
+    The generated tracks are the timecode and the chapter titles.
     """
     num_chapters = len(source.chapters())
-    has_clock = 'timecode' in restored.metadata
+    has_timecode = 'timecode' in restored.metadata
     for stream in source.streams:
         if stream.index == restored.index:
             continue
         if stream.type == 'data' and 'mp4' in source.format.name:
-            is_clock = has_clock and 'timecode' in stream.metadata
-            is_names = 0 < num_chapters == stream.frames and stream.name == 'bin_data'
-            if is_clock or is_names:
+            is_timecode = has_timecode and 'timecode' in stream.metadata
+            is_chapter_titles = 0 < num_chapters == stream.frames and stream.name == 'bin_data'
+            if is_timecode or is_chapter_titles:
                 continue
         yield stream
 
 
 class KeptStream:
-    """A stream of a source in the file that is written.
+    """Copies or re-encodes one source stream into the output file.
 
     Raises:
-        ValueError: The container does not take it. FFmpegError: likewise.
+        ValueError: PyAV rejects the stream for this container.
+        FFmpegError: The container does not support the stream.
     """
 
     def __init__(self, target: OutputContainer, source: InputContainer, stream: Stream, way: Way) -> None:
         self.has_packets = True
         self._last: int | None = None
-        # MP4 demands that times of sound and video rise; in Matroska, packets may be shorter than its millisecond.
+        # MP4 requires increasing audio and video timestamps. In Matroska, packets can be shorter than its 1 ms tick.
         self._least_step = int(stream.type in ('audio', 'video') and target.format.name != 'matroska')
         self._encoded: EncodedSound | EncodedText | None = None
         if isinstance(stream, AttachmentStream):
             target.add_attachment(stream.name or 'attachment', stream.mimetype or '', stream.data)
             self.has_packets = False
-        elif is_picture(stream) and target.format.name == 'matroska':  # which keeps covers as attachments
+        elif is_picture(stream) and target.format.name == 'matroska':  # Matroska stores cover art as an attachment
             target.add_attachment(*_picture_file(source, stream))
             self.has_packets = False
         elif way == 'copy':
@@ -227,7 +229,7 @@ class KeptStream:
             copy_stream_facts(stream, self._encoded.stream)
 
     def packets(self, packet: Packet) -> Iterable[Packet]:
-        """Return what is written for a packet of the source."""
+        """Return the output packets for a source packet."""
         if self._encoded is not None:
             return self._encoded.encode(packet)
         if packet.dts is not None and self._last is not None and packet.dts < self._last + self._least_step:
@@ -238,26 +240,26 @@ class KeptStream:
         return (packet,)
 
     def end(self) -> Iterable[Packet]:
-        """Return what is left after the last packet."""
+        """Return the packets that remain in the encoder after the last source packet."""
         return () if self._encoded is None else self._encoded.end()
 
 
 def _picture_file(source: InputContainer, stream: Stream) -> tuple[str, str, bytes]:
-    """Return the name, the type and the content of a cover."""
+    """Return the file name, MIME type and content of a cover art stream."""
     codec = stream.codec_context.name
     kind = 'jpeg' if codec == 'mjpeg' else codec
     name = stream.metadata.get('filename') or f'cover.{"jpg" if kind == "jpeg" else kind}'
-    with av.open(source.name) as again:  # which leaves the packets of the other to be copied
+    with av.open(source.name) as again:  # a second handle, so that no packets of the first are consumed
         content = next(bytes(packet) for packet in again.demux([again.streams[stream.index]]) if packet.size)
     return name, stream.metadata.get('mimetype') or f'image/{kind}', content
 
 
 def copy_stream_facts(source: Stream, copy: Stream) -> None:
-    """Copy language, title, disposition and the like."""
-    copy.metadata.update({key: text for key, text in source.metadata.items() if key.lower() not in _OF_CONTAINERS})
+    """Copy the disposition of a stream and its metadata tags, such as language and title."""
+    copy.metadata.update({key: text for key, text in source.metadata.items() if key.lower() not in _CONTAINER_TAGS})
     copy.disposition = source.disposition
 
 
 def copy_metadata(source: InputContainer, target: OutputContainer) -> None:
-    """Copy what a file says of itself."""
-    target.metadata.update({key: text for key, text in source.metadata.items() if key not in _OF_CONTAINERS[:4]})
+    """Copy the container-level metadata tags, except those that describe the container format and the encoder."""
+    target.metadata.update({key: text for key, text in source.metadata.items() if key not in _CONTAINER_TAGS[:4]})

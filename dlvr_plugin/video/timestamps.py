@@ -1,4 +1,4 @@
-"""The timestamps of packets and frames, on one time line even if the timestamps in the file jump."""
+"""Packet and frame timestamps on a continuous timeline, even if the timestamps in the file jump."""
 
 import re
 from bisect import bisect_left
@@ -16,57 +16,57 @@ from av.video.frame import VideoFrame
 from av.video.stream import VideoStream
 
 _JOINABLE = ('mpegts', 'mpeg', 'ogg')
-_LONGEST_GAP = 10  # seconds; a clock that goes further ahead, or back by more than the next, has jumped
+_LONGEST_GAP = 10  # in seconds; a larger gap, or a backward step above the limit below, is a discontinuity
 _LONGEST_STEP_BACK = Fraction(1, 10)
 
 _DURATION = re.compile(r'(?P<hours>\d+):(?P<minutes>\d+):(?P<seconds>\d+(\.\d+)?)', re.ASCII)
-_LOOK = 300  # packets among which one has to come before its turn if the file says when frames are shown
+_LOOK = 300  # if a file has real presentation timestamps, reordering shows within this many packets
 
 
 def demux(container: InputContainer, streams: Sequence[Stream]) -> Iterator[Packet]:
-    """Demux streams of a file from its beginning, on one clock, with an empty packet for each at the end.
+    """Demux streams from the start of a file on a continuous timeline, ending with an empty flush packet per stream.
 
-    Where parts of a recording were joined (TS, VOB, MPG), the file's clock jumps; here it goes on as if it did not, as
-    ffmpeg has it. Frames are read so. Whoever copies sound or subtitles beside them takes this in place of
-    ``container.demux``: then pts and dts of all streams stay in time, whichever streams are asked for.
+    In concatenated recordings (TS, VOB, MPG), the timestamps jump at each joint. This function removes the jumps, as
+    ffmpeg does. Video frames are read this way, so use it instead of ``container.demux`` to copy audio or subtitles.
+    The PTS and DTS of all streams then stay in sync, regardless of which streams are requested.
     """
     if not is_joinable(container):
         yield from container.demux(streams)
         return
     clock, wanted = _Clock(), {stream.index for stream in streams}
-    for packet in container.demux():  # all, as the clock is that of all
+    for packet in container.demux():  # all streams, because they share one timeline
         clock.set(packet)
-        if packet.stream.index in wanted:  # that of the packet itself is 0 at the end
+        if packet.stream.index in wanted:  # packet.stream_index is 0 for flush packets
             yield packet
 
 
 def is_joinable(container: InputContainer) -> bool:
-    """Tell whether a file is of a format whose files can be joined by putting one behind the other."""
+    """Return True if the container format allows joining files by concatenating their bytes."""
     return container.format.name in _JOINABLE
 
 
 class _Place(NamedTuple):
-    """Where a stream stands."""
+    """The current position of a stream."""
 
     part: int
-    last: Fraction | float  # when its last packet begins, in seconds; minus infinity for none
-    following: Fraction  # when the next one should begin
+    last: Fraction | float  # the start time of the last packet in seconds; minus infinity before the first packet
+    following: Fraction  # the expected start time of the next packet
 
 
 class _Clock:
-    """Takes jumps out of the times of packets.
+    """Removes discontinuities from packet timestamps.
 
-    A jump is what it is for ffmpeg (``ts_discontinuity_detect`` in fftools/ffmpeg_demux.c). But as packets of two parts
-    are interleaved where these meet, each stream goes from part to part by itself.
+    Discontinuities are defined as in ffmpeg (``ts_discontinuity_detect`` in fftools/ffmpeg_demux.c). Packets of two
+    parts are interleaved around a joint, so each stream moves to the next part independently.
     """
 
     def __init__(self) -> None:
-        self._shifts = [Fraction(0)]  # seconds by which the file's clock is late, for each part of the recording
+        self._shifts = [Fraction(0)]  # the timestamp offset in seconds for each part of the recording
         self._places: dict[int, _Place] = {}
-        self._last: Fraction | None = None  # when the last packet of sound or video begins
+        self._last: Fraction | None = None  # the start time of the last audio or video packet
 
     def set(self, packet: Packet) -> None:
-        """Set the times of the next packet of the file."""
+        """Correct the timestamps of the next packet in place."""
         ticks, tick = packet.pts if packet.dts is None else packet.dts, packet.time_base
         if ticks is None:
             return
@@ -83,7 +83,7 @@ class _Clock:
         packet.pts = None if packet.pts is None else packet.pts - late
 
     def _find_part(self, packet: Packet, read: Fraction, place: _Place) -> int:
-        """Return the part that a packet belongs to."""
+        """Return the index of the recording part that a packet belongs to."""
         parts = range(place.part, len(self._shifts))
         part = min(parts, key=lambda each: abs(read - self._shifts[each] - place.following))
         time = read - self._shifts[part]
@@ -93,16 +93,16 @@ class _Clock:
             self._shifts.append(read - place.following)
             return len(self._shifts) - 1
         if part != place.part and packet.stream.type == 'video' and time < place.following:
-            self._shifts[part] = read - place.following  # no frame begins before the one in front of it has ended
+            self._shifts[part] = read - place.following  # a frame must not start before the previous frame ends
         return part
 
 
 class GivenTimes:
-    """The times that the file gives frames; without one, or not after the frame before, the next that there can be.
+    """Frame timestamps taken from the file. A missing or non-increasing timestamp is replaced with the next valid one.
 
     Args:
-        is_exact: Whether the file says it, so that the time of a frame does not depend on the frames before.
-        last: When the last frame was shown, None for none.
+        is_exact: Whether the file stores every timestamp, so that it does not depend on the previous frames.
+        last: The timestamp of the previous frame, or None at the start.
     """
 
     def __init__(self, *, is_exact: bool = True, last: int | None = None) -> None:
@@ -110,10 +110,10 @@ class GivenTimes:
         self._last = last
 
     def mark(self, packet: Packet) -> None:
-        """Take note of a packet before it is decoded: here of nothing."""
+        """Do nothing. This method exists for compatibility with ``PacketTimes``."""
 
     def next(self, frame: VideoFrame) -> int:
-        """Return in ticks when the next frame that comes out of the decoder is shown: after the one before."""
+        """Return the timestamp in ticks of the next decoded frame. Timestamps are strictly increasing."""
         if self._last is None:
             self._last = frame.pts or 0
         elif frame.pts is None:
@@ -124,13 +124,13 @@ class GivenTimes:
 
 
 class PacketTimes:
-    """The times of packets, which frames take in the order in which they are shown.
+    """Frame timestamps derived from packet timestamps, which are assigned to the frames in presentation order.
 
-    For files that say when packets are decoded, not when frames are shown, such as AVI. A frame comes out of the
-    decoder with the time of the packet that went in last; by how many packets it is late, the first one tells.
+    This is for files that store only decoding timestamps, such as AVI. The decoder labels each frame with the timestamp
+    of the most recent input packet. The decoder delay, in packets, is measured on the first frame.
 
     Args:
-        by_pts: Whether packets have their times in pts, not in dts.
+        by_pts: Whether the packet timestamps are stored in PTS instead of DTS.
     """
 
     is_exact = False
@@ -143,14 +143,14 @@ class PacketTimes:
         self._last: int | None = None
 
     def mark(self, packet: Packet) -> None:
-        """Take note of the time of a packet."""
+        """Record the timestamp of a packet before it is decoded."""
         if not packet.size or self._given is not None:
             return
         place, least = packet.pts if self._by_pts else packet.dts, self._places[-1] + 1 if self._places else None
         if place is None:
             place = least or 0
         elif least is not None and place < least:
-            if self._by_pts:  # the file does say when frames are shown, which its first packets did not tell
+            if self._by_pts:  # the file has real presentation timestamps, which its first packets did not reveal
                 self._given = GivenTimes(last=self._last)
                 return
             place = least
@@ -158,12 +158,12 @@ class PacketTimes:
         packet.pts = packet.dts = place
 
     def next(self, frame: VideoFrame) -> int:
-        """Return when the next frame is shown, see ``GivenTimes``."""
+        """Return the timestamp in ticks of the next decoded frame."""
         if self._given is not None:
             return self._given.next(frame)
         if self._late < 0:
             self._late = self._find(frame.dts) - self._find(frame.pts)
-        # At the end, no packet goes in any more.
+        # While the decoder is flushed at the end, there are no more input packets.
         index = self._index + 1 if frame.dts is None else self._find(frame.dts) - self._late
         self._index = max(index, self._index + 1)
         beyond = max(self._index - len(self._places) + 1, 0)
@@ -180,13 +180,13 @@ FrameTimes = GivenTimes | PacketTimes
 def read_packets(
     container: InputContainer, stream: VideoStream, *, old_times: bool = False
 ) -> tuple[Iterator[Packet], FrameTimes]:
-    """Return the packets of a video, from the first one on, and what tells when their frames are shown.
+    """Return an iterator over all packets of a video stream, and an object that computes their frame timestamps.
 
     Args:
-        container: The file, of which nothing was demuxed yet.
-        stream: Its video.
-        old_times: Whether frames are to have the times that older versions found, to go on with what these began. They
-            are others where a recording was joined, and where a file says when packets are decoded.
+        container: The open file. No packets must have been read from it yet.
+        stream: The video stream.
+        old_times: Compute timestamps as older versions did, in order to resume a job that such a version started. They
+            differ for concatenated recordings and for files that store only decoding timestamps.
     """
     if old_times:
         packets, times = _find_times(container, stream, container.demux(stream))
@@ -197,15 +197,15 @@ def read_packets(
 def _find_times(
     container: InputContainer, stream: VideoStream, packets: Iterator[Packet]
 ) -> tuple[Iterator[Packet], FrameTimes]:
-    """Find out what a file says of times; return all of the packets, too."""
+    """Detect which kind of timestamps a file stores. Return all packets and the matching timestamp source."""
     if container.format.name in ('avi', 'asf'):
         return packets, PacketTimes(by_pts=False)
     if not stream.codec_context.has_b_frames:
         return packets, GivenTimes()
-    if 'matroska' in container.format.name and stream.codec_tag.strip('\0'):  # kept as in an AVI
+    if 'matroska' in container.format.name and stream.codec_tag.strip('\0'):  # stored in AVI compatibility mode
         return packets, PacketTimes(by_pts=False)
     seen: list[Packet] = []
-    with suppress(av.FFmpegError):  # where a file ends that is damaged
+    with suppress(av.FFmpegError):  # raised at the end of a corrupt file
         for packet in islice(packets, _LOOK):
             seen.append(packet)
             last = seen[-2] if len(seen) > 1 else packet
@@ -215,19 +215,19 @@ def _find_times(
 
 
 def can_seek(container: InputContainer, stream: VideoStream, times: FrameTimes, *, nearby: bool = False) -> bool:
-    """Tell whether frames that follow a seek are those of a reading from the beginning, at the same times.
+    """Return True if seeking yields the same frames and timestamps as decoding from the beginning.
 
-    Other files are sought by their size or by times of decoding, have a clock that jumps, or give palettes only once.
-    With ``nearby``, frames need not be at the same times.
+    This is not the case for files that seek by byte offset or decoding time, have timestamp discontinuities, or store
+    their palette only once. With ``nearby``, the timestamps do not have to match.
     """
     is_exact = times.is_exact and any(name in container.format.name for name in ('mp4', 'matroska'))
     return (is_exact or nearby) and stream.codec_context.pix_fmt != 'pal8'
 
 
 def last_duration(container: InputContainer, stream: VideoStream, frame: VideoFrame, pts: int) -> int:
-    """Return for how many ticks the last frame of a video is shown, 0 if the file does not say.
+    """Return the duration of the last frame of a video in ticks, or 0 if the file does not specify it.
 
-    Packets of MP4 say how long it takes until the next one is decoded, those of Matroska often nothing.
+    Packet durations are unreliable here: in MP4 they refer to decoding order, and in Matroska they are often missing.
     """
     duration, tick = frame.duration or 0, stream.time_base
     assert tick is not None

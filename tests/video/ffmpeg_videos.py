@@ -1,4 +1,4 @@
-"""Videos made, and read, by ffmpeg: what the package's own reader and writer are compared with."""
+"""Helpers that write and read videos with ffmpeg, as a reference for the package's own reader and writer."""
 
 import subprocess
 from pathlib import Path
@@ -13,14 +13,14 @@ MATRICES = {'bt601': 'smpte170m', 'bt709': 'bt709', 'bt2020': 'bt2020nc'}
 
 
 def ffmpeg(*arguments: str, content: bytes | None = None) -> bytes:
-    """Run ffmpeg, and return what it writes to a pipe."""
+    """Run ffmpeg and return its standard output."""
     exe = pytest.importorskip('imageio_ffmpeg').get_ffmpeg_exe()
     command = [exe, '-y', '-loglevel', 'error', *arguments]
     return subprocess.run(command, input=content, check=True, capture_output=True).stdout
 
 
 def pictures(number: int = 8, size: tuple[int, int] = SIZE) -> np.ndarray:
-    """Return smooth noise of all colours that moves (T, h, w, 3), RGB, uint8."""
+    """Return frames of moving, smooth color noise (T, h, w, 3), RGB, uint8."""
     noise = np.random.default_rng(0).integers(0, 256, (size[0] + 16, size[1] + 16, 3)).astype(np.uint8)
     smooth = cv2.normalize(cv2.GaussianBlur(noise, (0, 0), 3), None, 0, 255, cv2.NORM_MINMAX)
     return np.stack([smooth[index : index + size[0], index : index + size[1]] for index in range(number)])
@@ -38,7 +38,7 @@ def make_video(
     more: tuple[str, ...] = (),
     inputs: tuple[str, ...] = (),
 ) -> Path:
-    """Write RGB frames as a video whose colours are converted, and tagged, by ffmpeg."""
+    """Write RGB frames to a video file, letting ffmpeg convert and tag the colors."""
     height, width = frames.shape[1:3]
     tags = f'colorspace={matrix}:range={color_range}:color_primaries=bt709:color_trc=bt709'
     chain = [
@@ -64,5 +64,5 @@ def read_by_ffmpeg(
 
 
 def planes_by_ffmpeg(path: Path) -> bytes:
-    """Return the codes of a video as they were coded."""
+    """Return the raw decoded planes of a video, without any color conversion."""
     return ffmpeg('-noautorotate', '-i', str(path), '-fps_mode', 'passthrough', '-f', 'rawvideo', '-')

@@ -1,4 +1,4 @@
-"""Frames of videos of many kinds against ffmpeg's own conversion, and against the formulas in 64 bits."""
+"""Tests that compare decoded frames with ffmpeg's conversion and with the standard formulas in float64."""
 
 import itertools
 from fractions import Fraction
@@ -22,7 +22,7 @@ def assert_near(frames, expected):
 
 
 def rgb_by_formula(yuv, matrix, is_full_range, depth):
-    """Return R'G'B' in [0, 1] of codes: BT.601, BT.709 and BT.2020 as they are printed, solved by hand for R'G'B'."""
+    """Convert code values to R'G'B' in [0, 1] with the published BT.601, BT.709 and BT.2020 equations."""
     red, blue = WEIGHTS[matrix]
     unit = 2 ** (depth - 8)
     luma, *chroma = np.moveaxis(yuv.astype(np.float64), -1, 0)
@@ -33,7 +33,7 @@ def rgb_by_formula(yuv, matrix, is_full_range, depth):
 
 
 @pytest.mark.parametrize(('matrix', 'is_full_range', 'depth'), itertools.product(WEIGHTS, (False, True), (8, 10, 12)))
-def test_conversion_is_that_of_the_standards(matrix, is_full_range, depth):
+def test_color_conversion_matches_standard_formulas(matrix, is_full_range, depth):
     codes = np.random.default_rng(0).integers(0, 2**depth, (64, 64, 3)).astype(np.uint16)
     for num_bits in (8, 16):
         rgb = yuv_to_rgb(
@@ -63,7 +63,7 @@ def test_conversion_is_that_of_the_standards(matrix, is_full_range, depth):
         ('bt709', 'tv', 'yuv444p', SIZE),
     ],
 )
-def test_frames_are_those_of_ffmpeg(tmp_path, matrix, color_range, pixel_format, size):
+def test_decoded_frames_match_ffmpeg(tmp_path, matrix, color_range, pixel_format, size):
     matrix = MATRICES[matrix]
     path = make_video(
         tmp_path / 'a.mkv',
@@ -82,7 +82,7 @@ def test_frames_are_those_of_ffmpeg(tmp_path, matrix, color_range, pixel_format,
     whole = next(read_frames(path)).rgb
     assert whole.dtype == (np.uint16 if '10' in pixel_format else np.uint8)
     assert np.abs(whole / np.iinfo(whole.dtype).max * 255 - expected[0]).max() < 1.6
-    assert_near([frame[..., ::-1] for frame in read_video(path)], expected)  # what data prepare and evaluate read
+    assert_near([frame[..., ::-1] for frame in read_video(path)], expected)  # used by data prepare and evaluate
 
 
 @pytest.mark.parametrize(
@@ -90,11 +90,11 @@ def test_frames_are_those_of_ffmpeg(tmp_path, matrix, color_range, pixel_format,
     [
         ('a.avi', 'rawvideo', 'rgb555le', 255),
         ('a.mov', 'qtrle', 'rgb555be', 255),
-        ('a.avi', 'rawvideo', 'pal8', (252, 252, 255)),  # the nearest of the palette that ffmpeg writes
+        ('a.avi', 'rawvideo', 'pal8', (252, 252, 255)),  # the closest color in ffmpeg's palette
         ('a.mov', 'qtrle', 'gray', 255),
     ],
 )
-def test_black_and_white_of_few_bits(tmp_path, name, codec, pixel_format, white):
+def test_black_and_white_are_exact_in_low_bit_depth_formats(tmp_path, name, codec, pixel_format, white):
     frames = np.zeros((2, 32, 48, 3), np.uint8)
     frames[:, :, 24:] = white
     path = make_video(tmp_path / name, frames, pixel_format=pixel_format, codec=('-c:v', codec), tagged=False)
@@ -103,20 +103,20 @@ def test_black_and_white_of_few_bits(tmp_path, name, codec, pixel_format, white)
 
 
 @pytest.mark.parametrize(('lines', 'matrix'), [(718, 'smpte170m'), (720, 'bt709')])
-def test_untagged_video_is_taken_for_what_its_size_suggests(tmp_path, host_log, lines, matrix):
+def test_color_matrix_of_untagged_video_is_inferred_from_height(tmp_path, host_log, lines, matrix):
     frames = np.repeat(pictures(1, (lines, 32)), 2, axis=0)
     path = make_video(tmp_path / 'a.mkv', frames, matrix=matrix, tagged=False)
     expected = read_by_ffmpeg(path, (lines, 32), matrix=matrix)
     assert_near([frame.rgb for frame in read_frames(path, num_bits=8)], expected)
     assert 'matrix' in probe_video(path).assumed
-    assert len([line for line in host_log if 'does not name the matrix of its colours' in line]) == 1
+    assert len([line for line in host_log if str(path) in line and 'color matrix' in line]) == 1
     other = probe_video(path, untagged='bt2020')
     assert other.matrix == 'bt2020nc'
 
 
 @pytest.mark.parametrize('turn', ['90', '180'])
 @pytest.mark.parametrize('mirror', [False, True])
-def test_frames_are_turned_as_ffmpeg_turns_them(tmp_path, turn, mirror):
+def test_rotation_and_flip_match_ffmpeg(tmp_path, turn, mirror):
     plain = make_video(tmp_path / 'a.mp4', pictures(2), pixel_format='yuv444p')
     path = tmp_path / 'b.mp4'
     ffmpeg('-display_rotation', turn, *(['-display_hflip'] * mirror), '-i', str(plain), '-c', 'copy', str(path))
@@ -139,12 +139,12 @@ X264, X265 = ('-c:v', 'libx264', '-g', '6'), ('-c:v', 'libx265', '-x265-params',
         ('a.ts', X264, None),
         ('a.mpg', ('-c:v', 'mpeg2video', '-bf', '2', '-g', '6'), None),
         ('a.avi', ('-c:v', 'mpeg4', '-bf', '2', '-g', '6'), None),
-        ('a.avi', X264, None),  # which does not say when frames are shown
-        ('a.avi', X264, 'b.mkv'),  # nor does this, which looks as if it did
+        ('a.avi', X264, None),  # has no presentation timestamps
+        ('a.avi', X264, 'b.mkv'),  # appears to have presentation timestamps, but does not
         ('a.avi', X264, 'b.mp4'),
     ],
 )
-def test_reading_goes_on_from_any_frame(tmp_path, name, codec, copy):
+def test_reading_can_start_at_any_frame(tmp_path, name, codec, copy):
     path = make_video(tmp_path / name, pictures(14), codec=codec)
     if copy:
         ffmpeg('-fflags', '+genpts', '-i', str(path), '-c', 'copy', str(tmp_path / copy))
@@ -161,7 +161,7 @@ def test_reading_goes_on_from_any_frame(tmp_path, name, codec, copy):
     assert [frame.pts for frame in part] == [frame.pts for frame in whole[3:8]]
 
 
-def test_work_of_older_versions_goes_on_with_their_times(tmp_path):
+def test_legacy_timestamps_are_reproduced_for_resumed_jobs(tmp_path):
     path = make_video(tmp_path / 'a.avi', pictures(14), codec=X264)
     with av.open(str(path)) as container:
         given = [frame.pts for frame in container.decode(video=0)]
@@ -176,7 +176,7 @@ def test_work_of_older_versions_goes_on_with_their_times(tmp_path):
 
 
 @pytest.mark.parametrize('name', ['a.mp4', 'a.mov', 'a.mkv', 'a.webm', 'a.avi', 'a.gif'])
-def test_frames_last_as_long_as_they_are_shown(tmp_path, name):
+def test_frame_durations_match_variable_frame_rate_source(tmp_path, name):
     codec = {'a.webm': ('libvpx',), 'a.avi': ('mjpeg',), 'a.gif': ('gif', '-final_delay', '200')}.get(
         name, ('libx264',)
     )
@@ -186,20 +186,20 @@ def test_frames_last_as_long_as_they_are_shown(tmp_path, name):
     assert [frame.duration * frame.time_base for frame in frames] == [2, 6, 10, 2]
 
 
-def test_a_broken_frame_in_the_middle_is_found(tmp_path):
+def test_corrupt_frame_in_the_middle_is_detected(tmp_path):
     path = make_video(tmp_path / 'a.mp4', pictures(12), codec=('-c:v', 'libx264', '-g', '4', '-bf', '0'))
     whole = list(read_frames(path))
     content = bytearray(path.read_bytes())
     position = int(ffmpeg_position(path, 4))
     content[position + 40 : position + 200] = bytes(160)
     path.write_bytes(content)
-    with pytest.raises(DataError, match=r'a.mp4 is damaged: the frame at 0.160 s cannot be decoded whole'):
+    with pytest.raises(DataError, match=r'a.mp4 .*0\.160 s.*--allow-cut-videos'):
         list(read_frames(path))
     found = []
     left = list(read_frames(path, on_cut=found.append))
     assert [frame.pts for frame in left] == [frame.pts for frame in whole]
     assert len(found) == 1
-    for index in (*range(4), *range(8, 12)):  # other groups of pictures are not touched
+    for index in (*range(4), *range(8, 12)):  # the other groups of pictures are unaffected
         assert np.array_equal(left[index].rgb, whole[index].rgb)
 
 
@@ -208,12 +208,12 @@ def ffmpeg_position(path, index):
         return [packet.pos for packet in container.demux(video=0) if packet.size][index]
 
 
-def test_interlaced_video_is_refused_or_deinterlaced(tmp_path):
+def test_interlaced_video_is_rejected_unless_deinterlaced(tmp_path):
     interlaced = ('-c:v', 'libx264', '-flags', '+ilme+ildct', '-x264-params', 'tff=1')
     path = make_video(tmp_path / 'a.mp4', pictures(6, (64, 96)), codec=interlaced)
     assert probe_video(path).is_interlaced
     for read in (read_video, read_frames):
-        with pytest.raises(DataError, match='is interlaced: the frame at 0.000 s .* with --deinterlace'):
+        with pytest.raises(DataError, match=r'is interlaced.*0\.000 s.*--deinterlace'):
             next(read(path))
     with pytest.raises(DataError, match='is interlaced'):
         count_decodable_frames(path)
@@ -231,7 +231,7 @@ def test_interlaced_video_is_refused_or_deinterlaced(tmp_path):
         ('a.gif', 1, ('gif', 'bgra'), False),
     ],
 )
-def test_an_alpha_channel_is_told(tmp_path, name, opacity, codec, has_alpha):
+def test_alpha_channel_is_detected(tmp_path, name, opacity, codec, has_alpha):
     source = f'color=red@{opacity}:s=32x32:d=0.1,format=rgba'
     more = ('-vf', 'split[a][b];[a]palettegen=reserve_transparent=1[p];[b][p]paletteuse') if codec[0] == 'gif' else ()
     pixel_format = () if codec[0] == 'gif' else ('-pix_fmt', codec[1])
@@ -239,7 +239,7 @@ def test_an_alpha_channel_is_told(tmp_path, name, opacity, codec, has_alpha):
     assert probe_video(tmp_path / name).has_alpha == has_alpha
 
 
-def test_lists_of_other_files_are_no_videos(tmp_path):
+def test_playlist_files_are_rejected(tmp_path):
     make_video(tmp_path / 'a.ts', pictures(2), codec=('-c:v', 'libx264'))
     (tmp_path / 'b.mp4').write_text('#EXTM3U\n#EXTINF:1,\na.ts\n#EXT-X-ENDLIST\n')
     (tmp_path / 'c.mkv').write_text('ffconcat version 1.0\nfile a.ts\n')
@@ -249,7 +249,7 @@ def test_lists_of_other_files_are_no_videos(tmp_path):
 
 
 @pytest.mark.parametrize('transfer', ['smpte2084', 'arib-std-b67'])
-def test_high_dynamic_range_becomes_what_ffmpeg_makes_of_it(tmp_path, transfer):
+def test_hdr_tone_mapping_matches_ffmpeg(tmp_path, transfer):
     path, raw = tmp_path / 'a.mkv', ['-f', 'rawvideo', '-s', f'{SIZE[1]}x{SIZE[0]}']
     params = f'log-level=error:lossless=1:colorprim=bt2020:transfer={transfer}:colormatrix=bt2020nc:max-cll=600,200'
     encoded = ['-vf', 'scale=out_color_matrix=bt2020:out_range=tv,format=yuv444p10le', '-c:v', 'libx265']

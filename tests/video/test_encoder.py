@@ -1,4 +1,4 @@
-"""What a network that changes nothing leaves of a video: read, written in segments, joined, read again."""
+"""Round-trip tests in which a video is read, encoded in segments, joined and read again."""
 
 import itertools
 
@@ -19,9 +19,9 @@ KEPT = ('matrix', 'is_full_range', 'transfer', 'primaries', 'chroma_location', '
 
 
 def restore(source, out, *, in_segment=5, scale=1, changes=None, **choice):
-    """Write the frames of a video as they are, or enlarged, by way of segments; return them.
+    """Re-encode a video through segments, optionally upscaled, and return the source frames.
 
-    What is changed of all else must be said before the work.
+    If ``changes`` is given, ``check_container`` must report exactly these stream changes before encoding starts.
     """
     info = probe_video(source)
     size = info.size[0] * scale, info.size[1] * scale
@@ -42,7 +42,7 @@ def restore(source, out, *, in_segment=5, scale=1, changes=None, **choice):
 
 
 def described(container):
-    """Return chapters, kinds of streams, and which tracks of sound play unasked."""
+    """Return the chapters, the stream types and the audio dispositions of a container."""
     chapters = [
         (each['start'] * each['time_base'], each['end'] * each['time_base'], each['metadata'])
         for each in container.chapters()
@@ -52,7 +52,7 @@ def described(container):
 
 
 def packets(path, kind):
-    """Return the bytes and times of the packets of each stream of a kind."""
+    """Return the packet contents and timestamps of each stream of the given type."""
     with av.open(str(path)) as container:
         streams = [stream for stream in container.streams if stream.type == kind]
         found = {stream.index: [] for stream in streams}
@@ -74,7 +74,9 @@ CASES = [
 
 
 @pytest.mark.parametrize(('matrix', 'color_range', 'pixel_format', 'codec', 'suffix'), CASES)
-def test_identity(tmp_path, matrix, color_range, pixel_format, codec, suffix):
+def test_lossless_round_trip_preserves_pixels_timestamps_and_tags(
+    tmp_path, matrix, color_range, pixel_format, codec, suffix
+):
     source = make_video(
         tmp_path / 'a.mp4', pictures(8), pixel_format=pixel_format, matrix=matrix, color_range=color_range
     )
@@ -86,7 +88,7 @@ def test_identity(tmp_path, matrix, color_range, pixel_format, codec, suffix):
     assert second.frame_rate == 25
     kept = [name for name in KEPT if name != 'chroma_location' or '444' not in pixel_format]
     assert [getattr(first, name) for name in kept] == [getattr(second, name) for name in kept]
-    # The codes that were written are those that ffmpeg makes of the frames that were read.
+    # The written code values must match ffmpeg's conversion of the decoded frames.
     depth = 16 if '10' in pixel_format else 8
     raw = np.stack([frame.rgb for frame in before]).tobytes()
     rgb = ['-f', 'rawvideo', '-pix_fmt', 'rgb48le' if depth == 16 else 'rgb24', '-s', f'{SIZE[1]}x{SIZE[0]}', '-i', '-']
@@ -94,15 +96,15 @@ def test_identity(tmp_path, matrix, color_range, pixel_format, codec, suffix):
     expected = ffmpeg(*rgb, '-vf', f'{scale},format={pixel_format}', '-f', 'rawvideo', '-', content=raw)
     kind = np.uint16 if depth == 16 else np.uint8
     difference = np.frombuffer(planes_by_ffmpeg(out), kind).astype(int) - np.frombuffer(expected, kind)
-    # Of 16-bit R'G'B' libswscale makes 10-bit codes that are off by up to 3 (the formulas are another test's).
+    # From 16-bit RGB, libswscale's 10-bit codes are off by up to 3. The exact formulas are tested separately.
     assert np.abs(difference).max() <= (1 if depth == 8 else 4)
-    if '444' in pixel_format:  # nothing is lost but by rounding, twice
+    if '444' in pixel_format:  # the only loss is from rounding twice
         original = np.frombuffer(planes_by_ffmpeg(source), kind).astype(int)
         assert np.abs(original - np.frombuffer(planes_by_ffmpeg(out), kind)).max() <= 1
 
 
 @pytest.mark.parametrize('suffix', ['.mp4', '.mkv'])
-def test_variable_frame_rate_and_a_late_start(tmp_path, suffix):
+def test_variable_frame_rate_and_start_offset_are_preserved(tmp_path, suffix):
     vfr = ('-vf', "setpts='(N+floor(N/3)*2+gt(N,4)*7)/25/TB+0.4/TB'", '-fps_mode', 'passthrough')
     plain = make_video(tmp_path / 'plain.mkv', pictures(12))
     source = tmp_path / f'a{suffix}'
@@ -116,7 +118,7 @@ def test_variable_frame_rate_and_a_late_start(tmp_path, suffix):
 
 
 @pytest.mark.parametrize('suffix', ['.mp4', '.mkv'])
-def test_all_else_of_the_source_is_copied(tmp_path, suffix):
+def test_audio_subtitles_chapters_and_metadata_are_copied(tmp_path, suffix):
     (tmp_path / 'a.srt').write_text('1\n00:00:00,040 --> 00:00:00,160\nHello\n\n')
     (tmp_path / 'a.meta').write_text(
         ';FFMETADATA1\ntitle=A film\n[CHAPTER]\nTIMEBASE=1/1000\nSTART=0\nEND=200\ntitle=One\n'
@@ -146,7 +148,7 @@ def test_all_else_of_the_source_is_copied(tmp_path, suffix):
         assert after.streams.audio[1].language == 'fra'
 
 
-def test_what_looks_lossless_is_near(tmp_path):
+def test_default_quality_has_high_psnr(tmp_path):
     source = make_video(tmp_path / 'a.mp4', pictures(8), pixel_format='yuv444p')
     for codec in ('x264', 'x265'):
         before = restore(source, tmp_path / 'out.mp4', codec=codec)
@@ -154,38 +156,38 @@ def test_what_looks_lossless_is_near(tmp_path):
         assert min(psnr) > 36
 
 
-def test_what_cannot_be_is_refused(tmp_path):
+def test_invalid_encoding_settings_frames_and_segments_are_rejected(tmp_path):
     source = make_video(tmp_path / 'a.mkv', pictures(2, (33, 17)), codec=('-c:v', 'ffv1'))
     info = probe_video(source)
     assert choose_encoding(info, size=info.size).pixel_format == 'yuv444p'
     assert choose_encoding(info, size=(66, 34)).pixel_format == 'yuv420p'
     for choice, message in (
-        ({'pixel_format': 'yuv420p'}, 'pixel format yuv420p: for frames of 17x33 pixels, x264'),
-        ({'quality': 52}, r'quality 52: expected 0 \(best\) to 51 for x264'),
+        ({'pixel_format': 'yuv420p'}, 'yuv420p .*17x33.*x264'),
+        ({'quality': 52}, 'quality .*51 .*x264, got 52'),
         ({'codec': 'av1', 'quality': 'lossless'}, 'av1'),
     ):
         with pytest.raises(InvalidValueError, match=message):
             choose_encoding(info, size=info.size, **choice)
     encoding = choose_encoding(info, size=info.size)
-    with pytest.raises(InvalidValueError, match='not as .gif'):
+    with pytest.raises(InvalidValueError, match=r'extension .*got \.gif'):
         check_container(info, tmp_path / 'a.gif', encoding)
     writer = VideoWriter(tmp_path / 's.nut', info, size=info.size, encoding=encoding)
     frame = next(read_frames(source)).rgb
     writer.write(frame, 40)
-    with pytest.raises(InvalidValueError, match='a frame at 40 ticks comes after one at 40 ticks'):
+    with pytest.raises(InvalidValueError, match='40 ticks after 40 ticks'):
         writer.write(frame, 40)
-    with pytest.raises(InvalidValueError, match='has the shape'):
+    with pytest.raises(InvalidValueError, match=r'shape .*\(32, 17, 3\)'):
         writer.write(frame[1:], 80)
     writer.close()
     assert not list(tmp_path.glob('*.partial'))
     (tmp_path / 'out.mkv').write_bytes(b'before')
-    with pytest.raises(DataError, match='begins before the segment in front of it has ended'):
+    with pytest.raises(DataError, match='s.nut overlaps'):
         join_segments([tmp_path / 's.nut', tmp_path / 's.nut'], info, tmp_path / 'out.mkv')
     assert (tmp_path / 'out.mkv').read_bytes() == b'before'
     assert not list(tmp_path.glob('.*.partial'))
 
 
-def test_frames_too_large_for_the_encoder_are_refused_with_two_ways_out(tmp_path):
+def test_oversized_frames_are_rejected_with_suggested_flags(tmp_path):
     info = probe_video(make_video(tmp_path / 'in.mkv', pictures(1)))
     size = (32, 20_000)
     with pytest.raises(InvalidValueError, match=r'20000x32 pixels.*--outscale.*--write frames'):

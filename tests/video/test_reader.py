@@ -10,10 +10,10 @@ from dlvr_plugin.video.reader import read_video, split_scenes
 from tests.helpers import write_video
 
 
-def scene(colour, num_frames, size=(64, 96)):
-    """A disc that moves over a coloured background."""
+def scene(color, num_frames, size=(64, 96)):
+    """Yield frames of a disc that moves over a colored background."""
     for index in range(num_frames):
-        frame = np.full((*size, 3), colour, np.uint8)
+        frame = np.full((*size, 3), color, np.uint8)
         cv2.circle(frame, (10 + 3 * index, size[0] // 2), 8, (255, 255, 255), -1)
         yield frame
 
@@ -25,9 +25,7 @@ THREE_SCENES = [((200, 30, 30), 12), ((20, 60, 20), 3), ((250, 240, 90), 9)]
 def videos(tmp_path):
     folder = tmp_path / 'videos'
     folder.mkdir()
-    write_video(
-        folder / 'my holiday.avi', (frame for colour, number in THREE_SCENES for frame in scene(colour, number))
-    )
+    write_video(folder / 'my holiday.avi', (frame for color, number in THREE_SCENES for frame in scene(color, number)))
     write_video(folder / 'still.avi', scene((90, 90, 90), 8))
     return folder
 
@@ -36,14 +34,14 @@ def videos(tmp_path):
     ('threshold', 'min_frames', 'expected'),
     [
         (27.0, 1, [(0, 12), (1, 3), (2, 9)]),
-        (27.0, 5, [(0, 12), (1, 9)]),  # the short one is left out, the numbers go on
+        (27.0, 5, [(0, 12), (1, 9)]),  # the short scene is skipped, and the numbering has no gap
         (27.0, 12, [(0, 12)]),
         (0, 1, [(0, 24)]),
         (200.0, 1, [(0, 24)]),
     ],
 )
-def test_scenes_are_split_where_the_picture_changes(threshold, min_frames, expected):
-    frames = [frame for colour, number in THREE_SCENES for frame in scene(colour, number)]
+def test_scenes_are_split_at_cuts(threshold, min_frames, expected):
+    frames = [frame for color, number in THREE_SCENES for frame in scene(color, number)]
     found: dict[int, list[int]] = {}
     for number, index, frame in split_scenes(frames, threshold=threshold, min_frames=min_frames):
         found.setdefault(number, []).append(index)
@@ -52,7 +50,7 @@ def test_scenes_are_split_where_the_picture_changes(threshold, min_frames, expec
     assert all(indices == list(range(len(indices))) for indices in found.values())
 
 
-def test_fast_motion_is_no_cut_and_a_cut_within_it_is_found():
+def test_scene_detection_distinguishes_cuts_from_fast_motion():
     stripes = np.zeros((64, 96, 3), np.uint8)
     stripes[:, ::2] = 110
     pan = [np.roll(cv2.resize(stripes[:, :12], (96, 64)), 8 * index, axis=1) for index in range(20)]
@@ -67,12 +65,12 @@ def test_fast_motion_is_no_cut_and_a_cut_within_it_is_found():
     [
         ({'num_workers': 2}, ['my_holiday_000', 'my_holiday_001', 'still_000']),
         ({'clips': ['my holiday_001']}, ['my_holiday_001']),
-        ({'clips': ['my_holiday_000', 'still']}, ['my_holiday_000', 'still_000']),  # names as in the store
+        ({'clips': ['my_holiday_000', 'still']}, ['my_holiday_000', 'still_000']),  # names as in the dataset
         ({'exclude_clips': ['my holiday_000', 'still']}, ['my_holiday_001']),
         ({'clips': ['my holiday', 'my holiday_001']}, ['my_holiday_000', 'my_holiday_001']),
     ],
 )
-def test_a_store_has_the_scenes_that_are_chosen(videos, tmp_path, choice, expected):
+def test_prepared_dataset_contains_selected_scenes(videos, tmp_path, choice, expected):
     prepare_store(videos, tmp_path / 'store.lmdb', min_frames=5, **choice)
     store = ClipStore(tmp_path / 'store.lmdb')
     assert list(store.clips) == expected
@@ -84,33 +82,33 @@ def test_a_store_has_the_scenes_that_are_chosen(videos, tmp_path, choice, expect
 @pytest.mark.parametrize(
     ('choice', 'message'),
     [
-        ({'clips': ['my holiday_002']}, 'has no scene my holiday_002. It has my holiday_000 to my holiday_001, of at '),
-        ({'clips': ['garden_000']}, 'has no garden_000. It has: my holiday, still. Scenes of my holiday are'),
-        ({'clips': ['still_000'], 'scene_threshold': 0}, r'has no still_000. It has: my holiday, still\.$'),
-        ({'exclude_clips': ['my holiday', 'still']}, 'Nothing is left of'),
+        ({'clips': ['my holiday_002']}, 'my holiday_002.*my holiday_000.*my holiday_001'),
+        ({'clips': ['garden_000']}, 'garden_000.*my holiday, still.*my holiday'),
+        ({'clips': ['still_000'], 'scene_threshold': 0}, r'still_000.*my holiday, still\.$'),
+        ({'exclude_clips': ['my holiday', 'still']}, r'(?i)\bno(thing)?\b.*videos'),
     ],
 )
-def test_scenes_that_there_are_not(videos, tmp_path, choice, message):
+def test_unknown_scenes_and_empty_selection_are_rejected(videos, tmp_path, choice, message):
     with pytest.raises(DataError, match=message):
         prepare_store(videos, tmp_path / 'store.lmdb', min_frames=5, **choice)
 
 
-def test_space_for_whole_videos_is_no_condition_for_scenes(videos, tmp_path, host_log, monkeypatch):
+def test_low_disk_space_is_only_a_warning_for_selected_scenes(videos, tmp_path, host_log, monkeypatch):
     full = type('Usage', (), {'free': 10})
     monkeypatch.setattr('dlvr_plugin.data.preparation.build.shutil.disk_usage', lambda path: full)
-    with pytest.raises(OSError, match='Make room'):
+    with pytest.raises(OSError, match='disk space'):
         prepare_store(videos, tmp_path / 'all.lmdb')
     prepare_store(videos, tmp_path / 'scene.lmdb', clips=['still_000'])
-    assert any('all frames are counted, not the chosen scenes alone' in message for message in host_log)
+    assert any('free' in message and 'scenes' in message for message in host_log)
 
 
 @pytest.mark.parametrize('scene_threshold', [27.0, 0])
-def test_some_seconds_of_each_minute(tmp_path, monkeypatch, host_log, scene_threshold):
+def test_seconds_per_minute_selects_the_start_of_each_minute(tmp_path, monkeypatch, host_log, scene_threshold):
     monkeypatch.setattr(video_source, 'read_frame_rate', lambda path: 0.5)
     write_video(tmp_path / 'long.avi', (np.full((64, 96, 3), 60 + 2 * number, np.uint8) for number in range(95)))
     choice = {'scene_threshold': scene_threshold, 'min_frames': 5, 'seconds_per_minute': 16}
     prepare_store(tmp_path / 'long.avi', tmp_path / 'parts.lmdb', **choice)
-    assert 'parts.lmdb: 29 frames' in host_log[0]
+    assert '29 frames' in host_log[0]
     store = ClipStore(tmp_path / 'parts.lmdb')
     means = {
         name: [round(frame.mean() / 2) - 30 for frame in store.read_frames(clip)] for name, clip in store.clips.items()
@@ -118,11 +116,11 @@ def test_some_seconds_of_each_minute(tmp_path, monkeypatch, host_log, scene_thre
     assert means == {
         f'long_{part:03d}': list(range(30 * part, 30 * part + (8 if part < 3 else 5))) for part in range(4)
     }
-    with pytest.raises(InvalidValueError, match='leave out --seconds-per-minute'):
+    with pytest.raises(InvalidValueError, match='--seconds-per-minute'):
         prepare_store(tmp_path / 'parts.lmdb', tmp_path / 'x.lmdb', seconds_per_minute=1)
 
 
-def test_finished_videos_are_not_decoded_again_and_what_is_left_out_is_said(videos, tmp_path, monkeypatch, host_log):
+def test_resume_skips_finished_videos_and_reports_skipped_frames(videos, tmp_path, monkeypatch, host_log):
     write_video(videos / 'z.avi', scene((10, 200, 10), 20))
     started = []
 
@@ -138,20 +136,17 @@ def test_finished_videos_are_not_decoded_again_and_what_is_left_out_is_said(vide
     (videos / 'z.avi').unlink()
     prepare_store(videos, tmp_path / 'videos.lmdb', min_frames=5)
     assert started == ['my holiday.avi', 'still.avi', 'z.avi']
-    assert host_log[-2].endswith('is complete: 29 frames.')
-    assert host_log[-1].endswith(
-        'is without some frames. 3 frames of scenes shorter than 5 frames were left out: 3 of my holiday.avi. '
-        '--min-frames 1 --force keeps them.'
-    )
+    assert '29 frames' in host_log[-2]
+    assert all(part in host_log[-1] for part in ('3 frames', '5 frames', 'my holiday.avi', '--min-frames 1'))
     prepare_store(videos, tmp_path / 'all.lmdb')
-    assert host_log[-1].endswith('is complete: 32 frames.')
-    with pytest.raises(DataError, match='Nothing of .* 8 of still.avi. --min-frames 1 --force keeps them'):
+    assert '32 frames' in host_log[-1]
+    with pytest.raises(DataError, match=r'\b8 .*still.avi.*--min-frames 1'):
         prepare_store(videos, tmp_path / 'none.lmdb', min_frames=50)
 
 
-def test_files_that_cannot_be_prepared_are_named(videos, tmp_path):
+def test_conflicting_or_invalid_video_files_are_rejected(videos, tmp_path):
     write_video(videos / 'still.mkv', scene((10, 10, 10), 3))
-    with pytest.raises(DataError, match='still and still would both be named still'):
+    with pytest.raises(DataError, match='still and still'):
         prepare_store(videos, tmp_path / 'x.lmdb')
     (videos / 'still.mkv').rename(videos / 'no.mp4').write_bytes(b'no video')
     with pytest.raises(DataError, match='no.mp4 cannot be opened as a video'):

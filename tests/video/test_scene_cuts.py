@@ -1,4 +1,4 @@
-"""Parts of a video: sound, chapters and subtitles stay in time with its frames."""
+"""Tests that audio and chapters stay in sync with the frames when only part of a video is written."""
 
 from fractions import Fraction
 
@@ -13,11 +13,11 @@ from dlvr_plugin.video.reader import read_frames
 from tests.video.ffmpeg_videos import ffmpeg
 
 RATE, SOUND_RATE, SIZE = 25, 48000, (32, 48)
-FLASHES = (10, 40, 60)  # of 80 frames
+FLASHES = (10, 40, 60)  # frame indices in a video of 80 frames
 
 
 def write_flashes(path, codec):
-    """Write a video whose white frames begin with a click, with a chapter of 32 frames after another."""
+    """Write a video with a click at the start of each white frame, and a second chapter that starts at frame 32."""
     chapters = path.with_suffix('.chapters')
     parts = ((0, 1280, 'one'), (1280, 3200, 'two'))
     lines = [f'[CHAPTER]\nTIMEBASE=1/1000\nSTART={start}\nEND={end}\ntitle={name}' for start, end, name in parts]
@@ -35,7 +35,7 @@ def write_flashes(path, codec):
 
 
 def clicks(path):
-    """Return when clicks begin, in seconds."""
+    """Return the start times of the clicks in seconds."""
     found = []
     with av.open(str(path)) as container:
         for frame in container.decode(audio=0):
@@ -49,7 +49,7 @@ def clicks(path):
 
 
 @pytest.mark.parametrize(('suffix', 'codec'), [('.mkv', 'flac'), ('.mp4', 'aac'), ('.mov', 'pcm_f32le')])
-def test_a_click_stays_with_its_flash(tmp_path, suffix, codec):
+def test_audio_and_chapters_stay_in_sync_in_trimmed_video(tmp_path, suffix, codec):
     source = write_flashes(tmp_path / f'in{suffix}', codec)
     info, frames = probe_video(source), list(read_frames(source))
     assert [round(time * RATE) for time in clicks(source)] == list(FLASHES)

@@ -1,4 +1,4 @@
-"""What a result holds beside its frames, of sources that no container holds as they are; when it begins and ends."""
+"""Tests for copying, re-encoding and dropping non-video streams, and for the start and end times of the output."""
 
 from fractions import Fraction
 
@@ -16,14 +16,14 @@ TONE = ('-f', 'lavfi', '-i', 'sine=d=0.6:r=48000')
 
 @pytest.fixture(scope='module')
 def film(tmp_path_factory):
-    """An MP4 with two tracks of sound."""
+    """Create an MP4 with two audio tracks."""
     path = tmp_path_factory.mktemp('film') / 'film.mp4'
     ffmpeg(*PICTURE, *TONE, *TONE, '-map', '0', '-map', '1', '-map', '2', '-c:v', 'libx264', '-c:a', 'aac', str(path))
     return path
 
 
 def with_stream(film, path, kind):
-    """Add a stream of a kind that ffmpeg copies, but does not make, to a transport stream."""
+    """Write a transport stream with an extra stream of a type that ffmpeg can copy but not generate."""
     clock = Fraction(1, 90000)
     with av.open(str(film)) as source, av.open(str(path), 'w') as target:
         copies = {each.index: target.add_stream_from_template(each, opaque=True) for each in source.streams}
@@ -41,12 +41,12 @@ def with_stream(film, path, kind):
 
 
 def make_source(film, folder, kind):
-    """Make a source with a stream that is hard to keep."""
+    """Create a source video with a stream that the output containers do not support."""
     if kind == 'dvd_nav_packet':
         path = folder / 'a.vob'
         ffmpeg(*PICTURE, *TONE, *TONE, '-map', '0', '-map', '1', '-map', '2', '-c:v', 'mpeg2video', '-c:a', 'ac3',
                '-f', 'dvd', str(path))  # fmt: skip
-    elif kind == 'apac':  # spatial sound of telephones, beside ordinary one
+    elif kind == 'apac':  # spatial audio from phones, in addition to a regular audio track
         path = folder / 'a.mov'
         content = film.read_bytes()
         at = content.rindex(b'mp4a')
@@ -61,38 +61,38 @@ def make_source(film, folder, kind):
     [
         ('timed_id3', 'data stream 3 (timed_id3)', '.mp4'),
         ('klv', 'data stream 3 (klv)', '.mkv'),
-        ('dvb_teletext', 'subtitle stream 3 (of an unknown kind)', '.mov'),
-        ('dvb_teletext', 'subtitle stream 3 (of an unknown kind)', '.mkv'),
+        ('dvb_teletext', 'subtitle stream 3 (unknown codec)', '.mov'),
+        ('dvb_teletext', 'subtitle stream 3 (unknown codec)', '.mkv'),
         ('dvd_nav_packet', 'data stream 0 (dvd_nav_packet)', '.mp4'),
-        ('apac', 'audio stream 2 (of an unknown kind, SoundHandler)', '.mov'),
-        ('apac', 'audio stream 2 (of an unknown kind, SoundHandler)', '.mkv'),
+        ('apac', 'audio stream 2 (unknown codec, SoundHandler)', '.mov'),
+        ('apac', 'audio stream 2 (unknown codec, SoundHandler)', '.mkv'),
     ],
 )
-def test_a_stream_that_no_container_takes_is_left_out_and_named(film, tmp_path, kind, name, suffix):
+def test_unsupported_stream_is_dropped_and_reported(film, tmp_path, kind, name, suffix):
     source, out = make_source(film, tmp_path, kind), tmp_path / f'out{suffix}'
-    before = restore(source, out, changes=(f'{name} is left out',))
+    before = restore(source, out, changes=(f'{name} is dropped',))
     assert len(list(read_frames(out))) == len(before) == 15
     assert len(packets(out, 'audio')) == (1 if kind == 'apac' else 2)
 
 
 @pytest.mark.parametrize(('suffix', 'empty'), [('.mp4', {0x101}), ('.mkv', {0x102}), ('.mov', {0x101, 0x102})])
-def test_sound_that_is_announced_and_never_comes_is_left_out(film, tmp_path, suffix, empty):
+def test_empty_audio_stream_is_dropped(film, tmp_path, suffix, empty):
     source, out = tmp_path / 'a.ts', tmp_path / f'out{suffix}'
     ffmpeg('-i', str(film), '-map', '0', '-c', 'copy', str(source))
     content = source.read_bytes()
     parts = [content[at : at + 188] for at in range(0, len(content), 188)]
     source.write_bytes(b''.join(part for part in parts if (part[1] & 0x1F) << 8 | part[2] not in empty))
-    changes = tuple(f'audio stream {each - 0x100} (aac) is left out' for each in sorted(empty))
+    changes = tuple(f'audio stream {each - 0x100} (aac) is dropped' for each in sorted(empty))
     assert len(restore(source, out, changes=changes)) == 15
     with av.open(str(out)) as container:
         assert len(container.streams.audio) == 2 - len(empty)
 
 
 @pytest.mark.parametrize(('suffix', 'codec'), [('.mp4', 'aac'), ('.mkv', 'flac')])
-def test_sound_that_a_container_does_not_take_is_encoded_and_stays_in_time(tmp_path, suffix, codec):
+def test_unsupported_audio_is_reencoded_and_stays_in_sync(tmp_path, suffix, codec):
     source, out = tmp_path / 'a.wmv', tmp_path / f'out{suffix}'
     ffmpeg('-i', str(write_flashes(tmp_path / 'a.mkv', 'flac')), '-c:v', 'copy', '-c:a', 'wmav2', str(source))
-    before = restore(source, out, changes=(f'audio stream 1 (wmav2) becomes {codec.upper()}',))
+    before = restore(source, out, changes=(f'audio stream 1 (wmav2) is re-encoded as {codec.upper()}',))
     times = [float(frame.pts * frame.time_base) for frame in before]
     with av.open(str(out)) as container:
         assert container.streams.audio[0].codec_context.name == codec
@@ -103,9 +103,9 @@ def test_sound_that_a_container_does_not_take_is_encoded_and_stays_in_time(tmp_p
 
 @pytest.mark.parametrize(
     ('before', 'after', 'change'),
-    [('a.mp4', 'out.mkv', '(mov_text) becomes SRT'), ('a.mkv', 'out.mov', '(srt) becomes MOV TEXT')],
+    [('a.mp4', 'out.mkv', '(mov_text) is re-encoded as SRT'), ('a.mkv', 'out.mov', '(srt) is re-encoded as MOV TEXT')],
 )
-def test_subtitles_of_text_are_kept_by_every_container(tmp_path, before, after, change):
+def test_text_subtitles_are_converted_between_containers(tmp_path, before, after, change):
     source, out, text = tmp_path / before, tmp_path / after, tmp_path / 'a.srt'
     text.write_text('1\n00:00:00,040 --> 00:00:00,200\n<i>Hello</i>\n\n2\n00:00:00,240 --> 00:00:00,400\nThere\n\n')
     codec = 'mov_text' if source.suffix == '.mp4' else 'srt'
@@ -116,7 +116,7 @@ def test_subtitles_of_text_are_kept_by_every_container(tmp_path, before, after, 
 
 @pytest.mark.parametrize('codec', ['pcm_u8', 'pcm_s24le'])
 @pytest.mark.parametrize('suffix', ['.mp4', '.mkv', '.mov'])
-def test_uncompressed_sound_without_places_of_channels_loses_nothing(tmp_path, codec, suffix):
+def test_pcm_audio_without_channel_layout_is_preserved_losslessly(tmp_path, codec, suffix):
     source, out = tmp_path / 'a.avi', tmp_path / f'out{suffix}'
     ffmpeg(*PICTURE, *TONE, '-ac', '2', '-c:v', 'mjpeg', '-c:a', codec, str(source))
     restore(source, out)
@@ -126,7 +126,7 @@ def test_uncompressed_sound_without_places_of_channels_loses_nothing(tmp_path, c
     assert found == wanted
 
 
-def test_packets_shorter_than_a_tick_of_matroska_stay_in_time(tmp_path):
+def test_audio_packets_shorter_than_matroska_tick_keep_their_timestamps(tmp_path):
     source = tmp_path / 'a.mkv'
     ffmpeg(*PICTURE, *TONE, '-ac', '2', '-c:v', 'libx264', '-c:a', 'truehd', '-strict', '-2', str(source))
     restore(source, tmp_path / 'out.mkv')
@@ -134,33 +134,33 @@ def test_packets_shorter_than_a_tick_of_matroska_stay_in_time(tmp_path):
 
 
 @pytest.mark.parametrize('suffix', ['.mp4', '.mkv', '.mov'])
-def test_clocks_of_television_begin_at_the_picture(film, tmp_path, suffix):
+def test_broadcast_timestamps_are_shifted_to_start_at_first_frame(film, tmp_path, suffix):
     source, out = tmp_path / 'a.ts', tmp_path / f'out{suffix}'
     ffmpeg('-i', str(film), '-c', 'copy', '-output_ts_offset', '50000', str(source))
     before = restore(source, out)
     with av.open(str(source)) as container:
-        sound = float(container.streams.audio[0].start_time / 90000 - before[0].pts / 90000)
+        audio_offset = float(container.streams.audio[0].start_time / 90000 - before[0].pts / 90000)
     first = next(read_frames(out))
     assert float(first.pts * first.time_base) == pytest.approx(0, abs=0.03 if suffix == '.mkv' else 0)
     with av.open(str(out)) as container:
         assert float(container.duration / av.time_base) == pytest.approx(0.6, abs=0.05)
-    assert packets(out, 'audio')[0][0][1] - first.pts * first.time_base == pytest.approx(sound, abs=0.002)
+    assert packets(out, 'audio')[0][0][1] - first.pts * first.time_base == pytest.approx(audio_offset, abs=0.002)
 
 
 @pytest.mark.parametrize(('codec', 'suffix'), [('x264', '.mp4'), ('x264', '.mkv'), ('x265', '.mov'), ('av1', '.mp4')])
-def test_the_last_frame_is_shown_as_long_as_before(tmp_path, codec, suffix):
+def test_duration_of_last_frame_is_preserved(tmp_path, codec, suffix):
     source, out = tmp_path / 'a.gif', tmp_path / f'out{suffix}'
     ffmpeg(*PICTURE, '-vf', 'fps=10', '-final_delay', '300', str(source))
     before = restore(source, out, codec=codec)
     assert before[-1].duration == 300
     with av.open(str(out)) as container:
         assert float(container.duration / av.time_base) == pytest.approx(3.5, abs=0.01)
-    if suffix != '.mkv':  # which says how long the whole lasts
+    if suffix != '.mkv':  # Matroska stores only the total duration
         last = list(read_frames(out))[-1]
         assert last.duration * last.time_base == 3
 
 
-def test_quality_0_of_av1_is_the_best(film, tmp_path):
+def test_av1_quality_0_is_the_highest_quality(film, tmp_path):
     sizes = []
     for quality in (0, 1, 35):
         restore(film, tmp_path / 'out.mkv', codec='av1', quality=quality)
@@ -170,7 +170,7 @@ def test_quality_0_of_av1_is_the_best(film, tmp_path):
 
 
 @pytest.mark.parametrize('suffix', ['.mp4', '.mov'])
-def test_colours_are_named_though_the_source_names_none(tmp_path, suffix):
+def test_output_has_color_tags_if_source_is_untagged(tmp_path, suffix):
     source, out = tmp_path / 'a.avi', tmp_path / f'out{suffix}'
     ffmpeg(*PICTURE, '-c:v', 'mpeg4', str(source))
     restore(source, out, codec='x264' if suffix == '.mov' else 'ffv1')
@@ -179,21 +179,21 @@ def test_colours_are_named_though_the_source_names_none(tmp_path, suffix):
 
 
 def film_with(extra, folder):
-    """Return a film with a cover, which is a stream, or with a font, which is an attachment, and what was added."""
-    beside = folder / ('cover.png' if extra == 'cover' else 'font.ttf')
+    """Create a video with a cover art stream or a font attachment. Return its path and the added content."""
+    extra_file = folder / ('cover.png' if extra == 'cover' else 'font.ttf')
     if extra == 'cover':
-        ffmpeg(*PICTURE, '-frames:v', '1', str(beside))
-        ffmpeg(*PICTURE, '-i', str(beside), '-map', '0', '-map', '1', '-c:v:0', 'libx264', '-c:v:1', 'copy',
+        ffmpeg(*PICTURE, '-frames:v', '1', str(extra_file))
+        ffmpeg(*PICTURE, '-i', str(extra_file), '-map', '0', '-map', '1', '-c:v:0', 'libx264', '-c:v:1', 'copy',
                '-disposition:v:1', 'attached_pic', str(folder / 'a.mp4'))  # fmt: skip
-        return folder / 'a.mp4', beside.read_bytes()
-    beside.write_bytes(b'letters')
-    added = '-attach', str(beside), '-metadata:s:t', 'mimetype=font/ttf'
+        return folder / 'a.mp4', extra_file.read_bytes()
+    extra_file.write_bytes(b'letters')
+    added = '-attach', str(extra_file), '-metadata:s:t', 'mimetype=font/ttf'
     ffmpeg(*PICTURE, '-c:v', 'libx264', *added, str(folder / 'a.mkv'))
     return folder / 'a.mkv', b'letters'
 
 
-def beside_the_frames(path):
-    """Return the content and the type of what a file has beside its film."""
+def read_extra(path):
+    """Return the content and MIME type of a video's cover art or attachment."""
     with av.open(str(path)) as container:
         (extra,) = [stream for stream in container.streams if stream.index > 0]
         if extra.type == 'attachment':
@@ -203,7 +203,7 @@ def beside_the_frames(path):
 
 
 @pytest.mark.parametrize(
-    ('extra', 'suffix', 'kind', 'left_out'),
+    ('extra', 'suffix', 'kind', 'dropped'),
     [
         ('cover', '.mp4', 'image/png', None),
         ('cover', '.mkv', 'image/png', None),
@@ -213,12 +213,12 @@ def beside_the_frames(path):
         ('cover', '.mov', None, 'cover stream 1 (png)'),
     ],
 )
-def test_attachments_and_covers_are_kept_or_named(tmp_path, extra, suffix, kind, left_out):
+def test_attachments_and_covers_are_copied_or_reported_as_dropped(tmp_path, extra, suffix, kind, dropped):
     (source, content), out = film_with(extra, tmp_path), tmp_path / f'out{suffix}'
-    restore(source, out, changes=(f'{left_out} is left out',) if left_out else ())
+    restore(source, out, changes=(f'{dropped} is dropped',) if dropped else ())
     assert len(list(read_frames(out))) == 15
     if kind:
-        assert beside_the_frames(out) == (content, kind)
+        assert read_extra(out) == (content, kind)
     if suffix == '.mkv':
         restore(out, tmp_path / 'again.mkv')
-        assert beside_the_frames(tmp_path / 'again.mkv') == (content, kind)
+        assert read_extra(tmp_path / 'again.mkv') == (content, kind)
