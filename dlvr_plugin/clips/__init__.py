@@ -1,1 +1,1 @@
-"""What a clip is: frames in folders, in LMDBs and in video files, how they are read and how they are written."""
+"""Reading and writing of clips that are stored as frame folders, LMDB datasets or video files."""

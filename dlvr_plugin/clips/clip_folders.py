@@ -1,4 +1,4 @@
-"""Folders as people have them: what they show, and which folders below them hold the frames of clips."""
+"""Discovery of clips, frames and video files in a folder tree."""
 
 import functools
 import logging
@@ -13,10 +13,10 @@ from dlvr_plugin.video.reader import VIDEO_SUFFIXES
 
 IMAGE_SUFFIXES = ('.png', '.jpg', '.jpeg', '.bmp', '.tif', '.tiff', '.webp', '.ppm')
 
-_DEEPEST = 3  # levels below a root where images are looked for, to say where they are
-_SHARP = 'sharp', 'gt'  # what sharp versions of clips are called
-_SHOWN = 3  # names in an error
-_GOES_ON = re.compile(r'\d\d|[^\W\d_]{2}')  # two digits, or two letters: frame 1 is not the beginning of frame 10
+_DEEPEST = 3  # the number of folder levels that are searched for images, so that errors can point to them
+_SHARP = 'sharp', 'gt'  # common name prefixes of ground-truth folders
+_SHOWN = 3  # the number of names listed in an error message
+_INSIDE_TOKEN = re.compile(r'\d\d|[^\W\d_]{2}')  # two digits or two letters, so that frame1 does not match frame10
 
 
 class FlatFolderError(DataError):
@@ -24,37 +24,37 @@ class FlatFolderError(DataError):
 
 
 def list_visible(folder: str | Path) -> list['os.DirEntry[str]']:
-    """Return what a folder shows, in any order; nothing of one that may not be listed, with a warning.
+    """Return the non-hidden entries of a folder in arbitrary order. An unreadable folder is skipped with a warning.
 
-    Names that begin with a dot are left out: macOS writes ``._NAME`` beside files, and unfinished work is hidden.
+    Names that start with a dot are excluded, such as macOS ``._NAME`` files and this package's temporary files.
     """
     try:
         with os.scandir(folder) as entries:
             return [entry for entry in entries if not entry.name.startswith('.')]
-    except PermissionError as error:  # such as lost+found, where a disk begins
-        _warn(f'{folder} is left out, because it cannot be listed: {error.strerror}.')
+    except PermissionError as error:  # for example, lost+found at the root of a file system
+        _warn(f'Skipping {folder} because it cannot be listed: {error.strerror}.')
         return []
 
 
 @functools.cache
 def _warn(message: str) -> None:
-    """Warn once, however often a folder is looked at."""
+    """Log a warning only once, even if a folder is scanned repeatedly."""
     logging.getLogger('basicsr').warning(message)
 
 
 def list_folders(folder: str | Path) -> list[str]:
-    """Return the names of the folders in a folder, in any order."""
+    """Return the names of the subfolders of a folder, in arbitrary order."""
     return [entry.name for entry in list_visible(folder) if os.path.isdir(entry)]
 
 
 def list_frames(folder: str | Path) -> list[str]:
-    """Return the names of the images in a folder, in the order of time."""
+    """Return the names of the images in a folder, in natural sort order."""
     names = [entry.name for entry in list_visible(folder) if entry.name.lower().endswith(IMAGE_SUFFIXES)]
     return sorted(names, key=by_number)
 
 
 def list_videos(folder: Path) -> list[Path]:
-    """Return the video files in a folder, by name; a name that is not UTF-8 is a DataError."""
+    """Return the video files in a folder, sorted by name. Raise DataError if a name is not valid UTF-8."""
     names = [entry.name for entry in list_visible(folder) if entry.name.lower().endswith(VIDEO_SUFFIXES)]
     videos = [folder / name for name in sorted(names) if not (folder / name).is_dir()]
     for video in videos:
@@ -63,12 +63,12 @@ def list_videos(folder: Path) -> list[Path]:
 
 
 def check_one_kind(folder: Path) -> None:
-    """Demand of a folder with video files that no folders of frames lie beside them; else it is a DataError."""
-    beside = sorted(name for name in list_folders(folder) if list_frames(folder / name))
-    if beside:
+    """Raise DataError if a folder of video files also contains frame folders."""
+    frame_folders = sorted(name for name in list_folders(folder) if list_frames(folder / name))
+    if frame_folders:
         raise DataError(
-            f'{folder} holds video files and folders of frames ({beside[0]}). Which are the clips? Move the others to '
-            'another folder.'
+            f'{folder} contains both video files and frame folders ({frame_folders[0]}), so it is unclear which are '
+            'the clips. Move either the videos or the frame folders elsewhere.'
         )
 
 
@@ -82,7 +82,7 @@ def by_number(name: str) -> list[tuple[int, str]]:
 
 
 def common_suffix(known: Iterable[str], names: Sequence[str]) -> str:
-    """Return what follows known names in all names, empty for nothing or where it is not the same.
+    """Return the suffix that all ``names`` append to the ``known`` names, or an empty string if there is none.
 
     >>> common_suffix(['00000000', '00000001'], ['00000000x4', '00000001x4'])
     'x4'
@@ -90,20 +90,20 @@ def common_suffix(known: Iterable[str], names: Sequence[str]) -> str:
     known = set(known)
     for name in names:
         for end in range(len(name), 0, -1):
-            if name[:end] in known and not _GOES_ON.fullmatch(name[end - 1 : end + 1]):
+            if name[:end] in known and not _INSIDE_TOKEN.fullmatch(name[end - 1 : end + 1]):
                 return name[end:] if all(other.endswith(name[end:]) for other in names) else ''
     return ''
 
 
 def find_clip_folders(root: Path, subfolder: str = '') -> dict[str, list[str]]:
-    """Return the names of the frames of all clips, by the clip's folder below a root.
+    """Return the frame file names of every clip under a root, keyed by the clip's relative folder path.
 
-    Clips are the folders with images, or with images in a ``subfolder``; where the root has none, those one further
-    down, such as ``00001/0001``.
+    A clip is a folder that contains images, either directly or in ``subfolder``. If the root has no such folders, the
+    next level is searched, which finds clips such as ``00001/0001``.
 
     Raises:
-        DataError: The folders further down may be something else than clips, such as sharp and blurry versions of one.
-            Or the root is a clip itself. Or a name is not UTF-8.
+        DataError: The nested folders are ambiguous (for example, sharp and blurry versions of one clip), the root
+            itself is a clip, or a name is not valid UTF-8.
     """
     folders = ['']
     for _ in range(_DEEPEST):
@@ -117,15 +117,17 @@ def find_clip_folders(root: Path, subfolder: str = '') -> dict[str, list[str]]:
                     check_name(os.path.join(place, name))
         if clips:
             if not subfolder:
-                _check_further_down(root, list(clips))
+                _check_nested_folders(root, list(clips))
             return clips
     if list_frames(root):
-        raise FlatFolderError(f'{root} holds frames; expected a folder for each clip. Give the folder above.')
+        raise FlatFolderError(
+            f'{root} contains frames directly, but one subfolder per clip is expected. Pass its parent folder instead.'
+        )
     return {}
 
 
 def find_images(root: Path) -> dict[str, str]:
-    """Return the file names of the images in a flat folder, by their names without the extension.
+    """Return the file names of the images in a flat folder, keyed by their stems.
 
     Raises:
         DataError: Two images differ only in their extension, or a name is not UTF-8.
@@ -134,14 +136,14 @@ def find_images(root: Path) -> dict[str, str]:
     for name in list_frames(root):
         check_name(root / name)
         if (other := images.setdefault(Path(name).stem, name)) != name:
-            raise DataError(f'{root} contains two images with one name: {other} and {name}. Rename one of them.')
+            raise DataError(f'{root} contains two images with the same name: {other} and {name}. Rename one of them.')
     return images
 
 
-def _check_further_down(root: Path, folders: list[str]) -> None:
-    """Refuse folders further down of which it is not clear that they are clips, and together those of one set.
+def _check_nested_folders(root: Path, folders: list[str]) -> None:
+    """Raise DataError unless the nested folders are clearly the clips of one dataset.
 
-    It is where each folder has others of its own, or all are numbered, as in Vimeo90K.
+    They are accepted if no subfolder name is shared by all parents, or if all names are numbers, as in Vimeo90K.
     """
     if '/' not in folders[0]:
         return
@@ -149,18 +151,18 @@ def _check_further_down(root: Path, folders: list[str]) -> None:
     for folder in folders:
         above, _, part = folder.partition('/')
         parts.setdefault(above, set()).add(part)
-    above, of_first = next(iter(parts.items()))
+    above, first_parts = next(iter(parts.items()))
     common = sorted(set.intersection(*parts.values()))
     is_numbered = all(folder.replace('/', '').isdecimal() for folder in folders)
     if folders[0].count('/') == 1 and (is_numbered or not common):
         return
-    found = common or sorted(of_first)
+    found = common or sorted(first_parts)
     hint = ''
     if common:
         wanted = next((part for part in common if part.lower().startswith(_SHARP)), common[0])
         command = f'dlvr data prepare {root} NEW_FOLDER --subfolder {wanted}'
-        hint = f' If they are versions of one clip, take one of them: {command}'
+        hint = f' If they are versions of the same clip, select one: {command}'
     raise DataError(
-        f'{root} holds no clips: images lie further down, such as in {", ".join(found[:_SHOWN])} of {root / above}. If '
-        f'these are clips, give {root / above}.{hint}'
+        f'{root} contains no clips. The images are nested deeper, for example in {", ".join(found[:_SHOWN])} under '
+        f'{root / above}. If these folders are the clips, pass {root / above}.{hint}'
     )

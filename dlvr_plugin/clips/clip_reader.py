@@ -1,4 +1,4 @@
-"""Clips to compare: folders of frames, an LMDB, or video files, read in one way and strictly as 8-bit RGB."""
+"""A common reader for clips in frame folders, LMDB datasets and video files that accepts only 8-bit RGB frames."""
 
 import hashlib
 from collections.abc import Iterable, Iterator, Sequence
@@ -20,23 +20,23 @@ from dlvr_plugin.video.reader import VIDEO_SUFFIXES, OnCut, count_decodable_fram
 
 ClipKind = Literal['frames', 'videos']
 
-_LIST = 'meta_info.txt'  # of an LMDB
-_BATCH = 32  # frames that a thread hashes at a time
+_LIST = 'meta_info.txt'  # the frame list of an LMDB dataset
+_BATCH = 32  # frames per hashing task
 
 
 class ClipReader:
-    """Clips of one method, or the ground truth.
+    """Reads the clips of one method's results or of the ground truth.
 
     Args:
-        root: Folder of clip folders, LMDB, folder of video files, one a clip, or one video file.
-        allow_cut_videos: Take a video that ends before the frames that its file announces as it is.
+        root: A folder of clip folders, an LMDB dataset, a folder with one video file per clip, or a single video file.
+        allow_cut_videos: Use the readable part of a truncated video instead of raising an error.
         allow_images: Accept a flat folder of single images.
 
     Attributes:
-        cut_videos: In words, what is missing of the videos that were found cut, by clip.
+        cut_videos: A message for each video that was found to be truncated, by clip name.
 
     Raises:
-        DataError: The root does not exist, holds no clips, or both kinds.
+        DataError: The root does not exist, contains no clips, or contains both videos and frame folders.
     """
 
     def __init__(self, root: str | Path, *, allow_cut_videos: bool = False, allow_images: bool = False) -> None:
@@ -49,35 +49,35 @@ class ClipReader:
         elif self.root.is_dir():
             check_one_kind(self.root)
         self._num_frames: dict[str, int] = {}
-        self._digests: dict[str, list[str]] = {}  # of the files of clips that were hashed
+        self._digests: dict[str, list[str]] = {}  # the file digests of each clip that has been hashed
 
     @property
     def kind(self) -> ClipKind:
-        """What the clips are made of."""
+        """Whether the clips are stored as frames or as videos."""
         return 'frames' if self._store else 'videos'
 
     @property
     def names(self) -> list[str]:
-        """Names of the clips, sorted."""
+        """The sorted clip names."""
         return list(self._store.clips if self._store else self._videos)
 
     def name_like(self, known: Sequence[str]) -> None:
-        """Leave out what follows known names in those of all clips, such as the ``_x4`` of restored videos."""
+        """Strip a suffix that all clip names append to the ``known`` names, such as ``_x4`` in restored videos."""
         if suffix := common_suffix(known, self.names):
             self._videos = {name.removesuffix(suffix): path for name, path in self._videos.items()}
             if self._store:
                 self._store.clips = {name.removesuffix(suffix): clip for name, clip in self._store.clips.items()}
 
     def name_images_like(self, known: Sequence[str]) -> None:
-        """Apply ``ClipStore.name_images_like``. Clips with several frames and videos keep their names."""
+        """Strip a common suffix from the names of single images. Multi-frame clips and videos keep their names."""
         if self._store:
             self._store.name_images_like(known)
 
     def num_frames(self, clip: str) -> int:
-        """Return how many frames a clip has; of a video those that can be decoded, which takes a while.
+        """Return the number of frames in a clip. A video is fully decoded to count them, which can be slow.
 
         Raises:
-            DataError: A video ends before the frames that its file announces, and that is not allowed.
+            DataError: A video is truncated and ``allow_cut_videos`` is False.
         """
         if self._store:
             return len(self._store.clips[clip].frames)
@@ -99,13 +99,13 @@ class ClipReader:
         return [found.frame_name(index) for index in range(len(found.frames))]
 
     def frame_rate(self, clip: str) -> float | None:
-        """Return the frames a second that a video announces, None for a clip of frames."""
+        """Return the frame rate that a video declares, or None if the clip is stored as frames."""
         return None if self._store else read_frame_rate(self._videos[clip])
 
     def hash_files(self, clip: str) -> dict[str, str]:
-        """Return the SHA-256, hexadecimal, of what a clip is made of, by name: a file a frame, a record, or the video.
+        """Return the SHA-256 hex digests of a clip's frame files, LMDB records or video file, keyed by name.
 
-        From then on, what is read of the clip must be what was hashed.
+        After this call, reading the clip raises an error if its content no longer matches the digests.
 
         Raises:
             DataError: A frame is missing or empty.
@@ -114,7 +114,7 @@ class ClipReader:
             names, digests = [self._videos[clip].name], [hash_file(self._videos[clip])]
         else:
             names = [Path(frame).name for frame in self._store.clips[clip].frames]
-            first = self._hash_frames(clip, range(1))  # opens an LMDB, which refuses two threads that do so at once
+            first = self._hash_frames(clip, range(1))  # opens the LMDB first, as two threads cannot open it at once
             batches = [range(start, min(start + _BATCH, len(names))) for start in range(1, len(names), _BATCH)]
             with ThreadPoolExecutor() as pool:
                 digests = [*first, *chain.from_iterable(pool.map(partial(self._hash_frames, clip), batches))]
@@ -126,70 +126,70 @@ class ClipReader:
         return [_hash(self._store.read_bytes(self._store.clips[clip], index)) for index in indices]
 
     def hash_list(self) -> dict[str, str] | None:
-        """Return the SHA-256 of the list of an LMDB's frames, None where the clips lie in files of their own.
+        """Return the SHA-256 of an LMDB dataset's frame list, or None if the clips are not in an LMDB.
 
-        This is all that evaluations of older versions know of an LMDB. It tells raw records apart, which have their
-        checksums in it, and no others.
+        Evaluations from older versions recorded only this digest for an LMDB. It identifies the content only for raw
+        records, whose checksums are part of the list.
         """
         if not self._store or not self._store.is_lmdb:
             return None
         return {_LIST: hash_file(self.root / _LIST)}
 
     def list_has_checksums(self) -> bool:
-        """Tell whether the list of an LMDB's frames has a checksum of each of them."""
+        """Return True if the frame list of an LMDB dataset has a checksum for every frame."""
         return all(record.checksum for record in read_records(self.root))
 
     def check_frames(self, clips: Iterable[str]) -> None:
-        """Demand frames that ``read_frames`` takes, by their headers: see ``ClipStore.check_frames``."""
+        """Raise DataError if the image headers show that a frame cannot be read as 8-bit RGB without loss."""
         if self._store:
             self._store.check_frames(self._store.clips[clip] for clip in clips)
 
     def where(self, clip: str, index: int) -> str:
-        """Return what an error calls a frame."""
+        """Return the location of a frame for use in error messages."""
         if self._store:
             return self._store.where(self._store.clips[clip], index)
         return f'{self._videos[clip]} (clip {clip}, frame {index})'
 
     def read_frames(self, clip: str, start: int = 0, stop: int | None = None) -> Iterator[np.ndarray]:
-        """Read frames of a clip, by default all; ``stop`` is the frame after the last one.
+        """Read the frames of a clip from ``start`` (inclusive) to ``stop`` (exclusive). The default is all frames.
 
         Yields:
             Images (h, w, 3), BGR, uint8.
 
         Raises:
-            DataError: A frame is damaged, or 8-bit RGB cannot hold it: 16 bits a channel, or transparent pixels; or it
-                is no longer what ``hash_files`` found. Or a video ends too early.
+            DataError: A frame is corrupt, has 16 bits per channel or transparent pixels, or has changed since
+                ``hash_files`` was called. Also raised for a truncated video.
         """
         if self._store:
             for index in range(start, self.num_frames(clip) if stop is None else stop):
                 yield self._read(self._store, clip, index)
-        else:  # a video can be read from its beginning only
+        else:  # videos are always decoded from the beginning
             yield from islice(read_video(self._videos[clip], on_cut=self._on_cut(clip)), start, stop)
             if clip in self._digests:
-                self._demand_unchanged(clip, 0, hash_file(self._videos[clip]))
+                self._check_unchanged(clip, 0, hash_file(self._videos[clip]))
 
     def _read(self, store: ClipStore, clip: str, index: int) -> np.ndarray:
         content = store.read_bytes(store.clips[clip], index)
         if clip in self._digests:
-            self._demand_unchanged(clip, index, _hash(content))
+            self._check_unchanged(clip, index, _hash(content))
         return store.decode(content, store.clips[clip], index, strict=True)
 
-    def _demand_unchanged(self, clip: str, index: int, digest: str) -> None:
+    def _check_unchanged(self, clip: str, index: int, digest: str) -> None:
         if digest != self._digests[clip][index]:
             raise DataError(
-                f'{self.where(clip, index)} has changed while it was being measured or shown. Run the command again '
-                'when nothing writes to it any more.'
+                f'{self.where(clip, index)} has changed while it was being read. Run the command again when no other '
+                'process is writing to it.'
             )
 
 
 def find_difference_to_rgb(image: np.ndarray) -> str | None:
-    """Return what an image, decoded as it is, has that 8-bit RGB has not; None for nothing. For older programs."""
+    """Describe how a decoded image differs from 8-bit RGB, or return None. Retained for backward compatibility."""
     if image.dtype != np.uint8:
-        return f'has {8 * image.itemsize} bits a channel'
+        return f'has {8 * image.itemsize} bits per channel'
     num_channels = 1 if image.ndim == 2 else image.shape[2]
     if num_channels == 4:
         return 'has an alpha channel'
-    return None if num_channels == 3 else f'has {num_channels} channel{"s" if num_channels > 1 else ""} (grey)'
+    return None if num_channels == 3 else f'has {num_channels} channel{"s" if num_channels > 1 else ""} (grayscale)'
 
 
 def _hash(content: bytes | RawRecord) -> str:
@@ -197,7 +197,7 @@ def _hash(content: bytes | RawRecord) -> str:
 
 
 def _list_videos(root: Path) -> dict[str, Path]:
-    """Return the video files below a folder, or the one that the root is, by name."""
+    """Return the video files in a folder, or the root itself if it is a video file, keyed by stem."""
     check_name(root)
     if root.exists() and not root.is_dir() and root.suffix.lower() in VIDEO_SUFFIXES:
         return {root.stem: root}
@@ -206,7 +206,10 @@ def _list_videos(root: Path) -> dict[str, Path]:
     videos: dict[str, Path] = {}
     for path in sorted(list_videos(root), key=lambda path: by_number(path.name)):
         if path.stem in videos:
-            raise DataError(f'{root} holds two videos of one name: {videos[path.stem].name} and {path.name}.')
+            raise DataError(
+                f'{root} contains two videos with the same name: {videos[path.stem].name} and {path.name}. Rename one '
+                'of them.'
+            )
         videos[path.stem] = path
     return videos
 
@@ -218,6 +221,6 @@ def _open_store(root: Path, *, allow_images: bool) -> ClipStore:
         if (root / 'data.mdb').exists() or root.suffix == '.lmdb':
             raise
         raise DataError(
-            f'{root} holds neither folders of frames ({", ".join(IMAGE_SUFFIXES)}) nor video files '
-            f'({", ".join(VIDEO_SUFFIXES[:4])} and the like).'
+            f'{root} contains neither frame folders ({", ".join(IMAGE_SUFFIXES)}) nor video files '
+            f'({", ".join(VIDEO_SUFFIXES[:4])}, etc.).'
         ) from error

@@ -1,4 +1,4 @@
-"""Clips of frames in folders or in an LMDB: which there are, and how a frame is read."""
+"""Listing of clips and reading of frames in datasets that are stored as folders or as an LMDB."""
 
 import io
 import re
@@ -19,8 +19,8 @@ from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.files import what_is_wrong_with
 from dlvr_plugin.core.regular_files import MOST_BYTES_OF_IMAGE, check_name, open_regular, read_list, read_regular
 
-_MOST_HEADERS, _MOST_DECODED = 10_000, 50  # frames that are looked at before a run
-_HEADER = 2**12  # bytes at the beginning of a record
+_MOST_HEADERS, _MOST_DECODED = 10_000, 50  # the maximum numbers of frames that are checked before a run
+_HEADER = 2**12  # the number of bytes that are read to parse a record's image header
 _META_LINE = re.compile(r'(?P<name>\S+) (?P<number>\d+) \((?P<height>\d+),(?P<width>\d+)(,\d+)?\)')
 _LMDB_META_LINE = re.compile(
     r'(?P<key>\S+)\.(?P<suffix>\w+) \((?P<height>\d+),(?P<width>\d+)(,\d+)?\) \d+( (?P<checksum>[0-9a-f]{8}))?'
@@ -29,29 +29,29 @@ _LMDB_META_LINE = re.compile(
 
 @dataclass(frozen=True)
 class Clip:
-    """Frames that follow one another."""
+    """A sequence of consecutive frames."""
 
     name: str
-    frames: tuple[str, ...]  # file of each frame below the root, or its LMDB key, in the order of time
-    size: tuple[int, int] | None = None  # height and width of every frame, None where it is not known yet
+    frames: tuple[str, ...]  # the relative file path or LMDB key of each frame, in temporal order
+    size: tuple[int, int] | None = None  # the height and width of all frames, or None if not yet known
 
     def frame_name(self, index: int) -> str:
-        """Return the name of a frame without its clip and its extension."""
+        """Return the name of a frame without the clip prefix and the file extension."""
         return Path(self.frames[index]).stem
 
 
 @dataclass(frozen=True)
 class Record:
-    """A line of the ``meta_info.txt`` of an LMDB, ``clip/frame.png (h,w,c) level [checksum]``."""
+    """One line of an LMDB dataset's ``meta_info.txt``, in the format ``clip/frame.png (h,w,c) level [checksum]``."""
 
     key: str  # ``clip/frame``
-    suffix: str  # 'png', or 'npy' for a raw one
+    suffix: str  # 'png', or 'npy' for a raw record
     size: tuple[int, int]
-    checksum: str | None = None  # CRC-32, 8 hexadecimal digits; None in an LMDB of the framework's own
+    checksum: str | None = None  # CRC-32 as 8 hex digits; None in LMDB datasets created by BasicSR
 
     @property
     def clip(self) -> str:
-        """Name of its clip."""
+        """The name of the clip that the frame belongs to."""
         return self.key.rsplit('/', 1)[0]
 
     def __str__(self) -> str:
@@ -61,20 +61,20 @@ class Record:
 
 
 class NoClipsError(DataError):
-    """A folder in which there are no clips."""
+    """A folder contains no clips."""
 
 
 class ClipStore:
-    """Clips below one root.
+    """A dataset of clips, stored as frame folders or as an LMDB.
 
     Args:
-        root: Folder of clip folders, or an LMDB as the framework or ``dlvr data prepare`` makes it.
-        is_lmdb: Whether the root is an LMDB; None looks.
-        subfolder: Where the frames lie below a clip's folder.
+        root: A folder of clip folders, or an LMDB dataset created by BasicSR or ``dlvr data prepare``.
+        is_lmdb: Whether the root is an LMDB. None detects this automatically.
+        subfolder: The folder inside each clip folder that contains the frames.
         allow_images: Accept a flat folder of images. Each image is then a clip of one frame.
 
     Raises:
-        DataError: The root does not exist, holds no clips, or is an LMDB that is not finished or cut off.
+        DataError: The root does not exist, contains no clips, or is an incomplete or truncated LMDB.
     """
 
     def __init__(
@@ -90,7 +90,7 @@ class ClipStore:
         check_name(self.root)
         self.clips = {clip.name: clip for clip in found}
         if not self.clips:
-            raise NoClipsError(f'{self.root} holds no clips: no folder with images ({", ".join(IMAGE_SUFFIXES)}).')
+            raise NoClipsError(f'{self.root} contains no clips: no subfolder has images ({", ".join(IMAGE_SUFFIXES)}).')
 
     @property
     def has_single_images(self) -> bool:
@@ -98,12 +98,12 @@ class ClipStore:
         return all(len(clip.frames) == 1 for clip in self.clips.values())
 
     def name_images_like(self, known: Iterable[str]) -> None:
-        """Remove a suffix that follows known names in the names of all single images, such as the ``x4`` of DIV2K."""
+        """Strip a suffix that all single-image names append to the ``known`` names, such as ``x4`` in DIV2K."""
         if self.has_single_images and (suffix := common_suffix(known, list(self.clips))):
             self.clips = {name.removesuffix(suffix): clip for name, clip in self.clips.items()}
 
     def _check_kind(self) -> None:
-        """Demand an LMDB, or folders, as was said."""
+        """Raise DataError if the dataset's format (LMDB or folders) does not match ``is_lmdb``."""
         if (self.root / 'data.mdb').exists() and not self.is_lmdb:
             raise DataError(f'{self.root} is an LMDB, not a folder of clips. Set io_backend.type: lmdb.')
         if self.is_lmdb and not _looks_like_lmdb(self.root) and any(self._list_folders()):
@@ -127,7 +127,8 @@ class ClipStore:
         for record in read_records(self.root):
             if sizes.setdefault(record.clip, record.size) != record.size:
                 raise DataError(
-                    f'{self.root}/meta_info.txt: frame {record.key} is {record.size}, its clip is {sizes[record.clip]}.'
+                    f'{self.root}/meta_info.txt: frame {record.key} has the size {record.size}, but the other frames '
+                    f'in its clip have the size {sizes[record.clip]}.'
                 )
             keys.setdefault(record.clip, []).append(record.key)
         if problem := find_lmdb_problem(self.root):
@@ -139,11 +140,11 @@ class ClipStore:
         """Read a frame.
 
         Returns:
-            Image (h, w, 3), BGR, uint8; of a raw record a view that is valid as long as the store.
+            An image (h, w, 3), BGR, uint8. For a raw record, this is a view that is valid while the dataset is open.
 
         Raises:
-            DataError: The frame is missing, damaged, or of another size than its clip; or, if ``strict``, 8-bit RGB
-                cannot hold it: it has 16 bits a channel, or transparent pixels.
+            DataError: The frame is missing, is corrupt, or differs in size from its clip. With ``strict``, also raised
+                if the frame has 16 bits per channel or transparent pixels.
         """
         return self.decode(self.read_bytes(clip, index), clip, index, strict=strict)
 
@@ -157,20 +158,21 @@ class ClipStore:
         flag: DecodeFlag = 'color',
         on_loss: Callable[[str], None] | None = None,
     ) -> np.ndarray:
-        """Decode a frame from what ``read_bytes`` returned; otherwise as ``read``.
+        """Decode a frame from the result of ``read_bytes``. See ``read`` for the return value and exceptions.
 
-        Another ``flag`` than 'color' gives what ``decode_image`` gives. What 8-bit RGB cannot hold is told ``on_loss``
-        in words; by default it is an error if ``strict``, and nothing else.
+        A ``flag`` other than 'color' is passed to ``decode_image``. If conversion to 8-bit RGB loses information,
+        ``on_loss`` is called with a description. Without ``on_loss``, the loss is an error if ``strict`` is set and is
+        ignored otherwise.
         """
 
-        def refuse(loss: str) -> None:
+        def reject(loss: str) -> None:
             if strict:
                 raise DataError(f'{self.where(clip, index)} {loss}. {self.how_to_convert}')
 
         if isinstance(content, RawRecord):
             image = content.decode()
         elif flag == 'color':
-            image = decode_frame(content, self._source(clip, index), on_loss=on_loss or refuse)
+            image = decode_frame(content, self._source(clip, index), on_loss=on_loss or reject)
         else:
             image = decode_image(content, self._source(clip, index), flag=flag)
         if clip.size is not None and image.shape[:2] != clip.size:
@@ -182,35 +184,36 @@ class ClipStore:
 
     @property
     def how_to_convert(self) -> str:
-        """What to do about frames that 8-bit RGB cannot hold."""
-        root = self.root if self.root.name.strip('.') else self.root.resolve()  # . and .. are no names
+        """A hint with the command that converts the dataset to 8-bit RGB."""
+        root = self.root if self.root.name.strip('.') else self.root.resolve()  # . and .. have no usable name
         target = root.with_name(f'{root.stem}_rgb{root.suffix}')
         command = f'dlvr data prepare {shlex.quote(str(self.root))} {shlex.quote(str(target))} --lossy'
         return f'Convert it to 8-bit RGB first: {command}'
 
     def check_frames(self, clips: Iterable[Clip]) -> None:
-        """Demand, before the work, frames that 8-bit RGB can hold, by their headers.
+        """Check the image headers before a run to make sure that the frames can be read as 8-bit RGB without loss.
 
-        Of more than 10,000 frames so many are looked at, spread evenly. Whether those with an alpha channel are opaque
-        is seen in up to 50 of them. What is left is refused when it is read.
+        At most 10,000 evenly spaced frames are checked. Up to 50 frames with an alpha channel are decoded to check that
+        they are opaque. The remaining frames are checked when they are read.
 
         Raises:
-            DataError: A frame that ``read`` refuses if it is strict. What cannot be read is left to that.
+            DataError: A frame has more than 8 bits per channel or transparent pixels. Unreadable frames are reported
+                later by ``read``.
         """
         try:
             self._check_headers([(clip, i) for clip in clips for i in range(1 if self.is_lmdb else len(clip.frames))])
         finally:
-            self._lmdb = None  # an environment that is open must not meet a fork, nor a second one of this process
+            self._lmdb = None  # an open LMDB environment must not be inherited by a fork or opened twice in a process
 
     def _check_headers(self, frames: Sequence[tuple[Clip, int]]) -> None:
-        if self.is_lmdb and frames and is_raw(self._find_record(*frames[0])):  # and so are all others
+        if self.is_lmdb and frames and is_raw(self._find_record(*frames[0])):  # then all records are raw
             return
         with_alpha = []
         for clip, index in frames[:: -(-len(frames) // _MOST_HEADERS) or 1]:
             channels = self._read_channels(clip, index)
             if channels is not None and channels.num_bits > 8:
                 raise DataError(
-                    f'{self.where(clip, index)} has {channels.num_bits} bits a channel. {self.how_to_convert}'
+                    f'{self.where(clip, index)} has {channels.num_bits} bits per channel. {self.how_to_convert}'
                 )
             if channels is not None and channels.has_alpha:
                 with_alpha.append((clip, index))
@@ -218,7 +221,7 @@ class ClipStore:
             self.read(clip, index, strict=True)
 
     def _read_channels(self, clip: Clip, index: int) -> Channels | None:
-        """Return what channels a frame has; None for what cannot be read."""
+        """Return the channel information from a frame's header, or None if the header cannot be read."""
         source = self._source(clip, index)
         try:
             if self.is_lmdb:
@@ -229,7 +232,7 @@ class ClipStore:
             return None
 
     def read_bytes(self, clip: Clip, index: int) -> bytes | RawRecord:
-        """Read a frame as it is stored; ``Raises:`` as ``read``, where it is missing."""
+        """Return the stored bytes of a frame without decoding them. Raise DataError if it is missing or empty."""
         source = self._source(clip, index)
         if not self.is_lmdb:
             content: bytes | memoryview = read_regular(self.root / clip.frames[index], most_bytes=MOST_BYTES_OF_IMAGE)
@@ -239,7 +242,7 @@ class ClipStore:
                 return RawRecord(content, source)
         if not content:
             raise DataError(f'{source} is empty.')
-        if isinstance(content, memoryview):  # in the map of an LMDB, and read whole in a moment
+        if isinstance(content, memoryview):  # a memory-mapped LMDB record that is about to be read in full
             prefetch([np.frombuffer(content, np.uint8)])
         return bytes(content)
 
@@ -249,14 +252,14 @@ class ClipStore:
         return self._lmdb.get(clip.frames[index])
 
     def read_frames(self, clip: Clip, indices: Iterable[int] | None = None) -> Iterator[np.ndarray]:
-        """Read frames of a clip, strictly, all of them by default, and demand one size of them; see ``read``."""
+        """Read frames of a clip (all by default) in strict mode, and raise DataError if their sizes differ."""
         for index in range(len(clip.frames)) if indices is None else indices:
             image = self.read(clip, index, strict=True)
             clip = replace(clip, size=image.shape[:2])
             yield image
 
     def where(self, clip: Clip, index: int) -> str:
-        """Return what an error calls a frame."""
+        """Return the location of a frame for use in error messages."""
         return f'{self._source(clip, index)} (clip {clip.name}, frame {index})'
 
     def _source(self, clip: Clip, index: int) -> str:
@@ -264,29 +267,29 @@ class ClipStore:
         return f'key {frame} of {self.root}' if self.is_lmdb else str(self.root / frame)
 
     def __getstate__(self) -> dict[str, object]:
-        """Leave the open reader behind: a spawned worker opens its own."""
+        """Exclude the open LMDB reader from pickling, so that a spawned worker opens its own."""
         return {**self.__dict__, '_lmdb': None}
 
 
 def _looks_like_lmdb(root: Path) -> bool:
-    """Tell whether a path is an LMDB, or is named as one."""
+    """Return True if a path contains an LMDB file or has the ``.lmdb`` extension."""
     return root.suffix == '.lmdb' or (root / 'data.mdb').exists()
 
 
 def find_png_loss(content: bytes | RawRecord) -> str | None:
-    """Return what a PNG holds by its header that 8-bit RGB cannot, None for nothing. For older programs."""
+    """Describe how a PNG header differs from 8-bit RGB, or return None. Retained for backward compatibility."""
     if isinstance(content, RawRecord) or content[:4] != b'\x89PNG':
         return None
-    if content[24] == 16:  # bits a sample, then the type of colour, follow the size in the header
-        return 'has 16 bits a channel'
+    if content[24] == 16:  # in the header, the bit depth and the color type follow the size
+        return 'has 16 bits per channel'
     return 'has an alpha channel' if content[25] in (4, 6) else None
 
 
 def read_records(root: str | Path) -> Iterator[Record]:
-    """Read the ``meta_info.txt`` of an LMDB; one that is missing, or has a line of another form, is a DataError."""
+    """Parse the ``meta_info.txt`` of an LMDB dataset. Raise DataError if it is missing or has a malformed line."""
     path = Path(root) / 'meta_info.txt'
     if not path.exists():
-        raise DataError(f'{path} is missing: {root} is no LMDB of clips, or one that was not finished.')
+        raise DataError(f'{path} is missing, so {root} is not an LMDB dataset of clips or is incomplete.')
     for number, line in read_list(path).items():
         match = _LMDB_META_LINE.fullmatch(line)
         if match is None or '/' not in match['key']:
@@ -296,10 +299,10 @@ def read_records(root: str | Path) -> Iterator[Record]:
 
 
 def read_meta_info(path: str | Path) -> dict[str, tuple[int, tuple[int, int]]]:
-    """Return number of frames and size (h, w) by clip, of a meta file of lines ``clip frames (h,w,c)``.
+    """Parse a meta info file with lines ``clip frames (h,w,c)``, and return the frame count and size (h, w) per clip.
 
     Raises:
-        DataError: The file is missing, or a line has another form.
+        DataError: The file is missing or has a malformed line.
     """
     path = Path(path)
     if path.is_dir() or not path.exists():
@@ -314,7 +317,7 @@ def read_meta_info(path: str | Path) -> dict[str, tuple[int, tuple[int, int]]]:
 
 
 def format_meta_line(name: str, num_frames: int, size: tuple[int, ...]) -> str:
-    """Return the line of a clip in a meta file, as ``read_meta_info`` takes it; ``size`` begins with (h, w).
+    """Format the line for a clip in a meta info file. Only the first two entries of ``size``, (h, w), are used.
 
     >>> format_meta_line('000', 100, (720, 1280)).strip()
     '000 100 (720,1280,3)'
@@ -323,7 +326,7 @@ def format_meta_line(name: str, num_frames: int, size: tuple[int, ...]) -> str:
 
 
 def missing_frames(clip: Clip) -> list[str]:
-    """Return the names that a clip of numbered frames lacks between its first and its last; any even step is fine."""
+    """Return the names of the frames that are missing from a numbered clip. Any constant frame step is allowed."""
     names = [clip.frame_name(index) for index in range(len(clip.frames))]
     if len(names) < 2 or not all(name.isdecimal() for name in names):
         return []
@@ -334,12 +337,12 @@ def missing_frames(clip: Clip) -> list[str]:
 
 
 def check_pair(gt_store: ClipStore, lq_store: ClipStore, name: str) -> None:
-    """Demand that a clip has the same frames, by name, in both stores.
+    """Check that a clip has the same frame names in the ground-truth and low-quality datasets.
 
-    Those of low quality may have one suffix after all names, such as ``00000000x4.png``.
+    The low-quality names can have a common suffix, such as ``00000000x4.png``.
 
     Raises:
-        DataError: The clip or a frame is missing in one of them.
+        DataError: The clip or one of its frames is missing from either dataset.
     """
     for store in (gt_store, lq_store):
         if name not in store.clips:

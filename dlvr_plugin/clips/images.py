@@ -1,4 +1,4 @@
-"""Images (h, w, 3), BGR, uint8: decoded with the name of what is damaged, written atomically, placed side by side."""
+"""Decoding, writing and labeling of images. Images are (h, w, 3), BGR, uint8 unless stated otherwise."""
 
 import struct
 import zlib
@@ -27,63 +27,64 @@ _FLAGS = {
     'any_depth': cv2.IMREAD_COLOR | cv2.IMREAD_ANYDEPTH,
 }
 _JPEG_START, _JPEG_END, _PNG_START = b'\xff\xd8', b'\xff\xd9', b'\x89PNG\r\n\x1a\n'
-_EXIF_MARKS = (b'Exif', b'eXIf', b'EXIF')  # of JPEG, PNG and WebP; OpenCV turns 'unchanged' images by none of them
-_MOST_PIXELS = 2**28  # 16384x16384, eight times a frame of 8K
-_PNG_ALPHA = b'\4', b'\6'  # types of colour
-_TIFF_SIZE, _TIFF_BITS = (256, 257), 258  # the tags of width and height, and of the bits of each channel
+_EXIF_MARKS = (b'Exif', b'eXIf', b'EXIF')  # in JPEG, PNG and WebP; OpenCV ignores the orientation with 'unchanged'
+_MOST_PIXELS = 2**28  # 16384x16384, eight times the size of an 8K frame
+_PNG_ALPHA = b'\4', b'\6'  # the PNG color types with an alpha channel
+_TIFF_SIZE, _TIFF_BITS = (256, 257), 258  # the TIFF tags for width and height, and for bits per channel
 _ORIENTATION, _TURNED = 0x0112, range(5, 9)  # the EXIF tag, and its values that swap height and width
-_LONGEST_END = 2**16 + 2**12  # of a PNG, behind the picture: EXIF data, and some text
+_LONGEST_END = 2**16 + 2**12  # the bytes at the end of a PNG that are searched: EXIF data and some text
 _GAP, _PAPER, _INK = 6, 255, (40, 40, 40)
-LABEL_HEIGHT = 20  # of text that is read at the size of a picture's pixels
+LABEL_HEIGHT = 20  # in pixels, for text that is legible at 100% zoom
 
 
 def decode_image(content: bytes | memoryview, source: str, *, flag: DecodeFlag = 'color') -> np.ndarray:
     """Decode the content of an image file.
 
     Args:
-        content: PNG, JPEG or whatever else OpenCV reads.
-        source: What an error calls it.
-        flag: 'color' gives (h, w, 3), BGR, uint8; 'any_depth' the same with the bits of the file; 'grayscale' (h, w);
-            'unchanged' the bits and channels of the file.
+        content: The bytes of a PNG, a JPEG or any other format that OpenCV supports.
+        source: The name of the image, for error messages.
+        flag: 'color' returns (h, w, 3), BGR, uint8. 'any_depth' does the same but preserves the bit depth. 'grayscale'
+            returns (h, w). 'unchanged' preserves the bit depth and the channels.
 
     Returns:
-        The image, upright: turned as its EXIF orientation says. One with an alpha channel is not, if it is 'unchanged'.
+        The image with its EXIF orientation applied. With 'unchanged', images with an alpha channel are not rotated.
 
     Raises:
-        DataError: It is cut off, cannot be decoded, or would take too much memory.
+        DataError: The image is truncated, cannot be decoded, or would need too much memory.
     """
     content = bytes(content)
     if content[:2] == _JPEG_START and content.rfind(_JPEG_END, -4096) < 0:
-        raise DataError(f'{source} is cut off: a JPEG without its end ({len(content)} bytes).')
+        raise DataError(f'{source} is truncated: the JPEG end marker is missing ({len(content)} bytes).')
     image = _imdecode(content, source, _FLAGS[flag])
     if flag == 'unchanged' and image is not None and not _has_alpha(image) and _has_exif(content):
         image = _imdecode(content, source, cv2.IMREAD_ANYDEPTH | cv2.IMREAD_ANYCOLOR)
     if image is None:
-        raise DataError(f'{source} cannot be decoded: it is cut off or damaged ({len(content)} bytes).')
+        raise DataError(f'{source} cannot be decoded: it is truncated or corrupt ({len(content)} bytes).')
     return image
 
 
 def decode_frame(
     content: bytes | memoryview, source: str, *, on_loss: Callable[[str], None], num_bits: Literal[8, 16] = 8
 ) -> np.ndarray:
-    """Decode the content of an image file as a frame of a video, however the file holds it: grey, palette, alpha.
+    """Decode an image file to a three-channel video frame, converting grayscale, palette and alpha images.
 
     Args:
-        content: As for ``decode_image``.
-        source: What an error calls it.
-        on_loss: Takes in words what the frame loses: bits, or transparency. It may raise an error.
-        num_bits: Most bits a channel that the frame may have.
+        content: The bytes of the image file.
+        source: The name of the image, for error messages.
+        on_loss: Called with a description if bit depth or transparency is lost. It can raise an error.
+        num_bits: The maximum number of bits per channel in the result.
 
     Returns:
-        Image (h, w, 3), BGR, upright; uint8, or uint16 where ``num_bits`` allows it and the file has more than 8.
+        An image (h, w, 3), BGR, with its EXIF orientation applied. It is uint16 if ``num_bits`` is 16 and the file has
+        more than 8 bits per channel, and uint8 otherwise.
 
     Raises:
-        DataError: As ``decode_image``; or the file holds no whole numbers.
+        DataError: The image cannot be decoded, or its pixels are not 8-bit or 16-bit integers.
     """
     content = bytes(content)
     image = decode_image(content, source, flag='unchanged' if _may_be_transparent(content) else 'any_depth')
     if image.dtype not in (np.uint8, np.uint16):
-        raise DataError(f'{source} holds {image.dtype}; expected an image of 8 or 16 bits a channel.')
+        raise DataError(f'{source} must have 8-bit or 16-bit integer pixels, got {image.dtype}.')
     if image.ndim == 2 or _has_alpha(image):
         if _is_transparent(image, content):
             on_loss('has an alpha channel with transparent pixels')
@@ -92,13 +93,13 @@ def decode_frame(
         else:
             image = cv2.cvtColor(image, cv2.COLOR_GRAY2BGR if image.ndim == 2 else cv2.COLOR_BGRA2BGR)
     if 8 * image.itemsize > num_bits:
-        on_loss(f'has {8 * image.itemsize} bits a channel')
+        on_loss(f'has {8 * image.itemsize} bits per channel')
         image = ((image.astype(np.uint32) + 128) // 257).astype(np.uint8)
     return image
 
 
 def _may_be_transparent(content: bytes) -> bool:
-    """Tell by the header whether an image may have an alpha channel, or a colour that stands for nothing."""
+    """Return True if the header allows for an alpha channel or a transparent color key."""
     if content.startswith(_PNG_START):
         return content[25:26] in _PNG_ALPHA or b'tRNS' in content[: content.find(b'IDAT')]
     return content[:2] != _JPEG_START
@@ -109,7 +110,7 @@ def _is_transparent(image: np.ndarray, content: bytes) -> bool:
         return bool(image[..., -1].min() < np.iinfo(image.dtype).max)
     if not content.startswith(_PNG_START):
         return False
-    place, num_bits = content.find(b'tRNS') + 4, content[24]  # OpenCV does not tell of a grey that stands for nothing
+    place, num_bits = content.find(b'tRNS') + 4, content[24]  # OpenCV ignores the color key of grayscale images
     step = 255 // (2**num_bits - 1) if num_bits < 8 else 1
     return bool((image == step * int.from_bytes(content[place : place + 2], 'big')).any())
 
@@ -123,25 +124,25 @@ def _has_alpha(image: np.ndarray) -> bool:
 
 
 def _imdecode(content: bytes, source: str, flag: int) -> np.ndarray | None:
-    """Decode an image that does not take gigabytes: a PNG of some kilobytes can be made to."""
+    """Decode an image with OpenCV, guarding against small PNG files that would expand to gigabytes."""
     if content.startswith(_PNG_START) and len(content) >= 24:
         width, height = struct.unpack('>II', content[16:24])
         if width * height > _MOST_PIXELS:
             raise DataError(
-                f'{source} says that it is {height}x{width} pixels (h x w), more than the {_MOST_PIXELS} that a frame '
-                'may have.'
+                f'{source} is too large: its header declares {height}x{width} pixels (h x w), and the limit is '
+                f'{_MOST_PIXELS} pixels.'
             )
-        if not _has_its_chunks(content):  # OpenCV makes room for what a chunk announces, up to 4 GB
+        if not _has_complete_chunks(content):  # OpenCV allocates the declared chunk length, up to 4 GB
             return None
     try:
         decoded: np.ndarray | None = cv2.imdecode(np.frombuffer(content, np.uint8), flag)
-    except cv2.error as error:  # its own limits of size, and too little memory
-        raise DataError(f'{source} cannot be decoded: it is damaged, or too large ({error.err or error}).') from error
+    except cv2.error as error:  # OpenCV's own size limits, or out of memory
+        raise DataError(f'{source} cannot be decoded: it is corrupt or too large ({error.err or error}).') from error
     return decoded
 
 
-def _has_its_chunks(content: bytes) -> bool:
-    """Tell whether the chunks of a PNG, up to its end, are as long as they say."""
+def _has_complete_chunks(content: bytes) -> bool:
+    """Return True if the declared lengths of all PNG chunks up to IEND fit inside the file."""
     position = len(_PNG_START)
     while position + 8 <= len(content):
         length, kind = struct.unpack_from('>I4s', content, position)
@@ -152,14 +153,14 @@ def _has_its_chunks(content: bytes) -> bool:
 
 
 class Channels(NamedTuple):
-    """What the header of an image file says of its channels."""
+    """The channel information from the header of an image file."""
 
-    num_bits: int  # bits of each, 8 for fewer
-    has_alpha: bool  # whether the image may be transparent: by an alpha channel, or a colour that stands for nothing
+    num_bits: int  # bits per channel; smaller depths are reported as 8
+    has_alpha: bool  # whether the image has an alpha channel or a transparent color key
 
 
 def read_channels(file: BinaryIO, source: str) -> Channels:
-    """Read of an open image file what channels it has, by its header alone; DataError where that cannot be read."""
+    """Read the channel information from the header of an open image file. Raise DataError if it is unreadable."""
     with _open_header(file, source) as image:
         num_bits = 16 if image.mode.startswith('I') else 8
         if isinstance(image, TiffImageFile):
@@ -171,12 +172,12 @@ def read_channels(file: BinaryIO, source: str) -> Channels:
 
 
 def read_size(path: Path) -> tuple[int, int]:
-    """Return height and width of an image file, upright as ``decode_image`` gives it, by its header alone."""
+    """Return the height and width of an image file after EXIF rotation, without decoding the pixels."""
     with open_regular(path) as file, _open_header(file, str(path)) as image:
         width, height = image.size
-        if isinstance(image, TiffImageFile):  # whose size some versions of Pillow turn, and some do not
+        if isinstance(image, TiffImageFile):  # only some Pillow versions apply the orientation to a TIFF's size
             width, height = (image.tag_v2[tag] for tag in _TIFF_SIZE)
-        exif = Image.Image.getexif(image)  # that of the class of PNGs decodes all of it, for what follows the picture
+        exif = Image.Image.getexif(image)  # the PNG override would decode the whole image to find trailing EXIF data
         if isinstance(image, PngImageFile) and _ORIENTATION not in exif:
             exif.load(_find_late_exif(file))
         return (width, height) if exif.get(_ORIENTATION) in _TURNED else (height, width)
@@ -192,7 +193,7 @@ def _open_header(file: BinaryIO, source: str) -> Iterator[Image.Image]:
 
 
 def _find_late_exif(file: BinaryIO) -> bytes:
-    """Return the EXIF data that follow the picture of a PNG; empty where there are none."""
+    """Return the EXIF data that follows the image data in a PNG file, or empty bytes if there is none."""
     length = file.seek(0, 2)
     file.seek(max(length - _LONGEST_END, 0))
     end = file.read()
@@ -200,23 +201,25 @@ def _find_late_exif(file: BinaryIO) -> bytes:
     if place < 4:
         return b''
     last = place + 4 + int.from_bytes(end[place - 4 : place], 'big')
-    # Without the checksum, four bytes of the picture might be taken for it.
+    # The checksum rules out four bytes of image data that happen to match the chunk type.
     return end[place + 4 : last] if zlib.crc32(end[place:last]) == int.from_bytes(end[last : last + 4], 'big') else b''
 
 
 def image_bytes(path: Path, image: np.ndarray) -> bytes:
-    """Encode an image (h, w, 3), BGR, uint8, in the format of a file's extension; OSError if that is not possible."""
+    """Encode a BGR uint8 image (h, w, 3) in the format of the path's extension. Raise OSError on failure."""
     try:
         is_done, content = cv2.imencode(path.suffix, image)
     except cv2.error as error:
-        raise OSError(f'{path} cannot be written: {path.suffix or "a file without extension"} is no format.') from error
+        raise OSError(
+            f'{path} cannot be written: {path.suffix or "an empty extension"} is not a supported image format.'
+        ) from error
     if not is_done:
-        raise OSError(f'{path} cannot be written: the picture {image.shape} does not fit its format.')
+        raise OSError(f'{path} cannot be written: this format does not support an image of shape {image.shape}.')
     return content.tobytes()
 
 
 def write_image(path: Path, image: np.ndarray) -> None:
-    """Write an image into one of the program's own folders; see ``image_bytes``. A PNG file is stamped."""
+    """Write an image atomically, with a stamp if it is a PNG. Use this only inside the program's own folders."""
     content = stamp(image_bytes(path, image), path.suffix)
     try:
         write_atomic(path, content, sync=False)
@@ -225,7 +228,7 @@ def write_image(path: Path, image: np.ndarray) -> None:
 
 
 def draw_label(text: str, height: int = LABEL_HEIGHT) -> np.ndarray:
-    """Draw a line of text, (height, w, 3) as wide as it is."""
+    """Render a line of text as an image (height, w, 3) that is just wide enough for the text."""
     scale, font = height / LABEL_HEIGHT, cv2.FONT_HERSHEY_SIMPLEX
     size, thickness = 0.45 * scale, max(1, round(scale))
     (width, _), _ = cv2.getTextSize(text, font, size, thickness)
@@ -235,6 +238,6 @@ def draw_label(text: str, height: int = LABEL_HEIGHT) -> np.ndarray:
 
 
 def line_up(images: Sequence[np.ndarray]) -> np.ndarray:
-    """Place images (h, w, 3), uint8, of one height side by side."""
+    """Place uint8 images (h, w, 3) of equal height side by side."""
     gap = np.full((images[0].shape[0], _GAP, 3), _PAPER, np.uint8)
     return np.hstack([part for image in images for part in (image, gap)][:-1])

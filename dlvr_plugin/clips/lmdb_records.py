@@ -1,10 +1,10 @@
 """Reads LMDB records in place, and encodes frames as uncompressed records.
 
-The library that reads LMDBs touches every page of a record that is asked for, so that a crop of a raw frame would bring
-the whole frame from disk. Here the tree of keys is read once, and tells where in the file each record lies.
+The lmdb library touches every page of a requested record, so reading a crop of a raw frame would load the whole frame
+from disk. This module instead parses the key tree once to find the file offset of each record.
 
-A raw record is the content of a ``.npy`` file: a header with type and shape, then rows (h, w, 3), BGR, uint8. The
-framework's datasets can take such records as they take PNG ones: see ``data.framework_datasets``.
+A raw record has the ``.npy`` format: a header with the dtype and shape, followed by the pixels (h, w, 3), BGR, uint8.
+BasicSR's datasets can read raw records as well as PNG records. See ``data.framework_datasets``.
 """
 
 import ctypes
@@ -24,13 +24,13 @@ from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.regular_files import check_regular, open_regular
 
 # The file format of LMDB 0.9 (mdb.c: MDB_page, MDB_meta, MDB_db, MDB_node), with 64-bit page numbers, little-endian.
-_PAGE_HEADER = struct.Struct('<QHHHH')  # number, padding, flags, end of the list of nodes, end of free space
-_META = struct.Struct('<IIQQ')  # magic number, version, address, size of the map
-_DATABASE = struct.Struct('<IHHQQQQQ')  # padding, flags, depth, pages of three kinds, entries, root
-_META_END = struct.Struct('<QQ')  # last page, transaction
-_NODE = struct.Struct('<HHHH')  # low and high half of the size or page, flags, length of the key
+_PAGE_HEADER = struct.Struct('<QHHHH')  # page number, padding, flags, end of the node list, end of the free space
+_META = struct.Struct('<IIQQ')  # magic number, version, address, map size
+_DATABASE = struct.Struct('<IHHQQQQQ')  # padding, flags, depth, branch, leaf and overflow page counts, entries, root
+_META_END = struct.Struct('<QQ')  # last page, transaction ID
+_NODE = struct.Struct('<HHHH')  # low and high halves of the data size or page number, flags, key length
 _LMDB_MAGIC, _VERSION = 0xBEEFC0DE, 1
-_BRANCH, _LEAF, _BIG = 1, 2, 1  # flags of pages, and of a node whose record has pages of its own
+_BRANCH, _LEAF, _BIG = 1, 2, 1  # two page flags, and the node flag for a record that is stored in overflow pages
 _NO_ROOT = 2**64 - 1
 
 _MAGIC = b'\x93NUMPY\x01\x00'
@@ -38,33 +38,33 @@ _LENGTH_END = len(_MAGIC) + 2  # the magic string is followed by the length of t
 
 
 def find_lmdb_problem(root: str | Path) -> str | None:
-    """Return what keeps an LMDB from being read, None where nothing does.
+    """Return a message that explains why an LMDB cannot be read, or None if it is readable.
 
-    A file that was cut off must not be read at all: touching a page after its end kills the process.
+    A truncated file must not be read at all, because accessing a page beyond its end crashes the process.
     """
     file = Path(root) / 'data.mdb'
     if not file.exists():
         return f'{file} is missing.'
     try:
-        check_regular(file)  # the library opens it by its name
+        check_regular(file)  # the lmdb library opens the file by name
         with lmdb.open(str(root), readonly=True, lock=False) as env:
             return find_cut(env, file)
     except DataError as error:
         return str(error)
     except lmdb.Error as error:
-        if 'already open' in str(error):  # by a reader of this process, which was checked when it was opened
+        if 'already open' in str(error):  # another reader in this process has already checked and opened it
             return None
         return f'{file} cannot be read: {error}.'
 
 
 def find_cut(env: lmdb.Environment, file: Path) -> str | None:
-    """Return what is missing of the file of an open LMDB, None for nothing."""
+    """Return an error message if the file of an open LMDB is truncated, or None otherwise."""
     needed, found = (env.info()['last_pgno'] + 1) * env.stat()['psize'], file.stat().st_size
-    return f'{file} is cut off: it has {found} bytes of {needed}.' if found < needed else None
+    return f'{file} is truncated: it has {found} bytes instead of {needed}.' if found < needed else None
 
 
 class LmdbFile:
-    """An LMDB ``NAME.lmdb`` open for reading; DataError where it is missing, damaged, or was cut off."""
+    """A read-only LMDB dataset (``NAME.lmdb``). Opening it raises DataError if it is missing, corrupt or truncated."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
@@ -79,10 +79,10 @@ class LmdbFile:
         self._records = RecordMap(file)
 
     def get(self, key: str) -> memoryview | bytes:
-        """Return a record, a large one where it lies in the map of the file.
+        """Return a record. Large records are returned as views of the memory-mapped file.
 
         Raises:
-            DataError: There is no such record, or the file is damaged.
+            DataError: The key does not exist, or the file is corrupt.
         """
         found: memoryview | bytes | None = self._records.get(key.encode())
         if found is None:
@@ -100,9 +100,12 @@ _open_files: WeakValueDictionary[tuple[str, int, int], LmdbFile] = WeakValueDict
 
 
 def open_lmdb(root: Path) -> LmdbFile:
-    """Open an LMDB, or return the reader that somebody else has open: LMDB allows one a process.
+    """Open an LMDB, or return the existing reader, because LMDB allows only one open environment per process.
 
-    One that was replaced since is another one: who has the old file open goes on with it. Errors: see ``LmdbFile``.
+    If the file has been replaced, a new reader is opened, and existing readers continue to use the old file.
+
+    Raises:
+        DataError: The LMDB is missing, corrupt or truncated.
     """
     try:
         state = (root / 'data.mdb').stat()
@@ -116,7 +119,7 @@ def open_lmdb(root: Path) -> LmdbFile:
 
 
 class RecordMap:
-    """The file of an LMDB, which must not change any more, in memory, and where its large records lie."""
+    """A memory map of an LMDB file with the offsets of its large records. The file must not change while mapped."""
 
     def __init__(self, file: Path) -> None:
         with open_regular(file) as opened:
@@ -126,11 +129,11 @@ class RecordMap:
         self._content = memoryview(self._map)
         try:
             self._spans = self._read_spans()
-        except (struct.error, ValueError):  # another format: the library still reads it
+        except (struct.error, ValueError):  # an unknown format, so fall back to the lmdb library
             self._spans = {}
 
     def get(self, key: bytes) -> memoryview | None:
-        """Return a record where it lies, None where it is not known to be here."""
+        """Return a view of a record in the memory map, or None if its offset is unknown."""
         span = self._spans.get(key)
         return self._content[span[0] : span[1]] if span else None
 
@@ -141,7 +144,7 @@ class RecordMap:
             start = pages.pop() * page_size
             _, _, flags, end, _ = _PAGE_HEADER.unpack_from(self._map, start)
             if not flags & (_BRANCH | _LEAF):
-                raise ValueError('no page of a tree')
+                raise ValueError('not a branch or leaf page')
             for (offset,) in struct.iter_unpack('<H', self._map[start + _PAGE_HEADER.size : start + end]):
                 node = start + offset
                 low, high, node_flags, key_length = _NODE.unpack_from(self._map, node)
@@ -156,14 +159,14 @@ class RecordMap:
         return spans
 
     def _read_meta(self) -> tuple[int, int]:
-        """Return the size of a page, and the page of the root as of the last transaction."""
+        """Return the page size and the root page number of the latest transaction."""
         newest, page_size, root = -1, 0, _NO_ROOT
         for number in range(2):
             start = number * page_size + _PAGE_HEADER.size
             magic, version, _, _ = _META.unpack_from(self._map, start)
             if (magic, version) != (_LMDB_MAGIC, _VERSION):
-                raise ValueError('another format')
-            databases = start + _META.size  # that of free pages, whose padding is the size of a page; then the main one
+                raise ValueError('unknown LMDB format')
+            databases = start + _META.size  # the free-page database (its padding is the page size), then the main one
             page_size = _DATABASE.unpack_from(self._map, databases)[0]
             _, transaction = _META_END.unpack_from(self._map, databases + 2 * _DATABASE.size)
             if transaction > newest:
@@ -172,10 +175,9 @@ class RecordMap:
 
 
 def prefetch(arrays: Sequence[np.ndarray]) -> None:
-    """Ask the system to read arrays that lie in a map from disk, all at once, where they are not in memory.
+    """Ask the operating system to read ahead the pages of memory-mapped arrays.
 
-    Left alone, each page would be read when it is touched, one after the other. Where the system has no such call,
-    nothing happens.
+    Without this, pages are read one at a time on first access. The function does nothing if ``madvise`` is unavailable.
     """
     if _madvise is None:
         return
@@ -183,7 +185,7 @@ def prefetch(arrays: Sequence[np.ndarray]) -> None:
         first = array.__array_interface__['data'][0]
         start = first - first % mmap.PAGESIZE
         length = sum((size - 1) * stride for size, stride in zip(array.shape, array.strides, strict=True))
-        _madvise(start, first + length + 1 - start, mmap.MADV_WILLNEED)  # mere advice: an error changes nothing
+        _madvise(start, first + length + 1 - start, mmap.MADV_WILLNEED)  # only a hint, so errors are ignored
 
 
 def _find_madvise() -> Callable[[int, int, int], int] | None:
@@ -198,7 +200,7 @@ _madvise = _find_madvise()
 
 
 def encode_raw(image: np.ndarray) -> bytes:
-    """Return the raw record of an image (h, w, 3), BGR, uint8.
+    """Encode an image (h, w, 3), BGR, uint8, as a raw record.
 
     >>> image = np.arange(12, dtype=np.uint8).reshape(2, 2, 3)
     >>> np.array_equal(decode_raw(encode_raw(image), 'the record'), image)
@@ -208,32 +210,32 @@ def encode_raw(image: np.ndarray) -> bytes:
 
 
 def is_raw(content: bytes | memoryview) -> bool:
-    """Tell whether the content of a record is a raw one."""
+    """Return True if the content of a record is in the raw ``.npy`` format."""
     return content[: len(_MAGIC)] == _MAGIC
 
 
 def decode_raw(content: bytes | memoryview, source: str) -> np.ndarray:
-    """Return the image (h, w, 3), BGR, uint8, of a raw record, without copying it.
+    """Return a raw record as an image (h, w, 3), BGR, uint8, without copying the data.
 
     Raises:
-        DataError: It holds another type or shape, or is not as long as its header says; the message names ``source``.
+        DataError: The record has the wrong dtype, shape or length. The message includes ``source``.
     """
     length = _LENGTH_END + int.from_bytes(content[len(_MAGIC) : _LENGTH_END], 'little')
     header = _decode_header(bytes(content[:length]))
     if header is None or header[0] != np.uint8 or len(header[1]) != 3 or header[1][2] != 3:
-        found = 'a damaged header' if header is None else f'{header[0]} {header[1]}'
-        raise DataError(f'{source} holds {found}; expected a raw frame, uint8 (h, w, 3).')
+        found = 'a corrupt header' if header is None else f'{header[0]} {header[1]}'
+        raise DataError(f'{source} must be a raw frame of uint8 (h, w, 3), got {found}.')
     height, width, channels = header[1]
     if len(content) - length != height * width * channels:
         raise DataError(
-            f'{source} is cut off or damaged: its header says uint8 {header[1]}, {height * width * channels} bytes, '
-            f'but {len(content) - length} follow.'
+            f'{source} is truncated or corrupt: its header declares uint8 {header[1]} ({height * width * channels} '
+            f'bytes), but it has {len(content) - length} bytes of data.'
         )
     return np.frombuffer(content, np.uint8, offset=length).reshape(height, width, channels)
 
 
 class RawRecord:
-    """A raw record that still lies in the map of its LMDB; errors name ``source``."""
+    """A raw record that refers to the memory map of its LMDB. ``source`` is its name in error messages."""
 
     def __init__(self, content: memoryview | bytes, source: str) -> None:
         self.content, self.source = content, source
@@ -242,7 +244,7 @@ class RawRecord:
         return len(self.content)
 
     def decode(self) -> np.ndarray:
-        """Return the image (h, w, 3), BGR, uint8, a view of the map; see ``decode_raw``."""
+        """Return the image (h, w, 3), BGR, uint8, as a view of the memory map."""
         return decode_raw(self.content, self.source)
 
 
@@ -255,7 +257,7 @@ def _encode_header(shape: tuple[int, ...]) -> bytes:
 
 @functools.lru_cache(maxsize=64)
 def _decode_header(header: bytes) -> tuple[np.dtype, tuple[int, ...]] | None:
-    """Return type and shape, None where the header is damaged."""
+    """Return the dtype and shape from a ``.npy`` header, or None if the header is corrupt."""
     try:
         shape, fortran_order, dtype = np.lib.format.read_array_header_1_0(io.BytesIO(header[len(_MAGIC) :]))
     except (ValueError, SyntaxError, TokenError):

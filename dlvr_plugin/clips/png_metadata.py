@@ -1,4 +1,4 @@
-"""Pictures with a colour profile: read, written into PNGs beside a word on their origin, or converted to sRGB."""
+"""Reading of ICC profiles, writing of PNG files with a profile and a Software tag, and conversion to sRGB."""
 
 import io
 import zlib
@@ -12,23 +12,23 @@ from PIL import Image, ImageCms
 from dlvr_plugin.core.files import write_atomic
 from dlvr_plugin.core.stamps import PNG_HEADER_END, png_chunk, stamp
 
-_SPACE = slice(16, 20)  # of an ICC profile: what colours it is for
+_SPACE = slice(16, 20)  # the color space field in an ICC profile header
 _SOFTWARE = 'Software'
-_ROUNDING = 1  # grey levels by which a profile of sRGB differs from another
+_ROUNDING = 1  # the tolerance between different sRGB profiles, in 8-bit levels
 
 
 def read_profile(path: Path) -> bytes | None:
-    """Return the ICC profile of an image file, None where it has none, or one that is not for RGB."""
+    """Return the ICC profile of an image file, or None if it has no RGB profile."""
     try:
         with Image.open(path) as image:
             profile: bytes | None = image.info.get('icc_profile')
-    except (OSError, ValueError, SyntaxError, Image.DecompressionBombError):  # whoever decodes it says what is wrong
+    except (OSError, ValueError, SyntaxError, Image.DecompressionBombError):  # the error is reported during decoding
         return None
     return profile if profile and profile[_SPACE] == b'RGB ' else None
 
 
 def read_software(path: Path) -> str | None:
-    """Return what a PNG says of the program that wrote it."""
+    """Return the Software tag of a PNG file, or None if it has none."""
     try:
         with Image.open(path) as image:
             found = image.info.get(_SOFTWARE)
@@ -38,7 +38,7 @@ def read_software(path: Path) -> str | None:
 
 
 def write_png(path: Path, image: np.ndarray, *, profile: bytes | None = None, software: str = '') -> None:
-    """Write an image (h, w, 3), BGR, uint8 or uint16, with an ICC profile and the name of the program that made it."""
+    """Write a BGR image (h, w, 3), uint8 or uint16, as a PNG file with an optional ICC profile and Software tag."""
     content = cv2.imencode('.png', image)[1].tobytes()
     chunks = png_chunk(b'iCCP', b'ICC profile\0\0' + zlib.compress(profile)) if profile else b''
     if software:
@@ -48,10 +48,10 @@ def write_png(path: Path, image: np.ndarray, *, profile: bytes | None = None, so
 
 
 def to_srgb(image: np.ndarray, profile: bytes | None) -> np.ndarray:
-    """Return an image (h, w, 3), RGB, uint8 or uint16, in the colours that players take video for.
+    """Convert an RGB image (h, w, 3), uint8 or uint16, from an ICC profile to sRGB, which video players assume.
 
-    What a profile changes is computed with 8 bits; an image with one of sRGB, without one, or with one that cannot be
-    used stays as it is.
+    The conversion uses 8 bits per channel. The image is returned unchanged if the profile is missing, invalid or
+    equivalent to sRGB.
     """
     transform = _transform_of(profile) if profile else None
     if transform is None:
@@ -63,7 +63,7 @@ def to_srgb(image: np.ndarray, profile: bytes | None) -> np.ndarray:
 
 @lru_cache(maxsize=4)
 def _transform_of(profile: bytes) -> ImageCms.ImageCmsTransform | None:
-    """Return what converts colours of a profile to sRGB; None where that changes nothing."""
+    """Return the transform from an ICC profile to sRGB, or None if the profile is invalid or equivalent to sRGB."""
     try:
         transform = ImageCms.buildTransform(
             ImageCms.ImageCmsProfile(io.BytesIO(profile)),

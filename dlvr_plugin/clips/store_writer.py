@@ -1,7 +1,7 @@
-"""Write stores of frames so that a kill at any moment costs a few frames, and never a store.
+"""Resumable writing of frame datasets. If the process is killed, only the last few frames are lost.
 
-A store in the making is a hidden folder beside its target, with a journal of the frames that it holds already. It gets
-its name when it is complete.
+An unfinished dataset is a hidden folder next to its target, with a journal of the frames written so far. The folder is
+renamed to the target when the dataset is complete.
 """
 
 import hashlib
@@ -33,8 +33,8 @@ from dlvr_plugin.core.stamps import stamp as with_stamp
 
 CODECS: tuple[Codec, ...] = get_args(Codec)
 
-_COMMIT_BYTES = 2**26  # of frames that are written at once, and lost at a kill
-# Keys of a description that do not specify how the dataset is made.
+_COMMIT_BYTES = 2**26  # the size of a write batch, which is the most that is lost if the process is killed
+# Description keys that are not preparation settings.
 _WARNINGS, _ANY_SCRIPT, _STAMPED = 'warnings', 'any_script', 'stamped'
 _META_FILES = ('meta_info.txt', 'meta_info_clips.txt')
 _JOURNAL, _DESCRIPTION = '.journal.jsonl', '.prepare.json'
@@ -42,17 +42,17 @@ _JOURNAL, _DESCRIPTION = '.journal.jsonl', '.prepare.json'
 
 @dataclass(frozen=True)
 class EncodedFrame:
-    """A frame as a store holds it."""
+    """A frame encoded for storage in a dataset."""
 
     key: str  # ``clip/frame``
-    suffix: str  # 'npy' for a raw one, or 'png'
+    suffix: str  # 'npy' for a raw frame, or 'png'
     size: tuple[int, int]
     content: bytes
-    stamp: str  # identifies the file that it was made of, in its present state
+    stamp: str  # identifies the source file and its current version
 
 
 def encode_frame(image: np.ndarray, *, codec: Codec, key: str, stamp: str) -> EncodedFrame:
-    """Encode an image (h, w, 3), BGR, uint8."""
+    """Encode an image (h, w, 3), BGR, uint8, as a raw or PNG frame."""
     if codec == 'raw':
         content, suffix = encode_raw(image), 'npy'
     else:
@@ -61,7 +61,7 @@ def encode_frame(image: np.ndarray, *, codec: Codec, key: str, stamp: str) -> En
 
 
 class _LmdbSink:
-    """Frames as the records of an LMDB."""
+    """Writes frames as LMDB records."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -70,7 +70,7 @@ class _LmdbSink:
             with self._writing():
                 self.env = lmdb.open(str(folder), map_size=2**30, lock=False, max_readers=1)
         except OSError:
-            if is_new:  # a part of its head, with which nobody could go on
+            if is_new:  # an incomplete header would prevent resuming
                 remove_own(folder / 'data.mdb')
             raise
         self.page_size = self.env.stat()['psize']
@@ -91,7 +91,7 @@ class _LmdbSink:
         try:
             yield
         except lmdb.Error as error:
-            raise OSError(f'{self.folder} cannot be written: {error}. The same command goes on from here.') from error
+            raise OSError(f'{self.folder} cannot be written: {error}. Run the same command again to resume.') from error
 
     def has(self, record: Record) -> bool:
         with self.env.begin() as transaction:
@@ -111,7 +111,7 @@ class _LmdbSink:
 
 
 class _FolderSink:
-    """Frames as files in a folder a clip."""
+    """Writes frames as files, with one folder per clip."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -142,22 +142,23 @@ class _FolderSink:
 
 
 class StoreWriter:
-    """Writes one store, and goes on with one that was begun.
+    """Writes a dataset, or resumes an unfinished one.
 
     Args:
-        target: ``NAME.lmdb`` for an LMDB, any other name for a folder of clip folders.
-        description: What the store is made of and how, in JSON's types; begun and finished stores keep it.
-        force: Replace a finished target, and begin anew what was begun otherwise.
+        target: ``NAME.lmdb`` for an LMDB dataset, or any other name for a folder of clip folders.
+        description: The JSON-serializable source and preparation settings, which are saved with the dataset.
+        force: Overwrite a finished target, and restart an unfinished dataset that has different settings.
 
     Attributes:
-        records: What the store holds already, by key: the record and the stamp of its source.
-        ended: Sources of many frames that are done as a whole: by stamp, the frames of them that were left out because
-            their scenes are short.
-        warnings: What is missing of sources, in words, by stamp; the store keeps it beside its description.
+        records: The frames written so far, by key. Each value is the record and the stamp of its source.
+        ended: The fully processed multi-frame sources, by stamp. Each value is the number of frames that were skipped
+            because their scenes are too short.
+        warnings: Messages about incomplete sources, by stamp. They are saved with the dataset's description.
 
     Raises:
-        FileExistsError: The target exists. DataError: It is no store at all, or was begun in another way. InUseError:
-        It is being made by another process.
+        FileExistsError: The target already exists and ``force`` is False.
+        DataError: The target is not a dataset, or was started with different settings.
+        InUseError: Another process is writing the dataset.
     """
 
     def __init__(self, target: Path, description: Mapping[str, Any], *, force: bool = False) -> None:
@@ -174,8 +175,8 @@ class StoreWriter:
         target, description = self.target, self.description
         check_replaceable(target)
         if target.exists() and not force:
-            raise FileExistsError(f'{target} exists already. --force replaces it.')
-        if self.folder.is_symlink():  # not what a run has left: it may lead anywhere
+            raise FileExistsError(f'{target} already exists. Use --force to overwrite it.')
+        if self.folder.is_symlink():  # this program never creates such a link, and it could point anywhere
             remove_own(self.folder)
         self.folder.mkdir(exist_ok=True)
         self.records: dict[str, tuple[Record, str]] = {}
@@ -183,14 +184,14 @@ class StoreWriter:
         self.warnings: dict[str, str] = {}
         self._clip_sizes: dict[str, tuple[str, tuple[int, int]]] = {}
         self._pending: list[EncodedFrame] = []
-        begun = self._read_begun(self.folder)
-        if begun is not None and begun != dict(description) and not force:
-            changed = [key for key in {**begun, **description} if begun.get(key) != description.get(key)]
+        previous = self._read_unfinished(self.folder)
+        if previous is not None and previous != dict(description) and not force:
+            changed = [key for key in {**previous, **description} if previous.get(key) != description.get(key)]
             raise DataError(
-                f'{target} was begun with other arguments ({", ".join(changed)}). Use those to go on, or --force to '
-                'begin anew.'
+                f'{target} was started with different settings ({", ".join(changed)}). Use the original settings to '
+                'resume, or --force to start over.'
             )
-        if begun != dict(description):
+        if previous != dict(description):
             self._clear()
             self._describe({**description, _ANY_SCRIPT: True, _STAMPED: True})
         self._sink = _LmdbSink(self.folder) if target.suffix == '.lmdb' else _FolderSink(self.folder)
@@ -209,19 +210,19 @@ class StoreWriter:
 
     @classmethod
     def made_by(cls, target: Path, description: Mapping[str, Any]) -> bool:
-        """Tell whether a finished store is of this description."""
+        """Return True if a finished dataset was created with the given description."""
         return cls._read_description(target) == dict(description)
 
     @classmethod
-    def _read_begun(cls, folder: Path) -> dict[str, Any] | None:
-        """Return the description of a store that holds something already; None of any other."""
+    def _read_unfinished(cls, folder: Path) -> dict[str, Any] | None:
+        """Return the description of an unfinished dataset, or None if nothing has been written to it yet."""
         journal = folder / _JOURNAL
         return cls._read_description(folder) if journal.is_file() and journal.stat().st_size else None
 
     @classmethod
     def goes_on(cls, target: Path, description: Mapping[str, Any]) -> bool:
-        """Tell whether a store of this description was begun."""
-        return cls._read_begun(partial_path(target)) == dict(description)
+        """Return True if an unfinished dataset with the given description exists and can be resumed."""
+        return cls._read_unfinished(partial_path(target)) == dict(description)
 
     def _clear(self) -> None:
         for path in self.folder.iterdir():
@@ -233,7 +234,7 @@ class StoreWriter:
             return
         content = read_regular(path)
         whole = content.rfind(b'\n') + 1
-        if whole < len(content):  # killed in the middle of a line
+        if whole < len(content):  # the process was killed in the middle of a line
             os.truncate(path, whole)
         for line in content[:whole].splitlines():
             entry = json.loads(line)
@@ -247,34 +248,38 @@ class StoreWriter:
                 self.records[record.key] = (record, stamp)
 
     def keep(self, is_current: Callable[[str, str], bool]) -> None:
-        """Forget the frames and sources that are no longer current, given their key and stamp."""
+        """Discard the frames and sources for which ``is_current(key, stamp)`` returns False."""
         self.records = {key: entry for key, entry in self.records.items() if is_current(key, entry[1])}
         self.ended = {stamp: number for stamp, number in self.ended.items() if is_current('', stamp)}
         self.warnings = {stamp: warning for stamp, warning in self.warnings.items() if stamp in self.ended}
         self._clip_sizes = {record.clip: (key, record.size) for key, (record, _) in self.records.items()}
 
     def put(self, frame: EncodedFrame) -> None:
-        """Take a frame; it is on disk after some more, or ``flush``.
+        """Add a frame to the write buffer, which is written to disk when it is full or on ``flush``.
 
         Raises:
-            DataError: It differs in size from its clip. OSError: It cannot be written.
+            DataError: The frame differs in size from the other frames in its clip.
+            OSError: The frames cannot be written.
         """
         clip = frame.key.rsplit('/', 1)[0]
         first, size = self._clip_sizes.setdefault(clip, (frame.key, frame.size))
         if frame.size != size:
-            raise DataError(f'Frame {frame.key} is {frame.size} (h, w), but {first} is {size}: a clip has one size.')
+            raise DataError(
+                f'Frame {frame.key} is {frame.size} (h, w), but {first} is {size}. All frames in a clip must have the '
+                'same size.'
+            )
         self._pending.append(frame)
         if sum(len(pending.content) for pending in self._pending) >= _COMMIT_BYTES:
             self.flush()
 
     def flush(self) -> None:
-        """Write the frames that are pending."""
+        """Write the buffered frames to disk and record them in the journal."""
         if not self._pending:
             return
         self._sink.put(self._pending)
         lines: list[dict[str, Any]] = []
         for frame in self._pending:
-            # A PNG says by itself whether it is whole, and the framework's tools expect no more than it writes.
+            # PNG files have their own checksums, and BasicSR's tools do not expect an extra column.
             checksum = f'{zlib.crc32(frame.content):08x}' if frame.suffix == 'npy' else None
             record = Record(frame.key, frame.suffix, frame.size, checksum)
             self.records[frame.key] = (record, frame.stamp)
@@ -283,7 +288,7 @@ class StoreWriter:
         self._pending = []
 
     def end_source(self, stamp: str, num_short: int = 0, warning: str = '') -> None:
-        """Note that a source is done as a whole, but for some frames of short scenes and what a warning tells."""
+        """Mark a source as fully processed, with the number of frames skipped in short scenes and any warning."""
         self.flush()
         self._end(stamp, num_short, warning)
         self._write_journal([{'stamp': stamp, 'num_short': num_short, 'warning': warning}])
@@ -300,7 +305,7 @@ class StoreWriter:
             os.fsync(self._journal.fileno())
 
     def close(self) -> None:
-        """Write what is pending; without ``finish``, leave the store unfinished, or nothing of an empty one."""
+        """Flush and release the lock. An unfinished dataset is preserved for resuming, unless it is empty."""
         try:
             if not self._journal.closed:
                 self.flush()
@@ -312,7 +317,7 @@ class StoreWriter:
             self._lock.release()
 
     def finish(self, keys: Sequence[str]) -> None:
-        """Give the store its name; what was begun of other sources than ``keys`` is removed.
+        """Remove all frames that are not in ``keys``, write the meta info files, and move the dataset into place.
 
         Raises:
             DataError: A frame is missing.
@@ -320,7 +325,7 @@ class StoreWriter:
         self.flush()
         missing = [key for key in keys if key not in self.records]
         if missing:
-            raise DataError(f'{self.target}: {len(missing)} frames are missing, {missing[0]} to begin with.')
+            raise DataError(f'{self.target}: {len(missing)} frames are missing, starting with {missing[0]}.')
         self._sink.keep_only(set(keys))
         if self.target.suffix == '.lmdb':
             records = [self.records[key][0] for key in sorted(keys, key=by_number)]
@@ -335,7 +340,7 @@ class StoreWriter:
         self._replace_target()
 
     def _replace_target(self) -> None:
-        """Swap in the new dataset, then delete the files of the old one. Unproven files are kept next to it."""
+        """Move the new dataset into place and delete the old one. If the old one has foreign files, it is preserved."""
         old = free_name(self.target, '_kept')
         if self.target.exists():
             self.target.rename(old)
@@ -346,13 +351,13 @@ class StoreWriter:
             remove_own(old, proof)
         else:
             get_root_logger().warning(
-                f'The previous {self.target} has files that cannot be proven to be output of this program. It is kept '
-                f'as {old}; delete it when you no longer need it.'
+                f'The previous {self.target} contains files that are not recognized as output of this program, so it '
+                f'was renamed to {old}. Delete it when you no longer need it.'
             )
 
 
 def check_replaceable(target: Path) -> None:
-    """Raise DataError if a path is taken by anything but a dataset that this program wrote, with no other files."""
+    """Raise DataError if a path exists and is not an unmodified dataset that this program wrote."""
     if not os.path.lexists(target):
         return
     if target.is_symlink() or not is_plain_file(target / _DESCRIPTION):
@@ -370,7 +375,7 @@ def check_replaceable(target: Path) -> None:
 
 
 def _files_of_dataset(root: Path) -> Proof:
-    """Return a proof for the files that ``StoreWriter`` wrote into a dataset."""
+    """Return a predicate that recognizes the files that ``StoreWriter`` wrote into a dataset."""
     names = (_DESCRIPTION, _JOURNAL, *(('data.mdb', 'lock.mdb', *_META_FILES) if root.suffix == '.lmdb' else ()))
     digests = read_json(root / _DESCRIPTION).get(_STAMPED) if (root / _DESCRIPTION).is_file() else None
 
@@ -387,7 +392,7 @@ def _digest(path: Path) -> str:
 
 
 def adopt_begun(target: Path) -> None:
-    """Let a store go on that version 0.1 has begun: until it was complete it had another name, and a lock inside."""
+    """Migrate an unfinished dataset from version 0.1, which used a different temporary name and an inner lock file."""
     partial, former = partial_path(target), target.with_name(f'.{target.stem}.partial{target.suffix}')
     if (former / _DESCRIPTION).is_file() and not partial.exists():
         former.rename(partial)
@@ -395,19 +400,19 @@ def adopt_begun(target: Path) -> None:
 
 
 def has_ascii_names(root: Path) -> bool:
-    """Tell whether a store, finished or not, is of a version that named clips in ASCII alone."""
+    """Return True if a finished or unfinished dataset comes from a version that allowed only ASCII clip names."""
     path = root / _DESCRIPTION
     return path.is_file() and _ANY_SCRIPT not in read_json(path)
 
 
 def read_warnings(root: Path) -> list[str]:
-    """Return what a store says is missing of what it was made of, in words; nothing of one that was made elsewhere."""
+    """Return a dataset's saved warnings about incomplete sources. Datasets from other tools have none."""
     path = root / _DESCRIPTION
     return list(read_json(path).get(_WARNINGS, ())) if path.is_file() else []
 
 
 def _clip_lines(records: Sequence[Record]) -> list[str]:
-    """Return the lines ``clip frames (h,w,c)`` of a meta file."""
+    """Return the ``clip frames (h,w,c)`` lines of a meta info file."""
     sizes = {record.clip: record.size for record in records}
     counts = Counter(record.clip for record in records)
     return [format_meta_line(clip, counts[clip], size) for clip, size in sizes.items()]

@@ -14,14 +14,14 @@ def touch(root, *names):
         (root / name).touch()
 
 
-def test_names_that_begin_with_a_dot_are_nothing(tmp_path):
+def test_hidden_files_and_folders_are_ignored(tmp_path):
     touch(tmp_path, 'a/1.png', 'a/._1.png', 'a/.DS_Store', '.b/1.png', 'c.mp4', '._c.mp4')
     assert find_clip_folders(tmp_path) == {'a': ['1.png']}
     assert list_frames(tmp_path / 'a') == ['1.png']
     assert list_videos(tmp_path) == [tmp_path / 'c.mp4']
 
 
-def test_folders_that_cannot_be_listed_are_left_out_with_one_warning(tmp_path, monkeypatch, host_log):
+def test_unreadable_folder_is_skipped_with_one_warning(tmp_path, monkeypatch, host_log):
     touch(tmp_path, 'a/1.png', 'lost+found/1.png')
     scan = os.scandir
 
@@ -33,7 +33,9 @@ def test_folders_that_cannot_be_listed_are_left_out_with_one_warning(tmp_path, m
     monkeypatch.setattr(clip_folders.os, 'scandir', scandir)
     assert list(ClipStore(tmp_path).clips) == ['a']
     assert list_visible(tmp_path / 'lost+found') == []
-    assert host_log == [f'{tmp_path}/lost+found is left out, because it cannot be listed: Permission denied.']
+    (warning,) = host_log
+    assert f'{tmp_path}/lost+found' in warning
+    assert 'Permission denied' in warning
 
 
 @pytest.mark.parametrize(
@@ -44,7 +46,7 @@ def test_folders_that_cannot_be_listed_are_left_out_with_one_warning(tmp_path, m
         (['one/beach/1.png', 'two/street/1.png'], ['one/beach', 'two/street']),
     ],
 )
-def test_clips_may_lie_one_folder_further_down(tmp_path, names, clips):
+def test_clips_are_found_in_nested_folders(tmp_path, names, clips):
     touch(tmp_path, *names)
     store = ClipStore(tmp_path)
     assert list(store.clips) == clips
@@ -54,14 +56,14 @@ def test_clips_may_lie_one_folder_further_down(tmp_path, names, clips):
 @pytest.mark.parametrize(
     ('names', 'message'),
     [
-        (['a/GT/1.png', 'a/input/1.png'], 'GT, input of X/a. .* --subfolder GT$'),
-        (['a/Blur/RGB/1.png', 'a/Sharp/RGB/1.png'], 'Blur/RGB, Sharp/RGB of X/a. .* --subfolder Sharp/RGB$'),
-        (['GT/000/1.png', 'LQ/000/1.png', 'LQ/001/1.png'], '000 of X/GT. If these are clips, give X/GT.'),
-        (['1.png'], 'X holds frames; expected a folder for each clip. Give the folder above'),
-        (['a/b/c/d/1.png'], 'X holds no clips: no folder with images'),
+        (['a/GT/1.png', 'a/input/1.png'], 'GT, input .*X/a.* --subfolder GT$'),
+        (['a/Blur/RGB/1.png', 'a/Sharp/RGB/1.png'], 'Blur/RGB, Sharp/RGB .*X/a.* --subfolder Sharp/RGB$'),
+        (['GT/000/1.png', 'LQ/000/1.png', 'LQ/001/1.png'], '000 .*X/GT.*pass X/GT'),
+        (['1.png'], 'X contains frames.*parent folder'),
+        (['a/b/c/d/1.png'], r'X contains no clips.*\.png'),
     ],
 )
-def test_where_images_are_is_said_where_they_may_be_something_else_than_clips(tmp_path, names, message):
+def test_ambiguous_folder_layout_is_rejected_with_a_hint(tmp_path, names, message):
     touch(tmp_path, *names)
     with pytest.raises(DataError, match=message.replace('X', str(tmp_path))):
         ClipStore(tmp_path, allow_images=False)

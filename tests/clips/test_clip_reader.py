@@ -21,7 +21,7 @@ def frames(tmp_path):
 
 
 @pytest.mark.parametrize(('root', 'rate'), [('frames', None), ('a.lmdb', None), ('a.avi', 30)])
-def test_every_kind_of_clip_gives_its_frames(frames, tmp_path, root, rate):
+def test_frames_are_read_from_folders_lmdb_and_videos(frames, tmp_path, root, rate):
     make_lmdb(tmp_path / 'frames', tmp_path / 'a.lmdb')
     write_video(tmp_path / 'a.avi', frames, rate=30)
     clips = ClipReader(tmp_path / root)
@@ -35,47 +35,47 @@ def test_every_kind_of_clip_gives_its_frames(frames, tmp_path, root, rate):
 @pytest.mark.parametrize(
     ('change', 'problem'),
     [
-        (lambda image: image.astype(np.uint16) * 257, 'has 16 bits a channel'),
-        (lambda image: cv2.cvtColor(image, cv2.COLOR_BGR2BGRA) - 1, 'has an alpha channel with transparent pixels'),
+        (lambda image: image.astype(np.uint16) * 257, '16 bits'),
+        (lambda image: cv2.cvtColor(image, cv2.COLOR_BGR2BGRA) - 1, 'alpha channel'),
     ],
 )
-def test_frames_that_8_bit_rgb_cannot_hold_are_refused(frames, tmp_path, change, problem):
+def test_16_bit_and_transparent_frames_are_rejected(frames, tmp_path, change, problem):
     cv2.imwrite(str(tmp_path / 'frames/a/00000002.png'), change(frames[2]))
     clips = ClipReader(tmp_path / 'frames')
     for read in (lambda: list(clips.read_frames('a')), lambda: clips.check_frames(['a'])):
-        with pytest.raises(DataError, match=f'frames/a/00000002.png .*{problem}. Convert it .*frames_rgb --lossy$'):
+        with pytest.raises(DataError, match=f'frames/a/00000002.png .*{problem}.*frames_rgb --lossy$'):
             read()
     prepare_store(tmp_path / 'frames', tmp_path / 'frames_rgb', lossy=True)
     assert len(list(ClipReader(tmp_path / 'frames_rgb').read_frames('a'))) == 5
 
 
-def test_a_frame_without_colour_is_one_like_the_others(frames, tmp_path):
+def test_grayscale_frame_is_read_with_three_channels(frames, tmp_path):
     cv2.imwrite(str(tmp_path / 'frames/a/00000002.png'), frames[2][..., 0])
     clips = ClipReader(tmp_path / 'frames')
     clips.check_frames(['a'])
     assert [frame.shape for frame in clips.read_frames('a')] == [(32, 48, 3)] * 5
 
 
-def test_folders_without_clips_say_what_was_expected(frames, tmp_path):
+def test_empty_missing_or_ambiguous_root_is_rejected(frames, tmp_path):
     (tmp_path / 'empty').mkdir()
-    with pytest.raises(DataError, match='empty holds neither folders of frames .* nor video files'):
+    with pytest.raises(DataError, match=r'empty .*\.png.*\.mp4'):
         ClipReader(tmp_path / 'empty')
     with pytest.raises(DataError, match='nowhere does not exist'):
         ClipReader(tmp_path / 'nowhere')
     write_video(tmp_path / 'frames' / 'b.avi', frames)
-    with pytest.raises(DataError, match='holds video files and folders of frames'):
+    with pytest.raises(DataError, match=r'video files and frame folders \(a\)'):
         ClipReader(tmp_path / 'frames')
     (tmp_path / 'videos').mkdir()
     (tmp_path / 'videos' / 'b.avi').touch()
     (tmp_path / 'videos' / 'subtitles').mkdir()
     assert ClipReader(tmp_path / 'videos').names == ['b']
     (tmp_path / 'videos' / 'b.mkv').touch()
-    with pytest.raises(DataError, match='two videos of one name: b.avi and b.mkv'):
+    with pytest.raises(DataError, match='b.avi and b.mkv'):
         ClipReader(tmp_path / 'videos')
 
 
 @pytest.mark.parametrize('codec', ['png', 'raw'])
-def test_clips_of_an_lmdb_are_known_by_their_content(frames, tmp_path, codec):
+def test_lmdb_clip_hashes_depend_only_on_content(frames, tmp_path, codec):
     make_clip(tmp_path / 'others' / 'a', 5, (32, 48), seed=1)
     make_lmdb(tmp_path / 'frames', tmp_path / 'one.lmdb', codec)
     make_lmdb(tmp_path / 'frames', tmp_path / 'same.lmdb', codec)
@@ -87,7 +87,7 @@ def test_clips_of_an_lmdb_are_known_by_their_content(frames, tmp_path, codec):
 
 
 @pytest.mark.parametrize('name', ['a/0.png', 'x.mp4'])
-def test_what_is_no_file_is_named(tmp_path, name):
+def test_fifo_in_place_of_frame_or_video_is_rejected(tmp_path, name):
     path = tmp_path / 'in' / name
     path.parent.mkdir(parents=True)
     os.mkfifo(path)
@@ -102,7 +102,7 @@ def test_what_is_no_file_is_named(tmp_path, name):
             read()
 
 
-def test_an_lmdb_without_a_file_of_records_is_named(tmp_path):
+def test_fifo_in_place_of_lmdb_file_is_rejected(tmp_path):
     (tmp_path / 'meta_info.txt').write_text('a/0.png (8,8,3) 1\n')
     os.mkfifo(tmp_path / 'data.mdb')
     with pytest.raises(DataError, match='data.mdb is a FIFO, not a file'):
@@ -113,12 +113,12 @@ def test_an_lmdb_without_a_file_of_records_is_named(tmp_path):
 
 
 @pytest.mark.parametrize('name', [b'b\xff/0.png', b'b/\xff.png', b'\xff.mp4'])
-def test_names_that_are_not_utf_8_are_named(tmp_path, name):
+def test_non_utf8_file_names_are_rejected(tmp_path, name):
     path = os.fsencode(tmp_path / 'x') + b'/' + name
     os.makedirs(os.path.dirname(path))
     with open(path, 'wb'):
         pass
     for open_clips in (ClipReader, lambda root: find_source(root, Processing(codec='png'))):
-        with pytest.raises(DataError, match=r'\\udcff.* has a name that is not UTF-8\. Rename it') as caught:
+        with pytest.raises(DataError, match=r'\\udcff.*UTF-8') as caught:
             open_clips(tmp_path / 'x')
         str(caught.value).encode()

@@ -16,7 +16,7 @@ def image(height=6, width=10):
     return np.random.randint(0, 256, (height, width, 3)).astype(np.uint8)
 
 
-def test_written_images_are_read_back(tmp_path):
+def test_image_write_and_decode_round_trip(tmp_path):
     write_image(tmp_path / 'a.png', image := np.arange(90, dtype=np.uint8).reshape(5, 6, 3))
     assert np.array_equal(cv2.imread(str(tmp_path / 'a.png')), image)
     content = (tmp_path / 'a.png').read_bytes()
@@ -27,17 +27,17 @@ def test_written_images_are_read_back(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ('name', 'reason'), [('a.unknown', '.* is no format'), ('a', '.* is no format'), ('nowhere/a.png', 'No such file')]
+    ('name', 'reason'), [('a.unknown', '.*format'), ('a', '.*format'), ('nowhere/a.png', 'No such file')]
 )
-def test_images_that_cannot_be_written(tmp_path, name, reason):
+def test_writing_to_invalid_path_raises_and_leaves_no_file(tmp_path, name, reason):
     with pytest.raises(OSError, match=f'{name} cannot be written: {reason}'):
         write_image(tmp_path / name, image())
     assert list(tmp_path.iterdir()) == []
 
 
-def test_damaged_content_is_named():
+def test_corrupt_image_error_includes_source_name():
     jpeg = cv2.imencode('.jpg', image(64, 64))[1].tobytes()
-    with pytest.raises(DataError, match='key x is cut off: a JPEG without its end'):
+    with pytest.raises(DataError, match='key x is truncated.*JPEG'):
         decode_image(jpeg[:-100], 'key x')
     with pytest.raises(DataError, match=r'key x cannot be decoded: .* \(7 bytes\)'):
         decode_image(b'nothing', 'key x')
@@ -47,19 +47,19 @@ def with_exif(png, orientation):
     """Return a PNG with an eXIf chunk."""
     exif = Image.Exif()
     exif[0x0112] = orientation
-    content = exif.tobytes()[6:]  # without the mark that JPEGs have
+    content = exif.tobytes()[6:]  # without the Exif prefix that JPEG uses
     checksum = zlib.crc32(b'eXIf' + content).to_bytes(4, 'big')
     return png[:33] + len(content).to_bytes(4, 'big') + b'eXIf' + content + checksum + png[33:]
 
 
 def coarse_image():
-    """An image that JPEG hardly changes."""
+    """Return a blocky image that JPEG compression hardly changes."""
     return np.kron(np.random.default_rng(0).integers(0, 256, (6, 10, 3)), np.ones((8, 8, 1))).astype(np.uint8)
 
 
 @pytest.mark.parametrize('orientation', range(1, 9))
 @pytest.mark.parametrize('kind', ['JPEG', 'PNG', 'WEBP', 'TIFF'])
-def test_pictures_are_turned_as_their_exif_says_whatever_is_asked_for(tmp_path, kind, orientation):
+def test_exif_orientation_is_applied_for_every_decode_flag(tmp_path, kind, orientation):
     exif, content = Image.Exif(), io.BytesIO()
     exif[0x0112] = orientation
     quality = {'JPEG': {'quality': 95}, 'WEBP': {'lossless': True}}.get(kind, {})
@@ -67,39 +67,39 @@ def test_pictures_are_turned_as_their_exif_says_whatever_is_asked_for(tmp_path, 
     upright = ImageOps.exif_transpose(Image.open(io.BytesIO(content.getvalue()))).convert('RGB')
     expected = np.asarray(upright)[..., ::-1]
     for flag in ('color', 'unchanged'):
-        np.testing.assert_array_equal(decode_image(content.getvalue(), 'a picture', flag=flag), expected)
-    assert decode_image(content.getvalue(), 'a picture', flag='grayscale').shape == expected.shape[:2]
-    np.testing.assert_array_equal(decode_frame(content.getvalue(), 'a picture', on_loss=pytest.fail), expected)
+        np.testing.assert_array_equal(decode_image(content.getvalue(), 'an image', flag=flag), expected)
+    assert decode_image(content.getvalue(), 'an image', flag='grayscale').shape == expected.shape[:2]
+    np.testing.assert_array_equal(decode_frame(content.getvalue(), 'an image', on_loss=pytest.fail), expected)
     (tmp_path / 'x').write_bytes(content.getvalue())
     assert read_size(tmp_path / 'x') == expected.shape[:2]
 
 
-def test_the_size_is_that_of_an_image_with_exif_data_behind_the_picture(tmp_path, monkeypatch):
+def test_read_size_uses_exif_orientation_stored_after_image_data(tmp_path, monkeypatch):
     content = with_exif(encoded(RGB), 6)
     chunk = content[33 : content.index(b'IDAT') - 4]
     (tmp_path / 'x.png').write_bytes(late := content.replace(chunk, b'')[:-12] + chunk + content[-12:])
-    monkeypatch.setattr(Image.Image, 'load', pytest.fail)  # which takes as long as decoding
+    monkeypatch.setattr(Image.Image, 'load', pytest.fail)  # read_size must not decode the pixels
     assert read_size(tmp_path / 'x.png') == decode_image(late, 'x').shape[:2] == RGB.size
 
 
-def test_headers_that_cannot_be_read_are_named(tmp_path):
+def test_read_size_rejects_invalid_or_missing_file(tmp_path):
     (tmp_path / 'x.png').write_bytes(b'none')
     for name, message in (('x.png', 'x.png cannot be read as an image'), ('y.png', 'y.png does not exist')):
         with pytest.raises(DataError, match=message):
             read_size(tmp_path / name)
 
 
-def test_unchanged_pictures_keep_their_bits_and_channels():
+def test_unchanged_flag_preserves_bit_depth_and_channels():
     image = coarse_image()
     for kind, shape in ((image.astype(np.uint16) * 257, (80, 48, 3)), (image[..., 0], (80, 48))):
         png = with_exif(cv2.imencode('.png', kind)[1].tobytes(), 6)
-        found = decode_image(png, 'a picture', flag='unchanged')
+        found = decode_image(png, 'an image', flag='unchanged')
         assert (found.shape, found.dtype) == (shape, kind.dtype)
         np.testing.assert_array_equal(found, cv2.rotate(kind, cv2.ROTATE_90_CLOCKWISE))
-        assert decode_image(png, 'a picture').shape == (80, 48, 3)
+        assert decode_image(png, 'an image').shape == (80, 48, 3)
     alpha = with_exif(cv2.imencode('.png', cv2.cvtColor(image, cv2.COLOR_BGR2BGRA))[1].tobytes(), 6)
-    assert decode_image(alpha, 'a picture', flag='unchanged').shape[2] == 4  # so that it can be refused
-    np.testing.assert_array_equal(decode_image(alpha, 'a picture'), cv2.rotate(image, cv2.ROTATE_90_CLOCKWISE))
+    assert decode_image(alpha, 'an image', flag='unchanged').shape[2] == 4  # so that callers can reject it
+    np.testing.assert_array_equal(decode_image(alpha, 'an image'), cv2.rotate(image, cv2.ROTATE_90_CLOCKWISE))
 
 
 def encoded(image, kind='PNG', **options):
@@ -109,23 +109,23 @@ def encoded(image, kind='PNG', **options):
 
 
 RGB = Image.fromarray(coarse_image())
-GREY, PALETTE, WIDE = RGB.convert('L'), RGB.quantize(16), np.asarray(RGB).astype(np.uint16) * 257
+GRAY, PALETTE, WIDE = RGB.convert('L'), RGB.quantize(16), np.asarray(RGB).astype(np.uint16) * 257
 LOSSLESS = {
-    'grey PNG': encoded(GREY),
-    'grey JPEG': encoded(GREY, 'JPEG'),
-    'grey TIFF': encoded(GREY, 'TIFF'),
+    'gray PNG': encoded(GRAY),
+    'gray JPEG': encoded(GRAY, 'JPEG'),
+    'gray TIFF': encoded(GRAY, 'TIFF'),
     '1 bit': encoded(RGB.convert('1')),
     'palette': encoded(PALETTE),
-    'palette of opaque colours': encoded(PALETTE, transparency=b'\xff' * 16),
+    'palette of opaque colors': encoded(PALETTE, transparency=b'\xff' * 16),
     'opaque PNG': encoded(RGB.convert('RGBA')),
-    'opaque grey': encoded(GREY.convert('LA')),
+    'opaque gray': encoded(GRAY.convert('LA')),
     'opaque TIFF': encoded(RGB.convert('RGBA'), 'TIFF'),
-    'a colour that stands for nothing, and is nowhere': encoded(RGB, transparency=(1, 2, 3)),
+    'unused transparent color key': encoded(RGB, transparency=(1, 2, 3)),
 }
 
 
 @pytest.mark.parametrize('content', LOSSLESS.values(), ids=LOSSLESS)
-def test_frames_are_rgb_however_a_file_holds_them(content):
+def test_grayscale_palette_and_opaque_images_decode_without_loss(content):
     found = decode_frame(content, 'a frame', on_loss=pytest.fail)
     np.testing.assert_array_equal(found[..., ::-1], Image.open(io.BytesIO(content)).convert('RGBA').convert('RGB'))
 
@@ -135,7 +135,7 @@ LOSSY = {
     'PNG': (encoded(CLEAR), 8, True),
     'WebP': (encoded(CLEAR, 'WEBP', lossless=True), 8, True),
     'palette': (encoded(PALETTE, transparency=PALETTE.getpixel((0, 0))), 8, True),
-    'grey': (encoded(GREY, transparency=GREY.getpixel((0, 0))), 8, True),
+    'gray': (encoded(GRAY, transparency=GRAY.getpixel((0, 0))), 8, True),
     '1 bit': (encoded(RGB.convert('1'), transparency=1), 8, True),
     'PNG of 16 bits': (cv2.imencode('.png', WIDE)[1].tobytes(), 16, False),
     'TIFF of 16 bits': (cv2.imencode('.tif', WIDE[..., 0])[1].tobytes(), 16, False),
@@ -143,27 +143,28 @@ LOSSY = {
 
 
 @pytest.mark.parametrize(('content', 'num_bits', 'is_clear'), LOSSY.values(), ids=LOSSY)
-def test_what_frames_lose_is_said_and_known_by_their_headers(content, num_bits, is_clear):
+def test_lossy_conversion_is_reported_and_detected_from_header(content, num_bits, is_clear):
     losses = []
     assert decode_frame(content, 'a frame', on_loss=losses.append).dtype == np.uint8
-    assert losses == ['has an alpha channel with transparent pixels' if is_clear else 'has 16 bits a channel']
+    (loss,) = losses
+    assert ('alpha channel' if is_clear else '16 bits') in loss
     assert read_channels(io.BytesIO(content), 'a frame') == (num_bits, is_clear)
 
 
-def test_frames_that_hold_no_whole_numbers_are_refused():
+def test_floating_point_frame_is_rejected():
     wide = np.dstack((WIDE, WIDE[..., 0])).astype(np.float32)
-    with pytest.raises(DataError, match='a frame holds float32; expected an image of 8 or 16 bits a channel'):
+    with pytest.raises(DataError, match='a frame .*got float32'):
         decode_frame(cv2.imencode('.tif', wide)[1].tobytes(), 'a frame', on_loss=pytest.fail)
 
 
-def test_frames_of_16_bits_are_kept_where_they_may_be():
+def test_16_bit_depth_is_preserved_only_if_requested():
     found = decode_frame(cv2.imencode('.png', WIDE)[1].tobytes(), 'a frame', num_bits=16, on_loss=pytest.fail)
     np.testing.assert_array_equal(found, WIDE)
     np.testing.assert_array_equal(decode_frame(LOSSY['PNG of 16 bits'][0], 'it', on_loss=str), WIDE // 257)
 
 
 def png_of_size(width, height):
-    """Return a PNG that says it is so large, and holds a row."""
+    """Return a PNG whose header declares the given size, but which contains only one row."""
 
     def chunk(kind, content):
         return struct.pack('>I', len(content)) + kind + content + struct.pack('>I', zlib.crc32(kind + content))
@@ -174,19 +175,19 @@ def png_of_size(width, height):
 
 
 @pytest.mark.parametrize('size', [(60_000, 60_000), (20_000, 20_000), (2**31 - 1, 1)])
-def test_images_that_are_made_too_large_are_named_at_once(size):
+def test_oversized_image_is_rejected_before_decoding(size):
     start = time.process_time()
-    with pytest.raises(DataError, match=rf'x.png says that it is {size[1]}x{size[0]} pixels \(h x w\), more than'):
+    with pytest.raises(DataError, match=f'x.png is too large.* {size[1]}x{size[0]} '):
         decode_image(png_of_size(*size), 'x.png')
     assert time.process_time() - start < 1
 
 
-def test_a_chunk_that_says_it_is_too_long_is_named_at_once():
+def test_oversized_png_chunk_is_rejected_before_decoding():
     content = bytearray(cv2.imencode('.png', image())[1].tobytes())
     assert decode_image(content, 'x.png').shape == (6, 10, 3)
-    assert decode_image(bytes(content) + b'more', 'x.png').shape == (6, 10, 3)  # as OpenCV has it
-    content[8 + 25 : 8 + 29] = b'\xf0\0\0\0'  # the length of what follows the header
+    assert decode_image(bytes(content) + b'more', 'x.png').shape == (6, 10, 3)  # OpenCV also ignores trailing bytes
+    content[8 + 25 : 8 + 29] = b'\xf0\0\0\0'  # the length of the first chunk after the header
     start = time.process_time()
-    with pytest.raises(DataError, match='x.png cannot be decoded: it is cut off or damaged'):
+    with pytest.raises(DataError, match='x.png .*is truncated'):
         decode_image(content, 'x.png')
     assert time.process_time() - start < 1

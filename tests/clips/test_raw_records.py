@@ -23,7 +23,7 @@ def saved(array):
     return content.getvalue()
 
 
-def test_a_record_is_a_numpy_file():
+def test_raw_record_is_a_valid_npy_file():
     frame = image()
     assert np.array_equal(np.load(io.BytesIO(encode_raw(frame))), frame)
     assert np.array_equal(decode_raw(saved(frame), 'x'), frame)
@@ -32,28 +32,28 @@ def test_a_record_is_a_numpy_file():
 @pytest.mark.parametrize(
     ('content', 'message'),
     [
-        (saved(image().astype(np.uint16)), r'key a holds uint16 \(6, 10, 3\); expected a raw frame'),
-        (saved(image()[..., 0]), r'key a holds uint8 \(6, 10\)'),
-        (encode_raw(image())[:-1], 'key a is cut off or damaged: .* 180 bytes, but 179 follow'),
-        (encode_raw(image()).replace(b'descr', b'disco'), 'key a holds a damaged header'),
+        (saved(image().astype(np.uint16)), r'key a .*got uint16 \(6, 10, 3\)'),
+        (saved(image()[..., 0]), r'key a .*got uint8 \(6, 10\)'),
+        (encode_raw(image())[:-1], 'key a is truncated.*180 bytes.*179 bytes'),
+        (encode_raw(image()).replace(b'descr', b'disco'), 'key a .*corrupt header'),
     ],
 )
-def test_records_of_another_kind_are_named(content, message):
+def test_invalid_raw_record_is_rejected(content, message):
     with pytest.raises(DataError, match=message):
         decode_raw(content, 'key a')
 
 
-def test_the_hosts_decoding_takes_them():
+def test_basicsr_imfrombytes_decodes_raw_records():
     frame = image()
     record = RawRecord(memoryview(encode_raw(frame)), 'key a')
     assert np.array_equal(imfrombytes(record), frame)
     assert np.array_equal(imfrombytes(record, float32=True), frame.astype(np.float32) / 255.0)
-    with pytest.raises(DataError, match='key a is a raw record'):
+    with pytest.raises(DataError, match='key a .*raw'):
         imfrombytes(record, flag='grayscale')
 
 
-def test_the_hosts_dataset_of_windows_gives_the_same_samples(tmp_path):
-    make_clip(tmp_path / 'gt/001', 100, (48, 64))  # as long as the host wants it
+def test_basicsr_reds_dataset_returns_same_samples_for_raw_and_png(tmp_path):
+    make_clip(tmp_path / 'gt/001', 100, (48, 64))  # REDSDataset requires 100 frames per clip
     make_lq(tmp_path / 'gt', tmp_path / 'lq')
     samples = []
     for codec in ('png', 'raw'):
