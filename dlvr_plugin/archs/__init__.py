@@ -1,6 +1,6 @@
-"""Registered network architectures, and what they and the framework's take and give."""
+"""Network architectures for video restoration, and input/output specs for these and for BasicSR's architectures."""
 
-from dlvr_plugin.archs import framework_specs  # noqa: F401  # says what the framework's archs are
+from dlvr_plugin.archs import framework_specs  # noqa: F401  # registers the specs of BasicSR's architectures
 from dlvr_plugin.archs.dbn_arch import DBN
 from dlvr_plugin.archs.enhancenet_arch import EnhanceNet
 from dlvr_plugin.archs.frnet_arch import FRNet

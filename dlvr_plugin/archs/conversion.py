@@ -1,6 +1,6 @@
-"""Published weights of generators as those of the archs here: names, layouts, order of colours, and what network it is.
+"""Conversion of published generator checkpoints: parameter names, tensor layouts and color channel order.
 
-What network a file holds is read off the names and shapes of its weights; all of them must fit it.
+The network configuration is inferred from the names and shapes of the weights. Every tensor must match that network.
 """
 
 import re
@@ -22,15 +22,15 @@ from dlvr_plugin.weights.tensorflow_reader import read_tensorflow_checkpoint
 Network = dict[str, Any]
 Weights = Mapping[str, Tensor]
 
-_OFFSETS_OF_GROUP = 3 * 9  # of a deformable convolution 3x3: two coordinates and a factor for each position
+_OFFSETS_PER_GROUP = 3 * 9  # 3x3 deformable convolution: two coordinates and a modulation factor per kernel position
 
 
 class Converted(NamedTuple):
-    """A generator as it was published.
+    """A converted generator checkpoint.
 
     Attributes:
-        network: Section ``network_g`` that builds it.
-        weights: Its state dict.
+        network: The ``network_g`` section that builds the generator.
+        weights: The generator's state dict.
     """
 
     network: Network
@@ -38,17 +38,18 @@ class Converted(NamedTuple):
 
 
 def convert(original: Original, path: Path) -> Converted:
-    """Read published weights.
+    """Read a published checkpoint and convert it to the matching registered architecture.
 
     Args:
-        original: Whose they are.
-        path: Their file; of TensorFlow's, one of them or what their names begin with.
+        original: The implementation that the checkpoint comes from.
+        path: Checkpoint file. For TensorFlow, any file of the checkpoint or their common prefix.
 
     Raises:
-        CheckpointError: It cannot be read, or holds another network; names the first tensor that differs.
+        CheckpointError: If the file cannot be read or contains a different network. The message names the first
+            mismatched tensor.
     """
     if path.is_dir() and not Path(f'{path}.index').exists():
-        raise CheckpointError(f'{path} is a folder. Name the file of the weights; for TensorFlow the .index file.')
+        raise CheckpointError(f'{path} is a folder. Pass the checkpoint file (for TensorFlow, the .index file).')
     return _CONVERSIONS[original](path)
 
 
@@ -57,28 +58,28 @@ def _convert_tecogan_pytorch(path: Path) -> Converted:
     degradation = 'BD' if 'upsample_func.kernels' in weights else 'BI'
     network = {
         'type': 'FRNet',
-        'num_feat': _side(weights, 'srnet.conv_out.weight', 1, default=64),
+        'num_feat': _axis_size(weights, 'srnet.conv_out.weight', 1, default=64),
         'num_block': _count(weights, r'srnet\.resblocks\.(\d+)\.'),
         'upscale': 4 if 'srnet.conv_up.2.weight' in weights else 2,
         'degradation': degradation,
     }
-    _check(weights, _wanted(network), path, network)
+    _check(weights, _expected_state(network), path, network)
     return Converted(network, dict(weights))
 
 
 def _convert_tecogan_tensorflow(path: Path) -> Converted:
-    found = read_tensorflow_checkpoint(path, wanted=_is_of_tecogan)
+    found = read_tensorflow_checkpoint(path, wanted=_is_generator_weight)
     network = {
         'type': 'FRNet',
-        'num_feat': _side(found, 'generator/generator_unit/output_stage/conv/Conv/weights', 2, default=64),
+        'num_feat': _axis_size(found, 'generator/generator_unit/output_stage/conv/Conv/weights', 2, default=64),
         'num_block': _count(found, r'generator/generator_unit/resblock_(\d+)/'),
         'tf_semantics': True,
     }
-    weights = _build(network).state_dict()  # the enlargement inside is constant, and not in the file
+    weights = _build(network).state_dict()  # the upsampling kernels are constants and are not stored in the file
     names = {key: _tensorflow_name(key) for key in weights if not key.endswith('.kernels')}
     _check(found, {name: _to_tensorflow(weights[key]) for key, name in names.items()}, path, network)
     weights |= {key: _from_tensorflow(found[name]) for key, name in names.items()}
-    # The original's flow has the frame before first, and leads from there, down before right.
+    # The original flow network takes the previous frame first, and predicts the opposite direction in (y, x) order.
     first = weights['fnet.encoder1.0.weight']
     weights['fnet.encoder1.0.weight'] = torch.cat(first.chunk(2, dim=1)[::-1], dim=1)
     for key in ('fnet.flow.2.weight', 'fnet.flow.2.bias'):
@@ -86,8 +87,8 @@ def _convert_tecogan_tensorflow(path: Path) -> Converted:
     return Converted(network, dict(weights))
 
 
-def _is_of_tecogan(name: str) -> bool:
-    """Tell whether a variable is a weight of the generator: not of the discriminator, nor kept by an optimizer."""
+def _is_generator_weight(name: str) -> bool:
+    """Return True if a TecoGAN variable is a generator weight, as opposed to discriminator or optimizer state."""
     return name.startswith(('generator/', 'fnet/')) and name.endswith(('/weights', '/biases'))
 
 
@@ -111,7 +112,7 @@ _TENSORFLOW_NAMES = (
 
 
 def _tensorflow_name(key: str) -> str:
-    """Return the name of a weight of FRNet in TecoGAN's checkpoints.
+    """Return the variable name that TecoGAN's TensorFlow checkpoints use for an FRNet parameter.
 
     >>> _tensorflow_name('srnet.resblocks.3.conv.2.bias')
     'generator/generator_unit/resblock_4/conv_2/Conv/biases'
@@ -124,7 +125,7 @@ def _tensorflow_name(key: str) -> str:
 
 
 def _to_tensorflow(weight: Tensor) -> Tensor:
-    """Return a weight (out, in, h, w) as TensorFlow has it, (h, w, in, out); biases stay as they are."""
+    """Permute a weight from (out, in, h, w) to TensorFlow's (h, w, in, out) layout. Biases are unchanged."""
     return weight.permute(2, 3, 1, 0) if weight.dim() == 4 else weight
 
 
@@ -135,13 +136,13 @@ def _from_tensorflow(weight: Tensor) -> Tensor:
 def _convert_stfan(path: Path) -> Converted:
     content, key = read_checkpoint(path), 'deblurnet_state_dict'
     if key not in content:
-        raise CheckpointError(f'{path} has no key {key!r}, in which STFAN keeps its weights. It is another file.')
+        raise CheckpointError(f'{path} is not an STFAN checkpoint: the key {key!r} is missing.')
     weights = weights_in(content, path, key)
-    network = {'type': 'STFAN', 'num_feat': _side(weights, 'conv1_1.0.weight', 0, default=32)}
-    _check(weights, _wanted(network), path, network)
-    # They take and give BGR: three frames, one and one.
-    turned = {'kconv1_1.0.weight': 1, 'conv1_1.0.weight': 1, 'img_prd.0.weight': 0, 'img_prd.0.bias': 0}
-    weights |= {key: _reverse_colors(weights[key], axis) for key, axis in turned.items()}
+    network = {'type': 'STFAN', 'num_feat': _axis_size(weights, 'conv1_1.0.weight', 0, default=32)}
+    _check(weights, _expected_state(network), path, network)
+    # These layers use BGR: the first reads three frames, the second reads one, and the last writes one.
+    color_axes = {'kconv1_1.0.weight': 1, 'conv1_1.0.weight': 1, 'img_prd.0.weight': 0, 'img_prd.0.bias': 0}
+    weights |= {key: _reverse_colors(weights[key], axis) for key, axis in color_axes.items()}
     return Converted(network, weights)
 
 
@@ -154,33 +155,33 @@ def _convert_edvr(path: Path) -> Converted:
     weights = weights_in(content, path, 'params_ema' if 'params_ema' in content else 'params')
     with_tsa = 'fusion.feat_fusion.weight' in weights
     with_predeblur = 'conv_1x1.weight' in weights
-    num_feat = _side(weights, 'upconv1.weight', 1, default=64)
-    fused = _side(weights, 'fusion.feat_fusion.weight' if with_tsa else 'fusion.weight', 1, default=5 * num_feat)
-    offsets = _side(weights, 'pcd_align.dcn_pack.l1.conv_offset.weight', 0, default=8 * _OFFSETS_OF_GROUP)
+    num_feat = _axis_size(weights, 'upconv1.weight', 1, default=64)
+    fused = _axis_size(weights, 'fusion.feat_fusion.weight' if with_tsa else 'fusion.weight', 1, default=5 * num_feat)
+    offsets = _axis_size(weights, 'pcd_align.dcn_pack.l1.conv_offset.weight', 0, default=8 * _OFFSETS_PER_GROUP)
     network = {
         'type': 'EDVR',
-        'num_in_ch': _side(weights, 'conv_first.weight', 1, default=3),
+        'num_in_ch': _axis_size(weights, 'conv_first.weight', 1, default=3),
         'num_feat': num_feat,
         'num_frame': max(1, fused // num_feat),
-        'deformable_groups': max(1, offsets // _OFFSETS_OF_GROUP),
+        'deformable_groups': max(1, offsets // _OFFSETS_PER_GROUP),
         'num_extract_block': _count(weights, r'feature_extraction\.(\d+)\.'),
         'num_reconstruct_block': _count(weights, r'reconstruction\.(\d+)\.'),
         'hr_in': any(name.startswith('predeblur.stride_conv_hr') for name in weights),
         'with_predeblur': with_predeblur,
         'with_tsa': with_tsa,
     }
-    _check(weights, _wanted(network), path, network)
+    _check(weights, _expected_state(network), path, network)
     return Converted(network, weights)
 
 
-def _side(weights: Weights, name: str, axis: int, *, default: int) -> int:
-    """Return the length of a tensor along an axis; where it is not there, a default, which will not fit."""
+def _axis_size(weights: Weights, name: str, axis: int, *, default: int) -> int:
+    """Return the size of a tensor along an axis, or ``default`` if it is missing (the shape check then fails)."""
     tensor = weights.get(name)
     return tensor.shape[axis] if tensor is not None and tensor.dim() > axis and tensor.shape[axis] else default
 
 
 def _count(weights: Weights, pattern: str) -> int:
-    """Return how many numbers there are in the names of weights, up to what networks have."""
+    """Count the distinct block indices in the weight names, capped at the maximum supported number of blocks."""
     count = len({match[1] for name in weights if (match := re.match(pattern, name))})
     return min(count, int(BLOCKS.maximum or count))
 
@@ -191,8 +192,8 @@ def _build(network: Network) -> torch.nn.Module:
     return arch(**{name: value for name, value in network.items() if name != 'type'})
 
 
-def _wanted(network: Network) -> dict[str, Tensor]:
-    """Return the state dict of a network, without memory."""
+def _expected_state(network: Network) -> dict[str, Tensor]:
+    """Return the expected state dict of a network, built on the meta device so that no memory is allocated."""
     with torch.device('meta'):
         return _build(network).state_dict()
 
@@ -206,11 +207,11 @@ def _convert_rrn(path: Path) -> Converted:
     weights = _read_keras_rrn(path) if is_keras else weights_in(read_checkpoint(path), path)
     network = {
         'type': 'RRN',
-        'num_feat': _side(weights, 'conv_hidden.weight', 0, default=64),
+        'num_feat': _axis_size(weights, 'conv_hidden.weight', 0, default=64),
         'num_block': _count(weights, r'blocks\.(\d+)\.'),
         'value_range': 255,
     }
-    _check(weights, _wanted(network), path, network)
+    _check(weights, _expected_state(network), path, network)
     return Converted(network, dict(weights))
 
 
@@ -220,24 +221,24 @@ _KERAS_RRN = re.compile(
 
 
 def _read_keras_rrn(path: Path) -> dict[str, Tensor]:
-    """Read the weights that Keras has saved, without what the optimizer keeps of them."""
+    """Read RRN weights from a Keras checkpoint, skipping the optimizer state."""
     weights = {}
     for name, value in read_tensorflow_checkpoint(path, wanted=lambda name: bool(_KERAS_RRN.fullmatch(name))).items():
         match = _KERAS_RRN.fullmatch(name)
         assert match
         layer = match[1] or f'blocks.{match[2]}.{match[3]}'
         weight = _from_tensorflow(value)
-        if layer == 'conv_last':  # depth_to_space has the colours of a pixel side by side, pixel_shuffle the pixels
+        if layer == 'conv_last':  # depth_to_space groups channels by pixel, pixel_shuffle groups them by color
             weight = weight.unflatten(0, (-1, 3)).transpose(0, 1).flatten(0, 1)
         weights[f'{layer}.{"weight" if match[4] == "kernel" else "bias"}'] = weight
     return weights
 
 
 def _convert_rrdbnet(path: Path) -> Converted:
-    """Give weights the names of ESRGAN's first release, which spandrel has, too."""
+    """Rename RRDBNet weights to the names of the first ESRGAN release, which spandrel also uses."""
     net = SpandrelNet(path=str(path))
     if net.network_spec.arch != 'ESRGAN':
-        raise CheckpointError(f'{path} holds {net.network_spec.arch}, not the network of ESRGAN.')
+        raise CheckpointError(f'{path} contains a {net.network_spec.arch} network, not an ESRGAN network.')
     return Converted({'type': 'SpandrelNet', 'path': str(path)}, dict(net.state_dict()))
 
 
@@ -248,17 +249,17 @@ def _convert_esrgan(path: Path) -> Converted:
         'type': 'RRDBNet',
         'num_in_ch': 3,
         'num_out_ch': 3,
-        'scale': {12: 2, 48: 1}.get(num_in_ch, 4),  # for less than x4, pixels are folded into channels first
+        'scale': {12: 2, 48: 1}.get(num_in_ch, 4),  # scales below 4 apply pixel unshuffle to the input
         'num_feat': num_feat,
         'num_block': _count(old, r'model\.1\.sub\.(\d+)\.RDB'),
     }
-    wanted = _wanted(network)
+    wanted = _expected_state(network)
     if [each.shape for each in old.values()] != [each.shape for each in wanted.values()]:
         raise CheckpointError(
-            f'{path} holds a form of ESRGAN that RRDBNet does not have, such as another scale. Use the file as it is: '
-            'with --model, or as the path of a SpandrelNet.'
+            f'{path} contains an ESRGAN variant that RRDBNet does not support (for example, a different scale). Use '
+            'the file without converting it: pass it to --model, or set it as the path of a SpandrelNet.'
         )
-    return Converted(network, dict(zip(wanted, old.values(), strict=True)))  # both have their layers in one order
+    return Converted(network, dict(zip(wanted, old.values(), strict=True)))  # the layers are in the same order
 
 
 _CONVERSIONS: dict[Original, Callable[[Path], Converted]] = {

@@ -1,6 +1,6 @@
-"""DBN: deblurring of the middle frame of a window by an encoder and decoder with connections across.
+"""DBN: an encoder-decoder with skip connections that deblurs the center frame of a sliding window.
 
-Shape legend: B batch, C channels, H, W size of a frame.
+Shape legend: B batch size, C channels, H, W frame height and width.
 """
 
 from typing import Annotated
@@ -15,9 +15,9 @@ from dlvr_plugin.core.declarations import CHANNELS, Range, check_arguments
 from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
 
 _NUM_FRAME = 5
-_MULTIPLE = 8  # features are halved three times
+_MULTIPLE = 8  # the features are downsampled by 2 three times
 
-# Layers in the order in which they run: name, kind, and channels as multiples of ``num_feat``.
+# Layers in execution order: name, kind, and input and output channels as multiples of ``num_feat``.
 _CONV, _DOWN, _UP = 'conv', 'down', 'up'
 _BODY = (
     ('D1', _DOWN, 1, 1), ('F1_1', _CONV, 1, 2), ('F1_2', _CONV, 2, 2),
@@ -27,28 +27,29 @@ _BODY = (
     ('U2', _UP, 4, 2), ('F5_1', _CONV, 2, 2), ('F5_2', _CONV, 2, 1),
     ('U3', _UP, 1, 1),
 )  # fmt: skip
-# What is added to the output of a layer: that of an earlier one of the same size.
-_ACROSS = {'U1': 'F2_3', 'U2': 'F1_2', 'U3': 'F0'}
+# Skip connections: maps a layer to the earlier layer of the same size whose output is added to it.
+_SKIPS = {'U1': 'F2_3', 'U2': 'F1_2', 'U3': 'F0'}
 
 
 @register_in(ARCH_REGISTRY)
 class DBN(nn.Module):
-    """Deep video deblurring network, 15,305,291 parameters with its defaults.
+    """Deep video deblurring network (DBN), with 15,305,291 parameters in the default configuration.
 
-    Names of weights are those of ESTRNN's ``model/DBN.py``, which has no sigmoid and ``norm_eps`` 1e-5. Frames are
-    taken as they come; the original can align them first. Sides are brought to multiples of 8 by zeros, as there, and
-    cropped.
+    Parameter names match ``model/DBN.py`` in ESTRNN, which uses ``sigmoid=False`` and ``norm_eps=1e-5``. Unlike the
+    original, this implementation has no option to align the frames first. As in the original, the input is zero-padded
+    to a multiple of 8, and the output is cropped back to the input size.
 
     Args:
-        num_in_ch: Channels of a frame.
-        num_feat: Channels of the features at full size.
-        sigmoid: Whether a sigmoid brings the output into (0, 1), as in the original.
-        norm_eps: What batch norms add to the variance.
+        num_in_ch: Number of input channels per frame.
+        num_feat: Number of feature channels at full resolution.
+        sigmoid: Whether to apply a sigmoid that maps the output to (0, 1), as in the original.
+        norm_eps: Epsilon that the batch norm layers add to the variance.
 
     Raises:
-        InvalidValueError: A value out of range. InvalidTypeError: of the wrong type.
+        InvalidValueError: If an argument is out of range.
+        InvalidTypeError: If an argument has the wrong type.
 
-    Source: Su et al., Deep Video Deblurring for Hand-held Cameras; layers of its public implementation.
+    Source: Su et al., Deep Video Deblurring for Hand-held Cameras. The layers follow the public implementation.
     """
 
     spec = ArchSpec(takes='window', gives='frame', num_frame=_NUM_FRAME)
@@ -80,29 +81,30 @@ class DBN(nn.Module):
         add('F6_2', nn.Conv2d(_NUM_FRAME * num_in_ch, num_in_ch, 3, 1, 1), num_in_ch)
 
     def forward(self, window: Tensor) -> Tensor:
-        """Restore the middle frame of a window.
+        """Restore the center frame of a five-frame window.
 
         Args:
             window: Blurry frames (B, 5, C, H, W), RGB in [0, 1].
 
         Returns:
-            The restored frame (B, C, H, W), in (0, 1) with ``sigmoid``, else about that.
+            The restored frame (B, C, H, W). Values are in (0, 1) with ``sigmoid``, and approximately in that range
+            without it.
 
         Raises:
-            InvalidValueError: Wrong rank, channels or number of frames.
+            InvalidValueError: If the input has the wrong number of dimensions, channels or frames.
         """
         check_frames('DBN', window, dims=5, channels=self.num_in_ch, num_frame=_NUM_FRAME)
         height, width = window.shape[-2:]
         padded = pad_sides(window.flatten(1, 2), _MULTIPLE, mode='constant')  # (B, 5 * C, ...)
         features = F.relu(self.get_submodule('F0')(padded), inplace=True)
-        kept = {'F0': features}
+        skips = {'F0': features}
         for name, *_ in _BODY:
             features = self.get_submodule(name)(features)
-            if name in _ACROSS:
-                features = features + kept.pop(_ACROSS[name])
+            if name in _SKIPS:
+                features = features + skips.pop(_SKIPS[name])
             features = F.relu(features, inplace=True)
-            if name in _ACROSS.values():
-                kept[name] = features
+            if name in _SKIPS.values():
+                skips[name] = features
         features = F.relu(self.get_submodule('F6_1')(features), inplace=True)
         middle = padded.unflatten(1, (_NUM_FRAME, -1))[:, _NUM_FRAME // 2]
         restored = (self.get_submodule('F6_2')(features) + middle)[..., :height, :width]

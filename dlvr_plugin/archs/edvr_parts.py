@@ -1,12 +1,12 @@
-"""EDVR in two parts: features, which belong to a frame alone, and what is made of those of a window.
+"""EDVR split into two stages: per-frame feature extraction, and reconstruction from the features of a window.
 
-The frames of all windows are aligned at once, where the framework aligns one frame of each after the other.
+The frames of all windows are aligned in one batch, whereas BasicSR loops over the frame positions.
 
-B windows                                       C channels of the features
-T frames of a window                            h, w size of the low-quality frames
-N frames, B * T for whole windows               H, W size of the result
+B number of windows                             C feature channels
+T frames per window                             h, w size of the low-quality frames
+N number of frames, B * T for full windows      H, W output size
 
-Features have three levels, (N, C, h, w), (N, C, h / 2, w / 2) and (N, C, h / 4, w / 4).
+The feature pyramid has three levels: (N, C, h, w), (N, C, h / 2, w / 2) and (N, C, h / 4, w / 4).
 """
 
 from typing import TYPE_CHECKING
@@ -21,11 +21,11 @@ from dlvr_plugin.archs.spec import WindowParts
 if TYPE_CHECKING:
     from basicsr.archs.edvr_arch import EDVR
 
-_MOST_PIXELS = 2**16  # of features that are aligned at once where no gradient is computed, which then bounds the memory
+_MAX_PIXELS = 2**16  # feature pixels aligned per batch when gradients are disabled, to limit memory use
 
 
 def extract_features(net: 'EDVR', frames: Tensor) -> tuple[Tensor, ...]:
-    """Return the three levels of features of frames (N, C, h, w); with ``hr_in`` of their quarter size."""
+    """Return the three-level feature pyramid of frames (N, C, h, w). With ``hr_in``, it starts at quarter size."""
     frames = in_fast_format(frames)
     level_1 = net.conv_1x1(net.predeblur(frames)) if net.with_predeblur else net.lrelu(net.conv_first(frames))
     level_1 = net.feature_extraction(level_1)
@@ -35,12 +35,12 @@ def extract_features(net: 'EDVR', frames: Tensor) -> tuple[Tensor, ...]:
 
 
 def restore_from_features(net: 'EDVR', features: tuple[Tensor, ...], windows: Tensor) -> Tensor:
-    """Return the restored middle frames (B, 3, H, W).
+    """Return the restored center frames (B, 3, H, W), given precomputed features.
 
     Args:
-        net: The network.
-        features: Three levels of the frames of the windows, (B * T, C, ...).
-        windows: The frames themselves (B, T, 3, h, w).
+        net: The EDVR network.
+        features: Three-level feature pyramid of all frames in the windows, each level (B * T, C, ...).
+        windows: Input frames (B, T, 3, h, w).
     """
     batch, num_frame = windows.shape[:2]
     aligned = _align(net, features, num_frame)  # (B * T, C, h, w)
@@ -55,15 +55,15 @@ def restore_from_features(net: 'EDVR', features: tuple[Tensor, ...], windows: Te
 
 
 def _align(net: 'EDVR', features: tuple[Tensor, ...], num_frame: int) -> Tensor:
-    """Return the first level of features, each frame aligned with the middle one of its window."""
+    """Return the first-level features, with each frame aligned to the center frame of its window."""
     num_frames = len(features[0])
-    frames = torch.arange(num_frames, device=features[0].device).view(-1, num_frame)  # by window
+    frames = torch.arange(num_frames, device=features[0].device).view(-1, num_frame)  # one row per window
     middle = frames[:, net.center_frame_idx].repeat_interleave(num_frame)
     at_once = num_frames
-    if torch.onnx.is_in_onnx_export():  # a graph is for frames of any size
+    if torch.onnx.is_in_onnx_export():  # the exported graph must not depend on the frame size
         at_once = 1
     elif not torch.is_grad_enabled():
-        at_once = max(1, _MOST_PIXELS // features[0][0, 0].numel())
+        at_once = max(1, _MAX_PIXELS // features[0][0, 0].numel())
     parts = [
         net.pcd_align([level[start : start + at_once] for level in features], [level[indices] for level in features])
         for start, indices in zip(range(0, num_frames, at_once), middle.split(at_once), strict=True)
@@ -72,10 +72,10 @@ def _align(net: 'EDVR', features: tuple[Tensor, ...], num_frame: int) -> Tensor:
 
 
 def forward(net: 'EDVR', windows: Tensor) -> Tensor:
-    """Return what ``EDVR.forward`` does, (B, 3, H, W), for windows (B, T, 3, h, w), up to rounding.
+    """Restore windows (B, T, 3, h, w) to frames (B, 3, H, W), matching ``EDVR.forward`` up to rounding error.
 
     Raises:
-        AssertionError: Sides that are no multiples of 4, with ``hr_in`` of 16, as of the framework.
+        AssertionError: If the height or width is not a multiple of 4 (16 with ``hr_in``), as in BasicSR.
     """
     multiple = 16 if net.hr_in else 4
     assert not any(side % multiple for side in windows.shape[-2:]), f'Height and width must be multiples of {multiple}.'

@@ -1,6 +1,6 @@
-"""EnhanceNet: super-resolution of single images by four.
+"""EnhanceNet: 4x single-image super-resolution.
 
-Shape legend: B batch, C channels, h, w size of the low-quality images, H = 4 * h and W = 4 * w of the restored ones.
+Shape legend: B batch size, C channels, h, w input size, H = 4 * h and W = 4 * w output size.
 """
 
 from typing import Annotated
@@ -19,26 +19,27 @@ from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
 
 ResidualBlockNoBN = from_basicsr('archs.arch_util', 'ResidualBlockNoBN')
 
-_MEANS = (0.47614917, 0.45001204, 0.40904046)  # of the three channels of RGB, in the authors' program
+_MEANS = (0.47614917, 0.45001204, 0.40904046)  # RGB channel means from the authors' code
 
 
 @register_in(ARCH_REGISTRY)
 class EnhanceNet(nn.Module):
-    """Feed-forward network of EnhanceNet, 852,867 parameters with its defaults.
+    """EnhanceNet generator for 4x single-image super-resolution, with 852,867 parameters in the default configuration.
 
-    The layers are those of the paper, of the program that the authors published for testing, and of a public
-    re-implementation. Uncertain is how training initialised them: here as PyTorch does. Names of weights are ours, in
-    the manner of BasicSR, as no PyTorch weights are published.
+    The layers follow the paper, the authors' published test code and a public reimplementation. The original weight
+    initialization is unknown, so PyTorch's default is used. No PyTorch weights have been published, so the parameter
+    names follow BasicSR conventions.
 
     Args:
-        num_in_ch: Channels of an image. With 3, the means of RGB are taken off in front of the first layer.
-        num_feat: Channels of the features.
-        num_block: Residual blocks.
-        tf_semantics: Enlarge the image as TensorFlow 1 does, with pixels at the top left instead of in the middle, as
-            the authors' program; for their weights.
+        num_in_ch: Number of input channels. With 3 channels, the RGB means are subtracted before the first layer.
+        num_feat: Number of feature channels.
+        num_block: Number of residual blocks.
+        tf_semantics: Whether to upsample the input with TensorFlow 1's top-left pixel alignment instead of center
+            alignment, as the authors' code and weights require.
 
     Raises:
-        InvalidValueError: A value out of range. InvalidTypeError: of the wrong type.
+        InvalidValueError: If an argument is out of range.
+        InvalidTypeError: If an argument has the wrong type.
 
     Source: Sajjadi, Schoelkopf, Hirsch, EnhanceNet: Single Image Super-Resolution Through Automated Texture Synthesis,
         Table 1.
@@ -73,16 +74,16 @@ class EnhanceNet(nn.Module):
         )
 
     def forward(self, x: Tensor) -> Tensor:
-        """Restore images.
+        """Upscale a batch of images by a factor of 4.
 
         Args:
-            x: Images (B, C, h, w), RGB in [0, 1].
+            x: Low-quality images (B, C, h, w), RGB in [0, 1].
 
         Returns:
-            Images (B, C, H, W), about [0, 1].
+            Restored images (B, C, H, W), approximately in [0, 1].
 
         Raises:
-            InvalidValueError: Wrong rank or channels.
+            InvalidValueError: If the input has the wrong number of dimensions or channels.
         """
         check_frames('EnhanceNet', x, dims=4, channels=self.num_in_ch)
         features = self.body(F.relu(self.conv_first(in_fast_format(x - self.means))))

@@ -1,6 +1,8 @@
-"""Filter-adaptive convolution (FAC): a filter of its own for each channel and position, without 25 shifted copies.
+"""Filter-adaptive convolution (FAC), with a separate filter per channel and pixel.
 
-Shape legend: B batch, C channels, h, w size of the features, k side of a filter.
+This implementation avoids materializing a shifted copy of the features per kernel position (25 for a 5x5 kernel).
+
+Shape legend: B batch size, C channels, h, w feature map size, k kernel size.
 """
 
 import functools
@@ -14,26 +16,26 @@ from torch.autograd.function import once_differentiable
 
 from dlvr_plugin.core.errors import InvalidValueError
 
-_CHUNK_ELEMENTS = 2**16  # of features that are summed up at a time on a CPU, so that they stay in its cache
+_CHUNK_ELEMENTS = 2**16  # feature elements processed per chunk on the CPU, so that they fit in the cache
 
 
 def filter_adaptive_conv(features: Tensor, kernels: Tensor, kernel_size: int = 5) -> Tensor:
-    """Return the correlation of features with a filter for each of their elements, borders repeated beyond them.
+    """Cross-correlate features with a separate filter per channel and pixel, using replicate padding.
 
     Element (b, c, y, x) is the sum over ky and kx of features[b, c, y + ky - k // 2, x + kx - k // 2] *
     kernels[b, k * k * c + k * ky + kx, y, x].
 
     Args:
-        features: (B, C, h, w).
-        kernels: (B, C * k * k, h, w).
-        kernel_size: k, an odd number.
+        features: Feature maps (B, C, h, w).
+        kernels: Filter coefficients (B, C * k * k, h, w).
+        kernel_size: Kernel size k. Must be odd.
 
     Returns:
-        (B, C, h, w), in the type of ``features``; sums are formed in at least 32 bits. Gradients of gradients are not
-        defined.
+        Filtered features (B, C, h, w) with the dtype of ``features``. Sums are accumulated in at least 32-bit
+        precision. Second-order gradients are not supported.
 
     Raises:
-        InvalidValueError: An even size, or kernels of another shape.
+        InvalidValueError: If ``kernel_size`` is even or ``kernels`` has the wrong shape.
 
     Source: Zhou et al., Spatio-Temporal Filter Adaptive Network for Video Deblurring.
     """
@@ -43,20 +45,20 @@ def filter_adaptive_conv(features: Tensor, kernels: Tensor, kernel_size: int = 5
     expected = (batch, channels * kernel_size**2, *size)
     if tuple(kernels.shape) != expected:
         raise InvalidValueError(
-            f'Features {tuple(features.shape)} need kernels {expected} of {kernel_size}x{kernel_size}, got '
-            f'{tuple(kernels.shape)}.'
+            f'For features of shape {tuple(features.shape)} and a {kernel_size}x{kernel_size} filter, kernels must '
+            f'have shape {expected}, got {tuple(kernels.shape)}.'
         )
     radius = kernel_size // 2
     padded = F.pad(features, (radius,) * 4, mode='replicate')
     filters = kernels.reshape(batch * channels, kernel_size**2, *size)
-    if torch.onnx.is_in_onnx_export():  # a graph of ONNX has no places to write to
+    if torch.onnx.is_in_onnx_export():  # ONNX has no in-place operations
         shifts = zip(filters.unbind(1), _shifts(padded.flatten(0, 1), kernel_size), strict=True)
         return functools.reduce(torch.add, (one * shifted for one, shifted in shifts)).view(features.shape)
     return _FilterAdaptiveConv.apply(padded.flatten(0, 1), filters, kernel_size).view(features.shape)
 
 
 class _FilterAdaptiveConv(torch.autograd.Function):
-    """Sums up one shift after the other: padded (B * C, h + k - 1, w + k - 1), filters (B * C, k * k, h, w)."""
+    """Accumulates one shift at a time. Inputs: padded (B * C, h + k - 1, w + k - 1), filters (B * C, k * k, h, w)."""
 
     @staticmethod
     def forward(ctx: Any, padded: Tensor, filters: Tensor, kernel_size: int) -> Tensor:
@@ -95,7 +97,7 @@ class _FilterAdaptiveConv(torch.autograd.Function):
 
 
 def _shifts(padded: Tensor, kernel_size: int) -> Iterator[Tensor]:
-    """Yield the views (N, h, w) of padded features for each position of a filter, row by row."""
+    """Yield a shifted view (N, h, w) of the padded features for each kernel position, in row-major order."""
     height, width = (side - kernel_size + 1 for side in padded.shape[-2:])
     for down in range(kernel_size):
         for right in range(kernel_size):
@@ -103,7 +105,7 @@ def _shifts(padded: Tensor, kernel_size: int) -> Iterator[Tensor]:
 
 
 def _chunks(*tensors: Tensor) -> Iterator[tuple[Tensor, ...]]:
-    """Yield views of tensors whose first axis is one of maps, for as many maps as are summed up at a time."""
+    """Split tensors along their first axis (the feature maps) into chunks that are processed together."""
     maps = tensors[0]
     size = len(maps) if maps.is_cuda else max(1, _CHUNK_ELEMENTS // max(1, maps[0].numel()))
     return zip(*(tensor.split(size) for tensor in tensors), strict=True)

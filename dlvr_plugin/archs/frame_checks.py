@@ -1,6 +1,6 @@
-"""What networks demand of frames and states, and how sides that they do not take are padded.
+"""Shape checks for network inputs and recurrent states, and padding to a supported frame size.
 
-Shape legend: B batch, T frames of a clip, C channels, h, w size of the low-quality frames.
+Shape legend: B batch size, T frames per clip, C channels, h, w size of the low-quality frames.
 """
 
 from collections.abc import Mapping, Sequence
@@ -16,67 +16,67 @@ _LAYOUTS = {4: 'frames (B, C, h, w)', 5: 'clips (B, T, C, h, w)'}
 def check_frames(
     network: str, frames: Tensor, *, dims: int, channels: int, smallest: int = 1, num_frame: int | None = None
 ) -> None:
-    """Demand frames that a network takes.
+    """Check that a tensor has a shape that the network supports.
 
     Args:
-        network: Its name, for the error.
+        network: Network name for the error message.
         frames: Frames (B, C, h, w) or (B, T, C, h, w).
-        dims: 4 for frames, 5 for clips and windows.
-        channels: C.
-        smallest: The smallest h and w.
-        num_frame: T, for a network of windows; None for clips of any length, but not of none.
+        dims: Expected number of dimensions: 4 for single frames, 5 for clips and windows.
+        channels: Expected number of channels C.
+        smallest: Minimum height and width.
+        num_frame: Expected T for a sliding-window network. None accepts any non-empty clip.
 
     Raises:
-        InvalidValueError: They are others.
+        InvalidValueError: If the shape is not supported.
     """
     shape = tuple(frames.shape)
     if frames.dim() != dims:
-        raise InvalidValueError(f'{network} takes {_LAYOUTS[dims]}, got {frames.dim()} dimensions: {shape}.')
+        raise InvalidValueError(f'{network} expects {_LAYOUTS[dims]}, got {frames.dim()} dimensions: {shape}.')
     if shape[-3] != channels:
         raise InvalidValueError(
-            f'{network} takes frames of {channels} channels, got {shape[-3]}: {shape}. Set num_in_ch where the '
-            'network has it, or change the frames.'
+            f'{network} expects {channels}-channel frames, got {shape[-3]} channel(s) in shape {shape}. Set num_in_ch '
+            'if the network supports it, or convert the frames.'
         )
     if min(shape[-2:]) < smallest:
         raise InvalidValueError(
-            f'{network} takes frames of at least {smallest}x{smallest} pixels, got {shape[-2]}x{shape[-1]}. Use '
-            'larger ones, or pad them.'
+            f'{network} requires frames of at least {smallest}x{smallest} pixels, got {shape[-2]}x{shape[-1]}. Use '
+            'larger frames or pad them.'
         )
     if dims == 5 and num_frame is not None and shape[1] != num_frame:
         raise InvalidValueError(
-            f'{network} takes windows of {num_frame} frames, got {shape[1]}: {shape}. Beyond the ends of a clip, '
-            'repeat its frames.'
+            f'{network} expects windows of {num_frame} frames, got {shape[1]} in shape {shape}. At the start and end '
+            'of a clip, repeat frames to fill the window.'
         )
     if dims == 5 and shape[1] == 0:
-        raise InvalidValueError(f'{network} takes clips of at least 1 frame, got none: {shape}.')
+        raise InvalidValueError(f'{network} requires at least 1 frame, got an empty clip of shape {shape}.')
 
 
 def check_state(network: str, state: Mapping[str, Tensor], shapes: Mapping[str, Sequence[int]]) -> None:
-    """Demand the state of a clip of the same size as the frame.
+    """Check that a recurrent state matches the size of the current frame.
 
     Args:
-        network: Its name, for the error.
-        state: Tensors of the state, by name.
-        shapes: The shapes that the frame needs, by name.
+        network: Network name for the error message.
+        state: State tensors by name.
+        shapes: Expected shapes for the current frame, by name.
 
     Raises:
-        InvalidValueError: It is that of another clip.
+        InvalidValueError: If a shape differs, which means that the state belongs to a different clip.
     """
     for name, shape in shapes.items():
         if tuple(state[name].shape) != tuple(shape):
             raise InvalidValueError(
-                f'{network}: {name} of the state is {tuple(state[name].shape)}, and this frame needs {tuple(shape)}. A '
-                'state belongs to one clip: begin another one with state=None.'
+                f'{network}: state.{name} has shape {tuple(state[name].shape)}, but this frame requires '
+                f'{tuple(shape)}. A state is only valid for one clip. Pass state=None to start a new clip.'
             )
 
 
 def pad_sides(frames: Tensor, multiple: int, mode: str = 'replicate') -> Tensor:
-    """Return frames (B, C, h, w) whose sides are multiples of a number, padded at the bottom and at the right.
+    """Pad frames (B, C, h, w) at the bottom and right so that the height and width are divisible by ``multiple``.
 
     Args:
-        frames: The frames.
-        multiple: The number.
-        mode: 'replicate' repeats the border, 'constant' puts zeros.
+        frames: Frames to pad.
+        multiple: Required divisor of the height and width.
+        mode: Padding mode: 'replicate' repeats the border pixels, 'constant' pads with zeros.
     """
     below, right = (-side % multiple for side in frames.shape[-2:])
     return F.pad(frames, (0, right, 0, below), mode=mode) if below or right else frames

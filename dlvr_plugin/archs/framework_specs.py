@@ -1,4 +1,4 @@
-"""What the archs of BasicSR 1.4.2 take and give, as measured by running them."""
+"""Input/output specs of the BasicSR 1.4.2 architectures, determined by running each network."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -10,7 +10,7 @@ Arguments = Mapping[str, Any]
 
 
 def _window_of_swinir(arguments: Arguments) -> int:
-    """SwinIR takes the image that it was built for as one window where that is smaller."""
+    """Return SwinIR's effective window size, which is ``img_size`` if that is smaller than ``window_size``."""
     size = arguments['img_size']
     return min(arguments['window_size'], *(size if isinstance(size, (list, tuple)) else (size,)))
 
@@ -31,11 +31,11 @@ def _clip_arch(smallest: Number, *, scale: Number = 4, multiple: Number = 1, min
     )
 
 
-# By name, so that no arch is imported: forks delete the ones that they do not use.
+# Keyed by name to avoid importing the architectures, because forks often delete the ones they do not use.
 _SPECS: dict[str, ArchSpec] = {
-    # SPyNet halves frames five times, after it has brought their sides to multiples of 32.
+    # SPyNet resizes frames to a multiple of 32, then downsamples them by 2 five times.
     'basicvsr_arch.BasicVSR': _clip_arch(33),
-    # The features of key frames see two frames on each side, those beyond the ends mirrored.
+    # Keyframe features use two neighbors on each side, mirrored at the ends of the clip.
     'basicvsr_arch.IconVSR': _clip_arch(33, min_frames=lambda arguments: 2 * arguments['temporal_padding'] + 1),
     'basicvsrpp_arch.BasicVSRPlusPlus': _clip_arch(
         lambda arguments: 64 if arguments['is_low_res_input'] else 256,
@@ -58,7 +58,7 @@ _SPECS: dict[str, ArchSpec] = {
     'srvgg_arch.SRVGGNetCompact': _frame_arch('upscale'),
     'ecbsr_arch.ECBSR': _frame_arch('scale'),
     'ridnet_arch.RIDNet': _frame_arch(1),
-    # It folds pixels into channels for the scales 2 and 1, and enlarges four times whatever comes.
+    # RRDBNet always upsamples by 4. For scales 2 and 1, it applies pixel unshuffle to the input first.
     'rrdbnet_arch.RRDBNet': _frame_arch(
         lambda arguments: arguments['scale'] if arguments['scale'] in (1, 2) else 4,
         lambda arguments: {1: 4, 2: 2}.get(arguments['scale'], 1),

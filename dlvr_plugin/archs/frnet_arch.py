@@ -1,7 +1,7 @@
-"""FRNet: the generator of FRVSR and TecoGAN, optical flow (FNet) and super-resolution (SRNet) of one frame at a time.
+"""FRNet: the frame-recurrent generator of FRVSR and TecoGAN, built from FNet (flow) and SRNet (super-resolution).
 
-Shape legend: B batch, T frames of a clip, C channels, s factor, h, w size of the low-quality frames, H = s * h and
-W = s * w of the restored ones.
+Shape legend: B batch size, T frames per clip, C channels, s scale factor, h, w input size, H = s * h and W = s * w
+output size.
 """
 
 from typing import Annotated, Literal, NamedTuple
@@ -20,16 +20,16 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
 from dlvr_plugin.ops.flow import warp
 
-_SMALLEST = 8  # FNet halves frames three times
-_MAX_VELOCITY = 24  # pixels of low-quality frames
+_SMALLEST = 8  # FNet downsamples by 2 three times
+_MAX_VELOCITY = 24  # in low-resolution pixels
 
 
 class FRNetState(NamedTuple):
-    """What the next frame needs of the one before.
+    """Recurrent state of ``FRNet``, passed from one frame to the next.
 
     Attributes:
-        frame: The low-quality frame (B, C, h, w).
-        restored: The restored one (B, C, H, W).
+        frame: Previous low-quality frame (B, C, h, w).
+        restored: Previous restored frame (B, C, H, W).
     """
 
     frame: Tensor
@@ -37,13 +37,13 @@ class FRNetState(NamedTuple):
 
 
 class FRNetOutput(NamedTuple):
-    """Restored frames and the flow between them.
+    """Restored frames and the optical flow between them.
 
     Attributes:
-        frames: (B, T, C, H, W).
-        lr_flow: (B, T - 1, 2, h, w) in low-quality pixels, dx to the right and dy down; it leads from each frame but
-            the first to the one before, as ``ops.flow.warp`` takes it.
-        hr_flow: The same enlarged, (B, T - 1, 2, H, W), in restored pixels.
+        frames: Restored frames (B, T, C, H, W).
+        lr_flow: Flow (B, T - 1, 2, h, w) from each frame to the previous frame, as ``ops.flow.warp`` expects. It is in
+            low-resolution pixels, with dx pointing right and dy pointing down.
+        hr_flow: The same flow upsampled to (B, T - 1, 2, H, W), in high-resolution pixels.
     """
 
     frames: Tensor
@@ -52,21 +52,21 @@ class FRNetOutput(NamedTuple):
 
 
 class _TopLeftDouble(nn.Module):
-    """Doubles the sides, as TensorFlow 1 does."""
+    """2x bilinear upsampling with TensorFlow 1's top-left pixel alignment."""
 
     def forward(self, features: Tensor) -> Tensor:
         return top_left_bilinear(features, 2)
 
 
 class _SameConvTranspose(nn.ConvTranspose2d):
-    """Doubles the sides by a transposed convolution of TensorFlow: it drops the last row and column of 2h + 1."""
+    """TensorFlow-style 2x transposed convolution, which drops the last row and column of the 2h + 1 output."""
 
     def forward(self, features: Tensor, output_size: list[int] | None = None) -> Tensor:
         return super().forward(features, output_size)[..., :-1, :-1]
 
 
 class FNet(nn.Module):
-    """Optical flow from a frame to the one before, in pixels, of sides that are multiples of 8 or cut down to them."""
+    """Estimates the optical flow in pixels to the previous frame, at a size rounded down to a multiple of 8."""
 
     def __init__(self, num_in_ch: int, *, tf_semantics: bool) -> None:
         super().__init__()
@@ -80,7 +80,7 @@ class FNet(nn.Module):
         self.flow = nn.Sequential(nn.Conv2d(64, 32, 3, 1, 1), nn.LeakyReLU(0.2), nn.Conv2d(32, 2, 3, 1, 1))
 
     def forward(self, frames: Tensor, previous: Tensor) -> Tensor:
-        """Return flow (B, 2, h // 8 * 8, w // 8 * 8) for frames (B, C, h, w)."""
+        """Return the flow (B, 2, h // 8 * 8, w // 8 * 8) from frames (B, C, h, w) to the previous frames."""
         features = in_fast_format(torch.cat((frames, previous), dim=1))
         for block in (self.encoder1, self.encoder2, self.encoder3, self.decoder1, self.decoder2, self.decoder3):
             features = block(features)
@@ -109,7 +109,7 @@ class _ResidualBlock(nn.Module):
 
 
 class SRNet(nn.Module):
-    """Super-resolution of a frame with the help of the restored one before, moved to where its content is now."""
+    """Upscales a frame using the previous restored frame, warped to the current frame."""
 
     def __init__(
         self, num_in_ch: int, num_feat: int, num_block: int, upscale: int, degradation: str, *, tf_semantics: bool
@@ -130,12 +130,12 @@ class SRNet(nn.Module):
         self.upsample_func = _frame_upsampling(upscale, degradation)
 
     def forward(self, frame: Tensor, warped: Tensor | None) -> Tensor:
-        """Restore a frame: (B, C, h, w) and the warped one (B, C, H, W), None for zeros -> (B, C, H, W)."""
+        """Restore a frame (B, C, h, w) to (B, C, H, W), given the warped previous output or None for zeros."""
         if warped is None:
             folded = frame.new_zeros(len(frame), frame.shape[1] * self.upscale**2, *frame.shape[2:])
         else:
             folded = F.pixel_unshuffle(warped, self.upscale)  # (B, C * s * s, h, w)
-            # Channels stand in the order of TensorFlow: (s * s, C).
+            # Reorder the channels to TensorFlow's (s * s, C) layout.
             folded = folded.unflatten(1, (frame.shape[1], -1)).transpose(1, 2).flatten(1, 2)
         features = self.conv_in(in_fast_format(torch.cat((frame, folded), dim=1)))
         features = self.conv_up(self.resblocks(features))
@@ -150,26 +150,28 @@ def _frame_upsampling(upscale: int, degradation: str) -> nn.Module:
 
 @register_in(ARCH_REGISTRY)
 class FRNet(nn.Module):
-    """Generator of FRVSR and TecoGAN, 2,589,093 parameters with its defaults, 3,032,229 with 16 blocks.
+    """Frame-recurrent video super-resolution network, the generator of FRVSR and TecoGAN.
 
-    Names of weights are those of TecoGAN-PyTorch. Frames of any size are taken: as there in tests, the flow is computed
-    of sides cut down to multiples of 8, and mirrored beyond them.
+    The network has 2,589,093 parameters in the default configuration and 3,032,229 with 16 blocks. Parameter names
+    match TecoGAN-PyTorch. The frame size does not have to be a multiple of 8: as in TecoGAN-PyTorch at test time, the
+    flow is estimated at a size rounded down to a multiple of 8 and then reflection-padded.
 
     Args:
-        num_in_ch: Channels of a frame.
-        num_feat: Channels of the features of SRNet.
-        num_block: Residual blocks of SRNet; FRVSR and TecoGAN-PyTorch have 10, TecoGAN has 16.
-        upscale: Factor s between the sizes.
-        degradation: How low-quality frames are made, which the enlargement inside follows: 'BD' (blurred and decimated:
-            bicubic with pixels at the top left) or 'BI' (bicubic: bilinear with pixels in the middle).
-        tf_semantics: Enlarge, transpose convolutions and pad as the TensorFlow original does, whose weights need it;
-            with 'BD' alone.
+        num_in_ch: Number of input channels per frame.
+        num_feat: Number of feature channels in SRNet.
+        num_block: Number of residual blocks in SRNet (10 in FRVSR and TecoGAN-PyTorch, 16 in TecoGAN).
+        upscale: Upscaling factor s.
+        degradation: Degradation of the input, which selects the internal upsampling: 'BD' (blur and decimation) uses
+            top-left-aligned bicubic, and 'BI' (bicubic downsampling) uses center-aligned bilinear.
+        tf_semantics: Whether to use the upsampling, transposed convolutions and padding of the original TensorFlow
+            code, as its weights require (only supported with 'BD').
 
     Raises:
-        InvalidValueError: A value out of range, or ``tf_semantics`` with 'BI'. InvalidTypeError: of the wrong type.
+        InvalidValueError: If an argument is out of range, or ``tf_semantics`` is combined with 'BI'.
+        InvalidTypeError: If an argument has the wrong type.
 
     Source: Sajjadi, Vemulapalli, Brown, Frame-Recurrent Video Super-Resolution; Chu et al., Learning Temporal Coherence
-        via Self-Supervision for GAN-based Video Generation; layers of their public implementations.
+        via Self-Supervision for GAN-based Video Generation. The layers follow the public implementations.
     """
 
     spec = ArchSpec(takes='clip', gives='clip', scale='upscale', smallest=_SMALLEST, is_recurrent=True, step='step')
@@ -187,7 +189,7 @@ class FRNet(nn.Module):
         check_arguments(FRNet, locals())
         if tf_semantics and degradation != 'BD':
             raise InvalidValueError(
-                f"tf_semantics goes with degradation 'BD' alone, the one of the original; got {degradation!r}."
+                f"degradation must be 'BD' when tf_semantics is set, as in the original TecoGAN, got {degradation!r}."
             )
         super().__init__()
         self.num_in_ch = num_in_ch
@@ -199,7 +201,7 @@ class FRNet(nn.Module):
             self.upsample_func = _frame_upsampling(upscale, degradation)
 
     def enlarge_flow(self, flow: Tensor) -> Tensor:
-        """Return flow between restored frames (B, 2, H, W), in their pixels, of that between low-quality ones."""
+        """Upsample a low-resolution flow to (B, 2, H, W) and rescale it to high-resolution pixels."""
         larger = top_left_bilinear(flow, self.upscale) if self.tf_semantics else self.upsample_func(flow)
         return larger * self.upscale
 
@@ -208,13 +210,14 @@ class FRNet(nn.Module):
 
         Args:
             frame: The low-quality frame (B, C, h, w), RGB in [0, 1].
-            state: What the step before returned; None for the first frame.
+            state: State returned by the previous step, or None for the first frame.
 
         Returns:
-            The restored frame (B, C, H, W), about [0, 1], and the state for the next one.
+            The restored frame (B, C, H, W), approximately in [0, 1], and the state for the next step.
 
         Raises:
-            InvalidValueError: Wrong rank or channels, fewer than 8 pixels, or the state of frames of another size.
+            InvalidValueError: If the frame has the wrong number of dimensions or channels, is smaller than 8x8 pixels,
+                or does not match the size of ``state``.
         """
         check_frames('FRNet', frame, dims=4, channels=self.num_in_ch, smallest=_SMALLEST)
         if state is None:
@@ -230,18 +233,19 @@ class FRNet(nn.Module):
     def forward(self, clip: Tensor, *, with_flow: bool = False) -> Tensor | FRNetOutput:
         """Restore a clip.
 
-        Gradients pass through all of it. Where none is computed, frames are restored step by step, so that memory
-        beyond the result does not grow with the clip.
+        Gradients flow through the whole clip. If gradients are disabled, the frames are restored one at a time, so only
+        the memory for the output grows with the clip length.
 
         Args:
             clip: Low-quality frames (B, T, C, h, w), RGB in [0, 1].
-            with_flow: Return the flow, too, which a warping loss needs.
+            with_flow: Whether to also return the optical flow, which a warping loss requires.
 
         Returns:
-            Restored frames (B, T, C, H, W), about [0, 1]; with ``with_flow`` an ``FRNetOutput``.
+            Restored frames (B, T, C, H, W), approximately in [0, 1], or an ``FRNetOutput`` if ``with_flow`` is set.
 
         Raises:
-            InvalidValueError: Wrong rank or channels, no frames, or fewer than 8 pixels.
+            InvalidValueError: If the clip has the wrong number of dimensions or channels, is empty, or has frames
+                smaller than 8x8 pixels.
         """
         check_frames('FRNet', clip, dims=5, channels=self.num_in_ch, smallest=_SMALLEST)
         if not with_flow and not torch.is_grad_enabled():
@@ -259,12 +263,12 @@ class FRNet(nn.Module):
         return FRNetOutput(frames, lr_flow, hr_flow) if with_flow else frames
 
     def _flow(self, frames: Tensor, previous: Tensor) -> Tensor:
-        """Return flow (B, 2, h, w) of frames (B, C, h, w)."""
+        """Return the flow (B, 2, h, w) from frames (B, C, h, w) to the previous frames, padded to the frame size."""
         flow = self.fnet(frames, previous)
-        below, right = (side - there for side, there in zip(frames.shape[-2:], flow.shape[-2:], strict=True))
+        below, right = (side - covered for side, covered in zip(frames.shape[-2:], flow.shape[-2:], strict=True))
         if not below and not right:
             return flow
-        if self.tf_semantics:  # mirrored with the border repeated
+        if self.tf_semantics:  # symmetric padding, which includes the border pixel
             flow = torch.cat((flow, flow[..., flow.shape[-2] - below :, :].flip(-2)), dim=-2)
             return torch.cat((flow, flow[..., flow.shape[-1] - right :].flip(-1)), dim=-1)
         return F.pad(flow, (0, right, 0, below), mode='reflect')

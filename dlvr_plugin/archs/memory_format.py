@@ -1,13 +1,13 @@
-"""The memory format in which a CPU convolves fastest."""
+"""Selection of the fastest memory format for CPU convolutions."""
 
 import torch
 from torch import Tensor
 
 
 def in_fast_format(frames: Tensor) -> Tensor:
-    """Return frames (N, C, h, w) in the memory format in which large ones are convolved faster on a CPU.
+    """Convert frames (N, C, h, w) to channels-last format, which speeds up CPU convolutions on large frames.
 
-    With gradients, and on other devices, it is the one that they have.
+    The frames are returned unchanged if gradients are enabled or the device is not a CPU.
     """
     if frames.device.type != 'cpu' or torch.is_grad_enabled():
         return frames

@@ -1,4 +1,4 @@
-"""How recurrent networks restore a clip by their steps."""
+"""The frame-by-frame loop shared by the recurrent networks."""
 
 from collections.abc import Callable, Iterable
 from typing import Any
@@ -10,13 +10,13 @@ from torch import Tensor
 def restore_by_steps(
     step: Callable[[Tensor, Any], tuple[Tensor, Any]], inputs: Iterable[Tensor], state: Any = None
 ) -> Tensor:
-    """Restore a clip frame by frame, each step with the state of the one before.
+    """Restore a clip frame by frame, passing the state from each step to the next.
 
     Args:
-        step: Takes the input of a frame and a state, None for the first one; returns the restored frame (B, C, H, W)
-            and the next state.
-        inputs: What each step takes, in the order of the T frames: frames (B, C, h, w), or windows.
-        state: The one to begin with.
+        step: Function that takes one input and the state (None for the first frame), and returns the restored frame
+            (B, C, H, W) and the new state.
+        inputs: The T step inputs in temporal order, either frames (B, C, h, w) or windows.
+        state: Initial state.
 
     Returns:
         Restored frames (B, T, C, H, W).

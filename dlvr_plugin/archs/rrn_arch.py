@@ -1,7 +1,7 @@
-"""RRN: recurrent super-resolution of video by residual blocks over a frame, the one before, and a hidden state.
+"""RRN: recurrent video super-resolution from the current frame, the previous frame and a hidden state.
 
-Shape legend: B batch, T frames of a clip, C channels, f ``num_feat``, s factor, h, w size of the low-quality frames,
-H = s * h and W = s * w of the restored ones.
+Shape legend: B batch size, T frames per clip, C channels, f ``num_feat``, s scale factor, h, w input size, H = s * h
+and W = s * w output size.
 """
 
 from typing import Annotated, Literal, NamedTuple
@@ -19,11 +19,11 @@ from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
 
 
 class RRNState(NamedTuple):
-    """What the next frame needs of the one before.
+    """Recurrent state of ``RRN``, passed from one frame to the next.
 
     Attributes:
-        frame: The low-quality frame (B, C, h, w).
-        hidden: Features (B, f, h, w).
+        frame: Previous low-quality frame (B, C, h, w).
+        hidden: Hidden features (B, f, h, w).
     """
 
     frame: Tensor
@@ -42,22 +42,24 @@ class _ResidualBlock(nn.Module):
 
 @register_in(ARCH_REGISTRY)
 class RRN(nn.Module):
-    """Recurrent residual network without the restored frame before, 474,288 parameters with its defaults.
+    """Recurrent residual network (RRN) for video super-resolution.
 
-    It takes frames of any size.
+    This variant does not feed the previous restored frame back into the network. It has 474,288 parameters in the
+    default configuration and supports any frame size.
 
     Args:
-        num_in_ch: Channels of a frame.
-        num_feat: Channels f of the features; 32 make a network of 126,576 parameters.
-        num_block: Residual blocks.
-        upscale: Factor s between the sizes.
-        value_range: What white is inside the network. Published weights were trained with 255.
+        num_in_ch: Number of input channels per frame.
+        num_feat: Number of feature channels f. With 32 channels, the network has 126,576 parameters.
+        num_block: Number of residual blocks.
+        upscale: Upscaling factor s.
+        value_range: Maximum pixel value used inside the network. The published weights were trained with 255.
 
     Raises:
-        InvalidValueError: A value out of range. InvalidTypeError: of the wrong type.
+        InvalidValueError: If an argument is out of range.
+        InvalidTypeError: If an argument has the wrong type.
 
-    Source: Isobe, Zhu, Jia, Wang, Revisiting Temporal Modeling for Video Super-resolution; layers of the network of
-        MediaTek's challenge on real-time video super-resolution (MAI 2022).
+    Source: Isobe, Zhu, Jia, Wang, Revisiting Temporal Modeling for Video Super-resolution. The layers follow the
+        network from MediaTek's real-time video super-resolution challenge (MAI 2022).
     """
 
     spec = ArchSpec(
@@ -83,7 +85,7 @@ class RRN(nn.Module):
         self.conv_hidden = nn.Conv2d(num_feat, num_feat, 3, 1, 1)
 
     def first_state(self, frame: Tensor) -> RRNState:
-        """Return the state before the first frame (B, C, h, w) of a clip, which stands for the one before it."""
+        """Return the initial state, which uses the clip's first frame (B, C, h, w) as the previous frame."""
         return RRNState(frame, torch.zeros_like(frame[:, :1]).repeat(1, self.num_feat, 1, 1))
 
     def step(self, frame: Tensor, state: RRNState | None = None) -> tuple[Tensor, RRNState]:
@@ -91,13 +93,15 @@ class RRN(nn.Module):
 
         Args:
             frame: The low-quality frame (B, C, h, w), RGB in [0, 1].
-            state: What the step before returned; None for the first frame, which stands for the one before it.
+            state: State returned by the previous step, or None for the first frame. The first frame then also serves
+                as the previous frame.
 
         Returns:
-            The restored frame (B, C, H, W), about [0, 1], and the state for the next one.
+            The restored frame (B, C, H, W), approximately in [0, 1], and the state for the next step.
 
         Raises:
-            InvalidValueError: Wrong rank or channels, or the state of frames of another size.
+            InvalidValueError: If the frame has the wrong number of dimensions or channels, or does not match the size
+                of ``state``.
         """
         check_frames('RRN', frame, dims=4, channels=self.num_in_ch)
         hidden_shape = (len(frame), self.num_feat, *frame.shape[-2:])
@@ -113,16 +117,16 @@ class RRN(nn.Module):
         return enlarged + details, RRNState(frame, F.relu(self.conv_hidden(features)))
 
     def forward(self, clip: Tensor) -> Tensor:
-        """Restore a clip, step by step.
+        """Restore a clip frame by frame.
 
         Args:
             clip: Low-quality frames (B, T, C, h, w), RGB in [0, 1].
 
         Returns:
-            Restored frames (B, T, C, H, W), about [0, 1].
+            Restored frames (B, T, C, H, W), approximately in [0, 1].
 
         Raises:
-            InvalidValueError: Wrong rank or channels, or no frames.
+            InvalidValueError: If the clip has the wrong number of dimensions or channels, or is empty.
         """
         check_frames('RRN', clip, dims=5, channels=self.num_in_ch)
         return restore_by_steps(self.step, clip.unbind(1))

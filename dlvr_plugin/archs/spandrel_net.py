@@ -1,4 +1,4 @@
-"""SpandrelNet: networks of single images as people share them, which the package spandrel finds by their weights."""
+"""SpandrelNet: community single-image networks, whose architecture spandrel detects from the weights."""
 
 import functools
 from collections.abc import Callable, Mapping
@@ -18,40 +18,41 @@ _LUMA = (0.299, 0.587, 0.114)  # BT.601
 _SHARED = ('_parameters', '_buffers', '_modules', '_non_persistent_buffers_set')
 
 
-def _of_file(name: str) -> Callable[[Mapping[str, Any]], int]:
-    """Return what reads a fact of the network out of the file that options name."""
+def _from_checkpoint(name: str) -> Callable[[Mapping[str, Any]], int]:
+    """Return a function that reads the spec attribute ``name`` from the checkpoint given by the ``path`` option."""
 
     def find(arguments: Mapping[str, Any]) -> int:
         path = Path(arguments['path'])
-        changed = path.stat().st_mtime_ns if path.exists() else 0  # the reader says what is wrong with it
-        fact: int = getattr(_spec_in(path, changed), name)
-        return fact
+        changed = path.stat().st_mtime_ns if path.exists() else 0  # read_checkpoint reports a missing file
+        value: int = getattr(_spec_in(path, changed), name)
+        return value
 
     return find
 
 
 @register_in(ARCH_REGISTRY)
 class SpandrelNet(nn.Module):
-    """A network of single images that spandrel finds by a file of weights: SPAN, DAT, ESRGAN and others.
+    """Single-image network loaded from a checkpoint with spandrel, such as SPAN, DAT or ESRGAN.
 
-    Its weights have the names that they have in the file's own program, so that programs that read the one read what is
-    trained of it, too.
+    The architecture is detected from the weights. The original parameter names are preserved, so any tool that loads
+    the original checkpoint can also load a fine-tuned version.
 
     A one-channel network restores the luma of RGB frames. Their chroma is upscaled with bicubic interpolation.
 
     Args:
-        path: Any file with weights of the network (.pth, .safetensors), from which it starts.
+        path: Checkpoint (.pth or .safetensors) that defines the architecture and the initial weights.
 
     Raises:
-        CheckpointError: The file cannot be read, or holds no network that spandrel knows and that takes frames.
+        CheckpointError: If the file cannot be read, spandrel does not recognize the architecture, or the network
+            cannot process video frames.
     """
 
     spec = ArchSpec(
         takes='frame',
         gives='frame',
-        scale=_of_file('scale'),
-        multiple=_of_file('multiple'),
-        smallest=_of_file('smallest'),
+        scale=_from_checkpoint('scale'),
+        multiple=_from_checkpoint('multiple'),
+        smallest=_from_checkpoint('smallest'),
     )
     network_spec: NetworkSpec
     _takes_luma: bool
@@ -64,7 +65,16 @@ class SpandrelNet(nn.Module):
 
     @classmethod
     def of_weights(cls, weights: Mapping[str, Tensor], path: Path) -> 'SpandrelNet':
-        """Return the network of weights that were read; errors as those of the class."""
+        """Build the network from a state dict that is already loaded.
+
+        Args:
+            weights: The state dict.
+            path: File that the weights were read from, used in error messages.
+
+        Raises:
+            CheckpointError: If spandrel does not recognize the architecture, or the network cannot process video
+                frames.
+        """
         net = cls.__new__(cls)
         nn.Module.__init__(net)
         net._take(_find(weights, path))
@@ -72,20 +82,20 @@ class SpandrelNet(nn.Module):
 
     def _take(self, found: Any) -> None:
         inner = found.model
-        for name in _SHARED:  # the network's own, and no module around it, which would change the names of weights
+        for name in _SHARED:  # share these instead of adding a submodule, which would prefix the parameter names
             self.__dict__[name] = inner.__dict__[name]
         self.__dict__['_inner'] = inner
-        self.__dict__['_call'] = found._call_fn  # what is public does not learn
+        self.__dict__['_call'] = found._call_fn  # spandrel's public call disables gradients
         self.__dict__['_takes_luma'] = found.input_channels == 1
         self.__dict__['network_spec'] = _spec_of(found)
 
     def train(self, mode: bool = True) -> 'SpandrelNet':
-        """Set the mode."""
+        """Set training or evaluation mode on this module and the wrapped network."""
         self._inner.training = mode
         return super().train(mode)
 
     def forward(self, frame: Tensor) -> Tensor:
-        """Restore frames (B, 3, h, w), RGB in [0, 1]; returns (B, 3, H, W)."""
+        """Restore frames (B, 3, h, w), RGB in [0, 1], and return the output frames (B, 3, H, W)."""
         network = self._network()
         if not (self._takes_luma and frame.shape[1] == 3):
             return self._call(network, frame)
@@ -109,27 +119,27 @@ def _read(path: Path) -> dict[str, Tensor]:
 
 
 def _find(weights: Mapping[str, Tensor], path: Path) -> Any:
-    """Return spandrel's description of the network that weights belong to."""
-    import spandrel  # which takes seconds
+    """Detect the architecture from the weights and return spandrel's model descriptor."""
+    import spandrel  # imported lazily because it takes several seconds
 
     try:
         found = spandrel.MAIN_REGISTRY.load(dict(weights))
-    except Exception as error:  # a file that looks like one of its networks may fail in any way
+    except Exception as error:  # a file that only resembles a known architecture can raise any exception
         first = ', '.join(f'{name} {tuple(value.shape)}' for name, value in list(weights.items())[:3])
         raise CheckpointError(
-            f'{path} does not say which network it holds, and spandrel knows none with such weights: '
-            f'{first or "there are none"}. Name it by --opt FILE.yml: the option file that it was trained with, or one '
-            f'with its network_g alone, such as\n{_EXAMPLE}'
+            f'{path} does not specify its network architecture, and spandrel does not recognize its weights: '
+            f'{first or "no tensors found"}. Pass --opt FILE.yml with the option file used for training, or with a '
+            f'file that contains only network_g, for example:\n{_EXAMPLE}'
         ) from error
     name, takes = found.architecture.name, ''
     if not isinstance(found, spandrel.ImageModelDescriptor):
-        takes = 'a mask beside the image'
+        takes = 'a mask in addition to the image'
     elif (found.input_channels, found.output_channels) not in ((3, 3), (1, 1)):
         takes = f'{found.input_channels} channel(s) and returns {found.output_channels}, not RGB or grayscale'
     elif found.size_requirements.square:
-        takes = 'square images alone'
+        takes = 'only square images'
     if takes:
-        raise CheckpointError(f'{path} holds {name}, which takes {takes}. No frames can be restored by it.')
+        raise CheckpointError(f'{path} cannot be used to restore frames: its {name} network takes {takes}.')
     return found
 
 
@@ -143,5 +153,5 @@ def _spec_of(found: Any) -> NetworkSpec:
 
 @functools.lru_cache(maxsize=16)
 def _spec_in(path: Path, changed: int) -> NetworkSpec:
-    """Return what the network of a file takes and gives; the time of the file's last change tells versions apart."""
+    """Return the spec of the network in a checkpoint. ``changed`` is the file's mtime, which invalidates the cache."""
     return _spec_of(_find(_read(path), path))

@@ -1,12 +1,12 @@
-"""What a network takes and gives, said once, beside its class.
+"""Input/output specs of network architectures.
 
-An arch of one's own says it by a class attribute::
+A custom architecture declares its spec as a class attribute::
 
     class MyNet(nn.Module):
         spec = ArchSpec(takes='window', gives='frame', scale='upscale', num_frame='num_frame', multiple=4)
 
-For a class that belongs to somebody else, ``register_spec`` says it from outside. Checks, models and restoration ask
-``spec_of``; of an arch that says nothing, nothing is known, and nothing is checked.
+Use ``register_spec`` to attach a spec to a third-party class. Option checks, models and inference look specs up with
+``spec_of``. The inputs of an architecture without a spec are not checked.
 """
 
 import inspect
@@ -23,19 +23,19 @@ from dlvr_plugin.core.registries import ARCH_REGISTRY
 Takes = Literal['frame', 'window', 'clip']
 Gives = Literal['frame', 'clip']
 Number = int | str | Callable[[Mapping[str, Any]], int]
-"""A number, the name of the constructor's argument that holds it, or a function of all arguments."""
+"""An integer, the name of a constructor argument, or a function of all constructor arguments."""
 
 _Arch = TypeVar('_Arch', bound=type[nn.Module])
 
 
 class WindowParts(NamedTuple):
-    """A network of windows in two parts, so that a frame's features are computed once for all of its windows.
+    """A sliding-window network split into two stages, so that overlapping windows can share per-frame features.
 
     Attributes:
-        extract: Takes the network and frames (N, C, h, w), and returns their features, tensors (N, ...).
-        restore: Takes the network, the features of the frames of windows, tensors (B * T, ...), and the windows
-            (B, T, C, h, w), and returns what the network gives for them, (B, C, H, W).
-        source: Hash of the ``forward`` that the parts reproduce, if the network is defined in another package.
+        extract: Function that takes the network and frames (N, C, h, w), and returns their feature tensors (N, ...).
+        restore: Function that takes the network, the feature tensors (B * T, ...) and the windows (B, T, C, h, w), and
+            returns the network output (B, C, H, W).
+        source: Hash of the ``forward`` that the two stages reproduce, if the network is defined in another package.
     """
 
     extract: Callable[[Any, Tensor], tuple[Tensor, ...]]
@@ -45,31 +45,35 @@ class WindowParts(NamedTuple):
 
 @dataclass(frozen=True, kw_only=True)
 class ArchSpec:
-    """What an arch takes and gives, for any arguments of its constructor.
+    """Input/output specification of an architecture, valid for any constructor arguments.
+
+    Assign it to the class attribute ``spec`` of a network, or attach it with ``register_spec``. Each of ``scale``,
+    ``num_frame``, ``multiple``, ``smallest`` and ``min_frames`` can be an integer, the name of a constructor argument,
+    or a function that receives the mapping of all constructor arguments.
 
     Attributes:
-        takes: 'frame' (B, C, h, w); 'window' (B, num_frame, C, h, w) of neighbours of the frame to restore; 'clip'
-            (B, T, C, h, w) of any length.
-        gives: 'frame' (B, C, H, W), or 'clip' (B, T, C, H, W).
-        scale: Factor between the sizes, H / h.
-        num_frame: Frames of a window; None for frames and clips.
-        multiple: What h and w must be multiples of.
-        smallest: The smallest h and w.
-        min_frames: The shortest clip, for an arch that takes clips.
-        is_recurrent: Whether what it gives depends on frames beyond those of a window, by a hidden state.
-        step: Name of the method that restores the next frame of a clip, ``step(frame, state) -> (restored, state)``,
-            the first one with the state None; None where there is no such method, and a clip goes in as a whole.
-        first_state: Name of the method that makes, out of the first frame, the state that stands for None; None where
-            that is zeros.
-        step_frames: Frames that a step takes: 1, the frame to restore (B, C, h, w), or a window (B, step_frames, C, h,
-            w) with that in its middle, in which the first and last frame of a clip are repeated beyond its ends.
-        parts: A network of windows in two parts; None where it has to see each window as a whole.
-        channels_last: Whether an arch that takes frames may get those whose channels lie side by side in memory, of
-            which a CPU convolves faster. Code that makes a ``view`` of its features may need them as they were.
-        prefers_torch: Whether OpenVINO is slower than PyTorch with this arch, and so runs it only on request.
+        takes: Input type: 'frame' (B, C, h, w), 'window' (B, num_frame, C, h, w) around the frame to restore, or
+            'clip' (B, T, C, h, w) of any length.
+        gives: Output type: 'frame' (B, C, H, W) or 'clip' (B, T, C, H, W).
+        scale: Upscaling factor, H / h.
+        num_frame: Number of frames per window. None unless ``takes`` is 'window'.
+        multiple: Required divisor of the input height and width.
+        smallest: Minimum input height and width.
+        min_frames: Minimum clip length, if ``takes`` is 'clip'.
+        is_recurrent: Whether the network has a hidden state, so that its output depends on frames outside the window.
+        step: Name of the method ``step(frame, state) -> (restored, state)`` that restores the next frame of a clip.
+            The state is None for the first frame. Without such a method, the whole clip is passed at once.
+        first_state: Name of the method that builds the initial state from the first frame. None if the initial state
+            is all zeros.
+        step_frames: Number of input frames per step. With 1, a step receives the frame (B, C, h, w). Otherwise it
+            receives a centered window (B, step_frames, C, h, w), padded by repeating the clip's first and last frames.
+        parts: Two-stage form of a sliding-window network. None if each window must be processed as a whole.
+        channels_last: Whether a single-image network accepts channels-last input, which speeds up CPU convolutions.
+            Code that calls ``view`` on its features may not support this format.
+        prefers_torch: Whether OpenVINO is slower than PyTorch for this architecture and is only used on request.
 
     Raises:
-        InvalidValueError: The parts contradict one another.
+        InvalidValueError: If the attributes are inconsistent.
     """
 
     takes: Takes
@@ -89,29 +93,29 @@ class ArchSpec:
 
     def __post_init__(self) -> None:
         if self.takes != 'clip' and self.gives == 'clip':
-            raise InvalidValueError(f"ArchSpec: an arch that takes a {self.takes} gives 'frame', got {self.gives!r}.")
+            raise InvalidValueError(f"ArchSpec: gives must be 'frame' with takes={self.takes!r}, got {self.gives!r}.")
         if (self.takes == 'window') != (self.num_frame is not None):
             raise InvalidValueError(
-                f"ArchSpec: num_frame belongs to takes='window' and to nothing else, got {self.num_frame!r} with "
-                f'{self.takes!r}.'
+                f"ArchSpec: num_frame must be set if and only if takes='window', got num_frame={self.num_frame!r} "
+                f'with takes={self.takes!r}.'
             )
         if self.parts is not None and self.takes != 'window':
-            raise InvalidValueError(f"ArchSpec: parts belong to takes='window', got takes={self.takes!r}.")
+            raise InvalidValueError(f"ArchSpec: parts requires takes='window', got takes={self.takes!r}.")
         if self.channels_last and self.takes != 'frame':
-            raise InvalidValueError(f"ArchSpec: channels_last belongs to takes='frame', got takes={self.takes!r}.")
+            raise InvalidValueError(f"ArchSpec: channels_last requires takes='frame', got takes={self.takes!r}.")
         if self.step is not None and not self.is_recurrent:
-            raise InvalidValueError(f'ArchSpec: step {self.step!r} belongs to a recurrent arch; set is_recurrent=True.')
+            raise InvalidValueError(f'ArchSpec: step={self.step!r} requires is_recurrent=True.')
         if self.step is None and self.first_state is not None:
-            raise InvalidValueError(f'ArchSpec: first_state belongs to step, got {self.first_state!r} without it.')
+            raise InvalidValueError(f'ArchSpec: first_state={self.first_state!r} requires step to be set.')
         if self.step is None and self.step_frames != 1:
-            raise InvalidValueError(f'ArchSpec: step_frames belongs to step, got {self.step_frames} without it.')
+            raise InvalidValueError(f'ArchSpec: step_frames={self.step_frames} requires step to be set.')
 
     def resolve(self, name: str, arguments: Mapping[str, Any]) -> 'NetworkSpec':
-        """Return the facts of one network.
+        """Resolve this spec to a ``NetworkSpec`` for specific constructor arguments.
 
         Args:
-            name: Name of the arch.
-            arguments: All arguments of the constructor, defaults included.
+            name: Architecture name.
+            arguments: All constructor arguments, including defaults.
         """
         return NetworkSpec(
             arch=name,
@@ -134,24 +138,24 @@ class ArchSpec:
 
 @dataclass(frozen=True, kw_only=True)
 class NetworkSpec:
-    """What one network, an arch with its arguments, takes and gives; see ``ArchSpec``.
+    """Input/output specification of a configured network: an ``ArchSpec`` resolved for specific arguments.
 
     Attributes:
-        arch: Name of the arch.
-        takes: 'frame', 'window' or 'clip'.
-        gives: 'frame' or 'clip'.
-        scale: Factor between the sizes; None where the arguments do not say.
-        num_frame: Frames of a window; None for frames and clips, or where the arguments do not say.
-        multiple: What the low-quality height and width must be multiples of.
-        smallest: The smallest low-quality height and width.
-        min_frames: The shortest clip.
-        is_recurrent: Whether it has a hidden state.
-        step: Method that restores the next frame; None where there is none.
-        first_state: Method that makes the state before the first frame; None where that is zeros.
-        step_frames: Frames that a step takes.
-        parts: The network in two parts; None where it has none.
-        channels_last: Whether it may get frames whose channels lie side by side in memory.
-        prefers_torch: Whether OpenVINO runs it only on request.
+        arch: Architecture name.
+        takes: Input type: 'frame', 'window' or 'clip'.
+        gives: Output type: 'frame' or 'clip'.
+        scale: Upscaling factor, or None if the arguments do not determine it.
+        num_frame: Number of frames per window. None unless ``takes`` is 'window' and the arguments determine it.
+        multiple: Required divisor of the input height and width.
+        smallest: Minimum input height and width.
+        min_frames: Minimum clip length.
+        is_recurrent: Whether the network has a hidden state.
+        step: Name of the method that restores the next frame, or None.
+        first_state: Name of the method that builds the initial state, or None if the initial state is all zeros.
+        step_frames: Number of input frames per step.
+        parts: Two-stage form of a sliding-window network, or None.
+        channels_last: Whether the network accepts channels-last input.
+        prefers_torch: Whether OpenVINO is only used on request.
     """
 
     arch: str
@@ -171,41 +175,41 @@ class NetworkSpec:
     prefers_torch: bool = False
 
     def padded(self, side: int) -> int:
-        """Return the smallest side that the network takes and that is no smaller than this one."""
+        """Round a height or width up to the nearest size that the network supports."""
         return -(-max(side, self.smallest) // self.multiple) * self.multiple
 
     def check_frames(self, shape: Sequence[int], option: str = 'num_frame') -> None:
-        """Demand that the network takes as many low-quality frames at once.
+        """Check that the network supports the number of input frames in a sample.
 
         Args:
-            shape: Of these, (B, C, h, w) or (B, T, C, h, w).
-            option: What says how many a sample has.
+            shape: Shape of the low-quality input, (B, C, h, w) or (B, T, C, h, w).
+            option: Name of the option that sets the number of frames, used in the error message.
 
         Raises:
-            InvalidValueError: It does not.
+            InvalidValueError: If the window has the wrong length or the clip is too short.
         """
         number, name = shape[1] if len(shape) == 5 else 1, f'network_g ({self.arch})'
         if self.takes == 'window' and self.num_frame not in (None, number):
             raise InvalidValueError(
-                f'{option} must be {self.num_frame}, the frames that {name} takes at once; got {number}.'
+                f'{option} must be {self.num_frame} to match the window length of {name}, got {number}.'
             )
         if self.takes == 'clip' and number < self.min_frames:
             raise InvalidValueError(
-                f'{option} must be at least {self.min_frames}, the shortest clip that {name} takes; got {number}.'
+                f'{option} must be at least {self.min_frames}, the minimum clip length of {name}, got {number}.'
             )
 
     def check_sample(self, shape: Sequence[int], scale: int | None) -> None:
-        """Demand that the network takes a sample of the training.
+        """Check that a training sample has a scale, frame count and size that the network supports.
 
         Args:
-            shape: Of the low-quality frames, (B, C, h, w) or (B, T, C, h, w).
-            scale: The one of the options, None where they have none.
+            shape: Shape of the low-quality input, (B, C, h, w) or (B, T, C, h, w).
+            scale: Value of the ``scale`` option, or None if it is not set.
 
         Raises:
-            InvalidValueError: It does not; the message begins with the option to change.
+            InvalidValueError: If the sample is not supported. The message starts with the option to change.
         """
         if scale is not None and self.scale not in (None, scale):
-            raise InvalidValueError(f'scale must be {self.scale}, the scale of network_g ({self.arch}); got {scale}.')
+            raise InvalidValueError(f'scale must be {self.scale} to match network_g ({self.arch}), got {scale}.')
         self.check_frames(shape, 'datasets.train.num_frame')
         side, scale = min(shape[-2:]), self.scale or scale or 1
         if any(each != self.padded(each) for each in shape[-2:]):
@@ -213,15 +217,15 @@ class NetworkSpec:
             choices = dict.fromkeys((below * scale, self.padded(side + 1) * scale))
             raise InvalidValueError(
                 f'datasets.train.gt_size must be a multiple of {self.multiple * scale} and at least '
-                f'{self.padded(1) * scale}, because {self.arch} takes low-quality frames of {self.smallest} pixels and '
-                f'more whose sides are multiples of {self.multiple}; got {side * scale}, which makes {side}. Use '
+                f'{self.padded(1) * scale}, got {side * scale} (an input size of {side}). {self.arch} requires an '
+                f'input height and width of at least {self.smallest} and divisible by {self.multiple}. Use '
                 f'{" or ".join(map(str, choices))}.'
             )
 
 
 _SPECS: dict[type[nn.Module], ArchSpec] = {}
 SPECS_BY_NAME: dict[str, ArchSpec] = {}
-"""Specs of BasicSR's archs, by module and class name."""
+"""Specs of BasicSR's architectures, keyed by module and class name."""
 
 
 def _registered_spec(arch: type[nn.Module]) -> ArchSpec | None:
@@ -232,15 +236,20 @@ def _registered_spec(arch: type[nn.Module]) -> ArchSpec | None:
 
 
 def register_spec(spec: ArchSpec) -> Callable[[_Arch], _Arch]:
-    """Return a decorator that says what a class is; ``register_spec(spec)(Class)`` serves for classes of others.
+    """Return a class decorator that attaches a spec to an architecture.
+
+    For a third-party class, call ``register_spec(spec)(Class)``.
+
+    Args:
+        spec: Input/output specification of the architecture.
 
     Raises:
-        InvalidValueError: The class has a spec already.
+        InvalidValueError: If a spec is already registered for the class.
     """
 
     def register(arch: _Arch) -> _Arch:
         if _registered_spec(arch) is not None:
-            raise InvalidValueError(f'{arch.__name__} has an ArchSpec already.')
+            raise InvalidValueError(f'{arch.__name__} already has an ArchSpec.')
         _SPECS[arch] = spec
         return arch
 
@@ -248,16 +257,16 @@ def register_spec(spec: ArchSpec) -> Callable[[_Arch], _Arch]:
 
 
 def spec_of(network: Mapping[str, Any] | None) -> NetworkSpec | None:
-    """Return what a network takes and gives.
+    """Return the input/output specification of the network that an option section describes.
 
     Args:
-        network: Section of the options, ``type`` and the arguments of the constructor.
+        network: Option section such as ``network_g``, with ``type`` and the constructor arguments.
 
     Returns:
-        None where there is no section, the arch is not registered, or it has no spec.
+        The resolved spec, or None if ``network`` is None, or its architecture is not registered or has no spec.
 
     Raises:
-        InvalidTypeError: The attribute ``spec`` of the arch is no ``ArchSpec``.
+        InvalidTypeError: If the architecture's ``spec`` attribute is not an ``ArchSpec``.
 
     >>> edvr = spec_of({'type': 'EDVR', 'num_frame': 7})
     >>> edvr.takes, edvr.num_frame, edvr.scale, edvr.multiple
@@ -275,10 +284,10 @@ def spec_of(network: Mapping[str, Any] | None) -> NetworkSpec | None:
 
 
 def find_num_frame(network: Mapping[str, Any] | None) -> int | None:
-    """Return the frames of a network's window: by its spec, or, where it has none, by its argument ``num_frame``.
+    """Return a network's window length from its spec or, if it has no spec, from its ``num_frame`` argument.
 
     Returns:
-        None where it takes no window, or does not say so.
+        The number of frames, or None if the network is not known to be a sliding-window network.
     """
     spec = spec_of(network)
     if spec is not None:
@@ -288,27 +297,27 @@ def find_num_frame(network: Mapping[str, Any] | None) -> int | None:
 
 
 def find_arch(name: Any) -> type[nn.Module] | None:
-    """Return the registered class of a name, None for an unknown one."""
-    for known in (name, f'{name}_basicsr'):  # the framework's registry finds these by the short name, too
+    """Return the architecture class registered under a name, or None if the name is unknown."""
+    for known in (name, f'{name}_basicsr'):  # BasicSR's registry also falls back to this suffix
         if known in ARCH_REGISTRY:
             return ARCH_REGISTRY.get(known)
     return None
 
 
 def _arguments(arch: type[nn.Module], network: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the given arguments, and the defaults of the others."""
+    """Return the constructor arguments from the option section, with defaults filled in."""
     parameters = inspect.signature(arch).parameters.values()
     defaults = {each.name: each.default for each in parameters if each.default is not each.empty}
     return {**defaults, **{name: value for name, value in network.items() if name != 'type'}}
 
 
 def _resolve(number: Number | None, arguments: Mapping[str, Any]) -> int | None:
-    """Return a number, None where an argument that it depends on is missing or no whole number."""
+    """Resolve a spec value to an integer. Return None if a required argument is missing or not an integer."""
     if isinstance(number, str):
         number = arguments.get(number)
     elif callable(number):
         try:
             number = number(arguments)
-        except (KeyError, TypeError):  # an argument that is missing or of the wrong type, which the schema reports
+        except (KeyError, TypeError):  # the schema check reports missing arguments and wrong types
             return None
     return number if isinstance(number, int) and not isinstance(number, bool) else None

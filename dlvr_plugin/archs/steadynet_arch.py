@@ -1,6 +1,6 @@
-"""SteadyNet: recurrent x4 super-resolution that corrects the restored frame before, moved along optical flow.
+"""SteadyNet: recurrent 4x super-resolution that warps its previous output with optical flow and refines it.
 
-Shape legend: B batch, T frames of a clip, h, w size of the low-quality frames.
+Shape legend: B batch size, T frames per clip, h, w size of the low-quality frames.
 """
 
 from typing import Annotated, NamedTuple
@@ -16,18 +16,18 @@ from dlvr_plugin.core.declarations import BLOCKS, CHANNELS, NOT_NEGATIVE, check_
 from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
 from dlvr_plugin.ops.flow import estimate_flow, warp
 
-_PLANES = (1, 2)  # channels of luma and of chroma
-_FACTORS = (4, 2)  # by which these are enlarged: 4:2:0, so that the finest detail has no colour fringes
-_FOLDED = (16, 8)  # their channels at the size of the low-quality frame
-_GAIN = 10  # brings differences between pixels to about 1
-_MOST_DETAIL = 3  # times the contrast; less adds flicker
+_PLANES = (1, 2)  # number of luma and chroma channels
+_FACTORS = (4, 2)  # luma and chroma upscaling factors: 4:2:0 avoids color fringes on the finest detail
+_FOLDED = (16, 8)  # luma and chroma channels after pixel unshuffle to the input size
+_GAIN = 10  # scales pixel differences to about 1
+_MAX_DETAIL = 3  # as a multiple of the local contrast; lower values add flicker
 _UNCHANGED, _CHANGED = 0.06, 0.12  # local mismatch at which old detail starts to fade, and at which it is gone
-_GREY = 1  # chroma of grey; with 0, black would leave a state of zeros, which in a graph begins a scene
-_RED, _GREEN, _BLUE = 0.299, 0.587, 0.114  # shares of luma, BT.601
+_GREY = 1  # neutral chroma; with 0, black would give an all-zero state, which marks a new scene in an exported graph
+_RED, _GREEN, _BLUE = 0.299, 0.587, 0.114  # BT.601 luma weights
 
 
 class SteadyState(NamedTuple):
-    """What the next frame needs of the one before."""
+    """Recurrent state of ``SteadyNet``, passed from one frame to the next."""
 
     frame: Tensor  # low quality, luma and chroma (B, 3, h, w)
     luma: Tensor  # restored (B, 1, 4h, 4w)
@@ -35,7 +35,7 @@ class SteadyState(NamedTuple):
 
 
 class _ResidualBlock(nn.Module):
-    """Leaves zeros zeros, although it has thresholds."""
+    """Residual block that maps zero input to zero output, even though its first convolution has a bias."""
 
     def __init__(self, num_feat: int) -> None:
         super().__init__()
@@ -49,22 +49,25 @@ class _ResidualBlock(nn.Module):
 
 @register_in(ARCH_REGISTRY)
 class SteadyNet(nn.Module):
-    """Small recurrent generator (x4) for RGB frames of any size; that of the models in the package.
+    """Small recurrent 4x super-resolution network for RGB frames of any size, used by the bundled models.
 
-    The restored frame before is moved along a flow that needs no training. The network says for each pixel how much of
-    it stays, and what is added: detail moves with the picture instead of being drawn anew. The network sees only
-    differences between pixels, and maps zeros to zeros, so flat colours stay as they are, whatever the weights.
+    The previous output is warped with an optical flow estimator that needs no training. For each pixel, the network
+    predicts how much of the warped output to keep and what to add, so detail follows the motion instead of being
+    regenerated in every frame. The network only receives pixel differences and maps zero input to zero output, so flat
+    colors are preserved regardless of the weights.
 
     Args:
-        num_feat: Channels of the features.
-        num_block: Residual blocks.
-        burn_in: In training, all samples of a batch but the first begin with the state that so many frames leave, their
-            own played back and forth without a gradient. It keeps detail from piling up in long scenes.
+        num_feat: Number of feature channels.
+        num_block: Number of residual blocks.
+        burn_in: Number of warm-up frames that build the initial state during training. Every sample in a batch except
+            the first runs its own frames in ping-pong order, without gradients. This prevents detail from accumulating
+            in long scenes.
 
     Raises:
-        InvalidValueError: A value out of range. InvalidTypeError: of the wrong type.
+        InvalidValueError: If an argument is out of range.
+        InvalidTypeError: If an argument has the wrong type.
 
-    Source: The recurrence is that of Sajjadi et al., Frame-Recurrent Video Super-Resolution.
+    Source: The recurrence follows Sajjadi et al., Frame-Recurrent Video Super-Resolution.
     """
 
     spec = ArchSpec(
@@ -92,37 +95,38 @@ class SteadyNet(nn.Module):
         self.conv_last = nn.Conv2d(num_feat, 1 + sum(_FOLDED), 3, 1, 1, bias=False)
 
     def first_state(self, frame: Tensor) -> SteadyState:
-        """Return the state before the first frame (B, 3, h, w) of a clip: that frame, enlarged."""
+        """Return the initial state, an upsampled copy of the clip's first frame (B, 3, h, w)."""
         red, green, blue = frame.split(1, dim=1)
         luma = _RED * red + _GREEN * green + _BLUE * blue
         planes = torch.cat((luma, blue - luma + _GREY, red - luma + _GREY), dim=1)
-        return SteadyState(planes, *map(_enlarge, planes.split(_PLANES, dim=1), _FACTORS))
+        return SteadyState(planes, *map(_upsample, planes.split(_PLANES, dim=1), _FACTORS))
 
     def step(self, frame: Tensor, state: SteadyState | None = None) -> tuple[Tensor, SteadyState]:
         """Restore the next frame of a clip.
 
         Args:
             frame: The low-quality frame (B, 3, h, w), RGB in [0, 1].
-            state: What the step before returned; None for the first frame.
+            state: State returned by the previous step, or None for the first frame.
 
         Returns:
-            The restored frame (B, 3, 4h, 4w), about [0, 1], and the state for the next one.
+            The restored frame (B, 3, 4h, 4w), approximately in [0, 1], and the state for the next step.
 
         Raises:
-            InvalidValueError: Wrong rank or channels, or the state of frames of another size.
+            InvalidValueError: If the frame has the wrong number of dimensions or channels, or does not match the size
+                of ``state``.
         """
         check_frames('SteadyNet', frame, dims=4, channels=3)
         plain = self.first_state(frame)
         state = state or plain
         check_state('SteadyNet', state._asdict(), {name: each.shape for name, each in plain._asdict().items()})
         flow = estimate_flow(plain.frame[:, :1], state.frame[:, :1])
-        moved = [  # what the frame before has beyond the enlarged one: (B, 16, h, w) and (B, 8, h, w)
-            F.pixel_unshuffle(warp(before, _enlarge(factor * flow, factor), mode='bicubic') - now, factor)
+        moved = [  # warped previous output minus the upsampled current frame: (B, 16, h, w) and (B, 8, h, w)
+            F.pixel_unshuffle(warp(before, _upsample(factor * flow, factor), mode='bicubic') - now, factor)
             for before, now, factor in zip(state[1:], plain[1:], _FACTORS, strict=True)
         ]
         edges = plain.frame - F.avg_pool2d(plain.frame, 3, 1, 1, count_include_pad=False)
         mismatch = (plain.frame - warp(state.frame, flow, mode='bicubic')).abs()
-        if not self.training:  # in training the gate is to learn from all ghosts
+        if not self.training:  # in training, the gate should learn from all ghosting artifacts
             trust = _trust_in_history(mismatch)
             moved = [trust * each for each in map(_clamp_history, moved, edges.split(_PLANES, dim=1))]
             mismatch = trust * mismatch  # without trust, the network gets the same input as for a first frame
@@ -136,30 +140,40 @@ class SteadyNet(nn.Module):
         )
         blue, red = (chroma - _GREY).split(1, dim=1)
         colors = torch.cat((red, -(_RED * red + _BLUE * blue) / _GREEN, blue), dim=1)
-        return luma + _enlarge(colors, 2), SteadyState(plain.frame, luma.clamp(0, 1), chroma.clamp(0, 2))
+        return luma + _upsample(colors, 2), SteadyState(plain.frame, luma.clamp(0, 1), chroma.clamp(0, 2))
 
     def forward(self, clip: Tensor) -> Tensor:
-        """Restore a clip step by step: (B, T, 3, h, w) -> (B, T, 3, 4h, 4w); see ``step``."""
+        """Restore a clip frame by frame.
+
+        Args:
+            clip: Low-quality frames (B, T, 3, h, w), RGB in [0, 1].
+
+        Returns:
+            Restored frames (B, T, 3, 4h, 4w), approximately in [0, 1].
+
+        Raises:
+            InvalidValueError: If the clip has the wrong number of dimensions or channels, or is empty.
+        """
         check_frames('SteadyNet', clip, dims=5, channels=3)
         state = self._burnt_in(clip) if self.training and self.burn_in and len(clip) > 1 else None
         return restore_by_steps(self.step, clip.unbind(1), state)
 
     @torch.no_grad()
     def _burnt_in(self, clip: Tensor) -> SteadyState:
-        there_and_back = [*range(clip.shape[1]), *range(clip.shape[1] - 2, 0, -1)]
+        ping_pong = [*range(clip.shape[1]), *range(clip.shape[1] - 2, 0, -1)]
         state = None
         for time in range(-self.burn_in, 0):
-            _, state = self.step(clip[1:, there_and_back[time % len(there_and_back)]], state)
+            _, state = self.step(clip[1:, ping_pong[time % len(ping_pong)]], state)
         assert state is not None
         return SteadyState(*map(torch.cat, zip(self.first_state(clip[:1, 0]), state, strict=True)))
 
 
 def _clamp_history(detail: Tensor, edges: Tensor) -> Tensor:
-    """Limit old detail by the contrast of the new frame nearby: where the flow errs, smooth areas get no ghosts.
+    """Clamp old detail to the local contrast of the new frame, so that flow errors cause no ghosting in smooth areas.
 
-    The detail (B, C, h, w) keeps its shape; the edges (B, 1 or 2, h, w) are those of its planes.
+    The result has the shape of ``detail`` (B, C, h, w). ``edges`` (B, 1 or 2, h, w) covers the same color planes.
     """
-    limit = _MOST_DETAIL * F.max_pool2d(edges.abs().amax(1, keepdim=True), 3, 1, 1)
+    limit = _MAX_DETAIL * F.max_pool2d(edges.abs().amax(1, keepdim=True), 3, 1, 1)
     return detail.minimum(limit).maximum(-limit)
 
 
@@ -172,5 +186,5 @@ def _trust_in_history(mismatch: Tensor) -> Tensor:
     return ((_CHANGED - F.max_pool2d(local, 5, 1, 2)) / (_CHANGED - _UNCHANGED)).clamp(0, 1)
 
 
-def _enlarge(planes: Tensor, factor: int) -> Tensor:
+def _upsample(planes: Tensor, factor: int) -> Tensor:
     return F.interpolate(planes, scale_factor=float(factor), mode='bilinear')

@@ -1,6 +1,6 @@
-"""STFAN: deblurring of one frame at a time, by filters that are predicted for each element of the features.
+"""STFAN: frame-recurrent video deblurring with filters predicted for each feature channel and pixel.
 
-Shape legend: B batch, T frames of a clip, C channels, H, W size of a frame, h = H / 4, w = W / 4, f ``num_feat``.
+Shape legend: B batch size, T frames per clip, C channels, H, W frame size, h = H / 4, w = W / 4, f ``num_feat``.
 """
 
 from typing import Annotated, NamedTuple
@@ -15,18 +15,18 @@ from dlvr_plugin.archs.spec import ArchSpec
 from dlvr_plugin.core.declarations import CHANNELS, check_arguments
 from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
 
-_MULTIPLE = 4  # features are halved twice
+_MULTIPLE = 4  # the features are downsampled by 2 twice
 _FILTER_SIZE = 5
 _SLOPE = 0.1
 
 
 class STFANState(NamedTuple):
-    """What the next frame needs of the one before.
+    """Recurrent state of ``STFAN``, passed from one frame to the next.
 
     Attributes:
-        frame: The blurry frame (B, C, H, W).
-        restored: The restored one, clamped to [0, 1], (B, C, H, W).
-        features: What was decoded, (B, 8 * f, h, w), h and w rounded up.
+        frame: Previous blurry frame (B, C, H, W).
+        restored: Previous restored frame (B, C, H, W), clamped to [0, 1].
+        features: Previous decoder input (B, 8 * f, h, w), with h and w rounded up.
     """
 
     frame: Tensor
@@ -67,22 +67,26 @@ def _kernel_prediction(num_in_ch: int, num_feat: int) -> nn.Sequential:
 
 @register_in(ARCH_REGISTRY)
 class STFAN(nn.Module):
-    """Spatio-temporal filter adaptive network for video deblurring, 5,372,547 parameters with its defaults.
+    """Spatio-temporal filter adaptive network (STFAN) for video deblurring.
 
-    Names of weights are those of the public implementation, which takes and gives BGR: ``dlvr convert`` turns its
-    weights around. It takes sides that are multiples of 4; others are padded here by their border, and cropped. It also
-    begins anew every 20 frames, in tests, too, where this class goes on to the end of the clip.
+    The network has 5,372,547 parameters in the default configuration. Parameter names match the public implementation,
+    which differs in three ways:
+
+    - It uses BGR frames. Use ``dlvr convert`` to convert its weights to RGB.
+    - It requires the height and width to be multiples of 4. This class replicate-pads other sizes and crops the output.
+    - It resets the state every 20 frames, even at test time. This class keeps the state for the whole clip.
 
     Args:
-        num_in_ch: Channels of a frame.
-        num_feat: Channels f of the features at full size; 2 * f and 4 * f at half and at quarter size.
-        detach: Let gradients end at the frame that they come from, as in the published training. Otherwise they pass
+        num_in_ch: Number of input channels per frame.
+        num_feat: Number of feature channels f at full resolution (2 * f at half and 4 * f at quarter resolution).
+        detach: Whether to detach the state between frames, as in the published training code. If False, gradients flow
             through the whole clip.
 
     Raises:
-        InvalidValueError: A value out of range. InvalidTypeError: of the wrong type.
+        InvalidValueError: If an argument is out of range.
+        InvalidTypeError: If an argument has the wrong type.
 
-    Source: Zhou et al., Spatio-Temporal Filter Adaptive Network for Video Deblurring; layers of its public
+    Source: Zhou et al., Spatio-Temporal Filter Adaptive Network for Video Deblurring. The layers follow the public
         implementation.
     """
 
@@ -115,20 +119,22 @@ class STFAN(nn.Module):
         for module in self.modules():
             if isinstance(module, (nn.Conv2d, nn.ConvTranspose2d)):
                 nn.init.xavier_uniform_(module.weight)
-                nn.init.zeros_(module.bias)  # type: ignore[arg-type]  # none is without
+                nn.init.zeros_(module.bias)  # type: ignore[arg-type]  # every layer has a bias
 
     def step(self, frame: Tensor, state: STFANState | None = None) -> tuple[Tensor, STFANState]:
         """Restore the next frame of a clip.
 
         Args:
             frame: The blurry frame (B, C, H, W), RGB in [0, 1].
-            state: What the step before returned; None for the first frame, which then stands for the one before, too.
+            state: State returned by the previous step, or None for the first frame. The first frame then also serves
+                as the previous frame.
 
         Returns:
-            The restored frame (B, C, H, W), about [0, 1], and the state for the next one.
+            The restored frame (B, C, H, W), approximately in [0, 1], and the state for the next step.
 
         Raises:
-            InvalidValueError: Wrong rank or channels, or the state of frames of another size.
+            InvalidValueError: If the frame has the wrong number of dimensions or channels, or does not match the size
+                of ``state``.
         """
         check_frames('STFAN', frame, dims=4, channels=self.num_in_ch)
         height, width = frame.shape[-2:]
@@ -145,29 +151,30 @@ class STFAN(nn.Module):
         return restored, STFANState(*(each.detach() for each in state)) if self.detach else state
 
     def first_state(self, frame: Tensor) -> STFANState:
-        """Return the state before the first frame (B, C, H, W), made of that frame."""
+        """Return the initial state, built from the clip's first frame (B, C, H, W)."""
         encoded = self._encode('conv', pad_sides(frame, _MULTIPLE))
         return STFANState(frame, frame, torch.cat((encoded, encoded), dim=1))
 
     def forward(self, clip: Tensor) -> Tensor:
-        """Restore a clip, step by step.
+        """Restore a clip frame by frame.
 
         Args:
             clip: Blurry frames (B, T, C, H, W), RGB in [0, 1].
 
         Returns:
-            Restored frames (B, T, C, H, W), about [0, 1].
+            Restored frames (B, T, C, H, W), approximately in [0, 1].
 
         Raises:
-            InvalidValueError: Wrong rank or channels, or no frames.
+            InvalidValueError: If the clip has the wrong number of dimensions or channels, or is empty.
         """
         check_frames('STFAN', clip, dims=5, channels=self.num_in_ch)
         return restore_by_steps(self.step, clip.unbind(1))
 
     def _features(self, frames: Tensor, last_features: Tensor) -> Tensor:
-        """Return features (B, 8 * f, h, w) of the frame, the one before and that restored, (B, 3 * C, H, W).
+        """Return features (B, 8 * f, h, w) from the current, previous and previous restored frames (B, 3 * C, H, W).
 
-        Half of them are of the frame, deblurred, the others those of the frame before, moved to this one.
+        The first half of the channels holds the deblurred features of the current frame. The second half holds the
+        features of the previous frame, aligned to the current frame.
         """
         encoded = self._encode('conv', frames[:, : self.num_in_ch])
         fused = self._encode('kconv', frames)
@@ -175,19 +182,19 @@ class STFAN(nn.Module):
         kernels = self.fac_warp(fused)
         moved = filter_adaptive_conv(before, kernels, _FILTER_SIZE)
         fused = torch.cat((fused, self.kconv4(kernels)), dim=1)
-        del kernels  # 25 times the features; those for deblurring come next
+        del kernels  # 25 times the size of the features, so free them before predicting the deblurring kernels
         deblurred = filter_adaptive_conv(encoded, self.fac_deblur(fused), _FILTER_SIZE)
         return torch.cat((deblurred, moved), dim=1)
 
     def _encode(self, prefix: str, frames: Tensor) -> Tensor:
-        """Return features (B, 4 * f, h, w) of frames (B, n, H, W)."""
+        """Encode frames (B, n, H, W) to features (B, 4 * f, h, w)."""
         for level in (1, 2, 3):
             for part in (1, 2, 3):
                 frames = self.get_submodule(f'{prefix}{level}_{part}')(frames)
         return frames
 
     def _decode(self, features: Tensor) -> Tensor:
-        """Return what is added to the frame, (B, C, H, W)."""
+        """Decode features to the residual (B, C, H, W) that is added to the input frame."""
         features = self.upconv2_1(self.upconv2_2(self.upconv2_u(features)))
         features = self.upconv1_1(self.upconv1_2(self.upconv1_u(features)))
         return self.img_prd(features)

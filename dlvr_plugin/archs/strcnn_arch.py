@@ -1,6 +1,6 @@
-"""STRCNN: online video deblurring by a recurrent network with dynamic temporal blending (OVD).
+"""STRCNN: a recurrent network with dynamic temporal blending for online video deblurring (OVD).
 
-Shape legend: B batch, T frames of a clip, C channels, H, W size of a frame, h = H / 2, w = W / 2, f ``num_feat``.
+Shape legend: B batch size, T frames per clip, C channels, H, W frame size, h = H / 2, w = W / 2, f ``num_feat``.
 """
 
 from typing import Annotated, Literal, NamedTuple
@@ -17,18 +17,18 @@ from dlvr_plugin.core.declarations import BLOCKS, CHANNELS, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
 
-_RADIUS = 2  # frames on each side of the one to restore
+_RADIUS = 2  # neighbors on each side of the frame to restore
 _NUM_FRAME = 2 * _RADIUS + 1
-_MULTIPLE = 2  # features are halved once
-_SMALLEST = {'blended': 1, 'kept': 9}  # pixels of frames, by what becomes of their border
+_MULTIPLE = 2  # the features are downsampled by 2 once
+_SMALLEST = {'blended': 1, 'kept': 9}  # minimum frame height and width for each border mode
 
 
 class STRCNNState(NamedTuple):
-    """What the next frame needs of the one before.
+    """Recurrent state of ``STRCNN``, passed from one frame to the next.
 
     Attributes:
-        features: Of the decoder, (B, f / 2, h, w), h and w rounded up.
-        blended: Of the encoder, blended with those before, (B, f, h, w).
+        features: Decoder features (B, f / 2, h, w), with h and w rounded up.
+        blended: Encoder features (B, f, h, w), blended with the features of earlier frames.
     """
 
     features: Tensor
@@ -67,7 +67,7 @@ class _Encoder(nn.Module):
         self.m2 = _residual_blocks(num_feat, num_block, batch_norm=batch_norm)
 
     def forward(self, frames: Tensor, last_features: Tensor) -> Tensor:
-        """Return features (B, f, h, w) of the frames of a window (B, 5 * C, H, W)."""
+        """Encode the stacked frames of a window (B, 5 * C, H, W) to features (B, f, h, w)."""
         return self.m2(torch.cat((self.m1(in_fast_format(frames)), last_features), dim=1))
 
 
@@ -82,7 +82,7 @@ class _DynamicTemporalBlending(nn.Module):
             self.beta = nn.Parameter(torch.zeros(1))
 
     def forward(self, features: Tensor, blended: Tensor) -> Tensor:
-        """Blend features (B, f, h, w) with those before."""
+        """Blend the current features (B, f, h, w) with the blended features of the previous frame."""
         found = self.filter(torch.cat((features, blended), dim=1))
         if self.is_padded:
             weight = (torch.tanh(found).abs() + self.beta).clamp(0, 1)
@@ -109,25 +109,27 @@ class _Decoder(nn.Module):
 
 @register_in(ARCH_REGISTRY)
 class STRCNN(nn.Module):
-    """Spatio-temporal recurrent network with dynamic temporal blending (OVD), 926,084 parameters with its defaults.
+    """Spatio-temporal recurrent network with dynamic temporal blending for online video deblurring (OVD).
 
-    Each frame is restored from itself and two neighbours on each side, and from what the frame before has left. Sides
-    are brought to even numbers by their border, and cropped.
+    Each frame is restored from a five-frame window centered on it and the state of the previous step. Odd heights and
+    widths are replicate-padded, and the output is cropped back to the input size. The network has 926,084 parameters
+    in the default configuration.
 
-    The authors' code is not public. Layers and names of weights are those of ``model/STRCNN.py`` of ESTRNN, which
-    another public implementation agrees with in the main; that the paper has batch norms is uncertain.
+    The authors' code is not public. The layers and parameter names follow ``model/STRCNN.py`` in ESTRNN, which largely
+    agrees with another public implementation. It is unclear whether the paper uses batch normalization.
 
     Args:
-        num_in_ch: Channels of a frame.
-        num_feat: Channels f of the features, an even number.
-        num_block: Residual blocks of the encoder, and of the decoder.
-        batch_norm: Normalise inside the residual blocks, whose statistics are those of a frame and a batch.
-        border: What becomes of features at the border: 'blended' as all others, with a bias of the weights that is
-            learned; or 'kept', two columns and rows of those before, without that bias, as in ESTRNN, whose weights
-            need it. ESTRNN also takes and gives frames in [-0.5, 0.5].
+        num_in_ch: Number of input channels per frame.
+        num_feat: Number of feature channels f (must be even).
+        num_block: Number of residual blocks in each of the encoder and the decoder.
+        batch_norm: Whether the residual blocks use batch normalization, with batch statistics computed per time step.
+        border: Border handling in temporal blending: 'blended' blends all features and adds a learned bias to the
+            blending weights, while 'kept' has no bias and keeps the previous features in the outer two rows and
+            columns. ESTRNN's weights require 'kept'. ESTRNN also uses inputs and outputs in [-0.5, 0.5].
 
     Raises:
-        InvalidValueError: A value out of range, or an odd ``num_feat``. InvalidTypeError: of the wrong type.
+        InvalidValueError: If an argument is out of range or ``num_feat`` is odd.
+        InvalidTypeError: If an argument has the wrong type.
 
     Source: Kim, Lee, Schoelkopf, Hirsch, Online Video Deblurring via Dynamic Temporal Blending Network.
     """
@@ -165,15 +167,16 @@ class STRCNN(nn.Module):
         """Restore the next frame of a clip.
 
         Args:
-            window: It and two frames on each side, (B, 5, C, H, W), RGB in [0, 1]; beyond the ends of the clip, its
-                first and last frame.
-            state: What the step before returned; None for the first frame.
+            window: The frame and two neighbors on each side (B, 5, C, H, W), RGB in [0, 1]. At the ends of the clip,
+                repeat the first or last frame to fill the window.
+            state: State returned by the previous step, or None for the first frame.
 
         Returns:
-            The restored frame (B, C, H, W), about [0, 1], and the state for the next one.
+            The restored frame (B, C, H, W), approximately in [0, 1], and the state for the next step.
 
         Raises:
-            InvalidValueError: Wrong rank, channels, size or number of frames, or the state of frames of another size.
+            InvalidValueError: If the window has the wrong number of dimensions, channels or frames, is too small, or
+                does not match the size of ``state``.
         """
         self._check(window, _NUM_FRAME)
         batch, _, _, height, width = window.shape
@@ -189,16 +192,17 @@ class STRCNN(nn.Module):
         return restored[..., :height, :width], STRCNNState(features, blended)
 
     def forward(self, clip: Tensor) -> Tensor:
-        """Restore a clip, step by step, its first and last frame repeated twice beyond its ends.
+        """Restore a clip frame by frame, padding it with two copies of its first and last frames.
 
         Args:
             clip: Blurry frames (B, T, C, H, W), RGB in [0, 1].
 
         Returns:
-            Restored frames (B, T, C, H, W), about [0, 1].
+            Restored frames (B, T, C, H, W), approximately in [0, 1].
 
         Raises:
-            InvalidValueError: Wrong rank, channels or size, or no frames.
+            InvalidValueError: If the clip has the wrong number of dimensions or channels, is empty, or has frames that
+                are too small.
         """
         self._check(clip)
         ends = clip[:, :1].expand(-1, _RADIUS, -1, -1, -1), clip[:, -1:].expand(-1, _RADIUS, -1, -1, -1)

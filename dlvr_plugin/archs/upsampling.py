@@ -1,6 +1,6 @@
-"""Enlarging frames as TensorFlow 1 does: pixel i of the frame is pixel s * i of the larger one.
+"""Upsampling with TensorFlow 1's top-left alignment, where input pixel i maps to output pixel s * i.
 
-Shape legend: B batch, C channels, h, w size of a frame, s factor.
+Shape legend: B batch size, C channels, h, w frame size, s scale factor.
 """
 
 import torch
@@ -11,11 +11,11 @@ _CUBIC = -0.75  # the parameter a of cubic convolution
 
 
 class TopLeftBicubic(nn.Module):
-    """Bicubic enlargement with pixel i of the frame at pixel s * i of the larger one, not in the middle of s pixels.
+    """Bicubic upsampling that maps input pixel i to output pixel s * i instead of the center of an s x s block.
 
     Args:
-        factor: s.
-        is_saved: Whether the state dict has the taps, ``kernels`` (s, 4), as that of TecoGAN-PyTorch.
+        factor: Scale factor s.
+        is_saved: Whether to include the filter taps, ``kernels`` (s, 4), in the state dict, as TecoGAN-PyTorch does.
 
     Source: Keys, Cubic convolution interpolation for digital image processing, with a = -0.75; ``resize_bicubic`` of
         TensorFlow 1.
@@ -29,7 +29,7 @@ class TopLeftBicubic(nn.Module):
         self.register_buffer('kernels', _cubic_taps(factor), persistent=is_saved)
 
     def forward(self, frames: Tensor) -> Tensor:
-        """Enlarge frames: (B, C, h, w) -> (B, C, s * h, s * w)."""
+        """Upsample frames from (B, C, h, w) to (B, C, s * h, s * w)."""
         padded = F.pad(frames, (1, 2, 1, 2), mode='replicate')
         kernels = self.kernels.to(frames.dtype)
         both = torch.einsum('iy,jx->ijyx', kernels, kernels).flatten(0, 1)  # (s * s, 4, 4)
@@ -39,7 +39,7 @@ class TopLeftBicubic(nn.Module):
 
 
 def _cubic_taps(factor: int) -> Tensor:
-    """Return the weights (s, 4) of the pixels i - 1 to i + 2 at the positions i, i + 1 / s, ..."""
+    """Return the weights (s, 4) of pixels i - 1 to i + 2 for each of the s sampling positions i + k / s."""
     phase = torch.arange(factor, dtype=torch.float64)[:, None] / factor
     distance = (phase - torch.arange(-1, 3)).abs()
     near = (_CUBIC + 2) * distance**3 - (_CUBIC + 3) * distance**2 + 1
@@ -48,11 +48,11 @@ def _cubic_taps(factor: int) -> Tensor:
 
 
 def top_left_bilinear(frames: Tensor, factor: int) -> Tensor:
-    """Return frames (B, C, s * h, s * w), bilinear, with pixel i of the frames at pixel s * i of the larger ones.
+    """Upsample frames bilinearly to (B, C, s * h, s * w), mapping input pixel i to output pixel s * i.
 
     Args:
         frames: Frames (B, C, h, w).
-        factor: s.
+        factor: Scale factor s.
 
     Source: ``resize_bilinear`` of TensorFlow 1 without ``align_corners``.
 
@@ -60,7 +60,7 @@ def top_left_bilinear(frames: Tensor, factor: int) -> Tensor:
     [0.0, 2.0, 4.0, 4.0]
     """
     height, width = frames.shape[-2:]
-    # With one more row and column, their pixels and those of the larger frames coincide at both ends.
+    # With one extra row and column, the input and output grids coincide at both ends.
     padded = F.pad(frames, (0, 1, 0, 1), mode='replicate')
     size = (factor * height + 1, factor * width + 1)
     return F.interpolate(padded, size=size, mode='bilinear', align_corners=True)[..., :-1, :-1]

@@ -1,6 +1,6 @@
-"""Weights and frames that a formula gives, and five numbers of a tensor, to compare a network with another one.
+"""Deterministic weights and frames, and five-number tensor fingerprints for comparing network implementations.
 
-The numbers in the tests were computed from the published layer tables with other code, on the same weights and frames.
+The expected values in the tests were computed independently from the published layer tables, with the same inputs.
 """
 
 import math
@@ -10,7 +10,7 @@ from torch import Tensor, nn
 
 
 def formula(shape, k, dtype=torch.float64) -> Tensor:
-    """Numbers in [0, 1): the fractional part of 43758.5453 * sin(12.9898 * j + 78.233 * k), j counting elements."""
+    """Return values in [0, 1): the fractional part of 43758.5453 * sin(12.9898 * j + 78.233 * k) for element j."""
     j = torch.arange(math.prod(shape), dtype=torch.float64)
     numbers = 43758.5453 * torch.sin(12.9898 * j + 78.233 * k)
     return (numbers - numbers.floor()).reshape(shape).to(dtype)
@@ -21,7 +21,7 @@ def frames(*shape, seed=1000) -> Tensor:
 
 
 def formula_weights(net: nn.Module) -> dict[str, Tensor]:
-    """Weights of a network by the formula, k counting the sorted names of its parameters from 1."""
+    """Return deterministic weights for a network, with k the 1-based index of each parameter in name order."""
     norms = {f'{name}.weight' for name, module in net.named_modules() if isinstance(module, nn.BatchNorm2d)}
     weights = {}
     for k, (name, parameter) in enumerate(sorted(net.named_parameters()), 1):
@@ -35,13 +35,13 @@ def formula_weights(net: nn.Module) -> dict[str, Tensor]:
 
 
 def with_formula_weights(net: nn.Module) -> nn.Module:
-    """Give a network these weights, and set it to evaluation mode."""
+    """Load the deterministic weights into a network and switch it to evaluation mode."""
     net.load_state_dict({**net.state_dict(), **formula_weights(net)})
     return net.eval()
 
 
 def fingerprint(tensor: Tensor) -> list[float]:
-    """Mean, standard deviation, and the elements at the beginning, at a third and at the end."""
+    """Return the mean, the standard deviation, the first element, the element one third in, and the last element."""
     flat = tensor.detach().flatten()
     return [float(each) for each in (flat.mean(), flat.std(), flat[0], flat[len(flat) // 3], flat[-1])]
 

@@ -1,6 +1,4 @@
-"""Files as other programs write them become networks that give what those give."""
-
-import re
+"""Tests that checkpoints from other implementations convert to networks with the same outputs."""
 
 import numpy as np
 import pytest
@@ -15,7 +13,7 @@ from tests.weights import tensorflow_writer
 
 
 def loaded(converted):
-    """The network that the section builds, with all of the weights."""
+    """Build the converted network and load its weights strictly."""
     net = build_network(dict(converted.network))
     net.load_state_dict(converted.weights)
     return net.eval()
@@ -31,7 +29,7 @@ def assert_same(found, expected):
     [{}, {'degradation': 'BI', 'num_block': 2}, {'upscale': 2, 'num_feat': 8, 'num_block': 16}],
     ids=str,
 )
-def test_tecogan_pytorch(arguments, tmp_path):
+def test_tecogan_pytorch_checkpoint_is_converted(arguments, tmp_path):
     state = FRNet(**arguments).state_dict()
     torch.save(state, tmp_path / 'TecoGAN.pth')
     converted = convert('TecoGAN-PyTorch', tmp_path / 'TecoGAN.pth')
@@ -41,7 +39,7 @@ def test_tecogan_pytorch(arguments, tmp_path):
 
 
 def as_tensorflow(net):
-    """Variables of TecoGAN's TensorFlow program that give what an FRNet gives."""
+    """Return the TensorFlow TecoGAN variables that are equivalent to an FRNet's weights."""
     layers = {'generator/generator_unit/input_stage/conv/Conv': net.srnet.conv_in[0]}
     for index, block in enumerate(net.srnet.resblocks, 1):
         for number, layer in ((1, 0), (2, 2)):
@@ -57,13 +55,13 @@ def as_tensorflow(net):
     layers['generator/generator_unit/output_stage/conv/Conv'] = net.srnet.conv_out
     variables = {}
     for name, layer in layers.items():
-        # Of convolutions (out, in, h, w) -> (h, w, in, out), of transposed ones (in, out, h, w) -> (h, w, out, in).
+        # Convolutions: (out, in, h, w) -> (h, w, in, out). Transposed convolutions: (in, out, h, w) -> (h, w, out, in).
         variables[f'{name}/weights'] = np.ascontiguousarray(layer.weight.detach().numpy().transpose(2, 3, 1, 0))
         variables[f'{name}/biases'] = layer.bias.detach().numpy()
     first, last = (f'fnet/autoencode_unit/{name}/Conv' for name in ('encoder_1/conv_1', 'output_stage/conv2'))
-    order = [3, 4, 5, 0, 1, 2]  # the frame before is first
+    order = [3, 4, 5, 0, 1, 2]  # the previous frame comes first
     variables[f'{first}/weights'] = np.ascontiguousarray(variables[f'{first}/weights'][:, :, order])
-    for kind in ('weights', 'biases'):  # the flow is (down, right), and taken off
+    for kind in ('weights', 'biases'):  # the flow is in (y, x) order and has the opposite sign
         variables[f'{last}/{kind}'] = np.ascontiguousarray(-variables[f'{last}/{kind}'][..., ::-1])
     return variables
 
@@ -77,8 +75,8 @@ OTHER_VARIABLES = {
 
 
 @torch.no_grad()
-def test_tecogan_tensorflow(tmp_path):
-    """Fingerprint computed from the published tables of layers and of differences between the two programs."""
+def test_converted_tecogan_tensorflow_checkpoint_matches_fingerprint(tmp_path):
+    """The fingerprint was computed from the published layer tables and the differences between the implementations."""
     net = with_formula_weights(FRNet(tf_semantics=True))
     index = tensorflow_writer.write(tmp_path / 'TecoGAN', {**as_tensorflow(net), **OTHER_VARIABLES})
     converted = convert('TecoGAN-TensorFlow', index)
@@ -89,7 +87,7 @@ def test_tecogan_tensorflow(tmp_path):
     assert_fingerprint(restored.lr_flow, (1, 2, 2, 16, 24), [1.041809, 0.783729, 2.224041, 0.247217, 0.678679])
 
 
-def test_tecogan_tensorflow_has_all_weights(tmp_path):
+def test_tecogan_tensorflow_conversion_requires_exactly_the_expected_weights(tmp_path):
     net = FRNet(num_feat=4, num_block=16, tf_semantics=True)
     variables = as_tensorflow(net)
     index = tensorflow_writer.write(tmp_path / 'TecoGAN', variables)
@@ -98,9 +96,9 @@ def test_tecogan_tensorflow_has_all_weights(tmp_path):
     assert_same(converted.weights, net.state_dict())
     name = 'generator/generator_unit/resblock_2/conv_1/Conv/weights'
     for change, message in (
-        ({name: np.zeros((3, 3, 4, 5), np.float32)}, rf'{name} is \(3, 3, 4, 5\) in the file and \(3, 3, 4, 4\)'),
-        ({name: None}, rf'{name} is missing in the file and \(3, 3, 4, 4\) in the network'),
-        ({'fnet/more/weights': np.zeros(3, np.float32)}, r'fnet/more/weights is \(3,\) in the file and missing'),
+        ({name: np.zeros((3, 3, 4, 5), np.float32)}, rf'{name}.*\(3, 3, 4, 5\).*\(3, 3, 4, 4\)'),
+        ({name: None}, rf'{name}.*missing.*\(3, 3, 4, 4\)'),
+        ({'fnet/more/weights': np.zeros(3, np.float32)}, r'fnet/more/weights.*\(3,\)'),
     ):
         changed = {key: value for key, value in {**variables, **change}.items() if value is not None}
         tensorflow_writer.write(tmp_path / 'TecoGAN', changed)
@@ -109,8 +107,7 @@ def test_tecogan_tensorflow_has_all_weights(tmp_path):
 
 
 @torch.no_grad()
-def test_stfan(tmp_path):
-    """Its network takes and gives BGR; ours, of the same file, RGB."""
+def test_stfan_checkpoint_is_converted_from_bgr_to_rgb(tmp_path):
     net = with_formula_weights(STFAN(num_feat=4))
     content = {'epoch_idx': 3, 'Best_Img_PSNR': 31.24, 'Best_Epoch': 2, 'deblurnet_solver_state_dict': {'state': {}}}
     content['deblurnet_state_dict'] = {f'module.{name}': value for name, value in net.state_dict().items()}
@@ -136,7 +133,7 @@ EDVR['num_reconstruct_block'] = 2
     ],
     ids=str,
 )
-def test_edvr(arguments, tmp_path):
+def test_edvr_options_are_inferred_from_checkpoint(arguments, tmp_path):
     state = build_network({**EDVR, **arguments}).state_dict()
     torch.save({'params': state}, tmp_path / 'EDVR.pth')
     converted = convert('EDVR', tmp_path / 'EDVR.pth')
@@ -148,22 +145,22 @@ def test_edvr(arguments, tmp_path):
 @pytest.mark.parametrize(
     ('original', 'content', 'message'),
     [
-        ('TecoGAN-PyTorch', {'a': torch.ones(2)}, 'fnet.encoder1.0.weight is missing in the file and (32, 6, 3, 3)'),
-        ('STFAN', {'a': torch.ones(2)}, "has no key 'deblurnet_state_dict', in which STFAN keeps its weights"),
-        ('EDVR', {'params': {'a': torch.ones(2)}}, 'conv_first.weight is missing in the file and (64, 3, 3, 3)'),
+        ('TecoGAN-PyTorch', {'a': torch.ones(2)}, r'fnet.encoder1.0.weight.*\(32, 6, 3, 3\)'),
+        ('STFAN', {'a': torch.ones(2)}, 'deblurnet_state_dict'),
+        ('EDVR', {'params': {'a': torch.ones(2)}}, r'conv_first.weight.*\(64, 3, 3, 3\)'),
         ('TecoGAN-TensorFlow', {'a': torch.ones(2)}, 'weights.pth.index does not exist'),
     ],
 )
-def test_other_files_are_refused(original, content, message, tmp_path):
+def test_unrelated_checkpoint_is_rejected(original, content, message, tmp_path):
     torch.save(content, tmp_path / 'weights.pth')
-    with pytest.raises(CheckpointError, match=re.escape(message)):
+    with pytest.raises(CheckpointError, match=message):
         convert(original, tmp_path / 'weights.pth')
 
 
-def test_the_first_weight_that_differs_is_named_with_both_shapes(tmp_path):
+def test_shape_mismatch_error_names_the_tensor_and_both_shapes(tmp_path):
     state = FRNet(num_block=1).state_dict()
     state['srnet.resblocks.0.conv.0.weight'] = torch.zeros(64, 32, 3, 3)
     torch.save(state, tmp_path / 'weights.pth')
-    message = r'1 of 42 tensors .* srnet.resblocks.0.conv.0.weight is \(64, 32, 3, 3\) in the file and \(64, 64, 3, 3\)'
+    message = r'1 of 42 .*srnet.resblocks.0.conv.0.weight.*\(64, 32, 3, 3\).*\(64, 64, 3, 3\)'
     with pytest.raises(CheckpointError, match=message):
         convert('TecoGAN-PyTorch', tmp_path / 'weights.pth')

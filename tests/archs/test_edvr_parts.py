@@ -1,4 +1,4 @@
-"""EDVR in two parts, with sampled deformable convolutions, is the framework's EDVR."""
+"""Tests that the two-stage EDVR with sampling-based deformable convolutions matches BasicSR's EDVR."""
 
 import inspect
 
@@ -15,14 +15,14 @@ NETWORKS = {
     'without TSA': {**SMALL, 'with_tsa': False},
     'first frame': {**SMALL, 'center_frame_idx': 0},
     'predeblur': {**SMALL, 'with_predeblur': True},
-    'as large as it comes': {**SMALL, 'with_predeblur': True, 'hr_in': True},
+    'high-resolution input': {**SMALL, 'with_predeblur': True, 'hr_in': True},
     'EDVR-M': {},
 }
 host_forward = inspect.unwrap(EDVR.forward)
 
 
 def build(**arguments):
-    """An EDVR whose offsets are a few pixels; they are zero in the beginning."""
+    """Build an EDVR with offsets of a few pixels instead of the initial zeros."""
     torch.manual_seed(0)
     net = EDVR(**arguments)
     for name, parameter in net.named_parameters():
@@ -33,11 +33,11 @@ def build(**arguments):
 
 @torch.no_grad()
 @pytest.mark.parametrize('arguments', NETWORKS.values(), ids=NETWORKS)
-def test_equals_the_framework_s(arguments, monkeypatch):
+def test_output_matches_basicsr_edvr(arguments, monkeypatch):
     net = build(**arguments)
     windows = torch.rand(2, arguments.get('num_frame', 5), 3, 32, 48)
     result = edvr_parts.forward(net, windows)
-    monkeypatch.setattr(edvr_parts, '_MOST_PIXELS', 1)
+    monkeypatch.setattr(edvr_parts, '_MAX_PIXELS', 1)
     one_by_one = edvr_parts.forward(net, windows)
     monkeypatch.setattr(deform_conv, 'SAMPLED_ON', frozenset())
     expected = host_forward(net, windows)
@@ -46,7 +46,7 @@ def test_equals_the_framework_s(arguments, monkeypatch):
 
 
 def train(forward):
-    """Take steps, and return the weights."""
+    """Train for a few steps and return the flattened weights."""
     net = build(**SMALL)
     optimizer = torch.optim.Adam(net.parameters(), lr=1e-4)
     for _ in range(8):
@@ -57,12 +57,12 @@ def train(forward):
     return torch.cat([parameter.detach().flatten() for parameter in net.parameters()])
 
 
-def test_a_short_training_ends_at_the_same_weights(monkeypatch):
+def test_short_training_run_gives_the_same_weights_as_basicsr(monkeypatch):
     weights = train(edvr_parts.forward)
     monkeypatch.setattr(deform_conv, 'SAMPLED_ON', frozenset())
     assert (weights - train(host_forward)).norm() / weights.norm() < 1e-4
 
 
-def test_sides_that_it_does_not_take_are_refused():
+def test_unsupported_frame_size_is_rejected():
     with pytest.raises(AssertionError, match='multiples of 4'):
         edvr_parts.forward(build(**SMALL), torch.rand(1, 5, 3, 18, 16))

@@ -1,4 +1,4 @@
-"""EnhanceNet has the layers of its paper's table, and what its authors' program does around them."""
+"""Tests that EnhanceNet matches the layer table in its paper and the processing in the authors' code."""
 
 import torch
 from torch.nn import functional as F
@@ -6,8 +6,8 @@ from torch.nn import functional as F
 from dlvr_plugin.archs import EnhanceNet
 
 
-def test_number_of_parameters():
-    """Of the first layer, ten blocks, three layers after enlarging, and the last one, by hand."""
+def test_parameter_count_matches_layer_table():
+    """The sum covers the first layer, ten residual blocks, three layers after upsampling, and the last layer."""
     with torch.device('meta'):
         net = EnhanceNet()
     assert sum(each.numel() for each in net.parameters()) == 852_867
@@ -15,7 +15,7 @@ def test_number_of_parameters():
 
 
 @torch.no_grad()
-def test_the_residual_is_added_to_the_enlarged_image():
+def test_residual_is_added_to_the_upsampled_image():
     image = torch.rand(2, 3, 5, 6)
     net = EnhanceNet(num_feat=2, num_block=1)
     torch.nn.init.zeros_(net.conv_last.weight)
@@ -27,8 +27,8 @@ def test_the_residual_is_added_to_the_enlarged_image():
 
 
 @torch.no_grad()
-def test_layers_one_by_one():
-    """The same out of functions, with the means of the authors' program taken off."""
+def test_output_matches_functional_reimplementation():
+    """The reference subtracts the RGB means from the authors' code."""
     net, image = EnhanceNet(num_feat=4, num_block=2), torch.rand(1, 3, 5, 6)
     weights = net.state_dict()
 

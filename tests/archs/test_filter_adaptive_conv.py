@@ -1,4 +1,4 @@
-"""Filter-adaptive convolution against its straightforward form, of 25 shifted copies."""
+"""Tests of filter-adaptive convolution against a naive implementation that unfolds 25 shifted copies."""
 
 import pytest
 import torch
@@ -23,7 +23,7 @@ def make_tensors(batch, channels, height, width, size=5, dtype=torch.float32):
 
 
 def run(function, features, kernels, size=5):
-    """The output, and the gradients of a sum with weights of its own for each element."""
+    """Return the output and the gradients of a weighted sum with a different weight per element."""
     out = function(features, kernels, size)
     factors = torch.linspace(-1, 1, out.numel(), dtype=out.dtype).view_as(out)
     return out.detach(), *torch.autograd.grad((out * factors).sum(), (features, kernels))
@@ -32,15 +32,15 @@ def run(function, features, kernels, size=5):
 @pytest.mark.parametrize('chunk', [1, 200, 2**16])
 @pytest.mark.parametrize('shape', [(2, 6, 9, 11), (1, 3, 1, 1), (1, 4, 1, 7), (3, 1, 8, 2)], ids=str)
 @pytest.mark.parametrize('size', [1, 3, 5])
-def test_equals_the_unfolded_form(shape, size, chunk, monkeypatch):
+def test_output_and_gradients_match_unfolded_reference(shape, size, chunk, monkeypatch):
     monkeypatch.setattr(module, '_CHUNK_ELEMENTS', chunk)
     tensors = make_tensors(*shape, size=size)
     for result, expected in zip(run(filter_adaptive_conv, *tensors, size), run(unfolded, *tensors, size), strict=True):
         torch.testing.assert_close(result, expected, rtol=1e-5, atol=1e-5)
 
 
-def test_by_hand():
-    """A correlation: the filter that has its one at the right takes the pixel to the right, at the border that one."""
+def test_filter_is_applied_as_correlation_with_replicate_padding():
+    """A filter with a 1 on its right selects the right neighbor, or the pixel itself at the border."""
     kernels = torch.zeros(1, 9, 1, 3)
     kernels[:, 5] = 1  # row 1, column 2
     kernels[:, 4, :, 0] = 10
@@ -48,27 +48,26 @@ def test_by_hand():
 
 
 @pytest.mark.parametrize('index', [0, 1])
-def test_one_gradient_alone(index):
+def test_gradient_is_correct_if_only_one_input_requires_it(index):
     tensors = make_tensors(1, 2, 6, 5)
     (_, *expected) = run(unfolded, *tensors)
-    alone = [each if number == index else each.detach() for number, each in enumerate(tensors)]
-    out = filter_adaptive_conv(*alone)
+    inputs = [each if number == index else each.detach() for number, each in enumerate(tensors)]
+    out = filter_adaptive_conv(*inputs)
     factors = torch.linspace(-1, 1, out.numel()).view_as(out)
-    torch.testing.assert_close(torch.autograd.grad((out * factors).sum(), alone[index])[0], expected[index])
+    torch.testing.assert_close(torch.autograd.grad((out * factors).sum(), inputs[index])[0], expected[index])
 
 
 @pytest.mark.parametrize('dtype', [torch.bfloat16, torch.float16])
-def test_sixteen_bits(dtype):
+def test_half_precision_is_close_to_float32(dtype):
     tensors = make_tensors(1, 4, 8, 9)
     halves = [each.detach().to(dtype).requires_grad_() for each in tensors]
     expected = run(unfolded, *(each.detach().float().requires_grad_() for each in halves))
-    for result, of_floats in zip(run(filter_adaptive_conv, *halves), expected, strict=True):
+    for result, reference in zip(run(filter_adaptive_conv, *halves), expected, strict=True):
         assert result.dtype == dtype
-        assert (result.float() - of_floats).abs().mean() / of_floats.abs().mean() < 0.01
+        assert (result.float() - reference).abs().mean() / reference.abs().mean() < 0.01
 
 
-def test_memory_that_autograd_keeps():
-    """The tensors that are kept for the backward pass: the padded features and the filters, no copies of them."""
+def test_autograd_saves_only_padded_features_and_filters():
     features, kernels = make_tensors(1, 4, 20, 30)
     kept = []
     with torch.autograd.graph.saved_tensors_hooks(lambda tensor: kept.append(tensor) or tensor, lambda tensor: tensor):
@@ -78,7 +77,7 @@ def test_memory_that_autograd_keeps():
 
 
 @pytest.mark.slow
-def test_compiles():
+def test_compiled_function_matches_eager_mode():
     tensors = make_tensors(1, 2, 6, 7)
     compiled = torch.compile(filter_adaptive_conv, backend='aot_eager')
     for result, expected in zip(run(compiled, *tensors), run(filter_adaptive_conv, *tensors), strict=True):
@@ -87,8 +86,8 @@ def test_compiles():
 
 @pytest.mark.parametrize(
     ('channels', 'size', 'message'),
-    [(50, 4, 'odd number, got 4'), (49, 5, r'need kernels \(1, 50, 6, 7\) of 5x5, got \(1, 49, 6, 7\)')],
+    [(50, 4, 'odd.*got 4'), (49, 5, r'\(1, 50, 6, 7\), got \(1, 49, 6, 7\)')],
 )
-def test_wrong_sizes(channels, size, message):
+def test_invalid_kernel_size_or_shape_is_rejected(channels, size, message):
     with pytest.raises(InvalidValueError, match=message):
         filter_adaptive_conv(torch.rand(1, 2, 6, 7), torch.rand(1, channels, 6, 7), size)

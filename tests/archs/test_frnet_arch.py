@@ -1,4 +1,4 @@
-"""FRNet is the generator of TecoGAN-PyTorch, and with ``tf_semantics`` that of TecoGAN."""
+"""Tests that FRNet matches TecoGAN-PyTorch and, with ``tf_semantics``, the original TecoGAN."""
 
 import pytest
 import torch
@@ -9,7 +9,7 @@ from dlvr_plugin.archs.upsampling import TopLeftBicubic, top_left_bilinear
 from dlvr_plugin.core.errors import InvalidValueError
 from tests.archs.fingerprints import assert_fingerprint, frames, with_formula_weights
 
-# Mean, standard deviation, first element, the one at a third, the last one; computed from the published layer tables.
+# Expected fingerprints (see ``fingerprint``), computed from the published layer tables.
 FRAMES = {
     'BD': ({}, [0.527376, 0.253106, 0.412426, 0.456860, 0.561642]),
     'BI': ({'degradation': 'BI'}, [0.525993, 0.200138, 0.412426, 0.457111, 0.588284]),
@@ -29,7 +29,7 @@ HR_FLOW = {
 
 @torch.no_grad()
 @pytest.mark.parametrize('case', FRAMES)
-def test_fingerprints(case):
+def test_output_and_flow_match_reference_fingerprints(case):
     arguments, expected = FRAMES[case]
     found = with_formula_weights(FRNet(**arguments))(frames(1, 3, 3, 16, 24), with_flow=True)
     assert_fingerprint(found.frames, (1, 3, 3, 64, 96), expected)
@@ -40,15 +40,15 @@ def test_fingerprints(case):
 
 
 @torch.no_grad()
-def test_fingerprint_of_sides_that_are_no_multiples_of_8():
+def test_output_matches_fingerprint_for_size_not_divisible_by_8():
     net, clip = with_formula_weights(FRNet()), frames(1, 2, 3, 36, 44)
     _, state = net.step(clip[:, 0])
     second, _ = net.step(clip[:, 1], state)
     assert_fingerprint(second, (1, 3, 144, 176), [0.529259, 0.256027, 0.261281, 0.122333, 0.241553])
 
 
-def test_published_names_and_shapes():
-    """A state dict with the names of TecoGAN-PyTorch loads, and no other."""
+def test_state_dict_matches_published_names_and_shapes():
+    """Only a state dict with exactly the TecoGAN-PyTorch names can be loaded."""
     blocks = [
         f'fnet.{part}{level}.{layer}' for part in ('encoder', 'decoder') for level in (1, 2, 3) for layer in (0, 2)
     ]
@@ -66,27 +66,27 @@ def test_published_names_and_shapes():
     }.items():
         assert state[name].shape == shape
     FRNet().load_state_dict({name: torch.zeros_like(value) for name, value in state.items()})
-    with pytest.raises(RuntimeError, match='upsample_func.kernels'):  # weights of the one are not those of the other
+    with pytest.raises(RuntimeError, match='upsample_func.kernels'):  # the two variants have incompatible weights
         FRNet(tf_semantics=True).load_state_dict(state)
 
 
 @pytest.mark.parametrize('factor', [2, 4])
 @pytest.mark.parametrize('mode', ['bicubic', 'bilinear'])
-def test_enlarging_with_pixels_at_the_top_left(mode, factor):
-    """Between the first and the last pixel it is what PyTorch does between corners that are aligned."""
+def test_top_left_upsampling_matches_align_corners_interpolation(mode, factor):
+    """The two are only comparable between the first and last input pixels."""
     image = torch.rand(2, 3, 5, 7)
     larger = TopLeftBicubic(factor)(image) if mode == 'bicubic' else top_left_bilinear(image, factor)
     assert larger.shape == (2, 3, 5 * factor, 7 * factor)
     inside = 4 * factor + 1, 6 * factor + 1
     expected = F.interpolate(image, size=inside, mode=mode, align_corners=True)
     torch.testing.assert_close(larger[..., : inside[0], : inside[1]], expected)
-    if mode == 'bilinear':  # beyond the last one it is constant
+    if mode == 'bilinear':  # the output is constant beyond the last input pixel
         torch.testing.assert_close(larger[..., -1], larger[..., -factor])
 
 
 @pytest.mark.parametrize(('sides', 'expected'), [((9, 8), [7, 6]), ((15, 8), [7, 6, 5, 4, 3, 2, 1, 0])])
-def test_flow_beyond_multiples_of_8_is_mirrored(monkeypatch, sides, expected):
-    """As in TecoGAN-PyTorch without the border, as in TecoGAN with it."""
+def test_flow_is_mirror_padded_beyond_multiples_of_8(monkeypatch, sides, expected):
+    """TecoGAN-PyTorch mirrors without the border pixel, while TecoGAN includes it."""
     down = torch.arange(8.0).view(1, 1, 8, 1).expand(1, 2, 8, 8)
     below = sides[0] - 8
     for tf_semantics, first in ((False, 1), (True, 0)):
@@ -96,7 +96,7 @@ def test_flow_beyond_multiples_of_8_is_mirrored(monkeypatch, sides, expected):
         assert rows.tolist() == expected[first : first + below]
 
 
-def test_warping_loss_has_its_flow():
+def test_with_flow_returns_differentiable_flow():
     net = FRNet(num_block=1)
     found = net(torch.rand(2, 3, 3, 9, 10), with_flow=True)
     assert found.lr_flow.shape == (2, 2, 2, 9, 10)
@@ -110,10 +110,10 @@ def test_warping_loss_has_its_flow():
 @pytest.mark.parametrize(
     ('arguments', 'error', 'message'),
     [
-        ({'upscale': 3}, InvalidValueError, 'upscale must be one of 2, 4, got 3'),
-        ({'degradation': 'BI', 'tf_semantics': True}, InvalidValueError, "degradation 'BD' alone"),
+        ({'upscale': 3}, InvalidValueError, 'upscale.*got 3'),
+        ({'degradation': 'BI', 'tf_semantics': True}, InvalidValueError, "tf_semantics.*'BI'"),
     ],
 )
-def test_wrong_arguments(arguments, error, message):
+def test_invalid_arguments_are_rejected(arguments, error, message):
     with pytest.raises(error, match=message):
         FRNet(**arguments)

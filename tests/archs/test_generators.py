@@ -1,6 +1,5 @@
-"""What all generators of the plugin do alike: clips and steps, gradients, sizes, errors, specs."""
+"""Tests of behavior that all generators share: stepwise inference, gradients, sizes, errors and specs."""
 
-import re
 from typing import NamedTuple
 
 import pytest
@@ -16,12 +15,12 @@ GENERATORS = {
     'FRNet BI': {'type': 'FRNet', 'num_feat': 4, 'num_block': 1, 'degradation': 'BI', 'upscale': 2},
     'FRNet as TensorFlow': {'type': 'FRNet', 'num_feat': 4, 'num_block': 1, 'tf_semantics': True},
     'RRN': {'type': 'RRN', 'num_feat': 4, 'num_block': 1},
-    'RRN of published weights': {'type': 'RRN', 'num_feat': 4, 'num_block': 1, 'upscale': 2, 'value_range': 255},
+    'RRN with published settings': {'type': 'RRN', 'num_feat': 4, 'num_block': 1, 'upscale': 2, 'value_range': 255},
     'SteadyNet': {'type': 'SteadyNet', 'num_feat': 4, 'num_block': 1},
     'STFAN': {'type': 'STFAN', 'num_feat': 4, 'detach': False},
     'STRCNN': {'type': 'STRCNN', 'num_feat': 4, 'num_block': 1},
     'STRCNN as ESTRNN': {'type': 'STRCNN', 'num_feat': 4, 'num_block': 1, 'border': 'kept'},
-    'STRCNN without norms': {'type': 'STRCNN', 'num_feat': 4, 'num_block': 1, 'batch_norm': False},
+    'STRCNN without batch norm': {'type': 'STRCNN', 'num_feat': 4, 'num_block': 1, 'batch_norm': False},
     'DBN': {'type': 'DBN', 'num_feat': 2},
     'DBN without sigmoid': {'type': 'DBN', 'num_feat': 2, 'sigmoid': False},
     'EnhanceNet': {'type': 'EnhanceNet', 'num_feat': 4, 'num_block': 1},
@@ -47,7 +46,7 @@ def shape_of(spec, size, num_frames=4, channels=3, batch=2):
 
 
 def windows_of(clip, step_frames):
-    """What each step takes: a frame, or a window in which those at the ends are repeated."""
+    """Return the input of each step: a frame, or a window padded by repeating the first and last frames."""
     if step_frames == 1:
         return clip.unbind(1)
     radius, last = step_frames // 2, clip.shape[1] - 1
@@ -66,20 +65,20 @@ def restore_by_steps(net, spec, clip):
 @pytest.mark.parametrize('with_gradients', [True, False])
 @pytest.mark.parametrize('size', [(16, 24), (13, 19), (9, 30)], ids=str)
 @pytest.mark.parametrize('name', RECURRENT)
-def test_a_clip_and_its_frames_step_by_step_are_the_same(name, size, with_gradients):
+def test_whole_clip_matches_stepwise_inference(name, size, with_gradients):
     net, spec, _ = build(name)
     clip = 0.8 * torch.rand(2, 1, 3, *size) + 0.2 * torch.rand(2, 12, 3, *size)  # SteadyNet forgets unrelated frames
     with torch.set_grad_enabled(with_gradients):
         whole, steps = net(clip), restore_by_steps(net, spec, clip)
     assert whole.shape == (2, 12, 3, spec.scale * size[0], spec.scale * size[1])
     torch.testing.assert_close(whole, steps, rtol=0, atol=1e-5)
-    # Each frame depends on those before.
+    # Each frame depends on earlier frames.
     assert (net(clip[:, 6:8])[:, 1] - whole[:, 7]).abs().max() > 1e-6
 
 
 @pytest.mark.parametrize('name', GENERATORS)
-def test_gradients_against_finite_differences(name):
-    """Along random directions of all weights and of the input, through the whole clip."""
+def test_gradients_match_finite_differences(name):
+    """Check directional derivatives through the whole clip, along random directions in the weights and the input."""
     net, spec, _ = build(name, num_feat=8)
     net.double()
     inputs = [torch.rand(shape_of(spec, (11, 12), 3), dtype=torch.float64, requires_grad=True), *net.parameters()]
@@ -89,7 +88,7 @@ def test_gradients_against_finite_differences(name):
     assert all(gradient.abs().max() > 0 for gradient in gradients)
     for _ in range(3):
         directions = [torch.randn_like(each) * each.detach().abs().mean() for each in inputs]
-        if name == 'SteadyNet':  # whose flow follows the input, and passes no gradient
+        if name == 'SteadyNet':  # its flow depends on the input but is not differentiable
             directions[0].zero_()
         expected = sum((one * other).sum() for one, other in zip(gradients, directions, strict=True))
         values = []
@@ -104,16 +103,16 @@ def test_gradients_against_finite_differences(name):
 
 
 @torch.no_grad()
-def test_a_burn_in_is_a_longer_clip_in_training_alone():
+def test_burn_in_equals_a_longer_clip_and_applies_only_in_training():
     net, clips = build('SteadyNet', burn_in=5).net, torch.rand(2, 1, 3, 9, 9) + 0.1 * torch.rand(2, 3, 3, 9, 9)
-    clips = 0.3 * clips  # a low contrast, at which evaluation mode drops no history
+    clips = 0.3 * clips  # low contrast, so that evaluation mode does not drop any history
     expected = net(clips[:1]), net(clips[:, [1, 0, 1, 2, 1, 0, 1, 2]])[1:, 5:]
     torch.testing.assert_close(net.train()(clips), torch.cat(expected))
 
 
 @torch.no_grad()
 @pytest.mark.parametrize('name', GENERATORS)
-def test_specs_say_what_networks_take(name):
+def test_spec_matches_network_input_and_output_shapes(name):
     net, spec, arch = build(name)
     assert spec.arch == arch
     assert spec.multiple == 1
@@ -126,46 +125,46 @@ def test_specs_say_what_networks_take(name):
 
 @torch.no_grad()
 @pytest.mark.parametrize('name', GENERATORS)
-def test_a_sample_of_a_batch_does_not_depend_on_the_others(name):
+def test_samples_in_a_batch_are_independent(name):
     net, spec, _ = build(name)
     samples = torch.rand(shape_of(spec, (16, 17)))
     torch.testing.assert_close(net(samples)[1:], net(samples[1:]), rtol=0, atol=1e-5)
 
 
 @torch.no_grad()
-@pytest.mark.parametrize('name', [name for name in GENERATORS if name != 'SteadyNet'])  # which takes RGB alone
-def test_other_channels(name):
+@pytest.mark.parametrize('name', [name for name in GENERATORS if name != 'SteadyNet'])  # SteadyNet is RGB-only
+def test_num_in_ch_sets_the_accepted_channel_count(name):
     net, spec, arch = build(name, num_in_ch=1)
     assert net(torch.rand(shape_of(spec, (9, 9), channels=1))).shape[-3] == 1
-    with pytest.raises(InvalidValueError, match=f'{arch} takes frames of 1 channels, got 3: .* Set num_in_ch'):
+    with pytest.raises(InvalidValueError, match=f'{arch} .*got 3 .*num_in_ch'):
         net(torch.rand(shape_of(spec, (9, 9))))
 
 
 @pytest.mark.parametrize('name', GENERATORS)
-def test_frames_of_another_rank(name):
+def test_input_with_wrong_rank_is_rejected(name):
     net, spec, arch = build(name)
     takes = r'frames \(B, C, h, w\), got 5' if spec.takes == 'frame' else r'clips \(B, T, C, h, w\), got 4'
-    with pytest.raises(InvalidValueError, match=f'{arch} takes {takes} dimensions'):
+    with pytest.raises(InvalidValueError, match=f'{arch} .*{takes}'):
         net(torch.rand((1, 3, 16, 16) if spec.takes != 'frame' else (1, 2, 3, 16, 16)))
 
 
 @pytest.mark.parametrize('name', RECURRENT)
-def test_clips_of_no_frames(name):
+def test_empty_clip_is_rejected(name):
     net, _, arch = build(name)
-    with pytest.raises(InvalidValueError, match=f'{arch} takes clips of at least 1 frame, got none'):
+    with pytest.raises(InvalidValueError, match=f'{arch} .*at least 1 frame'):
         net(torch.rand(1, 0, 3, 16, 16))
 
 
 @pytest.mark.parametrize('num_frames', [0, 4, 6])
-def test_windows_of_another_length(num_frames):
-    message = f'takes windows of 5 frames, got {num_frames}.* repeat its frames'
+def test_window_of_wrong_length_is_rejected(num_frames):
+    message = f'.*5 frames, got {num_frames}'
     with pytest.raises(InvalidValueError, match=f'DBN {message}'):
         build('DBN').net(torch.rand(1, num_frames, 3, 16, 16))
     with pytest.raises(InvalidValueError, match=f'STRCNN {message}'):
         build('STRCNN').net.step(torch.rand(1, num_frames, 3, 16, 16))
 
 
-def test_frames_that_are_too_small():
+def test_frames_below_minimum_size_are_rejected():
     net, border = build('FRNet').net, build('STRCNN as ESTRNN').net
     for call, shape, smallest in (
         (net, (1, 2, 3, 8, 7), 8),
@@ -173,26 +172,23 @@ def test_frames_that_are_too_small():
         (border, (1, 2, 3, 8, 9), 9),
         (border.step, (1, 5, 3, 9, 8), 9),
     ):
-        message = f'at least {smallest}x{smallest} pixels, got {shape[-2]}x{shape[-1]}. Use larger ones'
-        with pytest.raises(InvalidValueError, match=re.escape(message)):
+        with pytest.raises(InvalidValueError, match=f'{smallest}x{smallest}.*got {shape[-2]}x{shape[-1]}'):
             call(torch.rand(shape))
 
 
 @torch.no_grad()
 @pytest.mark.parametrize('name', RECURRENT)
-def test_the_state_of_another_clip(name):
+def test_state_from_a_different_clip_size_is_rejected(name):
     net, spec, arch = build(name)
     number = () if spec.step_frames == 1 else (spec.step_frames,)
     _, state = net.step(torch.rand(2, *number, 3, 16, 16))
     for shape in ((2, *number, 3, 16, 20), (1, *number, 3, 16, 16)):
-        with pytest.raises(
-            InvalidValueError, match=f'{arch}: .* of the state is .*, and this frame needs .*state=None'
-        ):
+        with pytest.raises(InvalidValueError, match=f'{arch}: .*state=None'):
             net.step(torch.rand(shape), state)
 
 
 @pytest.mark.parametrize('name', GENERATORS)
-def test_trains_in_bfloat16(name):
+def test_bfloat16_autocast_gives_finite_gradients(name):
     net, spec, _ = build(name)
     net.train()
     clip = torch.rand(shape_of(spec, (12, 13), 2))

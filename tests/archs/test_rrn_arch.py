@@ -1,4 +1,4 @@
-"""RRN is the network of its published weights, here computed once more from their layer table."""
+"""Tests that RRN matches a reimplementation based on the layer table of its published weights."""
 
 import re
 from pathlib import Path
@@ -16,7 +16,7 @@ from tests.weights import tensorflow_writer
 
 
 def published_step(weights, previous, frame, hidden):
-    """A step on frames in [0, 255]."""
+    """Run one step of the reference implementation on frames in [0, 255]."""
 
     def conv(name, features):
         return F.conv2d(features, weights[f'{name}.weight'], weights[f'{name}.bias'], padding=1)
@@ -44,7 +44,7 @@ def test_published_weights_are_converted(tmp_path):
         previous = 255 * frame
 
 
-def test_weights_of_another_network_are_refused(tmp_path):
+def test_folder_or_unrelated_checkpoint_is_rejected(tmp_path):
     torch.save({'conv_hidden.weight': torch.zeros(8, 8, 3, 3)}, tmp_path / 'other.pth')
     with pytest.raises(CheckpointError, match='is a folder'):
         convert('RRN', Path())
@@ -53,14 +53,14 @@ def test_weights_of_another_network_are_refused(tmp_path):
 
 
 @pytest.mark.parametrize(('num_feat', 'expected'), [(64, 474_288), (32, 126_576)])
-def test_numbers_of_parameters(num_feat, expected):
+def test_parameter_count_matches_documentation(num_feat, expected):
     with torch.device('meta'):
         assert sum(each.numel() for each in RRN(num_feat=num_feat).parameters()) == expected
 
 
 @torch.no_grad()
-def test_weights_that_keras_has_saved(tmp_path):
-    """Their layout is (h, w, in, out), and the colours of a pixel come from neighbouring channels."""
+def test_keras_checkpoint_is_converted(tmp_path):
+    """Keras stores kernels as (h, w, in, out), and the colors of a pixel are in adjacent channels."""
     net = with_formula_weights(RRN(num_feat=8))
     variables = {'save_counter/.ATTRIBUTES/VARIABLE_VALUE': np.array(150, np.int64)}
     for name, value in net.state_dict().items():

@@ -1,4 +1,4 @@
-"""Networks that people share restore as in spandrel, and train on."""
+"""Tests that community checkpoints give the same output as in spandrel and can be fine-tuned."""
 
 import importlib
 
@@ -13,16 +13,16 @@ from tests.helpers import tiny_options, write_options
 
 RRDB = {'num_in_ch': 3, 'num_out_ch': 3, 'num_feat': 8, 'num_block': 1, 'num_grow_ch': 4}
 NETWORKS = {
-    'Compact': {'num_feat': 8, 'num_conv': 2, 'upscale': 2},  # BasicSR has it, too
+    'Compact': {'num_feat': 8, 'num_conv': 2, 'upscale': 2},  # also available in BasicSR
     'DAT': {'embed_dim': 32, 'split_size': [4, 8], 'depth': [1], 'num_heads': [2], 'upsampler': 'pixelshuffledirect'},
-    'ESRGAN': {'num_filters': 8, 'num_blocks': 1},  # in the names of its first release
-    'MMRealSR.__arch.mmrealsr_arch:MMRRDBNet_test': RRDB,  # the network of Real-ESRGAN, and more
+    'ESRGAN': {'num_filters': 8, 'num_blocks': 1},  # with the parameter names of the first release
+    'MMRealSR.__arch.mmrealsr_arch:MMRRDBNet_test': RRDB,  # the Real-ESRGAN network with extra layers
     'SPAN': {'num_in_ch': 3, 'num_out_ch': 3, 'feature_channels': 16, 'upscale': 4},
 }
 
 
 def write(path, name, key=None, **changes):
-    """Write random weights as a key of a file, or as the file itself, and return them."""
+    """Save random weights to a checkpoint, optionally nested under ``key``, and return them."""
     torch.manual_seed(0)
     module, _, arch = name.partition(':')
     made = getattr(importlib.import_module(f'spandrel.architectures.{module}'), arch or name)
@@ -34,7 +34,7 @@ def write(path, name, key=None, **changes):
 @pytest.mark.parametrize(
     ('name', 'key'), zip(NETWORKS, ['params', 'params_ema', None, 'params', 'state_dict'], strict=True)
 )
-def test_frames_are_those_of_spandrel(tmp_path, name, key):
+def test_output_matches_spandrel(tmp_path, name, key):
     write(tmp_path / 'x.pth', name, key)
     content = torch.load(tmp_path / 'x.pth', weights_only=True)
     expected = spandrel.ModelLoader().load_from_state_dict(content).eval()
@@ -46,16 +46,16 @@ def test_frames_are_those_of_spandrel(tmp_path, name, key):
     assert net.state_dict().keys() == expected.model.state_dict().keys()
 
 
-def test_what_restores_no_frames_is_refused_by_name(tmp_path):
+def test_unsupported_or_unknown_network_is_rejected(tmp_path):
     write(tmp_path / 'rgba.pth', 'SPAN', num_in_ch=4, num_out_ch=4)
     with pytest.raises(CheckpointError, match='rgba.pth .*SPAN.* 4 channel'):
         load_generator(tmp_path / 'rgba.pth')
     torch.save({'cond_stage_model.transformer.weight': torch.zeros(3, 3)}, tmp_path / 'diffusion.ckpt')
-    with pytest.raises(CheckpointError, match=r'knows none .*: cond_stage_model.transformer.weight \(3, 3\). .*--opt'):
+    with pytest.raises(CheckpointError, match=r'cond_stage_model.transformer.weight \(3, 3\).*--opt'):
         load_generator(tmp_path / 'diffusion.ckpt')
 
 
-def test_a_missing_file_is_named_before_a_run(clip_root, tmp_path, monkeypatch, host_log):
+def test_missing_checkpoint_is_reported_before_training(clip_root, tmp_path, monkeypatch, host_log):
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
     opt = tiny_options(clip_root)
     opt.update(host_model='SRModel', network_g={'type': 'SpandrelNet', 'path': str(tmp_path / 'spam.pth')})
@@ -64,7 +64,7 @@ def test_a_missing_file_is_named_before_a_run(clip_root, tmp_path, monkeypatch, 
     assert 'spam.pth does not exist. Did you mean span.pth?' in host_log[-1]
 
 
-def test_it_trains_and_restores_without_the_file_that_it_came_from(clip_root, tmp_path, monkeypatch, host_log):
+def test_fine_tuned_model_loads_without_the_original_checkpoint(clip_root, tmp_path, monkeypatch, host_log):
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
     published = write(tmp_path / 'span.pth', 'SPAN', 'params')
     opt = tiny_options(clip_root, total_iter=2, init_t_iters=1)

@@ -1,4 +1,4 @@
-"""What specs say is what the archs do: each runs, tiny, on an input of its kind."""
+"""Tests that check each spec by running a tiny version of its architecture."""
 
 import pytest
 import torch
@@ -18,7 +18,7 @@ SWINIR = {'type': 'SwinIR', 'img_size': 16, 'embed_dim': 6, 'depths': (2,), 'num
 ICON = {'type': 'IconVSR', 'num_feat': 16, 'num_block': 1}
 PLUS_PLUS = {'type': 'BasicVSRPlusPlus', 'mid_channels': 4, 'num_blocks': 1}
 
-# Network; scale, multiple, smallest side.
+# Network options, scale, size multiple, and minimum size.
 NETWORKS = [
     ({'type': 'BasicVSR', 'num_feat': 4, 'num_block': 1}, 4, 1, 33),
     (ICON, 4, 1, 33),
@@ -62,7 +62,7 @@ def run(net, spec, height, width, num_frame=None):
 
 @pytest.mark.filterwarnings('ignore')
 @pytest.mark.parametrize(('network', 'scale', 'multiple', 'smallest'), NETWORKS, ids=lambda value: str(value)[:60])
-def test_specs_of_the_framework(network, scale, multiple, smallest):
+def test_basicsr_specs_match_network_behavior(network, scale, multiple, smallest):
     spec = spec_of(network)
     assert spec.arch == network['type']
     assert (spec.scale, spec.multiple, spec.smallest) == (scale, multiple, smallest)
@@ -71,39 +71,39 @@ def test_specs_of_the_framework(network, scale, multiple, smallest):
     output = run(net, spec, height, width)
     clip = (spec.min_frames,) if spec.gives == 'clip' else ()
     assert output.shape == (1, *clip, 3, scale * height, scale * width)
-    refused = []
+    unsupported = []
     if multiple > 1:
-        refused.append((height + 1, width, None))
+        unsupported.append((height + 1, width, None))
     if smallest > 1:
-        refused.append((smallest - multiple, width, None))
+        unsupported.append((smallest - multiple, width, None))
     if spec.takes == 'window':
-        refused.append((height, width, spec.num_frame - 2))
+        unsupported.append((height, width, spec.num_frame - 2))
     if spec.min_frames > 1:
-        refused.append((height, width, spec.min_frames - 1))
-    for case in refused:
+        unsupported.append((height, width, spec.min_frames - 1))
+    for case in unsupported:
         with pytest.raises((AssertionError, RuntimeError, IndexError)):
             run(net, spec, *case)
 
 
-def test_every_arch_of_the_framework_that_restores_frames_has_a_spec():
+def test_every_basicsr_restoration_arch_has_a_spec():
     tested = {find_arch(network['type']) for network, *_ in NETWORKS}
     assert {f'{arch.__module__.rpartition(".")[2]}.{arch.__name__}' for arch in tested} == set(_SPECS)
     others = {arch.__name__ for _, arch in ARCH_REGISTRY if arch.__module__.startswith('basicsr')}
-    # Discriminators, features, flow, and networks of faces that give pictures of one size.
+    # Discriminators, feature extractors, flow networks, and face networks with a fixed output size.
     assert others - {arch.__name__ for arch in tested} == {
         'DFDNet', 'VGGStyleDiscriminator', 'UNetDiscriminatorSN', 'HiFaceGAN', 'HiFaceGANDiscriminator', 'SpyNet',
         'StyleGAN2Generator', 'StyleGAN2Discriminator', 'VGGFeatureExtractor',
     }  # fmt: skip
 
 
-def test_sides_to_pad_to():
+def test_padded_rounds_up_to_a_supported_size():
     spec = spec_of({**PLUS_PLUS, 'is_low_res_input': False})
     assert [spec.padded(side) for side in (1, 255, 256, 257, 260)] == [256, 256, 256, 260, 260]
 
 
 @pytest.fixture
-def own_arch():
-    """An arch of a user, which is registered for one test."""
+def custom_arch():
+    """Register a custom architecture for the duration of one test."""
 
     class OwnNet(nn.Module):
         spec = ArchSpec(
@@ -118,17 +118,17 @@ def own_arch():
     ARCH_REGISTRY._obj_map.pop('OwnNet')
 
 
-def test_own_arch_says_what_it_is(own_arch):
+def test_custom_arch_spec_is_resolved_from_arguments(custom_arch):
     spec = spec_of({'type': 'OwnNet', 'factor': 3, 'radius': 2})
     assert (spec.arch, spec.scale, spec.num_frame, spec.multiple) == ('OwnNet', 3, 5, 1)
-    assert spec_of({'type': 'OwnNet'}).scale is None  # not said, and reported by the check of the section
+    assert spec_of({'type': 'OwnNet'}).scale is None  # the option check reports the missing argument
     assert spec_of({'type': 'OwnNet', 'factor': 2.5, 'radius': 'x'}).num_frame is None
-    own_arch.spec = {'takes': 'window'}
+    custom_arch.spec = {'takes': 'window'}
     with pytest.raises(InvalidTypeError, match='OwnNet.spec must be an ArchSpec'):
         spec_of({'type': 'OwnNet'})
 
 
-def test_archs_that_say_nothing():
+def test_arch_without_spec_falls_back_to_num_frame_argument():
     from tests.models import conftest
 
     assert spec_of({'type': 'TinyWindowNet'}) is None
@@ -145,20 +145,17 @@ def test_archs_that_say_nothing():
 @pytest.mark.parametrize(
     ('arguments', 'message'),
     [
-        ({'takes': 'frame', 'gives': 'clip'}, "takes a frame gives 'frame', got 'clip'"),
-        ({'takes': 'window', 'gives': 'frame'}, "num_frame belongs to takes='window'"),
-        ({'takes': 'frame', 'gives': 'frame', 'step': 'step'}, "step 'step' belongs to a recurrent arch"),
-        (
-            {'takes': 'clip', 'gives': 'clip', 'channels_last': True},
-            "channels_last belongs to takes='frame', got takes='clip'",
-        ),
+        ({'takes': 'frame', 'gives': 'clip'}, "gives.*got 'clip'"),
+        ({'takes': 'window', 'gives': 'frame'}, "num_frame.*takes='window'"),
+        ({'takes': 'frame', 'gives': 'frame', 'step': 'step'}, 'step.*is_recurrent'),
+        ({'takes': 'clip', 'gives': 'clip', 'channels_last': True}, "channels_last.*takes='clip'"),
     ],
 )
-def test_specs_that_contradict_themselves(arguments, message):
+def test_inconsistent_spec_is_rejected(arguments, message):
     with pytest.raises(InvalidValueError, match=message):
         ArchSpec(**arguments)
 
 
-def test_a_class_has_one_spec():
-    with pytest.raises(InvalidValueError, match='EDVR has an ArchSpec already'):
+def test_registering_a_second_spec_is_rejected():
+    with pytest.raises(InvalidValueError, match='EDVR.*already'):
         register_spec(ArchSpec(takes='frame', gives='frame'))(ARCH_REGISTRY.get('EDVR'))

@@ -1,4 +1,4 @@
-"""STFAN is the network of its public implementation."""
+"""Tests that STFAN matches its public implementation."""
 
 import pytest
 import torch
@@ -15,8 +15,8 @@ CONVS += [f'{name}.{index}' for name in ('fac_warp', 'fac_deblur') for index in 
 
 
 @torch.no_grad()
-def test_fingerprints():
-    """Mean, standard deviation and three elements, computed from the published layer table."""
+def test_output_and_state_match_reference_fingerprints():
+    """The expected mean, standard deviation and three elements were computed from the published layer table."""
     net = with_formula_weights(STFAN())
     first, state = net.step(frames(1, 3, 32, 48))
     assert_fingerprint(first, (1, 3, 32, 48), [0.520187, 0.286297, 0.489774, 0.533159, 0.443381])
@@ -26,7 +26,7 @@ def test_fingerprints():
     assert_fingerprint(state.features, (1, 256, 8, 12), [0.021755, 0.067057, 0.055155, -0.079762, -0.006515])
 
 
-def test_published_names_and_shapes():
+def test_state_dict_matches_published_names_and_shapes():
     with torch.device('meta'):
         state = STFAN().state_dict()
     layers = [f'{name}.0' for name in CONVS] + [f'{name}.stem.{layer}' for name in BLOCKS for layer in (0, 2)]
@@ -44,16 +44,16 @@ def test_published_names_and_shapes():
 
 
 @pytest.mark.parametrize('detach', [True, False])
-def test_where_gradients_end(detach):
+def test_detach_stops_gradients_between_frames(detach):
     clip = torch.rand(1, 3, 3, 8, 8, requires_grad=True)
     STFAN(num_feat=2, detach=detach)(clip)[:, 2].sum().backward()
     assert clip.grad[:, 2].abs().max() > 0
-    assert (clip.grad[:, 0].abs().max() > 0) is not detach  # of frames before by the state alone
+    assert (clip.grad[:, 0].abs().max() > 0) is not detach  # earlier frames contribute only through the state
 
 
-def test_initial_weights():
+def test_weights_use_xavier_initialization_with_zero_biases():
     weights = STFAN(num_feat=2).state_dict()
     assert all(not value.any() for name, value in weights.items() if name.endswith('bias'))
     for name, fans in (('conv1_1', 9 * 3 + 9 * 2), ('kconv1_1', 9 * 9 + 9 * 2)):
-        largest, bound = float(weights[f'{name}.0.weight'].abs().max()), (6 / fans) ** 0.5  # uniform, of Xavier
+        largest, bound = float(weights[f'{name}.0.weight'].abs().max()), (6 / fans) ** 0.5  # Xavier uniform bound
         assert 0.8 * bound < largest <= bound

@@ -1,4 +1,4 @@
-"""STRCNN is the network of ESTRNN's implementation, and the one without its border."""
+"""Tests that STRCNN matches ESTRNN's implementation, with and without its border handling."""
 
 import pytest
 import torch
@@ -16,8 +16,8 @@ from tests.archs.fingerprints import assert_fingerprint, frames, with_formula_we
         ('blended', [-0.042230, 0.075286, 0.061343, 0.060833, -0.076375]),
     ],
 )
-def test_fingerprints(border, expected):
-    """Mean, standard deviation and three elements, computed from the layer table of ESTRNN."""
+def test_output_matches_reference_fingerprint(border, expected):
+    """The expected mean, standard deviation and three elements were computed from ESTRNN's layer table."""
     net, clip = with_formula_weights(STRCNN(border=border)), frames(1, 7, 3, 32, 48)
     restored, state = [], None
     for index in range(3):
@@ -26,7 +26,7 @@ def test_fingerprints(border, expected):
     assert_fingerprint(torch.stack(restored, dim=1), (1, 3, 3, 32, 48), expected)
 
 
-def test_names_and_shapes_of_estrnn():
+def test_state_dict_matches_estrnn_names_and_shapes():
     with torch.device('meta'):
         net, ours, plain = STRCNN(border='kept'), STRCNN(), STRCNN(batch_norm=False)
     convs = [f'{part}.{index}' for part in ('encoder.m1', 'decoder.m2') for index in (0, 2)] + ['dtb.filter']
@@ -35,8 +35,8 @@ def test_names_and_shapes_of_estrnn():
     convs += [f'{branch}.{layer}' for branch in branches for layer in (0, 3)]
     names = {f'{conv}.{kind}' for conv in convs for kind in ('weight', 'bias')}
     assert set(plain.state_dict()) == names | {'dtb.beta'}
-    of_norms = ('weight', 'bias', 'running_mean', 'running_var', 'num_batches_tracked')
-    names |= {f'{branch}.{layer}.{kind}' for branch in branches for layer in (1, 4) for kind in of_norms}
+    norm_keys = ('weight', 'bias', 'running_mean', 'running_var', 'num_batches_tracked')
+    names |= {f'{branch}.{layer}.{kind}' for branch in branches for layer in (1, 4) for kind in norm_keys}
     assert set(net.state_dict()) == names
     assert set(ours.state_dict()) == names | {'dtb.beta'}
     assert [sum(each.numel() for each in one.parameters()) for one in (net, ours)] == [926_083, 926_084]
@@ -45,7 +45,7 @@ def test_names_and_shapes_of_estrnn():
 
 
 @torch.no_grad()
-def test_the_bias_of_weights_is_limited_to_one():
+def test_blending_weight_is_clamped_to_the_unit_interval():
     dtb = STRCNN(num_feat=2, num_block=0).dtb
     torch.nn.init.zeros_(dtb.filter.weight)
     torch.nn.init.zeros_(dtb.filter.bias)
@@ -54,6 +54,6 @@ def test_the_bias_of_weights_is_limited_to_one():
         assert torch.equal(dtb(torch.ones(1, 2, 4, 4), torch.zeros(1, 2, 4, 4)), torch.full((1, 2, 4, 4), expected))
 
 
-def test_odd_channels_are_refused():
+def test_odd_num_feat_is_rejected():
     with pytest.raises(InvalidValueError, match='num_feat must be even, got 5'):
         STRCNN(num_feat=5)
