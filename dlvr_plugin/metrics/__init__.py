@@ -1,7 +1,7 @@
-"""Metrics of restored clips: pure functions of images, and what each metric declares about itself.
+"""Image and video quality metrics, and the specs that describe them.
 
-All functions take images (h, w, 3), BGR, uint8, as OpenCV reads them. Of a tensor (3, h, w), RGB, in [0, 1], as most
-networks give it, ``basicsr.utils.tensor2img`` makes one. What they raise, and their options, are in their docstrings.
+The metric functions take images as OpenCV loads them: shape (h, w, 3), BGR, uint8. Use ``basicsr.utils.tensor2img`` to
+convert a network output (3, h, w), RGB in [0, 1]. Each function documents its own options and exceptions.
 
 >>> import numpy as np
 >>> from dlvr_plugin.metrics import lpips, psnr, ssim, tof
@@ -9,13 +9,13 @@ networks give it, ``basicsr.utils.tensor2img`` makes one. What they raise, and t
 >>> restored = truth // 2 + 60
 >>> print(f'{psnr(restored[1], truth[1], crop_border=0):.1f} dB, SSIM {ssim(restored[1], truth[1]):.2f}')
 16.7 dB, SSIM 0.80
->>> tof(restored[0], restored[1], truth[0], truth[1]) > 0  # frame t - 1, frame t, and the same of the ground truth
+>>> tof(restored[0], restored[1], truth[0], truth[1]) > 0  # restored frames t-1 and t, then their ground truth
 True
->>> lpips(restored[1], truth[1], random_weights=True) > 0  # without random_weights: LPIPS, whose weights are downloaded
+>>> lpips(restored[1], truth[1], random_weights=True) > 0  # omit random_weights to download the real LPIPS weights
 True
 """
 
-# The order is that of the lists that people see.
+# The import order determines the order in which metrics are listed.
 # isort: off
 from dlvr_plugin.metrics.psnr_ssim import psnr, ssim
 from dlvr_plugin.metrics.lpips_metric import lpips

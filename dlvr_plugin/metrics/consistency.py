@@ -1,7 +1,7 @@
-"""Consistency: whether a result, made small again, is the low-quality frame that it was made of.
+"""Consistency (LR-PSNR): the PSNR between the downscaled output and the low-quality input.
 
-It needs no ground truth, and cannot say how good is what was added. A low value says that the result shows something
-else than was there.
+This metric needs no ground truth and does not measure the quality of added detail. A low value means that the output
+deviates from the content of the input.
 """
 
 import math
@@ -17,17 +17,22 @@ from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
 
 
 def consistency(img: np.ndarray, lq: np.ndarray) -> float:
-    """Return the PSNR in dB between an image, bicubically downsampled, and the one it was restored from.
+    """Compute the PSNR between a bicubically downscaled restored image and its low-quality input.
 
-    It is made small as MATLAB does it, and rounded to 8 bits, as the degradation BI makes low-quality frames: the
-    ground truth of such a frame has an infinite value. All pixels and channels (RGB) count.
+    The image is downscaled with MATLAB-style bicubic interpolation and rounded to 8 bits, exactly as in the BI
+    degradation. The ground truth of a BI frame therefore scores infinity. All pixels and all RGB channels are included.
 
     Args:
         img: Restored image (H, W, 3), BGR, uint8.
-        lq: Low-quality image (h, w, 3); H = s h and W = s w for a whole s, which is 1 where nothing was enlarged.
+        lq: Low-quality image (h, w, 3), BGR, uint8. H = s * h and W = s * w must hold for an integer scale s, which is
+            1 if the image was not upscaled.
+
+    Returns:
+        The PSNR in dB. Higher is better.
 
     Raises:
-        InvalidValueError: Sizes without such a factor, images of another type, or smaller than 3x3.
+        InvalidValueError: If the sizes are not related by an integer scale, or an image is not a uint8 array
+            (h, w, 3) or is smaller than 3x3 pixels.
 
     Source: the LR-PSNR of Lugmayr et al., NTIRE 2021 learning the super-resolution space challenge.
     """
@@ -36,7 +41,8 @@ def consistency(img: np.ndarray, lq: np.ndarray) -> float:
     scale = scale_between(lq.shape[:2], img.shape[:2])
     if scale is None:
         raise InvalidValueError(
-            f'The restored image {img.shape[:2]} is no whole multiple of the low-quality one {lq.shape[:2]} (h, w).'
+            f'The restored image size {img.shape[:2]} is not an integer multiple of the low-quality image size '
+            f'{lq.shape[:2]} (h, w).'
         )
     small = round_to_eight_bits(bicubic_downsample(_to_frame(img) / 255, scale)) * 255
     error = float((small.round() - _to_frame(lq)).double().square().mean())
@@ -44,7 +50,7 @@ def consistency(img: np.ndarray, lq: np.ndarray) -> float:
 
 
 def scale_between(small: tuple[int, ...], large: tuple[int, ...]) -> int | None:
-    """Return the whole factor between two sizes (h, w), None where there is none.
+    """Return the integer scale factor between two sizes (h, w), or None if there is no such factor.
 
     >>> scale_between((12, 16), (48, 64)), scale_between((12, 16), (48, 65)), scale_between((12, 16), (24, 64))
     (4, None, None)
@@ -65,7 +71,7 @@ register(
     MetricSpec(
         name='consistency',
         label='consistency',
-        summary='PSNR of the result, downsampled, from the input; without ground truth, needs --input',
+        summary='PSNR between the downscaled output and the input; needs --input but no ground truth',
         direction='higher',
         decimals=2,
         unit='dB',

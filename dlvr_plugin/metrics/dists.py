@@ -1,4 +1,4 @@
-"""DISTS: how different texture and structure of a frame are from those of its ground truth, as a network sees them."""
+"""DISTS: a perceptual distance that compares the structure and texture of VGG16 features."""
 
 import numpy as np
 
@@ -16,18 +16,22 @@ def dists(
     weights: str | None = None,
     random_weights: bool = False,
 ) -> float:
-    """Return DISTS of two images (h, w, 3), BGR, uint8; lower is better, 0 for equal ones.
+    """Compute the Deep Image Structure and Texture Similarity (DISTS) distance between two images.
 
     Args:
-        img: The restored image.
-        img2: The true one, of the same size.
-        size: What is seen of a frame: all pixels, or the frame with its shorter side brought down to 256 pixels.
-        weights: File of the weights of VGG16, as torchvision's; None for the published ones.
-        random_weights: Whether the network has random weights, for tests without a download.
+        img: Restored image (h, w, 3), BGR, uint8.
+        img2: Ground-truth image of the same size.
+        size: Input size: 'frame' uses the full resolution, and 'shorter-256' downscales the shorter side to 256 pixels.
+        weights: Path to VGG16 weights in torchvision format, or None to use the published weights.
+        random_weights: Whether to use random weights, for testing without a download.
+
+    Returns:
+        The distance, which is 0 for identical images. Lower is better.
 
     Raises:
-        InvalidValueError: Images of different sizes, of another type, or smaller than 32x32 pixels.
-        DataError: The weights cannot be downloaded. CheckpointError: They are damaged, or those of another network.
+        InvalidValueError: If the images differ in size, are not uint8 arrays (h, w, 3), or are smaller than 32x32.
+        DataError: If the weights cannot be downloaded.
+        CheckpointError: If the weights are corrupt or belong to a different network.
 
     Source: Ding et al., Image quality assessment: unifying structure and texture similarity (2020).
     """
@@ -42,16 +46,16 @@ calculate_dists = for_framework(dists, 'calculate_dists')
 def _measure(restored: Frame, truth: Frame, how: How) -> float:
     distance: DistsDistance = how.network
     size = how.settings['size']
-    # Once for all methods; the next frame needs none of it, and it is hundreds of bytes a pixel.
-    of_truth = truth.once((_measure, id(distance), size), lambda: distance.maps(truth.image, size=size), of_pair=True)
-    return distance.distance(distance.maps(restored.image, size=size), of_truth)
+    # Shared by all methods, but freed after this frame because the maps take hundreds of bytes per pixel.
+    gt_maps = truth.once((_measure, id(distance), size), lambda: distance.maps(truth.image, size=size), of_pair=True)
+    return distance.distance(distance.maps(restored.image, size=size), gt_maps)
 
 
 register(
     MetricSpec(
         name='dists',
         label='DISTS',
-        summary='difference of texture and structure, as VGG16 sees them; of Ding et al., 2020',
+        summary='structure and texture distance between VGG16 features (Ding et al., 2020)',
         direction='lower',
         decimals=4,
         aspect='perception',

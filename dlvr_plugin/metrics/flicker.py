@@ -1,7 +1,7 @@
-"""Flicker: the warping error along the motion of the restored frames themselves, which needs no ground truth.
+"""Flicker: a no-reference warping error that uses the optical flow of the restored frames.
 
-It tells how much changes from frame to frame beside the motion that can be seen in the result. What does not change at
-all wins: a frozen clip has none, and a blurred one less than a sharp one that is as steady.
+It measures the frame-to-frame change that is not explained by motion in the output. The metric favors static content:
+a frozen clip scores 0, and a blurry clip scores lower than an equally stable sharp clip.
 """
 
 from typing import Any
@@ -15,17 +15,21 @@ from dlvr_plugin.metrics.warping_error import measure_along, warping_error, with
 
 
 def flicker(previous_img: np.ndarray, img: np.ndarray, **options: Any) -> float:
-    """Return how much frame t differs from frame t-1 along their own motion, times 1000 of squares of [0, 1].
+    """Compute flicker, the no-reference warping error between two consecutive restored frames.
 
-    Lower is better, for results that are as sharp as one another and move alike: see above.
+    The optical flow is estimated from the restored frames. Blurry and static outputs score lower, so only compare
+    outputs with similar sharpness and motion.
 
     Args:
         previous_img: Restored frame t-1, (h, w, 3), BGR, uint8.
         img: Restored frame t.
-        **options: Those of ``warping_error``, which also says what it raises; all but ``frames``.
+        **options: Any option of ``warping_error`` except ``frames``. See that function for the exceptions.
 
-    Source: Lai et al., Learning blind video temporal consistency (2018), with the flow of the processed video in place
-        of that of the video before.
+    Returns:
+        The mean squared error after motion compensation, for pixel values in [0, 1], times 1000. Lower is better.
+
+    Source: Lai et al., Learning blind video temporal consistency (2018), but with the flow of the processed video
+        instead of the original video.
     """
     return warping_error(previous_img, img, frames='result', **options)
 
@@ -41,7 +45,7 @@ register(
     MetricSpec(
         name='flicker',
         label='flicker x1e3',
-        summary='warping error along the motion of the result itself, without a reference; blur and standstill win',
+        summary='no-reference warping error using the flow of the output; favors blurry or static video',
         direction='lower',
         decimals=3,
         unit='1e-3, pixels in [0, 1]',

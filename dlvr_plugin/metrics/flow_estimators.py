@@ -1,4 +1,4 @@
-"""Optical flow of frames of a clip by named estimators: OpenCV's DIS, and RAFT of torchvision."""
+"""Optical flow estimators for the temporal metrics: OpenCV's DIS and torchvision's RAFT."""
 
 import threading
 from functools import partial
@@ -16,12 +16,12 @@ from dlvr_plugin.metrics.weights import WeightsSpec
 from dlvr_plugin.weights.pretrained import load_weights, missing_published, read_file_or_published
 
 _RAFT_URL = Raft_Large_Weights.C_T_SKHT_V2.url
-_RAFT_STRIDE, _RAFT_MIN_SIDE = 8, 128  # pixels; what its pyramid of correlations needs
-_DIS_MIN_SIDE = 16  # pixels; its smallest level must hold a patch
+_RAFT_STRIDE, _RAFT_MIN_SIDE = 8, 128  # pixels; required by RAFT's correlation pyramid
+_DIS_MIN_SIDE = 16  # pixels; the coarsest pyramid level must fit one patch
 
 
 class _Dis(threading.local):
-    """OpenCV's DIS, one a thread, because it keeps buffers."""
+    """One OpenCV DIS estimator per thread, because each instance reuses internal buffers."""
 
     def __init__(self) -> None:
         self.flow = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_MEDIUM)
@@ -31,26 +31,27 @@ _dis = _Dis()
 
 
 def dis_flow(image: np.ndarray, image2: np.ndarray) -> np.ndarray:
-    """Return the flow (h, w, 2), x and y, in pixels, float32: where a pixel of an image (h, w, 3), BGR, has gone.
+    """Return the DIS optical flow (h, w, 2) between two BGR images (h, w, 3), as float32 x and y offsets in pixels.
 
     Raises:
-        InvalidValueError: The images are too small.
+        InvalidValueError: If the images are too small.
 
-    Source: Kroeger et al., Fast optical flow using dense inverse search; OpenCV's, with its preset medium.
+    Source: Kroeger et al., Fast optical flow using dense inverse search. Uses OpenCV's medium preset.
     """
     check_size(image, _DIS_MIN_SIDE, 'DIS')
-    flow = _dis.flow.calc(to_grey(image), to_grey(image2), None)  # type: ignore[call-overload]  # no first guess
+    flow = _dis.flow.calc(to_grey(image), to_grey(image2), None)  # type: ignore[call-overload]  # no initial flow
     return np.asarray(flow)
 
 
 class RaftFlow:
-    """RAFT-large of torchvision, 12 updates, a ``MetricNetwork``; arguments are those of ``LpipsDistance``.
+    """Optical flow from torchvision's RAFT-large with 12 update iterations. Implements the ``MetricNetwork`` protocol.
 
-    The published weights are those that were trained on the most data sets of torchvision's benchmark (C_T_SKHT_V2).
+    The arguments are the same as for ``LpipsDistance``. The default weights are C_T_SKHT_V2, which were trained on the
+    largest number of datasets in torchvision's benchmark.
 
     Raises:
-        DataError: The weights cannot be downloaded. CheckpointError: They are missing, damaged, or those of another
-            network.
+        DataError: If the weights cannot be downloaded.
+        CheckpointError: If the weights are missing, corrupt or belong to a different network.
 
     Source: Teed and Deng, RAFT: recurrent all-pairs field transforms for optical flow.
     """
@@ -71,10 +72,10 @@ class RaftFlow:
 
     @torch.no_grad()
     def __call__(self, image: np.ndarray, image2: np.ndarray) -> np.ndarray:
-        """Return the flow (h, w, 2), as ``dis_flow`` does.
+        """Return the optical flow (h, w, 2) between two images, in the same format as ``dis_flow``.
 
         Raises:
-            InvalidValueError: The images are too small.
+            InvalidValueError: If the images are too small.
         """
         check_size(image, _RAFT_MIN_SIDE, 'RAFT')
         height, width = image.shape[:2]
@@ -83,7 +84,7 @@ class RaftFlow:
         return flow[0, :, top : top + height, left : left + width].permute(1, 2, 0).cpu().numpy()  # -> (h, w, 2)
 
     def _prepare(self, image: np.ndarray) -> Tensor:
-        """Return an image (h, w, 3) as (1, 3, H, W), RGB in [-1, 1], grown at all sides to multiples of the stride."""
+        """Convert an image (h, w, 3) to (1, 3, H, W), RGB in [-1, 1], padded evenly to a multiple of the stride."""
         rgb = torch.from_numpy(np.ascontiguousarray(image[..., ::-1])).to(self.device)
         frame = rgb.permute(2, 0, 1)[None].float() / 127.5 - 1
         down, across = (self._missing(side) for side in image.shape[:2])

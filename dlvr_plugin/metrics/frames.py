@@ -1,4 +1,4 @@
-"""Frames as metrics see them: checks and crops, and what several metrics compute of a frame, once."""
+"""Image checks, cropping, and a per-frame cache for intermediate results that several metrics share."""
 
 import threading
 from collections.abc import Callable, Hashable
@@ -14,22 +14,22 @@ _Result = TypeVar('_Result')
 
 
 class Frame:
-    """A frame of a sequence: an image (h, w, 3), BGR, uint8.
+    """An image (h, w, 3), BGR, uint8, in a sequence, with a cache for intermediate results.
 
-    ``previous`` is the frame before it, None for the first, and where all has been measured that needs it.
+    ``previous`` is the preceding frame. It is None for the first frame and after ``forget_previous``.
     """
 
     def __init__(self, image: np.ndarray, previous: 'Frame | None' = None) -> None:
         self.image, self.previous = image, previous
         self._results: dict[Hashable, Any] = {}
         self._of_pair: set[Hashable] = set()
-        # Taken from a frame to the one before it only, so that threads cannot wait for each other.
+        # Locks are only acquired from a frame to its predecessor, which rules out deadlocks.
         self._lock = threading.RLock()
 
     def once(self, key: Hashable, compute: Callable[[], _Result], *, of_pair: bool = False) -> _Result:
-        """Return what a function computes of this frame; at the second time by this key, what it returned before.
+        """Return the result cached under ``key``, calling ``compute`` on first use.
 
-        ``of_pair`` says that it depends on the frame before, and is of no use to the next one.
+        Set ``of_pair`` if the result depends on the previous frame and is not needed for the next frame.
         """
         with self._lock:
             if key not in self._results:
@@ -39,7 +39,7 @@ class Frame:
             return self._results[key]
 
     def forget_previous(self) -> None:
-        """Let the frame before go, and what was computed with it: they would fill the memory."""
+        """Release the previous frame and the results computed from it, to limit memory use."""
         with self._lock:
             self.previous = None
             for key in self._of_pair:
@@ -48,36 +48,36 @@ class Frame:
 
 
 def check_images(img: np.ndarray, img2: np.ndarray) -> None:
-    """Demand two images (h, w, 3), uint8, of one size.
+    """Check that both images are uint8 arrays (h, w, 3) of the same size.
 
     Raises:
-        InvalidValueError: They are not.
+        InvalidValueError: If a dtype or shape is wrong, or the sizes differ.
     """
     for image in (img, img2):
         if image.dtype != np.uint8 or image.ndim != 3 or image.shape[2] != 3:
-            raise InvalidValueError(f'Expected images (h, w, 3) of uint8, got {image.shape} of {image.dtype}.')
+            raise InvalidValueError(f'Images must be uint8 with shape (h, w, 3), got {image.dtype} {image.shape}.')
     if img.shape != img2.shape:
-        raise InvalidValueError(f'Images are of different sizes: {img.shape[:2]} and {img2.shape[:2]} (h, w).')
+        raise InvalidValueError(f'The images have different sizes: {img.shape[:2]} and {img2.shape[:2]} (h, w).')
 
 
 def check_size(image: np.ndarray, smallest: int, label: str) -> None:
-    """Demand an image whose sides have as many pixels as a network or an estimator needs.
+    """Check that an image meets the minimum height and width of a network or flow estimator.
 
     Raises:
-        InvalidValueError: It is smaller.
+        InvalidValueError: If the image is too small.
     """
     if min(image.shape[:2]) < smallest:
         raise InvalidValueError(f'{label} needs at least {smallest}x{smallest} pixels, got {image.shape[:2]} (h, w).')
 
 
 def crop_slices(size: tuple[int, ...], crop: Crop, crop_border: int) -> tuple[slice, slice]:
-    """Return what a crop keeps of a frame (h, w).
+    """Return the row and column slices that crop a frame of size (h, w).
 
-    'border' leaves ``crop_border`` pixels out at each side. 'tecogan' keeps the middle that TecoGAN's script keeps, a
-    multiple of 32 pixels at least 16 smaller than the frame.
+    'border' removes ``crop_border`` pixels from each edge. 'tecogan' takes the center crop of TecoGAN's evaluation
+    script: the largest multiple of 32 pixels that is at least 16 pixels smaller than the frame.
 
     Raises:
-        InvalidValueError: Nothing is left of the frame.
+        InvalidValueError: If the crop would be empty.
     """
     if crop == 'none':
         return slice(None), slice(None)
@@ -88,7 +88,7 @@ def crop_slices(size: tuple[int, ...], crop: Crop, crop_border: int) -> tuple[sl
             kept = (side - 16) // 32 * 32
         if kept <= 0:
             raise InvalidValueError(
-                f'Frames of {size[0]}x{size[1]} pixels are too small for the crop {crop}, crop_border {crop_border}.'
+                f'Frames of {size[0]}x{size[1]} pixels are too small for crop {crop!r} with crop_border {crop_border}.'
             )
         start = (side - kept) // 2
         slices.append(slice(start, start + kept))
@@ -96,5 +96,5 @@ def crop_slices(size: tuple[int, ...], crop: Crop, crop_border: int) -> tuple[sl
 
 
 def to_grey(image: np.ndarray) -> np.ndarray:
-    """Return the grey image (h, w), uint8, of one (h, w, 3), BGR."""
+    """Convert a BGR image (h, w, 3) to a uint8 grayscale image (h, w)."""
     return cv2.cvtColor(image, cv2.COLOR_BGR2GRAY)

@@ -1,4 +1,4 @@
-"""LPIPS with weights whose origin is known, and features that are computed once a frame."""
+"""The LPIPS network, with tracked weight provenance and reusable per-frame features."""
 
 from pathlib import Path
 
@@ -18,18 +18,18 @@ _MIN_SIDE = 32
 
 
 class LpipsDistance:
-    """LPIPS version 0.1 between frames, a ``MetricNetwork``.
+    """LPIPS (version 0.1) distance between frames. Implements the ``MetricNetwork`` protocol.
 
     Args:
-        net: Trunk.
-        weights: File of the trunk's weights, a state dict as torchvision publishes it. None loads torchvision's own,
-            from its cache or by download.
-        random_weights: Take random weights, seeded, instead of published ones. The result is not LPIPS.
-        device: Where to compute.
+        net: Backbone network.
+        weights: Path to the backbone's state dict in torchvision format. None loads torchvision's published weights
+            from the cache, downloading them if necessary.
+        random_weights: Whether to use seeded random weights. The result is then not a valid LPIPS score.
+        device: Device to compute on.
 
     Raises:
-        DataError: The weights cannot be downloaded. CheckpointError: They are missing, damaged, or in the cache under
-            the name of the published ones without being these.
+        DataError: If the weights cannot be downloaded.
+        CheckpointError: If the weights are missing or corrupt, or the cached file does not match the published weights.
 
     Source: Zhang et al., The unreasonable effectiveness of deep features as a perceptual metric; the package lpips.
     """
@@ -49,12 +49,10 @@ class LpipsDistance:
 
     @torch.no_grad()
     def features(self, image: np.ndarray) -> Features:
-        """Return what the distance compares of an image (h, w, 3), BGR, uint8.
-
-        These are normalised maps (1, C, h_layer, w_layer).
+        """Return the normalized feature maps (1, C, h_layer, w_layer) of an image (h, w, 3), BGR, uint8.
 
         Raises:
-            InvalidValueError: The image is smaller than the trunk can see.
+            InvalidValueError: If the image is too small for the backbone.
         """
         check_size(image, _MIN_SIDE, 'LPIPS')
         rgb = torch.from_numpy(np.ascontiguousarray(image[..., ::-1])).to(self.device)
@@ -65,7 +63,7 @@ class LpipsDistance:
 
     @torch.no_grad()
     def distance(self, features: Features, features2: Features) -> float:
-        """Return LPIPS between two images by their ``features``; 0 for equal ones, lower is better."""
+        """Return LPIPS between two results of ``features``. Lower is better, and identical images score 0."""
         layers = zip(self.model.lins, features, features2, strict=True)
         return sum(float(lin((first - second).square()).mean()) for lin, first, second in layers)
 

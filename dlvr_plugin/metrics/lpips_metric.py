@@ -1,4 +1,4 @@
-"""LPIPS: how different a frame looks from its ground truth, by the features of a network for images."""
+"""LPIPS: the perceptual distance between a frame and its ground truth, based on deep image features."""
 
 from typing import Annotated
 
@@ -24,20 +24,25 @@ def lpips(
     crop: Crop = 'none',
     crop_border: Annotated[int, NOT_NEGATIVE] = 8,
 ) -> float:
-    """Return LPIPS 0.1 of two images (h, w, 3), BGR, uint8; lower is better, 0 for equal ones.
+    """Compute the Learned Perceptual Image Patch Similarity (LPIPS, version 0.1) between two images.
 
     Args:
-        img: The restored image.
-        img2: The true one, of the same size.
-        net: Trunk of LPIPS.
-        weights: File of the trunk's weights, as torchvision's; None for the published ones.
-        random_weights: Whether the trunk has random weights, for tests without a download.
-        crop: Part of a frame that counts: all, all but the border, or what TecoGAN's script takes.
-        crop_border: Pixels left out at each border, with crop: border.
+        img: Restored image (h, w, 3), BGR, uint8.
+        img2: Ground-truth image of the same size.
+        net: Backbone network.
+        weights: Path to backbone weights in torchvision format, or None to use the published weights.
+        random_weights: Whether to use random backbone weights, for testing without a download.
+        crop: Region to evaluate: the whole frame ('none'), the frame without its border ('border'), or TecoGAN's
+            center crop ('tecogan').
+        crop_border: Number of pixels to crop from each edge if crop is 'border'.
+
+    Returns:
+        The distance, which is 0 for identical images. Lower is better.
 
     Raises:
-        InvalidValueError: Images of different sizes, of another type, or smaller than 32x32 pixels.
-        DataError: The weights are missing or damaged.
+        InvalidValueError: If the images differ in size, are not uint8 arrays (h, w, 3), or are smaller than 32x32.
+        DataError: If the weights cannot be downloaded.
+        CheckpointError: If the weights are missing or corrupt.
 
     Source: Zhang et al., The unreasonable effectiveness of deep features as a perceptual metric; the package lpips.
     """
@@ -51,7 +56,7 @@ calculate_lpips = for_framework(lpips, 'calculate_lpips')
 
 
 def lpips_features(frame: Frame, how: How) -> Features:
-    """Return what LPIPS compares of a frame, computed once."""
+    """Return the LPIPS features of a frame, computing them on first use."""
     distance: LpipsDistance = how.network
     crop, crop_border = how.settings['crop'], how.settings['crop_border']
 
@@ -69,7 +74,7 @@ register(
     MetricSpec(
         name='lpips',
         label='LPIPS',
-        summary='LPIPS 0.1, of the package lpips: AlexNet, VGG or SqueezeNet',
+        summary='perceptual distance (LPIPS 0.1, lpips package) with an AlexNet, VGG or SqueezeNet backbone',
         direction='lower',
         decimals=4,
         aspect='perception',

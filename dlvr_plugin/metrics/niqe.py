@@ -1,4 +1,4 @@
-"""NIQE: how natural a frame looks, without a reference; that of the framework."""
+"""NIQE: a no-reference image quality metric, computed with BasicSR's implementation."""
 
 from collections.abc import Mapping
 from typing import Any, Literal
@@ -11,29 +11,32 @@ from dlvr_plugin.metrics.spec import How, MetricSpec, NoValueError, register
 
 calculate_niqe = from_basicsr('metrics', 'calculate_niqe')
 
-_BLOCK = 96  # pixels of the side of what is compared
+_BLOCK = 96  # NIQE's block size in pixels
 
 
 def niqe(img: np.ndarray, *, crop_border: int = 8, convert_to: Literal['y', 'gray'] = 'y') -> float:
-    """Return NIQE; lower is better.
+    """Compute the Natural Image Quality Evaluator (NIQE) score, a no-reference metric.
 
     Args:
         img: Image (h, w, 3), BGR, uint8.
-        crop_border: Pixels left out at each border.
-        convert_to: 'y': the luma of BT.601; 'gray': OpenCV's.
+        crop_border: Number of pixels to crop from each edge.
+        convert_to: Channel to evaluate: 'y' for BT.601 luma, or 'gray' for OpenCV's grayscale conversion.
+
+    Returns:
+        The NIQE score. Lower is better.
 
     Raises:
-        NoValueError: The image holds less than two blocks of 96x96 pixels.
-        InvalidValueError: An image of another type.
+        NoValueError: If the cropped image contains fewer than two 96x96 blocks.
+        InvalidValueError: If the image is not a uint8 array (h, w, 3).
 
-    Source: Mittal et al., Making a completely blind image quality analyzer; ``calculate_niqe`` of the host.
+    Source: Mittal et al., Making a completely blind image quality analyzer; BasicSR's ``calculate_niqe``.
     """
     check_images(img, img)
     height, width = (side - 2 * crop_border for side in img.shape[:2])
     if (height // _BLOCK) * (width // _BLOCK) < 2:
         raise NoValueError(
-            f'NIQE compares blocks of {_BLOCK}x{_BLOCK} pixels and needs two; without its border of {crop_border} the '
-            f'frame is {height}x{width}.'
+            f'NIQE requires at least two {_BLOCK}x{_BLOCK} blocks, but the frame is {height}x{width} after cropping a '
+            f'border of {crop_border}.'
         )
     return float(calculate_niqe(img, crop_border, convert_to=convert_to))
 
@@ -50,7 +53,7 @@ register(
     MetricSpec(
         name='niqe',
         label='NIQE',
-        summary='how natural a frame looks, without a reference; that of BasicSR',
+        summary="no-reference naturalness score (BasicSR's implementation)",
         direction='lower',
         decimals=4,
         aspect='perception',

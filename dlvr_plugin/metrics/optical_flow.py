@@ -5,7 +5,7 @@ import numpy as np
 
 
 def farneback_flow(previous: np.ndarray, current: np.ndarray) -> np.ndarray:
-    """Return the flow (h, w, 2) between two grey uint8 frames (h, w), as float32 x and y displacements in pixels.
+    """Return the flow (h, w, 2) between two grayscale uint8 frames (h, w), as float32 x and y displacements in pixels.
 
     Source: Farneback, Two-frame motion estimation based on polynomial expansion, with the parameters of TecoGAN.
     """

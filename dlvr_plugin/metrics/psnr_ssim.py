@@ -1,4 +1,4 @@
-"""PSNR and SSIM, equal to the host's and several times faster."""
+"""PSNR and SSIM implementations that match BasicSR's results and are several times faster."""
 
 import functools
 from collections.abc import Callable, Mapping
@@ -20,23 +20,26 @@ _Y_FROM_BGR = np.array([[24.966, 128.553, 65.481]]) / 255  # ITU-R BT.601, as MA
 _Y_OFFSET = 16
 _C1, _C2 = (0.01 * 255) ** 2, (0.03 * 255) ** 2
 _WINDOW, _SIGMA = 11, 1.5
-_MIDDLE = np.float32(128)  # around which float32 is accurate enough for variances
+_MIDDLE = np.float32(128)  # centering on this value keeps float32 variances accurate
 _STRIP_ROWS = 48
 
 
 def psnr(img: np.ndarray, img2: np.ndarray, *, crop_border: int = 8, color_space: ColorSpace = 'rgb') -> float:
-    """Return the peak signal-to-noise ratio in dB; higher is better, infinite for equal images.
+    """Compute the peak signal-to-noise ratio (PSNR) between two images.
 
     Args:
-        img: Image (h, w, 3), BGR, uint8.
-        img2: Image to compare with, of the same size.
-        crop_border: Pixels left out at each border.
-        color_space: 'rgb': the mean over all three channels; 'y': the luma of BT.601, not rounded.
+        img: Restored image (h, w, 3), BGR, uint8.
+        img2: Ground-truth image of the same size.
+        crop_border: Number of pixels to crop from each edge.
+        color_space: 'rgb' averages the error over all three channels. 'y' uses the unrounded BT.601 luma.
+
+    Returns:
+        The PSNR in dB, which is infinite for identical images. Higher is better.
 
     Raises:
-        InvalidValueError: Images of different sizes, or of another type.
+        InvalidValueError: If the images differ in size, are not uint8 arrays (h, w, 3), or are too small to crop.
 
-    Source: ``calculate_psnr`` of the host.
+    Source: BasicSR's ``calculate_psnr``.
     """
     img, img2 = _crop(img, img2, crop_border)
     if color_space == 'y':
@@ -46,17 +49,28 @@ def psnr(img: np.ndarray, img2: np.ndarray, *, crop_border: int = 8, color_space
 
 
 def ssim(img: np.ndarray, img2: np.ndarray, *, crop_border: int = 8, color_space: ColorSpace = 'rgb') -> float:
-    """Return the structural similarity, the mean over channels; higher is better, 1 for equal images.
+    """Compute the structural similarity index (SSIM) between two images.
 
-    Args, Raises: as ``psnr``; the cropped image must hold a window of 11x11 pixels.
+    Args:
+        img: Restored image (h, w, 3), BGR, uint8.
+        img2: Ground-truth image of the same size.
+        crop_border: Number of pixels to crop from each edge.
+        color_space: 'rgb' averages the SSIM over all three channels. 'y' uses the unrounded BT.601 luma.
 
-    Source: Wang et al., Image quality assessment: from error visibility to structural similarity; ``calculate_ssim``
-        of the host.
+    Returns:
+        The SSIM, which is 1 for identical images. Higher is better.
+
+    Raises:
+        InvalidValueError: If the images differ in size, are not uint8 arrays (h, w, 3), or are smaller than 11x11
+            pixels after cropping.
+
+    Source: Wang et al., Image quality assessment: from error visibility to structural similarity; BasicSR's
+        ``calculate_ssim``.
     """
     img, img2 = _crop(img, img2, crop_border, at_least=_WINDOW)
     margin, num_rows = _WINDOW - 1, img.shape[0] - _WINDOW + 1
     total = 0.0
-    for start in range(0, num_rows, _STRIP_ROWS):  # strips stay in the cache
+    for start in range(0, num_rows, _STRIP_ROWS):  # each strip fits in the CPU cache
         stop = min(start + _STRIP_ROWS, num_rows)
         strips = (image[start : stop + margin] for image in (img, img2))
         x, y = (_to_y(strip) if color_space == 'y' else strip.astype(np.float32) for strip in strips)
@@ -65,14 +79,14 @@ def ssim(img: np.ndarray, img2: np.ndarray, *, crop_border: int = 8, color_space
 
 
 def _ssim_map(x: np.ndarray, y: np.ndarray) -> np.ndarray:
-    """Return the similarity of each window of two images (h, w) or (h, w, 3), float32, 0 to 255; changes both."""
+    """Return the SSIM map of two float32 images (h, w) or (h, w, 3) in [0, 255]. Modifies both inputs in place."""
     x -= _MIDDLE
     y -= _MIDDLE
     squares = x * x
     squares += y * y
     mean_x, mean_y, mean_product, mean_squares = map(_window_mean, (x, y, x * y, squares))
     covariance = mean_product - mean_x * mean_y
-    variances = mean_squares - mean_x * mean_x - mean_y * mean_y  # the sum of both
+    variances = mean_squares - mean_x * mean_x - mean_y * mean_y  # var(x) + var(y)
     mean_x = mean_x + _MIDDLE
     mean_y = mean_y + _MIDDLE
     structure = (2 * covariance + np.float32(_C2)) / (variances + np.float32(_C2))
@@ -81,7 +95,7 @@ def _ssim_map(x: np.ndarray, y: np.ndarray) -> np.ndarray:
 
 
 def _window_mean(image: np.ndarray) -> np.ndarray:
-    """Return the Gaussian mean around every pixel whose window lies inside."""
+    """Return the Gaussian-weighted local mean at every pixel whose window fits inside the image."""
     margin = _WINDOW // 2
     return cv2.GaussianBlur(image, (_WINDOW, _WINDOW), _SIGMA)[margin:-margin, margin:-margin]
 
@@ -96,18 +110,18 @@ def _crop(img: np.ndarray, img2: np.ndarray, crop_border: int, at_least: int = 1
 
 
 def _to_y(image: np.ndarray) -> np.ndarray:
-    """Return the luma (h, w), float32, of an image (h, w, 3), BGR, uint8."""
+    """Convert an image (h, w, 3), BGR, uint8, to float32 luma (h, w)."""
     return cv2.transform(image.astype(np.float32), _Y_FROM_BGR) + np.float32(_Y_OFFSET)
 
 
 def psnr_of_batch(frames: Tensor, frames2: Tensor, *, crop_border: int = 8, color_space: ColorSpace = 'rgb') -> Tensor:
-    """Return ``psnr`` of each pair of frames (B, 3, H, W), BGR, uint8, on their device, (B,), float64."""
+    """Return the PSNR (B,), float64, of two batches (B, 3, H, W), BGR, uint8, computed on their device."""
     x, y = (_prepare_batch(batch, crop_border, color_space) for batch in (frames, frames2))
     return 10 * torch.log10(255**2 / (x - y).square().mean(dim=(1, 2, 3)))
 
 
 def ssim_of_batch(frames: Tensor, frames2: Tensor, *, crop_border: int = 8, color_space: ColorSpace = 'rgb') -> Tensor:
-    """Return ``ssim`` of each pair of frames (B, 3, H, W), BGR, uint8, on their device, (B,), float64."""
+    """Return the SSIM (B,), float64, of two batches (B, 3, H, W), BGR, uint8, computed on their device."""
     x, y = (_prepare_batch(batch, crop_border, color_space) for batch in (frames, frames2))
     # (4, B, C, H, W) -> (4 B C, 1, H, W) and back
     stack = torch.stack((x, y, x * y, x * x + y * y))
@@ -121,7 +135,7 @@ def ssim_of_batch(frames: Tensor, frames2: Tensor, *, crop_border: int = 8, colo
 
 
 def _prepare_batch(frames: Tensor, crop_border: int, color_space: ColorSpace) -> Tensor:
-    """Return frames (B, 3 or 1, h, w), cropped, float64: exact, and no device rounds it to TF32."""
+    """Return cropped frames (B, 3 or 1, h, w) in float64, which is exact and never rounded to TF32."""
     height, width = frames.shape[-2:]
     inside = frames[..., crop_border : height - crop_border, crop_border : width - crop_border].double()
     if color_space == 'rgb':
@@ -132,7 +146,7 @@ def _prepare_batch(frames: Tensor, crop_border: int, color_space: ColorSpace) ->
 
 @functools.cache
 def _gaussian_kernel() -> Tensor:
-    """Return the window along one axis, (11,), float64."""
+    """Return the 1D Gaussian window (11,) in float64."""
     return torch.from_numpy(cv2.getGaussianKernel(_WINDOW, _SIGMA)[:, 0])
 
 
@@ -144,13 +158,13 @@ def _for_framework(function: Callable[..., float], name: str) -> Callable[..., f
         crop_border: Annotated[int, NOT_NEGATIVE] = 8,
         test_y_channel: bool = False,
     ) -> float:
-        """Return what the host's function does of two images (h, w, 3), BGR, uint8, faster; higher is better.
+        """Compute the same value as the corresponding BasicSR metric, but faster. Higher is better.
 
         Args:
-            img: The restored image.
-            img2: The true one.
-            crop_border: Pixels left out at each border.
-            test_y_channel: Whether the luma of BT.601 is compared, not RGB.
+            img: Restored image (h, w, 3), BGR, uint8.
+            img2: Ground-truth image of the same size.
+            crop_border: Number of pixels to crop from each edge.
+            test_y_channel: Whether to compare the BT.601 luma instead of RGB.
         """
         return function(img, img2, crop_border=crop_border, color_space='y' if test_y_channel else 'rgb')
 
@@ -166,12 +180,12 @@ def _read_options(options: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _measure(
-    of_images: Callable[..., float], of_batch: Callable[..., Tensor], restored: Frame, truth: Frame, how: How
+    image_metric: Callable[..., float], batch_metric: Callable[..., Tensor], restored: Frame, truth: Frame, how: How
 ) -> float:
     settings = {'color_space': 'y', **how.settings}
-    if how.device is None:  # arrays are the fastest on a CPU
-        return of_images(restored.image, truth.image, **settings)
-    return float(of_batch(_to_batch(restored, how.device), _to_batch(truth, how.device), **settings))
+    if how.device is None:  # the NumPy version is faster on the CPU
+        return image_metric(restored.image, truth.image, **settings)
+    return float(batch_metric(_to_batch(restored, how.device), _to_batch(truth, how.device), **settings))
 
 
 def _to_batch(frame: Frame, device: torch.device) -> Tensor:
@@ -196,7 +210,7 @@ register(
     MetricSpec(
         name='psnr',
         label='PSNR',
-        summary='RGB, or luma by the protocol; that of BasicSR to 1e-4',
+        summary='peak signal-to-noise ratio on RGB or luma (--color-space); matches BasicSR within 1e-4',
         settings=_BORDER_AND_SPACE,
         function=calculate_psnr_fast,
         read_options=_read_options,
@@ -207,12 +221,12 @@ register(
     MetricSpec(
         name='ssim',
         label='SSIM',
-        summary='RGB, or luma by the protocol; that of BasicSR to 1e-4',
+        summary='structural similarity on RGB or luma (--color-space); matches BasicSR within 1e-4',
         settings=_BORDER_AND_SPACE,
         function=calculate_ssim_fast,
         read_options=_read_options,
         **_SSIM,
     )
 )
-register(MetricSpec(name='psnr_y', label='PSNR-Y', summary='PSNR of the luma of BT.601', settings=_BORDER, **_PSNR))
-register(MetricSpec(name='ssim_y', label='SSIM-Y', summary='SSIM of the luma of BT.601', settings=_BORDER, **_SSIM))
+register(MetricSpec(name='psnr_y', label='PSNR-Y', summary='PSNR on BT.601 luma', settings=_BORDER, **_PSNR))
+register(MetricSpec(name='ssim_y', label='SSIM-Y', summary='SSIM on BT.601 luma', settings=_BORDER, **_SSIM))

@@ -1,7 +1,7 @@
-"""Sharpness: the energy of the gradient of a frame, without a reference.
+"""Sharpness: a no-reference metric based on the gradient energy of a frame.
 
-Noise, ringing and grids count as sharpness: it ranks results that are equally clean, and a result may well be sharper
-than the truth.
+Noise, ringing and grid artifacts also raise the score, so only use it to rank outputs that are equally clean. An output
+can score higher than the ground truth.
 """
 
 from typing import Annotated
@@ -15,27 +15,32 @@ from dlvr_plugin.metrics.spec import How, MetricSpec, NoValueError, for_framewor
 
 
 def sharpness(img: np.ndarray, *, crop_border: Annotated[int, NOT_NEGATIVE] = 8) -> float:
-    """Return the Tenengrad of an image: the mean of the squared length of Sobel's gradient; higher is sharper.
+    """Compute the Tenengrad sharpness of an image, the mean squared magnitude of its Sobel gradient.
 
     Args:
-        img: Image (h, w, 3), BGR, uint8; grey as OpenCV makes it, the luma of BT.601 over the full range.
-        crop_border: Pixels left out at each border. At least 1 is, where Sobel's filters lack a neighbour.
+        img: Image (h, w, 3), BGR, uint8. It is converted to grayscale with OpenCV (full-range BT.601 luma).
+        crop_border: Number of pixels to crop from each edge. At least 1 pixel is always cropped, because the Sobel
+            filters need a neighbor on each side.
 
     Returns:
-        Squared grey levels, of filters with the weights 1, 2, 1 and -1, 0, 1: 64 times the squared slope of a ramp.
+        The sharpness in squared gray levels. Higher is sharper. The filters have the weights (1, 2, 1) and (-1, 0, 1),
+        so a linear ramp scores 64 times its squared slope.
 
     Raises:
-        NoValueError: Nothing is left of the image.
-        InvalidValueError: An image of another type.
+        NoValueError: If the cropped image is empty.
+        InvalidValueError: If the image is not a uint8 array (h, w, 3).
 
-    Source: Krotkov, Focusing (1988); without the threshold, and as a mean rather than a sum, TENG in Pertuz et al.,
-        Analysis of focus measure operators for shape-from-focus (2013).
+    Source: Krotkov, Focusing (1988). This variant, a mean without a threshold, is TENG in Pertuz et al., Analysis of
+        focus measure operators for shape-from-focus (2013).
     """
     check_images(img, img)
     border = max(crop_border, 1)
     height, width = (side - 2 * border for side in img.shape[:2])
     if min(height, width) < 1:
-        raise NoValueError(f'Sharpness needs more of a frame than its border of {border}, got {img.shape[:2]} (h, w).')
+        raise NoValueError(
+            f'Cannot compute sharpness: a frame of size {img.shape[:2]} (h, w) is empty after cropping a border of '
+            f'{border}.'
+        )
     grey = to_grey(img)
     x, y = (cv2.Sobel(grey, cv2.CV_64F, dx, 1 - dx, ksize=3) for dx in (1, 0))
     return float((x**2 + y**2)[border : border + height, border : border + width].mean())
@@ -52,7 +57,7 @@ register(
     MetricSpec(
         name='sharpness',
         label='sharpness',
-        summary="energy of Sobel's gradient (Tenengrad), without a reference; noise counts as sharpness",
+        summary='no-reference Sobel gradient energy (Tenengrad); noise also raises the score',
         direction='higher',
         decimals=0,
         aspect='sharpness',

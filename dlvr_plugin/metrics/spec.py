@@ -1,7 +1,7 @@
-"""What a metric declares about itself, once; commands, validation, tables and figures follow from it.
+"""Metric specs and the metric registry, which drive the commands, validation, tables and figures.
 
-A metric is a file of this package: pure functions, a ``MetricSpec``, and ``calculate_NAME`` for option files and for
-scripts of the framework. ``dlvr_plugin.metrics`` imports the file by one line.
+Each metric is a module in this package with pure functions, a ``MetricSpec``, and a ``calculate_NAME`` function for
+option files and BasicSR's scripts. A single import in ``dlvr_plugin.metrics`` registers it.
 """
 
 import functools
@@ -23,51 +23,55 @@ Aspect = Literal['distortion', 'perception', 'motion', 'consistency', 'sharpness
 _Function = TypeVar('_Function', bound=Callable[..., Any])
 
 IMAGE_ARGUMENTS = ('img', 'img2', 'previous_img', 'previous_img2')
-"""What a registered function gets from the validation; its other arguments are options."""
+"""Names of the images that validation passes to a registered function. All other arguments are options."""
 
 
 class NoValueError(InvalidValueError):
-    """A metric has no value of a frame, which is for the protocol to judge as NaN is."""
+    """Raised if a metric is undefined for a frame. The protocol treats this like a NaN value."""
 
 
 @dataclass(frozen=True)
 class How:
-    """How a metric is measured."""
+    """The settings, network and device used to compute a metric."""
 
-    settings: Mapping[str, Any] = field(default_factory=dict)  # by the names in ``MetricSpec.settings``
-    network: Any = None  # what ``MetricSpec.weights`` loads, where the metric needs it
-    device: torch.device | None = None  # GPU for metrics that may use one; None for the CPU. A network has its own
+    settings: Mapping[str, Any] = field(default_factory=dict)  # keyed by the names in ``MetricSpec.settings``
+    network: Any = None  # the network loaded by ``MetricSpec.weights``, if the metric needs one
+    device: torch.device | None = None  # GPU for metrics that support one, or None; a network has its own device
 
 
 @dataclass(frozen=True, kw_only=True)
 class MetricSpec:
-    """A metric of restored clips.
+    """Description of a metric: how to compute it, what it requires, and how to display it.
+
+    Pass a spec to ``register`` to make the metric available to evaluation, validation and reports.
 
     Attributes:
-        name: Name in commands and files.
-        label: Name in tables.
-        summary: What it is, in a line.
-        direction: Which values are better.
-        decimals: Digits that a table shows.
-        measure: The value of a frame: takes the restored ``Frame``, that of the ground truth and ``How``. Of a metric
-            that looks at a clip: the value of each frame; takes the restored images, the true ones and ``How``.
-        unit: Empty where there is none.
-        aspect: What it judges; a tradeoff is drawn between distortion and one of the others.
-        looks_at: 'frame'; 'previous', that frame and the one before, so that the first one has no value; or 'clip'.
-        settings: Names of the settings in ``How``, and of the keys of the protocol that give them.
-        version: Raised whenever the numbers change, so that what was measured before is not taken for them.
-        packages: Those that the numbers depend on.
-        tool_versions: Versions of programs that the numbers depend on, by name.
-        needs_ground_truth: Whether it compares with the ground truth.
-        needs_input: Whether it compares with the low-quality frames that were restored; ``measure`` then takes the
-            ``Frame`` of these instead of that of the ground truth. Only a metric of frames may.
-        weights: Those of the network that it needs, None for none. Its function then takes the options of that.
-        may_use_device: Whether it can be computed on a GPU.
-        check_tools: Raises a DataError where a program that it needs is missing.
-        function: The function of the framework's registry that option files name; None for none.
-        read_options: Returns settings of the options of ``function``; None where they are the same.
-        needs_less: Returns, by the settings, other values of the attributes above where less is needed; None where all
-            settings need the same.
+        name: Identifier used on the command line and in files.
+        label: Display name for tables.
+        summary: One-line description for the help text.
+        direction: Whether 'higher' or 'lower' values are better.
+        decimals: Number of decimal places shown in tables.
+        measure: Function that takes the restored ``Frame``, the ground-truth ``Frame`` and a ``How``, and returns the
+            value. If ``looks_at`` is 'clip', it takes the restored images, the ground-truth images and a ``How``, and
+            returns one value per frame.
+        unit: Unit of the values, or an empty string.
+        aspect: Aspect of quality that the metric measures. Trade-off plots show distortion against another aspect.
+        looks_at: Temporal extent: 'frame', 'previous' (the current and previous frames, so the first frame has no
+            value), or 'clip'.
+        settings: Mapping from each setting name in ``How`` to the protocol key that provides it.
+        version: Version of the implementation. Increment it whenever the values change, to invalidate cached results.
+        packages: Python packages whose versions can affect the values.
+        tool_versions: Functions that return the versions of external programs that can affect the values, by name.
+        needs_ground_truth: Whether the metric requires ground truth.
+        needs_input: Whether the metric requires the low-quality input. ``measure`` then receives the input ``Frame``
+            instead of the ground truth. Only supported for per-frame metrics.
+        weights: Weights of the metric's network, or None. If set, ``function`` also accepts the weight options.
+        may_use_device: Whether the metric can run on a GPU.
+        check_tools: Function that raises ``DataError`` if a required external program is missing.
+        function: Function in BasicSR's metric registry that option files refer to, or None.
+        read_options: Function that converts the options of ``function`` to settings, or None if they are identical.
+        needs_less: Function that takes the settings and returns overrides for the attributes above, for settings with
+            fewer requirements. None if the requirements do not depend on the settings.
     """
 
     name: str
@@ -93,11 +97,11 @@ class MetricSpec:
     needs_less: Callable[[Mapping[str, Any]], dict[str, Any]] | None = None
 
     def under(self, settings: Mapping[str, Any]) -> 'MetricSpec':
-        """Return the spec of the metric with some settings: what it does not need with these is left out."""
+        """Return this spec without the requirements that do not apply to the given settings."""
         return replace(self, **self.needs_less(settings)) if self.needs_less else self
 
     def effective(self, settings: Mapping[str, Any]) -> dict[str, Any]:
-        """Return those of the settings that have an effect: the border counts only where it is cropped."""
+        """Return the settings that affect the result, omitting ``crop_border`` if no border is cropped."""
         crops_border = settings.get('crop', 'border') == 'border'
         return {name: value for name, value in settings.items() if name != 'crop_border' or crops_border}
 
@@ -105,17 +109,17 @@ class MetricSpec:
 def for_framework(
     function: _Function, name: str = '', *, options_of: Callable[..., Any] | None = None, fixed: Collection[str] = ()
 ) -> _Function:
-    """Register a function for sections of option files, and return it as they call it.
+    """Register a metric function with BasicSR for use in option files, and return the registered wrapper.
 
-    It then takes images in the order of ``IMAGE_ARGUMENTS``, those that it can do without last. The framework's own
-    loops hand ``better``, which they read themselves, on to it, and the ground truth, whether it compares with that or
-    not; it does not get what it does not take.
+    The wrapper takes images in the order of ``IMAGE_ARGUMENTS``, with optional images last. BasicSR's validation loops
+    always pass the ``better`` option and the ground truth, so the wrapper drops ``better`` and any image that the
+    function does not accept.
 
     Args:
-        function: Compares images.
-        name: Of what is registered, that of the function by default.
-        options_of: Declares the options that the function hands on to it as ``**options``.
-        fixed: Those that the function sets itself.
+        function: The metric function.
+        name: Name to register. Defaults to the function's name.
+        options_of: Function that receives the ``**options`` of ``function`` and whose signature declares them.
+        fixed: Options of ``options_of`` that ``function`` sets itself.
     """
     taken = inspect.signature(function).parameters
     images = [taken[each] for each in IMAGE_ARGUMENTS if each in taken]
@@ -140,56 +144,56 @@ def for_framework(
 
 
 METRICS: dict[str, MetricSpec] = {}
-"""The metrics by name, in the order in which they were registered."""
+"""All registered metrics by name, in registration order."""
 
 
 def register(spec: MetricSpec) -> MetricSpec:
-    """Make a metric known, and return it.
+    """Add a metric to ``METRICS`` and return its spec.
+
+    Args:
+        spec: The metric to register.
 
     Raises:
-        ValueError: Another one has its name.
+        ValueError: If a metric with the same name is already registered.
     """
     if spec.name in METRICS:
-        raise ValueError(f'There are two metrics of the name {spec.name}.')
+        raise ValueError(f'A metric named {spec.name} already exists.')
     METRICS[spec.name] = spec
     return spec
 
 
 def check_metrics(names: Iterable[str]) -> None:
-    """Demand known metrics, each once.
+    """Check that a list of metric names is non-empty and contains only known, unique names.
 
     Raises:
-        InvalidValueError: One is unknown or named twice, or there is none.
+        InvalidValueError: If the list is empty, or a name is unknown or repeated.
     """
     names = list(names)
     for name in names:
         if name not in METRICS:
-            raise InvalidValueError(f'metrics must be some of {", ".join(METRICS)}, got {name!r}.')
+            raise InvalidValueError(f'metrics must be chosen from {", ".join(METRICS)}, got {name!r}.')
     if not names or len(set(names)) < len(names):
-        raise InvalidValueError(f'metrics must name at least one, each once, got {" ".join(names) or "none"}.')
+        raise InvalidValueError(f'metrics must be non-empty and have no duplicates, got {" ".join(names) or "none"}.')
 
 
 def check_references(specs: Iterable[MetricSpec], *, has_truth: bool, has_input: bool) -> None:
-    """Demand metrics that can be measured with what there is to compare with.
+    """Check that the reference frames required by each metric are available.
 
     Raises:
-        InvalidValueError: One needs the ground truth, or the low-quality input, which is missing.
+        InvalidValueError: If a metric requires ground truth or the low-quality input, and it is missing.
     """
     for spec in specs:
         if spec.needs_ground_truth and not has_truth:
             known = ', '.join(metrics_without_truth(has_input=has_input))
             raise InvalidValueError(
-                f'{spec.name} compares with the ground truth, and there is none. Give it by --gt, or take some of '
-                f'{known}.'
+                f'{spec.name} requires ground truth. Pass it with --gt, or choose metrics that do not need it: {known}.'
             )
         if spec.needs_input and not has_input:
-            raise InvalidValueError(
-                f'{spec.name} compares with the low-quality frames that were restored. Give them by --input.'
-            )
+            raise InvalidValueError(f'{spec.name} requires the low-quality input frames. Pass them with --input.')
 
 
 def metrics_without_truth(*, has_input: bool) -> list[str]:
-    """Return the names of the metrics that need no ground truth, and no low-quality input where there is none."""
+    """Return the names of the metrics that need no ground truth. Metrics that need the input require ``has_input``."""
     return [
         name for name, spec in METRICS.items() if not spec.needs_ground_truth and (has_input or not spec.needs_input)
     ]

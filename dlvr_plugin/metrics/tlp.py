@@ -1,4 +1,4 @@
-"""tLP: how far the change from frame to frame, as LPIPS sees it, is from that of the ground truth."""
+"""tLP: a temporal metric that compares frame-to-frame LPIPS between the output and the ground truth."""
 
 from typing import Any
 
@@ -17,14 +17,17 @@ def tlp(
     img2: np.ndarray,
     **options: Any,
 ) -> float:
-    """Return by how much the LPIPS between two restored frames differs from that of the true ones; lower is better.
+    """Compute tLP, the difference in frame-to-frame LPIPS between the restored frames and the ground truth.
 
     Args:
         previous_img: Restored frame t-1, (h, w, 3), BGR, uint8.
         img: Restored frame t.
-        previous_img2: Ground truth of frame t-1.
-        img2: Ground truth of frame t.
-        **options: Those of ``lpips``, which also says what it raises.
+        previous_img2: Ground-truth frame t-1.
+        img2: Ground-truth frame t.
+        **options: Any option of ``lpips``. See that function for the exceptions.
+
+    Returns:
+        The absolute difference between the two LPIPS distances. Lower is better.
 
     Source: Chu et al., TecoGAN: |LPIPS(Gen_{t-1}, Gen_t) - LPIPS(GT_{t-1}, GT_t)|.
     """
@@ -40,7 +43,7 @@ def _measure(restored: Frame, truth: Frame, how: How) -> float:
 
 
 def _change_to(frame: Frame, how: How) -> float:
-    """Return LPIPS from the frame before."""
+    """Return the LPIPS distance between a frame and the previous frame."""
     assert frame.previous is not None
     return how.network.distance(lpips_features(frame.previous, how), lpips_features(frame, how))
 
@@ -49,7 +52,7 @@ register(
     MetricSpec(
         name='tlp',
         label='tLP',
-        summary='distance of the LPIPS from frame to frame from that of the ground truth; of TecoGAN',
+        summary='difference in frame-to-frame LPIPS between output and ground truth (TecoGAN)',
         direction='lower',
         decimals=4,
         aspect='motion',

@@ -1,4 +1,4 @@
-"""tOF: how far the motion of a restored sequence is from that of the ground truth."""
+"""tOF: a temporal metric that compares the optical flow of the output and the ground truth."""
 
 from typing import Annotated
 
@@ -23,22 +23,26 @@ def tof(
     crop: Crop = 'none',
     crop_border: Annotated[int, NOT_NEGATIVE] = 8,
 ) -> float:
-    """Return the mean distance between two flows in pixels a frame; lower is better, 0 is the best.
+    """Compute tOF, the distance between the optical flow of the restored frames and the ground-truth flow.
 
     Args:
         previous_img: Restored frame t-1, (h, w, 3), BGR, uint8.
         img: Restored frame t.
-        previous_img2: Ground truth of frame t-1.
-        img2: Ground truth of frame t.
-        norm: Norm of the difference of two flow vectors.
-        crop: Part of a frame that counts: all, all but the border, or what TecoGAN's script takes.
-        crop_border: Pixels left out at each border, with crop: border.
+        previous_img2: Ground-truth frame t-1.
+        img2: Ground-truth frame t.
+        norm: Norm applied to the difference between two flow vectors.
+        crop: Region to evaluate: the whole frame ('none'), the frame without its border ('border'), or TecoGAN's
+            center crop ('tecogan').
+        crop_border: Number of pixels to crop from each edge if crop is 'border'.
+
+    Returns:
+        The mean distance in pixels per frame, which is 0 for identical motion. Lower is better.
 
     Raises:
-        InvalidValueError: Images of different sizes, or of another type.
+        InvalidValueError: If the images differ in size or are not uint8 arrays (h, w, 3).
 
     Source: Chu et al., Learning temporal coherence via self-supervision for GAN-based video generation (TecoGAN),
-        with Farneback's flow on grey frames of 8 bits.
+        with Farneback optical flow on 8-bit grayscale frames.
     """
     check_images(previous_img, img)
     check_images(previous_img2, img2)
@@ -56,12 +60,12 @@ calculate_tof = for_framework(tof, 'calculate_tof')
 def flow_distance(
     flow: np.ndarray, flow2: np.ndarray, *, norm: FlowNorm = 'euclidean', crop: Crop = 'none', crop_border: int = 8
 ) -> float:
-    """Return the mean distance between two flows (h, w, 2), in pixels, in the part that ``crop_slices`` keeps.
+    """Return the mean distance in pixels between two flows (h, w, 2), within the region given by ``crop_slices``.
 
-    The norm is 'euclidean', that of both TecoGAN's script and the paper, or 'absolute', the sum over the components.
+    ``norm`` is 'euclidean', as in TecoGAN's script and the paper, or 'absolute' for the sum of absolute differences.
 
     Raises:
-        InvalidValueError: Nothing is left of the frame.
+        InvalidValueError: If the crop would be empty.
     """
     inside = crop_slices(flow.shape[:2], crop, crop_border)
     flow, flow2 = flow[inside], flow2[inside]
@@ -71,19 +75,19 @@ def flow_distance(
         x, y = (flow[rows, :, axis] - flow2[rows, :, axis] for axis in (0, 1))
         if norm == 'absolute':
             distance = np.add(np.abs(x, out=x), np.abs(y, out=y), out=x)
-        else:  # OpenCV's magnitude rounds differently by where an array begins in memory
+        else:  # cv2.magnitude is avoided because its rounding depends on memory alignment
             distance = np.sqrt(np.add(np.multiply(x, x, out=x), np.multiply(y, y, out=y), out=x), out=x)
         total += float(distance.sum(dtype=np.float64))
     return total / (height * width)
 
 
 def _measure(restored: Frame, truth: Frame, how: How) -> float:
-    true_flow = _flow_to(truth)  # first, as it is computed once for all methods
+    true_flow = _flow_to(truth)  # computed first, because all methods share it
     return flow_distance(_flow_to(restored), true_flow, **how.settings)
 
 
 def _flow_to(frame: Frame) -> np.ndarray:
-    """Return the flow (h, w, 2) from the frame before."""
+    """Return the optical flow (h, w, 2) from the previous frame to this frame."""
     previous = frame.previous
     assert previous is not None
     return frame.once(_flow_to, lambda: farneback_flow(to_grey(previous.image), to_grey(frame.image)), of_pair=True)
@@ -93,7 +97,7 @@ register(
     MetricSpec(
         name='tof',
         label='tOF',
-        summary="distance of the optical flow from that of the ground truth; TecoGAN's definition, Farneback's flow",
+        summary='distance between the Farneback optical flow of output and ground truth (TecoGAN)',
         direction='lower',
         decimals=4,
         unit='pixels a frame',

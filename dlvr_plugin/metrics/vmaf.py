@@ -1,4 +1,4 @@
-"""VMAF of clips, by an ffmpeg that has libvmaf."""
+"""VMAF, computed with an ffmpeg build that includes libvmaf."""
 
 import functools
 import json
@@ -15,18 +15,21 @@ from dlvr_plugin.metrics.spec import How, MetricSpec, for_framework, register
 
 
 def vmaf(restored: Iterable[np.ndarray], ground_truth: Iterable[np.ndarray], *, num_threads: int = 1) -> list[float]:
-    """Return VMAF of every frame of a clip, 0 to 100; higher is better.
+    """Compute the Video Multi-Method Assessment Fusion (VMAF) score of every frame in a clip.
 
     Args:
-        restored: Frames (h, w, 3), BGR, uint8, at least two.
-        ground_truth: As many, of the same size.
-        num_threads: Threads that libvmaf takes.
+        restored: At least two restored frames (h, w, 3), BGR, uint8.
+        ground_truth: The same number of ground-truth frames, of the same size.
+        num_threads: Number of threads for libvmaf.
+
+    Returns:
+        One score per frame, from 0 to 100. Higher is better.
 
     Raises:
-        DataError: No ffmpeg with libvmaf is there, or it fails.
-        InvalidValueError: Fewer than two frames, different numbers or sizes.
+        DataError: If no ffmpeg with libvmaf is found, or ffmpeg fails.
+        InvalidValueError: If there are fewer than two frames, or the frame counts or sizes differ.
 
-    Source: Netflix's libvmaf with its default model, over ffmpeg; RGB is turned into YUV 4:2:0 of BT.709 by ffmpeg.
+    Source: Netflix's libvmaf with its default model, run through ffmpeg, which converts RGB to BT.709 YUV 4:2:0.
     """
     ffmpeg = find_ffmpeg()
     with tempfile.TemporaryDirectory(prefix='dlvr_vmaf_') as folder:
@@ -37,8 +40,8 @@ def vmaf(restored: Iterable[np.ndarray], ground_truth: Iterable[np.ndarray], *, 
         (path, count, size), (path2, count2, size2) = sides
         if (count, size) != (count2, size2) or count < 2:
             raise InvalidValueError(
-                'VMAF compares two clips of one length and size and of at least two frames, got '
-                f'{count} frames of {size} and {count2} of {size2} (h, w).'
+                'VMAF requires two clips of the same length and size with at least two frames, got '
+                f'{count} frames of size {size} and {count2} frames of size {size2} (h, w).'
             )
         log = Path(folder) / 'vmaf.json'
         raw = ['-f', 'rawvideo', '-pix_fmt', 'bgr24', '-video_size', f'{size[1]}x{size[0]}', '-i']
@@ -56,29 +59,31 @@ def vmaf(restored: Iterable[np.ndarray], ground_truth: Iterable[np.ndarray], *, 
 
 
 def _write_raw(path: Path, frames: Iterable[np.ndarray]) -> tuple[int, tuple[int, ...]]:
-    """Write frames one after the other; return their number and size (h, w)."""
+    """Write frames to a raw video file and return their count and size (h, w)."""
     count, size = 0, (0, 0)
     with path.open('wb') as file:
         for frame in frames:
             if count and frame.shape[:2] != size:
-                raise InvalidValueError(f'VMAF compares frames of one size, got {size} and {frame.shape[:2]} (h, w).')
+                raise InvalidValueError(
+                    f'VMAF requires a constant frame size (h, w), got {size} and {frame.shape[:2]}.'
+                )
             count, size = count + 1, frame.shape[:2]
             file.write(np.ascontiguousarray(frame).tobytes())
     return count, size
 
 
 def ffmpeg_version() -> str:
-    """Return the version of the ffmpeg that is used."""
+    """Return the version of the ffmpeg binary used for VMAF."""
     printed = subprocess.run([find_ffmpeg(), '-version'], capture_output=True, text=True, check=False).stdout
     return printed.split('version ')[-1].split(' ')[0]
 
 
 @functools.cache
 def find_ffmpeg() -> str:
-    """Return an ffmpeg that has libvmaf: that of the system, or that of the package imageio-ffmpeg.
+    """Return the path of an ffmpeg binary with libvmaf, trying the system's first and then imageio-ffmpeg's.
 
     Raises:
-        DataError: There is none.
+        DataError: If neither binary is available with libvmaf.
     """
     candidates = [shutil.which('ffmpeg')]
     try:
@@ -86,17 +91,17 @@ def find_ffmpeg() -> str:
 
         candidates.append(imageio_ffmpeg.get_ffmpeg_exe())
     except (ImportError, RuntimeError):
-        pass  # an optional package, which may come without its binary
+        pass  # the package is optional and may be installed without its binary
     for candidate in filter(None, candidates):
         filters = subprocess.run([candidate, '-hide_banner', '-filters'], capture_output=True, text=True, check=False)
         if 'libvmaf' in filters.stdout:
             return candidate
-    raise DataError('VMAF needs an ffmpeg with libvmaf; none was found. pip install imageio-ffmpeg brings one.')
+    raise DataError('VMAF requires an ffmpeg build with libvmaf, but none was found. Run pip install imageio-ffmpeg.')
 
 
 @for_framework
 def calculate_vmaf(img: Sequence[np.ndarray], img2: Sequence[np.ndarray]) -> list[float]:
-    """Return the VMAF of each frame of two clips of images (h, w, 3), BGR, uint8; higher is better."""
+    """Return the per-frame VMAF between two clips of images (h, w, 3), BGR, uint8. Higher is better."""
     return vmaf(img, img2)
 
 
@@ -111,7 +116,7 @@ register(
     MetricSpec(
         name='vmaf',
         label='VMAF',
-        summary="Netflix's, 0 to 100; needs an ffmpeg with libvmaf: pip install imageio-ffmpeg",
+        summary="Netflix's video quality score, 0 to 100; needs ffmpeg with libvmaf (pip install imageio-ffmpeg)",
         direction='higher',
         decimals=2,
         aspect='perception',

@@ -1,4 +1,4 @@
-"""The warping error: how much a frame differs from the one before, where motion brings the one onto the other."""
+"""Warping error: the difference between consecutive frames after motion compensation."""
 
 from collections.abc import Callable, Mapping
 from typing import Annotated, Any
@@ -15,14 +15,14 @@ from dlvr_plugin.metrics.frames import Frame, check_images, crop_slices
 from dlvr_plugin.metrics.spec import How, MetricSpec, NoValueError, for_framework, register
 from dlvr_plugin.ops.flow import warp
 
-_SCALE = 1e3  # of a mean squared error of pixels in [0, 1]
-# A pixel is occluded where the squared sum of both flows exceeds the first part of their squared lengths by the second;
-# it is at a motion boundary where the squared gradient of the flow exceeds that of its squared length.
+_SCALE = 1e3  # applied to the mean squared error of pixel values in [0, 1]
+# Thresholds (factor, offset). A pixel is occluded if the squared sum of both flows exceeds factor * their squared
+# lengths + offset. It is on a motion boundary if the squared flow gradient exceeds factor * squared length + offset.
 _OCCLUDED = (0.01, 0.5)
 _AT_BOUNDARY = (0.01, 0.002)
 
 Estimator = Callable[[np.ndarray, np.ndarray], np.ndarray]
-_Motion = tuple[np.ndarray, np.ndarray]  # the flow to the next frame, and where it can be trusted
+_Motion = tuple[np.ndarray, np.ndarray]  # the flow to the next frame, and the mask of reliable pixels
 
 
 def warping_error(
@@ -39,29 +39,34 @@ def warping_error(
     weights: str | None = None,
     random_weights: bool = False,
 ) -> float:
-    """Return the warping error from frame t-1 to frame t, times 1000 of pixels in [0, 1]; lower is better.
+    """Compute the warping error, the motion-compensated difference between two consecutive restored frames.
 
     Args:
         previous_img: Restored frame t-1, (h, w, 3), BGR, uint8.
         img: Restored frame t.
-        previous_img2: Ground truth of frame t-1, None with ``frames='result'``.
-        img2: Ground truth of frame t, None with ``frames='result'``.
-        flow: Optical flow: OpenCV's DIS with its preset medium, or RAFT-large of torchvision.
-        frames: Whose motion is followed: that of the ground truth, or that of the restored frames.
-        mask: Pixels that count: where the flows forward and backward agree, or of these those off motion boundaries.
-        crop: Part of a frame that counts: all, all but the border, or what TecoGAN's script takes. The flow is that of
-            whole frames.
-        crop_border: Pixels left out at each border, with crop: border.
-        weights: File of the weights of RAFT, as torchvision's; None for the published ones.
-        random_weights: Whether RAFT has random weights, for tests without a download.
+        previous_img2: Ground-truth frame t-1. Can be None if ``frames='result'``.
+        img2: Ground-truth frame t. Can be None if ``frames='result'``.
+        flow: Optical flow estimator: 'dis' (OpenCV's DIS, medium preset) or 'raft' (torchvision's RAFT-large).
+        frames: Frames to estimate the flow from: the ground truth ('gt') or the restored frames ('result').
+        mask: Occlusion mask: 'consistency' keeps pixels whose forward and backward flows agree, and 'ruder' also
+            excludes motion boundaries.
+        crop: Region to evaluate: the whole frame ('none'), the frame without its border ('border'), or TecoGAN's
+            center crop ('tecogan'). The flow is always estimated on whole frames.
+        crop_border: Number of pixels to crop from each edge if crop is 'border'.
+        weights: Path to RAFT weights in torchvision format, or None to use the published weights.
+        random_weights: Whether to use random RAFT weights, for testing without a download.
+
+    Returns:
+        The mean squared error for pixel values in [0, 1], times 1000. Lower is better.
 
     Raises:
-        NoValueError: No pixel of a frame is visible in the other.
-        InvalidValueError: Images of different sizes, of another type, or too small.
-        DataError: The weights cannot be downloaded. CheckpointError: They are damaged, or those of another network.
+        NoValueError: If no pixel of frame t-1 is visible in frame t.
+        InvalidValueError: If the images differ in size, are not uint8 arrays (h, w, 3), or are too small.
+        DataError: If the weights cannot be downloaded.
+        CheckpointError: If the weights are corrupt or belong to a different network.
 
-    Source: Lai et al., Learning blind video temporal consistency (2018). They take the flow of the video before its
-        processing, and both conditions of ``visible_pixels``.
+    Source: Lai et al., Learning blind video temporal consistency (2018). They use the flow of the unprocessed video
+        and both conditions of ``visible_pixels``.
     """
     check_images(previous_img, img)
     estimate: Estimator = dis_flow
@@ -70,7 +75,7 @@ def warping_error(
     before, after = previous_img, img
     if frames == 'gt':
         if previous_img2 is None or img2 is None:
-            raise InvalidValueError("The flow of the ground truth needs its frames. Or take frames='result'.")
+            raise InvalidValueError("frames='gt' requires ground-truth frames. Pass them, or use frames='result'.")
         check_images(previous_img, previous_img2)
         check_images(img, img2)
         before, after = previous_img2, img2
@@ -90,37 +95,37 @@ def error_along(
     crop: Crop = 'none',
     crop_border: int = 8,
 ) -> float:
-    """Return 1000 times the mean squared difference of a frame from the next one, sampled where a flow leads to.
+    """Return 1000 times the mean squared error between a frame and the next frame warped back with a given flow.
 
-    Images are (h, w, 3), uint8, and taken as parts of 255. The flow (h, w, 2), x and y, in pixels, is that from the
-    first to the second one; of the first one those pixels count that are visible (h, w), in the part that
-    ``crop_slices`` keeps.
+    The images are uint8 arrays (h, w, 3) and are scaled to [0, 1]. ``flow`` (h, w, 2) holds the x and y displacements
+    in pixels from the first image to the second. The mean covers the pixels of the first image that are marked in
+    ``visible`` (h, w) and lie within the region given by ``crop_slices``.
 
     Raises:
-        NoValueError: No pixel counts.
+        NoValueError: If the region contains no visible pixel.
     """
     inside = crop_slices(img.shape[:2], crop, crop_border)
     counted = visible[inside]
     if not counted.any():
-        raise NoValueError('The warping error has no value: no pixel of the frame before is visible in this one.')
+        raise NoValueError('The warping error is undefined: no pixel of the previous frame is visible in this frame.')
     warped = _sample(img, flow)[inside]
     difference = (warped - previous_img[inside])[counted] / 255
     return float(_SCALE * np.square(difference).mean())
 
 
 def visible_pixels(forward: np.ndarray, backward: np.ndarray, *, mask: WarpingMask = 'consistency') -> np.ndarray:
-    """Return which pixels (h, w) of a frame are visible in the next one.
+    """Return a mask (h, w) of the pixels of a frame that are visible in the next frame.
 
     Args:
-        forward: Flow (h, w, 2), x and y, in pixels, from the frame to the next one.
-        backward: Flow from the next one to the frame.
-        mask: 'consistency': pixels that stay inside the frame, and where the way there and back ends near its
-            beginning: |w + w'|^2 <= 0.01 (|w|^2 + |w'|^2) + 0.5 with w forward, and w' backward at the place where w
-            leads to. 'ruder': of these, those that are at no motion boundary: |grad u|^2 + |grad v|^2
-            <= 0.01 |w|^2 + 0.002.
+        forward: Flow (h, w, 2) from the frame to the next frame, as x and y displacements in pixels.
+        backward: Flow from the next frame back to the frame.
+        mask: 'consistency' keeps pixels that stay inside the frame and pass the forward-backward check
+            |w + w'|^2 <= 0.01 (|w|^2 + |w'|^2) + 0.5, where w is the forward flow and w' is the backward flow at the
+            target of w. 'ruder' also excludes motion boundaries by requiring
+            |grad u|^2 + |grad v|^2 <= 0.01 |w|^2 + 0.002.
 
-    Source: Sundaram et al., Dense point trajectories by GPU-accelerated large displacement optical flow (2010); Ruder
-        et al., Artistic style transfer for videos (2016), and Lai et al. take both conditions.
+    Source: Sundaram et al., Dense point trajectories by GPU-accelerated large displacement optical flow (2010). Ruder
+        et al., Artistic style transfer for videos (2016), and Lai et al. use both conditions.
     """
     height, width = forward.shape[:2]
     forward, backward = (flow.astype(np.float64) for flow in (forward, backward))
@@ -132,7 +137,7 @@ def visible_pixels(forward: np.ndarray, backward: np.ndarray, *, mask: WarpingMa
     visible = is_inside & (_squared(forward + back) <= part * (length + _squared(back)) + offset)
     if mask == 'ruder':
         part, offset = _AT_BOUNDARY
-        ends = [np.take(forward, [-1], axis) for axis in (0, 1)]  # beyond them, the flow is as it is there
+        ends = [np.take(forward, [-1], axis) for axis in (0, 1)]  # replicate the last row and column
         gradient = sum(_squared(np.diff(forward, axis=axis, append=end)) for axis, end in enumerate(ends))
         visible &= gradient <= part * length + offset
     return visible
@@ -143,7 +148,7 @@ def _squared(vectors: np.ndarray) -> np.ndarray:
 
 
 def _sample(image: np.ndarray, flow: np.ndarray) -> np.ndarray:
-    """Return an image (h, w, C) sampled where a flow leads to, in 64 bits: whole pixels stay what they are."""
+    """Warp an image (h, w, C) with a flow, in float64 so that integer displacements preserve the pixel values."""
     sampled = warp(_to_tensor(image), _to_tensor(flow))
     return sampled[0].permute(1, 2, 0).numpy()  # -> (h, w, C)
 
@@ -164,7 +169,7 @@ def _measure(restored: Frame, truth: Frame | None, how: How) -> float:
 
 
 def measure_along(restored: Frame, followed: Frame, how: How) -> float:
-    """Return the warping error of a frame along the motion of another one, or along its own."""
+    """Return the warping error of ``restored`` using the flow of ``followed``, which can be the same frame."""
     settings = how.settings
     assert restored.previous is not None
     motion = _motion_to(followed, how.network or dis_flow, settings['mask'])
@@ -173,7 +178,7 @@ def measure_along(restored: Frame, followed: Frame, how: How) -> float:
 
 
 def _motion_to(frame: Frame, estimate: Estimator, mask: WarpingMask) -> _Motion:
-    """Return the motion from the frame before, computed once."""
+    """Return the flow from the previous frame and its visibility mask, computing them on first use."""
     before = frame.previous
     assert before is not None
 
@@ -184,7 +189,7 @@ def _motion_to(frame: Frame, estimate: Estimator, mask: WarpingMask) -> _Motion:
 
 
 def without_raft(settings: Mapping[str, Any]) -> dict[str, Any]:
-    """Return what a spec is to have where the flow is not that of RAFT."""
+    """Return the spec overrides that drop the RAFT requirements if a different flow estimator is selected."""
     if settings['flow'] == 'raft':
         return {}
     return {'weights': None, 'may_use_device': False, 'packages': ('numpy', 'opencv-python', 'torch')}
@@ -201,7 +206,7 @@ register(
     MetricSpec(
         name='warping_error',
         label='E_warp x1e3',
-        summary='what changes from frame to frame beside motion; 1000 times the squared error of pixels in [0, 1]',
+        summary='motion-compensated MSE between consecutive frames, for pixels in [0, 1], times 1000',
         direction='lower',
         decimals=3,
         unit='1e-3, pixels in [0, 1]',

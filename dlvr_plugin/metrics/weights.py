@@ -1,4 +1,4 @@
-"""The networks of metrics: what a metric declares about their weights, once, and how they are loaded."""
+"""Specs and cached loading for the pretrained networks that metrics use."""
 
 import functools
 import os
@@ -15,32 +15,31 @@ from dlvr_plugin.weights.pretrained import check_one_source
 
 
 class MetricNetwork(Protocol):
-    """A network that a metric needs."""
+    """Interface of a network that is used to compute a metric."""
 
-    origin: str  # where its weights come from, for people
+    origin: str  # human-readable source of the weights
     is_published: bool
     is_random: bool
-    device: torch.device  # where it computes
+    device: torch.device  # the device that the network runs on
 
 
 @dataclass(frozen=True, kw_only=True)
 class WeightsSpec:
-    """Weights that metrics need.
+    """Description of the pretrained weights that a metric requires.
 
-    A registered function of such a metric takes the arguments ``weights`` and ``random_weights``, and those that
-    ``settings`` names.
+    The metric's registered function accepts ``weights``, ``random_weights``, and the arguments listed in ``settings``.
     """
 
-    name: WeightedNetwork  # in ``--NAME-weights``, ``--NAME-random-weights``, and ``NAME_weights`` of the protocol
-    label: str  # name for people
-    build: Callable[..., MetricNetwork]  # makes the network; takes weights, random_weights, device, and the settings
-    # Returns what will have to be downloaded where no file is named, None for nothing; takes the settings.
+    name: WeightedNetwork  # used in ``--NAME-weights``, ``--NAME-random-weights`` and the protocol key ``NAME_weights``
+    label: str  # display name
+    build: Callable[..., MetricNetwork]  # builds the network from weights, random_weights, device and the settings
+    # Takes the settings and describes the download needed if no file is given, or returns None if none is needed.
     missing: Callable[..., str | None]
-    settings: tuple[str, ...] = ()  # names of settings of the metric that choose the network
+    settings: tuple[str, ...] = ()  # names of the metric settings that select the network
 
     @property
     def arguments(self) -> tuple[str, ...]:
-        """The names of what ``load`` and ``check`` take of the options of a metric."""
+        """The names of the metric options that ``load`` and ``check`` accept."""
         return (*self.settings, 'weights', 'random_weights')
 
     def load(
@@ -51,31 +50,32 @@ class WeightsSpec:
         device: str | None = None,
         **settings: Any,
     ) -> Any:
-        """Return the network, the same one for the same arguments; warn once where its weights are not published.
+        """Load the network, cached per set of arguments. Warn once if the weights are not the published weights.
 
         Args:
-            weights: File of weights; None for the published ones, from the cache or by download.
-            random_weights: Take random weights, seeded; the result is not the metric.
-            device: Where to compute; None for the GPU of this process, where it has one.
-            **settings: Those that choose the network.
+            weights: Path to the weights. None loads the published weights, downloading them if they are not cached.
+            random_weights: Whether to use seeded random weights. The metric's values are then not valid scores.
+            device: Device to compute on. None selects this process's GPU if available.
+            **settings: Settings that select the network.
 
         Raises:
-            DataError: The weights cannot be downloaded. CheckpointError: They are missing, damaged, or in the cache
-                under the name of the published ones without being these. InvalidValueError: Arguments that contradict
-                one another.
+            DataError: If the weights cannot be downloaded.
+            CheckpointError: If the weights are missing or corrupt, or the cached file does not match the published
+                weights.
+            InvalidValueError: If the arguments conflict.
         """
         file = str(weights) if weights else None
         return load_network(self, file, random_weights, device, tuple(sorted(settings.items())))
 
     def check(self, *, weights: str | None = None, random_weights: bool = False, **settings: Any) -> str | None:
-        """Check the weights as far as that is possible without a connection; arguments are those of ``load``.
+        """Check the weights without downloading anything. The arguments are the same as for ``load``.
 
         Returns:
-            What will have to be downloaded, None for nothing.
+            A message describing the required download, or None if no download is needed.
 
         Raises:
-            CheckpointError: Weights that are here cannot be used. InvalidValueError: Arguments that contradict one
-                another.
+            CheckpointError: If the local weights cannot be used.
+            InvalidValueError: If the arguments conflict.
         """
         if not weights and not random_weights and (missing := self.missing(**settings)):
             return missing
@@ -83,7 +83,7 @@ class WeightsSpec:
         return None
 
     def taken_of(self, options: Mapping[str, Any]) -> dict[str, Any]:
-        """Return those of the options of a metric that ``load`` and ``check`` take."""
+        """Return the subset of a metric's options that ``load`` and ``check`` accept."""
         return {name: options[name] for name in self.arguments if name in options}
 
 
@@ -91,12 +91,12 @@ class WeightsSpec:
 def load_network(
     spec: WeightsSpec, weights: str | None, random_weights: bool, device: str | None, settings: tuple[Any, ...]
 ) -> MetricNetwork:
-    """Return what ``WeightsSpec.load`` does."""
+    """Build and cache a metric network. This implements ``WeightsSpec.load``."""
     check_one_source(spec.label, weights, random_weights)
     if device is None:
-        # By its number, because validation measures in threads, whose current GPU is the first.
+        # Use an explicit index, because validation computes metrics in threads, which default to the first GPU.
         device = f'cuda:{os.environ.get("LOCAL_RANK", 0)}' if torch.cuda.is_available() else 'cpu'
     network = spec.build(weights=weights, random_weights=random_weights, device=device, **dict(settings))
     if not network.is_published:
-        get_root_logger().warning(f'{spec.label} has weights that are not the published ones: {network.origin}.')
+        get_root_logger().warning(f'{spec.label} is not using the published weights: {network.origin}.')
     return network

@@ -7,7 +7,7 @@ import pytest
 
 @pytest.fixture
 def texture():
-    """A smooth texture (144, 176, 3), uint8, larger than the frames that are cut from it."""
+    """Return a smooth uint8 texture (144, 176, 3) that is larger than the frames cropped from it."""
     noise = np.random.default_rng(0).integers(0, 256, (144, 176, 3)).astype(np.uint8)
     smooth = cv2.GaussianBlur(noise, (0, 0), 2).astype(np.float32)
     return np.clip((smooth - 128) * 4 + 128, 0, 255).astype(np.uint8)
@@ -15,7 +15,7 @@ def texture():
 
 @pytest.fixture
 def moving(texture):
-    """Returns a clip of the texture, 96x128 pixels, that moves by (dx, dy) pixels a frame."""
+    """Return a factory for 96x128 clips in which the texture moves by (dx, dy) pixels per frame."""
 
     def make(dx, dy, num_frames=4):
         return [
@@ -28,13 +28,13 @@ def moving(texture):
 
 @pytest.fixture
 def offline(tmp_path, monkeypatch):
-    """The folder of the cache, empty, where nothing can be downloaded."""
+    """Disable downloads and return the empty weight cache folder."""
 
-    def refuse(*_, **__):
+    def fail(*_, **__):
         raise URLError('no network')
 
     monkeypatch.setenv('TORCH_HOME', str(tmp_path / 'home'))
-    monkeypatch.setattr('torch.hub.urlopen', refuse)
+    monkeypatch.setattr('torch.hub.urlopen', fail)
     folder = tmp_path / 'home' / 'hub' / 'checkpoints'
     folder.mkdir(parents=True)
     return folder

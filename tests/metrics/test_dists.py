@@ -12,8 +12,8 @@ from dlvr_plugin.weights.pretrained import cached_path, published_digest
 
 
 @pytest.fixture
-def trunk():
-    """The layers of VGG16, seeded, with weights that keep the size of what goes through."""
+def backbone():
+    """Return the VGG16 layers with seeded random weights that preserve the scale of the activations."""
     layers = make_layers(cfgs['D'])
     for parameter in layers.parameters():
         if parameter.ndim > 1:
@@ -24,17 +24,17 @@ def trunk():
 
 
 @pytest.fixture
-def weights(trunk, tmp_path):
-    """A file of them, as torchvision publishes it."""
+def weights(backbone, tmp_path):
+    """Save the backbone's weights in torchvision format and return the path."""
     path = tmp_path / 'vgg16.pth'
-    torch.save({f'features.{name}': value for name, value in trunk.state_dict().items()}, path)
+    torch.save({f'features.{name}': value for name, value in backbone.state_dict().items()}, path)
     return path
 
 
 @pytest.mark.parametrize('size', [(64, 80), (67, 51)])
-def test_it_is_that_of_its_authors_on_the_same_weights(trunk, weights, moving, monkeypatch, size):
+def test_dists_matches_the_official_implementation(backbone, weights, moving, monkeypatch, size):
     package = pytest.importorskip('DISTS_pytorch.DISTS_pt')
-    monkeypatch.setattr(package.models, 'vgg16', lambda **_: types.SimpleNamespace(features=trunk))
+    monkeypatch.setattr(package.models, 'vgg16', lambda **_: types.SimpleNamespace(features=backbone))
     reference = package.DISTS(load_weights=False)
     learned = torch.load(dists_network._file_of_package())
     reference.alpha.data, reference.beta.data = learned['alpha'], learned['beta']
@@ -48,22 +48,22 @@ def test_it_is_that_of_its_authors_on_the_same_weights(trunk, weights, moving, m
     assert distance.distance(distance.maps(img), distance.maps(img)) == pytest.approx(0, abs=1e-6)
 
 
-def test_texture_and_structure_of_pixels_by_hand():
+def test_texture_and_structure_terms_match_closed_form_values():
     network = DistsNetwork()
     first_three, none = torch.zeros(1475), torch.zeros(1475)
-    first_three[:3] = 5  # of any sum
+    first_three[:3] = 5  # weigh() normalizes the sum
     maps, maps2 = ([torch.full((1, 3, 4, 4), value), *[torch.zeros(1, c, 1, 1) for c in (64, 128, 256, 512, 512)]]
                    for value in (0.25, 0.5))  # fmt: skip
     network.weigh(first_three, none)
     assert float(network.distance(maps, maps2)) == pytest.approx(1 - 0.250001 / 0.312501, rel=1e-5)
     network.weigh(none, first_three)
-    assert float(network.distance(maps, maps2)) == pytest.approx(0)  # neither has a structure
+    assert float(network.distance(maps, maps2)) == pytest.approx(0)  # both images are flat
     checks = torch.tensor([0.0, 1.0] * 8).view(1, 1, 4, 4).expand(1, 3, 4, 4)  # a variance of 1/4
     opposite = [[image, *maps[1:]] for image in (checks, 1 - checks)]
     assert float(network.distance(*opposite)) == pytest.approx(1 - (1e-6 - 0.5) / (0.5 + 1e-6), rel=1e-5)
 
 
-def test_a_smaller_size_is_that_of_pillow(weights, texture):
+def test_shorter_256_resizing_matches_pillow(weights, texture):
     package = pytest.importorskip('DISTS_pytorch.DISTS_pt')
     from PIL import Image
 
@@ -71,22 +71,22 @@ def test_a_smaller_size_is_that_of_pillow(weights, texture):
     expected = package.prepare_image(Image.fromarray(large[..., ::-1].copy()), resize=True)
     found = DistsDistance(weights=weights).maps(large, size='shorter-256')[0]
     assert found.shape == (1, 3, 256, 315)
-    assert (found - expected).abs().max() < 1.01 / 255  # a grey level, of rounding
+    assert (found - expected).abs().max() < 1.01 / 255  # one gray level of rounding error
     assert DistsDistance(weights=weights).maps(texture, size='shorter-256')[0].shape == (1, 3, 144, 176)
 
 
 @pytest.mark.usefixtures('offline')
-def test_without_a_network_the_error_says_where_to_get_what_was_learned(weights, monkeypatch):
+def test_offline_error_explains_how_to_get_the_learned_weights(weights, monkeypatch):
     monkeypatch.setattr(dists_network, '_PACKAGE', 'no-package-of-this-name')
     with pytest.raises(DataError, match=r'DISTS_weights-f5e65c96.pth.*no network.*pip install'):
         DistsDistance(weights=weights)
-    assert 'DISTS_weights-f5e65c96.pth, which is not in' in DISTS_WEIGHTS.check()
+    assert 'DISTS_weights-f5e65c96.pth' in DISTS_WEIGHTS.check()
 
 
-def test_what_was_learned_is_the_published_file(offline, weights, monkeypatch):
+def test_learned_weights_must_match_the_published_hash(offline, weights, monkeypatch):
     path = dists_network._file_of_package()
     if path is None:
-        pytest.skip('the package DISTS-pytorch is not here')
+        pytest.skip('DISTS-pytorch is not installed')
     url = dists_network._LEARNED_URL
     assert published_digest(url).startswith(cached_path(url).stem.rsplit('-', 1)[1])
     by_package = DistsDistance(weights=weights).model
@@ -95,5 +95,5 @@ def test_what_was_learned_is_the_published_file(offline, weights, monkeypatch):
     cached_path(url).write_bytes(path.read_bytes())
     assert torch.equal(DistsDistance(weights=weights).model.alpha, by_package.alpha)
     torch.save({'alpha': torch.zeros(1475), 'beta': torch.ones(1475)}, cached_path(url))
-    with pytest.raises(CheckpointError, match='DISTS_weights-f5e65c96.pth has the SHA-256'):
+    with pytest.raises(CheckpointError, match='DISTS_weights-f5e65c96.pth.*expected f5e65c96'):
         DistsDistance(weights=weights)

@@ -6,8 +6,8 @@ from dlvr_plugin.metrics import grid
 from dlvr_plugin.metrics.spec import NoValueError
 
 
-def picture(height=200, width=232):
-    """Smooth noise, whose spectrum has no lines."""
+def smooth_noise(height=200, width=232):
+    """Return smooth noise, which has no spectral peaks."""
     noise = np.random.default_rng(0).standard_normal((height, width)).astype(np.float32)
     noise = cv2.GaussianBlur(noise, (0, 0), 1.5)
     return 128 + 40 * noise / noise.std()
@@ -18,7 +18,7 @@ def as_image(grey):
 
 
 def energy(grey):
-    """Of the differences between neighbouring pixels, where these wrap around, as those of a pattern do."""
+    """Return the energy of the differences between adjacent pixels, wrapping around at the edges."""
     return sum(np.square(grey - np.roll(grey, 1, axis)).mean() for axis in (0, 1))
 
 
@@ -35,30 +35,30 @@ def pattern(name):
 
 @pytest.mark.parametrize('name', ['stripes of 4', 'rows of 16', 'checkerboard', 'any pattern of 16'])
 @pytest.mark.parametrize('strength', [2, 5])
-def test_a_known_grid_has_the_share_that_it_has(name, strength):
-    truth, added = picture(), strength * pattern(name)
-    share = 100 * energy(added) / (energy(truth) + energy(added))
-    assert grid(as_image(truth + added), as_image(truth)) == pytest.approx(share, rel=0.2, abs=0.3)
+def test_score_matches_the_energy_fraction_of_a_known_pattern(name, strength):
+    truth, added = smooth_noise(), strength * pattern(name)
+    percent = 100 * energy(added) / (energy(truth) + energy(added))
+    assert grid(as_image(truth + added), as_image(truth)) == pytest.approx(percent, rel=0.2, abs=0.3)
 
 
-def test_what_is_no_grid_has_none():
-    truth, other = picture(), np.random.default_rng(2).standard_normal((200, 232))
+def test_noise_blur_and_off_grid_stripes_score_near_zero():
+    truth, other = smooth_noise(), np.random.default_rng(2).standard_normal((200, 232))
     columns = np.arange(232)
     assert grid(as_image(truth), as_image(truth)) == 0
     for added in (5 * other, 5 * cv2.GaussianBlur(other, (0, 0), 1), 5 * np.cos(2 * np.pi * columns / 6.4)[None]):
         assert abs(grid(as_image(truth + added), as_image(truth))) < 1.5
     assert abs(grid(as_image(cv2.GaussianBlur(truth, (0, 0), 2)), as_image(truth))) < 1.5
-    assert grid(as_image(truth), as_image(truth + 5 * pattern('stripes of 4'))) < -2  # the truth has a grid
+    assert grid(as_image(truth), as_image(truth + 5 * pattern('stripes of 4'))) < -2  # grid in the ground truth
     assert grid(as_image(np.full((80, 80), 9.0)), as_image(np.full((80, 80), 7.0))) == 0
 
 
-def test_the_place_of_the_grid_does_not_matter():
-    truth, added = picture(), 3 * pattern('any pattern of 16')
+def test_score_is_invariant_to_shifts_of_the_pattern():
+    truth, added = smooth_noise(), 3 * pattern('any pattern of 16')
     values = [grid(as_image(truth + np.roll(added, shift, (0, 1))), as_image(truth)) for shift in (0, 3, 11)]
     assert max(values) - min(values) < 0.1 * max(values)
 
 
-def test_frames_without_a_window_have_no_value():
-    image = as_image(picture(79, 200))
-    with pytest.raises(NoValueError, match='without its border of 8 the frame is 63x184'):
+def test_frame_smaller_than_one_window_raises_no_value_error():
+    image = as_image(smooth_noise(79, 200))
+    with pytest.raises(NoValueError, match='63x184'):
         grid(image, image)

@@ -18,7 +18,7 @@ from tests.helpers import REPOSITORY
 
 
 @pytest.mark.parametrize('name', list(METRICS))
-def test_what_a_metric_declares_is_there(name):
+def test_metric_spec_is_consistent_with_protocol_and_function(name):
     spec = METRICS[name]
     assert spec.name == name
     assert set(spec.settings.values()) <= set(Protocol.__dataclass_fields__)
@@ -30,31 +30,31 @@ def test_what_a_metric_declares_is_there(name):
         assert ('previous_img' in parameters) == (spec.looks_at == 'previous')
         assert getattr(spec.function, 'takes_clip', False) == (spec.looks_at == 'clip')
         assert bool(compares) == spec.needs_ground_truth
-        if spec.read_options is None:  # then its options are the settings
+        if spec.read_options is None:  # the options are used as the settings
             options = set(parameters) - set(IMAGE_ARGUMENTS) - {'weights', 'random_weights'}
             assert options == set(spec.settings)
 
 
-def test_the_framework_s_own_loops_hand_on_which_values_are_better():
+def test_metric_function_accepts_the_better_option_from_basicsr():
     images = {'img': np.zeros((16, 16, 3), np.uint8), 'img2': np.full((16, 16, 3), 255, np.uint8)}
     options = {'type': 'calculate_psnr_fast', 'crop_border': 0, 'better': 'higher'}
     assert calculate_metric(images, options) == 0
 
 
-def test_the_documentation_names_every_metric():
+def test_every_metric_is_documented():
     pages = [REPOSITORY / 'README.md', *REPOSITORY.glob('docs/**/*.md')]
     text = '\n'.join(page.read_text() for page in pages)
     assert not [name for name in METRICS if f'`{name}`' not in text]
 
 
-def test_two_metrics_of_one_name_are_refused():
-    with pytest.raises(ValueError, match='two metrics of the name psnr'):
+def test_duplicate_metric_names_are_rejected():
+    with pytest.raises(ValueError, match='psnr already exists'):
         register(METRICS['psnr'])
-    with pytest.raises(ValueError, match='each once, got psnr psnr'):
+    with pytest.raises(ValueError, match='got psnr psnr'):
         check_metrics(['psnr', 'psnr'])
 
 
-def test_the_border_counts_where_it_is_cropped():
+def test_protocol_lists_crop_border_only_if_it_is_used():
     for protocol, names in (
         (Protocol(), ['skip_frames', 'average', 'tof_norm', 'tof_crop']),
         (Protocol(tof_crop='border'), ['skip_frames', 'average', 'crop_border', 'tof_norm', 'tof_crop']),
@@ -67,14 +67,14 @@ def test_the_border_counts_where_it_is_cropped():
     [(LPIPS_WEIGHTS, 'alexnet-owt-7be5be79'), (DISTS_WEIGHTS, 'vgg16-397923af'), (RAFT_WEIGHTS, 'raft_large')],
 )
 @pytest.mark.usefixtures('offline')
-def test_without_a_connection_the_error_says_what_to_do(weights, file):
-    assert re.search(rf'{file}.*\.pth, which is not in', weights.check())
+def test_offline_error_suggests_the_weights_flag(weights, file):
+    assert re.search(rf'{file}.*\.pth', weights.check())
     with pytest.raises(DataError, match=rf'{weights.label}: .*{file}.*no network.*--{weights.name}-weights FILE'):
         weights.build()
 
 
 @pytest.mark.parametrize('function', [lpips, dists])
-def test_frames_that_are_too_small_for_a_network_are_refused(function):
+def test_frames_too_small_for_the_backbone_are_rejected(function):
     image = np.zeros((31, 128, 3), np.uint8)
-    with pytest.raises(InvalidValueError, match=r'needs at least 32x32 pixels, got \(31, 128\)'):
+    with pytest.raises(InvalidValueError, match=r'32x32.*\(31, 128\)'):
         function(image, image, random_weights=True)

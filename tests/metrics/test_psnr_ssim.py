@@ -29,30 +29,30 @@ def to_batch(image):
 @pytest.mark.parametrize('name', list(pairs()))
 @pytest.mark.parametrize('crop_border', [0, 8])
 @pytest.mark.parametrize('color_space', ['rgb', 'y'])
-def test_arrays_and_tensors_agree_with_the_host(name, crop_border, color_space):
+def test_array_and_tensor_versions_match_basicsr(name, crop_border, color_space):
     img, img2 = pairs()[name]
     options = {'crop_border': crop_border, 'color_space': color_space}
-    for ours, of_batch, host in (
+    for ours, batched, reference in (
         (psnr, psnr_of_batch, calculate_psnr),
         (ssim, ssim_of_batch, calculate_ssim),
     ):
-        expected = host(img, img2, crop_border=crop_border, test_y_channel=color_space == 'y')
+        expected = reference(img, img2, crop_border=crop_border, test_y_channel=color_space == 'y')
         assert ours(img, img2, **options) == pytest.approx(expected, abs=1e-4)
-        assert of_batch(to_batch(img), to_batch(img2), **options).item() == pytest.approx(expected, abs=1e-4)
+        assert batched(to_batch(img), to_batch(img2), **options).item() == pytest.approx(expected, abs=1e-4)
 
 
-def test_equal_images_are_the_best_there_is():
+def test_identical_images_get_perfect_scores():
     img, _ = pairs()['noise']
     assert psnr(img, img) == float('inf')
     assert ssim(img, img) == pytest.approx(1, abs=1e-6)
 
 
 @pytest.mark.parametrize('function', [psnr, ssim])
-def test_unusable_images_are_refused(function):
+def test_invalid_images_are_rejected(function):
     img, _ = pairs()['noise']
-    with pytest.raises(ValueError, match=r'different sizes: \(70, 91\) and \(69, 91\)'):
+    with pytest.raises(ValueError, match=r'\(70, 91\).*\(69, 91\)'):
         function(img, img[1:])
     with pytest.raises(ValueError, match='float64'):
         function(img / 255, img)
-    with pytest.raises(ValueError, match='too small for crop_border 40'):
+    with pytest.raises(ValueError, match='crop_border 40'):
         function(img, img, crop_border=40)

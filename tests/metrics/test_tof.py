@@ -13,32 +13,32 @@ def constant_flow(x, y, size=(64, 80)):
     return np.tile(np.array([x, y], np.float32), (*size, 1))
 
 
-def test_distance_of_known_flows():
+def test_flow_distance_of_constant_flows():
     flow, truth = constant_flow(3, 0), constant_flow(0, 4)
     assert flow_distance(flow, truth) == pytest.approx(5)
     assert flow_distance(flow, truth, norm='absolute') == pytest.approx(7)
     assert flow_distance(flow, flow) == 0
 
 
-def test_crops():
+def test_border_and_tecogan_crops_select_the_expected_region():
     flow = constant_flow(0, 0)
     flow[:8], flow[:, :8] = 100, 100
     assert flow_distance(flow, constant_flow(0, 0), crop='border', crop_border=8) == 0
-    # What TecoGAN's script keeps: the largest multiple of 32 that leaves at least 16 pixels, in the middle.
+    # TecoGAN's script keeps the largest centered multiple of 32 that removes at least 16 pixels.
     assert crop_slices((576, 720), 'tecogan', 0) == (slice(16, 560), slice(8, 712))
     assert crop_slices((64, 80), 'tecogan', 0) == (slice(16, 48), slice(8, 72))
-    with pytest.raises(ValueError, match='40x80 pixels are too small for the crop tecogan'):
+    with pytest.raises(ValueError, match='40x80.*too small.*tecogan'):
         crop_slices((40, 80), 'tecogan', 0)
 
 
-def test_a_restored_clip_that_stands_still_misses_the_motion(moving):
+def test_static_output_scores_the_ground_truth_motion(moving):
     truth, still = moving(2, 0), moving(0, 0)
     assert tof(still[0], still[1], truth[0], truth[1], crop='border', crop_border=16) == pytest.approx(2, abs=0.1)
     assert tof(truth[0], truth[1], truth[0], truth[1]) == 0
 
 
-@pytest.mark.skipif(not VID4.is_dir(), reason='the clips of Vid4 are not here')
-def test_it_equals_the_definition_on_real_frames():
+@pytest.mark.skipif(not VID4.is_dir(), reason='the Vid4 clips are not available')
+def test_tof_matches_reference_on_real_frames():
     for clip in ('calendar', 'city'):
         truth = [cv2.imread(str(path)) for path in sorted((VID4 / clip).iterdir())[10:13]]
         restored = [cv2.GaussianBlur(frame, (0, 0), 1.5) for frame in truth]

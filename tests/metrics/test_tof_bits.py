@@ -1,4 +1,4 @@
-"""tOF has the same bits each time: wherever its arrays lie in memory, in any number of threads, in any process."""
+"""Tests that tOF is bit-exact regardless of memory alignment, thread count and process."""
 
 import cv2
 import pytest
@@ -20,13 +20,13 @@ truth = [np.ascontiguousarray(base[k : k + 151, 2 * k : 2 * k + 195]) for k in (
 restored = [cv2.GaussianBlur(frame, (0, 0), 1.5) for frame in truth]
 held = []
 for size in rng.integers(1, 200000, 30):
-    held.append(bytearray(size))  # so that the next arrays lie elsewhere
+    held.append(bytearray(size))  # shifts the addresses of the next arrays
     print(tof(*restored, *truth).hex(), tof(*restored, *truth, norm='absolute').hex())
 """
 
 
 @pytest.mark.slow
-def test_thirty_repeats_in_processes_of_one_and_two_threads_give_one_value():
+def test_tof_is_bit_exact_across_repeats_and_thread_counts():
     found = set()
     for threads in (1, 2):
         printed = run_python(['-c', REPEATED, threads]).stdout
@@ -35,7 +35,7 @@ def test_thirty_repeats_in_processes_of_one_and_two_threads_give_one_value():
     assert len(found) == 1
 
 
-def test_evaluation_in_workers_or_from_its_journal_gives_the_bits_of_the_function(tmp_path, moving):
+def test_evaluation_is_bit_exact_with_workers_and_journal(tmp_path, moving):
     truth = moving(2, 1, 4)
     restored = [cv2.GaussianBlur(frame, (0, 0), 1.2) for frame in truth]
     for name, frames in (('gt', truth), ('ours', restored)):
@@ -43,7 +43,7 @@ def test_evaluation_in_workers_or_from_its_journal_gives_the_bits_of_the_functio
         for index, frame in enumerate(frames):
             cv2.imwrite(str(tmp_path / name / 'a' / f'{index:08d}.png'), frame)
     expected = [tof(*restored[t - 1 : t + 1], *truth[t - 1 : t + 1]) for t in range(1, len(truth))]
-    for num_workers in (0, 1, 0):  # the last time from the journal
+    for num_workers in (0, 1, 0):  # the last run reads from the journal
         run = EvaluationRun(
             ClipReader(tmp_path / 'gt'),
             {'ours': ClipReader(tmp_path / 'ours')},

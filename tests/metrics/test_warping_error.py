@@ -14,7 +14,7 @@ def constant_flow(x, y, size=(96, 128)):
 
 
 def reference(previous, current, before, after, *, ruder=False):
-    """The definition, written out over scipy's interpolation, with the flow of OpenCV itself."""
+    """Compute the warping error from its definition, using SciPy's interpolation and OpenCV's flow."""
     estimator = cv2.DISOpticalFlow_create(cv2.DISOPTICAL_FLOW_PRESET_MEDIUM)
     grey = [cv2.cvtColor(each, cv2.COLOR_BGR2GRAY) for each in (before, after)]
     forward, backward = (estimator.calc(*pair, None).astype(np.float64) for pair in (grey, grey[::-1]))
@@ -39,84 +39,84 @@ def reference(previous, current, before, after, *, ruder=False):
 
 
 @pytest.mark.parametrize(('dx', 'dy'), [(3, 1), (-2, 4), (0, 0)])
-def test_it_is_0_where_a_clip_moves_by_whole_pixels(moving, dx, dy):
+def test_error_is_zero_for_integer_translation(moving, dx, dy):
     previous, current = moving(dx, dy, 2)
     visible = visible_pixels(constant_flow(dx, dy), constant_flow(-dx, -dy))
-    assert visible.sum() == (96 - abs(dy)) * (128 - abs(dx))  # what leaves the frame does not count
+    assert visible.sum() == (96 - abs(dy)) * (128 - abs(dx))  # pixels that leave the frame are excluded
     assert error_along(previous, current, constant_flow(dx, dy), visible) == pytest.approx(0, abs=1e-15)
     if dx:
         assert error_along(previous, current, constant_flow(0, 0), visible) > 1
 
 
 @pytest.mark.parametrize('frames', ['gt', 'result'])
-def test_with_the_flow_of_dis_it_is_nearly_0_away_from_the_border(moving, frames):
+def test_error_with_dis_flow_is_near_zero_away_from_the_border(moving, frames):
     previous, current = moving(3, 1, 2)
     found = warping_error(previous, current, previous, current, frames=frames, crop='border', crop_border=16)
     assert 0 <= found < 0.05
     assert np.square(current / 255.0 - previous / 255.0).mean() * 1000 > 100 * found
 
 
-def test_the_scale_is_a_thousandth_of_squared_parts_of_255():
+def test_error_is_1000_times_the_normalized_mse():
     previous, current = np.full((20, 30, 3), 100, np.uint8), np.full((20, 30, 3), 151, np.uint8)
     everything = np.ones((20, 30), bool)
     assert error_along(previous, current, constant_flow(0, 0, (20, 30)), everything) == pytest.approx(40)
     previous[:, :15] = 151
-    everything[:5, :15] = False  # 225 of 525 pixels that count are equal
+    everything[:5, :15] = False  # 225 of the 525 remaining pixels are equal
     found = error_along(previous, current, constant_flow(0, 0, (20, 30)), everything)
     assert found == pytest.approx(40 * 300 / 525)
     cropped = error_along(previous, current, constant_flow(0, 0, (20, 30)), everything, crop='border', crop_border=6)
     assert cropped == pytest.approx(40 * 9 / 18)
 
 
-def test_what_an_object_covers_does_not_count():
-    """A square of 8x8 pixels moves by 5 to the right over a background that stands still."""
+def test_occluded_pixels_are_masked():
+    """An 8x8 square moves 5 pixels to the right over a static background."""
     forward, backward = np.zeros((2, 20, 32, 2), np.float32)
     forward[6:14, 4:12, 0], backward[6:14, 9:17, 0] = 5, -5
     expected = np.ones((20, 32), bool)
-    expected[6:14, 12:17] = False  # background that it covers; what it uncovers is not in the frame before
+    expected[6:14, 12:17] = False  # newly occluded background; disoccluded pixels are not in the previous frame
     np.testing.assert_array_equal(visible_pixels(forward, backward), expected)
 
 
 @pytest.mark.parametrize('ruder', [False, True])
-def test_it_is_the_definition_written_out(moving, ruder):
+def test_warping_error_matches_reference_implementation(moving, ruder):
     before, after = moving(3, 2, 2)
-    after[30:60, 40:80] = moving(-4, 1, 2)[1][30:60, 40:80]  # something of another motion
+    after[30:60, 40:80] = moving(-4, 1, 2)[1][30:60, 40:80]  # a patch with different motion
     previous, current = (cv2.GaussianBlur(each, (0, 0), 1) for each in (before, after))
     expected = reference(previous, current, before, after, ruder=ruder)
     found = warping_error(previous, current, before, after, mask='ruder' if ruder else 'consistency')
     assert found == pytest.approx(expected, rel=1e-6)
-    of_result = reference(previous, current, previous, current)
-    assert warping_error(previous, current, frames='result') == pytest.approx(of_result, rel=1e-6)
+    without_gt = reference(previous, current, previous, current)
+    assert warping_error(previous, current, frames='result') == pytest.approx(without_gt, rel=1e-6)
 
 
-def test_where_nothing_is_visible_there_is_no_value(moving):
+def test_frame_without_visible_pixels_raises_no_value_error(moving):
     previous, current = moving(0, 0, 2)
     visible = visible_pixels(constant_flow(200, 0), constant_flow(-200, 0))
     assert not visible.any()
-    with pytest.raises(NoValueError, match='no pixel of the frame before is visible'):
+    with pytest.raises(NoValueError, match='visible'):
         error_along(previous, current, constant_flow(200, 0), visible)
 
 
-def test_frames_that_do_not_do_are_refused(moving):
+def test_missing_mismatched_or_small_frames_are_rejected(moving):
     previous, current = moving(1, 0, 2)
-    with pytest.raises(InvalidValueError, match="needs its frames. Or take frames='result'") as caught:
+    with pytest.raises(InvalidValueError, match="frames='result'") as caught:
         warping_error(previous, current)
-    assert not isinstance(caught.value, NoValueError)  # which a protocol might leave out
+    assert not isinstance(caught.value, NoValueError)  # a protocol could silently skip that error
     with pytest.raises(InvalidValueError, match='different sizes'):
         warping_error(previous, current, previous[:50], current[:50])
     small = np.zeros((15, 40, 3), np.uint8)
-    with pytest.raises(InvalidValueError, match=r'DIS needs at least 16x16 pixels, got \(15, 40\)'):
+    with pytest.raises(InvalidValueError, match=r'DIS.*16x16.*\(15, 40\)'):
         warping_error(small, small, frames='result')
 
 
 @pytest.mark.parametrize('mask', ['consistency', 'ruder'])
-def test_flicker_is_the_warping_error_along_the_own_motion(moving, mask):
+def test_flicker_equals_warping_error_with_the_flow_of_the_result(moving, mask):
     previous, current = moving(3, 2, 2)
     expected = warping_error(previous, current, frames='result', mask=mask)
     assert flicker(previous, current, mask=mask) == expected > 0
 
 
-def test_brightness_that_jumps_is_found_by_flicker_beside_motion(moving):
+def test_flicker_detects_a_brightness_jump_despite_motion(moving):
     previous, current = moving(3, 1, 2)
     steady = flicker(previous, current, crop='border')
     jump = np.clip(current.astype(int) + 10, 0, 255).astype(np.uint8)
