@@ -1,4 +1,4 @@
-"""``dlvr evaluate``: compare restored clips of any methods, with their ground truth or without one."""
+"""``dlvr evaluate``: compute metrics for the restored clips of several methods, with or without ground truth."""
 
 import argparse
 import re
@@ -26,71 +26,86 @@ if TYPE_CHECKING:
 
 _JOURNAL = '.measured.jsonl'
 _BICUBIC = 'bicubic'
-_DEFAULT_METRICS = ('psnr', 'ssim', 'tof')  # where there is ground truth
+_DEFAULT_METRICS = ('psnr', 'ssim', 'tof')  # if ground truth is available
 _NETWORKS: dict[WeightedNetwork, tuple[str, str]] = {
-    'lpips': ('LPIPS', 'weights of the trunk of LPIPS'),
-    'dists': ('DISTS', 'weights of VGG16, the trunk of DISTS'),
-    'raft': ('flow of RAFT', 'weights of RAFT, for --warping-flow raft'),
+    'lpips': ('LPIPS', 'backbone weights for LPIPS'),
+    'dists': ('DISTS', 'VGG16 backbone weights for DISTS'),
+    'raft': ('RAFT', 'RAFT weights for --warping-flow raft'),
 }
 
 
 def add_parser(commands: Any) -> None:
-    """Add the subcommand to those of ``dlvr``."""
+    """Add the ``evaluate`` subcommand to the ``dlvr`` parser."""
     parser = commands.add_parser(
         'evaluate',
-        help='compare restored clips, with their ground truth or without one',
-        description='Compare the results of any number of methods with the ground truth or, without --gt, by what can '
-        'be measured of them alone. A result is a folder of clip folders with frames (8-bit RGB), an LMDB, or a folder '
-        'of video files. With --out, a run that was stopped goes on where it was.',
+        help='compute metrics for restored clips, with or without ground truth',
+        description='Evaluate the results of one or more methods against the ground truth. Without --gt, only '
+        'no-reference metrics are computed. Each result can be a folder with one subfolder of 8-bit RGB frames per '
+        'clip, an LMDB dataset, or a folder of video files. With --out, progress is saved, and running the same '
+        'command again resumes an interrupted evaluation.',
     )
-    parser.add_argument('--gt', type=input_path, metavar='DIR', help='ground truth')
+    parser.add_argument('--gt', type=input_path, metavar='DIR', help='ground-truth clips')
     parser.add_argument(
         '--input',
         type=input_path,
         metavar='DIR',
-        help='low-quality input of all results, for the metric consistency and the page',
+        help='low-quality input clips, used for the consistency metric and shown in the HTML report',
     )
     parser.add_argument(
-        '--results', type=input_text, nargs='+', required=True, metavar='NAME=DIR', help='clips of each method'
+        '--results',
+        type=input_text,
+        nargs='+',
+        required=True,
+        metavar='NAME=DIR',
+        help='name and restored clips of each method',
     )
     parser.add_argument(
-        '--bicubic', action='store_true', help='add the baseline: --input, enlarged by bicubic interpolation'
+        '--bicubic', action='store_true', help='add a baseline that upscales --input with bicubic interpolation'
     )
-    parser.add_argument('--clips', nargs='+', metavar='CLIP', help='clips to compare (default: all)')
+    parser.add_argument('--clips', nargs='+', metavar='CLIP', help='clips to evaluate (default: all)')
     parser.add_argument(
         '--match',
         choices=get_args(Match),
         default='name',
-        help='match frames by their names, or by their order (default: name)',
+        help='match frames by file name or by order (default: name)',
     )
     parser.add_argument(
         '--metrics',
         nargs='+',
         metavar='METRIC',
-        help=f'some of those below (default: {" ".join(_DEFAULT_METRICS)}; without --gt all that need no ground truth)',
+        help=f'metrics to compute, from the list below (default: {" ".join(_DEFAULT_METRICS)}, or all no-reference '
+        'metrics without --gt)',
     )
     parser.add_argument(
         '--missing',
         choices=get_args(MissingPolicy),
         default='error',
-        help='if weights or a program are missing: stop with an error, or measure the other metrics (default: error)',
+        help='whether to fail or skip a metric if its weights or external program are missing (default: error)',
     )
-    parser.add_argument('--out', type=Path, metavar='DIR', help='folder for metrics.json, .csv, table.md and table.tex')
+    parser.add_argument(
+        '--out', type=Path, metavar='DIR', help='output folder for metrics.json, metrics.csv, table.md and table.tex'
+    )
     add_jobs(parser)
-    parser.add_argument('--allow-cut-videos', action='store_true', help='compare the readable part of truncated videos')
-    parser.add_argument('--device', help='cpu or cuda (default: cuda if there is a GPU)')
+    parser.add_argument(
+        '--allow-cut-videos', action='store_true', help='evaluate the readable part of truncated videos'
+    )
+    parser.add_argument('--device', help='device to compute metrics on: cpu or cuda (default: cuda if available)')
     parser.format_help = partial(_with_metrics, parser.format_help)
-    _add_protocol(parser.add_argument_group('protocol', 'The defaults are those of the paper.'))
-    weights = parser.add_argument_group('weights', 'By default the published ones, from the cache or by download.')
+    _add_protocol(parser.add_argument_group('evaluation protocol', 'The defaults follow the paper.'))
+    weights = parser.add_argument_group(
+        'metric weights', 'By default, the published weights are used. They are downloaded if they are not cached.'
+    )
     for name, (label, content) in _NETWORKS.items():
-        weights.add_argument(f'--{name}-weights', type=Path, metavar='FILE', help=f'{content}, as torchvision has them')
+        weights.add_argument(f'--{name}-weights', type=Path, metavar='FILE', help=f'{content}, in torchvision format')
         weights.add_argument(
-            f'--{name}-random-weights', action='store_true', help=f'take random ones; the result is no {label}'
+            f'--{name}-random-weights',
+            action='store_true',
+            help=f'use random {label} weights for testing (the scores are not meaningful)',
         )
 
 
 def _with_metrics(format_help: Callable[[], str]) -> str:
-    """Return a help page with a table of all metrics, which take seconds to load."""
+    """Return the help text followed by a table of all metrics, which are imported lazily because that is slow."""
     from dlvr_plugin.registration import register
 
     register()
@@ -102,11 +117,11 @@ def _with_metrics(format_help: Callable[[], str]) -> str:
 
 
 def _add_protocol(group: Any) -> None:
-    """Add an argument for each field of the protocol, as its annotation, default and line of documentation say."""
+    """Add an argument for each ``Protocol`` field, using the field's annotation, default and docstring entry."""
     for field in fields(Protocol):
         annotation = get_type_hints(Protocol)[field.name]
-        found = re.search(rf'^ +{field.name}: (.*(?:\n {{12,}}.*)*)', Protocol.__doc__ or '', re.MULTILINE)
-        doc = ' '.join(found[1].split()) if found else ''
+        found = re.search(rf'^( +){field.name}: (.*(?:\n\1 +.*)*)', Protocol.__doc__ or '', re.MULTILINE)
+        doc = ' '.join(found[2].split()) if found else ''
         kind = {'choices': get_args(annotation)} if get_args(annotation) else {'type': annotation, 'metavar': 'N'}
         group.add_argument(
             f'--{field.name.replace("_", "-")}',
@@ -117,7 +132,7 @@ def _add_protocol(group: Any) -> None:
 
 
 def run(args: argparse.Namespace) -> None:
-    """Measure, print the table, and write the files."""
+    """Run the evaluation, print the results table and write the output files."""
     from dlvr_plugin.cli.resolve import parse_results
     from dlvr_plugin.clips.clip_reader import ClipReader
     from dlvr_plugin.core.folder_lock import FolderLock, lock_inside
@@ -141,7 +156,7 @@ def run(args: argparse.Namespace) -> None:
     check_references(specs, has_truth=gt is not None, has_input=lq is not None)  # before weights are loaded
     missing = _find_missing(specs, load, args.missing)
     measured = [spec for spec in specs if spec.name not in missing]
-    advice = 'Wait until it ends, or choose another folder with --out.'
+    advice = 'Wait for the other process to finish, or choose a different folder with --out.'
     with FolderLock(lock_inside(args.out), args.out, advice) if args.out else nullcontext():
         if args.out:
             check_folder(args.out)
@@ -162,26 +177,30 @@ def run(args: argparse.Namespace) -> None:
             match=args.match,
         )
         if args.out:
-            append_line(args.out / _JOURNAL, '')  # what cannot be written is found before the work, not after it
+            append_line(args.out / _JOURNAL, '')  # fail early if the output folder is not writable
         evaluation = run.run()
         sys.stdout.write(format_terminal(evaluation, styled=sys.stdout.isatty()))
         if args.out:
             write_evaluation(args.out, evaluation)
-            LOG.info(f'{args.out}: metrics.json, metrics.csv, table.md, table.tex. Next: dlvr report {args.out}')
+            LOG.info(
+                f'Wrote metrics.json, metrics.csv, table.md and table.tex to {args.out}. Next: dlvr report {args.out}'
+            )
 
 
 def _make_bicubic(
     args: argparse.Namespace, larger: 'ClipReader', lq: 'ClipReader | None', results: 'Mapping[str, ClipReader]'
 ) -> 'dict[str, ClipReader]':
-    """Write the baseline below the folder of the evaluation, and return it by its name."""
+    """Write the bicubic baseline to the output folder and return its clips, keyed by method name."""
     from dlvr_plugin.clips.clip_reader import ClipReader
     from dlvr_plugin.core.outputs import check_not_input
     from dlvr_plugin.evaluation.bicubic import enlarge_clips, find_scale
 
     if lq is None or args.out is None:
-        raise InvalidValueError('--bicubic needs --input, the clips to enlarge, and --out, where they are written.')
+        raise InvalidValueError('--bicubic requires --input (the clips to upscale) and --out (where to save them).')
     if _BICUBIC in results:
-        raise InvalidValueError(f'--bicubic: --results has the name {_BICUBIC}, too. Leave out one of them.')
+        raise InvalidValueError(
+            f'--results already contains a method named {_BICUBIC}. Rename that method or omit --bicubic.'
+        )
     folder = args.out / _BICUBIC
     check_not_input(folder, [each.root for each in (larger, *results.values())])
     enlarge_clips(lq, folder, scale=find_scale(lq, larger), clips=args.clips)
@@ -203,7 +222,11 @@ def _load_network(args: argparse.Namespace, protocol: Protocol, device: str, spe
 def _find_missing(
     specs: 'Sequence[MetricSpec]', load: 'Callable[[MetricSpec], MetricNetwork]', policy: MissingPolicy
 ) -> dict[str, str]:
-    """Return the metrics that cannot be measured here, and why; DataError where none may be missing, or all are."""
+    """Return the metrics whose weights or external program are missing, with the reason for each.
+
+    Raises:
+        DataError: If a metric is unavailable and the policy is 'error', or if all metrics are unavailable.
+    """
     missing: dict[str, str] = {}
     for spec in specs:
         try:
@@ -215,16 +238,16 @@ def _find_missing(
             if policy == 'error' or len(missing) + 1 == len(specs):
                 raise
             missing[spec.name] = str(error)
-            LOG.warning(f'{spec.label} is left out: {error}')
+            LOG.warning(f'Skipping {spec.label}: {error}')
     return missing
 
 
 def _find_device(name: str | None) -> 'torch.device | None':
-    """Return the GPU to use, None for the CPU."""
+    """Return the GPU to use, or None for the CPU."""
     import torch
 
     if name not in (None, 'cpu', 'cuda'):
         raise InvalidValueError(f'--device must be cpu or cuda, got {name!r}.')
     if name == 'cuda' and not torch.cuda.is_available():
-        raise InvalidValueError('--device cuda: no GPU can be used here. Leave it out for the CPU.')
+        raise InvalidValueError('--device cuda was requested, but no GPU is available. Omit --device to use the CPU.')
     return torch.device('cuda') if name != 'cpu' and torch.cuda.is_available() else None

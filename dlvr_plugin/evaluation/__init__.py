@@ -1,1 +1,1 @@
-"""Evaluations of restored clips and validation of models: one protocol, one measuring core."""
+"""Evaluation of restored clips and validation of models, using a shared protocol and metric computation."""

@@ -1,4 +1,4 @@
-"""The baseline of every comparison: low-quality clips, enlarged by bicubic interpolation."""
+"""The bicubic baseline: low-quality clips upscaled with bicubic interpolation."""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -18,11 +18,14 @@ imresize = from_basicsr('utils.matlab_functions', 'imresize')
 
 
 def enlarge_clips(source: ClipReader, target: Path, *, scale: int = 4, clips: Sequence[str] | None = None) -> None:
-    """Write a PNG for each frame, in a folder for each clip, enlarged as MATLAB does it; an older one is replaced.
+    """Upscale clips with MATLAB-style bicubic interpolation and save them as PNG frames, one folder per clip.
+
+    Frames written by an earlier run are overwritten.
 
     Raises:
-        DataError: A frame cannot be read. OSError: One cannot be written, or its path is taken by a foreign file.
-        InvalidValueError: The target contains the source.
+        DataError: If a frame cannot be read.
+        OSError: If a frame cannot be written, or its path is occupied by a file that this tool did not create.
+        InvalidValueError: If the target folder contains the source.
     """
     check_not_input(target, [source.root])
     for clip in clips or source.names:
@@ -37,19 +40,19 @@ def enlarge_clips(source: ClipReader, target: Path, *, scale: int = 4, clips: Se
 
 
 def find_scale(source: ClipReader, larger: ClipReader) -> int:
-    """Return how many times larger the frames of the first clip that both have are.
+    """Return the scale factor between two sets of clips, based on the first clip that they have in common.
 
     Raises:
-        DataError: They have no clip in common, or no whole factor lies between them.
+        DataError: If there is no common clip, or the scale factor is not an integer.
     """
     clip = next((name for name in source.names if name in larger.names), None)
     if clip is None:
-        raise DataError(f'{source.root} and {larger.root} have no clip of one name. Give them the same names.')
+        raise DataError(f'{source.root} and {larger.root} have no clip in common. Use the same clip names in both.')
     low, high = (next(each.read_frames(clip, 0, 1)).shape[:2] for each in (source, larger))
     scale = scale_between(low, high)
     if scale is None:
         raise DataError(
-            f'clip {clip}: frames of {larger.root} have {high[1]}x{high[0]} pixels, no whole multiple of the '
-            f'{low[1]}x{low[0]} of {source.root}.'
+            f'Clip {clip}: the frame size {high[1]}x{high[0]} in {larger.root} is not an integer multiple of the frame '
+            f'size {low[1]}x{low[0]} in {source.root}.'
         )
     return scale

@@ -1,4 +1,4 @@
-"""Bootstrap intervals of means over frames and clips."""
+"""Means over frames and clips, and their bootstrap confidence intervals."""
 
 from collections.abc import Iterator, Sequence
 
@@ -8,18 +8,18 @@ from dlvr_plugin.core.choices import Average
 from dlvr_plugin.evaluation.evaluation_file import Interval
 
 MIN_CLIPS = 3
-"""Clips that an interval over clips takes: that of two would be their values."""
+"""Minimum number of clips for a confidence interval over clips. With two, the bounds would just be their values."""
 
 DRAWS, SEED = 2000, 0
 
 _LEVEL = 0.95
-_BLOCK = 2**17  # frames drawn at a time: all draws of a long clip would neither fit the cache nor, some day, the memory
+_BLOCK = 2**17  # frames sampled per block; all resamples of a long clip would not fit in the cache, or even in memory
 
 
 def mean_over_clips(values: Sequence[Sequence[float]], average: Average) -> float:
-    """Return the mean of frames (by clip) as the protocol averages: over clips of their means, or over all frames.
+    """Average per-frame values, grouped by clip, as the mean of the clip means ('clip') or over all frames ('frame').
 
-    Infinite values, such as the PSNR of frames that equal the ground truth, are left out unless there are no others.
+    Infinite values, such as the PSNR of frames that equal the ground truth, are excluded unless all are infinite.
     """
     if average == 'frame':
         return _mean(np.concatenate([np.asarray(clip) for clip in values]))
@@ -32,15 +32,17 @@ def _mean(values: np.ndarray) -> float:
 
 
 def bootstrap_intervals(values: Sequence[Sequence[float]], average: Average) -> Interval:
-    """Return intervals that hold the mean with 95 % by the percentile bootstrap.
+    """Return 95% confidence intervals of the mean, using the percentile bootstrap.
+
+    Infinite values are excluded, as they are from the mean.
 
     Returns:
-        'frames': frames of each clip are drawn anew, clips stay; how sure the mean is for these clips. Neighbouring
-        frames are alike, which makes it narrower than it should be. 'clips': clips are drawn anew; how sure it is for
-        clips of this kind. None where there is only one frame to draw, or for less than ``MIN_CLIPS`` clips. Infinite
-        values are left out, as of the mean.
+        Two intervals. 'frames' resamples the frames within each clip and estimates the uncertainty for these specific
+        clips. It tends to be too narrow, because neighboring frames are correlated. It is None if no clip has more
+        than one frame. 'clips' resamples the clips and estimates the uncertainty for similar clips in general. It is
+        None if there are fewer than ``MIN_CLIPS`` clips.
 
-    Source: Efron, Bootstrap methods: another look at the jackknife; 2000 draws, seed 0.
+    Source: Efron, Bootstrap methods: another look at the jackknife; 2000 resamples, seed 0.
     """
     clips = [np.asarray(clip, np.float64) for clip in values]
     clips = [clip[np.isfinite(clip)] for clip in clips if np.isfinite(clip).any()]
@@ -48,7 +50,7 @@ def bootstrap_intervals(values: Sequence[Sequence[float]], average: Average) -> 
     weights = np.array([len(clip) if average == 'frame' else 1 for clip in clips], np.float64)
     frames = clips_interval = None
     if any(len(clip) > 1 for clip in clips):
-        # (clips, draws): the mean of each clip's drawn frames
+        # (clips, resamples): the mean of each clip's resampled frames
         means = np.stack([np.concatenate(list(_draw_means(clip, rng))) for clip in clips])
         frames = interval_of(weights @ means / weights.sum())
     if len(clips) >= MIN_CLIPS:
@@ -59,7 +61,7 @@ def bootstrap_intervals(values: Sequence[Sequence[float]], average: Average) -> 
 
 
 def _draw_means(frames: np.ndarray, rng: np.random.Generator) -> Iterator[np.ndarray]:
-    """Yield the means of all draws in blocks; the generator gives the same numbers as for all of them at once."""
+    """Yield the means of all resamples in blocks. The random numbers are the same as without blocking."""
     at_once = max(_BLOCK // len(frames), 1)
     for start in range(0, DRAWS, at_once):
         num_draws = min(at_once, DRAWS - start)
@@ -67,6 +69,6 @@ def _draw_means(frames: np.ndarray, rng: np.random.Generator) -> Iterator[np.nda
 
 
 def interval_of(means: np.ndarray) -> list[float]:
-    """Return what holds the middle 95 % of the means of all draws."""
+    """Return the bounds of the central 95% of the bootstrap means."""
     tail = (1 - _LEVEL) / 2
     return [float(bound) for bound in np.quantile(means, (tail, 1 - tail))]

@@ -1,4 +1,4 @@
-"""The frames that an evaluation measured: opened again, and known to be the same."""
+"""Access to the frames of a finished evaluation, with checks that they have not changed since."""
 
 from collections.abc import Iterator, Sequence
 from typing import Any
@@ -13,10 +13,10 @@ from dlvr_plugin.ops.resize import enlarge_image
 
 
 class EvaluatedClips:
-    """Clips of a method of an evaluation, of its ground truth, or of the low-quality input; see ``open_all``.
+    """The clips of one method, the ground truth or the low-quality input in an evaluation. See ``open_all``.
 
     Raises:
-        DataError: Its frames cannot be read any more.
+        DataError: If the frames can no longer be read.
     """
 
     def __init__(self, evaluation: Evaluation, name: str) -> None:
@@ -26,26 +26,26 @@ class EvaluatedClips:
             entry = evaluation['input'] if name == INPUT else evaluation['methods'][name]
         root, self._measured = entry['root'], entry['clips']
         try:
-            self.clips = ClipReader(root, allow_cut_videos=True)  # what was evaluated, its hashes say
+            self.clips = ClipReader(root, allow_cut_videos=True)  # the hashes verify that the content is the same
         except DataError as error:
             raise DataError(
-                f'The frames of {name} cannot be read from {root} any more: {error} Move them back, or run dlvr '
+                f'The frames of {name} can no longer be read from {root}: {error} Move them back, or run dlvr '
                 'evaluate again.'
             ) from error
         self.clips.name_like(list(evaluation['clips']))
 
     def check(self, clip: str) -> None:
-        """Demand the clip as it was measured: pictures of others would stand beside wrong numbers.
+        """Check that a clip is unchanged since the evaluation, so that the displayed frames match the metrics.
 
         Raises:
-            DataError: It is missing, or is not what it was when it was evaluated.
+            DataError: If the clip is missing or has changed.
         """
         frames = self._evaluation['clips'][clip]['frames']
         num_found = self.clips.num_frames(clip) if clip in self.clips.names else 0
         if num_found != len(frames):
             raise DataError(
-                f'{self.name}: clip {clip} in {self.clips.root} has {num_found} frames; expected {len(frames)}, as it '
-                'had when it was evaluated. Put back what is missing, or run dlvr evaluate again.'
+                f'{self.name}: clip {clip} in {self.clips.root} has {num_found} frames, but had {len(frames)} when it '
+                'was evaluated. Restore the original frames, or run dlvr evaluate again.'
             )
         recorded, listed = self._measured[clip]['sha256'], self.clips.hash_list()
         found = listed if listed and recorded.keys() == listed.keys() else self.clips.hash_files(clip)
@@ -57,61 +57,61 @@ class EvaluatedClips:
                 )
 
     def warn_of_mere_list(self, clips: Sequence[str]) -> None:
-        """Say where it cannot be told whether the frames of an LMDB are those that were evaluated."""
+        """Warn if changes to an LMDB dataset cannot be detected because only its frame list was hashed."""
         listed = self.clips.hash_list()
-        is_mere = listed and any(self._measured[clip]['sha256'].keys() == listed.keys() for clip in clips)
-        if is_mere and not self.clips.list_has_checksums():
+        is_list_only = listed and any(self._measured[clip]['sha256'].keys() == listed.keys() for clip in clips)
+        if is_list_only and not self.clips.list_has_checksums():
             get_root_logger().warning(
-                f'{self.name}: whether the frames of {self.clips.root} have changed since they were evaluated cannot '
-                'be told, because an older version kept no more than their list. Run dlvr evaluate again to be sure.'
+                f'{self.name}: cannot verify that the frames in {self.clips.root} are unchanged since the evaluation, '
+                'because an older version recorded only the frame list. Run dlvr evaluate again to be sure.'
             )
 
     @property
     def scale(self) -> int:
-        """How many times as large frames are shown."""
+        """The factor by which the frames are upscaled for display."""
         return self._evaluation['input']['scale'] if self.name == INPUT else 1
 
     @property
     def label(self) -> str:
-        """What the clips are called where they are shown."""
+        """The display name of the clips."""
         return input_label(self.scale) if self.name == INPUT else self.name
 
     def read_shown(self, clip: str) -> Iterator[np.ndarray]:
-        """Yield the frames of a clip as they are shown, all of the size of the results: (h, w, 3), BGR, uint8.
+        """Yield a clip's frames for display, upscaled to the size of the results: (h, w, 3), BGR, uint8.
 
         Raises:
-            DataError: A frame cannot be read, or the input has one of another size.
+            DataError: If a frame cannot be read, or an input frame has the wrong size.
         """
         size = tuple(self._evaluation['clips'][clip]['size'])
         for index, image in enumerate(self.clips.read_frames(clip)):
             found = tuple(self.scale * side for side in image.shape[:2])
             if self.name == INPUT and found != size:
                 raise DataError(
-                    f'{self.clips.where(clip, index)} of the input is {image.shape[:2]} (h, w), {self.scale} times as '
-                    f'large {found}; expected {size}, as the results have it.'
+                    f'Input frame {self.clips.where(clip, index)} has size {image.shape[:2]} (h, w), or {found} after '
+                    f'{self.scale}x upscaling, but the results have size {size}.'
                 )
             yield enlarge_image(image, self.scale)
 
 
 def open_all(evaluation: Evaluation) -> list[EvaluatedClips]:
-    """Return the clips of all methods, then those of the low-quality input and of the ground truth as far as known.
+    """Open the clips of all methods, followed by the low-quality input and the ground truth if they were recorded.
 
     Raises:
-        DataError: Frames cannot be read any more.
+        DataError: If any frames can no longer be read.
     """
     references = [name for name, key in ((INPUT, 'input'), (GROUND_TRUTH, 'gt_root')) if key in evaluation]
     return [EvaluatedClips(evaluation, name) for name in (*evaluation['methods'], *references)]
 
 
 def choose_clips(evaluation: Evaluation, wanted: Sequence[str] | None) -> list[str]:
-    """Return the clips that are wanted, in the order of the evaluation; None stands for all.
+    """Return the requested clip names in the order of the evaluation. None selects all clips.
 
     Raises:
-        InvalidValueError: The evaluation does not have one of them.
+        InvalidValueError: If a requested clip is not in the evaluation.
     """
     clips = list(evaluation['clips'])
     if unknown := [clip for clip in wanted or [] if clip not in clips]:
         raise InvalidValueError(
-            f'The evaluation has no clip {", ".join(unknown)}; expected some of {", ".join(clips)}.'
+            f'The evaluation has no clip {", ".join(unknown)}. Available clips: {", ".join(clips)}.'
         )
     return [clip for clip in clips if not wanted or clip in wanted]

@@ -1,4 +1,4 @@
-"""Content of JSON files read by a type, with the keys of the first thing in it that is not as the type has it."""
+"""Validation of JSON content against a type, with errors that give the key path of the first invalid value."""
 
 import functools
 from typing import TYPE_CHECKING, Any
@@ -11,17 +11,20 @@ if TYPE_CHECKING:
 
 
 def read_content(content: Any, kind: Any, *, is_strict: bool = True) -> Any:
-    """Return content as a type has it; unless that is strict, or the type is, text may stand for numbers, and the like.
+    """Validate JSON content against the type ``kind`` and return the parsed value.
+
+    If neither ``is_strict`` nor the type itself requires strict validation, values are coerced, for example from
+    strings to numbers.
 
     Raises:
-        DataError: It is not of this type.
+        DataError: If the content does not match the type.
 
     >>> read_content({'a': [1, 'x']}, dict[str, list[int]])
     Traceback (most recent call last):
     ...
-    dlvr_plugin.core.errors.DataError: a.1: Input should be a valid integer, got 'x' (text)
+    dlvr_plugin.core.errors.DataError: a.1: Input should be a valid integer, got 'x' (a string)
     """
-    from pydantic import ValidationError  # takes long, and is not needed for --help
+    from pydantic import ValidationError  # slow to import, and not needed for --help
 
     try:
         return _adapter(kind).validate_python(content, strict=is_strict or None)
@@ -29,7 +32,7 @@ def read_content(content: Any, kind: Any, *, is_strict: bool = True) -> Any:
         problem = error.errors(include_url=False)[0]
         got = '' if problem['type'] == 'missing' else f', got {describe(problem["input"])}'
         message = f'{".".join(map(str, problem["loc"]))}: {problem["msg"]}{got}'.removeprefix(': ')
-        raise DataError(message.encode(errors='backslashreplace').decode()) from error  # halves of surrogate pairs
+        raise DataError(message.encode(errors='backslashreplace').decode()) from error  # escapes lone surrogates
 
 
 @functools.cache

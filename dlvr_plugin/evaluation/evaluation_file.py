@@ -1,4 +1,4 @@
-"""``metrics.json``: what an evaluation found, frame by frame, and how."""
+"""The ``metrics.json`` format, which stores the per-frame results and the protocol of an evaluation."""
 
 import json
 import math
@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Annotated, Any, cast
 
 from annotated_types import Len
-from typing_extensions import NotRequired, TypedDict  # pydantic takes that of typing from Python 3.12 on
+from typing_extensions import NotRequired, TypedDict  # pydantic only supports typing.TypedDict on Python 3.12+
 
 from dlvr_plugin.core.declarations import Range
 from dlvr_plugin.core.errors import DataError, InvalidValueError
@@ -20,22 +20,22 @@ FILE_NAME = 'metrics.json'
 FORMAT = 1
 
 GROUND_TRUTH = 'GT'
-"""Name of the ground truth in figures and reports; no method may have it."""
+"""Name of the ground truth in figures and reports. Methods cannot use this name."""
 
 INPUT, ENLARGED_INPUT = 'Input', 'Input (bicubic)'
-"""Names of the low-quality input, the second where it is shown enlarged; beside one, no method may have them."""
+"""Names of the low-quality input at its original and upscaled size. Reserved if the evaluation has an input."""
 
 
 Count = Annotated[int, Range(minimum=1, maximum=2**31 - 1)]
 Value = Annotated[float, Range(minimum=-math.inf)]
-"""Any number; infinity is the PSNR of equal frames."""
+"""Any number, including infinity, which is the PSNR of identical frames."""
 
 
 class MetricEntry(TypedDict):
-    """What a metric is.
+    """Display metadata of a metric.
 
-    ``label`` is its name in tables, ``direction`` says which values are better, ``decimals`` how many a table shows,
-    ``unit`` is empty where there is none.
+    ``label`` is the name shown in tables, and ``decimals`` is the number of decimal places. ``direction`` specifies
+    whether higher or lower values are better. ``unit`` is empty for unitless metrics.
     """
 
     label: str
@@ -45,10 +45,10 @@ class MetricEntry(TypedDict):
 
 
 class ClipEntry(TypedDict):
-    """A clip that was compared.
+    """Metadata of an evaluated clip.
 
-    ``size`` is (height, width), ``frames`` the names of all frames in the order of time, ``frame_rate`` None where the
-    files do not say it, ``sha256`` a digest for each of the files of the ground truth, where there is one.
+    ``size`` is (height, width), and ``frames`` lists the frame names in temporal order. ``frame_rate`` is None if the
+    files do not specify it. ``sha256`` maps each ground-truth file to its digest, if there is ground truth.
     """
 
     size: Annotated[list[Count], Len(2, 2)]
@@ -58,10 +58,10 @@ class ClipEntry(TypedDict):
 
 
 class ClipResult(TypedDict):
-    """A clip of a method.
+    """Results of one method on one clip.
 
-    ``mean`` has one value a metric; ``frames`` one a metric and frame, None where the protocol leaves the frame out or
-    the metric has none (the first frame of a temporal one).
+    ``mean`` has one value per metric, and ``frames`` has one value per metric and frame. A value is None if the
+    protocol skips the frame or the metric is undefined for it, such as a temporal metric on the first frame.
     """
 
     mean: dict[str, Value]
@@ -70,14 +70,14 @@ class ClipResult(TypedDict):
 
 
 class Interval(TypedDict):
-    """Bootstrap intervals of a mean, lower and upper bound; None where there is too little to draw from."""
+    """Lower and upper bounds of the bootstrap confidence intervals of a mean, or None if there is too little data."""
 
     frames: Annotated[list[Value], Len(2, 2)] | None
     clips: Annotated[list[Value], Len(2, 2)] | None
 
 
 class MethodEntry(TypedDict):
-    """What a method reached; ``mean`` holds the numbers of the table."""
+    """Results of one method. ``mean`` contains the values shown in the results table."""
 
     root: str
     mean: dict[str, Value]
@@ -86,13 +86,13 @@ class MethodEntry(TypedDict):
 
 
 class FileHashes(TypedDict):
-    """A clip of the low-quality input: a digest for each of its files."""
+    """The digest of each file of a low-quality input clip."""
 
     sha256: dict[str, str]
 
 
 class InputEntry(TypedDict):
-    """The low-quality clips that all results were made of; these are ``scale`` times as large."""
+    """The low-quality input clips of all methods. The results are ``scale`` times as large."""
 
     root: str
     scale: Count
@@ -100,9 +100,9 @@ class InputEntry(TypedDict):
 
 
 class Evaluation(TypedDict):
-    """The whole file; methods, metrics and clips stand in the order in which they were asked for.
+    """The content of ``metrics.json``. Methods, metrics and clips are in the order in which they were requested.
 
-    Without ground truth there is no ``gt_root``, and the clips have no ``sha256``.
+    An evaluation without ground truth has no ``gt_root``, and its clips have no ``sha256``.
     """
 
     format: int
@@ -116,23 +116,23 @@ class Evaluation(TypedDict):
 
 
 def input_label(scale: int) -> str:
-    """Return what the low-quality input is called where it is shown ``scale`` times as large."""
+    """Return the display name of the low-quality input when it is upscaled by ``scale``."""
     return ENLARGED_INPUT if scale > 1 else INPUT
 
 
 def check_method_names(names: Iterable[str]) -> None:
-    """Demand that no method is called as the low-quality input beside it is.
+    """Check that no method uses a name that is reserved for the low-quality input.
 
     Raises:
-        InvalidValueError: One is.
+        InvalidValueError: If a name is reserved.
     """
     for name in names:
         if name in (INPUT, ENLARGED_INPUT):
-            raise InvalidValueError(f'The name {name} stands for the low-quality input. Choose another one.')
+            raise InvalidValueError(f'The name {name} is reserved for the low-quality input. Choose a different name.')
 
 
 def format_json(content: Any) -> str:
-    """Return an evaluation, or anything else, as JSON; infinity (PSNR of equal frames) is the number 1e999."""
+    """Serialize an evaluation or other data as JSON. Infinity (the PSNR of identical frames) is written as 1e999."""
     text = json.dumps(_mark_infinities(content), indent=1, allow_nan=False)
     return text.replace(f'"{_INFINITY}"', '1e999') + '\n'
 
@@ -149,34 +149,35 @@ def _mark_infinities(value: Any) -> Any:
 
 
 def read_evaluation(folder: str | Path) -> Evaluation:
-    """Read the file of an evaluation, which ``dlvr evaluate --out`` wrote into a folder.
+    """Read the ``metrics.json`` file from an output folder of ``dlvr evaluate --out``.
 
     Raises:
-        DataError: It is missing, no regular file, damaged, edited so that it is none any more, or of another version.
+        DataError: If the file is missing, is not a regular file, is corrupt, has invalid content, or has a different
+            format version.
     """
     path = Path(folder)
     if path.is_dir() or not path.exists():
         path /= FILE_NAME
     if not path.exists():
-        raise DataError(f'{path} is missing: {folder} is not the output of dlvr evaluate --out.')
+        raise DataError(f'{path} does not exist: {folder} is not an output folder of dlvr evaluate --out.')
     try:
         content = read_json(path)
     except DataError as error:
         raise DataError(f'{error} Run dlvr evaluate again.') from error
     if not isinstance(content, dict) or content.get('format') != FORMAT:
-        raise DataError(f'{path} is no evaluation of format {FORMAT}. Run dlvr evaluate again.')
+        raise DataError(f'{path} is not an evaluation file in format version {FORMAT}. Run dlvr evaluate again.')
     try:
         check_evaluation(content)
     except DataError as error:
-        raise DataError(f'{path} is damaged, or was edited: {error}. Run dlvr evaluate again.') from error
+        raise DataError(f'{path} is corrupt or was edited: {error}. Run dlvr evaluate again.') from error
     return cast(Evaluation, content)
 
 
 def check_evaluation(content: Any) -> None:
-    """Demand an evaluation.
+    """Check that parsed JSON content is a valid evaluation.
 
     Raises:
-        DataError: Something is not as evaluations have it; its keys are named.
+        DataError: If a value is invalid. The message gives its key path.
     """
     read_content(content, Evaluation)
     for problem in _find_contradictions(content):
@@ -184,11 +185,11 @@ def check_evaluation(content: Any) -> None:
 
 
 def _find_contradictions(evaluation: Evaluation) -> Iterator[str]:
-    """Yield where metrics, clips and frames are not those that the file begins with."""
+    """Yield a message for each section that is inconsistent with the declared metrics, clips and frames."""
     clips = evaluation['clips']
     for clip, entry in clips.items():
         if ('sha256' in entry) != ('gt_root' in evaluation):
-            yield f'clips.{clip}.sha256 goes with gt_root, and one of them is missing'
+            yield f'clips.{clip}.sha256 and gt_root must either both be present or both be absent'
     for where, section, expected in _list_sections(evaluation):
         if section.keys() != expected.keys():
             yield f'{where}: expected {", ".join(expected) or "nothing"}, got {", ".join(section) or "nothing"}'
@@ -196,11 +197,11 @@ def _find_contradictions(evaluation: Evaluation) -> Iterator[str]:
         for metric, values in result['clips'][clip]['frames'].items():
             if len(values) != (number := len(clips[clip]['frames'])):
                 where = f'methods.{method}.clips.{clip}.frames.{metric}'
-                yield f'{where}: expected a list of {number}, got a list of {len(values)}'
+                yield f'{where}: expected {number} values, got {len(values)}'
 
 
 def _list_sections(evaluation: Evaluation) -> Iterator[tuple[str, Mapping[str, Any], Mapping[str, Any]]]:
-    """Yield sections that have an entry for each clip or metric: keys, the section, and what has the same keys."""
+    """Yield the key path, content and a mapping with the expected keys for each per-clip or per-metric section."""
     metrics, clips = evaluation['metrics'], evaluation['clips']
     if 'input' in evaluation:
         yield 'input.clips', evaluation['input']['clips'], clips
@@ -209,6 +210,6 @@ def _list_sections(evaluation: Evaluation) -> Iterator[tuple[str, Mapping[str, A
         yield f'{where}.clips', result['clips'], clips
         yield f'{where}.mean', result['mean'], metrics
         yield f'{where}.intervals', result.get('intervals', metrics), metrics
-        for clip, of_clip in result['clips'].items():
-            yield f'{where}.clips.{clip}.mean', of_clip['mean'], metrics
-            yield f'{where}.clips.{clip}.frames', of_clip['frames'], metrics
+        for clip, clip_result in result['clips'].items():
+            yield f'{where}.clips.{clip}.mean', clip_result['mean'], metrics
+            yield f'{where}.clips.{clip}.frames', clip_result['frames'], metrics

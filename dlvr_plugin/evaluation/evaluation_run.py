@@ -1,4 +1,4 @@
-"""Evaluate the results of any number of methods against the ground truth, or without one."""
+"""Evaluation of the results of one or more methods, with or without ground truth."""
 
 import os
 import platform
@@ -34,34 +34,35 @@ from dlvr_plugin.metrics.consistency import scale_between
 from dlvr_plugin.metrics.spec import check_metrics, check_references
 from dlvr_plugin.metrics.weights import MetricNetwork
 
-_READING = 2  # how frames become pixels; raised whenever that changes, as a metric's version is
+_READING = 2  # version of the frame decoding; increment it on any change to invalidate cached values
 _PACKAGES = ('dlvr_plugin', 'basicsr', 'lpips', 'numpy', 'opencv-python', 'torch')
 
-Hashes = dict[str, dict[str, str]]  # of the files of each clip, by clip
-ValuesByClip = dict[str, dict[str, list[float | None]]]  # of all frames, by clip and metric
-ValueKeys = dict[tuple[str, str, str, range], str]  # of the journal, by method, metric, clip and frames
+Hashes = dict[str, dict[str, str]]  # file digests by clip and file name
+ValuesByClip = dict[str, dict[str, list[float | None]]]  # per-frame values by clip and metric
+ValueKeys = dict[tuple[str, str, str, range], str]  # journal keys by method, metric, clip and frame range
 
 
 class EvaluationRun:
-    """One evaluation.
+    """An evaluation of one or more methods on a set of clips.
 
     Args:
-        gt: Ground truth, None where there is none: then only metrics that do without are measured.
-        results: Clips of each method.
-        metrics: What to measure, names in ``METRICS``.
-        lq: Low-quality clips that the results were made of, None where they are of no interest.
-        protocol: How.
-        networks: Networks of the metrics that need one, on a CPU or a GPU, by the names of their ``WeightsSpec``.
-        clips: Names of the clips to compare, None for all.
-        device: GPU for the other metrics that are computed on tensors, None for the CPU.
-        num_workers: Processes that decode and measure; 0 does it in this one.
-        journal: File that remembers what is measured, None for none.
-        not_measured: Metrics that were asked for and cannot be measured, and why; the protocol names them.
-        match: Whether frames of results belong to those of the ground truth by 'name' or by their 'order'.
-        lpips: The same as ``networks={'lpips': ...}``.
+        gt: Ground-truth clips. If None, only metrics that need no ground truth can be computed.
+        results: Restored clips by method name.
+        metrics: Names of the metrics to compute, from ``METRICS``.
+        lq: Low-quality input clips, or None if they are not needed.
+        protocol: Evaluation protocol. None uses the defaults.
+        networks: Networks for the metrics that need one, on the CPU or a GPU, keyed by ``WeightsSpec`` name.
+        clips: Names of the clips to evaluate, or None for all clips.
+        device: GPU for the other tensor-based metrics, or None for the CPU.
+        num_workers: Number of worker processes that decode frames and compute metrics. 0 uses the main process.
+        journal: File that caches the computed values, or None to disable caching.
+        not_measured: Requested metrics that are unavailable, with the reason for each. The protocol lists them.
+        match: Whether to match result frames to the ground truth by 'name' or by 'order'.
+        lpips: Shorthand for ``networks={'lpips': ...}``.
 
     Raises:
-        InvalidValueError: Metrics that cannot be computed. DataError: Clips or frames that do not belong together.
+        InvalidValueError: If a metric is unknown or its requirements are not met.
+        DataError: If the clips or frames do not match.
     """
 
     def __init__(
@@ -89,7 +90,7 @@ class EvaluationRun:
         check_references(self.specs.values(), has_truth=gt is not None, has_input=lq is not None)
         for spec in self.specs.values():
             if spec.weights is not None and spec.weights.name not in self.networks:
-                raise InvalidValueError(f'{spec.name} needs the network {spec.weights.name} in networks.')
+                raise InvalidValueError(f'{spec.name} requires a network. Pass it as networks[{spec.weights.name!r}].')
             if spec.check_tools is not None:
                 spec.check_tools()
         self.gt, self.lq, self.results, self.metrics = gt, lq, results, list(metrics)
@@ -108,36 +109,36 @@ class EvaluationRun:
         self._scale = _find_scale(lq, self._sizes) if lq else 1
         self._cut_videos = [problem for each in self._all_clips for problem in each.cut_videos.values()]
         for problem in self._cut_videos:
-            get_root_logger().warning(f'{problem}. What can be read is compared.')
+            get_root_logger().warning(f'{problem}. Only the readable frames are evaluated.')
 
     def _kept_frames(self, clip: str) -> range:
         num_frames, skipped = self.reference.clips.num_frames(clip), self.protocol.skip_frames
         kept = range(skipped, num_frames - skipped)
         if len(kept) < 1 + any(spec.looks_at != 'frame' for spec in self.specs.values()):
             raise DataError(
-                f'Clip {clip} of {self.reference.clips.root} has {num_frames} frames, too few where {skipped} are left '
-                'out at each end. Lower --skip-frames, or leave the clip out.'
+                f'Clip {clip} in {self.reference.clips.root} has {num_frames} frames, too few to skip {skipped} at '
+                'each end. Reduce --skip-frames or exclude the clip.'
             )
         return kept
 
     def _check_sizes(self, clip: str) -> list[int]:
-        """Compare the first frames, so that most of what does not fit is found at once; return the size (h, w)."""
+        """Check that a clip's first frames match in size, to catch most mismatches early. Return the size (h, w)."""
         reference = Reference.choose(self.gt, None, self.results)
         height, width = _size_of(reference.clips, clip)
         for method, result in self.results.items():
             size = _size_of(result, clip)
             if size != (height, width):
                 raise DataError(
-                    f'{method}: {result.where(clip, 0)} is {size[0]}x{size[1]} pixels (h x w), its {reference.noun} '
-                    f'{height}x{width}.'
+                    f'{method}: {result.where(clip, 0)} is {size[0]}x{size[1]} pixels (h x w), but its '
+                    f'{reference.noun} is {height}x{width}.'
                 )
         return [height, width]
 
     def run(self) -> Evaluation:
-        """Measure what is not in the journal, and sum up.
+        """Compute all values that are not cached in the journal, and return the aggregated results.
 
         Raises:
-            DataError: A frame cannot be used, or a value is not a number; it is named.
+            DataError: If a frame is invalid or a value is NaN. The message names the frame.
         """
         gt_hashes = self._hash_files(self.gt, 'ground truth') if self.gt else None
         lq_hashes = self._hash_files(self.lq, 'input') if self.lq else None
@@ -157,8 +158,8 @@ class EvaluationRun:
             for clip in self.clips:
                 evaluation['clips'][clip]['sha256'] = gt_hashes[clip]
         if self.lq and lq_hashes:
-            of_clips: dict[str, FileHashes] = {clip: {'sha256': lq_hashes[clip]} for clip in self.clips}
-            evaluation['input'] = {'root': str(self.lq.root.resolve()), 'scale': self._scale, 'clips': of_clips}
+            lq_clips: dict[str, FileHashes] = {clip: {'sha256': lq_hashes[clip]} for clip in self.clips}
+            evaluation['input'] = {'root': str(self.lq.root.resolve()), 'scale': self._scale, 'clips': lq_clips}
         return evaluation
 
     def _hash_files(self, clips: ClipReader, name: str) -> Hashes:
@@ -169,10 +170,10 @@ class EvaluationRun:
         self, gt_hashes: Hashes | None, lq_hashes: Hashes | None, hashes: Mapping[str, Hashes]
     ) -> ValueKeys:
         keys: ValueKeys = {}
-        of_gt, of_lq = (
+        gt_digests, lq_digests = (
             {clip: digest_of(found[clip]) if found else None for clip in self.clips} for found in (gt_hashes, lq_hashes)
         )
-        of_results = {(name, clip): digest_of(hashes[name][clip]) for name, clip in product(self.results, self.clips)}
+        digests = {(name, clip): digest_of(hashes[name][clip]) for name, clip in product(self.results, self.clips)}
         for metric, spec in self.specs.items():
             how = {
                 'settings': spec.effective(self.protocol.settings_of(spec)),
@@ -183,18 +184,18 @@ class EvaluationRun:
             }
             for clip, method in product(self.clips, self.results):
                 kept = self.kept[clip]
-                compared = of_lq[clip] if spec.needs_input else of_gt[clip]
-                inputs = (clip, how, kept.start, compared, of_results[method, clip])
-                # A video can be read from its beginning only.
+                compared = lq_digests[clip] if spec.needs_input else gt_digests[clip]
+                inputs = (clip, how, kept.start, compared, digests[method, clip])
+                # A video file can only be read from the start.
                 for frames in plan_parts(kept, whole=self._has_videos or spec.looks_at == 'clip'):
                     keys[method, metric, clip, frames] = value_key(method, metric, frames, *inputs)
         return keys
 
     def _measure(self, keys: ValueKeys) -> None:
-        """Fill the journal."""
+        """Compute the missing values and add them to the journal."""
         todo: dict[tuple[str, range], dict[str, list[str]]] = {}
         for (method, metric, clip, frames), key in keys.items():
-            if len(self.journal.find(key) or ()) != len(frames):  # none, or of a journal that was edited
+            if len(self.journal.find(key) or ()) != len(frames):  # not cached, or the journal was edited
                 todo.setdefault((clip, frames), {}).setdefault(method, []).append(metric)
         parts = [
             Part(clip, frames.start, frames.stop, self.kept[clip].start, metrics, tuple(self._sizes[clip]))
@@ -206,10 +207,10 @@ class EvaluationRun:
         device_metrics = [name for name, spec in self.specs.items() if shares_work and spec.may_use_device]
         here = measurements_of(self.metrics, self.protocol) if shares_work else on_device
         dataset = PartMeasures(self.gt, self.results, parts, here, lq=self.lq, device_metrics=device_metrics, nan=nan)
-        # Frames of a video that wait for a GPU might not fit into the memory: this process takes them one by one.
+        # Video frames queued for the GPU might not fit in memory, so the main process handles them one at a time.
         num_workers = 0 if self.device is not None and self._has_videos else min(self.num_workers, len(parts))
         num_values = sum(part.num_values for part in parts)
-        with progress_bar(total=num_values, desc='Measuring', unit='frame') as progress:
+        with progress_bar(total=num_values, desc='Evaluating', unit='frame') as progress:
             for measured in load_items(dataset, num_workers) if parts else ():
                 with exact_convolutions():
                     measure_on_device(measured, on_device, device_metrics, nan)
@@ -229,8 +230,8 @@ class EvaluationRun:
         for clip in self.clips:
             num_frames = self.reference.clips.num_frames(clip)
             frames[clip] = {metric: [None] * num_frames for metric in self.metrics}
-        for (of_method, metric, clip, part), key in keys.items():
-            if of_method == method:
+        for (key_method, metric, clip, part), key in keys.items():
+            if key_method == method:
                 found = self.journal.find(key)
                 assert found is not None
                 frames[clip][metric][part.start : part.stop] = found
@@ -238,7 +239,7 @@ class EvaluationRun:
             metric: [[value for value in frames[clip][metric] if value is not None] for clip in self.clips]
             for metric in self.metrics
         }
-        self._check_left_out(method, frames)
+        self._check_nan_values(method, frames)
         average = self.protocol.average
         results: dict[str, ClipResult] = {}
         for index, clip in enumerate(self.clips):
@@ -251,17 +252,17 @@ class EvaluationRun:
             'clips': results,
         }
 
-    def _check_left_out(self, method: str, frames: ValuesByClip) -> None:
-        """Tell which values are left out because they are not numbers, and demand that a clip has some left."""
+    def _check_nan_values(self, method: str, frames: ValuesByClip) -> None:
+        """Warn about excluded NaN values, and raise an error if a clip has no valid value for a metric."""
         for clip, (metric, spec) in product(self.clips, self.specs.items()):
             expected = len(self.kept[clip]) - (spec.looks_at == 'previous')
             found = sum(value is not None for value in frames[clip][metric])
             if found == 0:
-                raise DataError(f'{method}: {metric} of clip {clip} is not a number (NaN) for any of its frames.')
+                raise DataError(f'{method}: {metric} is NaN for every frame of clip {clip}.')
             if found < expected:
                 get_root_logger().warning(
-                    f'{method}: {metric} of clip {clip} is not a number for {expected - found} of {expected} frames, '
-                    'which are left out.'
+                    f'{method}: {metric} is NaN for {expected - found} of {expected} frames in clip {clip}. These '
+                    'frames are excluded from the mean.'
                 )
 
     def _metric_entry(self, metric: str) -> MetricEntry:
@@ -291,7 +292,7 @@ class EvaluationRun:
             described['match'] = self.match
         if self.not_measured:
             labels = ', '.join(METRICS[name].label for name in self.not_measured)
-            # Why is in the log: it names paths of this machine, and others read this.
+            # The reasons are only logged, because they contain local paths and this file may be shared.
             described['not_measured'] = f'{labels} (weights or a program are missing; dlvr evaluate says which)'
         if self._cut_videos:
             described['cut_videos'] = '; '.join(self._cut_videos)
@@ -308,10 +309,10 @@ def _size_of(clips: ClipReader, clip: str) -> tuple[int, ...]:
 
 
 def _find_scale(lq: ClipReader, sizes: Mapping[str, Sequence[int]]) -> int:
-    """Return the whole factor between the sizes of the input and those of the results.
+    """Return the integer scale factor between the input and the results.
 
     Raises:
-        DataError: There is none, or not the same for all clips.
+        DataError: If the factor is not an integer or differs between clips.
     """
     scales: dict[str, int] = {}
     for clip, size in sizes.items():
@@ -319,15 +320,15 @@ def _find_scale(lq: ClipReader, sizes: Mapping[str, Sequence[int]]) -> int:
         scale = scale_between(small, tuple(size))
         if scale is None:
             raise DataError(
-                f'{lq.where(clip, 0)} of the input is {small[0]}x{small[1]} pixels (h x w), the results '
-                f'{size[0]}x{size[1]}; expected a whole multiple, the same for height and width.'
+                f'Input frame {lq.where(clip, 0)} is {small[0]}x{small[1]} pixels (h x w), but the results are '
+                f'{size[0]}x{size[1]}. The scale factor must be an integer and the same for height and width.'
             )
         scales[clip] = scale
     first = next(iter(scales))
     for clip, scale in scales.items():
         if scale != scales[first]:
             raise DataError(
-                f'The results of clip {clip} are {scale} times as large as the input {lq.root}, those of clip {first} '
-                f'{scales[first]} times; expected one factor for all. Choose clips by --clips.'
+                f'The scale factor from the input {lq.root} to the results is {scale} for clip {clip} but '
+                f'{scales[first]} for clip {first}. Use --clips to select clips with the same scale factor.'
             )
     return scales[first]

@@ -1,4 +1,4 @@
-"""Values that earlier runs measured, in a file, so that none is measured twice."""
+"""An on-disk cache of metric values, so that repeated or resumed evaluations do not recompute them."""
 
 import contextlib
 import hashlib
@@ -16,30 +16,30 @@ from dlvr_plugin.metrics import MetricSpec
 
 
 class Journal:
-    """Values by key, in a file that grows by a line for each part.
+    """A key-value cache of metric values, stored in an append-only file with one line per finished part.
 
     Args:
-        path: The file, None to remember nothing.
+        path: Path of the file, or None to keep the values only in memory.
     """
 
     def __init__(self, path: Path | None) -> None:
         self.path = path
         self._values: dict[str, list[float | None]] = {}
         for line in read_regular(path).splitlines() if path and path.exists() else ():
-            with contextlib.suppress(ValueError, RecursionError):  # the last line of a run that was killed
+            with contextlib.suppress(ValueError, RecursionError):  # a killed run can leave a truncated last line
                 values = json.loads(line)
                 if isinstance(values, dict):
                     self._values.update({key: found for key, found in values.items() if _are_values(found)})
 
     def find(self, key: str) -> list[float | None] | None:
-        """Return the values of a key, None where there are none."""
+        """Return the values stored under a key, or None if the key is not in the journal."""
         return self._values.get(key)
 
     def add(self, values: Mapping[str, list[float | None]]) -> None:
-        """Remember values by key.
+        """Store values by key and append them to the file.
 
         Raises:
-            OSError: The file cannot be written.
+            OSError: If the file cannot be written.
         """
         self._values.update(values)
         if self.path:
@@ -50,33 +50,33 @@ class Journal:
 
 
 def _are_values(found: Any) -> bool:
-    """Tell whether this is what a journal holds; a line that was edited is as good as none."""
+    """Return True if a journal entry is a list of numbers and None values. Other entries are ignored."""
     return isinstance(found, list) and all(value is None or type(value) in (int, float) for value in found)
 
 
 def value_key(method: str, metric: str, frames: range, *inputs: Any) -> str:
-    """Return the key of a method's values; ``inputs`` is all that they depend on."""
+    """Return the journal key for a method's values. ``inputs`` must include everything that the values depend on."""
     return f'{method} {metric} {digest_of([frames.start, frames.stop, *inputs])}'
 
 
 def digest_of(content: Any) -> str:
-    """Return a digest of plain values, the same whatever the order of keys."""
+    """Return a digest of JSON-serializable data that does not depend on the key order."""
     return hashlib.sha256(json.dumps(content, sort_keys=True).encode()).hexdigest()[:32]
 
 
 def versions_of_metric(spec: MetricSpec) -> dict[str, str | int]:
-    """Return the versions that the values of a metric depend on: its own, and those of packages and programs."""
+    """Return the versions of a metric's implementation and of the packages and programs that it depends on."""
     tools = {name: version() for name, version in spec.tool_versions.items()}
     return {'metric': spec.version, **versions_of_packages(spec.packages), **tools}
 
 
 def versions_of_packages(packages: Iterable[str]) -> dict[str, str]:
-    """Return the versions of packages, 'unknown' for one that is not installed under this name."""
+    """Return the installed version of each package, or 'unknown' if it is not installed under that name."""
     versions = {}
     for package in packages:
         try:
             versions[package] = importlib.metadata.version(package)
         except importlib.metadata.PackageNotFoundError:
-            # OpenCV has packages of several names.
+            # OpenCV is distributed under several package names.
             versions[package] = cv2.__version__ if package == 'opencv-python' else 'unknown'
     return versions

@@ -1,6 +1,7 @@
-"""The measuring core: values of frames and clips, as evaluations and validation take them.
+"""Computation of per-frame and per-clip metrics, shared by evaluation and validation.
 
-What several metrics need of a frame, its flow, its features, is computed once: see ``metrics.frames.Frame``.
+Intermediate results that several metrics need, such as optical flow and features, are computed once per frame. See
+``metrics.frames.Frame``.
 """
 
 import math
@@ -20,12 +21,12 @@ from dlvr_plugin.metrics.frames import Frame, check_images
 from dlvr_plugin.metrics.spec import How, NoValueError
 from dlvr_plugin.metrics.weights import MetricNetwork
 
-Named = Callable[[str], str]  # what an error calls the value of a metric, by the metric's name
+Named = Callable[[str], str]  # maps a metric name to a description of the value for error messages
 
 
 @dataclass(frozen=True)
 class Measurement:
-    """A metric, how it is measured, and its name in tables and logs."""
+    """A metric together with its settings and its name in tables and logs."""
 
     name: str
     spec: MetricSpec
@@ -33,7 +34,7 @@ class Measurement:
 
     @property
     def is_on_device(self) -> bool:
-        """Whether it is computed on a GPU."""
+        """Whether the metric is computed on a GPU."""
         network = self.how.network
         return self.how.device is not None or (network is not None and network.device.type != 'cpu')
 
@@ -45,10 +46,10 @@ def measurements_of(
     networks: Mapping[str, MetricNetwork] | None = None,
     device: torch.device | None = None,
 ) -> dict[str, Measurement]:
-    """Return metrics by name, as a protocol has them measured.
+    """Return a ``Measurement`` for each metric name, configured according to the protocol.
 
-    Networks are given by the names of their ``WeightsSpec``. Metrics that may use a GPU take the device; networks have
-    their own.
+    ``networks`` is keyed by ``WeightsSpec`` name. Metrics with GPU support run on ``device``, while networks run on
+    their own devices.
     """
     found = {}
     for name in metrics:
@@ -60,9 +61,9 @@ def measurements_of(
 
 
 def exact_convolutions() -> AbstractContextManager[None]:
-    """Return a context in which GPUs do not round convolutions to TF32, which costs the last digits of LPIPS.
+    """Return a context manager that disables TF32 convolutions, which would change the last digits of LPIPS.
 
-    It holds for all threads, so it belongs into the main one.
+    The setting applies to all threads, so only use it in the main thread.
     """
     return torch.backends.cudnn.flags(enabled=True, allow_tf32=False)
 
@@ -76,13 +77,13 @@ def measure_frame(
     nan: NanPolicy,
     named: Named,
 ) -> dict[str, float]:
-    """Return the values of a frame by metric; those that compare with the frame before have none where there is none.
+    """Return the value of each metric for one frame.
 
-    Metrics of whole clips are left to ``measure_clip``. By ``nan``, a value that is not a number is an error, or
-    returned as NaN; ``named`` returns what an error calls a value.
+    Temporal metrics are omitted if there is no previous frame. Whole-clip metrics are computed by ``measure_clip``.
+    ``nan`` selects whether a NaN value raises an error or is returned. ``named`` describes a value in error messages.
 
     Raises:
-        DataError: A metric cannot be computed, or its value is not a number.
+        DataError: If a metric cannot be computed, or its value is NaN and ``nan`` is 'error'.
     """
     values = {}
     for each in measurements:
@@ -99,7 +100,7 @@ def measure_frame(
             raise
         except ValueError as error:
             raise DataError(f'{named(each.name)}: {error}') from error
-        values[each.name] = _judge(value, each.name, nan, named)
+        values[each.name] = _apply_nan_policy(value, each.name, nan, named)
     return values
 
 
@@ -111,10 +112,10 @@ def measure_clip(
     nan: NanPolicy,
     named: Named,
 ) -> list[float]:
-    """Return the value of each frame of a clip, images (h, w, 3), BGR, uint8, of a metric that looks at all of it.
+    """Return the per-frame values of a whole-clip metric for a clip of images (h, w, 3), BGR, uint8.
 
     Raises:
-        DataError: As ``measure_frame``.
+        DataError: If the metric cannot be computed, or a value is NaN and ``nan`` is 'error'.
     """
     _check_truth(measurement, truth, named)
     try:
@@ -123,18 +124,18 @@ def measure_clip(
         raise
     except ValueError as error:
         raise DataError(f'{named(measurement.name)}: {error}') from error
-    return [_judge(float(value), measurement.name, nan, named) for value in values]
+    return [_apply_nan_policy(float(value), measurement.name, nan, named) for value in values]
 
 
 def _check_truth(measurement: Measurement, truth: object, named: Named) -> None:
     if truth is None and measurement.spec.needs_ground_truth:
         name = measurement.name
-        raise DataError(f'{named(name)}: {name} needs ground truth, and the set has none.')
+        raise DataError(f'{named(name)}: {name} requires ground truth, but the dataset has none.')
 
 
-def _judge(value: float, name: str, nan: NanPolicy, named: Named) -> float:
+def _apply_nan_policy(value: float, name: str, nan: NanPolicy, named: Named) -> float:
     if math.isnan(value) and nan == 'error':
-        raise DataError(f'{named(name)}, is not a number (NaN).')
+        raise DataError(f'{named(name)}: the value is NaN.')
     return value
 
 
@@ -150,16 +151,16 @@ def measure_methods(
     num_before: int = 0,
     nan: NanPolicy = 'error',
 ) -> Iterator[tuple[int, dict[str, dict[str, float]]]]:
-    """Measure consecutive images (h, w, 3), BGR, uint8, of several methods, against their ground truth, if any.
+    """Compute metrics on consecutive images (h, w, 3), BGR, uint8, for several methods, with optional ground truth.
 
-    The first ``num_before`` of them are only there for the temporal metrics of the next one.
+    The first ``num_before`` images only provide context for the temporal metrics and are not evaluated.
 
     Yields:
-        For every other frame its number, which counts from ``first``, and the value of each metric by method.
+        For each evaluated frame, its index (counted from ``first``) and the values by method and metric.
 
     Raises:
-        DataError: As ``measure_frame``; or a restored frame is of another size than its ground truth, or than the
-            first one of its clip.
+        DataError: If ``measure_frame`` fails, or a restored frame differs in size from its ground truth or from the
+            first frame of its clip.
     """
     last_truth: Frame | None = None
     last: dict[str, Frame] = {}
@@ -185,15 +186,15 @@ def measure_methods(
 
 
 def _check_fit(image: np.ndarray, truth: Frame | None, size: tuple[int, ...], named: str) -> None:
-    """Demand an image that can be compared with the others of its clip."""
+    """Check that an image matches its ground truth or, without ground truth, the size of the clip's first frame."""
     if truth is None:
         if image.shape[:2] != size:
-            raise DataError(f'{named} is of another size than the first frame: {image.shape[:2]} and {size} (h, w).')
+            raise DataError(f'{named} has size {image.shape[:2]} (h, w), but the first frame has size {size}.')
         return
     try:
         check_images(image, truth.image)
     except InvalidValueError as error:
-        raise DataError(f'{named} and its ground truth do not fit: {error}') from error
+        raise DataError(f'{named} does not match its ground truth: {error}') from error
 
 
 def _name_value(method: str, clip: str, index: int, metric: str) -> str:

@@ -1,4 +1,4 @@
-"""Models that validate with a loop of their own, such as HAT's, which pads and tiles its input.
+"""Support for models with a custom validation loop, such as HAT, which pads and tiles its input.
 
 Such a loop computes no temporal metrics and saves the frames of all clips under the same names. If an option file needs
 more than that, the loop is run on one sample at a time to obtain the restored image, and the plugin does the rest.

@@ -1,4 +1,4 @@
-"""The work of an evaluation in parts that are done in parallel and written down, so that none is done twice."""
+"""Splitting of an evaluation into parts that run in parallel and are cached individually."""
 
 import math
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
@@ -15,53 +15,53 @@ from dlvr_plugin.evaluation.measuring import Measurement, measure_clip, measure_
 from dlvr_plugin.evaluation.protocol import NanPolicy
 from dlvr_plugin.metrics import METRICS
 
-_PART_FRAMES = 10  # at most, of a part; the frame before it is read once more
+_PART_FRAMES = 10  # maximum number of frames per part; the frame preceding a part is read a second time
 
 PartValues = dict[str, dict[str, list[float | None]]]
 
 
 @dataclass(frozen=True)
 class Part:
-    """Some consecutive frames of a clip, and what to measure of them."""
+    """A range of consecutive frames in a clip, and the metrics to compute for them."""
 
     clip: str
     start: int
     stop: int
-    first: int  # the first frame of the clip that the protocol keeps
-    metrics: Mapping[str, Sequence[str]]  # what to measure of each method
-    size: tuple[int, ...]  # of the restored frames, (h, w)
+    first: int  # the first frame of the clip that the protocol does not skip
+    metrics: Mapping[str, Sequence[str]]  # metrics to compute for each method
+    size: tuple[int, ...]  # size (h, w) of the restored frames
 
     @property
     def read_from(self) -> int:
-        """The first frame to read: where temporal metrics are measured, the one before the part."""
+        """The index of the first frame to read. Temporal metrics also need the frame preceding the part."""
         wanted = {metric for metrics in self.metrics.values() for metric in metrics}
         is_temporal = any(METRICS[metric].looks_at == 'previous' for metric in wanted)
         return max(self.start - is_temporal, self.first)
 
     def metrics_that(self, applies: Callable[[str], bool]) -> dict[str, list[str]]:
-        """Return the metrics of each method that a condition applies to, without methods that have none."""
+        """Return each method's metrics that satisfy a predicate, omitting methods with no such metric."""
         found = {method: [metric for metric in metrics if applies(metric)] for method, metrics in self.metrics.items()}
         return {method: metrics for method, metrics in found.items() if metrics}
 
     @property
     def num_values(self) -> int:
-        """How many frames of how many methods it measures."""
+        """The number of frames to evaluate, summed over all methods."""
         return (self.stop - self.start) * len(self.metrics)
 
 
 @dataclass(frozen=True)
 class MeasuredPart:
-    """A part and what was measured of it."""
+    """A part and its computed metric values."""
 
     part: Part
     values: PartValues
-    # Frames (T, h, w, 3), BGR, uint8, of each method and, under None, of the ground truth where there is one, for the
-    # metrics that another device still has to compute; they begin with the one before the part.
+    # Frames (T, h, w, 3), BGR, uint8, for the metrics that still have to run on another device, keyed by method. The
+    # ground truth, if any, has the key None. The frames start at ``part.read_from``.
     frames: Mapping[str | None, Tensor]
 
 
 class PartMeasures(Dataset[MeasuredPart]):
-    """Measures parts, one an item; what ``device_metrics`` names is left to another device."""
+    """A dataset that evaluates one part per item. Metrics in ``device_metrics`` are deferred to another device."""
 
     def __init__(
         self,
@@ -81,10 +81,10 @@ class PartMeasures(Dataset[MeasuredPart]):
         return len(self.parts)
 
     def __getitem__(self, index: int) -> MeasuredPart:
-        """Measure a part.
+        """Compute the metrics for one part.
 
         Raises:
-            DataError: A frame cannot be used, or a value is not a number; it is named.
+            DataError: If a frame is invalid or a value is NaN. The message names the frame.
         """
         part = self.parts[index]
         values: PartValues = {
@@ -131,7 +131,7 @@ class PartMeasures(Dataset[MeasuredPart]):
 
     def _read(self, clips: ClipReader, part: Part) -> Iterator[np.ndarray]:
         for image in clips.read_frames(part.clip, part.read_from, part.stop):
-            yield np.require(image, requirements='W')  # raw stores give read-only views, of which PyTorch warns
+            yield np.require(image, requirements='W')  # PyTorch warns about the read-only views of raw LMDB datasets
 
 
 def measure_on_device(
@@ -140,10 +140,10 @@ def measure_on_device(
     device_metrics: Container[str],
     nan: NanPolicy = 'error',
 ) -> None:
-    """Measure what a part still lacks, and add it to its values.
+    """Compute the deferred device metrics of a part and add them to its values.
 
     Raises:
-        DataError: As for the items of ``PartMeasures``.
+        DataError: If a frame is invalid or a value is NaN.
     """
     part = measured.part
     metrics = part.metrics_that(lambda metric: metric in device_metrics)
@@ -162,12 +162,12 @@ def measure_frames(
     values: PartValues,
     nan: NanPolicy,
 ) -> None:
-    """Measure the frames of a part, which are given from ``read_from`` on, into its values.
+    """Compute metrics for the frames of a part and store them in ``values``. The frames start at ``part.read_from``.
 
-    ``references`` are those of the ground truth and of the low-quality input, each None where there is none.
+    ``references`` contains the ground-truth frames and the low-quality input frames. Either can be None.
 
     Raises:
-        DataError: As for the items of ``PartMeasures``.
+        DataError: If a frame is invalid or a value is NaN.
     """
     wanted = {method: [measurements[name] for name in names] for method, names in metrics.items()}
     truth, lq = references
@@ -183,8 +183,8 @@ def measure_frames(
         num_before=num_before,
         nan=nan,
     ):
-        for method, of_method in found.items():
-            for metric, value in of_method.items():
+        for method, method_values in found.items():
+            for metric, value in method_values.items():
                 values[method][metric][index - part.start] = _none_for_nan(value)
 
 
@@ -197,11 +197,11 @@ def _looks_at_clip(metric: str) -> bool:
 
 
 def plan_parts(kept: range, *, whole: bool) -> Iterator[range]:
-    """Divide the kept frames of a clip, unless they are measured as a whole."""
+    """Split the evaluated frames of a clip into parts, or yield them as a single part if ``whole`` is set."""
     if whole:
         yield kept
         return
-    # Parts of one size and, unless they became too short, a multiple of four, because the processes take turns.
+    # Use equal parts, and a multiple of four unless they get too short, because the workers take them in turn.
     num_parts = min(4 * math.ceil(len(kept) / (4 * _PART_FRAMES)), math.ceil(2 * len(kept) / _PART_FRAMES))
     bounds = np.linspace(kept.start, kept.stop, num_parts + 1).round().astype(int).tolist()
     for start, stop in pairwise(bounds):

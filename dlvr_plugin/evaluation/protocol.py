@@ -1,4 +1,4 @@
-"""The protocol of an evaluation: what is compared, and how it is averaged."""
+"""The evaluation protocol, which defines the frames and pixels to compare and how to average the results."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass
@@ -18,37 +18,40 @@ from dlvr_plugin.core.choices import (
 )
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, check_fields
 
-if TYPE_CHECKING:  # the protocol alone is loaded at once, for help pages
+if TYPE_CHECKING:  # this module must import quickly, because --help uses it
     from dlvr_plugin.metrics import MetricSpec
 
 
 @dataclass(frozen=True, kw_only=True)
 class Protocol:
-    """How clips are compared; the defaults are those of the paper.
+    """Settings for evaluating clips. The defaults follow the paper.
 
     Attributes:
-        skip_frames: Frames left out at each end of a clip, for all metrics.
-        average: 'clip': frames are averaged over a clip, then clips; 'frame': all frames count the same.
-        crop_border: Pixels left out at each border for PSNR, SSIM, NIQE, sharpness and grid, and where a crop says
-            'border'.
-        color_space: Of PSNR and SSIM: 'rgb', or 'y', the luma of BT.601.
-        tof_norm: Norm of the difference of two flow vectors.
-        tof_crop: Part of the flow that counts; 'none' is the whole frame, 'tecogan' that of TecoGAN's script.
-        lpips_net: Trunk of LPIPS 0.1.
-        lpips_crop: Part of a frame that LPIPS and tLP see; as for tOF.
-        dists_size: What DISTS sees: the 'frame', or with 'shorter-256' the frame whose shorter side is brought down to
-            256 pixels.
-        warping_flow: Optical flow of the warping error and the flicker: 'dis', OpenCV's with its preset medium, or
-            'raft', RAFT-large of torchvision.
-        warping_frames: Whose motion the warping error follows: 'gt', that of the ground truth, or 'result', that of the
-            restored frames.
-        warping_mask: Which pixels of both count: 'consistency', where the flows forward and backward agree, or 'ruder',
-            of these those off motion boundaries.
-        warping_crop: Part of a frame that both see; as for tOF.
-        nan: A value that is not a number is an 'error', or 'leave-out' leaves its frame out of the means of the metric.
+        skip_frames: Number of frames to skip at each end of a clip, for all metrics.
+        average: Averaging method: 'clip' takes the mean of the per-clip means, and 'frame' weights all frames equally.
+        crop_border: Number of pixels to crop from each edge for PSNR, SSIM, NIQE, sharpness and grid, and for any
+            metric whose crop is set to 'border'.
+        color_space: Color space for PSNR and SSIM: 'rgb', or 'y' for BT.601 luma.
+        tof_norm: Norm that tOF applies to the difference between two flow vectors.
+        tof_crop: Region to evaluate for tOF: the whole frame ('none'), the frame without its border ('border'), or
+            TecoGAN's center crop ('tecogan').
+        lpips_net: Backbone network for LPIPS 0.1.
+        lpips_crop: Region to evaluate for LPIPS and tLP, with the same choices as for tOF.
+        dists_size: Input size for DISTS: 'frame' uses the full resolution, and 'shorter-256' downscales the shorter
+            side to 256 pixels.
+        warping_flow: Optical flow estimator for the warping error and flicker: 'dis' (OpenCV's DIS, medium preset) or
+            'raft' (torchvision's RAFT-large).
+        warping_frames: Frames used to estimate the flow for the warping error: the ground truth ('gt') or the restored
+            frames ('result').
+        warping_mask: Occlusion mask for the warping error and flicker: 'consistency' keeps pixels whose forward and
+            backward flows agree, and 'ruder' also excludes motion boundaries.
+        warping_crop: Region to evaluate for the warping error and flicker, with the same choices as for tOF.
+        nan: Handling of NaN values: 'error' aborts the evaluation, and 'leave-out' excludes the frame from the
+            metric's mean.
 
     Raises:
-        InvalidValueError: A value out of range. InvalidTypeError: of the wrong type.
+        InvalidValueError: If a value is out of range.
+        InvalidTypeError: If a value has the wrong type.
 
     Source: Section 4 of the paper.
     """
@@ -72,19 +75,19 @@ class Protocol:
         check_fields(self)
 
     def settings_of(self, spec: 'MetricSpec') -> dict[str, Any]:
-        """Return the settings of a metric."""
+        """Return the settings that this protocol defines for a metric."""
         return {name: getattr(self, key) for name, key in spec.settings.items()}
 
     def specify(self, spec: 'MetricSpec') -> 'MetricSpec':
-        """Return the spec of a metric with its settings."""
+        """Return a metric's spec with its requirements adjusted to this protocol's settings."""
         return spec.under(self.settings_of(spec))
 
     def effective_keys(self, spec: 'MetricSpec') -> set[str]:
-        """Return the keys that the values of a metric depend on."""
+        """Return the protocol keys that affect a metric's values."""
         return {spec.settings[name] for name in spec.effective(self.settings_of(spec))}
 
     def describe(self, specs: 'Iterable[MetricSpec]') -> dict[str, Any]:
-        """Return the parts that concern some metrics, for a file."""
+        """Return the protocol settings that are relevant to the given metrics, for saving with the results."""
         shown = {'skip_frames', 'average'}.union(*(self.effective_keys(spec) for spec in specs))
         if self.nan != 'error':
             shown.add('nan')
@@ -92,5 +95,5 @@ class Protocol:
 
 
 def format_protocol(protocol: Mapping[str, Any]) -> str:
-    """Return a protocol in one line."""
+    """Format protocol settings as a single line."""
     return 'Protocol: ' + ', '.join(f'{name} {value}' for name, value in protocol.items()) + '.'

@@ -1,4 +1,4 @@
-"""Test a trained model: restore the test sets of an option file, and measure them."""
+"""Testing of a trained model: inference and metrics on the test datasets of an option file."""
 
 import shlex
 from pathlib import Path
@@ -20,13 +20,15 @@ from dlvr_plugin.options.error_context import Refuses, naming_sections
 
 
 def test(opt: dict[str, Any], given: Refuses) -> None:
-    """Restore and measure every set of ``datasets``, as the framework's test script does.
+    """Restore and evaluate every dataset in ``datasets``, like BasicSR's test script.
 
-    As when training, nothing is made or moved on the disk before all that is needed is built.
+    As in training, no files are created or moved until the model and datasets have been built successfully.
 
     Raises:
-        DataError: A frame cannot be read, or a metric cannot be computed. CheckpointError: the weights cannot be used.
-        InUseError: Another process tests a run of this name. StopRequested: A signal asked to end.
+        DataError: If a frame cannot be read or a metric cannot be computed.
+        CheckpointError: If the weights cannot be used.
+        InUseError: If another process is testing a run with the same name.
+        StopRequested: If a signal interrupts the test.
     """
     torch.backends.cudnn.benchmark = True
     with RunFolder(opt) as folder:
@@ -34,27 +36,27 @@ def test(opt: dict[str, Any], given: Refuses) -> None:
         model, loaders = prepare_test(opt, given)
         folder.take(resumes=False)
         logger = set_up_log(Path(opt['path']['log']) / f'test_{opt["name"]}_{get_time_str()}.log')
-        with StopRequest('ending after this frame or clip') as stop_request:
+        with StopRequest('stopping after the current frame or clip') as stop_request:
             for loader in loaders:
                 logger.info(f'Testing {loader.dataset.opt["name"]}...')
                 validate(model, loader, opt['name'], None, opt['val']['save_img'], stop_request)
-                folder_of_set = Path(opt['path']['visualization']) / loader.dataset.opt['name']
-                if folder_of_set.is_dir():
-                    logger.info(f'Restored frames: {folder_of_set}')
-                    if command := _evaluation(loader.dataset.opt, opt['name'], folder_of_set):
+                results = Path(opt['path']['visualization']) / loader.dataset.opt['name']
+                if results.is_dir():
+                    logger.info(f'Restored frames: {results}')
+                    if command := _evaluation(loader.dataset.opt, opt['name'], results):
                         logger.info(f'Next: {command}')
 
 
 def prepare_test(opt: dict[str, Any], given: Refuses) -> tuple[Any, list[Any]]:
-    """Build the model and the sets, and restore and measure a frame of each.
+    """Build the model and the data loaders, and restore and evaluate one frame of each dataset as a check.
 
     Raises:
-        UserError: Something that cannot be used, with its place in the options.
+        UserError: If the options or data cannot be used. The message names the option section.
     """
     with naming_sections(given, 'val'):
-        load_metrics(opt['val'])  # before the work: what they need may have to be downloaded
+        load_metrics(opt['val'])  # load these first, because their weights may have to be downloaded
     if not opt['datasets']:
-        raise InvalidValueError('datasets has no set to test.')
+        raise InvalidValueError('datasets is empty. Add at least one dataset to test.')
     loaders = {}
     for phase, options in sorted(opt['datasets'].items()):
         with naming_sections(given, 'datasets', phase):
@@ -68,7 +70,7 @@ def prepare_test(opt: dict[str, Any], given: Refuses) -> tuple[Any, list[Any]]:
 
 
 def _evaluation(options: dict[str, Any], name: str, results: Path) -> str | None:
-    """Return the command that measures restored clips beside those of other methods; None for single images."""
+    """Return the ``dlvr evaluate`` command for the restored clips, or None for a single-image dataset."""
     clips = sorted({path.parent.relative_to(results).as_posix() for path in results.rglob('*.png')})
     if not clips or clips[0] == '.':
         return None
@@ -88,4 +90,4 @@ def _build_loader(opt: dict[str, Any], options: dict[str, Any]) -> Any:
     )
 
 
-test.__test__ = False  # type: ignore[attr-defined]  # not one of pytest
+test.__test__ = False  # type: ignore[attr-defined]  # keeps pytest from collecting this function

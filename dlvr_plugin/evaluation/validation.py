@@ -1,4 +1,7 @@
-"""Validate and test any of the host's models: metrics, pictures, the best checkpoint, and training left as it was."""
+"""The validation and test loop for BasicSR models: metrics, saved images and the best checkpoint.
+
+Validation does not affect the training state.
+"""
 
 import os
 from collections import deque
@@ -37,7 +40,7 @@ from dlvr_plugin.metrics.frames import Frame
 from dlvr_plugin.options.validation_options import ValidationOptions
 
 _NUM_THREADS = min(4, os.cpu_count() or 1)
-_FEW_FRAMES = 2  # of a whole clip: one that counts, and the one before it
+_FEW_FRAMES = 2  # frames needed to check a whole-clip model: one evaluated frame and its predecessor
 
 
 def validate(
@@ -48,39 +51,40 @@ def validate(
     save_img: bool = False,
     stop_request: StopRequest | None = None,
 ) -> None:
-    """Restore a set, measure it as ``dlvr evaluate`` does, log the results, and keep the best checkpoint.
+    """Restore a dataset, compute metrics as ``dlvr evaluate`` does, log the results and save the best checkpoint.
 
-    Reads beside the host's options of ``val`` those of ``ValidationOptions``. ``current_iter`` is the iteration, or the
-    name of a test. The stop request is looked at after each frame, or each clip that is restored at once.
+    The ``val`` section can contain BasicSR's options and the fields of ``ValidationOptions``. ``current_iter`` is the
+    training iteration or the name of a test run. ``stop_request`` is checked after each frame, or after each clip for
+    whole-clip models.
 
     Raises:
-        DataError: A frame cannot be read, or a metric cannot be computed; both are named.
-        StopRequested: It was asked to end early; nothing is logged then.
+        DataError: If a frame cannot be read or a metric cannot be computed. The message names the frame or metric.
+        StopRequested: If a stop was requested. No results are logged in that case.
     """
     if isinstance(current_iter, int) and model.opt['is_train']:
         last = int(model.opt['train'].get('total_iter', current_iter))
-        current_iter = min(current_iter, last)  # the framework numbers the validation after the last one higher
+        current_iter = min(current_iter, last)  # BasicSR numbers the final validation past the last iteration
     if keeps_own_loop(model, dataloader.dataset):
         model.opt['val'].setdefault('suffix', None)  # optional in the plugin's files, but such loops index it
         type(model).validation(model, dataloader, current_iter, tb_logger, save_img)
         return
     with _training_unchanged(model):
         run = _Run(model, dataloader.dataset, current_iter, save_img, stop_request or StopRequest())
-        values, pictures = run.measure()
+        values, images = run.measure()
         if get_dist_info()[0] == 0:
             log_results(model, run.set_name, run.lengths, run.measurements, values, current_iter, tb_logger)
             if tb_logger:
-                pictures.log(tb_logger, current_iter)
+                images.log(tb_logger, current_iter)
 
 
 def try_validation(model: BaseModel, dataloader: DataLoader) -> None:
-    """Restore and measure one frame of a set as ``validate`` does; nothing is logged or kept.
+    """Restore and evaluate one frame of a dataset as a dry run of ``validate``, without logging or saving anything.
 
-    Of whole clips the first frames are restored. Metrics of whole clips, and models that keep their own loop, are left
-    to the validation.
+    Whole-clip datasets are shortened to their first few frames. Whole-clip metrics and models that keep their own
+    validation loop are not checked.
 
     Raises:
-        DataError: As ``validate``.
+        DataError: If a frame cannot be read or a metric cannot be computed.
     """
     if not keeps_own_loop(model, dataloader.dataset):
         with _training_unchanged(model):
@@ -89,9 +93,9 @@ def try_validation(model: BaseModel, dataloader: DataLoader) -> None:
 
 @contextmanager
 def _training_unchanged(model: BaseModel) -> Iterator[None]:
-    """Give the random generators and the modes of the model and its networks back as they were.
+    """Restore the random number generator states and the train/eval modes of the model and its networks on exit.
 
-    Inside, G is without its wrap: that of DDP would wait for processes that have fewer samples.
+    Inside the context, the generator is unwrapped, because DDP would wait for processes that have fewer samples.
     """
     is_train, model.is_train = model.is_train, False
     wrapped, model.net_g = model.net_g, model.get_bare_model(model.net_g)
@@ -107,7 +111,7 @@ def _training_unchanged(model: BaseModel) -> Iterator[None]:
 
 
 class _Pair(NamedTuple):
-    """A frame that counts, and its ground truth."""
+    """A restored frame to evaluate, and its ground truth."""
 
     clip: str
     restored: Frame
@@ -115,7 +119,7 @@ class _Pair(NamedTuple):
 
 
 class _Run:
-    """One validation of one set."""
+    """A single validation pass over one dataset."""
 
     def __init__(
         self, model: BaseModel, dataset: Any, current_iter: int | str, save_img: bool, stop_request: StopRequest
@@ -131,18 +135,18 @@ class _Run:
         self.measurements = load_metrics(self.opt['val'])
         for name, each in self.measurements.items():
             if each.spec.looks_at != 'frame' and not self.samples[0][0]:
-                raise DataError(f'val.metrics.{name} compares frames of clips, but {self.set_name} has images.')
+                raise DataError(f'val.metrics.{name} requires video clips, but {self.set_name} contains single images.')
         self._is_temporal = any(each.spec.looks_at == 'previous' for each in self.measurements.values())
-        self._of_clips = [each for each in self.measurements.values() if each.spec.looks_at == 'clip']
+        self._clip_metrics = [each for each in self.measurements.values() if each.spec.looks_at == 'clip']
         self._on_device = [each for each in self.measurements.values() if each.is_on_device]
         self._on_cpu = [each for each in self.measurements.values() if not each.is_on_device]
 
     def measure(self) -> tuple[Values, ClipPictures]:
-        """Restore and measure; return what all processes found."""
+        """Restore and evaluate the dataset, and return the values and images gathered from all processes."""
         rank, world_size = get_dist_info()
-        indices = share_samples(self.samples, rank, world_size, by_clip=bool(self._of_clips))
+        indices = share_samples(self.samples, rank, world_size, by_clip=bool(self._clip_metrics))
         values: Values = {}
-        pictures = ClipPictures(self.set_name, self.options.picture_clips or [])
+        images = ClipPictures(self.set_name, self.options.picture_clips or [])
         clip_frames: list[RestoredFrame] = []
         pending: deque[tuple[RestoredFrame, Future[dict[str, float]]]] = deque()
         last: _Pair | None = None
@@ -158,26 +162,26 @@ class _Run:
                     progress.set_description(f'Test {frame.clip or frame.name}', refresh=False)
                     progress.update(world_size)
                     self._save(frame)
-                    pictures.add(frame)
+                    images.add(frame)
                     if last is not None:
                         pending.append((frame, self._measure_frame(frame, last, pool)))
-                    if self._of_clips:
+                    if self._clip_metrics:
                         clip_frames.append(frame)
                         if frame.index == frame.num_frames - 1:
                             self._measure_clip(clip_frames, values)
                             clip_frames = []
-                while len(pending) > 2 * _NUM_THREADS:  # bounds the memory
+                while len(pending) > 2 * _NUM_THREADS:  # limits memory use
                     _collect(pending, values)
             while pending:
                 _collect(pending, values)
         if signal_number := self.stop_request.agreed(self.model.device):
             raise StopRequested(signal_number)
         if self.opt['dist']:
-            values, pictures = _gather(values, pictures)
-        return values, pictures
+            values, images = _gather(values, images)
+        return values, images
 
     def measure_one(self) -> None:
-        """Restore and measure the first frame that counts, with the one before it where a metric compares them."""
+        """Restore and evaluate the first frame that is not skipped, or the first two if a metric is temporal."""
         skipped = self.options.skip_frames
         spec = spec_of(self.opt.get('network_g'))
         clips: Any = self.dataset
@@ -195,7 +199,7 @@ class _Run:
                     return
 
     def _restore(self, indices: list[int]) -> Iterator[RestoredFrame]:
-        """Yield the frames of samples, until the run is asked to stop."""
+        """Yield the restored frames of the given samples until a stop is requested."""
         for frame in restore_frames(
             self.model, self.dataset, indices, with_previous=self._is_temporal, run=self._run_sample
         ):
@@ -205,7 +209,7 @@ class _Run:
 
     def _save(self, frame: RestoredFrame) -> None:
         if self.save_img:
-            path = _picture_path(self.opt, self.set_name, frame, self.current_iter)
+            path = _image_path(self.opt, self.set_name, frame, self.current_iter)
             path.parent.mkdir(parents=True, exist_ok=True)
             write_image(path, frame.result)
 
@@ -214,7 +218,7 @@ class _Run:
         return not frame.clip or skipped <= frame.index < frame.num_frames - skipped
 
     def _pair(self, frame: RestoredFrame, last: _Pair | None) -> _Pair | None:
-        """Return a frame as the measuring core takes it, None where the protocol leaves it out."""
+        """Wrap a frame and its ground truth for the metrics, or return None if the protocol skips the frame."""
         if not self._is_kept(frame):
             return None
         before = last if self._is_temporal and last is not None and last.clip == frame.clip else None
@@ -223,7 +227,7 @@ class _Run:
         return _Pair(frame.clip, restored, truth)
 
     def _measure_frame(self, frame: RestoredFrame, pair: _Pair, pool: ThreadPoolExecutor) -> Future[dict[str, float]]:
-        """Measure a frame: here what a GPU computes, in a thread the rest."""
+        """Compute a frame's GPU metrics in the current thread, and submit its CPU metrics to the thread pool."""
         named, nan = partial(self._name_value, frame), self.options.nan
         found: dict[str, float] = {}
         if self._on_device:
@@ -242,7 +246,7 @@ class _Run:
     def _measure_clip(self, frames: list[RestoredFrame], values: Values) -> None:
         kept = [frame for frame in frames if self._is_kept(frame)]
         truths = [frame.truth for frame in kept if frame.truth is not None]
-        for each in self._of_clips if kept else ():
+        for each in self._clip_metrics if kept else ():
             named, nan = partial(self._name_value, kept[0]), self.options.nan
             images = [frame.result for frame in kept]
             found = measure_clip(each, images, truths if len(truths) == len(kept) else None, nan=nan, named=named)
@@ -255,31 +259,33 @@ class _Run:
 
 
 def _collect(pending: deque[tuple[RestoredFrame, Future[dict[str, float]]]], values: Values) -> None:
-    """Wait for the oldest frame."""
+    """Wait for the metrics of the oldest pending frame and add them to ``values``."""
     frame, future = pending.popleft()
     values.setdefault(frame.clip, {}).setdefault(frame.index, {}).update(future.result())
 
 
-def _gather(values: Values, pictures: ClipPictures) -> tuple[Values, ClipPictures]:
-    """Put together what the processes found."""
+def _gather(values: Values, images: ClipPictures) -> tuple[Values, ClipPictures]:
+    """Merge the values and images from all processes."""
     everything: list[Any] = [None] * dist.get_world_size()
-    dist.all_gather_object(everything, (values, pictures))
+    dist.all_gather_object(everything, (values, images))
     merged: Values = {}
-    for part, part_pictures in everything:
+    for part, part_images in everything:
         for clip, frames in part.items():
             merged.setdefault(clip, {}).update(frames)
-        pictures.merge(part_pictures)
-    return merged, pictures
+        images.merge(part_images)
+    return merged, images
 
 
-def _picture_path(opt: dict[str, Any], set_name: str, frame: RestoredFrame, current_iter: int | str) -> Path:
-    """Return where the host saves a frame; while training, clips go into a folder of the iteration.
+def _image_path(opt: dict[str, Any], set_name: str, frame: RestoredFrame, current_iter: int | str) -> Path:
+    """Return the output path of a frame, following BasicSR. During training, clips go in a folder per iteration.
 
     Raises:
-        DataError: A list of clips has a name that leads out of there.
+        DataError: If the clip name would place the file outside the visualization folder.
     """
     if Path(frame.clip).is_absolute() or '..' in Path(frame.clip).parts:
-        raise DataError(f'{set_name}: clip {frame.clip} cannot be saved: its name leads out of the folder of pictures.')
+        raise DataError(
+            f'{set_name}: cannot save clip {frame.clip}, because its name points outside the visualization folder.'
+        )
     root, suffix = Path(opt['path']['visualization']), opt['val'].get('suffix') or opt['name']
     if opt['is_train']:
         if not frame.clip:

@@ -1,4 +1,4 @@
-"""Restore the frames of a validation or test set, whatever its kind, in parts for several processes."""
+"""Inference on validation and test datasets of any type, optionally split across processes."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -18,25 +18,25 @@ from dlvr_plugin.inference.feature_cache import cached_windows
 from dlvr_plugin.inference.padding import crop_result, fit_frames
 
 RunSample = Callable[[dict[str, Any]], dict[str, Tensor]]
-"""Restores a batch of one sample, and returns what ``get_current_visuals`` returns."""
+"""A function that restores a single-sample batch and returns the result of ``get_current_visuals``."""
 
 
 @dataclass(frozen=True)
 class RestoredFrame:
-    """A frame of a set."""
+    """A restored frame with its input, its ground truth and its position in the dataset."""
 
-    clip: str  # name of its clip; empty in a set of single images
-    index: int  # number in the clip, or in the set of images
-    num_frames: int  # frames of the clip, or images of the set
-    name: str  # name of its file without extension; its number where the set names no file of it
+    clip: str  # clip name; empty for a single-image dataset
+    index: int  # index in the clip, or in the single-image dataset
+    num_frames: int  # length of the clip, or of the single-image dataset
+    name: str  # file name without the extension, or the frame number if the dataset provides no file name
     result: np.ndarray  # restored image (h, w, 3), BGR, uint8
-    truth: np.ndarray | None  # None where the set has none
+    truth: np.ndarray | None  # None if the dataset has no ground truth
     lq: np.ndarray
-    is_needed: bool = True  # False for a frame that is only there for the next one's temporal metrics
+    is_needed: bool = True  # False if the frame only provides context for the next frame's temporal metrics
 
 
 def list_frames(dataset: Dataset[Any]) -> list[tuple[str, int, int]]:
-    """Return the clip, the number of the frame (0 for a whole clip) and of its clip's frames for each sample."""
+    """Return the clip name, frame index (0 for a whole clip) and clip length of each sample in a dataset."""
     info = getattr(dataset, 'data_info', None)
     length = len(dataset)  # type: ignore[arg-type]
     if not info:
@@ -48,7 +48,7 @@ def list_frames(dataset: Dataset[Any]) -> list[tuple[str, int, int]]:
 
 
 class ShortClips(Dataset[Any]):
-    """The beginnings, of ``num_frames``, of the clips of a set that gives whole ones; any other set as it is."""
+    """Dataset wrapper that shortens whole-clip samples to their first ``num_frames``. Other samples are unchanged."""
 
     def __init__(self, dataset: Dataset[Any], num_frames: int) -> None:
         self._dataset, self._num_frames = dataset, num_frames
@@ -69,7 +69,7 @@ class ShortClips(Dataset[Any]):
 
 
 def share_samples(samples: list[tuple[str, int, int]], rank: int, world_size: int, *, by_clip: bool) -> list[int]:
-    """Return the samples of a process: neighbours, so that temporal metrics find the frame before; or whole clips."""
+    """Return the sample indices for a process: a contiguous range, as temporal metrics require, or whole clips."""
     if by_clip:
         clips = [list(group) for _, group in groupby(range(len(samples)), key=lambda index: samples[index][0])]
         return [index for number, clip in enumerate(clips) if number % world_size == rank for index in clip]
@@ -80,10 +80,10 @@ def share_samples(samples: list[tuple[str, int, int]], rank: int, world_size: in
 def restore_frames(
     model: BaseModel, dataset: Dataset[Any], indices: list[int], *, with_previous: bool, run: RunSample | None = None
 ) -> Iterator[RestoredFrame]:
-    """Restore samples of a set by any of the host's models that restore frames or clips, in the order of time.
+    """Restore dataset samples in temporal order with any BasicSR image or video model.
 
-    With ``with_previous``, also restore the frame in front of one that does not follow the last. ``run`` replaces the
-    model's ``feed_data``, ``test`` and ``get_current_visuals``.
+    If ``with_previous`` is set, the preceding frame is also restored whenever it was not the last sample processed.
+    If ``run`` is given, it replaces the model's ``feed_data``, ``test`` and ``get_current_visuals``.
     """
     samples, last = list_frames(dataset), None
     with cached_windows(model, spec_of(model.opt.get('network_g'))):
@@ -109,12 +109,13 @@ def _restore(
     results, truths, inputs = _run_model(model, batch, run, where=f'Clip {clip}' if clip else f'Image {index}')
     if truths is not None and len(truths) != len(results):
         raise InvalidValueError(
-            f'num_frame does not go with network_g, which restores {len(results)} frames of a sample, and '
-            f'{len(truths)} have a ground truth. Write -1 for a network of whole clips, 1 for one of single frames.'
+            f'num_frame does not match network_g: the network restores {len(results)} frame(s) per sample, but the '
+            f'sample has {len(truths)} ground-truth frame(s). Use -1 for a whole-clip network or 1 for a single-image '
+            'network.'
         )
-    names = _texts(batch.get('lq_path'))
+    names = _flatten_strings(batch.get('lq_path'))
     for offset, result in enumerate(results):
-        # A recurrent model that gives its middle frame alone has as many inputs as a sliding window.
+        # A recurrent model that returns only the center frame has as many inputs as a sliding-window model.
         lq = inputs[offset] if len(inputs) == len(results) else inputs[len(inputs) // 2]
         name = f'{first + offset:08d}'
         if len(names) == len(results) or (names and len(results) == 1):
@@ -132,7 +133,7 @@ def _restore(
 def _run_model(
     model: BaseModel, batch: dict[str, Any], run: RunSample | None, *, where: str
 ) -> tuple[list[Tensor], list[Tensor] | None, list[Tensor]]:
-    """Restore a sample; return the frames of the result, of the ground truth and of the input."""
+    """Restore a sample and return its restored, ground-truth and input frames."""
     original = batch['lq'].shape[-2:]
     spec = spec_of(model.opt.get('network_g'))
     if spec is not None:
@@ -143,7 +144,7 @@ def _run_model(
         model.feed_data(batch)
         model.test()
     visuals = model.get_current_visuals() if run is None else run(batch)
-    for name in ('lq', 'output', 'gt'):  # what a step of training may find must be of its own
+    for name in ('lq', 'output', 'gt'):  # keeps validation tensors from leaking into the next training step
         if hasattr(model, name):
             delattr(model, name)
     result = crop_result(visuals['result'], padded=padded, original=original)
@@ -152,12 +153,12 @@ def _run_model(
 
 
 def _to_frames(visual: Tensor) -> list[Tensor]:
-    """Return frames (1, C, h, w) of (1, C, h, w) or (1, T, C, h, w)."""
+    """Split a tensor (1, C, h, w) or (1, T, C, h, w) into a list of frames (1, C, h, w)."""
     return [visual] if visual.dim() == 4 else list(visual.transpose(0, 1))
 
 
-def _texts(value: Any) -> list[str]:
-    """Return the texts in what the collation made of one text or of several."""
+def _flatten_strings(value: Any) -> list[str]:
+    """Return a flat list of the strings in a collated value, which can be a string or nested lists of strings."""
     if isinstance(value, (list, tuple)):
-        return [text for each in value for text in _texts(each)]
+        return [text for each in value for text in _flatten_strings(each)]
     return [value] if isinstance(value, str) else []

@@ -1,9 +1,9 @@
-"""The metrics that an option file names for validation and tests, as the measuring core takes them.
+"""Conversion of the ``val.metrics`` sections of an option file to ``Measurement`` objects.
 
-A section of ``val.metrics`` names a function of the framework's registry. Where it is that of a ``MetricSpec``, the
-metric is measured as evaluations measure it. Any other function is called with the images that it takes: ``img``,
-``img2``, and where it compares a frame with the one before ``previous_img``, ``previous_img2``; with all frames of a
-clip where it has the attribute ``takes_clip``.
+Each section names a function in BasicSR's metric registry. If the function belongs to a ``MetricSpec``, the metric is
+computed exactly as in ``dlvr evaluate``. Any other function is called with the images that its signature accepts:
+``img`` and ``img2``, plus ``previous_img`` and ``previous_img2`` for a temporal metric. A function with the attribute
+``takes_clip`` receives all frames of a clip.
 """
 
 import inspect
@@ -24,28 +24,28 @@ from dlvr_plugin.options.validation_options import ValidationOptions
 
 
 def find_spec(options: Mapping[str, Any]) -> MetricSpec:
-    """Return what the metric of a section is."""
+    """Return the ``MetricSpec`` for a section of ``val.metrics``."""
     function = METRIC_REGISTRY.get(options['type'])
     found = next((spec for spec in METRICS.values() if spec.function is function), None)
     return found or _spec_of_function(options['type'], function)
 
 
 def specify(options: Mapping[str, Any]) -> MetricSpec:
-    """Return what the metric of a section is with its options."""
+    """Return the ``MetricSpec`` for a section of ``val.metrics``, with its requirements adjusted to the options."""
     spec = find_spec(options)
     return spec.under(_settings(spec, _arguments(options))) if spec.needs_less else spec
 
 
 def direction_of(options: Mapping[str, Any]) -> Direction:
-    """Return which values are better: what the section says, else what the metric declares."""
+    """Return whether 'higher' or 'lower' is better, from the section's ``better`` option or else the metric's spec."""
     return options.get('better') or find_spec(options).direction
 
 
 def measurement_of(name: str, options: Mapping[str, Any]) -> Measurement:
-    """Return the metric of a section of ``val.metrics``, ready to be measured.
+    """Build the ``Measurement`` for a section of ``val.metrics``, loading its network if it needs one.
 
     Raises:
-        DataError: Weights are missing, damaged, or cannot be downloaded.
+        DataError: If the weights are missing, are corrupt or cannot be downloaded.
     """
     spec, arguments = find_spec(options), _arguments(options)
     if spec.function is None:
@@ -57,10 +57,10 @@ def measurement_of(name: str, options: Mapping[str, Any]) -> Measurement:
 
 
 def load_metrics(val: Mapping[str, Any] | None) -> dict[str, Measurement]:
-    """Return the metrics of a section ``val`` by name; what they need is downloaded, so that it is here later on.
+    """Load all metrics of a ``val`` section and return them by name. Missing weights are downloaded up front.
 
     Raises:
-        DataError: As ``measurement_of``.
+        DataError: If a metric's weights or external program are unavailable.
     """
     found = {}
     for name, options in ((val or {}).get('metrics') or {}).items():
@@ -74,7 +74,7 @@ def load_metrics(val: Mapping[str, Any] | None) -> dict[str, Measurement]:
 
 
 def describe_protocol(options: ValidationOptions, measurements: Iterable[Measurement]) -> str:
-    """Return in a line how validation measures."""
+    """Return a one-line description of the validation protocol and the metric settings."""
     described: dict[str, Any] = Protocol(skip_frames=options.skip_frames, nan=options.nan).describe(())
     for each in measurements:
         settings = each.spec.effective(each.how.settings)
@@ -86,10 +86,10 @@ def describe_protocol(options: ValidationOptions, measurements: Iterable[Measure
 
 
 def check_clip_lengths(lengths: Mapping[str, int], set_name: str, options: Mapping[str, Any]) -> None:
-    """Demand that ``val.skip_frames`` leaves enough frames of each clip; single images have an empty name.
+    """Check that every clip has enough frames after ``val.skip_frames``. Single images (empty clip name) are ignored.
 
     Raises:
-        DataError: A clip is too short.
+        DataError: If a clip is too short.
     """
     skipped = ValidationOptions.from_section(options).skip_frames
     specs = [find_spec(metric) for metric in (options.get('metrics') or {}).values()]
@@ -97,8 +97,8 @@ def check_clip_lengths(lengths: Mapping[str, int], set_name: str, options: Mappi
     for clip, length in lengths.items():
         if clip and specs and length < needed:
             raise DataError(
-                f'Clip {clip} of {set_name} has {length} frames; val.metrics with val.skip_frames {skipped} need '
-                f'{needed}. Lower val.skip_frames, or leave the clip out.'
+                f'Clip {clip} in {set_name} has {length} frames, but val.metrics requires at least {needed} with '
+                f'val.skip_frames {skipped}. Reduce val.skip_frames or exclude the clip.'
             )
 
 
@@ -107,7 +107,7 @@ def _arguments(options: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _all_options(spec: MetricSpec, arguments: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the options of the function of a metric, those that are not given by their defaults."""
+    """Return all options of a metric's function, with defaults filled in."""
     parameters = inspect.signature(spec.function).parameters if spec.function else {}
     options = {key: each.default for key, each in parameters.items() if key not in IMAGE_ARGUMENTS}
     defaults = {key: default for key, default in options.items() if default is not inspect.Parameter.empty}
@@ -115,22 +115,22 @@ def _all_options(spec: MetricSpec, arguments: Mapping[str, Any]) -> dict[str, An
 
 
 def _settings(spec: MetricSpec, arguments: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the settings of a metric by the options of its function."""
+    """Convert the options of a metric's function to the metric's settings."""
     given = _all_options(spec, arguments)
     if spec.read_options is not None:
         return spec.read_options(given)
-    of_network = spec.weights.arguments if spec.weights else ()
-    return {key: value for key, value in given.items() if key in spec.settings or key not in of_network}
+    network_options = spec.weights.arguments if spec.weights else ()
+    return {key: value for key, value in given.items() if key in spec.settings or key not in network_options}
 
 
 def _spec_of_function(name: str, function: Callable[..., Any]) -> MetricSpec:
-    """Return the spec of any function of images."""
+    """Infer a ``MetricSpec`` from the signature of a registered metric function that has no spec."""
     parameters = inspect.signature(function).parameters
     takes_clip = getattr(function, 'takes_clip', False)
     return MetricSpec(
         name=name,
         label=name,
-        summary='a function of images',
+        summary='registered metric function',
         direction='higher',
         decimals=4,
         aspect='distortion',
@@ -142,23 +142,24 @@ def _spec_of_function(name: str, function: Callable[..., Any]) -> MetricSpec:
 
 def _call_with_frames(function: Callable[..., Any], restored: Frame, truth: Frame | None, how: How) -> float:
     images = {'img': restored.image, 'img2': truth.image if truth else None}
-    crop_slices(restored.image.shape, 'border', how.settings.get('crop_border', 0))  # the framework's measure nothing
+    # Reject an empty crop here, because BasicSR's metrics do not check for it.
+    crop_slices(restored.image.shape, 'border', how.settings.get('crop_border', 0))
     if restored.previous is not None:
         previous_truth = truth.previous if truth else None
         images['previous_img'] = restored.previous.image
         images['previous_img2'] = previous_truth.image if previous_truth else None
-    return function(**_taken(function, images), **how.settings)
+    return function(**_accepted_images(function, images), **how.settings)
 
 
 def _call_with_clips(
     function: Callable[..., Any], restored: Iterable[np.ndarray], truth: Iterable[np.ndarray] | None, how: How
 ) -> list[float]:
     images = {'img': list(restored), 'img2': None if truth is None else list(truth)}
-    return function(**_taken(function, images), **how.settings)
+    return function(**_accepted_images(function, images), **how.settings)
 
 
-def _taken(function: Callable[..., Any], images: Mapping[str, Any]) -> dict[str, Any]:
-    """Return those of the images that a function takes; one that takes anything gets the present and its truth."""
+def _accepted_images(function: Callable[..., Any], images: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the images that a function accepts. A function with ``**kwargs`` also receives ``img`` and ``img2``."""
     parameters = inspect.signature(function).parameters
     takes_all = any(each.kind is inspect.Parameter.VAR_KEYWORD for each in parameters.values())
     found = {name: image for name, image in images.items() if name in parameters}

@@ -1,4 +1,4 @@
-"""Pictures of validation clips for TensorBoard: what went in, what came out, the truth, and both over time."""
+"""TensorBoard images of validation clips: side-by-side comparisons and temporal profiles."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -13,17 +13,17 @@ from dlvr_plugin.evaluation.validation_frames import RestoredFrame
 
 @dataclass
 class ClipPictures:
-    """Collects pictures of chosen clips."""
+    """Collects TensorBoard images for the selected validation clips."""
 
     set_name: str
     clips: Sequence[str | int] | str
-    # By clip, the middle frame: low quality, result and, where there is one, ground truth, side by side.
+    # Per clip: the center frame's input, result and ground truth (if available), side by side.
     frames: dict[str, np.ndarray] = field(default_factory=dict)
-    # By clip, number of the frame: the middle row of the result and the truth, one below the other.
+    # Per clip and frame index: the center rows of the result and the ground truth, stacked vertically.
     rows: dict[str, dict[int, np.ndarray]] = field(default_factory=dict)
 
     def add(self, frame: RestoredFrame) -> None:
-        """Take what the pictures need of a frame."""
+        """Record a frame's contribution to the comparison image and the temporal profile."""
         if self.clips != 'all' and frame.clip not in [str(clip) for clip in self.clips]:
             return
         sides = [image for image in (frame.result, frame.truth) if image is not None]
@@ -34,13 +34,13 @@ class ClipPictures:
         self.rows.setdefault(frame.clip, {})[frame.index] = np.stack([image[len(image) // 2] for image in sides])
 
     def merge(self, other: 'ClipPictures') -> None:
-        """Add what another process has collected."""
+        """Merge in the images collected by another process."""
         self.frames.update(other.frames)
         for clip, rows in other.rows.items():
             self.rows.setdefault(clip, {}).update(rows)
 
     def log(self, tb_logger: Any, step: Any) -> None:
-        """Write the pictures to TensorBoard: ``images`` and ``profiles`` (x to the right, time downwards)."""
+        """Write the comparisons (``images``) and temporal profiles (``profiles``, time runs down) to TensorBoard."""
         for clip, image in self.frames.items():
             tb_logger.add_image(f'images/{self.set_name}/{clip}', _to_rgb(image), step, dataformats='HWC')
         for clip, rows in self.rows.items():

@@ -1,4 +1,4 @@
-"""What becomes of the values of a validation: means in the log and in TensorBoard, the best checkpoint."""
+"""Reporting of validation results to the log and TensorBoard, and saving of the best checkpoint."""
 
 import math
 from collections.abc import Mapping
@@ -20,9 +20,9 @@ from dlvr_plugin.evaluation.validation_metrics import describe_protocol, directi
 from dlvr_plugin.options.validation_options import ValidationOptions
 
 Values = dict[str, dict[int, dict[str, float]]]
-"""By clip, number of the frame and metric; single images are one clip without a name."""
+"""Values by clip, frame index and metric. A single-image dataset is one clip with an empty name."""
 
-_BEST = 'best'  # in the file name, where another checkpoint has its iteration
+_BEST = 'best'  # replaces the iteration number in the checkpoint's file name
 
 
 def log_results(
@@ -34,19 +34,19 @@ def log_results(
     current_iter: int | str,
     tb_logger: Any,
 ) -> None:
-    """Log the means in the host's format, with the protocol below them, and keep the best checkpoint.
+    """Log the mean metrics in BasicSR's format, followed by the protocol, and save the best checkpoint.
 
-    The model gets ``metric_results``, and in training ``best_metric_results``. ``current_iter`` is the iteration, or
-    the name of a test.
+    This sets ``model.metric_results`` and, during training, ``model.best_metric_results``. ``current_iter`` is the
+    training iteration or the name of a test run.
     """
     if not measurements:
         return
     by_clip = {name: {clip: _mean_of(values[clip], name) for clip in lengths} for name in measurements}
     means = {
-        name: mean_over_clips([[mean] for mean in of_clips.values()], 'clip') for name, of_clips in by_clip.items()
+        name: mean_over_clips([[mean] for mean in clip_means.values()], 'clip') for name, clip_means in by_clip.items()
     }
     model.metric_results = means if '' in lengths else _to_tables(lengths, measurements, values)
-    _say_left_out(set_name, values, means)
+    _warn_about_excluded(set_name, values, means)
     if model.opt['is_train']:
         _update_best(model, set_name, means, current_iter)
     options = ValidationOptions.from_section(model.opt['val'])
@@ -63,7 +63,7 @@ def log_results(
 
 
 def _mean_of(frames: Mapping[int, Mapping[str, float]], name: str) -> float:
-    """Return the mean of a clip over the frames that have a value."""
+    """Return a metric's mean over the frames of a clip, ignoring missing and NaN values."""
     found = [frames[index].get(name, math.nan) for index in sorted(frames)]
     numbers = [value for value in found if not math.isnan(value)]
     return mean_over_clips([numbers], 'clip') if numbers else math.nan
@@ -72,7 +72,7 @@ def _mean_of(frames: Mapping[int, Mapping[str, float]], name: str) -> float:
 def _to_tables(
     lengths: Mapping[str, int], measurements: Mapping[str, Measurement], values: Values
 ) -> dict[str, torch.Tensor]:
-    """Return the values of each clip as the host keeps them, (frames, metrics), float64; NaN where there is none."""
+    """Return each clip's values in BasicSR's layout: a float64 tensor (frames, metrics) with NaN for missing values."""
     return {
         clip: torch.tensor(
             [[values[clip].get(index, {}).get(name, math.nan) for name in measurements] for index in range(length)],
@@ -82,19 +82,20 @@ def _to_tables(
     }
 
 
-def _say_left_out(set_name: str, values: Values, means: Mapping[str, float]) -> None:
-    """Say which values the means leave out: those that are not numbers, and infinite ones beside others."""
+def _warn_about_excluded(set_name: str, values: Values, means: Mapping[str, float]) -> None:
+    """Warn about values excluded from the means: NaN values, and infinite values if finite values also exist."""
     places: dict[tuple[str, str], list[str]] = {}
     for clip, frames in values.items():
         for index, found in frames.items():
             for name, value in found.items():
                 if math.isnan(value) or (math.isinf(value) and not math.isinf(means[name])):
-                    what = 'not a number' if math.isnan(value) else 'infinite (no difference)'
+                    what = 'NaN' if math.isnan(value) else 'infinite (identical images)'
                     place = f'clip {clip}, frame {index}' if clip else f'image {index}'
                     places.setdefault((name, what), []).append(place)
     for (name, what), where in places.items():
         get_root_logger().warning(
-            f'{name} of {set_name} is {what} for {len(where)} frames, which are left out; the first is {where[0]}.'
+            f'{name} is {what} for {len(where)} frame(s) in {set_name}, starting at {where[0]}. These frames are '
+            'excluded from the mean.'
         )
 
 
@@ -103,7 +104,8 @@ def _update_best(model: BaseModel, set_name: str, means: Mapping[str, float], cu
         model.best_metric_results = {}
     record = model.best_metric_results.setdefault(set_name, {})
     for name, mean in means.items():
-        if name not in record or math.isinf(record[name]['val']):  # 0.2.0 took one equal frame for the best of all
+        # Version 0.2.0 recorded an infinite best value if a single frame matched the ground truth.
+        if name not in record or math.isinf(record[name]['val']):
             better = direction_of(model.opt['val']['metrics'][name])
             record[name] = {'better': better, 'val': -math.inf if better == 'higher' else math.inf, 'iter': -1}
         best = record[name]
@@ -117,11 +119,11 @@ def _format_means(
     by_clip: Mapping[str, Mapping[str, float]],
     best: Mapping[str, Mapping[str, Any]],
 ) -> str:
-    """Return the text that the host's models log, which tools read; without clips, and in a test, it is shorter."""
+    """Format the means as BasicSR logs them, since tools parse this text. Tests omit the best values."""
     text = f'Validation {set_name}\n'
     for name, mean in means.items():
         text += f'\t # {name}: {mean:.4f}'
-        text += ''.join(f'\t # {clip}: {of_clip:.4f}' for clip, of_clip in by_clip[name].items() if clip)
+        text += ''.join(f'\t # {clip}: {clip_mean:.4f}' for clip, clip_mean in by_clip[name].items() if clip)
         if name in best:
             text += f'\n\t    Best: {best[name]["val"]:.4f} @ {best[name]["iter"]} iter'
         text += '\n'
@@ -131,7 +133,7 @@ def _format_means(
 def _keep_best(
     model: BaseModel, set_name: str, means: Mapping[str, float], wanted: str, current_iter: int | str
 ) -> None:
-    """Save G where the metric of ``keep_best`` is better than ever, over all runs of the experiment."""
+    """Save the generator if the ``keep_best`` metric improves on its best value across all runs of the experiment."""
     wanted_set, _, name = wanted.rpartition('/')
     first_set = next(each['name'] for phase, each in model.opt['datasets'].items() if phase.startswith('val'))
     if set_name != (wanted_set or first_set) or math.isnan(means[name]):
@@ -142,7 +144,9 @@ def _keep_best(
     if record.exists():
         best = read_json(record)
         if not isinstance(best, dict) or not isinstance(best.get('value'), (int, float)):
-            raise DataError(f'{record} is damaged: expected the metric and its value. Remove it to begin anew.')
+            raise DataError(
+                f'{record} is corrupt: it must contain the metric and its value. Delete it to reset the best result.'
+            )
         is_comparable = best.get('metric') == wanted and math.isfinite(best['value'])  # as in _update_best
         if is_comparable and (best['value'] >= value if higher else best['value'] <= value):
             return

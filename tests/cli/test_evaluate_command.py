@@ -34,7 +34,7 @@ def evaluate(folders, *arguments, methods=('weak_blur', 'strong', 'middle')):
     return main(['evaluate', '--gt', str(folders / 'gt'), '--jobs', '1', '--results', *results, *map(str, arguments)])
 
 
-def test_files_and_table(folders, capsys):
+def test_evaluate_prints_table_and_writes_output_files(folders, capsys):
     assert evaluate(folders, '--out', folders / 'out') == 0
     printed = capsys.readouterr().out
     content = json.loads((folders / 'out' / 'metrics.json').read_text())
@@ -62,10 +62,10 @@ def test_files_and_table(folders, capsys):
     assert interval['frames'][0] <= means['strong']['psnr'] <= interval['frames'][1]
 
 
-def test_the_bicubic_baseline_is_made_of_the_input(folders):
+def test_bicubic_baseline_is_upscaled_from_the_input(folders):
     make_lq(folders / 'gt', folders / 'lq')
     arguments = ['--input', folders / 'lq', '--bicubic', '--metrics', 'psnr']
-    assert evaluate(folders, *arguments, methods=('strong',)) == 1  # there is nowhere to write it
+    assert evaluate(folders, *arguments, methods=('strong',)) == 1  # --out is missing
     assert evaluate(folders, *arguments, '--out', folders / 'out', methods=('strong',)) == 0
     content = json.loads((folders / 'out' / 'metrics.json').read_text())
     assert list(content['methods']) == ['bicubic', 'strong']
@@ -75,7 +75,7 @@ def test_the_bicubic_baseline_is_made_of_the_input(folders):
     np.testing.assert_allclose(written, expected, rtol=0, atol=0.501)
 
 
-def test_options_reach_the_protocol(folders):
+def test_command_line_options_set_the_protocol(folders):
     arguments = ['--metrics', 'psnr', 'tof', '--skip-frames', '0', '--crop-border', '4', '--color-space', 'y']
     arguments += ['--tof-norm', 'absolute', '--tof-crop', 'border', '--average', 'frame', '--clips', 'b']
     assert evaluate(folders, *arguments, '--out', folders / 'out', methods=('strong',)) == 0
@@ -91,74 +91,74 @@ def test_options_reach_the_protocol(folders):
     assert list(content['clips']) == ['b']
 
 
-def test_frames_that_are_numbered_from_one_are_taken_in_their_order(folders, host_log):
+def test_frames_numbered_from_one_require_match_order(folders, host_log):
     for clip in ('a', 'b'):
         for index, path in reversed(list(enumerate(sorted((folders / 'strong' / clip).iterdir()), start=1))):
             path.rename(path.with_name(f'{index}.png'))
     assert evaluate(folders, methods=('strong',)) == 1
-    assert any('1 with 00000000 and so on, say --match order' in message for message in host_log)
+    assert any('1 with 00000000' in message and '--match order' in message for message in host_log)
     assert evaluate(folders, '--match', 'order', '--out', folders / 'out', methods=('strong', 'middle')) == 0
     assert main(['report', str(folders / 'out')]) == 0
 
 
-def test_the_help_lists_every_metric(capsys):
+def test_help_lists_every_metric(capsys):
     with pytest.raises(SystemExit):
         main(['evaluate', '--help'])
     printed = capsys.readouterr().out
     assert all(f'\n  {name} ' in printed for name in METRICS)
 
 
-def test_random_weights_are_labelled(folders, capsys, host_log):
+def test_random_weights_are_labeled(folders, capsys, host_log):
     arguments = ['--metrics', 'lpips', '--lpips-random-weights', '--out', folders / 'out']
     assert evaluate(folders, *arguments, methods=('strong',)) == 0
     assert 'LPIPS (random weights)↓' in capsys.readouterr().out
-    assert any('not the published ones: random' in message for message in host_log)
+    assert any('published' in message and 'random' in message for message in host_log)
     assert 'LPIPS (random weights)' in (folders / 'out' / 'table.tex').read_text()
 
 
 @pytest.fixture
 def no_weights(tmp_path, monkeypatch):
-    def refuse(*_, **__):
+    def fail(*_, **__):
         raise URLError('no network')
 
     monkeypatch.setenv('TORCH_HOME', str(tmp_path))
-    monkeypatch.setattr('torch.hub.urlopen', refuse)
+    monkeypatch.setattr('torch.hub.urlopen', fail)
 
 
 @pytest.mark.usefixtures('no_weights')
-def test_metrics_without_their_weights_may_be_left_out(folders, capsys, host_log):
+def test_missing_leave_out_skips_metrics_without_weights(folders, capsys, host_log):
     arguments = ['--metrics', 'lpips', 'psnr', 'tlp', '--missing', 'leave-out', '--out', folders / 'out']
     assert evaluate(folders, *arguments, methods=('strong',)) == 0
     content = json.loads((folders / 'out' / 'metrics.json').read_text())
     assert list(content['metrics']) == ['psnr']
-    told = content['protocol']['not_measured']
-    assert told == 'LPIPS, tLP (weights or a program are missing; dlvr evaluate says which)'
-    assert told in capsys.readouterr().out
-    reason = r'tLP is left out: .*alexnet-owt-7be5be79.pth cannot be downloaded.*--lpips-weights'
-    assert any(re.match(reason, message, re.DOTALL) for message in host_log)
+    note = content['protocol']['not_measured']
+    assert note.startswith('LPIPS, tLP (')
+    assert note in capsys.readouterr().out
+    reason = r'tLP.*alexnet-owt-7be5be79.pth.*--lpips-weights'
+    assert any(re.search(reason, message, re.DOTALL) for message in host_log)
 
 
 @pytest.mark.usefixtures('no_weights')
 @pytest.mark.parametrize(
     ('arguments', 'message'),
     [
-        (['--metrics', 'lpips', 'psnr'], 'alexnet-owt-7be5be79.pth cannot be downloaded'),
-        (['--metrics', 'lpips', 'tlp', '--missing', 'leave-out'], 'alexnet-owt-7be5be79.pth cannot be downloaded'),
+        (['--metrics', 'lpips', 'psnr'], 'alexnet-owt-7be5be79.pth.*no network'),
+        (['--metrics', 'lpips', 'tlp', '--missing', 'leave-out'], 'alexnet-owt-7be5be79.pth.*no network'),
         (['--metrics', 'lpips', 'psnr', '--missing', 'leave-out', '--lpips-weights', 'none.pth'], 'none.pth does not'),
-        (['--metrics', 'mse'], "metrics must be some of psnr, .*, got 'mse'"),
-        (['--jobs', '0'], '--jobs must be at least 1, got 0'),
-        (['--skip-frames', '4'], 'Clip a of .*gt has 8 frames, too few'),
-        (['--clips', 'z'], 'Clip z is missing in .*gt'),
-        (['--device', 'tpu'], "--device must be cpu or cuda, got 'tpu'"),
+        (['--metrics', 'mse'], "metrics.*psnr.*got 'mse'"),
+        (['--jobs', '0'], '--jobs.*got 0'),
+        (['--skip-frames', '4'], 'Clip a .*8 frames.*--skip-frames'),
+        (['--clips', 'z'], 'Clip z .*missing.*gt'),
+        (['--device', 'tpu'], "--device.*got 'tpu'"),
     ],
 )
-def test_an_evaluation_that_cannot_begin_says_why_and_makes_no_folder(folders, arguments, message, host_log):
+def test_setup_error_is_reported_without_creating_the_output_folder(folders, arguments, message, host_log):
     assert evaluate(folders, '--out', folders / 'new' / 'out', *arguments, methods=('strong',)) == 1
     assert any(re.search(message, each) for each in host_log)
     assert not (folders / 'new').exists()
 
 
-def test_an_output_that_cannot_be_written_is_said_before_the_work(folders, host_log):
+def test_unwritable_output_folder_is_reported_before_evaluating(folders, host_log):
     (folders / 'file').touch()
     assert evaluate(folders, '--out', folders / 'file' / 'out') == 1
     assert any('file/out' in message for message in host_log)
@@ -167,17 +167,17 @@ def test_an_output_that_cannot_be_written_is_said_before_the_work(folders, host_
         assert evaluate(folders, '--out', folders / 'locked' / 'out') == 1
 
 
-def test_an_output_in_use_is_refused(folders, host_log):
+def test_locked_output_folder_is_rejected(folders, host_log):
     out = folders / 'out'
     with FolderLock(lock_inside(out), out):
         assert evaluate(folders, '--out', out) == 1
         assert [path.name for path in out.iterdir()] == ['.lock']
-    assert any(f'out is in use: process {os.getpid()} on' in message for message in host_log)
+    assert any('out is in use' in message and str(os.getpid()) in message for message in host_log)
     assert evaluate(folders, '--out', out) == 0
     assert not (out / '.lock').exists()
 
 
-def test_a_video_with_fewer_frames_is_named(folders, host_log):
+def test_video_with_too_few_frames_is_reported(folders, host_log):
     (folders / 'videos').mkdir()
     for clip in ('a', 'b'):
         frames = [cv2.imread(str(path)) for path in sorted((folders / 'gt' / clip).iterdir())][
@@ -185,10 +185,10 @@ def test_a_video_with_fewer_frames_is_named(folders, host_log):
         ]
         write_video(folders / f'videos/{clip}.avi', frames)
     assert evaluate(folders, methods=('videos',)) == 1
-    assert any('videos: clip b of ' in m and 'has 7 frames; its ground truth has 8' in m for m in host_log)
+    assert any(re.search('videos: clip b .*7 frames.*ground truth.* 8', message) for message in host_log)
 
 
-def test_results_in_an_lmdb_that_was_made_anew_are_measured_anew(folders, host_log):
+def test_rebuilt_result_lmdb_is_evaluated_again(folders, host_log):
     def prepare(source):
         arguments = [str(folders / source), str(folders / 'r.lmdb'), '--codec', 'png', '--force', '--jobs', '1']
         assert main(['data', 'prepare', *arguments]) == 0
@@ -201,10 +201,10 @@ def test_results_in_an_lmdb_that_was_made_anew_are_measured_anew(folders, host_l
     strong = psnr()
     prepare('weak_blur')
     assert main(['report', str(folders / 'out')]) == 1
-    assert any('r.lmdb: 00000000 of clip a in ' in message and 'has changed since' in message for message in host_log)
+    assert any(re.search('r.lmdb: 00000000 .*clip a .*changed', message) for message in host_log)
     assert psnr() > strong + 1
     assert main(['report', str(folders / 'out')]) == 0
-    # An evaluation of an older version, which knows the list of frames alone, can still be shown.
+    # An evaluation from an older version, which hashed only the frame list, can still be shown.
     path = folders / 'out' / 'metrics.json'
     content = json.loads(path.read_text())
     digest = hashlib.sha256((folders / 'r.lmdb' / 'meta_info.txt').read_bytes()).hexdigest()

@@ -1,4 +1,4 @@
-"""Evaluations without ground truth, from the command to tables, page, figures and survey."""
+"""End-to-end tests of evaluation without ground truth: tables, HTML report, figures and user study."""
 
 import json
 import re
@@ -24,7 +24,7 @@ METRICS = ['flicker', 'sharpness', 'consistency']
 
 @pytest.fixture
 def folders(tmp_path):
-    """Low-quality clips, and what two methods made of them; each names its frames as the test command does."""
+    """Create low-quality clips and the results of two methods, with frames named as by the test command."""
     for index, clip in enumerate(('a', 'b')):
         make_clip(tmp_path / 'truth' / clip, 7, (48, 64), seed=index)
     make_lq(tmp_path / 'truth', tmp_path / 'lq')
@@ -46,7 +46,7 @@ def read(folder):
     return [cv2.imread(str(path)) for path in sorted(folder.iterdir())]
 
 
-def test_values_are_those_of_the_definitions(folders, capsys):
+def test_no_reference_values_match_the_metric_functions(folders, capsys):
     assert evaluate(folders, '--metrics', *METRICS, '--jobs', '2') == 0
     content = json.loads((folders / 'out/metrics.json').read_text())
     assert 'gt_root' not in content
@@ -61,7 +61,7 @@ def test_values_are_those_of_the_definitions(folders, capsys):
                 assert frames['sharpness'][index] == sharpness(images[index])
                 shrunk = np.round(np.clip(imresize(images[index] / 255.0, 0.25), 0, 1) * 255)
                 expected = calculate_psnr(shrunk, small[index], 0)
-                assert frames['consistency'][index] == pytest.approx(expected, abs=0.1)  # ties may be rounded otherwise
+                assert frames['consistency'][index] == pytest.approx(expected, abs=0.1)  # ties can round differently
             for index in (3, 4):
                 assert frames['flicker'][index] == pytest.approx(flicker(images[index - 1], images[index]))
             assert [value is None for value in frames['flicker']] == [True] * 3 + [False] * 2 + [True] * 2
@@ -74,7 +74,7 @@ def test_values_are_those_of_the_definitions(folders, capsys):
     assert 'ground_truth none' in (folders / 'out/table.md').read_text()
 
 
-def test_by_default_all_that_can_be_measured_is(tmp_path, capsys):
+def test_all_no_reference_metrics_are_computed_by_default(tmp_path, capsys):
     make_clip(tmp_path / 'one/a', 6, (120, 216))
     make_lq(tmp_path / 'one', tmp_path / 'lq')
     assert evaluate(tmp_path, methods=('one',), lq=None) == 0
@@ -86,7 +86,7 @@ def test_by_default_all_that_can_be_measured_is(tmp_path, capsys):
     assert list(read_evaluation(tmp_path / 'out')['metrics']) == ['flicker', 'niqe', 'sharpness', 'consistency']
 
 
-def test_with_ground_truth_nothing_is_different_but_for_the_input(folders, capsys):
+def test_passing_input_does_not_change_full_reference_results(folders, capsys):
     results = [f'{method}={folders / method}' for method in ('soft', 'sharp')]
     words = ['evaluate', '--jobs', '1', '--gt', str(folders / 'truth'), '--results', *results]
     assert main([*words, '--out', str(folders / 'plain')]) == 0
@@ -105,7 +105,7 @@ def test_with_ground_truth_nothing_is_different_but_for_the_input(folders, capsy
     assert names == ['soft', 'sharp', 'Input (bicubic)', 'GT']
 
 
-def test_a_second_call_measures_nothing_again_until_the_input_changes(folders, monkeypatch):
+def test_cached_values_are_reused_until_the_input_changes(folders, monkeypatch):
     assert evaluate(folders, '--metrics', *METRICS) == 0
     first = (folders / 'out/metrics.json').read_text()
     with monkeypatch.context() as patch:
@@ -121,8 +121,8 @@ def test_a_second_call_measures_nothing_again_until_the_input_changes(folders, m
         assert (means[0] == means[1]) == is_same
 
 
-@pytest.mark.filterwarnings('error::UserWarning')  # PyTorch's, of arrays that are read-only
-def test_inputs_and_results_may_be_stores(folders):
+@pytest.mark.filterwarnings('error::UserWarning')  # catches PyTorch's warning about read-only arrays
+def test_inputs_and_results_can_be_lmdb_datasets(folders):
     assert evaluate(folders, '--metrics', *METRICS) == 0
     expected = read_evaluation(folders / 'out')['methods']
     for name in ('lq', 'soft', 'sharp'):
@@ -134,7 +134,7 @@ def test_inputs_and_results_may_be_stores(folders):
     assert main(['report', str(folders / 'out')]) == 0
 
 
-def test_inputs_and_results_may_be_videos(folders):
+def test_inputs_and_results_can_be_videos(folders):
     for name in ('lq', 'soft'):
         (folders / f'{name}_videos').mkdir()
         for clip in ('a', 'b'):
@@ -153,30 +153,30 @@ def test_inputs_and_results_may_be_videos(folders):
 @pytest.mark.parametrize(
     ('arguments', 'message'),
     [
-        (['--metrics', 'niqe', 'psnr'], 'psnr compares with the ground truth, and there is none. Give it by --gt, or'),
-        (['--metrics', 'psnr'], 'take some of flicker, niqe, sharpness, consistency.'),
-        (['--metrics', 'warping_error'], 'warping_error compares with the ground truth'),
-        (['--metrics', 'lpips'], 'lpips compares with the ground truth'),
+        (['--metrics', 'niqe', 'psnr'], 'psnr .*ground truth.*--gt'),
+        (['--metrics', 'psnr'], 'flicker, niqe, sharpness, consistency'),
+        (['--metrics', 'warping_error'], 'warping_error .*ground truth'),
+        (['--metrics', 'lpips'], 'lpips .*ground truth'),
         (['--metrics', 'sharpnes'], "got 'sharpnes'"),
-        (['--metrics', 'sharpness', '--clips', 'c'], 'Clip c is missing in'),
-        (['--metrics', 'sharpness', '--skip-frames', '4'], 'has 7 frames, too few where 4 are left out'),
-        (['--metrics', 'niqe'], 'niqe of clip a, frame 2: NIQE compares blocks of 96x96 pixels'),
+        (['--metrics', 'sharpness', '--clips', 'c'], 'Clip c .*missing'),
+        (['--metrics', 'sharpness', '--skip-frames', '4'], '7 frames.* 4 .*--skip-frames'),
+        (['--metrics', 'niqe'], 'niqe.*clip a, frame 2.*96x96'),
     ],
 )
-def test_what_cannot_be_measured_is_told(folders, host_log, arguments, message):
+def test_metrics_that_cannot_be_computed_are_reported(folders, host_log, arguments, message):
     assert evaluate(folders, *arguments) == 1
-    assert message in host_log[-1]
+    assert re.search(message, host_log[-1])
     assert not (folders / 'out/metrics.json').exists()
 
 
-def test_consistency_needs_the_input(folders, host_log):
+def test_consistency_requires_the_input(folders, host_log):
     assert evaluate(folders, '--metrics', 'consistency', lq=None) == 1
-    assert 'consistency compares with the low-quality frames that were restored. Give them by --input.' in host_log[-1]
+    assert re.search('consistency .*--input', host_log[-1])
     assert evaluate(folders, '--metrics', 'psnr', lq=None) == 1
-    assert 'take some of flicker, niqe, sharpness.' in host_log[-1]
+    assert 'flicker, niqe, sharpness.' in host_log[-1]
 
 
-def test_the_warping_error_along_the_own_motion_is_the_flicker(folders):
+def test_warping_error_with_the_flow_of_the_result_equals_flicker(folders):
     metrics = ('flicker', 'warping_error')
     assert evaluate(folders, '--metrics', *metrics, '--warping-frames', 'result', lq=None) == 0
     for method in read_evaluation(folders / 'out')['methods'].values():
@@ -191,65 +191,53 @@ def replace(folder, index, size):
 @pytest.mark.parametrize(
     ('name', 'change', 'message'),
     [
-        ('sharp', lambda folder: sorted(folder.iterdir())[3].unlink(), 'sharp: clip a of .* lacks the frames 00000003'),
-        ('sharp', lambda folder: shutil.rmtree(folder), 'sharp: clip a is missing in'),
-        ('sharp', lambda folder: replace(folder, 0, (60, 48)), '48x60 pixels .h x w., its counterpart in soft 48x64'),
-        ('sharp', lambda folder: replace(folder, 3, (60, 48)), r'frame 3: sharp is of another size than the first'),
-        (
-            'lq',
-            lambda folder: replace(folder, 0, (15, 12)),
-            '12x15 pixels .h x w., the results 48x64; expected a',
-        ),
-        (
-            'lq',
-            lambda folder: replace(folder, 3, (15, 12)),
-            'frame 3: The restored image .48, 64. is no whole',
-        ),
+        ('sharp', lambda folder: sorted(folder.iterdir())[3].unlink(), 'sharp: clip a .*missing.*00000003'),
+        ('sharp', lambda folder: shutil.rmtree(folder), 'sharp: clip a is missing'),
+        ('sharp', lambda folder: replace(folder, 0, (60, 48)), '48x60 .*soft.* 48x64'),
+        ('sharp', lambda folder: replace(folder, 3, (60, 48)), r'frame 3: sharp .*\(48, 60\).*\(48, 64\)'),
+        ('lq', lambda folder: replace(folder, 0, (15, 12)), '12x15 .*48x64'),
+        ('lq', lambda folder: replace(folder, 3, (15, 12)), r'frame 3: .*\(48, 64\).*\(12, 15\)'),
         ('lq', lambda folder: replace(folder, 3, (32, 24)), ''),
-        ('lq', lambda folder: sorted(folder.iterdir())[3].unlink(), 'soft: clip a .* frames without input: 00000003'),
-        ('lq', lambda folder: shutil.rmtree(folder), 'soft: clip a of .* has no input in'),
+        ('lq', lambda folder: sorted(folder.iterdir())[3].unlink(), 'soft: clip a .*no input: 00000003'),
+        ('lq', lambda folder: shutil.rmtree(folder), 'soft: clip a .*no input in'),
     ],
 )
-def test_clips_that_do_not_belong_together(folders, host_log, name, change, message):
+def test_mismatched_clips_are_reported(folders, host_log, name, change, message):
     change(folders / name / 'a')
     code = evaluate(folders, '--metrics', *METRICS)
     if message:
         assert code == 1
         assert re.search(message, host_log[-1]), host_log[-1]
         return
-    assert code == 0  # a frame of the input that is twice as large as the others measures, and is not shown
+    assert code == 0  # an input frame of twice the size can be evaluated, but not shown in the report
     assert main(['report', str(folders / 'out')]) == 1
-    assert re.search(
-        r'of the input is \(24, 32\) \(h, w\), 4 times as large \(96, 128\); expected \(48, 64\)', host_log[-1]
-    )
+    assert re.search(r'\(24, 32\).*\(96, 128\).*\(48, 64\)', host_log[-1])
 
 
-def test_scales_of_clips_that_differ(folders, host_log):
+def test_clips_with_different_scale_factors_are_rejected(folders, host_log):
     for index in range(7):
         replace(folders / 'lq/b', index, (32, 24))
     assert evaluate(folders, '--metrics', 'sharpness') == 1
-    assert 'results of clip b are 2 times as large as the input' in host_log[-1]
+    assert re.search('2 for clip b.*4 for clip a', host_log[-1])
     assert evaluate(folders, '--metrics', 'sharpness', '--clips', 'b') == 0
     assert read_evaluation(folders / 'out')['input']['scale'] == 2
 
 
 @pytest.mark.parametrize('name', ['Input', 'Input (bicubic)', 'GT'])
-def test_names_of_what_is_beside_the_methods(folders, host_log, name):
+def test_reserved_method_names_are_rejected(folders, host_log, name):
     words = ['evaluate', '--input', str(folders / 'lq'), '--results', f'{name}={folders / "soft"}']
     assert main([*words, '--metrics', 'sharpness']) == 1
-    assert f'name {name} stands for the' in host_log[-1]
+    assert re.search(f'{re.escape(name)}.*reserved', host_log[-1])
 
 
-def test_page_without_truth(folders, host_log):
+def test_html_report_works_without_ground_truth(folders, host_log):
     assert evaluate(folders, '--metrics', *METRICS) == 0
     assert main(['report', str(folders / 'out'), '--pairs', 'sharp:soft']) == 0
     text = (folders / 'out/report/index.html').read_text()
     assert '2 methods, 2 clips, 14 frames, no ground truth' in text
-    assert 'the input is enlarged by bicubic interpolation' in text
+    assert 'bicubic interpolation' in text
     found = re.search('<p class="finding">(.*?)</p>', text)[1]
-    assert 'in steadiness (flicker' in found
-    assert 'in sharpness (sharpness' in found
-    assert 'in consistency with the input (consistency' in found
+    assert all(f'({metric}' in found for metric in METRICS)
     data = json.loads(re.search(r'id="data">(.*?)</script>', text, re.DOTALL)[1])
     assert [each['name'] for each in data['methods']] == ['soft', 'sharp', 'Input (bicubic)']
     assert data['methods'][2]['mean'] is None
@@ -259,11 +247,10 @@ def test_page_without_truth(folders, host_log):
     changed = folders / 'lq/a/00000003.png'
     cv2.imwrite(str(changed), 255 - cv2.imread(str(changed)))
     assert main(['report', str(folders / 'out')]) == 1
-    assert 'Input: 00000003.png of clip a' in host_log[-1]
-    assert 'has changed since it was evaluated' in host_log[-1]
+    assert re.search('Input: 00000003.png .*clip a .*changed', host_log[-1])
 
 
-def test_page_of_one_method_alone(folders):
+def test_html_report_works_with_a_single_method(folders):
     assert evaluate(folders, '--metrics', 'sharpness', methods=('soft',), lq=None) == 0
     assert main(['report', str(folders / 'out')]) == 0
     text = (folders / 'out/report/index.html').read_text()
@@ -277,7 +264,7 @@ def figure(folders, kind, *words):
     return main([*command, '--out', str(folders / f'{kind}.png'), *map(str, words)])
 
 
-def test_figures_without_truth(folders, host_log, monkeypatch):
+def test_figures_work_without_ground_truth(folders, host_log, monkeypatch):
     assert evaluate(folders, '--metrics', *METRICS) == 0
     drawn = {}
     for name in ('draw_crops', 'draw_profiles', 'draw_flow_maps'):
@@ -292,12 +279,12 @@ def test_figures_without_truth(folders, host_log, monkeypatch):
     assert figure(folders, 'profile', '--row', 12) == 0
     assert drawn['draw_profiles'].call_args.kwargs['caption'] == 'a, row 12 of sharp'
     assert figure(folders, 'flow', '--frame', 3) == 1
-    assert 'compares the flow of methods with that of the ground truth, and the evaluation has none' in host_log[-1]
+    assert re.search('ground.truth', host_log[-1])
     assert figure(folders, 'flow', '--frame', 3, '--gt', folders / 'truth') == 0
     assert list(drawn['draw_flow_maps'].call_args.args[0]) == ['Input (bicubic)', 'soft', 'sharp', 'GT']
 
 
-def test_a_survey_without_truth(folders):
+def test_user_study_works_without_ground_truth(folders):
     assert evaluate(folders, '--metrics', 'sharpness') == 0
     words = ['survey', 'make', str(folders / 'out'), '--pairs', 'sharp:soft', '--frames', '2', '--participants', '4']
     assert main([*words, '--out', str(folders / 'study')]) == 0
@@ -320,17 +307,17 @@ def test_a_survey_without_truth(folders):
 @pytest.mark.parametrize(
     ('keys', 'value', 'message'),
     [
-        (('gt_root',), 'x', 'clips.a.sha256 goes with gt_root'),
+        (('gt_root',), 'x', 'clips.a.sha256 and gt_root'),
         (('input', 'scale'), 0, 'input.scale: '),
-        (('input', 'scale'), 2**30, 'expected (48, 64), as the results have it'),
+        (('input', 'scale'), 2**30, '(48, 64)'),
         (('input', 'clips'), {}, 'input.clips: expected a, b'),
     ],
 )
-def test_edited_files_are_named(folders, host_log, keys, value, message):
+def test_invalid_edits_to_metrics_json_are_reported(folders, host_log, keys, value, message):
     assert evaluate(folders, '--metrics', 'sharpness') == 0
     content = json.loads((folders / 'out/metrics.json').read_text())
     (content[keys[0]] if len(keys) > 1 else content)[keys[-1]] = value
     (folders / 'out/metrics.json').write_text(json.dumps(content))
     assert main(['report', str(folders / 'out')]) == 1
     assert message in host_log[-1]
-    assert 'This is a defect' not in host_log[-1]
+    assert 'DataError' in host_log[-1]

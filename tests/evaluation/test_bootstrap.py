@@ -7,14 +7,14 @@ from scipy import stats
 from dlvr_plugin.evaluation.bootstrap import bootstrap_intervals, mean_over_clips
 
 
-def test_means():
+def test_mean_is_taken_over_clips_or_frames():
     values = [[1.0, 2.0, 3.0], [10.0]]
     assert mean_over_clips(values, 'clip') == 6  # (2 + 10) / 2
     assert mean_over_clips(values, 'frame') == 4  # 16 / 4
 
 
 @pytest.mark.parametrize('average', ['clip', 'frame'])
-def test_infinite_values_count_only_where_there_are_no_others(average):
+def test_infinite_values_are_excluded_unless_all_are_infinite(average):
     """Frames that equal the ground truth have an infinite PSNR."""
     equal, some, clips = [math.inf, math.inf], [1.0, math.inf, 3.0], [[4.0, 6.0], [5.0, 8.0]]
     finite = [[1.0, 3.0], *clips]
@@ -24,7 +24,7 @@ def test_infinite_values_count_only_where_there_are_no_others(average):
     assert bootstrap_intervals([equal, equal], average) == {'frames': None, 'clips': None}
 
 
-def test_interval_over_frames_is_that_of_scipy():
+def test_interval_over_frames_matches_scipy():
     values = np.random.default_rng(1).normal(30, 2, 50)
     expected = stats.bootstrap((values,), np.mean, n_resamples=2000, method='percentile', rng=2).confidence_interval
     low, high = bootstrap_intervals([values], 'frame')['frames']
@@ -32,13 +32,13 @@ def test_interval_over_frames_is_that_of_scipy():
     assert high == pytest.approx(expected.high, abs=0.05)
 
 
-def test_interval_over_clips_takes_three_of_them():
-    # That of two would go from one to the other, whatever they are.
+def test_interval_over_clips_requires_three_clips():
+    # With two clips, the bounds would always be the two clip means.
     assert bootstrap_intervals([[1.0, 1.0], [3.0, 3.0]], 'clip') == {'frames': [2.0, 2.0], 'clips': None}
-    # Of three, one draw of 27 takes the same clip three times: more than the tail that the interval leaves out.
+    # With three clips, 1 in 27 resamples repeats a given clip three times, which exceeds the 2.5% tail.
     found = bootstrap_intervals([[1.0, 1.0], [3.0, 3.0], [8.0, 8.0]], 'clip')
     assert found == {'frames': [4.0, 4.0], 'clips': [1.0, 8.0]}
 
 
-def test_without_anything_to_draw_there_is_no_interval():
+def test_single_frame_has_no_interval():
     assert bootstrap_intervals([[1.0]], 'clip') == {'frames': None, 'clips': None}

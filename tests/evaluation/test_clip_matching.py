@@ -12,7 +12,7 @@ from tests.conftest import make_clip
 
 
 def clips_of(root, *names):
-    """Clips of one clip 'a' with frames of these names."""
+    """Create a single clip 'a' with the given frame names and return a reader for it."""
     make_clip(root / 'a', len(names), (16, 16))
     for path, name in zip(sorted((root / 'a').iterdir()), names, strict=True):
         path.rename(path.with_name(f'{name}.png'))
@@ -29,7 +29,7 @@ def clips_of(root, *names):
         (('0', '1'), ('0x4', '1x4')),
     ],
 )
-def test_methods_are_matched_whatever_their_suffix(tmp_path, first, second):
+def test_frames_are_matched_regardless_of_suffix(tmp_path, first, second):
     results = {'first': clips_of(tmp_path / '1', *first), 'second': clips_of(tmp_path / '2', *second)}
     reference = Reference.choose(None, None, results)
     assert match_clips(reference, results) == ['a']
@@ -37,7 +37,7 @@ def test_methods_are_matched_whatever_their_suffix(tmp_path, first, second):
 
 
 @pytest.mark.parametrize('names', [('a', 'b'), ('a',)])
-def test_clips_are_matched_whatever_their_suffix(tmp_path, names):
+def test_clips_are_matched_regardless_of_suffix(tmp_path, names):
     for name in names:
         make_clip(tmp_path / 'gt' / name, 2, (16, 16))
         make_clip(tmp_path / 'result' / f'{name}_x4', 2, (16, 16))
@@ -49,32 +49,32 @@ def test_clips_are_matched_whatever_their_suffix(tmp_path, names):
 @pytest.mark.parametrize(
     ('first', 'second', 'message'),
     [
-        (('0_x', '1_x'), ('0_x', '2_x'), 'second: clip a of .* lacks the frames 1. Its counterpart in first is'),
-        (('0', '1'), ('0', '1', '2'), 'second: clip a of .* has frames without counterpart in first: 2'),
-        (('1', '2'), ('0', '1'), 'Both have 2 frames: where they are the same in their order.* say --match order'),
-        (('0_x',), ('0_y',), 'lacks the frames 0_x'),  # one frame does not tell what its suffix is
+        (('0_x', '1_x'), ('0_x', '2_x'), r'second: clip a .*missing frames 1\..* first '),
+        (('0', '1'), ('0', '1', '2'), 'second: clip a .* first: 2'),
+        (('1', '2'), ('0', '1'), '2 frames.*--match order'),
+        (('0_x',), ('0_y',), 'missing frames 0_x'),  # a suffix cannot be inferred from a single frame
     ],
 )
-def test_what_differs_between_methods_is_named(tmp_path, first, second, message):
+def test_frame_mismatch_between_methods_is_reported(tmp_path, first, second, message):
     results = {'first': clips_of(tmp_path / '1', *first), 'second': clips_of(tmp_path / '2', *second)}
     with pytest.raises(DataError, match=message):
         match_clips(Reference.choose(None, None, results), results)
 
 
-def test_the_ground_truth_comes_before_the_input_and_the_first_method(tmp_path):
+def test_reference_prefers_ground_truth_then_input_then_first_method(tmp_path):
     gt, lq, result = (clips_of(tmp_path / name, '0_x', '1_x') for name in ('gt', 'lq', 'result'))
     assert Reference.choose(gt, lq, {'m': result}).clips is gt
     assert Reference.choose(None, lq, {'m': result}).clips is lq
-    assert Reference.choose(None, lq, {'m': result}).frame_names('a') == ['0_x', '1_x']  # names as they are
+    assert Reference.choose(None, lq, {'m': result}).frame_names('a') == ['0_x', '1_x']  # the suffix is preserved
     assert Reference.choose(None, None, {'m': result}).clips is result
 
 
 @pytest.mark.slow
-def test_networks_on_a_device_measure_without_ground_truth(tmp_path):
+def test_device_metrics_work_without_ground_truth(tmp_path):
     make_clip(tmp_path / 'result' / 'a', 3, (128, 136))
     weights = raft_large(weights=None).state_dict()
     for name in ('weight', 'bias'):
-        weights[f'update_block.flow_head.conv2.{name}'] *= 1e-3  # or no pixel of a frame would be visible in the next
+        weights[f'update_block.flow_head.conv2.{name}'] *= 1e-3  # otherwise every pixel would be occluded
     torch.save(weights, tmp_path / 'raft.pth')
     found = [
         EvaluationRun(

@@ -1,4 +1,4 @@
-"""Results are known by their content, and measured as far as nothing changes them meanwhile."""
+"""Tests that results are identified by their content, and that changes during an evaluation are detected."""
 
 import io
 import os
@@ -22,7 +22,7 @@ from tests.evaluation.test_evaluation_run import blur_clips
 
 @pytest.fixture
 def folders(tmp_path):
-    """Ground truth, and two results of it, a bad one and a fine one."""
+    """Create the ground truth and two results, one heavily blurred and one lightly blurred."""
     make_clip(tmp_path / 'gt' / 'a', 7, (48, 64))
     blur_clips(tmp_path / 'gt', tmp_path / 'bad', 3)
     blur_clips(tmp_path / 'gt', tmp_path / 'fine', 0.6)
@@ -45,12 +45,12 @@ def psnr_of(folders, results, gt='gt', journal='journal.jsonl'):
 
 @pytest.mark.parametrize('codec', ['png', 'raw'])
 @pytest.mark.parametrize('side', ['results', 'ground truth'])
-def test_a_replaced_lmdb_is_measured_anew_even_in_one_process(folders, codec, side):
+def test_replaced_lmdb_is_evaluated_again_within_one_process(folders, codec, side):
     store, processing = folders / 'r.lmdb', Processing(codec=codec)
     names = {'results': 'r.lmdb'} if side == 'results' else {'results': 'fine', 'gt': 'r.lmdb'}
     first, second = ('bad', 'fine') if side == 'results' else ('bad', 'gt')
     prepare_store(folders / first, store, processing=processing)
-    held = ClipReader(store)  # as a program may have it open
+    held = ClipReader(store)  # simulates a caller that keeps the dataset open
     next(held.read_frames('a'))
     before = psnr_of(folders, **names)
     prepare_store(folders / second, store, processing=processing, force=True)
@@ -59,12 +59,12 @@ def test_a_replaced_lmdb_is_measured_anew_even_in_one_process(folders, codec, si
     assert truth > before + 3
 
 
-def test_a_frame_replaced_by_one_of_its_size_and_time_is_measured_anew(folders):
+def test_replaced_frame_with_same_size_and_mtime_is_evaluated_again(folders):
     bad, fine = (folders / name / 'a' / '00000003.png' for name in ('bad', 'fine'))
     before = psnr_of(folders, 'bad')
     state, content = bad.stat(), fine.read_bytes()
     padded = max(len(content), state.st_size)
-    bad.write_bytes(bad.read_bytes().ljust(padded, b'\0'))  # readers of PNG stop at its end
+    bad.write_bytes(bad.read_bytes().ljust(padded, b'\0'))  # PNG decoders ignore trailing bytes
     os.utime(bad, ns=(state.st_atime_ns, state.st_mtime_ns))
     assert psnr_of(folders, 'bad') == before
     bad.write_bytes(content.ljust(padded, b'\0'))
@@ -72,7 +72,7 @@ def test_a_frame_replaced_by_one_of_its_size_and_time_is_measured_anew(folders):
     assert psnr_of(folders, 'bad') == psnr_of(folders, 'bad', journal=None) > before
 
 
-def test_frames_that_change_while_they_are_measured_leave_no_value(folders):
+def test_frame_that_changes_during_evaluation_is_not_cached(folders):
     store = folders / 'bad'
     run = run_of(folders, 'bad', journal='journal.jsonl')
     measure = run._measure
@@ -82,12 +82,12 @@ def test_frames_that_change_while_they_are_measured_leave_no_value(folders):
         measure(keys)
 
     run._measure = measure_later
-    with pytest.raises(DataError, match=r'00000003.png .*has changed while it was being measured'):
+    with pytest.raises(DataError, match=r'00000003.png .*changed'):
         run.run()
     assert psnr_of(folders, 'bad') == psnr_of(folders, 'bad', journal=None)
 
 
-def test_damage_to_a_journal_costs_its_lines_alone(folders):
+def test_corrupt_journal_lines_are_skipped(folders):
     expected, journal = psnr_of(folders, 'bad'), folders / 'journal.jsonl'
     whole = journal.read_bytes()
     journal.write_bytes(b'\xff\xfe\0garbage\n[1, 2]\n7\n' + whole[: len(whole) // 2])
@@ -95,33 +95,33 @@ def test_damage_to_a_journal_costs_its_lines_alone(folders):
     assert psnr_of(folders, 'bad') == expected
 
 
-def test_a_report_says_where_it_cannot_tell_whether_an_lmdb_has_changed(folders, host_log):
+def test_report_warns_if_an_lmdb_cannot_be_verified(folders, host_log):
     prepare_store(folders / 'bad', folders / 'r.lmdb', processing=Processing(codec='png'))
     found = run_of(folders, 'r.lmdb').run()
-    # As version 0.1.0 wrote it, before the records were hashed.
+    # Version 0.1.0 hashed only the frame list, not the records.
     found['methods']['ours']['clips']['a']['sha256'] = ClipReader(folders / 'r.lmdb').hash_list()
     (folders / 'metrics.json').write_text(format_json(found))
     write_report(folders, folders / 'report')
-    said = [message for message in host_log if 'cannot be told' in message]
-    assert len(said) == 1
-    assert re.search(r'ours: whether the frames of .*r.lmdb have changed .* Run dlvr evaluate again', said[0])
+    warnings = [message for message in host_log if 'cannot verify' in message]
+    assert len(warnings) == 1
+    assert re.search(r'ours: .*r.lmdb.*dlvr evaluate', warnings[0])
 
 
-def test_the_report_of_replaced_results_is_refused(folders):
+def test_report_rejects_replaced_results(folders):
     prepare_store(folders / 'bad', folders / 'r.lmdb', processing=Processing(codec='png'))
     (folders / 'metrics.json').write_text(format_json(run_of(folders, 'r.lmdb').run()))
     prepare_store(folders / 'fine', folders / 'r.lmdb', processing=Processing(codec='png'), force=True)
-    with pytest.raises(DataError, match='ours: 00000000 of clip a in .*r.lmdb has changed since it was evaluated'):
+    with pytest.raises(DataError, match='ours: 00000000 .*clip a .*r.lmdb.*changed'):
         write_report(folders, folders / 'report')
 
 
-def test_a_turned_jpeg_is_measured_as_it_is_prepared(folders):
+def test_exif_rotation_is_applied_as_in_data_preparation(folders):
     exif = Image.Exif()
-    exif[0x0112] = 6  # to be turned by a quarter, clockwise
+    exif[0x0112] = 6  # orientation: rotate 90 degrees clockwise
     (folders / 'turned' / 'a').mkdir(parents=True)
     for path in sorted((folders / 'fine' / 'a').iterdir()):
-        lying, content = np.rot90(cv2.imread(str(path))), io.BytesIO()  # counter-clockwise
-        Image.fromarray(lying[..., ::-1]).save(content, 'JPEG', quality=95, exif=exif)
+        rotated, content = np.rot90(cv2.imread(str(path))), io.BytesIO()  # counterclockwise
+        Image.fromarray(rotated[..., ::-1]).save(content, 'JPEG', quality=95, exif=exif)
         (folders / 'turned' / 'a' / f'{path.stem}.jpg').write_bytes(content.getvalue())
     prepare_store(folders / 'turned', folders / 'turned.lmdb', processing=Processing(codec='png'))
     assert psnr_of(folders, 'turned') == pytest.approx(psnr_of(folders, 'turned.lmdb'))

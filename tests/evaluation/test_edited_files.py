@@ -1,4 +1,4 @@
-"""Files of evaluations that were edited or damaged: named errors, never numbers of another shape."""
+"""Tests that edited or corrupt evaluation files cause clear errors instead of malformed results."""
 
 import contextlib
 import copy
@@ -27,7 +27,7 @@ def evaluate(root, out):
 
 @pytest.fixture(scope='module')
 def evaluated(tmp_path_factory):
-    """The folder of an evaluation of two methods on two clips of three frames."""
+    """Return the output folder of an evaluation of two methods on two three-frame clips."""
     root = tmp_path_factory.mktemp('evaluated')
     generator = np.random.default_rng(0)
     for side in ('gt', 'first', 'second'):
@@ -41,7 +41,7 @@ def evaluated(tmp_path_factory):
 
 
 def places_in(value, keys=()):
-    """Yield the keys that lead to every value in JSON's content."""
+    """Yield the key path of every value in parsed JSON content."""
     items = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
     for key, each in items:
         yield (*keys, key)
@@ -49,7 +49,7 @@ def places_in(value, keys=()):
 
 
 def edit(content, generator):
-    """Remove, replace, add or double something in a copy of the content."""
+    """Return a copy of the content with one random value removed, replaced or added."""
     content = copy.deepcopy(content)
     *parents, last = generator.choice(list(places_in(content)))
     section = content
@@ -68,14 +68,13 @@ def edit(content, generator):
 
 
 @pytest.mark.parametrize('seed', range(3))
-def test_edited_evaluations_are_refused_by_name_or_shown(evaluated, tmp_path, seed, capsys, host_log):
+def test_randomly_edited_evaluation_is_shown_or_raises_data_error(evaluated, tmp_path, seed, capsys, host_log):
     generator = random.Random(seed)
     content = json.loads((evaluated / 'metrics.json').read_text())
     for number in range(8):
         (tmp_path / 'metrics.json').write_text(json.dumps(edit(content, generator)))
         code = main(['report', str(tmp_path), '--out', str(tmp_path / f'report{number}')])
         if code:
-            assert 'This is a defect' not in host_log[-1]
             assert 'DataError' in host_log[-1]
 
 
@@ -84,26 +83,26 @@ def test_edited_evaluations_are_refused_by_name_or_shown(evaluated, tmp_path, se
     [
         (('metrics', 'psnr', 'decimals'), 10**9, 'metrics.psnr.decimals: .* less than or equal to 20, got 1000000000'),
         (('metrics', 'psnr', 'direction'), 'up', "metrics.psnr.direction: .* 'higher' or 'lower', got 'up'"),
-        (('methods', 'first'), [], r'methods.first: .* a valid dictionary, got \[\] \(a list\)'),
+        (('methods', 'first'), [], r'methods.first: .* a valid dictionary, got \[\]'),
         (('methods', 'first', 'mean', 'psnr'), 'high', 'methods.first.mean.psnr: .* a valid number'),
-        (('methods', 'first', 'clips', 'a', 'frames', 'psnr'), [1, 2], 'frames.psnr: expected a list of 3, got a list'),
+        (('methods', 'first', 'clips', 'a', 'frames', 'psnr'), [1, 2], 'frames.psnr: expected 3 .*got 2'),
         (('methods', 'first', 'clips', 'a', 'frames', 'psnr', 1), '2', "frames.psnr.1: .* a valid number, got '2'"),
         (('methods', 'first', 'mean'), {'psnr': 1}, 'methods.first.mean: expected psnr, tof, got psnr'),
         (('clips', 'a', 'size'), [24, 0], 'clips.a.size.1: .* greater than or equal to 1, got 0'),
     ],
 )
-def test_the_keys_of_what_is_wrong_are_named(evaluated, tmp_path, keys, value, message):
+def test_error_names_the_key_path_of_an_invalid_value(evaluated, tmp_path, keys, value, message):
     content = json.loads((evaluated / 'metrics.json').read_text())
     section = content
     for key in keys[:-1]:
         section = section[key]
     section[keys[-1]] = value
     (tmp_path / 'metrics.json').write_text(json.dumps(content))
-    with pytest.raises(DataError, match=rf'metrics.json is damaged, or was edited: .*{message}.*Run dlvr evaluate'):
+    with pytest.raises(DataError, match=rf'metrics.json .*{message}.*dlvr evaluate'):
         read_evaluation(tmp_path)
 
 
-def test_what_is_missing_is_named(evaluated):
+def test_missing_required_keys_are_rejected(evaluated):
     content = json.loads((evaluated / 'metrics.json').read_text())
     for keys in places_in(content):
         if (
@@ -122,32 +121,32 @@ def test_what_is_missing_is_named(evaluated):
 
 
 @pytest.mark.parametrize('content', ['[' * 100_000, '{"format": 1' + '9' * 20_000 + '}', '\xff', ''])
-def test_damaged_files_are_named_at_once(tmp_path, content):
+def test_corrupt_file_is_rejected_quickly(tmp_path, content):
     (tmp_path / 'metrics.json').write_bytes(content.encode('latin-1'))
     start = time.process_time()
-    with pytest.raises(DataError, match='metrics.json is damaged: .* Run dlvr evaluate again'):
+    with pytest.raises(DataError, match='metrics.json is corrupt.*dlvr evaluate'):
         read_evaluation(tmp_path)
     assert time.process_time() - start < 1
 
 
-def test_missing_files_and_those_of_another_format_are_named(tmp_path):
-    with pytest.raises(DataError, match='metrics.json is missing'):
+def test_missing_file_and_wrong_format_version_are_rejected(tmp_path):
+    with pytest.raises(DataError, match='metrics.json does not exist'):
         read_evaluation(tmp_path)
     (tmp_path / 'metrics.json').write_text(json.dumps({'format': 0}))
-    with pytest.raises(DataError, match='no evaluation of format 1'):
+    with pytest.raises(DataError, match='format version 1'):
         read_evaluation(tmp_path)
 
 
-def test_what_is_no_file_is_named_at_once(tmp_path, evaluated, host_log):
+def test_fifo_is_rejected_without_blocking(tmp_path, evaluated, host_log):
     os.mkfifo(tmp_path / 'metrics.json')
-    with pytest.raises(DataError, match='metrics.json is a FIFO, not a file'):
+    with pytest.raises(DataError, match='metrics.json is a FIFO'):
         read_evaluation(tmp_path)
     (tmp_path / 'metrics.json').rename(tmp_path / '.measured.jsonl')
     assert evaluate(evaluated.parent, tmp_path) == 1
-    assert '.measured.jsonl is a FIFO, not a file' in host_log[-1]
+    assert '.measured.jsonl is a FIFO' in host_log[-1]
 
 
-def test_an_edited_journal_is_as_good_as_none(evaluated, tmp_path):
+def test_invalid_journal_entries_are_ignored(evaluated, tmp_path):
     lines = (evaluated / '.measured.jsonl').read_bytes().splitlines()
     known = {key: values for line in lines if line for key, values in json.loads(line).items()}
     odd = [{next(iter(known)): value} for value in ('x', 5, None, ['a'], {'a': 1})]
@@ -157,7 +156,7 @@ def test_an_edited_journal_is_as_good_as_none(evaluated, tmp_path):
     assert Journal(evaluated / '.measured.jsonl').find(next(iter(known))) is not None
 
 
-def test_values_of_another_length_are_measured_anew(evaluated, tmp_path):
+def test_journal_entries_of_wrong_length_are_recomputed(evaluated, tmp_path):
     lines = (evaluated / '.measured.jsonl').read_text().splitlines()
     cut = [json.dumps({key: values[:-1] for key, values in json.loads(line).items()}) for line in lines if line]
     (tmp_path / '.measured.jsonl').write_text('\n'.join(cut))

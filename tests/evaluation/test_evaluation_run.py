@@ -1,4 +1,5 @@
 import math
+import re
 import shutil
 from dataclasses import replace
 from pathlib import Path
@@ -34,7 +35,7 @@ def blur_clips(root, target, sigma, suffix=''):
 
 @pytest.fixture
 def folders(tmp_path):
-    """Ground truth of two clips, 16 and 7 frames, and two methods; one names its frames as the test command does."""
+    """Create two ground-truth clips (16 and 7 frames) and two methods, one with a suffix on its frame names."""
     make_clip(tmp_path / 'gt' / 'a', 16, (64, 80), seed=0)
     make_clip(tmp_path / 'gt' / 'b', 7, (48, 64), seed=1)
     blur_clips(tmp_path / 'gt', tmp_path / 'weak', 0.8)
@@ -52,7 +53,7 @@ def read_frames(root, clip):
     return [cv2.imread(str(path)) for path in sorted((root / clip).iterdir())]
 
 
-def test_means_are_those_of_the_host_and_the_definition(folders):
+def test_means_match_basicsr_and_the_metric_functions(folders):
     found = evaluate(folders, num_workers=2)
     for method in ('weak', 'strong'):
         means = {'psnr': [], 'ssim': [], 'tof': []}
@@ -61,7 +62,7 @@ def test_means_are_those_of_the_host_and_the_definition(folders):
             kept = range(2, len(truth) - 2)
             means['psnr'].append(np.mean([calculate_psnr(restored[t], truth[t], 8) for t in kept]))
             means['ssim'].append(np.mean([calculate_ssim(restored[t], truth[t], 8) for t in kept]))
-            pairs = kept[1:]  # both flows between kept frames
+            pairs = kept[1:]  # both frames of a pair must be among the evaluated frames
             means['tof'].append(np.mean([tof(restored[t - 1], restored[t], truth[t - 1], truth[t]) for t in pairs]))
         for metric, values in means.items():
             assert found['methods'][method]['mean'][metric] == pytest.approx(np.mean(values), abs=1e-4)
@@ -83,19 +84,19 @@ def test_protocol_is_applied(folders):
     assert found['protocol'] == {'skip_frames': 0, 'average': 'frame', 'crop_border': 0, 'color_space': 'y'}
 
 
-def test_niqe_is_the_host_s(tmp_path):
+def test_niqe_matches_basicsr(tmp_path):
     make_clip(tmp_path / 'gt' / 'a', 5, (220, 230))
     found = evaluate(tmp_path, metrics=('niqe',), methods=('gt',))
     expected = calculate_niqe(read_frames(tmp_path / 'gt', 'a')[2], 8)
     assert found['methods']['gt']['mean']['niqe'] == pytest.approx(expected)
 
 
-def test_niqe_of_small_frames_is_refused(folders):
-    with pytest.raises(DataError, match='weak: niqe of clip a, frame 2: NIQE compares blocks of 96x96 pixels and'):
+def test_niqe_rejects_small_frames(folders):
+    with pytest.raises(DataError, match='weak: niqe.*clip a, frame 2.*96x96'):
         evaluate(folders, metrics=('niqe',))
 
 
-def test_lpips_and_tlp_by_hand(folders):
+def test_lpips_and_tlp_match_direct_computation(folders):
     lpips = LpipsDistance(random_weights=True)
     found = evaluate(folders, metrics=('lpips', 'tlp'), methods=('weak',), lpips=lpips, clips=['b'])
     truth, restored = read_frames(folders / 'gt', 'b'), read_frames(folders / 'weak', 'b')
@@ -110,7 +111,7 @@ def test_lpips_and_tlp_by_hand(folders):
     assert found['protocol']['lpips_weights'] == 'random, seed 0: not LPIPS'
 
 
-def test_tensors_on_a_device_give_the_same(folders):
+def test_device_path_matches_cpu_path(folders):
     lpips = LpipsDistance(random_weights=True)
     metrics = ('psnr', 'ssim_y', 'tof', 'lpips', 'tlp')
     plain = evaluate(folders, metrics=metrics, networks={'lpips': lpips})
@@ -120,7 +121,7 @@ def test_tensors_on_a_device_give_the_same(folders):
 
 
 @pytest.mark.parametrize('device', [None, torch.device('cpu')])
-def test_videos_are_measured_as_frames_are(folders, device):
+def test_lossless_video_scores_the_same_as_its_frames(folders, device):
     (folders / 'videos').mkdir()
     write_video(folders / 'videos' / 'a.avi', read_frames(folders / 'weak', 'a'), rate=30, codec='FFV1')  # lossless
     found = evaluate(folders, methods=('weak', 'videos'), clips=['a'], device=device, num_workers=2)
@@ -128,16 +129,16 @@ def test_videos_are_measured_as_frames_are(folders, device):
     assert found['clips']['a']['frame_rate'] == 30
 
 
-def test_a_full_disk_is_said_with_the_file(folders, tmp_path):
+def test_full_disk_error_names_the_journal_file(folders, tmp_path):
     journal = Journal(tmp_path / 'journal')
-    journal.path = Path('/dev/full')  # it is refused where journals are read
-    with pytest.raises(OSError, match='/dev/full cannot be written: No space left on device'):
+    journal.path = Path('/dev/full')  # set afterwards, because the constructor rejects devices
+    with pytest.raises(OSError, match='/dev/full.*No space left on device'):
         journal.add({'key': [1.0]})
-    with pytest.raises(DataError, match='/dev/full is a device, not a file'):
+    with pytest.raises(DataError, match='/dev/full is a device'):
         evaluate(folders, journal=Path('/dev/full'))
 
 
-def test_the_truth_itself_is_perfect(folders, tmp_path):
+def test_ground_truth_gets_perfect_scores(folders, tmp_path):
     found = evaluate(folders, methods=('gt',))
     mean = found['methods']['gt']['mean']
     assert mean == {'psnr': math.inf, 'ssim': pytest.approx(1), 'tof': 0}
@@ -146,23 +147,22 @@ def test_the_truth_itself_is_perfect(folders, tmp_path):
     assert read_evaluation(tmp_path) == found
 
 
-def test_a_frame_that_equals_the_truth_is_counted_and_left_out_of_the_mean(folders):
+def test_infinite_psnr_is_reported_and_excluded_from_the_mean(folders):
     shutil.copy(folders / 'gt/b/00000003.png', folders / 'weak/b')
     found = evaluate(folders, metrics=('psnr', 'ssim'))
-    of_clip = found['methods']['weak']['clips']['b']
-    assert of_clip['frames']['psnr'][3] == math.inf
-    assert of_clip['mean']['psnr'] == pytest.approx(np.mean([of_clip['frames']['psnr'][t] for t in (2, 4)]))
+    clip_result = found['methods']['weak']['clips']['b']
+    assert clip_result['frames']['psnr'][3] == math.inf
+    assert clip_result['mean']['psnr'] == pytest.approx(np.mean([clip_result['frames']['psnr'][t] for t in (2, 4)]))
     assert all(math.isfinite(each['mean']['psnr']) for each in found['methods'].values())
-    line = 'PSNR is infinite for frames without any difference, which the means leave out: weak 1 of 15.'
     for text in (
         *(form(found) for form in (format_terminal, format_markdown, format_latex)),
         *list_findings(found, []),
     ):
-        assert line in text
+        assert re.search('PSNR is infinite.*weak.* 1 of 15', text)
 
 
-def test_a_run_that_was_stopped_goes_on(folders, monkeypatch):
-    monkeypatch.setattr(parts, '_PART_FRAMES', 5)  # four parts of clip a, two of b
+def test_interrupted_evaluation_resumes_from_the_journal(folders, monkeypatch):
+    monkeypatch.setattr(parts, '_PART_FRAMES', 5)  # four parts for clip a and two for clip b
     journal = folders / 'journal.jsonl'
     measured = []
     host_measure = parts.measure_frames
@@ -177,7 +177,7 @@ def test_a_run_that_was_stopped_goes_on(folders, monkeypatch):
     with pytest.raises(KeyboardInterrupt):
         evaluate(folders, journal=journal)
     with journal.open('a') as file:
-        file.write('{"cut off')
+        file.write('{"truncated')
     first = list(measured)
     measured.clear()
     monkeypatch.setattr(parts, 'measure_frames', lambda *args: (measured.append(args[1]), host_measure(*args)))
@@ -186,11 +186,11 @@ def test_a_run_that_was_stopped_goes_on(folders, monkeypatch):
     whole = evaluate(folders)
     for method, entry in whole['methods'].items():
         assert resumed['methods'][method]['mean'] == pytest.approx(entry['mean'], rel=1e-9)
-        for clip, of_whole in entry['clips'].items():
-            of_resumed = resumed['methods'][method]['clips'][clip]
-            assert of_resumed['mean'] == pytest.approx(of_whole['mean'], rel=1e-9)
-            assert of_resumed['frames']['psnr'] == of_whole['frames']['psnr']
-    # Another metric, a changed frame, other versions: only what they concern is measured.
+        for clip, expected in entry['clips'].items():
+            actual = resumed['methods'][method]['clips'][clip]
+            assert actual['mean'] == pytest.approx(expected['mean'], rel=1e-9)
+            assert actual['frames']['psnr'] == expected['frames']['psnr']
+    # After a change to the metrics, a frame or the package versions, only the affected values are recomputed.
     measured.clear()
     evaluate(folders, metrics=('psnr', 'psnr_y'), journal=journal)
     assert {tuple(part.metrics['weak']) for part in measured} == {('psnr_y',)}
@@ -207,7 +207,7 @@ def test_a_run_that_was_stopped_goes_on(folders, monkeypatch):
 
 @pytest.fixture
 def measured(monkeypatch):
-    """What is measured in this process: clip, method and metrics of each part."""
+    """Record the clip, method and metrics of each part that is evaluated in this process."""
     found = []
     original = parts.measure_frames
 
@@ -219,7 +219,7 @@ def measured(monkeypatch):
     return found
 
 
-def test_a_metric_that_was_mended_is_measured_anew_and_no_other(folders, measured, monkeypatch):
+def test_version_or_setting_change_recomputes_only_the_affected_metrics(folders, measured, monkeypatch):
     options = {'journal': folders / 'journal.jsonl', 'methods': ('weak',), 'clips': ['b']}
     evaluate(folders, **options)
     assert measured == [('b', 'weak', ('psnr', 'ssim', 'tof'))]
@@ -229,7 +229,7 @@ def test_a_metric_that_was_mended_is_measured_anew_and_no_other(folders, measure
     assert measured == [('b', 'weak', ('ssim',))]
     measured.clear()
     evaluate(folders, **options, protocol=Protocol(average='frame', lpips_crop='tecogan'))
-    assert measured == []  # the values of frames are the same
+    assert measured == []  # these settings do not affect the per-frame values
     evaluate(folders, **options, protocol=Protocol(crop_border=4))
     assert measured == [('b', 'weak', ('psnr', 'ssim'))]
 
@@ -238,14 +238,14 @@ def _measure_brightness(restored, truth, how):
     return float(restored.image.mean()) + how.settings['add']
 
 
-def test_a_metric_of_ones_own_is_measured_and_shown_like_others(folders, monkeypatch):
+def test_custom_metric_is_computed_and_shown_in_tables(folders, monkeypatch):
     own = MetricSpec(
         name='brightness',
         label='Brightness',
         summary='mean of all pixels',
         direction='lower',
         decimals=1,
-        unit='grey levels',
+        unit='gray levels',
         aspect='distortion',
         settings={'add': 'crop_border'},
         needs_ground_truth=False,
@@ -259,7 +259,7 @@ def test_a_metric_of_ones_own_is_measured_and_shown_like_others(folders, monkeyp
     assert 'Brightness↓' in format_markdown(found)
 
 
-def test_what_is_not_a_number_can_be_left_out(folders, monkeypatch, host_log):
+def test_nan_values_can_be_excluded(folders, monkeypatch, host_log):
     def measure(restored, truth, how):
         value = float(restored.image.mean())
         return value if restored.previous is None or value != float(restored.previous.image.mean()) else math.nan
@@ -267,7 +267,7 @@ def test_what_is_not_a_number_can_be_left_out(folders, monkeypatch, host_log):
     monkeypatch.setitem(METRICS, 'psnr', replace(METRICS['psnr'], measure=measure))
     folder = folders / 'weak' / 'b'
     shutil.copy(folder / '00000003.png', folder / '00000004.png')
-    with pytest.raises(DataError, match=r'weak: psnr of clip b, frame 4, is not a number \(NaN\)'):
+    with pytest.raises(DataError, match=r'weak: psnr.*clip b, frame 4.*NaN'):
         evaluate(folders, metrics=('psnr', 'tof'), methods=('weak',), clips=['b'])
     protocol = Protocol(nan='leave-out')
     found = evaluate(folders, metrics=('psnr', 'tof'), methods=('weak',), clips=['b'], protocol=protocol)
@@ -276,24 +276,24 @@ def test_what_is_not_a_number_can_be_left_out(folders, monkeypatch, host_log):
     assert result['frames']['psnr'] == [None, None, *kept, None, None, None]
     assert result['mean']['psnr'] == pytest.approx(np.mean(kept))
     assert found['protocol']['nan'] == 'leave-out'
-    assert any('weak: psnr of clip b is not a number for 1 of 3 frames' in message for message in host_log)
+    assert any(re.search('weak: psnr .*NaN.*1 of 3 .*clip b', message) for message in host_log)
 
 
-def test_frames_of_other_names_are_matched_by_their_order_where_that_is_said(folders):
+def test_match_order_pairs_frames_with_different_names(folders):
     for index, path in reversed(list(enumerate(sorted((folders / 'weak' / 'b').iterdir()), start=1))):
         path.rename(path.with_name(f'{index:08d}.png'))
-    expected = r'weak: clip b .* lacks the frames 00000000\. .* 00000001 with 00000000 and so on, say --match order'
+    expected = r'weak: clip b .*missing frames 00000000\..*00000001 with 00000000.*--match order'
     with pytest.raises(DataError, match=expected):
         evaluate(folders, methods=('weak', 'strong'), clips=['b'])
     found = evaluate(folders, methods=('weak', 'strong'), clips=['b'], match='order')
     assert found['methods']['weak']['mean']['psnr'] > found['methods']['strong']['mean']['psnr']
     assert found['protocol']['match'] == 'order'
     (folders / 'weak' / 'b' / '00000004.png').unlink()
-    with pytest.raises(DataError, match='has 6 frames; its ground truth has 7'):
+    with pytest.raises(DataError, match='6 frames.*ground truth.* 7'):
         evaluate(folders, methods=('weak',), clips=['b'], match='order')
 
 
-def test_file_names_hashes_and_versions(folders):
+def test_evaluation_records_file_names_hashes_and_versions(folders):
     found = evaluate(folders)
     assert found['clips']['b']['frames'] == [f'{index:08d}' for index in range(7)]
     assert found['clips']['b']['size'] == [48, 64]
@@ -309,33 +309,33 @@ def spoil(path, change):
 
 
 BAD_FRAMES = {
-    '16 bits a channel': lambda image: image.astype(np.uint16) * 257,
-    'alpha channel': lambda image: cv2.cvtColor(image, cv2.COLOR_BGR2BGRA) // 2,
-    'weak and its ground truth do not fit: Images are of different sizes': lambda image: image[:-4],
+    '16.bit': lambda image: image.astype(np.uint16) * 257,
+    'alpha': lambda image: cv2.cvtColor(image, cv2.COLOR_BGR2BGRA) // 2,
+    'weak .*different sizes': lambda image: image[:-4],
 }
 
 
 @pytest.mark.parametrize('problem', list(BAD_FRAMES))
-def test_bad_frames_are_named(folders, problem):
+def test_invalid_frame_is_named_in_the_error(folders, problem):
     spoil(folders / 'weak' / 'b' / '00000003.png', BAD_FRAMES[problem])
     with pytest.raises(DataError, match='(?s)(00000003.png.*|Clip b, frame 3.*)' + problem):
         evaluate(folders, num_workers=1)
 
 
-def test_what_does_not_fit_is_found_before_the_work(folders):
+def test_size_mismatch_is_detected_before_evaluating(folders):
     spoil(folders / 'weak' / 'a' / '00000000.png', lambda image: image[:-4])
-    with pytest.raises(DataError, match=r'weak: .*00000000.png.* is 60x80 pixels \(h x w\), its ground truth 64x80'):
+    with pytest.raises(DataError, match=r'weak: .*00000000.png.* 60x80 .* 64x80'):
         evaluate(folders)
 
 
-def test_missing_and_extra_frames_and_clips_are_named(folders):
+def test_missing_and_extra_frames_and_clips_are_reported(folders):
     (folders / 'weak' / 'b' / '00000005.png').unlink()
-    with pytest.raises(DataError, match='weak: clip b of .*weak lacks the frames 00000005'):
+    with pytest.raises(DataError, match='weak: clip b .*missing frames 00000005'):
         evaluate(folders)
     (folders / 'gt' / 'b' / '00000006.png').unlink()
-    with pytest.raises(DataError, match='strong: clip b of .* has frames without ground truth: 00000006'):
+    with pytest.raises(DataError, match='strong: clip b .*no ground truth: 00000006'):
         evaluate(folders, methods=('strong',))
-    with pytest.raises(DataError, match='Clip c is missing in .*gt, which holds a, b'):
+    with pytest.raises(DataError, match='Clip c .*missing.*gt.* a, b'):
         evaluate(folders, clips=['c'])
     for path in (folders / 'weak' / 'b').iterdir():
         path.unlink()
@@ -343,26 +343,26 @@ def test_missing_and_extra_frames_and_clips_are_named(folders):
         evaluate(folders)
 
 
-def test_a_clip_without_ground_truth_is_named(folders):
+def test_clip_without_ground_truth_is_reported(folders):
     make_clip(folders / 'weak' / 'c', 7, (48, 64))
-    with pytest.raises(DataError, match='weak: clip c of .* has no ground truth in .*gt. Choose clips by --clips'):
+    with pytest.raises(DataError, match='weak: clip c .*no ground truth.*--clips'):
         evaluate(folders)
     assert list(evaluate(folders, clips=['b'])['clips']) == ['b']
 
 
-def test_a_value_that_is_not_a_number_ends_the_evaluation(tmp_path):
+def test_nan_value_aborts_the_evaluation(tmp_path):
     lpips = LpipsDistance(random_weights=True)
     for parameter in lpips.model.parameters():
         parameter.data.fill_(float('nan'))
     make_clip(tmp_path / 'gt' / 'a', 5, (64, 64))
-    with pytest.raises(DataError, match=r'gt: lpips of clip a, frame 2, is not a number \(NaN\)'):
+    with pytest.raises(DataError, match=r'gt: lpips.*clip a, frame 2.*NaN'):
         evaluate(tmp_path, metrics=('lpips',), methods=('gt',), networks={'lpips': lpips})
 
 
-def test_unknown_metrics_and_options_are_refused(folders):
-    with pytest.raises(ValueError, match="metrics must be some of psnr, .*, got 'mse'"):
+def test_invalid_metrics_and_protocol_options_are_rejected(folders):
+    with pytest.raises(ValueError, match="metrics.*psnr.*got 'mse'"):
         evaluate(folders, metrics=('mse',))
-    with pytest.raises(ValueError, match='lpips needs the network lpips'):
+    with pytest.raises(ValueError, match='lpips.*networks'):
         evaluate(folders, metrics=('lpips',))
     with pytest.raises(ValueError, match='tof_crop'):
         Protocol(tof_crop='all')

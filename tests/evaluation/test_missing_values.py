@@ -1,4 +1,6 @@
-"""Values of a validation that are no numbers, or that there are none of."""
+"""Tests of validation with NaN values and missing ground truth."""
+
+import re
 
 import numpy as np
 import pytest
@@ -13,26 +15,25 @@ from tests.evaluation.validated_models import METRICS, make_model
 from tests.helpers import make_test_set
 
 
-def test_what_is_not_a_number_is_said_and_left_out(tmp_path, host_log, monkeypatch):
+def test_nan_values_are_reported_and_excluded(tmp_path, host_log, monkeypatch):
     metrics = {'niqe': {'type': 'calculate_niqe', 'crop_border': 0}, 'psnr': METRICS['psnr']}
     values = iter([float('nan')] + [3.0] * 10)
     model = make_model(tmp_path, metrics=metrics)
     monkeypatch.setattr('dlvr_plugin.evaluation.validation._NUM_THREADS', 1)
     monkeypatch.setitem(METRIC_REGISTRY._obj_map, 'calculate_niqe', lambda img, crop_border: next(values))
     validate(model, make_test_set(tmp_path), 1, None)
-    text = 'niqe of Vid4 is not a number for 1 frames, which are left out; the first is clip 000, frame 0.'
-    assert any(text in message for message in host_log)
+    assert any(re.search('niqe .*NaN.* 1 frame.*Vid4.*clip 000, frame 0', message) for message in host_log)
     assert any('# niqe: 3.0000' in message for message in host_log)
 
 
-def test_what_is_not_a_number_can_be_an_error(tmp_path, monkeypatch):
+def test_nan_value_raises_with_nan_error_policy(tmp_path, monkeypatch):
     monkeypatch.setitem(METRIC_REGISTRY._obj_map, 'calculate_niqe', lambda img: float('nan'))
     model = make_model(tmp_path, metrics={'niqe': {'type': 'calculate_niqe'}}, nan='error')
-    with pytest.raises(DataError, match='val.metrics.niqe, Vid4, clip 000, frame 0, is not a number'):
+    with pytest.raises(DataError, match='val.metrics.niqe, Vid4, clip 000, frame 0.*NaN'):
         validate(model, make_test_set(tmp_path), 1, None)
 
 
-def test_a_metric_without_reference_needs_no_ground_truth(tmp_path, monkeypatch):
+def test_no_reference_metric_works_without_ground_truth(tmp_path, monkeypatch):
     class LargeImages(Images):
         def __getitem__(self, index):
             return {'lq': torch.rand((3, 96, 112), generator=torch.Generator().manual_seed(index)), 'lq_path': 'a.png'}

@@ -2,6 +2,7 @@ import json
 import math
 import os
 import random
+import re
 import signal
 import sys
 import threading
@@ -35,7 +36,7 @@ from tests.models.conftest import sample
 
 
 class Writer:
-    """What a TensorBoard writer is given."""
+    """A fake TensorBoard writer that records scalars and images."""
 
     def __init__(self):
         self.scalars, self.images = {}, {}
@@ -60,7 +61,7 @@ def read_frames(folder):
         ('VideoRecurrentModel', 'VideoRecurrentTestDataset'),
     ],
 )
-def test_clips_are_measured_as_the_saved_frames_are(tmp_path, host_model, dataset_type, host_log):
+def test_logged_metrics_match_the_saved_frames(tmp_path, host_model, dataset_type, host_log):
     model, writer = make_model(tmp_path, host_model, skip_frames=1), Writer()
     validate(model, make_test_set(tmp_path, dataset_type=dataset_type), 20, writer, True)
     means = {}
@@ -83,7 +84,7 @@ def test_clips_are_measured_as_the_saved_frames_are(tmp_path, host_model, datase
 
 
 @pytest.mark.parametrize('skip_frames', [0, 2])
-def test_the_numbers_are_those_of_an_evaluation(tmp_path, skip_frames, host_log):
+def test_validation_metrics_match_dlvr_evaluate(tmp_path, skip_frames, host_log):
     metrics = {
         'rgb': {'type': 'calculate_psnr_fast', 'crop_border': 3},
         'luma': {'type': 'calculate_ssim_fast', 'crop_border': 3, 'test_y_channel': True},
@@ -127,7 +128,7 @@ def test_the_numbers_are_those_of_an_evaluation(tmp_path, skip_frames, host_log)
     assert writer.scalars['metrics/Vid4/warp_gt', 20] == pytest.approx(by_truth, rel=1e-9)
     assert by_truth != evaluated['mean']['warping_error']
     for metric, name in names.items():
-        # The flow depends on where arrays lie in memory, in the last digits of float32.
+        # The last float32 digits of the flow depend on memory alignment.
         assert writer.scalars[f'metrics/Vid4/{name}', 20] == pytest.approx(evaluated['mean'][metric], rel=1e-9)
         for clip in ('000', '001'):
             expected = pytest.approx(evaluated['clips'][clip]['mean'][metric], rel=1e-9)
@@ -144,8 +145,8 @@ def test_the_numbers_are_those_of_an_evaluation(tmp_path, skip_frames, host_log)
     assert 'own (crop_border 3)' in text
 
 
-def test_what_a_gpu_computes_is_measured_exactly_and_not_in_a_thread(tmp_path, monkeypatch):
-    """The switch for exact convolutions holds for all threads, so it must not be thrown in one of several."""
+def test_gpu_metrics_run_in_the_main_thread_without_tf32(tmp_path, monkeypatch):
+    """The TF32 setting applies to all threads, so worker threads must not change it."""
     metrics = {'lpips': {'type': 'calculate_lpips', 'random_weights': True}, 'tof': {'type': 'calculate_tof'}}
     loader, places, writers = make_test_set(tmp_path), set(), (Writer(), Writer())
     original = LpipsDistance.features
@@ -164,11 +165,11 @@ def test_what_a_gpu_computes_is_measured_exactly_and_not_in_a_thread(tmp_path, m
     assert places == {(True, False)}
     assert torch.backends.cudnn.allow_tf32
     for name in metrics:
-        of_both = [writer.scalars[f'metrics/Vid4/{name}', 1] for writer in writers]
-        assert np.isfinite(of_both).all()
+        values = [writer.scalars[f'metrics/Vid4/{name}', 1] for writer in writers]
+        assert np.isfinite(values).all()
 
 
-def test_a_test_has_no_best_iteration_and_a_run_has(tmp_path, host_log):
+def test_best_iteration_is_logged_only_during_training(tmp_path, host_log):
     model = make_model(tmp_path)
     loader = make_test_set(tmp_path)
     validate(model, loader, 10, None)
@@ -182,13 +183,13 @@ def test_a_test_has_no_best_iteration_and_a_run_has(tmp_path, host_log):
 
 
 @pytest.mark.parametrize('pbar', [True, False])
-def test_the_progress_bar_can_be_left_out(tmp_path, pbar, capsys, monkeypatch):
-    monkeypatch.setattr(sys.stderr, 'isatty', lambda: True)  # a file gets lines, and of long work alone
+def test_pbar_option_toggles_the_progress_bar(tmp_path, pbar, capsys, monkeypatch):
+    monkeypatch.setattr(sys.stderr, 'isatty', lambda: True)  # without a terminal, only long tasks print progress
     validate(make_model(tmp_path, pbar=pbar), make_test_set(tmp_path), 1, None)
     assert ('Test 001' in capsys.readouterr().err) == pbar
 
 
-def test_sets_have_tags_of_their_own(tmp_path):
+def test_each_dataset_has_separate_tensorboard_tags(tmp_path):
     model, writer = make_model(tmp_path), Writer()
     validate(model, make_test_set(tmp_path / 'a'), 10, writer)
     validate(model, make_test_set(tmp_path / 'b', name='REDS4', clips=(('other', 4),)), 10, writer)
@@ -196,10 +197,10 @@ def test_sets_have_tags_of_their_own(tmp_path):
     assert ('metrics/REDS4/tof/other', 10) in writer.scalars
     assert ('metrics/REDS4/tof/000', 10) not in writer.scalars
     assert set(model.metric_results) == {'other'}
-    assert not (tmp_path / 'pictures').exists()  # where results are saved, if it is said
+    assert not (tmp_path / 'pictures').exists()  # frames are only saved with save_img
 
 
-def test_pictures_of_chosen_clips_go_to_tensorboard(tmp_path):
+def test_images_of_selected_clips_are_logged_to_tensorboard(tmp_path):
     model, writer = make_model(tmp_path, picture_clips=['001']), Writer()
     loader = make_test_set(tmp_path)
     validate(model, loader, 10, writer, True)
@@ -215,7 +216,7 @@ def test_pictures_of_chosen_clips_go_to_tensorboard(tmp_path):
     np.testing.assert_array_equal(profile[:, :48], np.stack([frame[16] for frame in restored]))
 
 
-def test_a_signal_ends_a_validation_after_the_frame(tmp_path, host_log):
+def test_signal_stops_validation_after_the_current_frame(tmp_path, host_log):
     with StopRequest() as stop_request:
         os.kill(os.getpid(), signal.SIGUSR1)
         with pytest.raises(StopRequested) as stopped:
@@ -225,7 +226,7 @@ def test_a_signal_ends_a_validation_after_the_frame(tmp_path, host_log):
     assert not any(message.startswith('Validation') for message in host_log)
 
 
-def test_training_goes_on_as_if_there_had_been_no_validation(tmp_path):
+def test_validation_does_not_affect_training(tmp_path):
     loader = make_test_set(tmp_path)
     weights = []
     for validates in (False, True):
@@ -245,7 +246,7 @@ def test_training_goes_on_as_if_there_had_been_no_validation(tmp_path):
         assert torch.equal(plain, validated)
 
 
-def test_parts_that_were_frozen_in_evaluation_mode_stay_so(tmp_path):
+def test_submodules_in_eval_mode_stay_in_eval_mode(tmp_path):
     model = make_model(tmp_path)
     model.net_g.conv.eval()
     validate(model, make_test_set(tmp_path), 1, None)
@@ -253,7 +254,7 @@ def test_parts_that_were_frozen_in_evaluation_mode_stay_so(tmp_path):
     assert not model.net_g.conv.training
 
 
-def test_best_checkpoint_is_kept_over_runs(tmp_path):
+def test_best_checkpoint_is_tracked_across_runs(tmp_path):
     loader, folder = make_test_set(tmp_path), tmp_path / 'models'
     folder.mkdir()
 
@@ -271,35 +272,34 @@ def test_best_checkpoint_is_kept_over_runs(tmp_path):
     validate(resumed, loader, 20, None)
     assert record() == better
     (folder / 'net_g_best.json').write_text(json.dumps(worse))
-    validate(resumed, loader, 40, None)  # the host's number for the validation behind the last iteration, 30
+    validate(resumed, loader, 40, None)  # BasicSR numbers the final validation past the last iteration (30)
     assert record() == {**first, 'iter': 30, 'value': pytest.approx(first['value'])}
     assert sorted(path.name for path in folder.iterdir()) == ['net_g_best.json', 'net_g_best.pth']
 
 
-def test_frames_that_equal_the_truth_neither_win_nor_freeze_the_best(tmp_path, host_log):
+def test_infinite_psnr_does_not_block_best_checkpoint_updates(tmp_path, host_log):
     model = make_model(tmp_path, metrics={'psnr': METRICS['psnr']}, keep_best='psnr')
     (tmp_path / 'models').mkdir()
     file = tmp_path / 'models/net_g_best.json'
 
-    def best_after(current_iter, *of_frames):
-        values = {'000': {index: {'psnr': value} for index, value in enumerate(of_frames)}}
-        log_results(model, 'Vid4', {'000': len(of_frames)}, load_metrics(model.opt['val']), values, current_iter, None)
-        record = json.loads(file.read_text(), parse_constant=pytest.fail)  # Infinity is no JSON
+    def best_after(current_iter, *scores):
+        values = {'000': {index: {'psnr': value} for index, value in enumerate(scores)}}
+        log_results(model, 'Vid4', {'000': len(scores)}, load_metrics(model.opt['val']), values, current_iter, None)
+        record = json.loads(file.read_text(), parse_constant=pytest.fail)  # Infinity is not valid JSON
         return record['value'], model.best_metric_results['Vid4']['psnr']['val']
 
     assert best_after(10, math.inf, 20.0, 22.0) == (21.0, 21.0)
-    said = 'psnr of Vid4 is infinite (no difference) for 1 frames, which are left out'
-    assert any(said in message for message in host_log)
+    assert any(re.search('psnr .*infinite.* 1 frame.*Vid4', message) for message in host_log)
     assert best_after(11, 22.0, math.inf, math.inf) == (22.0, 22.0)
     assert best_after(12, 20.0, 20.0) == (22.0, 22.0)
     assert best_after(13, math.inf, math.inf) == (math.inf, math.inf)
-    # As 0.2.0 left it after the first one of these.
+    # Version 0.2.0 wrote this record after the first call above.
     file.write_text('{"metric": "psnr", "set": "Vid4", "value": Infinity, "iter": 10}')
     assert best_after(14, 20.0) == (20.0, 20.0)
 
 
 class Images(Dataset):
-    """Single images, with or without ground truth."""
+    """A single-image dataset, with or without ground truth."""
 
     def __init__(self, with_truth=True):
         self.opt = {'name': 'images'}
@@ -315,7 +315,7 @@ class Images(Dataset):
         return item
 
 
-def test_single_images(tmp_path, host_log):
+def test_single_image_dataset_is_validated(tmp_path, host_log):
     model, writer = make_model(tmp_path, 'SRModel', metrics={'psnr': METRICS['psnr']}), Writer()
     validate(model, DataLoader(Images()), 7, writer, True)
     pictures = [tmp_path / f'pictures/picture_{index}/picture_{index}_7.png' for index in range(3)]
@@ -328,29 +328,29 @@ def test_single_images(tmp_path, host_log):
     assert any(f'# psnr: {np.mean(values):.4f}' in message for message in host_log)
 
 
-def test_metrics_that_cannot_be_computed_are_named(tmp_path):
-    with pytest.raises(DataError, match='val.metrics.tof compares frames of clips, but images has images'):
+def test_metrics_that_cannot_be_computed_are_reported(tmp_path):
+    with pytest.raises(DataError, match='val.metrics.tof .*clips.*single images'):
         validate(make_model(tmp_path, 'SRModel'), DataLoader(Images()), 1, None)
     model = make_model(tmp_path, 'SRModel', metrics={'psnr': METRICS['psnr']})
-    with pytest.raises(DataError, match='psnr, images, image picture_0: psnr needs ground truth, and the set has none'):
+    with pytest.raises(DataError, match='psnr, images, image picture_0: .*ground truth'):
         validate(model, DataLoader(Images(with_truth=False)), 1, None)
     metrics = {'psnr': {'type': 'calculate_psnr_fast', 'crop_border': 16}}
-    with pytest.raises(DataError, match='val.metrics.psnr, Vid4, clip 000, frame 0: .*too small for crop_border 16'):
+    with pytest.raises(DataError, match='val.metrics.psnr, Vid4, clip 000, frame 0: .*crop_border 16'):
         validate(make_model(tmp_path, metrics=metrics), make_test_set(tmp_path), 1, None)
 
 
-def test_damaged_test_frames_are_named(tmp_path):
+def test_corrupt_or_wrong_size_test_frame_is_reported(tmp_path):
     model, loader, path = make_model(tmp_path), make_test_set(tmp_path), tmp_path / 'LQ/001/00000003.png'
     small = cv2.imread(str(path))[:12]
     path.write_bytes(path.read_bytes()[:-100])
-    with pytest.raises(DataError, match='LQ/001/00000003.png cannot be decoded'):
+    with pytest.raises(DataError, match='LQ/001/00000003.png.*decode'):
         validate(model, loader, 1, None)
     cv2.imwrite(str(path), small)
-    with pytest.raises(DataError, match=r'00000003.png is \(12, 24\) .* is \(16, 24\)'):
+    with pytest.raises(DataError, match=r'00000003.png.*\(12, 24\).*\(16, 24\)'):
         validate(model, loader, 1, None)
 
 
-def test_a_defect_of_a_metric_is_no_error_of_the_data(tmp_path, monkeypatch):
+def test_bug_in_a_metric_is_not_reported_as_a_data_error(tmp_path, monkeypatch):
     monkeypatch.setitem(METRIC_REGISTRY._obj_map, 'calculate_niqe', lambda img, crop_border: len(3))
     with pytest.raises(TypeError, match='has no len') as caught:
         validate(
@@ -362,14 +362,14 @@ def test_a_defect_of_a_metric_is_no_error_of_the_data(tmp_path, monkeypatch):
     assert not isinstance(caught.value, UserError)
 
 
-def test_clips_that_are_too_short_are_named(tmp_path):
+def test_clip_too_short_for_skip_frames_is_rejected(tmp_path):
     model = make_model(tmp_path, skip_frames=2)
-    with pytest.raises(DataError, match='Clip 000 of Vid4 has 5 frames; .* val.skip_frames 2 need 6'):
+    with pytest.raises(DataError, match='Clip 000 .*Vid4.* 5 frames.* 6 .*val.skip_frames 2'):
         validate(model, make_test_set(tmp_path), 1, None)
 
 
-def test_real_esrgan_is_measured_without_the_degradations_of_its_training(tmp_path):
-    """Its own loops do nothing but to leave them out; the model itself takes a GPU to build."""
+def test_real_esrgan_is_validated_without_training_degradations(tmp_path):
+    """Real-ESRGAN's loop only disables the degradations. A stub is used because the real model requires a GPU."""
 
     class RealEsrgan(SRModel):
         nondist_validation = RealESRNetModel.nondist_validation

@@ -1,4 +1,4 @@
-"""Options of validation: refused before the run, and checked without a network."""
+"""Tests that invalid validation options are rejected before the run, without network access."""
 
 import re
 
@@ -12,11 +12,11 @@ from tests.evaluation.validated_models import make_options
 @pytest.mark.parametrize(
     ('metric', 'message'),
     [
-        ({'type': 'calculate_mse'}, "val.metrics.x.type: expected one of .*, got 'calculate_mse'"),
-        ({'type': 'calculate_tof', 'nrom': 'euclidean'}, 'val.metrics.x.nrom: unknown option. Did you mean norm'),
+        ({'type': 'calculate_mse'}, "val.metrics.x.type: .*'calculate_mse'"),
+        ({'type': 'calculate_tof', 'nrom': 'euclidean'}, 'val.metrics.x.nrom: unknown option.*Did you mean norm'),
     ],
 )
-def test_wrong_metrics_are_refused_before_the_run(tmp_path, metric, message):
+def test_invalid_metric_options_are_rejected_before_the_run(tmp_path, metric, message):
     opt = make_options(tmp_path, metrics={'x': metric}, val_freq=5, save_img=False)
     _, problems = find_problems(opt, is_train=True)
     (problem,) = (problem for problem in problems if problem.key[0] == 'val')

@@ -1,4 +1,4 @@
-"""Small models and options to validate with."""
+"""Small models and options for the validation tests."""
 
 from basicsr.models import build_model
 
