@@ -209,6 +209,7 @@ NAMES = {  # old name -> new name, for objects that were renamed or moved out of
     'host.adapt': 'host.apply',
     'host.adaptation.Adaptation': 'host.Repair',
     'host.checkpoints.remove_old_checkpoints': 'weights.training_state.remove_old_states',
+    'host.repair.mends': 'host.repair.patches',
     'host.repair_in_pipelines': 'basicsr_scripts.install',
     'losses.huber_loss.huber': 'method.huber.huber',
     'metrics.catalogue.Metric': 'metrics.MetricSpec',

@@ -14,7 +14,7 @@ from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.regular_files import check_regular
 from dlvr_plugin.core.replacing import replace_everywhere
-from dlvr_plugin.host.repair import Function, mends
+from dlvr_plugin.host.repair import Function, patches
 
 data_util, reds_dataset = from_basicsr('data.data_util'), from_basicsr('data.reds_dataset')
 PrefetchGenerator = from_basicsr('data.prefetch_dataloader', 'PrefetchGenerator')
@@ -28,7 +28,7 @@ class SourcedBytes(bytes):
     source: str = ''
 
 
-@mends(
+@patches(
     'a missing LMDB key or an empty file returns None or empty bytes instead of raising an error',
     (FileClient, 'get', '699abf60eca3d966'),
 )
@@ -54,7 +54,7 @@ def _name_source(host_get: Function, self: Any, filepath: Any, client_key: str =
     return sourced
 
 
-@mends('reading a truncated LMDB crashes the process', (LmdbBackend, '__init__', 'f6528f3e83539f88'))
+@patches('reading a truncated LMDB crashes the process', (LmdbBackend, '__init__', 'f6528f3e83539f88'))
 def _reject_truncated(host_init: Function, self: Any, *args: Any, **kwargs: Any) -> None:
     paths = args[0] if args else kwargs['db_paths']
     for root in paths if isinstance(paths, list) else [paths]:
@@ -68,7 +68,7 @@ def _reject_truncated(host_init: Function, self: Any, *args: Any, **kwargs: Any)
             raise DataError(problem)
 
 
-@mends(
+@patches(
     'an undecodable image causes a NoneType error that does not name the file',
     (img_util, 'imfrombytes', 'e8db1443d58385a5'),
     install=replace_everywhere,
@@ -82,7 +82,7 @@ def _name_undecodable(
     return image.astype(np.float32) / 255.0 if float32 else image
 
 
-@mends(
+@patches(
     'the test datasets do not name a frame that is undecodable or has the wrong size',
     (data_util, 'read_img_seq', '8ffb859667f313e4'),
     install=replace_everywhere,
@@ -108,7 +108,7 @@ def _name_odd_frame(host_read: Function, path: Any, *args: Any, **kwargs: Any) -
         raise DataError(f'{odd} has size {sizes[odd]} (h, w), but {paths[0]} has size {sizes[paths[0]]}.') from error
 
 
-@mends(
+@patches(
     'the REDS datasets check only the size of the first frame',
     (reds_dataset, 'paired_random_crop', '459dc574dc48749f'),
 )
@@ -125,7 +125,7 @@ def _check_all_sizes(
         raise DataError(f'{gt_path}: {" ".join(str(part) for part in error.args)}') from error
 
 
-@mends(
+@patches(
     'with prefetch_mode cpu, an error in the prefetch thread makes training hang',
     (PrefetchGenerator, 'run', 'faae2c8597aa922a'),
 )
@@ -138,7 +138,7 @@ def _forward_error(host_run: Function, self: Any) -> None:
         self.queue.put(None)
 
 
-@mends(
+@patches(
     'with prefetch_mode cpu, errors in the prefetch thread are not reported',
     (PrefetchGenerator, '__next__', 'aca1781714747df5'),
 )

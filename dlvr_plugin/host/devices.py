@@ -14,7 +14,7 @@ from torch.utils.data import DataLoader
 
 from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.host.repair import Function, Repair, mends
+from dlvr_plugin.host.repair import Function, Repair, patches
 
 VideoBaseModel = from_basicsr('models.video_base_model', 'VideoBaseModel')
 VideoRecurrentModel = from_basicsr('models.video_recurrent_model', 'VideoRecurrentModel')
@@ -50,7 +50,7 @@ def init_dist_pytorch(backend: str = 'nccl', **kwargs: Any) -> None:
     dist.init_process_group(backend=backend, **kwargs)
 
 
-@mends('the DDP wrapper requests a CUDA device even on a CPU', (BaseModel, 'model_to_device', 'e3172982283d2c12'))
+@patches('the DDP wrapper requests a CUDA device even on a CPU', (BaseModel, 'model_to_device', 'e3172982283d2c12'))
 def _wrap_on_cpu(host_model_to_device: Function, self: BaseModel, net: nn.Module) -> nn.Module:
     if self.opt['dist'] and self.device.type == 'cpu':
         return DistributedDataParallel(
@@ -59,7 +59,7 @@ def _wrap_on_cpu(host_model_to_device: Function, self: BaseModel, net: nn.Module
     return host_model_to_device(self, net)
 
 
-@mends(
+@patches(
     'validation allocates its metric buffers on CUDA, and only for the first dataset',
     (VideoBaseModel, 'dist_validation', 'ef63d84273095373'),
     (VideoRecurrentModel, 'dist_validation', '6c9e45bfd391fb50'),
@@ -77,7 +77,7 @@ def _keep_metrics_on_device(
     host_validation(self, dataloader, *args, **kwargs)
 
 
-@mends(
+@patches(
     'on a CPU, the validation of recurrent models squeezes the model inputs in place',
     (VideoRecurrentModel, 'feed_data', '9c397e655ee4deaf'),
 )

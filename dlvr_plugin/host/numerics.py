@@ -7,7 +7,7 @@ from basicsr.models.base_model import BaseModel
 from torch import Tensor
 
 from dlvr_plugin.core.basicsr_api import from_basicsr
-from dlvr_plugin.host.repair import Function, Repair, mends
+from dlvr_plugin.host.repair import Function, Repair, patches
 from dlvr_plugin.ops.deform_conv import modulated_deform_conv
 
 DCNv2Pack = from_basicsr('archs.arch_util', 'DCNv2Pack')
@@ -39,7 +39,7 @@ def forward_dcn(self: Any, x: Tensor, feat: Tensor) -> Tensor:
         )
 
 
-@mends(
+@patches(
     'the EMA network never updates its buffers',
     (BaseModel, 'model_ema', '8b2fa2559e51535d'),
 )

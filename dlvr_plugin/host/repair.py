@@ -59,7 +59,7 @@ class Repair:
         return f'{self.owner.__module__}.{self.owner.__qualname__}.{self.name}'
 
 
-def mends(
+def patches(
     defect: str, *places: tuple[Any, str, str], install: Callable[[Function, Function], None] | None = None
 ) -> Callable[[Function], tuple[Repair, ...]]:
     """Return a decorator that turns a wrapper function into one ``Repair`` per target.

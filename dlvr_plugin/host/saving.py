@@ -8,7 +8,7 @@ from basicsr.utils import get_root_logger
 from basicsr.utils.dist_util import master_only
 from torch import nn
 
-from dlvr_plugin.host.repair import Function, Repair, mends
+from dlvr_plugin.host.repair import Function, Repair, patches
 from dlvr_plugin.weights.checkpoint import (
     DESCRIPTION,
     check_weights,
@@ -98,7 +98,7 @@ def load_network(
     net.load_state_dict(weights, strict=strict)
 
 
-@mends(
+@patches(
     'the best metrics and the loss states are lost when resuming', (BaseModel, 'resume_training', 'bfbdea3b99ef63d7')
 )
 def _remember_best_metrics(host_resume_training: Function, self: BaseModel, resume_state: dict[str, Any]) -> None:

@@ -12,7 +12,7 @@ from basicsr.utils import get_root_logger
 from torch import nn
 
 from dlvr_plugin.core.basicsr_api import from_basicsr
-from dlvr_plugin.host.repair import Function, mends
+from dlvr_plugin.host.repair import Function, patches
 from dlvr_plugin.weights.checkpoint import check_weights, read_checkpoint, read_weights
 from dlvr_plugin.weights.pretrained import NamedWeights, load_weights, read_file, read_published
 
@@ -27,7 +27,7 @@ vgg_arch = from_basicsr('archs.vgg_arch')
 _SET_AFTER_LOADING = ('mean', 'std')  # buffers of SpyNet
 
 
-@mends(
+@patches(
     'subnetworks load weight files without validating them',
     (SpyNet, '__init__', '79812c4f67e6a0f6'),
     (EDVRFeatureExtractor, '__init__', '350f3066d6bd4b4f'),
@@ -44,13 +44,13 @@ def _load_by_reader(host_init: Function, self: nn.Module, *args: Any, **kwargs: 
         self.load_state_dict(weights, strict=False)
 
 
-@mends('DFDNet loads its face dictionary without validating it', (DFDNet, '__init__', 'b8e628efffe21925'))
+@patches('DFDNet loads its face dictionary without validating it', (DFDNet, '__init__', 'b8e628efffe21925'))
 def _validate_dictionary(host_init: Function, self: nn.Module, *args: Any, **kwargs: Any) -> None:
     read_checkpoint(inspect.signature(host_init).bind(self, *args, **kwargs).arguments['dict_path'])
     host_init(self, *args, **kwargs)
 
 
-@mends(
+@patches(
     "the perceptual loss's VGG unpickles any cached file, which can execute code",
     (VGGFeatureExtractor, '__init__', 'f6afd3078e613de9'),
 )

@@ -52,7 +52,7 @@ def check_kind(path: Path) -> None:
 
 
 def section_of(weights: Mapping[str, Tensor]) -> dict[str, Any] | None:
-    """Return ``network_g`` if the weights are exactly those of an RGB ``RRDBNet`` or ``SRVGGNetCompact``, else None.
+    """Return ``network_g`` if the weights exactly match an RGB ``RRDBNet`` or ``SRVGGNetCompact``, else None.
 
     spandrel detects everything else, including variants of these two. BasicSR's classes are used for exact matches
     because generated option files, exports and interrupted jobs refer to them. The order of the names is irrelevant.

@@ -100,7 +100,7 @@ def check_alike(sweep: Sweep, evaluations: Mapping[str, Evaluation], *, versions
                 f'{_RERUN_HINT}'
             )
         for what, found, expected in (
-            ('protocols', evaluation['protocol'], first['protocol']),
+            ('protocols', _settings(evaluation), _settings(first)),
             ('metrics', evaluation['metrics'], first['metrics']),
             ('ground truth', _gt_signature(evaluation), _gt_signature(first)),
             *([('versions', evaluation['versions'], first['versions'])] if versions else []),
@@ -119,6 +119,11 @@ def different_versions(evaluations: Iterable[Evaluation]) -> list[str]:
         for package, version in evaluation['versions'].items():
             found.setdefault(package, set()).add(version)
     return [f'{package} ({", ".join(sorted(versions))})' for package, versions in found.items() if len(versions) > 1]
+
+
+def _settings(evaluation: Evaluation) -> Mapping[str, Any]:
+    """Return the protocol without the warnings about truncated videos, whose wording depends on the version."""
+    return {name: value for name, value in evaluation['protocol'].items() if name != 'cut_videos'}
 
 
 def _gt_signature(evaluation: Evaluation) -> dict[str, Any]:

@@ -59,9 +59,8 @@ def find_end(path: Path, container: InputContainer, stream: VideoStream, done: P
     if not is_short:
         return None
     assert done.last is not None
-    # This text is saved in metrics.json (protocol.cut_videos), and sweeps compare it between runs.
-    found = f'{done.num_read} can be read' if done.is_whole else f'ends at {seconds(stream, done.last)}'
-    return f'{path} is cut off or damaged: it announces {announced} frames, and {found}'
+    found = f'{done.num_read} can be read' if done.is_whole else f'it ends at {seconds(stream, done.last)}'
+    return f'{path} is truncated or corrupt: it declares {announced} frames, but {found}'
 
 
 def _listed_frames(stream: VideoStream) -> int:
@@ -121,10 +120,9 @@ def describe_damage(path: Path, stream: VideoStream, done: Progress) -> str:
     """Return an error message about the corrupt frames of a video. There must be at least one such frame."""
     number = len(done.damaged)
     first = f'at {seconds(stream, done.damaged[0])}'
-    # This text is saved in metrics.json (protocol.cut_videos), and sweeps compare it between runs.
     if number == 1:
-        return f'{path} is damaged: the frame {first} cannot be decoded whole'
-    return f'{path} is damaged: {number} frames, the first {first}, cannot be decoded whole'
+        return f'{path} is corrupt: the frame {first} cannot be fully decoded'
+    return f'{path} is corrupt: {number} frames cannot be fully decoded, starting {first}'
 
 
 def seconds(stream: VideoStream, pts: int) -> str:

@@ -74,7 +74,7 @@ def main() -> None:
     """Run the benchmark, print a table, and optionally save the results as JSON."""
     root = Path(__file__).resolve().parents[2]
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument('--source', type=Path, default=root.parent / 'shared/data/mini/GT', help='folder of real clips')
+    parser.add_argument('--source', type=Path, default=root / 'datasets/clips', help='folder of real clips')
     parser.add_argument(
         '--data', type=Path, default=root / 'datasets/benchmark_prepare', help='folder for the generated frames'
     )

@@ -125,7 +125,7 @@ def main() -> None:
     """Run the benchmark, print a table, and optionally save the results as JSON."""
     project = Path(__file__).resolve().parents[2]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument('--source', type=Path, default=project.parent / 'shared/data/mini/GT', help='folder of clips')
+    parser.add_argument('--source', type=Path, default=project / 'datasets/clips', help='folder of clips')
     parser.add_argument(
         '--data', type=Path, default=project / 'datasets/benchmark_loader', help='folder for the generated LMDBs'
     )
