@@ -1,4 +1,4 @@
-"""Package definition of dlvr_plugin."""
+"""Package definition for dlvr_plugin."""
 
 import re
 from pathlib import Path
@@ -9,28 +9,29 @@ HERE = Path(__file__).resolve().parent
 VERSION = re.search(r"__version__ = '(.+)'", (HERE / 'dlvr_plugin/core/version.py').read_text(encoding='utf-8'))
 assert VERSION is not None
 
-# Each lower bound is the version that brought what the code needs, or the oldest one that the tests have passed with.
+# Each lower bound is the first version with a required feature, or the oldest version that has passed the tests.
 REQUIREMENTS = [
     # 17.1 adds set_display_matrix and is the last release for Python 3.10. 19 removes metadata_errors.
     'av>=17.1,<19',
-    'basicsr>=1.4.2',  # the last one, whose functions the repairs recognise; a fork has a higher number, and stays
+    'basicsr>=1.4.2',  # the release that the patches target; pip keeps an installed fork with a higher version
     'lmdb>=3',  # lmdb.verify
-    'lpips==0.1.4',  # the version of the metric that numbers are compared by
+    'lpips==0.1.4',  # pinned, so that results are comparable
     'matplotlib>=3.10',  # Artist.get_figure(root=...), interpolation 'auto'
     'numpy>=1.24.4',
     'opencv-python>=4.8.0.76',
     'pillow>=10.1',
-    'pydantic>=2.7',  # types of options
+    'pydantic>=2.7',  # option validation
     'pyyaml>=6.0.1',
     'safetensors>=0.4.3',
-    # TensorBoard, as tb-nightly of basicsr, imports pkg_resources, which setuptools 82 removed. No tensorboard here:
-    # it and tb-nightly together break TensorBoard.
+    # BasicSR installs TensorBoard as tb-nightly, which imports pkg_resources, removed in setuptools 82. Do not add
+    # tensorboard here, because it conflicts with tb-nightly.
     'setuptools<82',
-    'spandrel>=0.4.1,<0.5',  # networks that people share, by their weights
+    'spandrel>=0.4.1,<0.5',  # loads community models
     'torch>=2.6',  # nn.utils.get_total_norm, clip_grads_with_norm_
-    'torchvision>=0.21',  # the one of torch 2.6
+    'torchvision>=0.21',  # matches torch 2.6
     'tqdm>=4.66.1',
 ]
+DOCS = ['latex2mathml', 'mkdocs>=1.6,<2', 'mkdocs-material']  # Material does not support MkDocs 2
 
 setup(
     name='dlvr_plugin',
@@ -40,7 +41,7 @@ setup(
     long_description_content_type='text/markdown',
     license='Apache-2.0',
     keywords='video restoration, video super-resolution, video deblurring, loss function, perceptual quality, BasicSR',
-    project_urls={'BasicSR': 'https://github.com/XPixelGroup/BasicSR'},
+    project_urls={'Paper': 'https://arxiv.org/abs/2003.09124', 'BasicSR': 'https://github.com/XPixelGroup/BasicSR'},
     classifiers=[
         'Development Status :: 4 - Beta',
         'Environment :: Console',
@@ -70,17 +71,19 @@ setup(
     install_requires=REQUIREMENTS,
     entry_points={'console_scripts': ['dlvr = dlvr_plugin.cli.main:main']},
     extras_require={
-        'dists': ['DISTS-pytorch'],  # what DISTS has learned, without a download
+        'dists': ['DISTS-pytorch'],  # includes DISTS's learned weights
+        'docs': DOCS,
         'cluster': ['submitit>=1.5'],  # sweeps on SLURM
-        'mmcv': ['mmcv-lite'],  # colours of optical flow as papers have them
+        'mmcv': ['mmcv-lite'],  # the standard color coding of optical flow
         'onnx': ['onnx', 'onnxruntime'],  # dlvr export --onnx
         # Faster dlvr restore on CPUs. PyTorch needs onnx to export the graph, and older versions of the telemetry
         # package ignore the opt-out variable.
         'openvino': ['onnx', 'openvino', 'openvino-telemetry>=2026.5'],
-        'survey': ['starlette', 'uvicorn'],  # blind comparison by people
+        'survey': ['starlette', 'uvicorn'],  # user studies
         'vmaf': ['imageio-ffmpeg'],  # an ffmpeg with libvmaf
-        'wandb': ['wandb'],  # curves at Weights & Biases
+        'wandb': ['wandb'],  # logging to Weights & Biases
         'test': [
+            *DOCS,
             'DISTS-pytorch',
             'choix',
             'httpx',
@@ -88,7 +91,7 @@ setup(
             'imageio-ffmpeg',
             'jsonschema',
             'mmcv-lite',
-            'mypy<2.6',  # checkers and stubs have bounds: a new rule would fail scripts/test.sh on unchanged code
+            'mypy<2.6',  # checkers and stubs are capped, because a new rule could fail on unchanged code
             'onnx',
             'onnxruntime',
             'openvino',

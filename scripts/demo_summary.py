@@ -1,4 +1,4 @@
-"""Sum up the demo: what was made, where, how the losses went, and what to run next."""
+"""Print the demo's summary: its output files, its losses, its metrics and the next steps."""
 
 import sys
 import textwrap
@@ -24,37 +24,37 @@ def first_and_last(run: str) -> dict[str, tuple[float, float]]:
 
 
 def main(pair: str) -> int:
-    """Print the last screen of the demo, with what the first method of the pair gained on the second."""
-    lines = ['', '== Done. What was made', '']
-    for what, where in (
-        ('demo clips, stores', 'datasets/demo'),
-        ('samples of the trainer', 'results/demo_samples.png'),
+    """Print the summary, including a comparison of the first method of the pair with the second."""
+    lines = ['', '== Done. Output files', '']
+    for label, path in (
+        ('demo datasets', 'datasets/demo'),
+        ('training samples', 'results/demo_samples.png'),
         ('pretrained EDVR', 'experiments/demo_1_pretrain/models/net_g_latest.pth'),
-        ('EDVR, discriminative space', 'experiments/demo_2_discriminative_space/models/net_g_latest.pth'),
+        ('fine-tuned EDVR', 'experiments/demo_2_discriminative_space/models/net_g_latest.pth'),
         ('loss network T', 'experiments/demo_2_discriminative_space/models/net_t_latest.pth'),
         ('restored frames', 'results/demo_3_test/visualization/reds4'),
         ('restored video', 'results/demo_restored.mp4'),
-        ('measured frame by frame', f'{EVALUATION}/metrics.csv'),
-        ('picture to look at', 'results/demo_comparison.png'),
-        ('page to look at', f'{EVALUATION}/report/index.html'),
+        ('per-frame metrics', f'{EVALUATION}/metrics.csv'),
+        ('comparison image', 'results/demo_comparison.png'),
+        ('HTML report', f'{EVALUATION}/report/index.html'),
     ):
-        lines.append(f'  {what:28}{where}')
+        lines.append(f'  {label:28}{path}')
     lines += ['', f'  {"losses and accuracies":40}{"at start":>12}{"at end":>12}']
     for run, title in (('demo_1_pretrain', 'pretrain'), ('demo_2_discriminative_space', 'discriminative space')):
         for name, (first, last) in sorted(first_and_last(run).items()):
             lines.append(f'  {title + ": " + name:40}{first:12.3e}{last:12.3e}')
-    lines.append('  (Content and relation are measured in a space that T keeps sharpening: they need not fall.)')
+    lines.append('  (The content and relation losses may not decrease, because T keeps changing its feature space.)')
     evaluation = read_evaluation(EVALUATION)
     for finding in list_findings(evaluation, [parse_pair(pair, evaluation)]):
         lines += ['', *textwrap.wrap(finding, 110, initial_indent='  ', subsequent_indent='  ')]
     lines += [
         '',
         '  Next:',
-        '    docs/train.md                   what an hour or two gain on a CPU',
-        '    tensorboard --logdir tb_logger              the curves',
-        '    README.md, "Train and test with BasicSR"    the settings of the paper',
-        '    README.md, "One loss for any trainer"       the method in your own training loop',
-        '    README.md, "Your own clips"                 your own clips and videos',
+        '    tensorboard --logdir tb_logger    view the training curves',
+        '    docs/tutorial.md                  run these steps yourself, and export the model',
+        '    docs/learned_loss.md              add the loss to your own training loop',
+        '    docs/data.md                      train on your own clips',
+        "    docs/train.md                     run the paper's recipe, or a shorter one",
         '',
     ]
     print('\n'.join(lines))

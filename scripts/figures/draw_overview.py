@@ -104,4 +104,4 @@ def draw() -> str:
 
 
 if __name__ == '__main__':
-    Path(__file__).with_name('overview.svg').write_text(draw())
+    (Path(__file__).parents[2] / 'docs/images/overview.svg').write_text(draw())

@@ -1,4 +1,4 @@
-"""The commands that pages show: whether they would be accepted, and running them."""
+"""Validates and runs the commands in the documentation."""
 
 import argparse
 import contextlib
@@ -7,25 +7,17 @@ import io
 import re
 import shlex
 from collections.abc import Iterator
-from unittest import mock
 
 from dlvr_plugin import test as test_command
 from dlvr_plugin import train as train_command
 from dlvr_plugin.cli import main as cli
-from dlvr_plugin.cli.command_parser import CommandParser
 from dlvr_plugin.options.arguments import add_run_arguments
 from tests.helpers import REPOSITORY
 
-# Programs of others that pages name; they are never run.
-_OTHERS = ('pip', 'source', 'tensorboard', 'curl', 'playwright', 'vspipe')
+# Third-party programs in the docs, which are never run.
+_OTHERS = ('pip', 'source', 'tensorboard', 'curl', 'playwright', 'vspipe', 'mkdocs', 'cd')
 _RUNS = {'dlvr_plugin.train': train_command, 'dlvr_plugin.test': test_command}
 _BASICSR_SCRIPTS = ('basicsr.train', 'basicsr.test')
-
-
-def _root_parser() -> argparse.ArgumentParser:
-    """Return the parser of ``dlvr``."""
-    with mock.patch.object(CommandParser, 'parse_command', lambda self, words: argparse.Namespace(root=self)):
-        return cli.parse([]).root
 
 
 def _walk(parser: argparse.ArgumentParser, name: str) -> Iterator[tuple[str, argparse.ArgumentParser]]:
@@ -35,8 +27,8 @@ def _walk(parser: argparse.ArgumentParser, name: str) -> Iterator[tuple[str, arg
             yield from _walk(child, f'{name} {word}')
 
 
-PARSERS = dict(_walk(_root_parser(), 'dlvr'))
-"""The parsers of all commands, ``dlvr data prepare`` and so on."""
+PARSERS = dict(_walk(cli.build_parser(), 'dlvr'))
+"""The parser of each command, by full name, such as ``dlvr data prepare``."""
 
 COMMAND_FLAGS = {
     flag
@@ -49,8 +41,8 @@ COMMAND_FLAGS = {
 
 
 def accept(words: list[str]) -> str:
-    """Return why a command cannot be right, empty where it can."""
-    while words and re.fullmatch(r'[A-Z_]+=.*', words[0]):  # variables of the environment
+    """Return the reason why a command is invalid, or an empty string."""
+    while words and re.fullmatch(r'[A-Z_]+=.*', words[0]):  # environment variables
         words = words[1:]
     program, *rest = words
     if program == 'dlvr':
@@ -73,13 +65,13 @@ def accept(words: list[str]) -> str:
 
 
 def _parse(parse) -> str:
-    """Return what a parser says about arguments that it does not accept, or which option file there is not."""
-    said = io.StringIO()
-    with contextlib.redirect_stderr(said), contextlib.redirect_stdout(io.StringIO()):
+    """Return the parser's error or the name of a missing option file, or an empty string."""
+    errors = io.StringIO()
+    with contextlib.redirect_stderr(errors), contextlib.redirect_stdout(io.StringIO()):
         try:
             args = parse()
         except SystemExit as end:
-            return said.getvalue() if end.code else ''
+            return errors.getvalue() if end.code else ''
     opt = str(getattr(args, 'opt', None) or '')
     return f'{opt} does not exist' if opt.startswith('options/') and not (REPOSITORY / opt).is_file() else ''
 
@@ -92,10 +84,10 @@ def run(command: str) -> int:
         return cli.main(words)
     if program == 'python' and words[0] == '-m' and words[1] in _RUNS:
         return _RUNS[words[1]].main(words[2:])
-    raise AssertionError(f'{command}: no test runs {program}; say by <!-- needs: ... --> what it needs')
+    raise AssertionError(f'{command}: the tests cannot run {program}. Mark the block with <!-- needs: ... -->.')
 
 
 def _matches(pattern: str) -> list[str]:
-    """Return what a pattern matches; of option files, each of which other tests take, the smallest."""
+    """Expand a glob pattern. For option files, return only the small ones, because other tests cover the rest."""
     found = sorted(glob.glob(pattern))
     return [each for each in found if '/small/' in each] if pattern.startswith('options/') else found

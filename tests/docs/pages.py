@@ -1,4 +1,4 @@
-"""What README and docs hold: code blocks with their marks, spans of code, headings and links."""
+"""Parses the README and the docs into code blocks, inline code, headings and links."""
 
 import re
 from dataclasses import dataclass
@@ -7,7 +7,7 @@ from pathlib import Path
 from tests.helpers import REPOSITORY
 
 PAGES = sorted([REPOSITORY / 'README.md', *REPOSITORY.glob('.github/*.md'), *REPOSITORY.glob('docs/*.md')])
-LANGUAGES = ('bash', 'yaml', 'python', 'text')
+LANGUAGES = ('bash', 'yaml', 'python', 'text', 'bibtex')
 
 _FENCE = re.compile(r'^( *)```(\w*)\n(.*?)^\1```$', re.DOTALL | re.MULTILINE)
 _MARK = re.compile(r'<!-- (needs|into|file|line): (.+?) -->')
@@ -15,16 +15,16 @@ _MARK = re.compile(r'<!-- (needs|into|file|line): (.+?) -->')
 
 @dataclass(frozen=True)
 class Block:
-    """A fenced block of code.
+    """A fenced code block. HTML comments on the line before the fence set the last three attributes.
 
     Attributes:
-        page: File that holds it, relative to the repository.
-        line: Line of the fence.
-        language: Word behind the fence.
-        code: Text, without the indentation of the fence.
-        needs: What it needs to be run, by a comment ``<!-- needs: REDS -->`` in front; None where it runs anywhere.
-        recipe: File that a recipe makes or adds to, by ``<!-- file: ... -->`` or ``<!-- line: ... -->``.
-        into: Option file that a fragment of YAML belongs to, by a comment ``<!-- into: options/... -->``.
+        page: Path of the page, relative to the repository.
+        line: Line number of the opening fence.
+        language: The fence's language tag.
+        code: The contents, without the fence's indentation.
+        needs: Requirements, from ``<!-- needs: REDS -->``. None if the block runs anywhere.
+        into: The option file that a YAML fragment belongs to, from ``<!-- into: options/... -->``.
+        recipe: The file that the block creates or extends, from ``<!-- file: ... -->`` or ``<!-- line: ... -->``.
     """
 
     page: str
@@ -40,13 +40,13 @@ class Block:
 
     @property
     def commands(self) -> list[str]:
-        """Its commands, one a line: lines that end in a backslash joined, comments left out."""
+        """The shell commands, with continuation lines joined and comments removed."""
         lines = self.code.replace('\\\n', ' ').splitlines()
         return [line for line in (re.sub(r'(^|\s)#.*', '', line).strip() for line in lines) if line]
 
 
 def blocks_of(page: Path, text: str | None = None) -> list[Block]:
-    """Return the blocks of a page in their order."""
+    """Return the code blocks of a page in order."""
     text = page.read_text() if text is None else text
     found = []
     for match in _FENCE.finditer(text):
@@ -72,18 +72,18 @@ def prose_of(page: Path) -> str:
 
 
 def spans_of(text: str) -> list[str]:
-    """Return the spans of code of a text."""
+    """Return the inline code spans in a text."""
     return re.findall(r'(?<!`)`([^`\n]+)`(?!`)', text)
 
 
 def anchors_of(page: Path) -> set[str]:
-    """Return what a link can point to within a page, as GitHub makes it of headings."""
+    """Return the anchors that GitHub generates for the headings of a page."""
     headings = re.findall(r'^#+ (.+)$', prose_of(page), re.MULTILINE)
     return {re.sub(r'[^\w\- ]', '', heading.lower()).replace(' ', '-') for heading in headings}
 
 
 def links_of(page: Path) -> list[str]:
-    """Return the targets of the links and pictures of a page."""
+    """Return the targets of the links and images on a page."""
     return re.findall(r'\]\(([^)\s]+)\)', prose_of(page))
 
 

@@ -1,4 +1,4 @@
-"""README and docs say what is true: their commands run, their options are accepted, their links lead somewhere."""
+"""The commands, examples, options and links in the README and the docs are valid."""
 
 import glob
 import os
@@ -29,7 +29,7 @@ REGISTRIES = [value for name, value in vars(registry).items() if name.endswith('
 RUN_BLOCKS = [each for each in BLOCKS if each.language in ('bash', 'python') and not each.needs and not each.recipe]
 RUN_PAGES = sorted({block.page for block in RUN_BLOCKS} - {'docs/own_code.md'})  # it registers classes
 NEEDS = {
-    'network',  # downloads, or installs
+    'network',  # downloads or installs something
     'minutes',
     'another trainer',
     'a trained model',
@@ -48,71 +48,80 @@ def _name(page: Path) -> str:
     return page.relative_to(REPOSITORY).as_posix()
 
 
-def test_readme_is_short():
-    assert len((REPOSITORY / 'README.md').read_text().splitlines()) <= 130
-
-
-def test_readme_leads_to_every_page():
+def test_index_links_to_every_page():
     index = REPOSITORY / 'docs/README.md'
     assert 'docs/README.md' in links_of(REPOSITORY / 'README.md')
     assert {page.name for page in index.parent.glob('*.md')} - {'README.md'} <= set(links_of(index))
 
 
-def test_the_readme_names_all_commands():
-    named = re.findall(r'^\| `(dlvr [a-z ]+)` \|', (REPOSITORY / 'README.md').read_text(), re.MULTILINE)
-    assert len(named) == len(set(named))
-    groups = {name for name in PARSERS if any(other.startswith(f'{name} ') for other in PARSERS)}
-    assert set(named) == {name for name in PARSERS if name not in groups and 'figure ' not in name} | {'dlvr figure'}
+@pytest.mark.slow
+def test_generated_files_are_up_to_date():
+    """Runs in a new process, because other tests register classes that would appear in the references."""
+    code = (
+        'from scripts.generate_docs import GENERATED, ROOT\n'
+        "print([path for path, generate in GENERATED.items() if (ROOT / path).read_text('utf-8') != generate()])"
+    )
+    done = run_python(['-c', code], cwd=REPOSITORY)
+    assert done.stdout == '[]\n', f'Run python scripts/generate_docs.py.\n{done.stderr}'
 
 
-def test_evaluate_names_all_metrics_and_defaults():
+def test_command_reference_lists_every_command_and_flag():
+    sections = dict(re.findall(r'^## (.+?)\n(.*?)(?=^## |\Z)', (REPOSITORY / 'docs/cli.md').read_text(), re.M | re.S))
+    assert set(sections) == {name for name in PARSERS if not any(other.startswith(f'{name} ') for other in PARSERS)}
+    for name, text in sections.items():
+        assert [flag for flag in re.findall(r'--[a-z][\w-]*', PARSERS[name].format_usage()) if flag not in text] == []
+
+
+@pytest.mark.slow
+def test_site_builds_in_strict_mode(tmp_path):
+    pytest.importorskip('mkdocs')
+    done = run_python(['-m', 'mkdocs', 'build', '--strict', '--site-dir', tmp_path], cwd=REPOSITORY)
+    assert done.returncode == 0, done.stderr
+    method = (tmp_path / 'how_it_works/index.html').read_text()
+    assert '<math' in method
+    assert '$$' not in method
+
+
+def test_evaluation_page_lists_all_metrics_and_protocol_defaults():
     text = (REPOSITORY / 'docs/evaluate.md').read_text()
     rows = re.findall(r'^\| (`.+?) \|.*\| (higher|lower) \|', text, re.MULTILINE)
     directions = {name: better for names, better in rows for name in spans_of(names)}
     assert directions == {name: spec.direction for name, spec in METRICS.items()}
     defaults = asdict(Protocol())
-    del defaults['lpips_net']  # is with the metric
+    del defaults['lpips_net']  # documented with the metric
     rows = re.findall(r'^\| (`--.+?) \| `?(\w+)`? \|', text, re.MULTILINE)
     shown = {flag[2:].replace('-', '_'): value for flags, value in rows for flag in spans_of(flags)}
     assert shown == {name: str(value) for name, value in defaults.items()}
 
 
-def test_what_is_public_exists():
+def test_public_names_exist():
     text = (REPOSITORY / 'docs/public.md').read_text()
     registered = {name.removesuffix('_basicsr') for each in REGISTRIES for name, _ in each}
-    (classes,) = re.findall(r'^\| registered classes \| (.*) \|$', text, re.MULTILINE)
+    (classes,) = re.findall(r'^\| Registered classes \| (.*) \|$', text, re.MULTILINE)
     assert {name for name in spans_of(classes) if '*' not in name} <= registered
     (names,) = re.findall(r'^\| Python \| (.*) \|$', text, re.MULTILINE)
     assert all(pkgutil.resolve_name(name) for name in spans_of(names))
 
 
-def test_the_demo_ends_with_headings_of_the_readme():
-    named = re.findall(r'README.md, "(.+?)"', (REPOSITORY / 'scripts/demo_summary.py').read_text())
-    assert len(named) >= 3
-    headings = (REPOSITORY / 'README.md').read_text().splitlines()
-    assert {f'## {heading}' for heading in named} <= set(headings)
-
-
 @pytest.mark.parametrize('page', PAGES, ids=_name)
-def test_page(page):
-    """What is checked by reading alone: marks, links, files, flags, option keys, machine paths."""
+def test_page_has_valid_blocks_and_links(page):
     text = page.read_text()
-    assert text.count('```') == 2 * len(blocks_of(page)), 'a fence is not closed, or has text behind it'
+    assert text.count('```') == 2 * len(blocks_of(page)), 'a fence is not closed, or is followed by text'
     for block in blocks_of(page):
-        assert block.language in LANGUAGES, f'{block}: a block is one of {LANGUAGES}'
+        assert block.language in LANGUAGES, f'{block}: the language must be one of {LANGUAGES}'
         assert block.needs is None or set(block.needs.split(', ')) <= NEEDS, f'{block}: needs {block.needs}'
     for link in links_of(page):
         if re.match(r'https?:', link):
             continue
         path, _, anchor = link.partition('#')
         target = (page.parent / path).resolve() if path else page
-        assert target.exists(), f'{_name(page)}: {link} leads nowhere'
-        assert not anchor or anchor in anchors_of(target), f'{_name(page)}: {link} names no heading'
-    assert not re.search(r'(?<![\w.])/(work|root|tmp|home)\b|\B#\d', text), 'a path of a machine, or a number'
+        assert target.exists(), f'{_name(page)}: {link} is broken'
+        assert not anchor or anchor in anchors_of(target), f'{_name(page)}: {link} does not match a heading'
+    assert not re.search(r'(?<![\w.])/(work|root|tmp|home)\b|\B#\d', text), 'contains a machine path or an issue number'
 
 
 @pytest.mark.parametrize('page', PAGES, ids=_name)
-def test_spans_name_what_exists(page):
+def test_inline_code_refers_to_existing_files_flags_and_options(page):
     schema = (REPOSITORY / 'options/schema.json').read_text()
     for span in spans_of(prose_of(page)):
         if re.fullmatch(r'(dlvr_plugin|options|scripts|tests|docs|\.github)/[\w./*-]+', span):
@@ -122,24 +131,24 @@ def test_spans_name_what_exists(page):
         if span.startswith('dlvr '):
             words = span.split()
             command = next(name for n in (3, 2, 1) if (name := ' '.join(words[:n])) in PARSERS)
-            assert command != 'dlvr' or words[1].startswith('--'), f'{_name(page)}: {span} is no command'
+            assert command != 'dlvr' or words[1].startswith('--'), f'{_name(page)}: {span} is not a command'
             for flag in re.findall(r'--[a-z][\w-]*', span):
                 assert flag in PARSERS[command].format_help(), f'{_name(page)}: {command} has no {flag}'
         if match := re.fullmatch(r'(train|val|path|logger|datasets|network_[gt])((\.\w+)+)(:.*)?', span):
             for key in match[2].split('.')[1:]:
-                assert f'"{key}"' in schema, f'{_name(page)}: {span} is no option'
+                assert f'"{key}"' in schema, f'{_name(page)}: {span} is not an option'
 
 
 @pytest.mark.parametrize('block', [block for block in BLOCKS if block.language == 'bash'], ids=str)
 def test_commands_are_accepted(block):
-    """Commands that no test runs, too: programs, option files, scripts, subcommands and flags exist."""
+    """Check that the programs, files, subcommands and flags exist, even in blocks that are not run."""
     for command in block.commands:
         assert not (problem := accept(shlex.split(command))), f'{block}: {command}\n{problem}'
 
 
 @pytest.mark.parametrize('page', RUN_PAGES)
 def test_commands_and_examples_run(page, tmp_path, monkeypatch):
-    """All of a page that needs nothing, in its order, in a folder with small clips, results and checkpoints."""
+    """Run a page's blocks that have no requirements, in order, in a small workspace."""
     make_workspace(tmp_path)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
@@ -157,14 +166,14 @@ def test_commands_and_examples_run(page, tmp_path, monkeypatch):
 
 @pytest.mark.parametrize('block', [each for each in BLOCKS if each.language == 'yaml' and not each.recipe], ids=str)
 def test_options_are_accepted(block, tmp_path, monkeypatch):
-    """Whole files as they stand; fragments within the option file that they belong to."""
+    """Check complete files as they are, and fragments merged into the option file that they belong to."""
     path = tmp_path / 'block.yml'
     path.write_text(block.code)
     opt = read_file(path).value
     if 'measure' in opt or 'axes' in opt:  # a sweep
         if block.into:
             whole = read_options(REPOSITORY / block.into)
-            del whole['cases'], whole['reference']  # axes name cases anew
+            del whole['cases'], whole['reference']  # the axes define new cases
             write_options(_merge(whole, opt), path)
         monkeypatch.chdir(REPOSITORY)
         assert make_plan(read_sweep_file(path), tmp_path).runs
@@ -172,14 +181,14 @@ def test_options_are_accepted(block, tmp_path, monkeypatch):
     if 'model_type' in opt and 'datasets' in opt:
         assert block.into is None
     else:
-        assert block.into, f'{block}: say by <!-- into: options/... --> which file this is a part of'
+        assert block.into, f'{block}: mark this fragment with <!-- into: options/... -->'
         opt = _merge(read_options(REPOSITORY / block.into), opt)
     _, problems = find_problems(opt, is_train='train' in opt['datasets'])
     assert [f'{".".join(map(str, problem.key))}: {problem.message}' for problem in problems] == []
 
 
 def _merge(opt: dict, part: dict) -> dict:
-    """Put a fragment into options: sections are merged, but those of another type replaced."""
+    """Merge a fragment into options. A section with a different type is replaced."""
     for key, value in part.items():
         known = opt.get(key)
         same = isinstance(known, dict) and isinstance(value, dict) and value.get('type') in (None, known.get('type'))
@@ -187,8 +196,7 @@ def _merge(opt: dict, part: dict) -> dict:
     return opt
 
 
-def test_what_is_wrong_is_found(tmp_path):
-    """The checks of this file can fail."""
+def test_invalid_commands_are_detected(tmp_path):
     page = REPOSITORY / 'docs/example.md'
     commands = 'dlvr data chek x  # a comment\ndlvr data prepare a b \\\n  --jobs 2\n'
     text = f'Text.\n\n<!-- needs: REDS -->\n```bash\n{commands}```\n'
@@ -206,8 +214,8 @@ def test_what_is_wrong_is_found(tmp_path):
 
 
 @pytest.mark.slow
-def test_from_clips_to_restored_frames(tmp_path, monkeypatch):
-    """The first commands of the page on data, for two iterations."""
+def test_data_page_workflow_produces_restored_frames(tmp_path, monkeypatch):
+    """Run the first commands of the page, shortened to two iterations."""
     make_workspace(tmp_path)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
@@ -225,8 +233,8 @@ def test_from_clips_to_restored_frames(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-def test_own_classes_train(tmp_path):
-    """The page's classes, option file, commands and examples, in processes of their own, which may register classes."""
+def test_custom_classes_page_trains_a_model(tmp_path):
+    """Run the page's commands and examples in separate processes, because they register classes."""
     make_workspace(tmp_path)
     blocks = [block for block in BLOCKS if block.page == 'docs/own_code.md' and not block.needs]
     for block in blocks:

@@ -1,4 +1,4 @@
-"""A folder in which the commands of the pages find what they name, small."""
+"""Builds a small workspace with the files that the documented commands refer to."""
 
 from pathlib import Path
 
@@ -15,7 +15,7 @@ SIZE = (96, 128)
 
 
 def make_workspace(root: Path) -> None:
-    """Make clips, videos, results of three methods, checkpoints and a log of training below ``root``."""
+    """Create clips, videos, the results of three methods, checkpoints and a training log in ``root``."""
     for name in ('options', 'scripts'):
         (root / name).symlink_to(REPOSITORY / name)
     for index, (clip, length) in enumerate(CLIPS.items()):

@@ -1,4 +1,4 @@
-"""The tables of options say what the code declares."""
+"""The option reference matches the declarations in the code."""
 
 import re
 
@@ -11,30 +11,34 @@ PAGE = REPOSITORY / 'docs/options.md'
 
 
 def rows_of(title):
-    section = PAGE.read_text().partition(f'## {title}\n')[2].partition('\n## ')[0]
+    section = PAGE.read_text().partition(f'### {title}\n')[2].partition('\n##')[0]
     cells = [re.split(r' ?(?<!\\)\| ?', line) for line in section.split('\n') if line.startswith('| `')]
     return {row[1].strip('`'): row[2:5] for row in cells}
 
 
-def test_the_page_is_what_the_command_prints(capsys):
+def test_page_matches_the_command_output(capsys):
     assert main(['options', 'table']) == 0
     assert capsys.readouterr().out == format_reference()
-    assert PAGE.read_text() == format_reference(), 'Write it anew: dlvr options table --out docs/options.md'
+    assert PAGE.read_text() == format_reference(), 'Run python scripts/generate_docs.py.'
 
 
-def test_every_option_says_what_it_means():
+def test_every_option_has_a_description():
     rows = [line.split(' | ') for line in PAGE.read_text().split('\n') if line.startswith('| `')]
     assert len(rows) > 55
     assert all(len(row) == 4 and len(row[3]) > 8 for row in rows)
 
 
-def test_defaults_and_ranges_are_those_of_the_code():
-    assert rows_of('`train.discriminative_opt`')['delta'] == [
-        '`0.01`',
-        'number > 0',
-        'Threshold of every Huber distance',
-    ]
-    rows = rows_of('`datasets.*`, `type: ClipDataset`')
+def test_method_comes_first_and_no_table_is_empty_or_repeated():
+    sections = PAGE.read_text().split('\n### ')[1:]
+    assert sections[0].startswith('`train.discriminative_opt`')
+    assert all('| `' in section or 'same' in section.lower() for section in sections)
+    tables = re.findall(r'(?:^\| `.*\n)+', PAGE.read_text(), re.MULTILINE)
+    assert len(tables) == len(set(tables))
+
+
+def test_defaults_and_ranges_match_the_code():
+    assert rows_of('`train.discriminative_opt`')['delta'][:2] == ['`0.01`', 'number > 0']
+    rows = rows_of('`datasets.*` with `type: ClipDataset`')
     assert list(rows) == [name for name in ClipDataset.Options.__annotations__ if name != 'scale']
     assert rows['gt_size'][0] == 'required'
     assert rows['interval_list'][0] == '`[1]`'

@@ -1,0 +1,45 @@
+site_name: dlvr_plugin
+site_description: Train video super-resolution and deblurring models with a learned perceptual loss
+site_dir: build/site
+strict: true
+hooks: [scripts/mkdocs_hooks.py]
+validation:
+  omitted_files: warn
+  unrecognized_links: warn
+  anchors: warn
+theme:
+  name: material
+  font: false  # web fonts would be loaded from a third party
+  features: [content.code.copy, navigation.sections, navigation.footer]
+markdown_extensions:
+  - pymdownx.superfences
+  - toc: {permalink: true}
+nav:
+  - Home: README.md
+  - Getting started:
+      - tutorial.md
+      - how_it_works.md
+      - results.md
+  - Training:
+      - learned_loss.md
+      - data.md
+      - train.md
+      - generators.md
+      - basicsr.md
+      - own_code.md
+  - Comparing models:
+      - evaluate.md
+      - sweeps.md
+      - survey.md
+  - Inference:
+      - restore.md
+      - bundled_model.md
+      - export.md
+  - Reference:
+      - cli.md
+      - options.md
+      - api.md
+      - public.md
+      - files.md
+      - troubleshooting.md
+      - changelog.md
