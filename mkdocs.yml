@@ -11,6 +11,7 @@ theme:
   name: material
   font: false  # web fonts would be loaded from a third party
   features: [content.code.copy, navigation.sections, navigation.footer]
+extra_css: [stylesheets/tables.css]
 markdown_extensions:
   - pymdownx.superfences
   - toc: {permalink: true}

@@ -10,7 +10,7 @@ FRAME = 15
 CROPS = {'calendar': (420, 90, 660, 240), 'city': (230, 80, 470, 230)}  # left, top, right, bottom
 RUNS = {
     'Pretrained IMDN (4x)': 'published_IMDN_As-published_shared',
-    'Fine-tuned with the learned loss': 'published_IMDN_Learned-loss_seed0',
+    'Fine-tuned with this method': 'published_IMDN_In-the-discriminative-space_seed0',
 }
 
 

@@ -54,7 +54,7 @@ def accept(words: list[str]) -> str:
             parser = argparse.ArgumentParser()
             add_run_arguments(parser)
             return _parse(lambda: parser.parse_args(rest[2:]))
-        return '' if rest[1] == 'pytest' else f'no module {rest[1]}'
+        return '' if rest[1] in ('pytest', 'venv') else f'no module {rest[1]}'
     if program in ('bash', 'python'):
         if rest[0].startswith('scripts/') and not (REPOSITORY / rest[0]).is_file():
             return f'{rest[0]} does not exist'
