@@ -1,4 +1,7 @@
-"""Network architectures for video restoration, and input/output specs for these and for BasicSR's architectures."""
+"""Network architectures for video restoration.
+
+This package also describes the input and output shapes that each architecture supports, including BasicSR's.
+"""
 
 from dlvr_plugin.archs import framework_specs  # noqa: F401  # registers the specs of BasicSR's architectures
 from dlvr_plugin.archs.dbn_arch import DBN

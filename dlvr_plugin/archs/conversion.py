@@ -1,6 +1,7 @@
-"""Conversion of published generator checkpoints: parameter names, tensor layouts and color channel order.
+"""Utilities for converting published generator checkpoints to this package's architectures.
 
-The network configuration is inferred from the names and shapes of the weights. Every tensor must match that network.
+Conversion adapts parameter names, tensor layouts and the color channel order. The network configuration is inferred
+from the names and shapes of the weights, and every tensor in the checkpoint must match the inferred network.
 """
 
 import re
@@ -175,13 +176,19 @@ def _convert_edvr(path: Path) -> Converted:
 
 
 def _axis_size(weights: Weights, name: str, axis: int, *, default: int) -> int:
-    """Return the size of a tensor along an axis, or ``default`` if it is missing (the shape check then fails)."""
+    """Return the size of the named weight tensor along ``axis``, or ``default`` if the tensor or axis is missing.
+
+    A missing tensor is reported later, when the weights are checked against the network.
+    """
     tensor = weights.get(name)
     return tensor.shape[axis] if tensor is not None and tensor.dim() > axis and tensor.shape[axis] else default
 
 
 def _count(weights: Weights, pattern: str) -> int:
-    """Count the distinct block indices in the weight names, capped at the maximum supported number of blocks."""
+    """Return the number of network blocks in a checkpoint, capped at the maximum supported number.
+
+    Blocks are counted by the distinct indices that ``pattern`` captures from the parameter names.
+    """
     count = len({match[1] for name in weights if (match := re.match(pattern, name))})
     return min(count, int(BLOCKS.maximum or count))
 

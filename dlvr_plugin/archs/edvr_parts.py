@@ -25,7 +25,10 @@ _MAX_PIXELS = 2**16  # feature pixels aligned per batch when gradients are disab
 
 
 def extract_features(net: 'EDVR', frames: Tensor) -> tuple[Tensor, ...]:
-    """Return the three-level feature pyramid of frames (N, C, h, w). With ``hr_in``, it starts at quarter size."""
+    """Extract EDVR's three-level feature pyramid from a batch of frames (N, C, h, w).
+
+    If ``net.hr_in`` is set, the first pyramid level has a quarter of the input height and width.
+    """
     frames = in_fast_format(frames)
     level_1 = net.conv_1x1(net.predeblur(frames)) if net.with_predeblur else net.lrelu(net.conv_first(frames))
     level_1 = net.feature_extraction(level_1)
@@ -55,7 +58,7 @@ def restore_from_features(net: 'EDVR', features: tuple[Tensor, ...], windows: Te
 
 
 def _align(net: 'EDVR', features: tuple[Tensor, ...], num_frame: int) -> Tensor:
-    """Return the first-level features, with each frame aligned to the center frame of its window."""
+    """Align the features of each frame to the center frame of its window, and return the finest pyramid level."""
     num_frames = len(features[0])
     frames = torch.arange(num_frames, device=features[0].device).view(-1, num_frame)  # one row per window
     middle = frames[:, net.center_frame_idx].repeat_interleave(num_frame)

@@ -58,7 +58,10 @@ def filter_adaptive_conv(features: Tensor, kernels: Tensor, kernel_size: int = 5
 
 
 class _FilterAdaptiveConv(torch.autograd.Function):
-    """Accumulates one shift at a time. Inputs: padded (B * C, h + k - 1, w + k - 1), filters (B * C, k * k, h, w)."""
+    """Autograd function for filter-adaptive convolution that loops over the kernel positions to save memory.
+
+    The inputs are the padded features (B * C, h + k - 1, w + k - 1) and the per-pixel filters (B * C, k * k, h, w).
+    """
 
     @staticmethod
     def forward(ctx: Any, padded: Tensor, filters: Tensor, kernel_size: int) -> Tensor:
@@ -105,7 +108,7 @@ def _shifts(padded: Tensor, kernel_size: int) -> Iterator[Tensor]:
 
 
 def _chunks(*tensors: Tensor) -> Iterator[tuple[Tensor, ...]]:
-    """Split tensors along their first axis (the feature maps) into chunks that are processed together."""
+    """Split tensors into matching chunks along the first dimension, and yield one tuple of tensors per chunk."""
     maps = tensors[0]
     size = len(maps) if maps.is_cuda else max(1, _CHUNK_ELEMENTS // max(1, maps[0].numel()))
     return zip(*(tensor.split(size) for tensor in tensors), strict=True)

@@ -59,14 +59,17 @@ class _TopLeftDouble(nn.Module):
 
 
 class _SameConvTranspose(nn.ConvTranspose2d):
-    """TensorFlow-style 2x transposed convolution, which drops the last row and column of the 2h + 1 output."""
+    """2x transposed convolution that matches TensorFlow's 'SAME' padding by dropping the last output row and column."""
 
     def forward(self, features: Tensor, output_size: list[int] | None = None) -> Tensor:
         return super().forward(features, output_size)[..., :-1, :-1]
 
 
 class FNet(nn.Module):
-    """Estimates the optical flow in pixels to the previous frame, at a size rounded down to a multiple of 8."""
+    """Optical flow network that estimates the motion, in pixels, from the current frame to the previous frame.
+
+    The output height and width are rounded down to a multiple of 8.
+    """
 
     def __init__(self, num_in_ch: int, *, tf_semantics: bool) -> None:
         super().__init__()
@@ -80,7 +83,10 @@ class FNet(nn.Module):
         self.flow = nn.Sequential(nn.Conv2d(64, 32, 3, 1, 1), nn.LeakyReLU(0.2), nn.Conv2d(32, 2, 3, 1, 1))
 
     def forward(self, frames: Tensor, previous: Tensor) -> Tensor:
-        """Return the flow (B, 2, h // 8 * 8, w // 8 * 8) from frames (B, C, h, w) to the previous frames."""
+        """Estimate the optical flow from the current frames (B, C, h, w) to the previous frames.
+
+        The output has shape (B, 2, h // 8 * 8, w // 8 * 8).
+        """
         features = in_fast_format(torch.cat((frames, previous), dim=1))
         for block in (self.encoder1, self.encoder2, self.encoder3, self.decoder1, self.decoder2, self.decoder3):
             features = block(features)
@@ -109,7 +115,7 @@ class _ResidualBlock(nn.Module):
 
 
 class SRNet(nn.Module):
-    """Upscales a frame using the previous restored frame, warped to the current frame."""
+    """Super-resolution network that upscales a frame using the motion-compensated previous output."""
 
     def __init__(
         self, num_in_ch: int, num_feat: int, num_block: int, upscale: int, degradation: str, *, tf_semantics: bool
@@ -130,7 +136,10 @@ class SRNet(nn.Module):
         self.upsample_func = _frame_upsampling(upscale, degradation)
 
     def forward(self, frame: Tensor, warped: Tensor | None) -> Tensor:
-        """Restore a frame (B, C, h, w) to (B, C, H, W), given the warped previous output or None for zeros."""
+        """Upscale a frame from (B, C, h, w) to (B, C, H, W).
+
+        ``warped`` is the previous output, warped to the current frame. If it is None, zeros are used instead.
+        """
         if warped is None:
             folded = frame.new_zeros(len(frame), frame.shape[1] * self.upscale**2, *frame.shape[2:])
         else:
@@ -263,7 +272,7 @@ class FRNet(nn.Module):
         return FRNetOutput(frames, lr_flow, hr_flow) if with_flow else frames
 
     def _flow(self, frames: Tensor, previous: Tensor) -> Tensor:
-        """Return the flow (B, 2, h, w) from frames (B, C, h, w) to the previous frames, padded to the frame size."""
+        """Estimate the optical flow (B, 2, h, w) from the current to the previous frames, padded to the input size."""
         flow = self.fnet(frames, previous)
         below, right = (side - covered for side, covered in zip(frames.shape[-2:], flow.shape[-2:], strict=True))
         if not below and not right:

@@ -1,4 +1,4 @@
-"""Selection of the fastest memory format for CPU convolutions."""
+"""Helper for selecting the fastest tensor memory format for CPU convolutions."""
 
 import torch
 from torch import Tensor

@@ -1,4 +1,4 @@
-"""SpandrelNet: community single-image networks, whose architecture spandrel detects from the weights."""
+"""Wrapper for third-party single-image networks that are loaded with the spandrel library."""
 
 import functools
 from collections.abc import Callable, Mapping
@@ -19,7 +19,11 @@ _SHARED = ('_parameters', '_buffers', '_modules', '_non_persistent_buffers_set')
 
 
 def _from_checkpoint(name: str) -> Callable[[Mapping[str, Any]], int]:
-    """Return a function that reads the spec attribute ``name`` from the checkpoint given by the ``path`` option."""
+    """Return a function that looks up a network property, such as ``scale``, in a checkpoint.
+
+    The function takes the constructor arguments of ``SpandrelNet``, loads the checkpoint at their ``path``, and returns
+    the ``NetworkSpec`` attribute ``name``.
+    """
 
     def find(arguments: Mapping[str, Any]) -> int:
         path = Path(arguments['path'])
@@ -104,7 +108,7 @@ class SpandrelNet(nn.Module):
         return self._call(network, luma) + chroma
 
     def _network(self) -> nn.Module:
-        """Return the wrapped network. In a ``DataParallel`` replica, it is rebuilt around the replica's weights."""
+        """Return the wrapped network. Under ``DataParallel``, return a copy that uses the current replica's weights."""
         if not getattr(self, '_is_replica', False):
             return self._inner
         replica = self._inner._replicate_for_data_parallel()
@@ -153,5 +157,8 @@ def _spec_of(found: Any) -> NetworkSpec:
 
 @functools.lru_cache(maxsize=16)
 def _spec_in(path: Path, changed: int) -> NetworkSpec:
-    """Return the spec of the network in a checkpoint. ``changed`` is the file's mtime, which invalidates the cache."""
+    """Load a checkpoint and return the ``NetworkSpec`` of its network.
+
+    The result is cached. ``changed`` is the file's modification time, so that a modified file is loaded again.
+    """
     return _spec_of(_find(_read(path), path))

@@ -1,4 +1,4 @@
-"""Input/output specs of network architectures.
+"""Specifications of the input and output shapes that network architectures support.
 
 A custom architecture declares its spec as a class attribute::
 
@@ -155,7 +155,7 @@ class NetworkSpec:
         step_frames: Number of input frames per step.
         parts: Two-stage form of a sliding-window network, or None.
         channels_last: Whether the network accepts channels-last input.
-        prefers_torch: Whether OpenVINO is only used on request.
+        prefers_torch: Whether to run the network with PyTorch unless OpenVINO is explicitly requested.
     """
 
     arch: str
@@ -284,7 +284,9 @@ def spec_of(network: Mapping[str, Any] | None) -> NetworkSpec | None:
 
 
 def find_num_frame(network: Mapping[str, Any] | None) -> int | None:
-    """Return a network's window length from its spec or, if it has no spec, from its ``num_frame`` argument.
+    """Return the number of input frames of a sliding-window network.
+
+    The number is read from the architecture's ``ArchSpec``, or from the ``num_frame`` argument if there is none.
 
     Returns:
         The number of frames, or None if the network is not known to be a sliding-window network.
@@ -305,14 +307,17 @@ def find_arch(name: Any) -> type[nn.Module] | None:
 
 
 def _arguments(arch: type[nn.Module], network: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the constructor arguments from the option section, with defaults filled in."""
+    """Return a network's constructor arguments from its config, using the defaults for any that are not set."""
     parameters = inspect.signature(arch).parameters.values()
     defaults = {each.name: each.default for each in parameters if each.default is not each.empty}
     return {**defaults, **{name: value for name, value in network.items() if name != 'type'}}
 
 
 def _resolve(number: Number | None, arguments: Mapping[str, Any]) -> int | None:
-    """Resolve a spec value to an integer. Return None if a required argument is missing or not an integer."""
+    """Resolve an ``ArchSpec`` field (an integer, a constructor argument name or a function) to an integer.
+
+    Return None if a required constructor argument is missing or is not an integer.
+    """
     if isinstance(number, str):
         number = arguments.get(number)
     elif callable(number):

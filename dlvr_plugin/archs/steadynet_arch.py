@@ -59,9 +59,9 @@ class SteadyNet(nn.Module):
     Args:
         num_feat: Number of feature channels.
         num_block: Number of residual blocks.
-        burn_in: Number of warm-up frames that build the initial state during training. Every sample in a batch except
-            the first runs its own frames in ping-pong order, without gradients. This prevents detail from accumulating
-            in long scenes.
+        burn_in: Number of warm-up frames used to build the initial state during training. For every sample in a batch
+            except the first, the network is first run on the sample's frames in ping-pong order, without gradients.
+            This prevents excess detail from accumulating in long scenes.
 
     Raises:
         InvalidValueError: If an argument is out of range.
@@ -169,18 +169,20 @@ class SteadyNet(nn.Module):
 
 
 def _clamp_history(detail: Tensor, edges: Tensor) -> Tensor:
-    """Clamp old detail to the local contrast of the new frame, so that flow errors cause no ghosting in smooth areas.
+    """Clamp the detail carried over from the previous frame to the local contrast of the current frame.
 
-    The result has the shape of ``detail`` (B, C, h, w). ``edges`` (B, 1 or 2, h, w) covers the same color planes.
+    This prevents optical flow errors from causing ghosting in smooth areas. The result has the same shape as ``detail``
+    (B, C, h, w). ``edges`` (B, 1 or 2, h, w) contains the current frame's edges in the same color planes.
     """
     limit = _MAX_DETAIL * F.max_pool2d(edges.abs().amax(1, keepdim=True), 3, 1, 1)
     return detail.minimum(limit).maximum(-limit)
 
 
 def _trust_in_history(mismatch: Tensor) -> Tensor:
-    """Return a weight (B, 1, h, w) in [0, 1] that drops old detail where the content changed, as subtitles do.
+    """Return a per-pixel weight (B, 1, h, w) in [0, 1] for the detail carried over from the previous frame.
 
-    The contrast limit of ``_clamp_history`` does not help there, because the new letters also have high contrast.
+    The weight drops to 0 where the content has changed, for example when a new subtitle appears. ``_clamp_history``
+    cannot handle this case, because the new text also has high contrast.
     """
     local = F.avg_pool2d(mismatch.amax(1, keepdim=True), 3, 1, 1, count_include_pad=False)
     return ((_CHANGED - F.max_pool2d(local, 5, 1, 2)) / (_CHANGED - _UNCHANGED)).clamp(0, 1)

@@ -56,7 +56,7 @@ def _double(num_in_ch: int, num_out_ch: int) -> nn.Sequential:
 
 
 def _kernel_prediction(num_in_ch: int, num_feat: int) -> nn.Sequential:
-    """Return layers that predict a filter for each of ``num_feat`` channels."""
+    """Build the layers that predict a per-pixel convolution filter for each of the ``num_feat`` feature channels."""
     return nn.Sequential(
         _conv(num_in_ch, num_feat),
         _ResidualBlock(num_feat),
@@ -171,7 +171,9 @@ class STFAN(nn.Module):
         return restore_by_steps(self.step, clip.unbind(1))
 
     def _features(self, frames: Tensor, last_features: Tensor) -> Tensor:
-        """Return features (B, 8 * f, h, w) from the current, previous and previous restored frames (B, 3 * C, H, W).
+        """Compute the decoder input (B, 8 * f, h, w) from three concatenated frames (B, 3 * C, H, W).
+
+        These are the current input frame, the previous input frame and the previous restored frame.
 
         The first half of the channels holds the deblurred features of the current frame. The second half holds the
         features of the previous frame, aligned to the current frame.

@@ -18,7 +18,7 @@ LAYERS += ['F4_3', 'U2', 'F5_1', 'F5_2', 'U3', 'F6_1', 'F6_2']
         (True, [0.602537, 0.069447, 0.574401, 0.638200, 0.672725]),
     ],
 )
-def test_output_matches_reference_fingerprint(sigmoid, expected):
+def test_output_matches_reference_values(sigmoid, expected):
     """The expected mean, standard deviation and three elements were computed from the published layer table."""
     restored = with_formula_weights(DBN(sigmoid=sigmoid))(frames(1, 5, 3, 32, 48))
     assert_fingerprint(restored, (1, 3, 32, 48), expected)

@@ -6,7 +6,7 @@ from torch.nn import functional as F
 from dlvr_plugin.archs import EnhanceNet
 
 
-def test_parameter_count_matches_layer_table():
+def test_parameter_count_matches_the_paper():
     """The sum covers the first layer, ten residual blocks, three layers after upsampling, and the last layer."""
     with torch.device('meta'):
         net = EnhanceNet()

@@ -29,7 +29,7 @@ HR_FLOW = {
 
 @torch.no_grad()
 @pytest.mark.parametrize('case', FRAMES)
-def test_output_and_flow_match_reference_fingerprints(case):
+def test_output_and_flow_match_reference_values(case):
     arguments, expected = FRAMES[case]
     found = with_formula_weights(FRNet(**arguments))(frames(1, 3, 3, 16, 24), with_flow=True)
     assert_fingerprint(found.frames, (1, 3, 3, 64, 96), expected)
@@ -40,7 +40,7 @@ def test_output_and_flow_match_reference_fingerprints(case):
 
 
 @torch.no_grad()
-def test_output_matches_fingerprint_for_size_not_divisible_by_8():
+def test_output_matches_reference_for_size_not_divisible_by_8():
     net, clip = with_formula_weights(FRNet()), frames(1, 2, 3, 36, 44)
     _, state = net.step(clip[:, 0])
     second, _ = net.step(clip[:, 1], state)
@@ -85,7 +85,7 @@ def test_top_left_upsampling_matches_align_corners_interpolation(mode, factor):
 
 
 @pytest.mark.parametrize(('sides', 'expected'), [((9, 8), [7, 6]), ((15, 8), [7, 6, 5, 4, 3, 2, 1, 0])])
-def test_flow_is_mirror_padded_beyond_multiples_of_8(monkeypatch, sides, expected):
+def test_flow_is_mirror_padded_if_size_is_not_divisible_by_8(monkeypatch, sides, expected):
     """TecoGAN-PyTorch mirrors without the border pixel, while TecoGAN includes it."""
     down = torch.arange(8.0).view(1, 1, 8, 1).expand(1, 2, 8, 8)
     below = sides[0] - 8
@@ -96,7 +96,7 @@ def test_flow_is_mirror_padded_beyond_multiples_of_8(monkeypatch, sides, expecte
         assert rows.tolist() == expected[first : first + below]
 
 
-def test_with_flow_returns_differentiable_flow():
+def test_forward_returns_differentiable_flow_when_requested():
     net = FRNet(num_block=1)
     found = net(torch.rand(2, 3, 3, 9, 10), with_flow=True)
     assert found.lr_flow.shape == (2, 2, 2, 9, 10)

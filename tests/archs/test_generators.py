@@ -103,7 +103,7 @@ def test_gradients_match_finite_differences(name):
 
 
 @torch.no_grad()
-def test_burn_in_equals_a_longer_clip_and_applies_only_in_training():
+def test_burn_in_is_equivalent_to_prepending_frames_in_training_only():
     net, clips = build('SteadyNet', burn_in=5).net, torch.rand(2, 1, 3, 9, 9) + 0.1 * torch.rand(2, 3, 3, 9, 9)
     clips = 0.3 * clips  # low contrast, so that evaluation mode does not drop any history
     expected = net(clips[:1]), net(clips[:, [1, 0, 1, 2, 1, 0, 1, 2]])[1:, 5:]
@@ -112,7 +112,7 @@ def test_burn_in_equals_a_longer_clip_and_applies_only_in_training():
 
 @torch.no_grad()
 @pytest.mark.parametrize('name', GENERATORS)
-def test_spec_matches_network_input_and_output_shapes(name):
+def test_arch_spec_matches_actual_input_and_output_shapes(name):
     net, spec, arch = build(name)
     assert spec.arch == arch
     assert spec.multiple == 1
@@ -178,7 +178,7 @@ def test_frames_below_minimum_size_are_rejected():
 
 @torch.no_grad()
 @pytest.mark.parametrize('name', RECURRENT)
-def test_state_from_a_different_clip_size_is_rejected(name):
+def test_recurrent_state_with_mismatched_size_is_rejected(name):
     net, spec, arch = build(name)
     number = () if spec.step_frames == 1 else (spec.step_frames,)
     _, state = net.step(torch.rand(2, *number, 3, 16, 16))

@@ -62,7 +62,7 @@ def run(net, spec, height, width, num_frame=None):
 
 @pytest.mark.filterwarnings('ignore')
 @pytest.mark.parametrize(('network', 'scale', 'multiple', 'smallest'), NETWORKS, ids=lambda value: str(value)[:60])
-def test_basicsr_specs_match_network_behavior(network, scale, multiple, smallest):
+def test_basicsr_arch_specs_match_actual_network_behavior(network, scale, multiple, smallest):
     spec = spec_of(network)
     assert spec.arch == network['type']
     assert (spec.scale, spec.multiple, spec.smallest) == (scale, multiple, smallest)
@@ -96,7 +96,7 @@ def test_every_basicsr_restoration_arch_has_a_spec():
     }  # fmt: skip
 
 
-def test_padded_rounds_up_to_a_supported_size():
+def test_padding_rounds_up_to_a_supported_input_size():
     spec = spec_of({**PLUS_PLUS, 'is_low_res_input': False})
     assert [spec.padded(side) for side in (1, 255, 256, 257, 260)] == [256, 256, 256, 260, 260]
 
@@ -151,11 +151,11 @@ def test_arch_without_spec_falls_back_to_num_frame_argument():
         ({'takes': 'clip', 'gives': 'clip', 'channels_last': True}, "channels_last.*takes='clip'"),
     ],
 )
-def test_inconsistent_spec_is_rejected(arguments, message):
+def test_arch_spec_with_conflicting_fields_is_rejected(arguments, message):
     with pytest.raises(InvalidValueError, match=message):
         ArchSpec(**arguments)
 
 
-def test_registering_a_second_spec_is_rejected():
+def test_registering_an_arch_spec_twice_raises_an_error():
     with pytest.raises(InvalidValueError, match='EDVR.*already'):
         register_spec(ArchSpec(takes='frame', gives='frame'))(ARCH_REGISTRY.get('EDVR'))

@@ -15,7 +15,7 @@ CONVS += [f'{name}.{index}' for name in ('fac_warp', 'fac_deblur') for index in 
 
 
 @torch.no_grad()
-def test_output_and_state_match_reference_fingerprints():
+def test_output_and_state_match_reference_values():
     """The expected mean, standard deviation and three elements were computed from the published layer table."""
     net = with_formula_weights(STFAN())
     first, state = net.step(frames(1, 3, 32, 48))

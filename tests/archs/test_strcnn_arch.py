@@ -16,7 +16,7 @@ from tests.archs.fingerprints import assert_fingerprint, frames, with_formula_we
         ('blended', [-0.042230, 0.075286, 0.061343, 0.060833, -0.076375]),
     ],
 )
-def test_output_matches_reference_fingerprint(border, expected):
+def test_output_matches_reference_values(border, expected):
     """The expected mean, standard deviation and three elements were computed from ESTRNN's layer table."""
     net, clip = with_formula_weights(STRCNN(border=border)), frames(1, 7, 3, 32, 48)
     restored, state = [], None
