@@ -1,4 +1,4 @@
-"""Image and video quality metrics, and the specs that describe them.
+"""Image and video quality metrics.
 
 The metric functions take images as OpenCV loads them: shape (h, w, 3), BGR, uint8. Use ``basicsr.utils.tensor2img`` to
 convert a network output (3, h, w), RGB in [0, 1]. Each function documents its own options and exceptions.

@@ -1,4 +1,4 @@
-"""The DISTS network and the loading of its weights."""
+"""The DISTS network and utilities for loading its weights."""
 
 import importlib.metadata
 from pathlib import Path
@@ -76,7 +76,10 @@ class DistsNetwork(nn.Module):
         self.alpha, self.beta = alpha.flatten() / total, beta.flatten() / total
 
     def forward(self, x: Tensor) -> Maps:
-        """Return the image (1, 3, H, W), RGB in [0, 1], followed by each stage's feature maps (1, C_k, h_k, w_k)."""
+        """Extract the DISTS features of an image (1, 3, H, W), RGB in [0, 1].
+
+        The result contains the image itself, followed by the feature maps (1, C_k, h_k, w_k) of each VGG16 stage.
+        """
         maps = [x]
         x = (x - self.mean) / self.std
         for stage, (first, channels) in enumerate(zip(_FIRST_LAYERS, _STAGES, strict=True)):
@@ -151,7 +154,10 @@ class DistsDistance:
 
     @torch.no_grad()
     def distance(self, maps: Maps, maps2: Maps) -> float:
-        """Return the DISTS distance between two results of ``maps``. Lower is better, and identical images score 0."""
+        """Return the DISTS distance between two images, given their feature maps from ``maps``.
+
+        Lower is better, and identical images score 0.
+        """
         return float(self.model.distance(maps, maps2))
 
 
@@ -174,7 +180,9 @@ def _read_learned() -> tuple[Tensor, Tensor]:
     try:
         weights = read_published(_LEARNED_URL)
     except DataError as error:
-        raise DataError(f'DISTS: {error} Alternatively, run pip install {_PACKAGE}, which includes them.') from error
+        raise DataError(
+            f'DISTS: {error} Alternatively, run pip install {_PACKAGE}, which includes the weights.'
+        ) from error
     return weights['alpha'], weights['beta']
 
 

@@ -21,7 +21,7 @@ _DIS_MIN_SIDE = 16  # pixels; the coarsest pyramid level must fit one patch
 
 
 class _Dis(threading.local):
-    """One OpenCV DIS estimator per thread, because each instance reuses internal buffers."""
+    """Thread-local storage for OpenCV's DIS flow estimator, which reuses internal buffers and is not thread-safe."""
 
     def __init__(self) -> None:
         self.flow = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_MEDIUM)

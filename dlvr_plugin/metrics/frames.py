@@ -29,7 +29,8 @@ class Frame:
     def once(self, key: Hashable, compute: Callable[[], _Result], *, of_pair: bool = False) -> _Result:
         """Return the result cached under ``key``, calling ``compute`` on first use.
 
-        Set ``of_pair`` if the result depends on the previous frame and is not needed for the next frame.
+        Set ``of_pair`` for results that are computed from this frame and the previous frame, such as optical flow.
+        These results are discarded by ``forget_previous``.
         """
         with self._lock:
             if key not in self._results:

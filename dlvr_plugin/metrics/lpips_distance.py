@@ -1,4 +1,4 @@
-"""The LPIPS network, with tracked weight provenance and reusable per-frame features."""
+"""The LPIPS network. It records where its weights came from and allows per-frame features to be reused."""
 
 from pathlib import Path
 
@@ -63,12 +63,15 @@ class LpipsDistance:
 
     @torch.no_grad()
     def distance(self, features: Features, features2: Features) -> float:
-        """Return LPIPS between two results of ``features``. Lower is better, and identical images score 0."""
+        """Return the LPIPS distance between two images, given their feature maps from ``features``.
+
+        Lower is better, and identical images score 0.
+        """
         layers = zip(self.model.lins, features, features2, strict=True)
         return sum(float(lin((first - second).square()).mean()) for lin, first, second in layers)
 
     def __call__(self, img: np.ndarray, img2: np.ndarray) -> float:
-        """Return LPIPS between two images (h, w, 3), BGR, uint8."""
+        """Return the LPIPS distance between two images (h, w, 3), BGR, uint8."""
         return self.distance(self.features(img), self.features(img2))
 
 

@@ -1,4 +1,4 @@
-"""Farneback's dense optical flow, with the parameters of the tOF metric."""
+"""Farneback dense optical flow, with the parameters used by the tOF metric."""
 
 import cv2
 import numpy as np

@@ -115,13 +115,19 @@ def _to_y(image: np.ndarray) -> np.ndarray:
 
 
 def psnr_of_batch(frames: Tensor, frames2: Tensor, *, crop_border: int = 8, color_space: ColorSpace = 'rgb') -> Tensor:
-    """Return the PSNR (B,), float64, of two batches (B, 3, H, W), BGR, uint8, computed on their device."""
+    """Compute the per-image PSNR between two batches of BGR uint8 images (B, 3, H, W).
+
+    The result is a float64 tensor (B,) on the same device as the inputs.
+    """
     x, y = (_prepare_batch(batch, crop_border, color_space) for batch in (frames, frames2))
     return 10 * torch.log10(255**2 / (x - y).square().mean(dim=(1, 2, 3)))
 
 
 def ssim_of_batch(frames: Tensor, frames2: Tensor, *, crop_border: int = 8, color_space: ColorSpace = 'rgb') -> Tensor:
-    """Return the SSIM (B,), float64, of two batches (B, 3, H, W), BGR, uint8, computed on their device."""
+    """Compute the per-image SSIM between two batches of BGR uint8 images (B, 3, H, W).
+
+    The result is a float64 tensor (B,) on the same device as the inputs.
+    """
     x, y = (_prepare_batch(batch, crop_border, color_space) for batch in (frames, frames2))
     # (4, B, C, H, W) -> (4 B C, 1, H, W) and back
     stack = torch.stack((x, y, x * y, x * x + y * y))
@@ -135,7 +141,10 @@ def ssim_of_batch(frames: Tensor, frames2: Tensor, *, crop_border: int = 8, colo
 
 
 def _prepare_batch(frames: Tensor, crop_border: int, color_space: ColorSpace) -> Tensor:
-    """Return cropped frames (B, 3 or 1, h, w) in float64, which is exact and never rounded to TF32."""
+    """Crop the border of a batch of frames, convert it to luma if requested, and return it as float64.
+
+    The result has shape (B, 3 or 1, h, w). Using float64 avoids the rounding errors of TF32 on GPUs.
+    """
     height, width = frames.shape[-2:]
     inside = frames[..., crop_border : height - crop_border, crop_border : width - crop_border].double()
     if color_space == 'rgb':

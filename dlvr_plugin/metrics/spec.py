@@ -1,4 +1,4 @@
-"""Metric specs and the metric registry, which drive the commands, validation, tables and figures.
+"""Metric definitions (``MetricSpec``) and the metric registry, used by the CLI, validation, tables and figures.
 
 Each metric is a module in this package with pure functions, a ``MetricSpec``, and a ``calculate_NAME`` function for
 option files and BasicSR's scripts. A single import in ``dlvr_plugin.metrics`` registers it.
@@ -55,7 +55,8 @@ class MetricSpec:
             value. If ``looks_at`` is 'clip', it takes the restored images, the ground-truth images and a ``How``, and
             returns one value per frame.
         unit: Unit of the values, or an empty string.
-        aspect: Aspect of quality that the metric measures. Trade-off plots show distortion against another aspect.
+        aspect: Category of the metric, such as distortion or motion. Trade-off plots show a distortion metric against
+            a metric from another category.
         looks_at: Temporal extent: 'frame', 'previous' (the current and previous frames, so the first frame has no
             value), or 'clip'.
         settings: Mapping from each setting name in ``How`` to the protocol key that provides it.
@@ -97,7 +98,10 @@ class MetricSpec:
     needs_less: Callable[[Mapping[str, Any]], dict[str, Any]] | None = None
 
     def under(self, settings: Mapping[str, Any]) -> 'MetricSpec':
-        """Return this spec without the requirements that do not apply to the given settings."""
+        """Return a copy of this ``MetricSpec`` without the requirements that do not apply to the given settings.
+
+        For example, the warping error only requires RAFT weights if RAFT is the selected flow estimator.
+        """
         return replace(self, **self.needs_less(settings)) if self.needs_less else self
 
     def effective(self, settings: Mapping[str, Any]) -> dict[str, Any]:
@@ -148,7 +152,7 @@ METRICS: dict[str, MetricSpec] = {}
 
 
 def register(spec: MetricSpec) -> MetricSpec:
-    """Add a metric to ``METRICS`` and return its spec.
+    """Add a metric to the ``METRICS`` registry and return it.
 
     Args:
         spec: The metric to register.
@@ -171,7 +175,7 @@ def check_metrics(names: Iterable[str]) -> None:
     names = list(names)
     for name in names:
         if name not in METRICS:
-            raise InvalidValueError(f'metrics must be chosen from {", ".join(METRICS)}, got {name!r}.')
+            raise InvalidValueError(f'metrics must be one of {", ".join(METRICS)}, got {name!r}.')
     if not names or len(set(names)) < len(names):
         raise InvalidValueError(f'metrics must be non-empty and have no duplicates, got {" ".join(names) or "none"}.')
 
@@ -193,7 +197,10 @@ def check_references(specs: Iterable[MetricSpec], *, has_truth: bool, has_input:
 
 
 def metrics_without_truth(*, has_input: bool) -> list[str]:
-    """Return the names of the metrics that need no ground truth. Metrics that need the input require ``has_input``."""
+    """Return the names of the metrics that can be computed without ground truth.
+
+    Metrics that require the low-quality input are only included if ``has_input`` is True.
+    """
     return [
         name for name, spec in METRICS.items() if not spec.needs_ground_truth and (has_input or not spec.needs_input)
     ]

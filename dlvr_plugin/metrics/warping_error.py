@@ -169,7 +169,10 @@ def _measure(restored: Frame, truth: Frame | None, how: How) -> float:
 
 
 def measure_along(restored: Frame, followed: Frame, how: How) -> float:
-    """Return the warping error of ``restored`` using the flow of ``followed``, which can be the same frame."""
+    """Compute the warping error of ``restored``, using the optical flow estimated from ``followed``.
+
+    ``followed`` is either the ground-truth frame or the restored frame itself.
+    """
     settings = how.settings
     assert restored.previous is not None
     motion = _motion_to(followed, how.network or dis_flow, settings['mask'])
@@ -178,7 +181,10 @@ def measure_along(restored: Frame, followed: Frame, how: How) -> float:
 
 
 def _motion_to(frame: Frame, estimate: Estimator, mask: WarpingMask) -> _Motion:
-    """Return the flow from the previous frame and its visibility mask, computing them on first use."""
+    """Return the optical flow from the previous frame to this frame, and the mask of non-occluded pixels.
+
+    The result is computed on first use and cached.
+    """
     before = frame.previous
     assert before is not None
 
@@ -189,7 +195,7 @@ def _motion_to(frame: Frame, estimate: Estimator, mask: WarpingMask) -> _Motion:
 
 
 def without_raft(settings: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the spec overrides that drop the RAFT requirements if a different flow estimator is selected."""
+    """Return ``MetricSpec`` overrides that remove the RAFT requirements if another flow estimator is selected."""
     if settings['flow'] == 'raft':
         return {}
     return {'weights': None, 'may_use_device': False, 'packages': ('numpy', 'opencv-python', 'torch')}

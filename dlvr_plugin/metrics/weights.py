@@ -1,4 +1,4 @@
-"""Specs and cached loading for the pretrained networks that metrics use."""
+"""Utilities for describing, loading and caching the pretrained networks that metrics use."""
 
 import functools
 import os
@@ -50,7 +50,7 @@ class WeightsSpec:
         device: str | None = None,
         **settings: Any,
     ) -> Any:
-        """Load the network, cached per set of arguments. Warn once if the weights are not the published weights.
+        """Load and cache the metric's network. Log a warning once if it does not use the published weights.
 
         Args:
             weights: Path to the weights. None loads the published weights, downloading them if they are not cached.
@@ -68,7 +68,7 @@ class WeightsSpec:
         return load_network(self, file, random_weights, device, tuple(sorted(settings.items())))
 
     def check(self, *, weights: str | None = None, random_weights: bool = False, **settings: Any) -> str | None:
-        """Check the weights without downloading anything. The arguments are the same as for ``load``.
+        """Check that the weights are usable, without downloading them. Takes the same arguments as ``load``.
 
         Returns:
             A message describing the required download, or None if no download is needed.

@@ -41,7 +41,7 @@ def test_score_matches_the_energy_fraction_of_a_known_pattern(name, strength):
     assert grid(as_image(truth + added), as_image(truth)) == pytest.approx(percent, rel=0.2, abs=0.3)
 
 
-def test_noise_blur_and_off_grid_stripes_score_near_zero():
+def test_grid_score_is_near_zero_for_noise_blur_and_stripes_of_other_periods():
     truth, other = smooth_noise(), np.random.default_rng(2).standard_normal((200, 232))
     columns = np.arange(232)
     assert grid(as_image(truth), as_image(truth)) == 0

@@ -58,7 +58,7 @@ def test_lpips_matches_the_lpips_package(net, weights, moving, monkeypatch):
     assert distance(img, img) == 0
 
 
-def test_custom_weights_are_labeled_as_not_published(weights):
+def test_custom_lpips_weights_are_not_reported_as_the_published_weights(weights):
     path = weights('alex')
     distance = LpipsDistance('alex', weights=path)
     assert not distance.is_published

@@ -67,7 +67,7 @@ def test_protocol_lists_crop_border_only_if_it_is_used():
     [(LPIPS_WEIGHTS, 'alexnet-owt-7be5be79'), (DISTS_WEIGHTS, 'vgg16-397923af'), (RAFT_WEIGHTS, 'raft_large')],
 )
 @pytest.mark.usefixtures('offline')
-def test_offline_error_suggests_the_weights_flag(weights, file):
+def test_download_error_suggests_the_weights_flag(weights, file):
     assert re.search(rf'{file}.*\.pth', weights.check())
     with pytest.raises(DataError, match=rf'{weights.label}: .*{file}.*no network.*--{weights.name}-weights FILE'):
         weights.build()

@@ -22,7 +22,7 @@ def test_sharpness_matches_reference_tenengrad(texture, border):
     assert sharpness(texture, crop_border=border) == pytest.approx(reference_tenengrad(texture, border), rel=1e-3)
 
 
-def test_ramp_and_edge_match_closed_form_values():
+def test_sharpness_of_ramp_and_edge_matches_closed_form_values():
     ramp = np.broadcast_to(3 * np.arange(40, dtype=np.uint8)[:, None], (30, 40, 3)).copy()
     assert sharpness(ramp) == 64 * 3**2
     edge = np.zeros((30, 40, 3), np.uint8)

@@ -13,7 +13,7 @@ def constant_flow(x, y, size=(64, 80)):
     return np.tile(np.array([x, y], np.float32), (*size, 1))
 
 
-def test_flow_distance_of_constant_flows():
+def test_flow_distance_matches_expected_values_for_constant_flows():
     flow, truth = constant_flow(3, 0), constant_flow(0, 4)
     assert flow_distance(flow, truth) == pytest.approx(5)
     assert flow_distance(flow, truth, norm='absolute') == pytest.approx(7)
@@ -31,7 +31,7 @@ def test_border_and_tecogan_crops_select_the_expected_region():
         crop_slices((40, 80), 'tecogan', 0)
 
 
-def test_static_output_scores_the_ground_truth_motion(moving):
+def test_tof_of_static_output_equals_ground_truth_motion_magnitude(moving):
     truth, still = moving(2, 0), moving(0, 0)
     assert tof(still[0], still[1], truth[0], truth[1], crop='border', crop_border=16) == pytest.approx(2, abs=0.1)
     assert tof(truth[0], truth[1], truth[0], truth[1]) == 0

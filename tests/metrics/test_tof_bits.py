@@ -35,7 +35,7 @@ def test_tof_is_bit_exact_across_repeats_and_thread_counts():
     assert len(found) == 1
 
 
-def test_evaluation_is_bit_exact_with_workers_and_journal(tmp_path, moving):
+def test_evaluation_is_bit_exact_with_multiple_workers_and_caching(tmp_path, moving):
     truth = moving(2, 1, 4)
     restored = [cv2.GaussianBlur(frame, (0, 0), 1.2) for frame in truth]
     for name, frames in (('gt', truth), ('ours', restored)):

@@ -39,7 +39,7 @@ def reference(previous, current, before, after, *, ruder=False):
 
 
 @pytest.mark.parametrize(('dx', 'dy'), [(3, 1), (-2, 4), (0, 0)])
-def test_error_is_zero_for_integer_translation(moving, dx, dy):
+def test_warping_error_is_zero_for_integer_translation(moving, dx, dy):
     previous, current = moving(dx, dy, 2)
     visible = visible_pixels(constant_flow(dx, dy), constant_flow(-dx, -dy))
     assert visible.sum() == (96 - abs(dy)) * (128 - abs(dx))  # pixels that leave the frame are excluded
@@ -49,14 +49,14 @@ def test_error_is_zero_for_integer_translation(moving, dx, dy):
 
 
 @pytest.mark.parametrize('frames', ['gt', 'result'])
-def test_error_with_dis_flow_is_near_zero_away_from_the_border(moving, frames):
+def test_warping_error_with_dis_flow_is_near_zero_away_from_the_border(moving, frames):
     previous, current = moving(3, 1, 2)
     found = warping_error(previous, current, previous, current, frames=frames, crop='border', crop_border=16)
     assert 0 <= found < 0.05
     assert np.square(current / 255.0 - previous / 255.0).mean() * 1000 > 100 * found
 
 
-def test_error_is_1000_times_the_normalized_mse():
+def test_warping_error_is_1000_times_the_normalized_mse():
     previous, current = np.full((20, 30, 3), 100, np.uint8), np.full((20, 30, 3), 151, np.uint8)
     everything = np.ones((20, 30), bool)
     assert error_along(previous, current, constant_flow(0, 0, (20, 30)), everything) == pytest.approx(40)
@@ -110,7 +110,7 @@ def test_missing_mismatched_or_small_frames_are_rejected(moving):
 
 
 @pytest.mark.parametrize('mask', ['consistency', 'ruder'])
-def test_flicker_equals_warping_error_with_the_flow_of_the_result(moving, mask):
+def test_flicker_equals_warping_error_using_flow_from_restored_frames(moving, mask):
     previous, current = moving(3, 2, 2)
     expected = warping_error(previous, current, frames='result', mask=mask)
     assert flicker(previous, current, mask=mask) == expected > 0
