@@ -1,1 +1,1 @@
-"""Evaluation of restored clips and validation of models, using a shared protocol and metric computation."""
+"""Evaluation of restored clips and validation of models. Both use the same protocol and metric implementations."""

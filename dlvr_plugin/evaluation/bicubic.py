@@ -47,7 +47,7 @@ def find_scale(source: ClipReader, larger: ClipReader) -> int:
     """
     clip = next((name for name in source.names if name in larger.names), None)
     if clip is None:
-        raise DataError(f'{source.root} and {larger.root} have no clip in common. Use the same clip names in both.')
+        raise DataError(f'{source.root} and {larger.root} have no clips in common. The clip names must match.')
     low, high = (next(each.read_frames(clip, 0, 1)).shape[:2] for each in (source, larger))
     scale = scale_between(low, high)
     if scale is None:

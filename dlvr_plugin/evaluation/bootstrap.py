@@ -1,4 +1,4 @@
-"""Means over frames and clips, and their bootstrap confidence intervals."""
+"""Functions for averaging metric values over frames and clips, and for computing bootstrap confidence intervals."""
 
 from collections.abc import Iterator, Sequence
 
@@ -17,9 +17,10 @@ _BLOCK = 2**17  # frames sampled per block; all resamples of a long clip would n
 
 
 def mean_over_clips(values: Sequence[Sequence[float]], average: Average) -> float:
-    """Average per-frame values, grouped by clip, as the mean of the clip means ('clip') or over all frames ('frame').
+    """Compute the mean of per-frame metric values, given as one sequence per clip.
 
-    Infinite values, such as the PSNR of frames that equal the ground truth, are excluded unless all are infinite.
+    If ``average`` is 'clip', all clips have equal weight. If it is 'frame', all frames have equal weight. Infinite
+    values, such as the PSNR of a frame that equals the ground truth, are excluded unless all values are infinite.
     """
     if average == 'frame':
         return _mean(np.concatenate([np.asarray(clip) for clip in values]))
@@ -61,7 +62,10 @@ def bootstrap_intervals(values: Sequence[Sequence[float]], average: Average) -> 
 
 
 def _draw_means(frames: np.ndarray, rng: np.random.Generator) -> Iterator[np.ndarray]:
-    """Yield the means of all resamples in blocks. The random numbers are the same as without blocking."""
+    """Yield the means of bootstrap resamples of a clip's per-frame values, in batches to limit memory use.
+
+    The batch size does not affect the random numbers that are drawn.
+    """
     at_once = max(_BLOCK // len(frames), 1)
     for start in range(0, DRAWS, at_once):
         num_draws = min(at_once, DRAWS - start)
@@ -69,6 +73,6 @@ def _draw_means(frames: np.ndarray, rng: np.random.Generator) -> Iterator[np.nda
 
 
 def interval_of(means: np.ndarray) -> list[float]:
-    """Return the bounds of the central 95% of the bootstrap means."""
+    """Return the 95% confidence interval [lower, upper] from the percentiles of the bootstrap means."""
     tail = (1 - _LEVEL) / 2
     return [float(bound) for bound in np.quantile(means, (tail, 1 - tail))]

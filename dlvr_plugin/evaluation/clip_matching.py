@@ -1,4 +1,4 @@
-"""Matching of each method's clips and frames to a reference, with errors that name any mismatch."""
+"""Functions for matching restored clips and frames to the reference clips, and for reporting mismatches."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -13,7 +13,7 @@ _SHOWN = 5  # maximum number of names listed in an error message
 
 @dataclass(frozen=True)
 class Reference:
-    """The clips that define which clips and frames every method must provide."""
+    """The reference clips, usually the ground truth, that each method's output clips and frames are matched against."""
 
     clips: ClipReader
     noun: str  # term for a reference clip in error messages: 'its NOUN has 8 frames'
@@ -21,7 +21,10 @@ class Reference:
 
     @classmethod
     def choose(cls, gt: ClipReader | None, lq: ClipReader | None, results: Mapping[str, ClipReader]) -> 'Reference':
-        """Choose the reference: the ground truth if available, else the low-quality input, else the first method."""
+        """Select the reference clips: the ground truth, the low-quality input or the first method's output.
+
+        The first available source in this order is used.
+        """
         if gt:
             return cls(gt, 'ground truth')
         if lq:
@@ -30,7 +33,10 @@ class Reference:
         return cls(clips, f'counterpart in {name}', is_result=True)
 
     def frame_names(self, clip: str) -> list[str] | None:
-        """Return a clip's frame names without the extension and method suffix, or None for a video file."""
+        """Return the frame names of a clip, or None if the clip is a video file.
+
+        The names have no file extension. If the reference is a method's output, their common suffix is also removed.
+        """
         names = self.clips.frame_names(clip)
         if names is None or not self.is_result or len(names) < 2:
             return names

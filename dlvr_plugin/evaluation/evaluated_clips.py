@@ -1,4 +1,4 @@
-"""Access to the frames of a finished evaluation, with checks that they have not changed since."""
+"""Utilities for reading the frames of a finished evaluation and verifying that they have not been modified."""
 
 from collections.abc import Iterator, Sequence
 from typing import Any
@@ -13,7 +13,9 @@ from dlvr_plugin.ops.resize import enlarge_image
 
 
 class EvaluatedClips:
-    """The clips of one method, the ground truth or the low-quality input in an evaluation. See ``open_all``.
+    """Reader for one set of clips in a finished evaluation: a method's output, the ground truth or the input.
+
+    Use ``open_all`` to create a reader for every set of clips.
 
     Raises:
         DataError: If the frames can no longer be read.
@@ -29,8 +31,8 @@ class EvaluatedClips:
             self.clips = ClipReader(root, allow_cut_videos=True)  # the hashes verify that the content is the same
         except DataError as error:
             raise DataError(
-                f'The frames of {name} can no longer be read from {root}: {error} Move them back, or run dlvr '
-                'evaluate again.'
+                f'The frames of {name} can no longer be read from {root}: {error} Move the frames back to that '
+                'location, or run dlvr evaluate again.'
             ) from error
         self.clips.name_like(list(evaluation['clips']))
 
@@ -57,13 +59,13 @@ class EvaluatedClips:
                 )
 
     def warn_of_mere_list(self, clips: Sequence[str]) -> None:
-        """Warn if changes to an LMDB dataset cannot be detected because only its frame list was hashed."""
+        """Warn if an LMDB dataset cannot be checked for changes because the evaluation only hashed its frame list."""
         listed = self.clips.hash_list()
         is_list_only = listed and any(self._measured[clip]['sha256'].keys() == listed.keys() for clip in clips)
         if is_list_only and not self.clips.list_has_checksums():
             get_root_logger().warning(
                 f'{self.name}: cannot verify that the frames in {self.clips.root} are unchanged since the evaluation, '
-                'because an older version recorded only the frame list. Run dlvr evaluate again to be sure.'
+                'because an older version recorded only the frame list. Run dlvr evaluate again to record checksums.'
             )
 
     @property
@@ -112,6 +114,6 @@ def choose_clips(evaluation: Evaluation, wanted: Sequence[str] | None) -> list[s
     clips = list(evaluation['clips'])
     if unknown := [clip for clip in wanted or [] if clip not in clips]:
         raise InvalidValueError(
-            f'The evaluation has no clip {", ".join(unknown)}. Available clips: {", ".join(clips)}.'
+            f'The evaluation has no clip named {", ".join(unknown)}. Available clips: {", ".join(clips)}.'
         )
     return [clip for clip in clips if not wanted or clip in wanted]

@@ -1,4 +1,4 @@
-"""Validation of JSON content against a type, with errors that give the key path of the first invalid value."""
+"""Type validation for JSON data. Error messages include the key path of the first invalid value."""
 
 import functools
 from typing import TYPE_CHECKING, Any

@@ -86,13 +86,13 @@ class MethodEntry(TypedDict):
 
 
 class FileHashes(TypedDict):
-    """The digest of each file of a low-quality input clip."""
+    """The SHA-256 hashes of the files in a low-quality input clip, keyed by file name."""
 
     sha256: dict[str, str]
 
 
 class InputEntry(TypedDict):
-    """The low-quality input clips of all methods. The results are ``scale`` times as large."""
+    """Metadata of the low-quality input clips. ``scale`` is the upscaling factor from the input to the results."""
 
     root: str
     scale: Count
@@ -185,7 +185,10 @@ def check_evaluation(content: Any) -> None:
 
 
 def _find_contradictions(evaluation: Evaluation) -> Iterator[str]:
-    """Yield a message for each section that is inconsistent with the declared metrics, clips and frames."""
+    """Yield an error message for each inconsistency in the content of ``metrics.json``.
+
+    The results of every method must cover exactly the metrics, clips and frames that the file lists.
+    """
     clips = evaluation['clips']
     for clip, entry in clips.items():
         if ('sha256' in entry) != ('gt_root' in evaluation):
@@ -201,7 +204,10 @@ def _find_contradictions(evaluation: Evaluation) -> Iterator[str]:
 
 
 def _list_sections(evaluation: Evaluation) -> Iterator[tuple[str, Mapping[str, Any], Mapping[str, Any]]]:
-    """Yield the key path, content and a mapping with the expected keys for each per-clip or per-metric section."""
+    """Yield ``(key_path, actual, expected)`` for each dict in ``metrics.json`` that is keyed by clip or metric name.
+
+    In a valid file, ``actual`` has the same keys as ``expected``.
+    """
     metrics, clips = evaluation['metrics'], evaluation['clips']
     if 'input' in evaluation:
         yield 'input.clips', evaluation['input']['clips'], clips

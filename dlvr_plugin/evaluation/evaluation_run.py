@@ -1,4 +1,4 @@
-"""Evaluation of the results of one or more methods, with or without ground truth."""
+"""Evaluation of clips restored by one or more methods, with or without ground truth."""
 
 import os
 import platform
@@ -116,13 +116,16 @@ class EvaluationRun:
         kept = range(skipped, num_frames - skipped)
         if len(kept) < 1 + any(spec.looks_at != 'frame' for spec in self.specs.values()):
             raise DataError(
-                f'Clip {clip} in {self.reference.clips.root} has {num_frames} frames, too few to skip {skipped} at '
-                'each end. Reduce --skip-frames or exclude the clip.'
+                f'Clip {clip} in {self.reference.clips.root} has {num_frames} frames, which is too few to skip '
+                f'{skipped} frames at each end. Reduce --skip-frames or exclude the clip.'
             )
         return kept
 
     def _check_sizes(self, clip: str) -> list[int]:
-        """Check that a clip's first frames match in size, to catch most mismatches early. Return the size (h, w)."""
+        """Check that the first frame of a clip has the same size for all methods and the ground truth.
+
+        This catches most size mismatches before any metric is computed. Return the frame size (h, w).
+        """
         reference = Reference.choose(self.gt, None, self.results)
         height, width = _size_of(reference.clips, clip)
         for method, result in self.results.items():
@@ -135,7 +138,7 @@ class EvaluationRun:
         return [height, width]
 
     def run(self) -> Evaluation:
-        """Compute all values that are not cached in the journal, and return the aggregated results.
+        """Compute all metric values that are not cached yet, and return the aggregated results.
 
         Raises:
             DataError: If a frame is invalid or a value is NaN. The message names the frame.
@@ -192,7 +195,7 @@ class EvaluationRun:
         return keys
 
     def _measure(self, keys: ValueKeys) -> None:
-        """Compute the missing values and add them to the journal."""
+        """Compute the metric values that are not cached yet, and add them to the cache."""
         todo: dict[tuple[str, range], dict[str, list[str]]] = {}
         for (method, metric, clip, frames), key in keys.items():
             if len(self.journal.find(key) or ()) != len(frames):  # not cached, or the journal was edited

@@ -16,7 +16,9 @@ from dlvr_plugin.metrics import MetricSpec
 
 
 class Journal:
-    """A key-value cache of metric values, stored in an append-only file with one line per finished part.
+    """A key-value cache of metric values, stored in an append-only JSON Lines file.
+
+    One line is appended each time a chunk of frames has been evaluated.
 
     Args:
         path: Path of the file, or None to keep the values only in memory.
@@ -32,11 +34,11 @@ class Journal:
                     self._values.update({key: found for key, found in values.items() if _are_values(found)})
 
     def find(self, key: str) -> list[float | None] | None:
-        """Return the values stored under a key, or None if the key is not in the journal."""
+        """Return the metric values cached under ``key``, or None if the key is not in the cache."""
         return self._values.get(key)
 
     def add(self, values: Mapping[str, list[float | None]]) -> None:
-        """Store values by key and append them to the file.
+        """Add metric values to the cache and append them to the cache file.
 
         Raises:
             OSError: If the file cannot be written.
@@ -50,17 +52,20 @@ class Journal:
 
 
 def _are_values(found: Any) -> bool:
-    """Return True if a journal entry is a list of numbers and None values. Other entries are ignored."""
+    """Return True if an object loaded from the cache file is a list whose items are all numbers or None."""
     return isinstance(found, list) and all(value is None or type(value) in (int, float) for value in found)
 
 
 def value_key(method: str, metric: str, frames: range, *inputs: Any) -> str:
-    """Return the journal key for a method's values. ``inputs`` must include everything that the values depend on."""
+    """Return the cache key for the values of one metric, for one method and a range of frames.
+
+    ``inputs`` must include everything else that affects the values.
+    """
     return f'{method} {metric} {digest_of([frames.start, frames.stop, *inputs])}'
 
 
 def digest_of(content: Any) -> str:
-    """Return a digest of JSON-serializable data that does not depend on the key order."""
+    """Return a hash of JSON-serializable data. The hash does not depend on the order of dictionary keys."""
     return hashlib.sha256(json.dumps(content, sort_keys=True).encode()).hexdigest()[:32]
 
 

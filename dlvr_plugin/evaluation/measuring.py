@@ -26,7 +26,7 @@ Named = Callable[[str], str]  # maps a metric name to a description of the value
 
 @dataclass(frozen=True)
 class Measurement:
-    """A metric together with its settings and its name in tables and logs."""
+    """A configured metric: its definition, its settings, and the name used for it in tables and logs."""
 
     name: str
     spec: MetricSpec
@@ -80,7 +80,8 @@ def measure_frame(
     """Return the value of each metric for one frame.
 
     Temporal metrics are omitted if there is no previous frame. Whole-clip metrics are computed by ``measure_clip``.
-    ``nan`` selects whether a NaN value raises an error or is returned. ``named`` describes a value in error messages.
+    ``nan`` selects whether a NaN value raises an error or is returned. ``named`` takes a metric name and returns the
+    prefix for error messages.
 
     Raises:
         DataError: If a metric cannot be computed, or its value is NaN and ``nan`` is 'error'.

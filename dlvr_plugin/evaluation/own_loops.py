@@ -1,7 +1,8 @@
 """Support for models with a custom validation loop, such as HAT, which pads and tiles its input.
 
-Such a loop computes no temporal metrics and saves the frames of all clips under the same names. If an option file needs
-more than that, the loop is run on one sample at a time to obtain the restored image, and the plugin does the rest.
+Custom loops do not compute temporal metrics, and they save the frames of different clips under the same file names. If
+the options require features that the custom loop lacks, the loop is only used to restore one sample at a time. The
+plugin then computes the metrics and saves the frames.
 """
 
 from collections.abc import Iterator
@@ -31,17 +32,17 @@ _STOCK = (
 
 
 def has_stock_loop(model: type[Any]) -> bool:
-    """Return True if a model class validates with an unmodified BasicSR loop, which the plugin's loop replaces."""
+    """Return True if a model class uses one of BasicSR's standard validation loops, which the plugin replaces."""
     methods = [vars(base)[name] for base in model.__mro__ for name in _METHODS if name in vars(base)]
     is_restoring = issubclass(model, from_basicsr('models.sr_model', 'SRModel'))
     return is_restoring and all(is_of_plugin(each) or hash_source(each) in _STOCK for each in methods)
 
 
 def keeps_own_loop(model: Any, dataset: Any) -> bool:
-    """Return True if a model's own loop is sufficient for the options and a dataset, so it runs unchanged.
+    """Return True if the model has a custom validation loop that can be used as is for this dataset and config.
 
     Raises:
-        InvalidValueError: The loop is not sufficient, and it cannot be run on single samples.
+        InvalidValueError: If the custom loop does not support the options and cannot be run one sample at a time.
     """
     if has_stock_loop(type(model)):
         return False
@@ -54,8 +55,8 @@ def keeps_own_loop(model: Any, dataset: Any) -> bool:
     if takes_clips or not isinstance(model, from_basicsr('models.sr_model', 'SRModel')):
         if needs:
             raise InvalidValueError(
-                f'{", ".join(needs)}: not supported, because {_name(model)} has its own validation loop. Remove the '
-                'option, and evaluate the saved frames with dlvr evaluate.'
+                f'{", ".join(needs)}: not supported, because {_name(model)} has a custom validation loop. Remove the '
+                'option and evaluate the saved frames with dlvr evaluate.'
             )
         return True
     return not needs and not getattr(dataset, 'data_info', None)
@@ -75,10 +76,12 @@ class _OneSample:
 
 
 def restore_with_own_loop(model: Any, dataset: Any, batch: dict[str, Any]) -> dict[str, Tensor]:
-    """Run a model's own loop on one batch, without metrics or saving, and return its ``get_current_visuals``.
+    """Restore one batch with the model's custom validation loop, and return the output of ``get_current_visuals``.
+
+    Metrics and image saving are disabled while the loop runs.
 
     Raises:
-        InvalidValueError: The loop does not call ``get_current_visuals`` exactly once.
+        InvalidValueError: If the loop does not call ``get_current_visuals`` exactly once.
     """
     opt, get_visuals, found = model.opt, model.get_current_visuals, []
 
@@ -95,7 +98,7 @@ def restore_with_own_loop(model: Any, dataset: Any, batch: dict[str, Any]) -> di
         del model.get_current_visuals
     if len(found) != 1 or 'result' not in found[0]:
         raise InvalidValueError(
-            f'The model {_name(model)} has its own validation loop, which does not return its result through '
+            f'The model {_name(model)} has a custom validation loop that does not return its result through '
             'get_current_visuals. Clip datasets, temporal metrics and val.skip_frames are not supported with it. Use '
             'PairedImageDataset with per-frame metrics, or override test() instead of the loop.'
         )

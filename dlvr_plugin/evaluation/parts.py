@@ -1,4 +1,4 @@
-"""Splitting of an evaluation into parts that run in parallel and are cached individually."""
+"""Utilities for splitting clips into chunks of frames that are evaluated in parallel and cached separately."""
 
 import math
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
@@ -33,13 +33,16 @@ class Part:
 
     @property
     def read_from(self) -> int:
-        """The index of the first frame to read. Temporal metrics also need the frame preceding the part."""
+        """The index of the first frame to read, which precedes the chunk if a temporal metric needs that frame."""
         wanted = {metric for metrics in self.metrics.values() for metric in metrics}
         is_temporal = any(METRICS[metric].looks_at == 'previous' for metric in wanted)
         return max(self.start - is_temporal, self.first)
 
     def metrics_that(self, applies: Callable[[str], bool]) -> dict[str, list[str]]:
-        """Return each method's metrics that satisfy a predicate, omitting methods with no such metric."""
+        """Return the metric names for which ``applies`` returns True, grouped by method.
+
+        Methods with no matching metrics are omitted.
+        """
         found = {method: [metric for metric in metrics if applies(metric)] for method, metrics in self.metrics.items()}
         return {method: metrics for method, metrics in found.items() if metrics}
 
@@ -51,7 +54,7 @@ class Part:
 
 @dataclass(frozen=True)
 class MeasuredPart:
-    """A part and its computed metric values."""
+    """A chunk of consecutive frames and the metric values computed for it."""
 
     part: Part
     values: PartValues
@@ -61,7 +64,10 @@ class MeasuredPart:
 
 
 class PartMeasures(Dataset[MeasuredPart]):
-    """A dataset that evaluates one part per item. Metrics in ``device_metrics`` are deferred to another device."""
+    """A dataset whose items are the metric values for chunks of frames, so that workers can compute them in parallel.
+
+    Metrics in ``device_metrics`` are skipped here and computed later by ``measure_on_device``.
+    """
 
     def __init__(
         self,
@@ -81,7 +87,7 @@ class PartMeasures(Dataset[MeasuredPart]):
         return len(self.parts)
 
     def __getitem__(self, index: int) -> MeasuredPart:
-        """Compute the metrics for one part.
+        """Compute the metrics for the chunk of frames at ``index``.
 
         Raises:
             DataError: If a frame is invalid or a value is NaN. The message names the frame.
@@ -140,7 +146,7 @@ def measure_on_device(
     device_metrics: Container[str],
     nan: NanPolicy = 'error',
 ) -> None:
-    """Compute the deferred device metrics of a part and add them to its values.
+    """Compute the GPU metrics for a chunk of frames, and add the results to ``measured.values``.
 
     Raises:
         DataError: If a frame is invalid or a value is NaN.
@@ -162,7 +168,9 @@ def measure_frames(
     values: PartValues,
     nan: NanPolicy,
 ) -> None:
-    """Compute metrics for the frames of a part and store them in ``values``. The frames start at ``part.read_from``.
+    """Compute metrics for a chunk of frames, and store the results in ``values``.
+
+    All frame sequences must start at index ``part.read_from``.
 
     ``references`` contains the ground-truth frames and the low-quality input frames. Either can be None.
 
@@ -197,7 +205,7 @@ def _looks_at_clip(metric: str) -> bool:
 
 
 def plan_parts(kept: range, *, whole: bool) -> Iterator[range]:
-    """Split the evaluated frames of a clip into parts, or yield them as a single part if ``whole`` is set."""
+    """Split a range of frame indices into chunks for parallel evaluation. If ``whole`` is True, yield one chunk."""
     if whole:
         yield kept
         return

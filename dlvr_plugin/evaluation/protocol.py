@@ -79,11 +79,14 @@ class Protocol:
         return {name: getattr(self, key) for name, key in spec.settings.items()}
 
     def specify(self, spec: 'MetricSpec') -> 'MetricSpec':
-        """Return a metric's spec with its requirements adjusted to this protocol's settings."""
+        """Return a copy of a ``MetricSpec`` without the requirements that do not apply under this protocol.
+
+        For example, the warping error only requires RAFT weights if the protocol selects RAFT.
+        """
         return spec.under(self.settings_of(spec))
 
     def effective_keys(self, spec: 'MetricSpec') -> set[str]:
-        """Return the protocol keys that affect a metric's values."""
+        """Return the names of the protocol settings that affect the given metric."""
         return {spec.settings[name] for name in spec.effective(self.settings_of(spec))}
 
     def describe(self, specs: 'Iterable[MetricSpec]') -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""Testing of a trained model: inference and metrics on the test datasets of an option file."""
+"""The test pipeline, which runs a trained model on the test datasets of an option file and computes metrics."""
 
 import shlex
 from pathlib import Path
@@ -48,7 +48,9 @@ def test(opt: dict[str, Any], given: Refuses) -> None:
 
 
 def prepare_test(opt: dict[str, Any], given: Refuses) -> tuple[Any, list[Any]]:
-    """Build the model and the data loaders, and restore and evaluate one frame of each dataset as a check.
+    """Build the model and the data loaders, then run one frame of each dataset through the model and metrics.
+
+    This dry run detects configuration errors before testing starts.
 
     Raises:
         UserError: If the options or data cannot be used. The message names the option section.

@@ -93,9 +93,10 @@ def try_validation(model: BaseModel, dataloader: DataLoader) -> None:
 
 @contextmanager
 def _training_unchanged(model: BaseModel) -> Iterator[None]:
-    """Restore the random number generator states and the train/eval modes of the model and its networks on exit.
+    """Context manager that prevents validation from changing the training state.
 
-    Inside the context, the generator is unwrapped, because DDP would wait for processes that have fewer samples.
+    On exit, it restores the random number generator states and the train/eval modes of the model and its networks.
+    Inside the context, ``net_g`` is unwrapped from DDP, which would otherwise wait for processes with fewer samples.
     """
     is_train, model.is_train = model.is_train, False
     wrapped, model.net_g = model.net_g, model.get_bare_model(model.net_g)
@@ -142,7 +143,7 @@ class _Run:
         self._on_cpu = [each for each in self.measurements.values() if not each.is_on_device]
 
     def measure(self) -> tuple[Values, ClipPictures]:
-        """Restore and evaluate the dataset, and return the values and images gathered from all processes."""
+        """Run validation on the dataset, and return the metric values and TensorBoard images from all processes."""
         rank, world_size = get_dist_info()
         indices = share_samples(self.samples, rank, world_size, by_clip=bool(self._clip_metrics))
         values: Values = {}
@@ -181,7 +182,7 @@ class _Run:
         return values, images
 
     def measure_one(self) -> None:
-        """Restore and evaluate the first frame that is not skipped, or the first two if a metric is temporal."""
+        """Restore and evaluate the first non-skipped frame as a dry run. Temporal metrics use the first two frames."""
         skipped = self.options.skip_frames
         spec = spec_of(self.opt.get('network_g'))
         clips: Any = self.dataset
@@ -199,7 +200,7 @@ class _Run:
                     return
 
     def _restore(self, indices: list[int]) -> Iterator[RestoredFrame]:
-        """Yield the restored frames of the given samples until a stop is requested."""
+        """Run the model on the given samples and yield the restored frames. Stop early if a stop is requested."""
         for frame in restore_frames(
             self.model, self.dataset, indices, with_previous=self._is_temporal, run=self._run_sample
         ):
@@ -218,7 +219,7 @@ class _Run:
         return not frame.clip or skipped <= frame.index < frame.num_frames - skipped
 
     def _pair(self, frame: RestoredFrame, last: _Pair | None) -> _Pair | None:
-        """Wrap a frame and its ground truth for the metrics, or return None if the protocol skips the frame."""
+        """Pair a restored frame with its ground truth, or return None if the frame is excluded from evaluation."""
         if not self._is_kept(frame):
             return None
         before = last if self._is_temporal and last is not None and last.clip == frame.clip else None
@@ -265,7 +266,7 @@ def _collect(pending: deque[tuple[RestoredFrame, Future[dict[str, float]]]], val
 
 
 def _gather(values: Values, images: ClipPictures) -> tuple[Values, ClipPictures]:
-    """Merge the values and images from all processes."""
+    """Gather and merge the metric values and TensorBoard images from all distributed processes."""
     everything: list[Any] = [None] * dist.get_world_size()
     dist.all_gather_object(everything, (values, images))
     merged: Values = {}
@@ -277,7 +278,9 @@ def _gather(values: Values, images: ClipPictures) -> tuple[Values, ClipPictures]
 
 
 def _image_path(opt: dict[str, Any], set_name: str, frame: RestoredFrame, current_iter: int | str) -> Path:
-    """Return the output path of a frame, following BasicSR. During training, clips go in a folder per iteration.
+    """Return the path for saving a restored frame, following BasicSR's naming scheme.
+
+    During training, video clips are saved in a separate folder for each iteration.
 
     Raises:
         DataError: If the clip name would place the file outside the visualization folder.

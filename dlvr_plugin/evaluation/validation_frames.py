@@ -48,7 +48,10 @@ def list_frames(dataset: Dataset[Any]) -> list[tuple[str, int, int]]:
 
 
 class ShortClips(Dataset[Any]):
-    """Dataset wrapper that shortens whole-clip samples to their first ``num_frames``. Other samples are unchanged."""
+    """Dataset wrapper that truncates each clip to its first ``num_frames`` frames.
+
+    Datasets that return single frames or sliding windows are not affected.
+    """
 
     def __init__(self, dataset: Dataset[Any], num_frames: int) -> None:
         self._dataset, self._num_frames = dataset, num_frames
@@ -69,7 +72,11 @@ class ShortClips(Dataset[Any]):
 
 
 def share_samples(samples: list[tuple[str, int, int]], rank: int, world_size: int, *, by_clip: bool) -> list[int]:
-    """Return the sample indices for a process: a contiguous range, as temporal metrics require, or whole clips."""
+    """Return the indices of the samples assigned to process ``rank`` in distributed validation.
+
+    If ``by_clip`` is True, whole clips are assigned in round-robin order. Otherwise, each process gets a contiguous
+    range of samples, because temporal metrics need consecutive frames.
+    """
     if by_clip:
         clips = [list(group) for _, group in groupby(range(len(samples)), key=lambda index: samples[index][0])]
         return [index for number, clip in enumerate(clips) if number % world_size == rank for index in clip]
@@ -110,8 +117,8 @@ def _restore(
     if truths is not None and len(truths) != len(results):
         raise InvalidValueError(
             f'num_frame does not match network_g: the network restores {len(results)} frame(s) per sample, but the '
-            f'sample has {len(truths)} ground-truth frame(s). Use -1 for a whole-clip network or 1 for a single-image '
-            'network.'
+            f'sample has {len(truths)} ground-truth frame(s). Set num_frame to -1 for a whole-clip network, or to 1 '
+            'for a single-image network.'
         )
     names = _flatten_strings(batch.get('lq_path'))
     for offset, result in enumerate(results):
@@ -123,8 +130,8 @@ def _restore(
         if not result.sum().isfinite():
             problem = f'network_g returned NaN or infinity for frame {name}{f" of clip {clip}" if clip else ""}.'
             if not model.opt['is_train']:
-                raise CheckpointError(f'{problem} Check the weights of path.pretrain_network_g and the input range.')
-            get_root_logger().warning(f'{problem} The metrics of this validation are not meaningful.')
+                raise CheckpointError(f'{problem} Check the weights in path.pretrain_network_g and the input range.')
+            get_root_logger().warning(f'{problem} The metrics from this validation run are unreliable.')
         truth = None if truths is None else tensor2img(truths[offset])
         number, count = (first + offset, num_frames) if clip else (index, num_frames)
         yield RestoredFrame(clip, number, count, name, tensor2img(result), truth, tensor2img(lq), is_needed)
@@ -133,7 +140,7 @@ def _restore(
 def _run_model(
     model: BaseModel, batch: dict[str, Any], run: RunSample | None, *, where: str
 ) -> tuple[list[Tensor], list[Tensor] | None, list[Tensor]]:
-    """Restore a sample and return its restored, ground-truth and input frames."""
+    """Run the model on one sample, and return the restored frames, the ground-truth frames and the input frames."""
     original = batch['lq'].shape[-2:]
     spec = spec_of(model.opt.get('network_g'))
     if spec is not None:

@@ -24,25 +24,28 @@ from dlvr_plugin.options.validation_options import ValidationOptions
 
 
 def find_spec(options: Mapping[str, Any]) -> MetricSpec:
-    """Return the ``MetricSpec`` for a section of ``val.metrics``."""
+    """Return the ``MetricSpec`` of a metric that is configured under ``val.metrics``."""
     function = METRIC_REGISTRY.get(options['type'])
     found = next((spec for spec in METRICS.values() if spec.function is function), None)
     return found or _spec_of_function(options['type'], function)
 
 
 def specify(options: Mapping[str, Any]) -> MetricSpec:
-    """Return the ``MetricSpec`` for a section of ``val.metrics``, with its requirements adjusted to the options."""
+    """Return the ``MetricSpec`` of a metric in ``val.metrics``, omitting requirements that its options disable."""
     spec = find_spec(options)
     return spec.under(_settings(spec, _arguments(options))) if spec.needs_less else spec
 
 
 def direction_of(options: Mapping[str, Any]) -> Direction:
-    """Return whether 'higher' or 'lower' is better, from the section's ``better`` option or else the metric's spec."""
+    """Return 'higher' or 'lower' to indicate which values of a metric are better.
+
+    The metric's ``better`` option takes precedence over its default direction.
+    """
     return options.get('better') or find_spec(options).direction
 
 
 def measurement_of(name: str, options: Mapping[str, Any]) -> Measurement:
-    """Build the ``Measurement`` for a section of ``val.metrics``, loading its network if it needs one.
+    """Build a ``Measurement`` from a metric's config in ``val.metrics``, and load the metric's network if it has one.
 
     Raises:
         DataError: If the weights are missing, are corrupt or cannot be downloaded.
@@ -86,7 +89,9 @@ def describe_protocol(options: ValidationOptions, measurements: Iterable[Measure
 
 
 def check_clip_lengths(lengths: Mapping[str, int], set_name: str, options: Mapping[str, Any]) -> None:
-    """Check that every clip has enough frames after ``val.skip_frames``. Single images (empty clip name) are ignored.
+    """Check that every clip has enough frames left to evaluate after ``val.skip_frames`` is applied.
+
+    Single images, which have an empty clip name, are ignored.
 
     Raises:
         DataError: If a clip is too short.
@@ -115,7 +120,7 @@ def _all_options(spec: MetricSpec, arguments: Mapping[str, Any]) -> dict[str, An
 
 
 def _settings(spec: MetricSpec, arguments: Mapping[str, Any]) -> dict[str, Any]:
-    """Convert the options of a metric's function to the metric's settings."""
+    """Convert the keyword arguments of a metric function to the settings that ``MetricSpec.measure`` expects."""
     given = _all_options(spec, arguments)
     if spec.read_options is not None:
         return spec.read_options(given)
@@ -124,7 +129,7 @@ def _settings(spec: MetricSpec, arguments: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _spec_of_function(name: str, function: Callable[..., Any]) -> MetricSpec:
-    """Infer a ``MetricSpec`` from the signature of a registered metric function that has no spec."""
+    """Build a ``MetricSpec`` for a third-party metric function by inspecting its signature."""
     parameters = inspect.signature(function).parameters
     takes_clip = getattr(function, 'takes_clip', False)
     return MetricSpec(
@@ -159,7 +164,10 @@ def _call_with_clips(
 
 
 def _accepted_images(function: Callable[..., Any], images: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the images that a function accepts. A function with ``**kwargs`` also receives ``img`` and ``img2``."""
+    """Return the names of the image arguments that a metric function accepts.
+
+    A function with ``**kwargs`` is assumed to also accept ``img`` and ``img2``.
+    """
     parameters = inspect.signature(function).parameters
     takes_all = any(each.kind is inspect.Parameter.VAR_KEYWORD for each in parameters.values())
     found = {name: image for name, image in images.items() if name in parameters}

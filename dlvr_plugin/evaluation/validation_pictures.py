@@ -23,7 +23,7 @@ class ClipPictures:
     rows: dict[str, dict[int, np.ndarray]] = field(default_factory=dict)
 
     def add(self, frame: RestoredFrame) -> None:
-        """Record a frame's contribution to the comparison image and the temporal profile."""
+        """Add a restored frame to the side-by-side comparison image and the temporal profile of its clip."""
         if self.clips != 'all' and frame.clip not in [str(clip) for clip in self.clips]:
             return
         sides = [image for image in (frame.result, frame.truth) if image is not None]
@@ -40,7 +40,11 @@ class ClipPictures:
             self.rows.setdefault(clip, {}).update(rows)
 
     def log(self, tb_logger: Any, step: Any) -> None:
-        """Write the comparisons (``images``) and temporal profiles (``profiles``, time runs down) to TensorBoard."""
+        """Write the side-by-side comparisons and the temporal profiles to TensorBoard.
+
+        They are logged under ``images`` and ``profiles``, respectively. In a temporal profile, the vertical axis is
+        time.
+        """
         for clip, image in self.frames.items():
             tb_logger.add_image(f'images/{self.set_name}/{clip}', _to_rgb(image), step, dataformats='HWC')
         for clip, rows in self.rows.items():

@@ -1,4 +1,4 @@
-"""Reporting of validation results to the log and TensorBoard, and saving of the best checkpoint."""
+"""Functions for logging validation results, writing them to TensorBoard and saving the best checkpoint."""
 
 import math
 from collections.abc import Mapping
@@ -83,7 +83,10 @@ def _to_tables(
 
 
 def _warn_about_excluded(set_name: str, values: Values, means: Mapping[str, float]) -> None:
-    """Warn about values excluded from the means: NaN values, and infinite values if finite values also exist."""
+    """Log a warning about NaN and infinite metric values that are excluded from the means.
+
+    Infinite values are only excluded if the metric also has finite values.
+    """
     places: dict[tuple[str, str], list[str]] = {}
     for clip, frames in values.items():
         for index, found in frames.items():
@@ -119,7 +122,10 @@ def _format_means(
     by_clip: Mapping[str, Mapping[str, float]],
     best: Mapping[str, Mapping[str, Any]],
 ) -> str:
-    """Format the means as BasicSR logs them, since tools parse this text. Tests omit the best values."""
+    """Format the mean metric values in BasicSR's log format, which other tools parse.
+
+    The best values so far are only included during training.
+    """
     text = f'Validation {set_name}\n'
     for name, mean in means.items():
         text += f'\t # {name}: {mean:.4f}'
@@ -133,7 +139,10 @@ def _format_means(
 def _keep_best(
     model: BaseModel, set_name: str, means: Mapping[str, float], wanted: str, current_iter: int | str
 ) -> None:
-    """Save the generator if the ``keep_best`` metric improves on its best value across all runs of the experiment."""
+    """Save the generator as the best checkpoint if the ``val.keep_best`` metric has improved.
+
+    The metric is compared with its best value so far, including earlier runs of the same experiment.
+    """
     wanted_set, _, name = wanted.rpartition('/')
     first_set = next(each['name'] for phase, each in model.opt['datasets'].items() if phase.startswith('val'))
     if set_name != (wanted_set or first_set) or math.isnan(means[name]):

@@ -24,7 +24,7 @@ def test_infinite_values_are_excluded_unless_all_are_infinite(average):
     assert bootstrap_intervals([equal, equal], average) == {'frames': None, 'clips': None}
 
 
-def test_interval_over_frames_matches_scipy():
+def test_frame_level_confidence_interval_matches_scipy():
     values = np.random.default_rng(1).normal(30, 2, 50)
     expected = stats.bootstrap((values,), np.mean, n_resamples=2000, method='percentile', rng=2).confidence_interval
     low, high = bootstrap_intervals([values], 'frame')['frames']
@@ -32,7 +32,7 @@ def test_interval_over_frames_matches_scipy():
     assert high == pytest.approx(expected.high, abs=0.05)
 
 
-def test_interval_over_clips_requires_three_clips():
+def test_clip_level_confidence_interval_requires_at_least_three_clips():
     # With two clips, the bounds would always be the two clip means.
     assert bootstrap_intervals([[1.0, 1.0], [3.0, 3.0]], 'clip') == {'frames': [2.0, 2.0], 'clips': None}
     # With three clips, 1 in 27 resamples repeats a given clip three times, which exceeds the 2.5% tail.
@@ -40,5 +40,5 @@ def test_interval_over_clips_requires_three_clips():
     assert found == {'frames': [4.0, 4.0], 'clips': [1.0, 8.0]}
 
 
-def test_single_frame_has_no_interval():
+def test_confidence_interval_is_none_for_a_single_frame():
     assert bootstrap_intervals([[1.0]], 'clip') == {'frames': None, 'clips': None}

@@ -70,7 +70,7 @@ def test_reference_prefers_ground_truth_then_input_then_first_method(tmp_path):
 
 
 @pytest.mark.slow
-def test_device_metrics_work_without_ground_truth(tmp_path):
+def test_gpu_capable_metrics_work_without_ground_truth(tmp_path):
     make_clip(tmp_path / 'result' / 'a', 3, (128, 136))
     weights = raft_large(weights=None).state_dict()
     for name in ('weight', 'bias'):

@@ -45,7 +45,7 @@ def psnr_of(folders, results, gt='gt', journal='journal.jsonl'):
 
 @pytest.mark.parametrize('codec', ['png', 'raw'])
 @pytest.mark.parametrize('side', ['results', 'ground truth'])
-def test_replaced_lmdb_is_evaluated_again_within_one_process(folders, codec, side):
+def test_replaced_lmdb_is_reevaluated_in_the_same_process(folders, codec, side):
     store, processing = folders / 'r.lmdb', Processing(codec=codec)
     names = {'results': 'r.lmdb'} if side == 'results' else {'results': 'fine', 'gt': 'r.lmdb'}
     first, second = ('bad', 'fine') if side == 'results' else ('bad', 'gt')
@@ -59,7 +59,7 @@ def test_replaced_lmdb_is_evaluated_again_within_one_process(folders, codec, sid
     assert truth > before + 3
 
 
-def test_replaced_frame_with_same_size_and_mtime_is_evaluated_again(folders):
+def test_replaced_frame_with_same_size_and_mtime_is_reevaluated(folders):
     bad, fine = (folders / name / 'a' / '00000003.png' for name in ('bad', 'fine'))
     before = psnr_of(folders, 'bad')
     state, content = bad.stat(), fine.read_bytes()
@@ -87,7 +87,7 @@ def test_frame_that_changes_during_evaluation_is_not_cached(folders):
     assert psnr_of(folders, 'bad') == psnr_of(folders, 'bad', journal=None)
 
 
-def test_corrupt_journal_lines_are_skipped(folders):
+def test_corrupt_lines_in_metric_cache_are_skipped(folders):
     expected, journal = psnr_of(folders, 'bad'), folders / 'journal.jsonl'
     whole = journal.read_bytes()
     journal.write_bytes(b'\xff\xfe\0garbage\n[1, 2]\n7\n' + whole[: len(whole) // 2])
@@ -107,7 +107,7 @@ def test_report_warns_if_an_lmdb_cannot_be_verified(folders, host_log):
     assert re.search(r'ours: .*r.lmdb.*dlvr evaluate', warnings[0])
 
 
-def test_report_rejects_replaced_results(folders):
+def test_report_rejects_frames_modified_after_evaluation(folders):
     prepare_store(folders / 'bad', folders / 'r.lmdb', processing=Processing(codec='png'))
     (folders / 'metrics.json').write_text(format_json(run_of(folders, 'r.lmdb').run()))
     prepare_store(folders / 'fine', folders / 'r.lmdb', processing=Processing(codec='png'), force=True)

@@ -68,7 +68,7 @@ def edit(content, generator):
 
 
 @pytest.mark.parametrize('seed', range(3))
-def test_randomly_edited_evaluation_is_shown_or_raises_data_error(evaluated, tmp_path, seed, capsys, host_log):
+def test_report_on_fuzzed_metrics_json_succeeds_or_raises_data_error(evaluated, tmp_path, seed, capsys, host_log):
     generator = random.Random(seed)
     content = json.loads((evaluated / 'metrics.json').read_text())
     for number in range(8):
@@ -146,7 +146,7 @@ def test_fifo_is_rejected_without_blocking(tmp_path, evaluated, host_log):
     assert '.measured.jsonl is a FIFO' in host_log[-1]
 
 
-def test_invalid_journal_entries_are_ignored(evaluated, tmp_path):
+def test_invalid_metric_cache_entries_are_ignored(evaluated, tmp_path):
     lines = (evaluated / '.measured.jsonl').read_bytes().splitlines()
     known = {key: values for line in lines if line for key, values in json.loads(line).items()}
     odd = [{next(iter(known)): value} for value in ('x', 5, None, ['a'], {'a': 1})]
@@ -156,7 +156,7 @@ def test_invalid_journal_entries_are_ignored(evaluated, tmp_path):
     assert Journal(evaluated / '.measured.jsonl').find(next(iter(known))) is not None
 
 
-def test_journal_entries_of_wrong_length_are_recomputed(evaluated, tmp_path):
+def test_cached_metric_values_with_wrong_length_are_recomputed(evaluated, tmp_path):
     lines = (evaluated / '.measured.jsonl').read_text().splitlines()
     cut = [json.dumps({key: values[:-1] for key, values in json.loads(line).items()}) for line in lines if line]
     (tmp_path / '.measured.jsonl').write_text('\n'.join(cut))

@@ -71,7 +71,7 @@ def test_means_match_basicsr_and_the_metric_functions(folders):
     assert [value is None for value in by_frame['tof']] == [True] * 3 + [False] * 11 + [True] * 2
 
 
-def test_protocol_is_applied(folders):
+def test_evaluation_respects_custom_protocol_settings(folders):
     protocol = Protocol(skip_frames=0, crop_border=0, color_space='y', average='frame')
     found = evaluate(folders, metrics=('psnr', 'psnr_y'), methods=('weak',), protocol=protocol)
     values = []
@@ -111,7 +111,7 @@ def test_lpips_and_tlp_match_direct_computation(folders):
     assert found['protocol']['lpips_weights'] == 'random, seed 0: not LPIPS'
 
 
-def test_device_path_matches_cpu_path(folders):
+def test_metrics_match_with_and_without_an_explicit_device(folders):
     lpips = LpipsDistance(random_weights=True)
     metrics = ('psnr', 'ssim_y', 'tof', 'lpips', 'tlp')
     plain = evaluate(folders, metrics=metrics, networks={'lpips': lpips})
@@ -129,7 +129,7 @@ def test_lossless_video_scores_the_same_as_its_frames(folders, device):
     assert found['clips']['a']['frame_rate'] == 30
 
 
-def test_full_disk_error_names_the_journal_file(folders, tmp_path):
+def test_disk_full_error_includes_the_cache_file_path(folders, tmp_path):
     journal = Journal(tmp_path / 'journal')
     journal.path = Path('/dev/full')  # set afterwards, because the constructor rejects devices
     with pytest.raises(OSError, match='/dev/full.*No space left on device'):
@@ -161,7 +161,7 @@ def test_infinite_psnr_is_reported_and_excluded_from_the_mean(folders):
         assert re.search('PSNR is infinite.*weak.* 1 of 15', text)
 
 
-def test_interrupted_evaluation_resumes_from_the_journal(folders, monkeypatch):
+def test_interrupted_evaluation_resumes_from_cached_values(folders, monkeypatch):
     monkeypatch.setattr(parts, '_PART_FRAMES', 5)  # four parts for clip a and two for clip b
     journal = folders / 'journal.jsonl'
     measured = []
@@ -279,7 +279,7 @@ def test_nan_values_can_be_excluded(folders, monkeypatch, host_log):
     assert any(re.search('weak: psnr .*NaN.*1 of 3 .*clip b', message) for message in host_log)
 
 
-def test_match_order_pairs_frames_with_different_names(folders):
+def test_frames_with_different_names_can_be_matched_by_order(folders):
     for index, path in reversed(list(enumerate(sorted((folders / 'weak' / 'b').iterdir()), start=1))):
         path.rename(path.with_name(f'{index:08d}.png'))
     expected = r'weak: clip b .*missing frames 00000000\..*00000001 with 00000000.*--match order'
@@ -316,7 +316,7 @@ BAD_FRAMES = {
 
 
 @pytest.mark.parametrize('problem', list(BAD_FRAMES))
-def test_invalid_frame_is_named_in_the_error(folders, problem):
+def test_error_message_identifies_the_invalid_frame(folders, problem):
     spoil(folders / 'weak' / 'b' / '00000003.png', BAD_FRAMES[problem])
     with pytest.raises(DataError, match='(?s)(00000003.png.*|Clip b, frame 3.*)' + problem):
         evaluate(folders, num_workers=1)
