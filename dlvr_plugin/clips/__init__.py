@@ -1,1 +1,1 @@
-"""Reading and writing of clips that are stored as frame folders, LMDB datasets or video files."""
+"""Utilities for reading and writing clips stored as frame folders, LMDB datasets or video files."""

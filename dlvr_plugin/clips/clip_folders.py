@@ -1,4 +1,4 @@
-"""Discovery of clips, frames and video files in a folder tree."""
+"""Utilities for finding clips, frames and video files in a directory tree."""
 
 import functools
 import logging
@@ -20,7 +20,7 @@ _INSIDE_TOKEN = re.compile(r'\d\d|[^\W\d_]{2}')  # two digits or two letters, so
 
 
 class FlatFolderError(DataError):
-    """A folder contains images directly, instead of one folder per clip."""
+    """Raised when a folder contains images directly instead of one subfolder per clip."""
 
 
 def list_visible(folder: str | Path) -> list['os.DirEntry[str]']:
@@ -67,13 +67,13 @@ def check_one_kind(folder: Path) -> None:
     frame_folders = sorted(name for name in list_folders(folder) if list_frames(folder / name))
     if frame_folders:
         raise DataError(
-            f'{folder} contains both video files and frame folders ({frame_folders[0]}), so it is unclear which are '
-            'the clips. Move either the videos or the frame folders elsewhere.'
+            f'{folder} contains both video files and frame folders ({frame_folders[0]}). Mixing the two formats is '
+            'not supported. Move the videos and the frame folders into separate folders.'
         )
 
 
 def by_number(name: str) -> list[tuple[int, str]]:
-    """Return a key that sorts numbers in names by value, so that frame 10 follows frame 9.
+    """Return a key for natural sorting, so that ``frame10`` comes after ``frame9``.
 
     >>> sorted(['frame10', 'frame9', 'cover'], key=by_number)
     ['cover', 'frame9', 'frame10']
@@ -82,7 +82,7 @@ def by_number(name: str) -> list[tuple[int, str]]:
 
 
 def common_suffix(known: Iterable[str], names: Sequence[str]) -> str:
-    """Return the suffix that all ``names`` append to the ``known`` names, or an empty string if there is none.
+    """Return the common suffix that distinguishes ``names`` from the ``known`` names, or an empty string if none.
 
     >>> common_suffix(['00000000', '00000001'], ['00000000x4', '00000001x4'])
     'x4'
@@ -141,9 +141,10 @@ def find_images(root: Path) -> dict[str, str]:
 
 
 def _check_nested_folders(root: Path, folders: list[str]) -> None:
-    """Raise DataError unless the nested folders are clearly the clips of one dataset.
+    """Raise DataError if it is ambiguous whether nested folders are separate clips or versions of the same clip.
 
-    They are accepted if no subfolder name is shared by all parents, or if all names are numbers, as in Vimeo90K.
+    A two-level layout is accepted if all folder names are numeric, as in Vimeo90K, or if no subfolder name (such as
+    ``sharp`` or ``blur``) appears in every parent folder.
     """
     if '/' not in folders[0]:
         return

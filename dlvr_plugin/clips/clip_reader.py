@@ -1,4 +1,4 @@
-"""A common reader for clips in frame folders, LMDB datasets and video files that accepts only 8-bit RGB frames."""
+"""A unified reader for clips stored as frame folders, LMDB datasets or video files. Frames must be 8-bit RGB."""
 
 import hashlib
 from collections.abc import Iterable, Iterator, Sequence
@@ -25,7 +25,7 @@ _BATCH = 32  # frames per hashing task
 
 
 class ClipReader:
-    """Reads the clips of one method's results or of the ground truth.
+    """Reads restored or ground-truth clips from frame folders, an LMDB dataset or video files.
 
     Args:
         root: A folder of clip folders, an LMDB dataset, a folder with one video file per clip, or a single video file.
@@ -33,7 +33,7 @@ class ClipReader:
         allow_images: Accept a flat folder of single images.
 
     Attributes:
-        cut_videos: A message for each video that was found to be truncated, by clip name.
+        cut_videos: Maps the name of each truncated video to a warning message.
 
     Raises:
         DataError: The root does not exist, contains no clips, or contains both videos and frame folders.
@@ -53,7 +53,7 @@ class ClipReader:
 
     @property
     def kind(self) -> ClipKind:
-        """Whether the clips are stored as frames or as videos."""
+        """The storage format of the clips, either 'frames' or 'videos'."""
         return 'frames' if self._store else 'videos'
 
     @property
@@ -62,7 +62,7 @@ class ClipReader:
         return list(self._store.clips if self._store else self._videos)
 
     def name_like(self, known: Sequence[str]) -> None:
-        """Strip a suffix that all clip names append to the ``known`` names, such as ``_x4`` in restored videos."""
+        """Strip a common suffix, such as ``_x4``, from the clip names so that they match the ``known`` names."""
         if suffix := common_suffix(known, self.names):
             self._videos = {name.removesuffix(suffix): path for name, path in self._videos.items()}
             if self._store:
@@ -74,7 +74,7 @@ class ClipReader:
             self._store.name_images_like(known)
 
     def num_frames(self, clip: str) -> int:
-        """Return the number of frames in a clip. A video is fully decoded to count them, which can be slow.
+        """Return the number of frames in a clip. For a video, this decodes the entire file, which can be slow.
 
         Raises:
             DataError: A video is truncated and ``allow_cut_videos`` is False.
@@ -92,14 +92,14 @@ class ClipReader:
         return remember if self.allow_cut_videos else None
 
     def frame_names(self, clip: str) -> list[str] | None:
-        """Return the names of a clip's frames without their extensions, None for a video."""
+        """Return the file names of a clip's frames without extensions, or None if the clip is a video."""
         if not self._store:
             return None
         found = self._store.clips[clip]
         return [found.frame_name(index) for index in range(len(found.frames))]
 
     def frame_rate(self, clip: str) -> float | None:
-        """Return the frame rate that a video declares, or None if the clip is stored as frames."""
+        """Return the frame rate from a video's metadata, or None if the clip is stored as frames."""
         return None if self._store else read_frame_rate(self._videos[clip])
 
     def hash_files(self, clip: str) -> dict[str, str]:
@@ -126,21 +126,21 @@ class ClipReader:
         return [_hash(self._store.read_bytes(self._store.clips[clip], index)) for index in indices]
 
     def hash_list(self) -> dict[str, str] | None:
-        """Return the SHA-256 of an LMDB dataset's frame list, or None if the clips are not in an LMDB.
+        """Return the SHA-256 of an LMDB dataset's ``meta_info.txt``, or None if the clips are not in an LMDB.
 
-        Evaluations from older versions recorded only this digest for an LMDB. It identifies the content only for raw
-        records, whose checksums are part of the list.
+        Older versions stored only this hash in their evaluation results. It reflects the image content only for raw
+        (uncompressed) frames, because ``meta_info.txt`` includes their checksums.
         """
         if not self._store or not self._store.is_lmdb:
             return None
         return {_LIST: hash_file(self.root / _LIST)}
 
     def list_has_checksums(self) -> bool:
-        """Return True if the frame list of an LMDB dataset has a checksum for every frame."""
+        """Return True if the ``meta_info.txt`` of an LMDB dataset has a checksum for every frame."""
         return all(record.checksum for record in read_records(self.root))
 
     def check_frames(self, clips: Iterable[str]) -> None:
-        """Raise DataError if the image headers show that a frame cannot be read as 8-bit RGB without loss."""
+        """Check the image headers and raise DataError if a frame cannot be losslessly converted to 8-bit RGB."""
         if self._store:
             self._store.check_frames(self._store.clips[clip] for clip in clips)
 
@@ -177,13 +177,13 @@ class ClipReader:
     def _check_unchanged(self, clip: str, index: int, digest: str) -> None:
         if digest != self._digests[clip][index]:
             raise DataError(
-                f'{self.where(clip, index)} has changed while it was being read. Run the command again when no other '
-                'process is writing to it.'
+                f'{self.where(clip, index)} has changed while it was being read. Make sure that no other '
+                'process is writing to it, then run the command again.'
             )
 
 
 def find_difference_to_rgb(image: np.ndarray) -> str | None:
-    """Describe how a decoded image differs from 8-bit RGB, or return None. Retained for backward compatibility."""
+    """Return the reason why an image is not 8-bit RGB, or None if it is. Kept for backward compatibility."""
     if image.dtype != np.uint8:
         return f'has {8 * image.itemsize} bits per channel'
     num_channels = 1 if image.ndim == 2 else image.shape[2]

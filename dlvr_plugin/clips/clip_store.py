@@ -1,4 +1,4 @@
-"""Listing of clips and reading of frames in datasets that are stored as folders or as an LMDB."""
+"""Access to the clips and frames of a dataset stored as frame folders or as an LMDB."""
 
 import io
 import re
@@ -61,7 +61,7 @@ class Record:
 
 
 class NoClipsError(DataError):
-    """A folder contains no clips."""
+    """Raised when a folder contains no clips."""
 
 
 class ClipStore:
@@ -98,7 +98,7 @@ class ClipStore:
         return all(len(clip.frames) == 1 for clip in self.clips.values())
 
     def name_images_like(self, known: Iterable[str]) -> None:
-        """Strip a suffix that all single-image names append to the ``known`` names, such as ``x4`` in DIV2K."""
+        """Strip a common suffix, such as ``x4`` in DIV2K, from image names so that they match the ``known`` names."""
         if self.has_single_images and (suffix := common_suffix(known, list(self.clips))):
             self.clips = {name.removesuffix(suffix): clip for name, clip in self.clips.items()}
 
@@ -127,8 +127,8 @@ class ClipStore:
         for record in read_records(self.root):
             if sizes.setdefault(record.clip, record.size) != record.size:
                 raise DataError(
-                    f'{self.root}/meta_info.txt: frame {record.key} has the size {record.size}, but the other frames '
-                    f'in its clip have the size {sizes[record.clip]}.'
+                    f'{self.root}/meta_info.txt: frame {record.key} has size {record.size}, but the other frames in '
+                    f'the clip have size {sizes[record.clip]}.'
                 )
             keys.setdefault(record.clip, []).append(record.key)
         if problem := find_lmdb_problem(self.root):
@@ -158,11 +158,11 @@ class ClipStore:
         flag: DecodeFlag = 'color',
         on_loss: Callable[[str], None] | None = None,
     ) -> np.ndarray:
-        """Decode a frame from the result of ``read_bytes``. See ``read`` for the return value and exceptions.
+        """Decode a frame from the bytes returned by ``read_bytes``. See ``read`` for the return value and exceptions.
 
-        A ``flag`` other than 'color' is passed to ``decode_image``. If conversion to 8-bit RGB loses information,
-        ``on_loss`` is called with a description. Without ``on_loss``, the loss is an error if ``strict`` is set and is
-        ignored otherwise.
+        A ``flag`` other than 'color' is passed to ``decode_image``. If the conversion to 8-bit RGB is lossy,
+        ``on_loss`` is called with the reason. If no callback is given, a lossy conversion raises an error when
+        ``strict`` is True and is silently accepted when it is False.
         """
 
         def reject(loss: str) -> None:
@@ -177,14 +177,14 @@ class ClipStore:
             image = decode_image(content, self._source(clip, index), flag=flag)
         if clip.size is not None and image.shape[:2] != clip.size:
             raise DataError(
-                f'{self.where(clip, index)} is {image.shape[0]}x{image.shape[1]} pixels (h x w), but its clip is '
-                f'{clip.size[0]}x{clip.size[1]}.'
+                f'{self.where(clip, index)} is {image.shape[0]}x{image.shape[1]} pixels (h x w), but the frames of '
+                f'this clip are expected to be {clip.size[0]}x{clip.size[1]}.'
             )
         return image
 
     @property
     def how_to_convert(self) -> str:
-        """A hint with the command that converts the dataset to 8-bit RGB."""
+        """An error message hint that shows the command for converting the dataset to 8-bit RGB."""
         root = self.root if self.root.name.strip('.') else self.root.resolve()  # . and .. have no usable name
         target = root.with_name(f'{root.stem}_rgb{root.suffix}')
         command = f'dlvr data prepare {shlex.quote(str(self.root))} {shlex.quote(str(target))} --lossy'
@@ -252,7 +252,7 @@ class ClipStore:
         return self._lmdb.get(clip.frames[index])
 
     def read_frames(self, clip: Clip, indices: Iterable[int] | None = None) -> Iterator[np.ndarray]:
-        """Read frames of a clip (all by default) in strict mode, and raise DataError if their sizes differ."""
+        """Yield frames of a clip (all by default). Raise DataError if they differ in size or are not 8-bit RGB."""
         for index in range(len(clip.frames)) if indices is None else indices:
             image = self.read(clip, index, strict=True)
             clip = replace(clip, size=image.shape[:2])
@@ -277,7 +277,7 @@ def _looks_like_lmdb(root: Path) -> bool:
 
 
 def find_png_loss(content: bytes | RawRecord) -> str | None:
-    """Describe how a PNG header differs from 8-bit RGB, or return None. Retained for backward compatibility."""
+    """Return the reason why a PNG is not 8-bit RGB, based on its header, or None. Kept for backward compatibility."""
     if isinstance(content, RawRecord) or content[:4] != b'\x89PNG':
         return None
     if content[24] == 16:  # in the header, the bit depth and the color type follow the size
@@ -346,7 +346,7 @@ def check_pair(gt_store: ClipStore, lq_store: ClipStore, name: str) -> None:
     """
     for store in (gt_store, lq_store):
         if name not in store.clips:
-            raise DataError(f'Clip {name} is missing in {store.root}.')
+            raise DataError(f'Clip {name} is missing from {store.root}.')
     gt_names, lq_names = ([Path(frame).stem for frame in store.clips[name].frames] for store in (gt_store, lq_store))
     if gt_names == lq_names or len(gt_names) == len(lq_names) == 1:  # single images are paired by their clip names
         return
@@ -355,4 +355,4 @@ def check_pair(gt_store: ClipStore, lq_store: ClipStore, name: str) -> None:
     for store, some, others in ((gt_store, set(gt_names), plain), (lq_store, set(plain), gt_names)):
         for frame in others:
             if frame not in some:
-                raise DataError(f'Frame {name}/{frame} is missing in {store.root}.')
+                raise DataError(f'Frame {name}/{frame} is missing from {store.root}.')

@@ -1,4 +1,4 @@
-"""Decoding, writing and labeling of images. Images are (h, w, 3), BGR, uint8 unless stated otherwise."""
+"""Utilities for decoding, writing and labeling images. Images are (h, w, 3), BGR, uint8 unless stated otherwise."""
 
 import struct
 import zlib
@@ -99,7 +99,7 @@ def decode_frame(
 
 
 def _may_be_transparent(content: bytes) -> bool:
-    """Return True if the header allows for an alpha channel or a transparent color key."""
+    """Return True if the image header indicates that there may be an alpha channel or a transparent color key."""
     if content.startswith(_PNG_START):
         return content[25:26] in _PNG_ALPHA or b'tRNS' in content[: content.find(b'IDAT')]
     return content[:2] != _JPEG_START
@@ -219,7 +219,10 @@ def image_bytes(path: Path, image: np.ndarray) -> bytes:
 
 
 def write_image(path: Path, image: np.ndarray) -> None:
-    """Write an image atomically, with a stamp if it is a PNG. Use this only inside the program's own folders."""
+    """Write an image atomically. PNG files get an embedded checksum that identifies them as this program's output.
+
+    An existing file is overwritten without any check, so use this only in folders that the program manages.
+    """
     content = stamp(image_bytes(path, image), path.suffix)
     try:
         write_atomic(path, content, sync=False)

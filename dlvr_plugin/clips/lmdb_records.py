@@ -1,4 +1,4 @@
-"""Reads LMDB records in place, and encodes frames as uncompressed records.
+"""Zero-copy reading of LMDB records, and encoding of frames as raw (uncompressed) records.
 
 The lmdb library touches every page of a requested record, so reading a crop of a raw frame would load the whole frame
 from disk. This module instead parses the key tree once to find the file offset of each record.
@@ -119,7 +119,7 @@ def open_lmdb(root: Path) -> LmdbFile:
 
 
 class RecordMap:
-    """A memory map of an LMDB file with the offsets of its large records. The file must not change while mapped."""
+    """A memory-mapped LMDB file with an index of large records. The file must not be modified while it is mapped."""
 
     def __init__(self, file: Path) -> None:
         with open_regular(file) as opened:
@@ -235,7 +235,7 @@ def decode_raw(content: bytes | memoryview, source: str) -> np.ndarray:
 
 
 class RawRecord:
-    """A raw record that refers to the memory map of its LMDB. ``source`` is its name in error messages."""
+    """An uncompressed frame backed by a memory-mapped LMDB file. ``source`` identifies it in error messages."""
 
     def __init__(self, content: memoryview | bytes, source: str) -> None:
         self.content, self.source = content, source

@@ -1,4 +1,4 @@
-"""Reading of ICC profiles, writing of PNG files with a profile and a Software tag, and conversion to sRGB."""
+"""Utilities for reading and writing PNG metadata (ICC profile and Software tag) and converting images to sRGB."""
 
 import io
 import zlib

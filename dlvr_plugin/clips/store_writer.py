@@ -1,7 +1,7 @@
-"""Resumable writing of frame datasets. If the process is killed, only the last few frames are lost.
+"""A resumable writer for frame datasets. If the process is killed, only the last few frames are lost.
 
-An unfinished dataset is a hidden folder next to its target, with a journal of the frames written so far. The folder is
-renamed to the target when the dataset is complete.
+The dataset is first written to a hidden folder next to the output path, along with a journal of the frames written so
+far. When the dataset is complete, the folder is renamed to the output path.
 """
 
 import hashlib
@@ -150,10 +150,11 @@ class StoreWriter:
         force: Overwrite a finished target, and restart an unfinished dataset that has different settings.
 
     Attributes:
-        records: The frames written so far, by key. Each value is the record and the stamp of its source.
-        ended: The fully processed multi-frame sources, by stamp. Each value is the number of frames that were skipped
+        records: Maps the key of each written frame to its record and its source stamp, which is a string that
+            identifies the source file and its version.
+        ended: Maps the stamp of each fully processed multi-frame source to the number of frames that were skipped
             because their scenes are too short.
-        warnings: Messages about incomplete sources, by stamp. They are saved with the dataset's description.
+        warnings: Maps the stamp of each incomplete source to a warning, which is saved in the dataset's metadata.
 
     Raises:
         FileExistsError: The target already exists and ``force`` is False.
@@ -210,18 +211,18 @@ class StoreWriter:
 
     @classmethod
     def made_by(cls, target: Path, description: Mapping[str, Any]) -> bool:
-        """Return True if a finished dataset was created with the given description."""
+        """Return True if a finished dataset was created from the source and settings in ``description``."""
         return cls._read_description(target) == dict(description)
 
     @classmethod
     def _read_unfinished(cls, folder: Path) -> dict[str, Any] | None:
-        """Return the description of an unfinished dataset, or None if nothing has been written to it yet."""
+        """Return the saved settings of an unfinished dataset, or None if nothing has been written to it yet."""
         journal = folder / _JOURNAL
         return cls._read_description(folder) if journal.is_file() and journal.stat().st_size else None
 
     @classmethod
     def goes_on(cls, target: Path, description: Mapping[str, Any]) -> bool:
-        """Return True if an unfinished dataset with the given description exists and can be resumed."""
+        """Return True if an unfinished dataset with the same source and settings exists and can be resumed."""
         return cls._read_unfinished(partial_path(target)) == dict(description)
 
     def _clear(self) -> None:
@@ -248,7 +249,7 @@ class StoreWriter:
                 self.records[record.key] = (record, stamp)
 
     def keep(self, is_current: Callable[[str, str], bool]) -> None:
-        """Discard the frames and sources for which ``is_current(key, stamp)`` returns False."""
+        """Discard previously written frames that are out of date, according to ``is_current(key, stamp)``."""
         self.records = {key: entry for key, entry in self.records.items() if is_current(key, entry[1])}
         self.ended = {stamp: number for stamp, number in self.ended.items() if is_current('', stamp)}
         self.warnings = {stamp: warning for stamp, warning in self.warnings.items() if stamp in self.ended}
@@ -288,7 +289,7 @@ class StoreWriter:
         self._pending = []
 
     def end_source(self, stamp: str, num_short: int = 0, warning: str = '') -> None:
-        """Mark a source as fully processed, with the number of frames skipped in short scenes and any warning."""
+        """Mark a source file as fully processed, and record the number of skipped frames and an optional warning."""
         self.flush()
         self._end(stamp, num_short, warning)
         self._write_journal([{'stamp': stamp, 'num_short': num_short, 'warning': warning}])
@@ -305,7 +306,7 @@ class StoreWriter:
             os.fsync(self._journal.fileno())
 
     def close(self) -> None:
-        """Flush and release the lock. An unfinished dataset is preserved for resuming, unless it is empty."""
+        """Flush buffered frames and release the lock. An unfinished dataset is kept for resuming unless it is empty."""
         try:
             if not self._journal.closed:
                 self.flush()
@@ -340,7 +341,7 @@ class StoreWriter:
         self._replace_target()
 
     def _replace_target(self) -> None:
-        """Move the new dataset into place and delete the old one. If the old one has foreign files, it is preserved."""
+        """Move the new dataset into place. The old one is deleted, or renamed if it contains unrecognized files."""
         old = free_name(self.target, '_kept')
         if self.target.exists():
             self.target.rename(old)
@@ -351,26 +352,26 @@ class StoreWriter:
             remove_own(old, proof)
         else:
             get_root_logger().warning(
-                f'The previous {self.target} contains files that are not recognized as output of this program, so it '
-                f'was renamed to {old}. Delete it when you no longer need it.'
+                f'The previous dataset at {self.target} contains files that are not recognized as output of this '
+                f'program, so it was renamed to {old}. Delete it when you no longer need it.'
             )
 
 
 def check_replaceable(target: Path) -> None:
-    """Raise DataError if a path exists and is not an unmodified dataset that this program wrote."""
+    """Raise DataError if overwriting a path would delete anything other than an unmodified, generated dataset."""
     if not os.path.lexists(target):
         return
     if target.is_symlink() or not is_plain_file(target / _DESCRIPTION):
         raise DataError(
-            f'{target} already exists and is not a dataset written by dlvr data prepare, so it is never replaced. '
-            'Choose a different target, or move it away.'
+            f'{target} already exists and is not a dataset written by dlvr data prepare, so it will not be '
+            'overwritten. Move or rename it, or choose a different output path.'
         )
     if target.suffix != '.lmdb' and _STAMPED not in read_json(target / _DESCRIPTION):
         return  # frames of versions up to 0.3 have no stamp, so the whole folder is kept under another name
     if foreign := next(foreign_files(target, _files_of_dataset(target)), None):
         raise DataError(
-            f'{target} is not replaced, because {foreign} was added or edited after the dataset was written. Move that '
-            'file away, or choose a different target.'
+            f'{target} cannot be overwritten because {foreign} was added or edited after the dataset was created. '
+            'Move that file out of the dataset, or choose a different output path.'
         )
 
 
@@ -392,7 +393,7 @@ def _digest(path: Path) -> str:
 
 
 def adopt_begun(target: Path) -> None:
-    """Migrate an unfinished dataset from version 0.1, which used a different temporary name and an inner lock file."""
+    """Migrate an unfinished dataset from version 0.1 by renaming its temporary folder and removing its lock file."""
     partial, former = partial_path(target), target.with_name(f'.{target.stem}.partial{target.suffix}')
     if (former / _DESCRIPTION).is_file() and not partial.exists():
         former.rename(partial)
@@ -400,13 +401,13 @@ def adopt_begun(target: Path) -> None:
 
 
 def has_ascii_names(root: Path) -> bool:
-    """Return True if a finished or unfinished dataset comes from a version that allowed only ASCII clip names."""
+    """Return True if a dataset, finished or not, was created by an older version that allowed only ASCII clip names."""
     path = root / _DESCRIPTION
     return path.is_file() and _ANY_SCRIPT not in read_json(path)
 
 
 def read_warnings(root: Path) -> list[str]:
-    """Return a dataset's saved warnings about incomplete sources. Datasets from other tools have none."""
+    """Return the warnings about incomplete source files saved with a dataset, or an empty list if there are none."""
     path = root / _DESCRIPTION
     return list(read_json(path).get(_WARNINGS, ())) if path.is_file() else []
 

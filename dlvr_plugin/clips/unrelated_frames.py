@@ -1,4 +1,4 @@
-"""Recognizes a folder of unrelated images that would be mistaken for a clip."""
+"""A heuristic for detecting folders of unrelated images that would be mistaken for video clips."""
 
 from itertools import pairwise
 
@@ -13,7 +13,7 @@ _LEAST_CORRELATION = 0.4  # of the thumbnails of consecutive frames
 
 
 def describe_unrelated(store: ClipStore, clip: Clip) -> str | None:
-    """Return a warning if the first frames of a clip do not resemble each other, else None."""
+    """Return a warning message if the first frames of a clip look like unrelated images, or None otherwise."""
     try:
         frames = [store.read(clip, index) for index in range(min(len(clip.frames), _NUM_FRAMES))]
     except DataError:  # reported by the code that reads all frames

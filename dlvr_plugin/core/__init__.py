@@ -1,1 +1,1 @@
-"""Shared utilities for errors, files, logging, random states and workers. They depend on no other subpackage."""
+"""Shared utilities for errors, files, logging, random states and workers, independent of all other subpackages."""

@@ -1,6 +1,6 @@
-"""Access to the parts of BasicSR that forks delete or change.
+"""A compatibility layer for BasicSR APIs that some forks remove or modify.
 
-Modules that must import in any fork use these functions instead of importing BasicSR's classes directly.
+Modules that must be importable with any fork use these functions instead of importing BasicSR's classes directly.
 """
 
 import functools
@@ -15,11 +15,11 @@ from dlvr_plugin.core.errors import UserError
 
 
 class MissingInBasicSRError(UserError, ImportError):
-    """A feature needs a class or function that the imported BasicSR does not have."""
+    """Raised when a feature requires a class or function that is missing from the installed BasicSR."""
 
 
 class Missing:
-    """Base class of the placeholders for missing BasicSR names. Instantiating a placeholder raises an error."""
+    """Base class for placeholders that stand in for missing BasicSR classes. Instantiating one raises an error."""
 
     missing_name: ClassVar[str]
 

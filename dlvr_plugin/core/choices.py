@@ -1,4 +1,4 @@
-"""The allowed values of arguments and options. This module is cheap to import, so help pages can use it."""
+"""Valid choices for arguments and options. This module imports quickly, so it can be used to build ``--help``."""
 
 from typing import Literal
 

@@ -1,4 +1,4 @@
-"""Exit codes, error reporting and the subprocess environment that all commands share.
+"""Exit codes, error reporting and subprocess environment setup shared by all commands.
 
 User errors are reported as short messages. Bugs are reported with a traceback.
 """
@@ -23,7 +23,8 @@ _INSTALLED = ('site-packages', 'dist-packages')  # already on sys.path, after th
 def environment_for_commands(root: Path) -> dict[str, str]:
     """Return environment variables that make a subprocess import this package and write its results under ``root``.
 
-    Without them, Python searches the current folder first. Python 3.10 does so even with these variables.
+    The variables also keep a copy of the package in the current folder from taking precedence. This does not work on
+    Python 3.10, which does not support ``PYTHONSAFEPATH``.
     """
     paths = [str(AROUND_PACKAGE)] if AROUND_PACKAGE.name not in _INSTALLED else []
     if before := os.environ.get('PYTHONPATH'):

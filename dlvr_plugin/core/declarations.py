@@ -1,4 +1,4 @@
-"""Annotation markers for declaring options and arguments, and the validation derived from them.
+"""``Annotated`` markers for declaring options and arguments, and functions that validate values against them.
 
 A dataclass field or constructor argument is declared once, by its annotation, its default and its docstring entry.
 Constraints are part of the annotation: ``delta: Annotated[float, Range(above=0)] = 0.01``. The declarations are used
@@ -29,7 +29,7 @@ class _GroupedMetadata:
 
 @dataclass(frozen=True)
 class Range(_GroupedMetadata):
-    """The allowed range of a numeric argument. ``minimum`` and ``maximum`` are inclusive, the others exclusive."""
+    """The valid range of a number. ``minimum`` and ``maximum`` are inclusive, and the other bounds are exclusive."""
 
     minimum: float | None = None
     above: float | None = None
@@ -45,7 +45,7 @@ class Range(_GroupedMetadata):
 
     @property
     def words(self) -> str:
-        """The range as a phrase that follows the type name, such as ``' of at least 1 and at most 9'``."""
+        """A description of the range to append to the type name, such as ``' of at least 1 and at most 9'``."""
         named = {'of at least': self.minimum, 'above': self.above, 'of at most': self.maximum, 'below': self.below}
         phrase = ' and'.join(f' {words} {limit}' for words, limit in named.items() if limit is not None)
         return phrase.replace(' and of ', ' and ')
@@ -72,7 +72,7 @@ class Length(_GroupedMetadata):
 
     @property
     def words(self) -> str:
-        """The constraint as a phrase that follows the type name."""
+        """A description of the minimum length to append to the type name in error messages."""
         return ' that is not empty' if self.minimum else ''
 
 
@@ -81,7 +81,7 @@ NOT_EMPTY = Length(minimum=1)  # for lists
 
 @dataclass(frozen=True)
 class Refused:
-    """Explains why a plausible value is not one of the supported choices."""
+    """Marks a specific option value as unsupported and provides the reason to show in the error message."""
 
     value: str
     reason: str  # why the value is not supported, and what to use instead
@@ -128,7 +128,7 @@ class NoOption:
 class OnResume:
     """Specifies what happens if a run is resumed with a different value for an option.
 
-    An option without this marker inherits the rule of its section. The top-level rule is 'applied'.
+    An option without this marker inherits the rule of its parent option. The top-level default is 'applied'.
 
     Attributes:
         rule: 'applied' uses the new value from the next iteration. 'refused' raises an error, because the training
@@ -163,7 +163,7 @@ class FieldsOf:
 
 @dataclass(frozen=True)
 class Built:
-    """Marks an option section from which a registered class is built, selected by the section's ``type`` key.
+    """Marks a nested option dict that is used to instantiate the registered class named by its ``type`` key.
 
     >>> def loss(network_t: Annotated[Mapping[str, Any], Built('network')]) -> None: ...
     """

@@ -23,7 +23,7 @@ def partial_path(target: Path) -> Path:
 
 
 def what_is_wrong_with(path: Path, *, wanted: str) -> str:
-    """Return the end of an error message for a path that is missing or has the wrong type.
+    """Return an error message fragment stating that a path does not exist or has the wrong file type.
 
     >>> what_is_wrong_with(Path('nowhere'), wanted='a folder')
     'does not exist.'
@@ -32,7 +32,7 @@ def what_is_wrong_with(path: Path, *, wanted: str) -> str:
 
 
 def free_name(path: Path, addition: str) -> Path:
-    """Return an unused path that has ``addition``, and if necessary a number, after the stem of ``path``."""
+    """Return an unused path by appending ``addition`` to the stem of ``path``, plus a counter if needed."""
     found, number = path.with_stem(path.stem + addition), 1
     while os.path.lexists(found):
         number += 1
@@ -43,7 +43,7 @@ def free_name(path: Path, addition: str) -> Path:
 def append_line(path: Path, line: str) -> None:
     """Append a line to a file, creating it if necessary. Links are not followed.
 
-    The line starts with a line break, in case a killed process left an incomplete line.
+    A newline is written first, in case a killed process left the last line incomplete.
     """
     flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND | getattr(os, 'O_NOFOLLOW', 0) | getattr(os, 'O_NONBLOCK', 0)
     with naming(path), os.fdopen(os.open(path, flags, 0o666), 'w', encoding='utf-8') as file:
@@ -81,7 +81,7 @@ def remove_made(folders: Sequence[Path]) -> None:
 
 @contextmanager
 def naming(path: Path) -> Iterator[None]:
-    """Re-raise an OSError with ``path`` as its file name, which would otherwise be missing or a temporary name.
+    """Re-raise any OSError with its file name set to ``path``, so that the message shows the real output path.
 
     >>> with naming(Path('table.md')):
     ...     raise OSError(28, 'No space left on device')
@@ -98,9 +98,10 @@ def naming(path: Path) -> Iterator[None]:
 
 
 def _open_partial(target: Path) -> BinaryIO:
-    """Create the temporary file for a target and open it for writing.
+    """Create and open the temporary file that is used to write ``target`` atomically.
 
-    A leftover from a killed process is removed first. Links are never followed, and no existing file is written to.
+    A stale temporary file from a killed process is removed first. The file is always newly created, and symbolic links
+    are never followed.
     """
     partial = partial_path(target)
     remove_own(partial)
@@ -164,7 +165,7 @@ def atomic_folder(target: Path) -> Iterator[Path]:
 
 
 def make_partial_folder(target: Path) -> Path:
-    """Create an empty temporary folder for a target. A link at that path is removed, not followed."""
+    """Create an empty temporary folder for writing ``target``. A symlink in its place is removed, not followed."""
     partial = partial_path(target)
     remove_own(partial)
     partial.mkdir(parents=True)

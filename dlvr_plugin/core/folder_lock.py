@@ -1,4 +1,4 @@
-"""Exclusive folder locks that the operating system releases when the holder exits, even if it is killed.
+"""Exclusive folder locks that are released automatically when the owning process exits or is killed.
 
 The lock is an ``flock`` on a file, so it also works across machines if the shared file system supports locking. Forked
 processes do not inherit it, so a worker that outlives a killed run does not block other runs.
@@ -30,7 +30,7 @@ _held: set[int] = set()  # file descriptors
 
 
 def _close_inherited_locks() -> None:
-    """Close the lock descriptors in a forked child, because any open copy would keep the lock held."""
+    """Close inherited lock file descriptors in a forked child, so that the child does not keep the locks held."""
     for descriptor in _held:
         os.close(descriptor)
     _held.clear()

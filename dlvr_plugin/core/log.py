@@ -81,7 +81,7 @@ class _BufferHandler(logging.handlers.MemoryHandler):
 
 
 def _without_file() -> logging.Logger:
-    """Return BasicSR's logger after removing its file and buffer handlers and adding the console filter."""
+    """Remove the file and buffer handlers from BasicSR's logger, add the console filter, and return the logger."""
     logger = get_root_logger()
     if get_dist_info()[0] != 0:  # BasicSR does this only on the first call, before the process group is initialized
         logger.setLevel(logging.ERROR)
@@ -95,6 +95,6 @@ def _without_file() -> logging.Logger:
 
 
 def _belongs_on_screen(record: logging.LogRecord) -> bool:
-    """Return True if a record should be printed to the console, which excludes DEBUG messages and network listings."""
+    """Return True if a log record should be printed to the console. DEBUG messages and network structures are not."""
     is_listing = record.funcName == 'print_network' and '\n' in record.getMessage()
     return record.levelno >= logging.INFO and not is_listing

@@ -1,8 +1,8 @@
-"""Write files to paths that the user chose, replacing only this program's own earlier output.
+"""Utilities for writing output files without overwriting files that the user created or edited.
 
-PNG, PDF and PyTorch files carry a stamp. Files of other formats are listed with their SHA-256 in ``.dlvr_outputs`` in
-the same folder, unless the caller can recognize them by their content. An output that the user has edited matches
-neither, so it counts as the user's file.
+Generated PNG, PDF and PyTorch files are recognized by an embedded checksum (see ``stamps``). For other formats, the
+SHA-256 is recorded in a ``.dlvr_outputs`` manifest in the same folder, unless the caller can recognize the file by its
+content. Editing a file invalidates its checksum, which protects it from being overwritten.
 """
 
 import hashlib
@@ -22,7 +22,7 @@ MANIFEST = '.dlvr_outputs'
 
 
 def is_own_output(path: Path) -> bool:
-    """Return True if ``write_outputs`` wrote a file and it has not changed since."""
+    """Return True if a file was written by ``write_outputs`` and has not been modified since."""
     if has_stamp(path):
         return True
     manifest = path.with_name(MANIFEST)
@@ -41,17 +41,17 @@ def has_manifest(folder: Path) -> bool:
 def check_output(
     path: Path, proof: Proof = is_own_output, *, force: bool = True, inputs: Iterable[Path | None] = ()
 ) -> None:
-    """Check that writing a file would not destroy an input or a file that this program did not write.
+    """Check that writing to a path would not overwrite an input or a file that this program did not create.
 
     Args:
-        path: The file to write.
-        proof: Recognizes the command's earlier output.
-        force: Allow replacing earlier output. Commands with a ``--force`` flag pass its value.
-        inputs: Files and folders that the command reads.
+        path: The output path.
+        proof: A predicate that returns True if an existing file was written by this command.
+        force: Whether previous output may be overwritten. Typically the value of the ``--force`` flag.
+        inputs: The input files and folders of the command.
 
     Raises:
-        InvalidValueError: The path is an input.
-        FileExistsError: The path is taken by a foreign file, or by earlier output and ``force`` is False.
+        InvalidValueError: The path is one of the inputs.
+        FileExistsError: The file exists and was not written by this command, or it exists and ``force`` is False.
     """
     if not os.path.lexists(path):
         return
@@ -63,28 +63,28 @@ def check_output(
 
 
 def check_not_input(path: Path, inputs: Iterable[Path | None]) -> None:
-    """Raise InvalidValueError if an output path is one of the inputs or contains one."""
+    """Raise InvalidValueError if an output path is an input path or a parent folder of an input path."""
     if (found := input_within(path, inputs)) is not None:
-        raise InvalidValueError(f'The output path {path} is or contains the input {found}. Choose a different path.')
+        raise InvalidValueError(f'The output path {path} would overwrite the input {found}. Choose a different path.')
 
 
 def check_outside(path: Path, folders: Iterable[Path | None]) -> None:
-    """Raise InvalidValueError if an output would replace a file in one of the folders that a command reads."""
+    """Raise InvalidValueError if an output would overwrite a file in one of the input folders."""
     for folder in folders:
         if folder is not None and path.exists() and input_within(folder, [path]) is not None:
             raise InvalidValueError(f'The output path {path} is part of the input {folder}. Choose a different path.')
 
 
 def foreign_file_error(path: Path) -> FileExistsError:
-    """Return the error for a path that must not be replaced. It does not suggest ``--force``, which would not help."""
+    """Return the error for an existing file that cannot be overwritten, even with ``--force``."""
     return FileExistsError(
-        f'{path} already exists and is not recognized as unmodified output of this command, so it is never replaced. '
-        'Choose a different output path, or move it away.'
+        f'{path} already exists and will not be overwritten, because it was modified or is not recognized as output '
+        'of this command. Move or rename it, or choose a different output path.'
     )
 
 
 def earlier_output_error(path: Path) -> FileExistsError:
-    """Return the error for earlier output that ``--force`` would replace."""
+    """Return the error for an existing output file that can be overwritten with ``--force``."""
     return FileExistsError(f'{path} already exists. Choose a different output path, or use --force to overwrite it.')
 
 
@@ -96,20 +96,20 @@ def write_outputs(
     keep_aside: bool = False,
     sync: bool = True,
 ) -> None:
-    """Write files atomically. If one of the paths cannot be replaced, nothing is written.
+    """Write files atomically. If any existing file is protected from overwriting, nothing is written.
 
-    A file that already has the new content is never a conflict, because nothing is lost.
+    An existing file with identical content is never treated as a conflict.
 
     Args:
-        contents: The bytes of each file.
-        proof: Also recognizes the command's output by its content.
-        listed: List files without a stamp in the manifest. Pass False if ``proof`` is sufficient.
+        contents: A mapping from output paths to file contents.
+        proof: An additional predicate that recognizes the command's previous output by its content.
+        listed: Record files without an embedded checksum in the manifest. Pass False if ``proof`` is sufficient.
         keep_aside: Rename a conflicting file to ``NAME_kept`` instead of raising an error. Use this only for default
-            paths inside the program's own folders, which can contain outputs of versions that recorded no proof.
+            paths in folders that the program manages, where outputs of older versions may have no checksum.
         sync: Flush the files to disk.
 
     Raises:
-        FileExistsError: A path is taken by a foreign or edited file.
+        FileExistsError: An existing file was not written by this program or has been edited.
         OSError: A file cannot be written.
     """
 
@@ -123,7 +123,7 @@ def write_outputs(
         raise foreign_file_error(conflicts[0])
     for path in conflicts:
         kept = path.rename(free_name(path, '_kept'))
-        get_root_logger().warning(f'{path} was edited or written by another program version. It is kept as {kept}.')
+        get_root_logger().warning(f'{path} was edited or created by another version, so it was renamed to {kept}.')
     for path, content in contents.items():
         if not path.parent.is_dir():
             raise FileNotFoundError(f'{path} cannot be written: the folder {path.parent} does not exist. Create it.')

@@ -1,4 +1,4 @@
-"""Detection of the running command, and process settings that apply only to this package's own commands."""
+"""Process-wide settings that apply only when this package is run as a command, not when it is used as a library."""
 
 import gc
 import os

@@ -29,7 +29,7 @@ def seed_cpu(*numbers: int) -> int:
 
 
 def shared_draws(*numbers: int) -> AbstractContextManager[None]:
-    """Return a context in which ``shared_generator`` is seeded from the given non-negative integers."""
+    """Return a context manager that seeds ``shared_generator`` from the given non-negative integers."""
     return sharing(torch.Generator().manual_seed(mix_seeds(*numbers)))
 
 

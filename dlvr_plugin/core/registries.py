@@ -14,7 +14,7 @@ _Registered = TypeVar('_Registered')
 
 
 class _PrivateRegistry:
-    """The part of BasicSR's ``Registry`` that the losses and networks use."""
+    """A minimal replacement for BasicSR's ``Registry``, for forks that do not provide one."""
 
     def __init__(self) -> None:
         self._obj_map: dict[str, Any] = {}
@@ -30,12 +30,12 @@ class _PrivateRegistry:
 
 
 def is_of_plugin(definition: Any) -> bool:
-    """Return True for a class or function that this package defines."""
+    """Return True if a class or function is defined in this package."""
     return str(getattr(definition, '__module__', '')).startswith('dlvr_plugin.')
 
 
 def register_in(registry: Any) -> Callable[[_Registered], _Registered]:
-    """Return a decorator that registers a class or function of the plugin, unless the fork has taken its name."""
+    """Return a decorator that registers a class or function, unless a BasicSR fork has already registered that name."""
 
     def register(definition: Any) -> Any:
         name = definition.__name__
@@ -49,7 +49,7 @@ def register_in(registry: Any) -> Callable[[_Registered], _Registered]:
 
 
 def _find(name: str) -> Any:
-    """Return a BasicSR registry, patched so that a later registration replaces the plugin's entry of the same name.
+    """Return a BasicSR registry, patched so that other projects can override the classes registered by the plugin.
 
     Projects that extend BasicSR, such as HAT, register their classes after the plugin has been loaded.
     """

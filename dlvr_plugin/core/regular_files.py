@@ -1,4 +1,4 @@
-"""Safe reading of input files, with checks of the file type and size, and errors that include the path.
+"""Utilities for reading input files safely, with file type and size checks and errors that include the path.
 
 Only regular files are accepted, because a FIFO can block forever and a device such as ``/dev/zero`` never ends. The
 checks use the open descriptor, because the path could be replaced between checking and opening.
@@ -128,7 +128,7 @@ def hash_open(file: BinaryIO) -> str:
 
 
 def check_name(path: str | Path) -> None:
-    """Raise DataError if a path is not valid UTF-8, because it could not be written to lists, tables or reports."""
+    """Raise DataError if a path is not valid UTF-8, since such paths cannot be written to meta files or reports."""
     try:
         os.fspath(path).encode()
     except UnicodeEncodeError as problem:

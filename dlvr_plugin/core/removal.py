@@ -1,4 +1,4 @@
-"""Safe deletion of this program's own files. All file deletion in the package goes through ``remove_own``."""
+"""Safe deletion of files created by this program. All file deletion in the package goes through ``remove_own``."""
 
 import contextlib
 import os
@@ -14,10 +14,10 @@ _JUNCTION = 0xA0000003  # IO_REPARSE_TAG_MOUNT_POINT
 
 
 def is_temporary(path: Path) -> bool:
-    """Return True if a path is, or is inside, ``.NAME.partial`` or ``.NAME.restoring``.
+    """Return True if a path or any of its parent folders is named ``.NAME.partial`` or ``.NAME.restoring``.
 
-    These names are reserved for work in progress. Links in the parent folders are resolved first, so a link with a
-    reserved name does not make the folder that it points to temporary.
+    These names are reserved for temporary files. Symbolic links in the parent folders are resolved first, so files that
+    are only reached through a link with a reserved name are not considered temporary.
 
     >>> is_temporary(Path('.clips.partial/a/0.png')), is_temporary(Path('clips/a/0.png'))
     (True, False)
@@ -26,7 +26,7 @@ def is_temporary(path: Path) -> bool:
 
 
 def remove_own(path: Path, proof: Proof = is_temporary) -> None:
-    """Delete a file, or the files in a folder, if ``proof`` shows that this program wrote them.
+    """Recursively delete the files at ``path`` that the predicate ``proof`` identifies as created by this program.
 
     All other files are preserved, together with the folders that contain them. Links are never followed. A missing
     path is ignored.
@@ -54,7 +54,7 @@ def foreign_files(path: Path, proof: Proof) -> Iterator[Path]:
 
 
 def input_within(path: Path, inputs: Iterable[Path | None]) -> Path | None:
-    """Return the first input that is ``path`` or is inside it, after resolving links, or None if there is none."""
+    """Return the first input that is located at or under ``path`` after resolving symbolic links, or None."""
     if not path.exists():
         return None
     for each in inputs:
@@ -66,7 +66,7 @@ def input_within(path: Path, inputs: Iterable[Path | None]) -> Path | None:
 
 
 def is_plain_file(path: Path) -> bool:
-    """Return True for a regular file that is not a link. This program never writes its outputs as links."""
+    """Return True if a path is a regular file and not a symbolic link. Outputs of this program are never links."""
     return path.is_file() and not path.is_symlink()
 
 

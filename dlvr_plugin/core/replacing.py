@@ -1,4 +1,4 @@
-"""Patching of BasicSR functions in every module that has imported them by name."""
+"""A helper for monkey-patching a BasicSR function in every module that has imported it by name."""
 
 import sys
 from collections.abc import Callable

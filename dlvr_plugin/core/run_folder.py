@@ -23,8 +23,8 @@ _ADVICE = 'Wait for that run to finish, stop it, or give this run a different na
 class RunFolder:
     """A context manager that locks the folder of a training or test run. Only rank 0 accesses the file system.
 
-    After ``take``, ``goes_on`` is True if the run reuses an existing folder. The TensorBoard folder is reused or
-    archived together with the run folder.
+    After ``take`` is called, the ``goes_on`` attribute indicates whether an existing folder was reused. The TensorBoard
+    folder is reused or archived together with the run folder.
 
     Raises:
         InUseError: Another run is using the folder.

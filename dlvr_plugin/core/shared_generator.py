@@ -1,4 +1,4 @@
-"""The random generator that all batches and processes of one iteration share."""
+"""A random generator that is shared by all micro-batches and ranks within a training iteration."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -10,7 +10,7 @@ _shared: list[torch.Generator] = []
 
 @contextmanager
 def sharing(generator: torch.Generator) -> Iterator[None]:
-    """Make ``shared_generator`` return a generator inside the context."""
+    """Set the generator that ``shared_generator`` returns for the duration of the context."""
     _shared.append(generator)
     try:
         yield
@@ -19,5 +19,5 @@ def sharing(generator: torch.Generator) -> Iterator[None]:
 
 
 def shared_generator() -> torch.Generator | None:
-    """Return the generator for random choices that apply to a whole global batch, or None outside ``sharing``."""
+    """Return the random generator shared across the global batch, or None if no ``sharing`` context is active."""
     return _shared[-1] if _shared else None

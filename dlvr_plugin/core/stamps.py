@@ -1,6 +1,6 @@
-"""Stamps that prove that this program wrote a PNG, PDF or PyTorch file, and that it has not been edited since.
+"""Embedded checksums ("stamps") that identify PNG, PDF and PyTorch files as unmodified output of this program.
 
-A stamp is a digest of the rest of the file. It is stored where readers of the format expect comments.
+A stamp is a hash of the rest of the file. It is stored in a comment field, so other software can still read the file.
 """
 
 import hashlib
@@ -24,7 +24,7 @@ def png_chunk(kind: bytes, content: bytes) -> bytes:
 
 
 def stamp(content: bytes, suffix: str) -> bytes:
-    """Return the content of a file with a stamp, or unchanged if the suffix is not in ``STAMPED_SUFFIXES``."""
+    """Embed a checksum in a file's content. Formats that are not in ``STAMPED_SUFFIXES`` are returned unchanged."""
     suffix = suffix.lower()
     if suffix not in STAMPED_SUFFIXES:
         return content
@@ -34,7 +34,7 @@ def stamp(content: bytes, suffix: str) -> bytes:
 
 
 def has_stamp(path: Path) -> bool:
-    """Return True if a file has a stamp that matches its content. Files without a stamp are not read in full."""
+    """Return True if a file has a valid embedded checksum. The whole file is read only if a checksum is present."""
     suffix = path.suffix.lower()
     if suffix not in STAMPED_SUFFIXES or not is_plain_file(path):
         return False
@@ -53,7 +53,7 @@ def _stamp_of(content: bytes) -> bytes:
 
 
 def _substitution(text: bytes, suffix: str) -> tuple[bytes, bytes]:
-    """Return the bytes that a stamp replaces in a format, and the bytes that replace them."""
+    """Return the pair of byte strings (old, new) whose substitution embeds ``text`` in a file of the given format."""
     if suffix == '.png':
         return b'', png_chunk(b'tEXt', b'Generator\0' + text)
     if suffix == '.pdf':  # after the cross-reference table, so that no offset changes

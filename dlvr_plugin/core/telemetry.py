@@ -1,4 +1,4 @@
-"""Opt-out from the telemetry of third-party dependencies."""
+"""Disables telemetry in third-party dependencies."""
 
 import os
 

@@ -39,7 +39,7 @@ _LIST_TYPES = (list, tuple, Sequence)
 
 
 class MismatchError(Exception):
-    """A value does not match its annotation.
+    """Raised when a value does not match its type annotation.
 
     ``rest`` is the message without the leading "expected". ``place`` is the index path of the value in nested lists.
     ``is_of_type`` is True if the type is correct and only the value is invalid.
@@ -262,7 +262,7 @@ def _hint(value: Any, annotation: Any) -> str:
 
 
 def _leaves_of(annotation: Any) -> Any:
-    """Yield the plain types and choices of an annotation, and its markers."""
+    """Recursively flatten ``Union`` and ``Annotated`` types, yielding their member types and metadata."""
     if get_origin(annotation) in (Union, types.UnionType, Annotated):
         for each in get_args(annotation):
             yield from _leaves_of(each)

@@ -26,7 +26,7 @@ _MOST_FRAMES = 8  # the maximum number of traceback frames to show
 
 
 class UserModuleError(UserError, ImportError):
-    """A user module does not exist or cannot be imported."""
+    """Raised when a user module does not exist or cannot be imported."""
 
 
 def add_import_flag(parser: argparse.ArgumentParser) -> None:

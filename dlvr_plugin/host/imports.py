@@ -1,4 +1,4 @@
-"""Provides names that have moved, so that BasicSR and the projects built on it still import.
+"""Compatibility shims for moved modules and functions, so that BasicSR and its derived projects remain importable.
 
 ``basicsr.data.degradations`` imports a module that torchvision 0.17 removed.
 """

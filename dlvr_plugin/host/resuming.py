@@ -14,9 +14,10 @@ VideoRecurrentModel = from_basicsr('models.video_recurrent_model', 'VideoRecurre
 
 
 def _keep_frozen(last_iter: str, is_frozen: Callable[[str], bool]) -> Callable[[Callable[..., Any]], Any]:
-    """Return a patch builder that freezes, after resuming, the parameters that the model freezes in iteration 1.
+    """Return a decorator for ``optimize_parameters`` that freezes parameters again after training is resumed.
 
-    ``last_iter`` is the name of the model attribute that specifies the iteration at which they are unfrozen.
+    BasicSR freezes them only in iteration 1. ``is_frozen`` selects the parameters by name, and ``last_iter`` is the
+    name of the model attribute that stores the iteration at which they are unfrozen.
     """
 
     def build(host_optimize_parameters: Callable[..., Any]) -> Callable[..., Any]:

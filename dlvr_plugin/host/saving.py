@@ -52,7 +52,7 @@ def save_network(
 def save_training_state(self: BaseModel, epoch: int, current_iter: int) -> None:
     """Save the training state in BasicSR's format, plus the names and hashes of the matching network files.
 
-    If the training loop has set ``run_state`` on the model, its return value is also saved.
+    If the training loop has attached a ``run_state`` callback to the model, its return value is also saved.
     """
     if current_iter == -1:
         return
@@ -76,8 +76,8 @@ def load_network(
 ) -> None:
     """Load the weights of a network as BasicSR does, but report a mismatch with a short error message.
 
-    Like validation, a test uses the EMA weights unless ``path.param_key_g`` is set. If the file has no EMA weights, the
-    EMA network is initialized with the same weights as the generator.
+    Testing uses the EMA weights, as validation does, unless ``path.param_key_g`` is set. If the file has no EMA
+    weights, the EMA network is initialized with the same weights as the generator.
 
     Raises:
         CheckpointError: The file cannot be read, does not have the key, or contains a different network.

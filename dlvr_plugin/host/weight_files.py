@@ -63,7 +63,7 @@ def _load_vgg_by_reader(host_init: Function, self: nn.Module, *args: Any, **kwar
 
 @contextmanager
 def _vgg_from_reader(name: str) -> Iterator[None]:
-    """Make ``vgg_arch`` build VGG with safely loaded weights, from its local file or else the published weights."""
+    """Patch ``vgg_arch`` to load VGG weights safely, from BasicSR's local file if present or else from torchvision."""
     path, models = vgg_arch.VGG_PRETRAIN_PATH, vgg_arch.vgg
 
     def build(*, pretrained: bool) -> nn.Module:
@@ -72,7 +72,7 @@ def _vgg_from_reader(name: str) -> Iterator[None]:
         if Path(path).exists():
             found = read_file(path, url)
             if not found.is_published:
-                get_root_logger().warning(f'The {name} weights are not the published weights: {found.origin}.')
+                get_root_logger().warning(f'The {name} weights differ from the published weights: {found.origin}.')
         else:
             found = NamedWeights(read_published(url), url, True)
         features = net.get_submodule('features')  # the classifier is not used

@@ -129,7 +129,9 @@ class _Geometry(NamedTuple):
 
 
 class _SampledConv(torch.autograd.Function):
-    """Deformable convolution with output (B, groups, Cout / groups, N). The backward pass resamples to save memory.
+    """Autograd function for deformable convolution that saves memory by recomputing the samples in the backward pass.
+
+    The output has shape (B, groups, Cout / groups, N). The input shapes are:
 
     x       (B * G, C / G, H, W)            mask    (B * G, 1, K * Ho, Wo)
     offset  (B * G, K, 2, Ho, Wo)           weight  (groups, Cout / groups, C / groups * K)
@@ -166,7 +168,10 @@ def _convolve(x: Tensor, offset: Tensor, mask: Tensor, weight: Tensor, geometry:
 
 
 def _chunks(geometry: _Geometry, *tensors: Tensor) -> Iterator[tuple[Tensor, ...]]:
-    """Split the tensors into chunks that fit the memory budget. Their first axis is a multiple of the batch size."""
+    """Split the tensors along the batch dimension into chunks that fit the memory budget.
+
+    The size of each tensor's first dimension must be a multiple of the batch size.
+    """
     x, offset = tensors[:2]
     per_sample = offset.numel() // 2 * x.shape[1] // geometry.batch
     size = max(1, _CHUNK_ELEMENTS // max(1, per_sample))
@@ -192,7 +197,11 @@ def _columns(samples: Tensor, weight: Tensor, geometry: _Geometry) -> Tensor:
 
 
 def _sample(x: Tensor, offset: Tensor, geometry: _Geometry) -> tuple[Tensor, Tensor]:
-    """Return the positions (B * G, K * Ho, Wo, 2) for ``F.grid_sample``, and the samples (B * G, C / G, K * Ho, Wo)."""
+    """Bilinearly sample the input features at the deformed kernel positions.
+
+    Returns:
+        The sampling grid (B * G, K * Ho, Wo, 2) and the sampled features (B * G, C / G, K * Ho, Wo).
+    """
     offset = offset.to(torch.promote_types(offset.dtype, torch.float32))
     down, right = (
         (offset[:, :, axis] * _pixel(x, axis)).add_(_positions(x, offset, geometry, axis)) for axis in (0, 1)
@@ -203,7 +212,10 @@ def _sample(x: Tensor, offset: Tensor, geometry: _Geometry) -> tuple[Tensor, Ten
 
 
 def _positions(x: Tensor, offset: Tensor, geometry: _Geometry, axis: int) -> Tensor:
-    """Return the base sampling coordinates along an axis, (K, Ho, 1) or (K, 1, Wo). The image spans [-1, 1]."""
+    """Return the sampling coordinates along an axis before offsets are added, normalized to [-1, 1].
+
+    The shape is (K, Ho, 1) for the vertical axis and (K, 1, Wo) for the horizontal axis.
+    """
     taps, outputs = (
         torch.arange(length, device=offset.device, dtype=offset.dtype)
         for length in (geometry.kernel[axis], offset.shape[3 + axis])

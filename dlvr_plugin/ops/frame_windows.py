@@ -1,4 +1,4 @@
-"""The frame indices of a sliding window, padded at the ends of a clip."""
+"""Frame index computation for sliding windows, with padding at the start and end of a clip."""
 
 from typing import Literal
 

@@ -38,9 +38,10 @@ def bicubic_downsample(frames: Tensor, scale: int = 4) -> Tensor:
 
 @functools.lru_cache
 def bicubic_kernel(scale: int) -> tuple[Tensor, int]:
-    """Return MATLAB's bicubic downsampling kernel (4 * scale,) and the input index of its first tap.
+    """Return MATLAB's bicubic downsampling kernel (4 * scale,) and its offset in the input.
 
-    The index applies to the first output pixel and increases by ``scale`` for each subsequent pixel.
+    The offset is the index of the first input pixel that contributes to the first output pixel. The kernel moves by
+    ``scale`` input pixels for each subsequent output pixel.
     """
     # Output pixel i is centered on input position scale * (i + 0.5) - 0.5, because pixels are treated as squares.
     center = (scale - 1) / 2
@@ -87,8 +88,8 @@ def check_sides(frames: Tensor, scale: int, minimum: int) -> None:
 def decimate(frames: Tensor, kernel: Tensor, *, first: int, scale: int, repeat_border: bool) -> Tensor:
     """Filter the rows and columns of frames (..., H, W) with a kernel (K,) and keep every ``scale``-th pixel.
 
-    The first tap is at pixel ``first`` (0 or negative). Borders are mirrored, including the border pixel itself if
-    ``repeat_border`` is True.
+    For the first output pixel, the kernel starts at input index ``first`` (0 or negative). Borders are padded by
+    reflection, which repeats the border pixel if ``repeat_border`` is True.
     """
     height, width = frames.shape[-2:]
     planes = frames.reshape(-1, height, width)
@@ -119,7 +120,7 @@ class _Decimation:
     length: int
 
     def __call__(self, matrix: Tensor, out: Tensor, *, num_grouped: int) -> None:
-        """Fill ``out`` (n / scale, m) from a matrix (n, m)."""
+        """Filter and downsample the rows of ``matrix`` (n, m), and write the result to ``out`` (n / scale, m)."""
         weights = _weights(self, matrix.dtype, matrix.device)
         taps, step = len(self.kernel), num_grouped * self.scale
         head = math.ceil(-self.first / self.scale)  # output rows affected by the first border

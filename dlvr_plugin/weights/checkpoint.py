@@ -86,9 +86,10 @@ def read_checkpoint(path: str | Path) -> dict[str, Any]:
 
 
 def is_own_weight_file(path: Path) -> bool:
-    """Return True for a checkpoint that ``dlvr blend`` or ``dlvr convert`` could have written.
+    """Return True if a checkpoint appears to have been written by ``dlvr blend`` or ``dlvr convert``.
 
-    Versions up to 0.3 wrote no stamp. Their files are recognized by the description, which contains the version.
+    Such files have an embedded checksum. Files from version 0.3 and earlier do not, and are recognized by the version
+    number in their metadata.
     """
     if has_stamp(path):
         return True
@@ -341,30 +342,30 @@ def description_in(content: Mapping[str, Any], path: str | Path) -> dict[str, An
 def check_archive(file: BinaryIO, path: Path) -> BinaryIO:
     """Validate the zip archive of a checkpoint and return a file that ``torch.load`` can read.
 
-    PyTorch checks neither the checksums nor the unpacked size, so a small file could take any amount of memory. An
-    archive that was zipped again is accepted if it unpacks to at most 64 MiB or 20 times its size.
+    PyTorch verifies neither the checksums nor the uncompressed size, so a small file could exhaust the available
+    memory. A recompressed archive is accepted if it expands to at most 64 MiB or 20 times its compressed size.
 
     Raises:
-        CheckpointError: The archive has encrypted, overlapping or too many members, or exceeds the size limit.
+        CheckpointError: The archive has encrypted, overlapping or too many entries, or exceeds the size limit.
         zipfile.BadZipFile: The archive is corrupt.
     """
     with zipfile.ZipFile(file) as archive:
         members = archive.infolist()
         if len(members) > _MAX_MEMBERS:
             raise CheckpointError(
-                f'{path} is not a checkpoint: the archive has {len(members)} members, but the limit is {_MAX_MEMBERS}.'
+                f'{path} is not a checkpoint: the archive has {len(members)} entries, but the limit is {_MAX_MEMBERS}.'
             )
         _check_compression(members, file.seek(0, io.SEEK_END), path)
         end = 0
         for member in sorted(members, key=lambda member: member.header_offset):
             if member.header_offset < end:
                 raise CheckpointError(
-                    f'{path} is not a valid PyTorch checkpoint: the archive member {member.filename!r:.60} overlaps '
-                    'another member. Nothing was unpacked.'
+                    f'{path} is not a valid PyTorch checkpoint: the zip entry {member.filename!r:.60} overlaps '
+                    'another entry. Nothing was extracted.'
                 )
             end = member.header_offset + _local_size(file, member)
         if end > archive.start_dir:
-            raise zipfile.BadZipFile('a member extends into the central directory')
+            raise zipfile.BadZipFile('a zip entry overlaps the central directory')
         if any(member.compress_type != zipfile.ZIP_STORED for member in members):
             return _repacked(archive, path)
         archive.filelist = [member for member in members if member.CRC]  # all 0 if saved with checksums disabled
@@ -374,13 +375,13 @@ def check_archive(file: BinaryIO, path: Path) -> BinaryIO:
 
 
 def _check_compression(members: list[zipfile.ZipInfo], size: int, path: Path) -> None:
-    advice = 'Nothing was unpacked. If you trust the file, load it with torch.load and save it with torch.save.'
+    advice = 'Nothing was extracted. If you trust the file, load it with torch.load and save it with torch.save.'
     for member in members:
         is_stored = member.compress_type == zipfile.ZIP_STORED and member.compress_size == member.file_size
         if not (is_stored or member.compress_type == zipfile.ZIP_DEFLATED) or member.flag_bits & _IS_ENCRYPTED:
             raise CheckpointError(
-                f'{path}: the archive member {member.filename!r:.60} is encrypted or uses an unsupported compression '
-                'method. Nothing was unpacked. Use the original file, or zip it with the default Deflate method.'
+                f'{path}: the zip entry {member.filename!r:.60} is encrypted or uses an unsupported compression '
+                'method. Nothing was extracted. Use the original file, or zip it with the default Deflate method.'
             )
     unpacked, limit = sum(member.file_size for member in members), max(_ALWAYS_UNPACKED, _MAX_COMPRESSION_RATIO * size)
     if unpacked > limit:
@@ -388,7 +389,7 @@ def _check_compression(members: list[zipfile.ZipInfo], size: int, path: Path) ->
 
 
 def _repacked(archive: zipfile.ZipFile, path: Path) -> BinaryIO:
-    """Return the archive as PyTorch writes it, without the folder entries and metadata that zip programs add."""
+    """Repack a zip archive in PyTorch's layout, dropping the directory entries and metadata added by zip tools."""
     names = [name for name in archive.namelist() if not name.endswith('/') and not name.startswith('__MACOSX/')]
     root = next((name.removesuffix('data.pkl') for name in names if name.rpartition('/')[2] == 'data.pkl'), None)
     if root is None:
@@ -405,10 +406,10 @@ def _repacked(archive: zipfile.ZipFile, path: Path) -> BinaryIO:
 
 
 def _local_size(file: BinaryIO, member: zipfile.ZipInfo) -> int:
-    """Return the size of a zip member in bytes, including its local header."""
+    """Return the size of a zip entry in bytes, including its local header."""
     file.seek(member.header_offset)
     header = file.read(_LOCAL_HEADER.size)
     if len(header) < _LOCAL_HEADER.size or not header.startswith(b'PK\3\4'):
-        raise zipfile.BadZipFile('a member is missing its local header')
+        raise zipfile.BadZipFile('a zip entry is missing its local header')
     _, name_length, extra_length = _LOCAL_HEADER.unpack(header)
     return _LOCAL_HEADER.size + int(name_length) + int(extra_length) + member.compress_size

@@ -1,4 +1,4 @@
-"""Loading of the LPIPS network, with verification of where its weights come from."""
+"""Utilities for loading the LPIPS network and verifying its pretrained weights."""
 
 import hashlib
 import inspect
@@ -90,7 +90,7 @@ def load_lpips_network(
 
 
 def missing_lpips_weights(net: LpipsNet = 'alex') -> str | None:
-    """Return a message about the download that a backbone requires, or None if its weights are already cached."""
+    """Return a notice that the backbone weights need to be downloaded, or None if they are already cached."""
     return missing_published(_BACKBONES[net].url, 'LPIPS') if net in LPIPS_NETS else None
 
 

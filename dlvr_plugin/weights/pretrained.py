@@ -1,4 +1,4 @@
-"""Download, hash verification and safe loading of pretrained image networks in the torch.hub cache."""
+"""Utilities for downloading, verifying and safely loading pretrained weights through the torch.hub cache."""
 
 import socket
 from collections.abc import Callable, Iterator, Mapping
@@ -32,7 +32,7 @@ def cached_path(url: str) -> Path:
 
 
 def published_digest(url: str) -> str:
-    """Return the SHA-256 of a published file if it is known, or else the eight-digit prefix in its file name.
+    """Return the expected SHA-256 for a weights URL. If the full hash is unknown, use the prefix in the file name.
 
     >>> published_digest('https://download.pytorch.org/models/vgg19-dcbb9e9d.pth')
     'dcbb9e9d'
@@ -148,7 +148,7 @@ def load_weights(
 
 
 def missing_published(url: str, label: str) -> str | None:
-    """Return a message about the download that a network requires, or None if its weights are already cached."""
+    """Return a notice that the pretrained weights need to be downloaded, or None if they are already cached."""
     cached = cached_path(url)
     if cached.exists():
         return None

@@ -32,7 +32,7 @@ _TYPES = {1: '<f4', 2: '<f8', 19: '<f2'}  # NumPy dtype for each TensorFlow Data
 
 
 class _FormatError(Exception):
-    """The data does not conform to the checkpoint format."""
+    """Raised when the data does not conform to the TensorFlow checkpoint format."""
 
 
 class _Entry(NamedTuple):
@@ -67,7 +67,7 @@ def read_tensorflow_checkpoint(path: str | Path, *, wanted: Callable[[str], bool
     with open_regular(data_path, error=CheckpointError) as file, _wrap_read_errors(data_path):
         file_size = file.seek(0, 2)
         if sum(entry.size for entry in entries.values()) > file_size:
-            raise _FormatError(f'the file has {file_size} bytes, fewer than its variables require')
+            raise _FormatError(f'the data file is too small to contain all variables ({file_size} bytes)')
         for name, entry in entries.items():
             if entry.offset + entry.size > file_size:
                 raise _FormatError(f'the variable {name} extends past the end of the file')

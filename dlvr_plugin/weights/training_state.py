@@ -1,4 +1,4 @@
-"""Listing, pruning and resuming from training states (``<iter>.state``) and their network checkpoints."""
+"""Utilities for listing, pruning and loading training states (``<iter>.state``) and their network checkpoints."""
 
 import re
 from collections.abc import Callable
@@ -49,20 +49,23 @@ def best_metrics_of(model: Any) -> dict[str, dict[str, dict[str, Any]]]:
 
 
 def add_validation(opt: dict[str, Any], model: Any, iteration: int) -> None:
-    """Mark the training state of an iteration as validated and update its best metrics. Other entries are unchanged."""
+    """Update a saved training state to record the best metrics and that validation has run for this iteration."""
     path = Path(opt['path']['training_states']) / f'{iteration}.state'
     found = {'best_metric_results': best_metrics_of(model), 'validated': iteration}
     write_checkpoint(path, {**read_checkpoint(path), **found})
 
 
 def remove_state(opt: dict[str, Any], iteration: int) -> None:
-    """Delete the checkpoint of an iteration. The state is deleted first so that it never outlives its networks."""
+    """Delete the training state and the network checkpoints of an iteration.
+
+    The state is deleted first, so that an interruption cannot leave a state that refers to missing checkpoints.
+    """
     remove_own(Path(opt['path']['training_states']) / f'{iteration}.state', is_plain_file)
     _remove_networks(opt, lambda each: each == iteration)
 
 
 def advise_new_run(file: Path, iteration: int) -> str:
-    """Return advice on starting a new run from a state's weights, for errors about a run that cannot be resumed."""
+    """Return an error message hint on how to start a new run from the saved weights if resuming is not possible."""
     weights = file.resolve().parent.with_name('models') / f'net_g_{iteration}.pth'
     return (
         'start a new run from the compatible weights: choose a new name, omit --auto_resume and path.resume_state, '
@@ -95,7 +98,7 @@ def read_complete_state(path: Path, models: Path) -> dict[str, Any]:
 def load_resume_state(
     opt: dict[str, Any], check: Callable[[dict[str, Any], Path], None] | None = None
 ) -> dict[str, Any] | None:
-    """Load the training state to resume from onto the CPU, and point the options at its network checkpoints.
+    """Load the training state for resuming onto the CPU, and update the checkpoint paths in the options.
 
     With ``auto_resume``, the newest complete state of this experiment is used, and its ``left_out`` entry lists log
     messages about newer, incomplete states. Otherwise, or if the experiment has no state yet, ``path.resume_state`` is
@@ -137,16 +140,20 @@ def load_resume_state(
 
 
 def _networks_of(file: Path, opt: dict[str, Any]) -> Path:
-    """Return the folder with a state's network checkpoints. For another experiment, it is next to the state folder."""
+    """Return the ``models`` folder that contains the network checkpoints saved with a training state.
+
+    If the state belongs to another experiment, this is that experiment's ``models`` folder.
+    """
     own, sibling = Path(opt['path']['models']), file.resolve().parent.with_name('models')
     is_other_run = file.parent != Path(opt['path']['training_states']) and any(sibling.glob(f'net_*_{file.stem}.pth'))
     return sibling if is_other_run else own
 
 
 def _check_nothing_is_overwritten(folder: Path, file: Path, iteration: int) -> None:
-    """Raise an error if resuming from this state would overwrite existing checkpoints.
+    """Raise an error if resuming from this training state would overwrite existing checkpoints.
 
-    Resuming from one of the run's own states overwrites only later states. A state from another run may overwrite any.
+    If the state belongs to the current run, only later checkpoints are at risk. If it comes from another run, all
+    checkpoints of the current run are at risk.
     """
     is_own = file.resolve().parent == folder.resolve()
     others = [path for path in states_in(folder) if not is_own or int(path.stem) > iteration]
@@ -177,5 +184,5 @@ def _newest_complete(opt: dict[str, Any]) -> dict[str, Any] | None:
 
 
 def learned_losses_of(model: Any) -> dict[str, Any]:
-    """Return a model's self-training losses, keyed by attribute name. Their state is needed to resume training."""
+    """Return the model's trainable loss modules, keyed by attribute name. Their state is needed to resume training."""
     return {name: each for name, each in vars(model).items() if getattr(type(each), 'trains_itself', False)}

@@ -67,7 +67,7 @@ def test_unexpected_error_prints_traceback_to_console_and_log(kind, tmp_path, ca
         assert 'shapes do not fit' in text
 
 
-def test_errors_are_shown_if_logger_is_first_used_with_stderr_muted(monkeypatch, capsys):
+def test_errors_are_printed_if_logger_was_created_with_stderr_redirected(monkeypatch, capsys):
     """BasicSR's logger binds to stderr on first use, which can happen while a class is built with stderr muted."""
     monkeypatch.setattr(basicsr_logger, 'initialized_logger', {})
     monkeypatch.setattr(logging.getLogger('basicsr'), 'handlers', [])
@@ -90,7 +90,7 @@ def test_exit_codes_for_signals_and_return_values():
 
 @pytest.mark.skipif(sys.version_info < (3, 11), reason='Python 3.10 always searches the current folder first')
 @pytest.mark.parametrize('path', [None, 'mine'])
-def test_subprocess_imports_this_package_from_inside_another_checkout(tmp_path, monkeypatch, path):
+def test_subprocess_ignores_package_copy_in_working_directory(tmp_path, monkeypatch, path):
     if path is None:
         monkeypatch.delenv('PYTHONPATH', raising=False)
     else:
@@ -118,7 +118,7 @@ def test_subprocess_environment_sets_project_root(tmp_path, monkeypatch):
     assert project_root() == tmp_path
 
 
-def test_missing_path_suggests_match_under_project_root(tmp_path, monkeypatch):
+def test_missing_path_hint_suggests_existing_path_under_project_root(tmp_path, monkeypatch):
     (tmp_path / 'root/experiments').mkdir(parents=True)
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path / 'root'))
     monkeypatch.chdir(tmp_path)

@@ -62,7 +62,7 @@ def test_reading_a_sample_does_not_seed_the_gpu(gpu_seeds):
     assert gpu_seeds == [mix_seeds(1, 2)]
 
 
-def test_shared_draws_are_independent_of_global_random_state():
+def test_shared_generator_is_independent_of_global_random_state():
     assert shared_generator() is None
     draws = []
     for place, numbers in enumerate([(1, 2), (1, 2), (1, 3)]):

@@ -59,7 +59,7 @@ def test_remove_own_deletes_temporary_files_without_following_links(tmp_path):
         ('.pth', lambda: checkpoint_bytes({'weight': torch.ones(3)})),
     ],
 )
-def test_stamp_is_invalidated_by_an_edit(tmp_path, suffix, make):
+def test_editing_a_file_invalidates_its_embedded_checksum(tmp_path, suffix, make):
     path, content = tmp_path / f'file{suffix}', make()
     path.write_bytes(content)
     assert not has_stamp(path)
@@ -71,7 +71,7 @@ def test_stamp_is_invalidated_by_an_edit(tmp_path, suffix, make):
     assert not has_stamp(path)
 
 
-def test_stamped_files_are_valid_for_other_readers():
+def test_files_with_embedded_checksum_remain_readable():
     with Image.open(io.BytesIO(stamp(cv2.imencode('.png', IMAGE)[1].tobytes(), '.png'))) as image:
         assert np.array_equal(np.asarray(image)[..., ::-1], IMAGE)
     weights = stamp(checkpoint_bytes({'weight': torch.ones(3)}), '.pth')
@@ -81,7 +81,7 @@ def test_stamped_files_are_valid_for_other_readers():
     assert pdf[int(pdf.split()[-2]) :].startswith(b'xref')
 
 
-def test_write_outputs_replaces_own_tables_but_not_edited_ones(tmp_path):
+def test_write_outputs_overwrites_generated_files_unless_edited(tmp_path):
     table, other = tmp_path / 'table.tex', tmp_path / 'table.md'
     for content in (b'first', b'second'):
         write_outputs({other: content, table: content})

@@ -21,7 +21,7 @@ def test_loading_a_module_twice_has_no_effect(own_classes, monkeypatch):  # noqa
     assert ARCH_REGISTRY.get('MyNet') is first
 
 
-def test_module_is_found_by_name_only_on_the_search_path(own_classes, monkeypatch):  # noqa: F811
+def test_import_by_name_requires_module_on_search_path(own_classes, monkeypatch):  # noqa: F811
     with pytest.raises(UserModuleError, match='module my_classes: .*folder/my_classes.py'):
         load_user_classes(['my_classes'])
     monkeypatch.syspath_prepend(str(own_classes.parent))
@@ -95,7 +95,7 @@ def test_duplicate_registration_reports_both_locations(own_classes):  # noqa: F8
         load_user_classes([str(other)])
 
 
-def test_entry_points_are_loaded_without_a_flag(own_classes, monkeypatch):  # noqa: F811
+def test_entry_point_modules_are_loaded_automatically(own_classes, monkeypatch):  # noqa: F811
     folder = own_classes.parent
     (folder / 'mine-1.0.dist-info').mkdir()
     (folder / 'mine-1.0.dist-info' / 'METADATA').write_text('Metadata-Version: 2.1\nName: mine\nVersion: 1.0\n')

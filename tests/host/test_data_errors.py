@@ -9,7 +9,7 @@ from torch.utils.data import Dataset
 from dlvr_plugin.core.errors import DataError
 
 
-def test_errors_name_missing_and_empty_files(tmp_path):
+def test_missing_or_empty_file_error_includes_path(tmp_path):
     client = FileClient('disk')
     with pytest.raises(DataError, match='nothing.png does not exist'):
         client.get(tmp_path / 'nothing.png')
@@ -18,7 +18,7 @@ def test_errors_name_missing_and_empty_files(tmp_path):
         client.get(tmp_path / 'empty.png')
 
 
-def test_error_names_an_undecodable_image(tmp_path):
+def test_image_decoding_error_includes_path(tmp_path):
     (tmp_path / 'broken.png').write_bytes(b'\x89PNG no more')
     with pytest.raises(DataError, match='broken.png cannot be decoded'):
         imfrombytes(FileClient('disk').get(tmp_path / 'broken.png'))
@@ -26,7 +26,7 @@ def test_error_names_an_undecodable_image(tmp_path):
         imfrombytes(b'bytes without a source', float32=True)
 
 
-def test_reds_dataset_errors_name_the_bad_frame(clip_root):
+def test_reds_dataset_errors_identify_the_invalid_frame(clip_root):
     import cv2
     from basicsr.data.reds_dataset import REDSRecurrentDataset
 
@@ -68,7 +68,7 @@ class FailingDataset(Dataset):
         return index
 
 
-def test_errors_reach_the_training_loop_through_the_prefetcher():
+def test_prefetcher_propagates_errors_to_training_loop():
     iterator = iter(PrefetchDataLoader(num_prefetch_queue=1, dataset=FailingDataset(), batch_size=1))
     assert [int(next(iterator)), int(next(iterator))] == [0, 1]
     with pytest.raises(DataError, match='frame 2 is corrupt'):

@@ -29,7 +29,7 @@ def spynet_weights():
     }
 
 
-def test_spynet_loads_its_file(tmp_path):
+def test_spynet_loads_pretrained_weights_from_file(tmp_path):
     weights = spynet_weights()
     torch.save({'params': weights}, tmp_path / 'spynet.pth')
     loaded = SpyNet(str(tmp_path / 'spynet.pth')).state_dict()
@@ -56,7 +56,7 @@ def test_dfdnet_rejects_an_invalid_dictionary_file(tmp_path):
         DFDNet(8, str(path))
 
 
-def test_cached_vgg_file_is_never_executed(tmp_path, monkeypatch):
+def test_loading_cached_vgg_weights_does_not_execute_pickled_code(tmp_path, monkeypatch):
     monkeypatch.setenv('TORCH_HOME', str(tmp_path))
     monkeypatch.chdir(tmp_path)
     path = tmp_path / 'hub' / 'checkpoints' / 'vgg19-dcbb9e9d.pth'
@@ -86,7 +86,7 @@ def test_vgg_loads_cached_weights(tmp_path, monkeypatch):
     assert torch.equal(net.vgg_net.conv1_2.weight, weights['features.2.weight'])
 
 
-def test_vgg_accepts_a_features_only_file_with_a_warning(tmp_path, monkeypatch, host_log):
+def test_vgg_loads_weights_without_classifier_and_warns(tmp_path, monkeypatch, host_log):
     monkeypatch.chdir(tmp_path)
     own = tmp_path / vgg_arch.VGG_PRETRAIN_PATH
     own.parent.mkdir(parents=True)
@@ -95,6 +95,6 @@ def test_vgg_accepts_a_features_only_file_with_a_warning(tmp_path, monkeypatch, 
     torch.save(weights, own)
     net = vgg_arch.VGGFeatureExtractor(['relu1_2'], vgg_type='vgg16')
     assert torch.equal(net.vgg_net.conv1_2.weight, weights['features.2.weight'])
-    assert re.search('vgg16.*not the published.*experiments/pretrained_models/vgg19', host_log[-1])
+    assert re.search('vgg16.*differ.*published.*experiments/pretrained_models/vgg19', host_log[-1])
     with pytest.raises(CheckpointError, match=r'vgg19.*experiments.*features.16.weight'):
         vgg_arch.VGGFeatureExtractor(['relu1_2'], vgg_type='vgg19')

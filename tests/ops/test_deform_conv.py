@@ -100,7 +100,7 @@ def test_small_and_large_offsets_match_torchvision(scale):
 
 @pytest.mark.parametrize('device_types', [frozenset(), frozenset({'cpu'})], ids=['torchvision', 'sampled'])
 @pytest.mark.parametrize('bad', [math.nan, math.inf, -math.inf])
-def test_non_finite_offset_samples_zero(bad, device_types, monkeypatch):
+def test_non_finite_offsets_produce_zero_samples(bad, device_types, monkeypatch):
     monkeypatch.setattr(deform_conv, 'SAMPLED_ON', device_types)
     tensors = make_tensors((8, 9), padding=1, dtype=torch.float32)
     place = (1, 4, 3, 5)  # vertical offset of group 0, kernel position 2

@@ -79,7 +79,7 @@ def test_failed_write_preserves_previous_file(tmp_path, monkeypatch):
     assert [each.name for each in tmp_path.iterdir()] == ['net.pth']
 
 
-def test_network_round_trips_and_mismatches_are_reported(model, tmp_path):
+def test_saved_network_can_be_loaded_and_mismatches_are_reported(model, tmp_path):
     net, other = nn.Linear(2, 3), nn.Linear(2, 3)
     model.save_network([net, other], 'net_g', -1, param_key=['params', 'params_ema'])
     loaded = nn.Linear(2, 3)

@@ -123,7 +123,7 @@ def test_overlapping_variables_are_rejected(tmp_path):
     (tmp_path / 'model.data-00000-of-00001').write_bytes(bytes(24))
     index = tmp_path / 'model.index'
     index.write_bytes(writer.table([(b'', writer.field(1, 1)), (b'a', entry()), (b'b', entry())]))
-    with pytest.raises(CheckpointError, match='24 bytes, fewer'):
+    with pytest.raises(CheckpointError, match='too small.*24 bytes'):
         read(index)
 
 

@@ -42,7 +42,7 @@ def test_states_are_ordered_by_iteration(tmp_path):
     assert [path.name for path in states_in(tmp_path)] == ['1000.state', '900.state', '80.state']
 
 
-def test_resume_points_options_at_saved_networks(tmp_path, monkeypatch):
+def test_resume_sets_pretrain_paths_to_saved_checkpoints(tmp_path, monkeypatch):
     write_state(tmp_path, 20)
     monkeypatch.chdir('/')  # the working directory must not matter
     opt = options(tmp_path, param_key_g=None)  # set for the pretrained weights that the run started from
@@ -132,7 +132,7 @@ def test_old_orphaned_network_checkpoints_are_removed(tmp_path):
     assert left == {*others, *newer, *kept}
 
 
-def test_ignored_network_keeps_its_param_key_on_resume(tmp_path):
+def test_resume_preserves_param_key_of_ignore_resume_networks(tmp_path):
     write_state(tmp_path, 20)
     opt = options(tmp_path, param_key_g='params_ema', param_key_t='params_ema')
     opt['path'].update(ignore_resume_networks=['network_g'], pretrain_network_g=str(tmp_path / 'net_g_20.pth'))
