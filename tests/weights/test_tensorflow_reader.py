@@ -101,7 +101,7 @@ def entry(**changes):
 @pytest.mark.parametrize(
     ('message', 'error'),
     [
-        (entry(size=2**62), '24 bytes, fewer'),
+        (entry(size=2**62), 'too small.*24 bytes'),
         (entry(size=20), r'20 bytes.*\(2, 3\)'),
         (entry(offset=1), 'past the end'),
         (entry(dtype=3), 'floating-point'),
