@@ -12,7 +12,10 @@ AnyDegradation = Degradation | RealisticDegradation
 
 
 def read_degradation(options: str | Mapping[str, Any], *, scale: int, name: str = 'degradation') -> AnyDegradation:
-    """Build a degradation from 'realistic', a ``RealisticOptions`` section, or ``Degradation.from_options`` input.
+    """Build a deterministic or realistic degradation from the value of the ``degradation`` option.
+
+    The value is either a type name, such as 'BI' or 'realistic', or a mapping with a ``type`` key and parameters. See
+    ``Degradation`` and ``RealisticOptions`` for the parameters.
 
     Raises:
         InvalidValueError: A key is unknown or a value is out of range.
@@ -27,7 +30,7 @@ def read_degradation(options: str | Mapping[str, Any], *, scale: int, name: str 
 
 
 def log_degradation(dataset: str, degradation: AnyDegradation, *, is_default: bool) -> None:
-    """Log the degradation with which a dataset generates its low-quality frames."""
+    """Log the degradation that a dataset uses to generate its low-quality frames."""
     if isinstance(degradation, RealisticDegradation):
         kind = f'realistic, preset {degradation.options.preset}'
     else:
@@ -37,7 +40,7 @@ def log_degradation(dataset: str, degradation: AnyDegradation, *, is_default: bo
             'motion_blur': f'{degradation.num_frame} frames',
         }
         kind = f'{degradation.type} ({details[degradation.type]})'
-    default = ' This is the default. Set degradation to choose another.' if is_default else ''
+    default = ' This is the default. Set the degradation option to change it.' if is_default else ''
     get_logger().info(
-        f'{dataset}: low-quality frames are generated with the degradation {kind}, x{degradation.scale}.{default}'
+        f'{dataset}: low-quality frames are generated on the fly. Degradation: {kind}, x{degradation.scale}.{default}'
     )

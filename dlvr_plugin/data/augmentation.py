@@ -46,7 +46,7 @@ class ColorJitter:
 
     @classmethod
     def from_options(cls, options: Mapping[str, Any], name: str = 'color_jitter') -> 'ColorJitter':
-        """Build the augmentation from an option section. ``name`` identifies the section in error messages."""
+        """Build a ``ColorJitter`` from a mapping of options. ``name`` is the option name to use in error messages."""
         known = [field.name for field in fields(cls)]
         if not isinstance(options, Mapping) or not options.keys() <= set(known):
             raise InvalidValueError(f'{name} must be a section with any of the keys {", ".join(known)}, got {options}.')

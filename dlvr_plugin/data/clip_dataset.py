@@ -30,8 +30,8 @@ from dlvr_plugin.data.realistic import RealisticDegradation
 class ClipDataset(Dataset):
     """Training dataset of random clip crops that works with any training model.
 
-    Each sample contains ``lq`` (T, 3, h, w) and ``gt`` (T, 3, H, W), both RGB in [0, 1], and a ``key``. There is one
-    sample per frame. A sample starts at its frame, or at a random frame if too few frames remain in the clip.
+    Each sample contains ``lq`` (T, 3, h, w) and ``gt`` (T, 3, H, W), both RGB in [0, 1], and a ``key``. Every frame
+    is the start of one sample. If too few frames remain in the clip, a random start frame is used instead.
 
     With ``gt_frames: middle``, ``gt`` is (3, H, W), and ``lq`` is (3, h, w) if ``num_frame`` is 1. For raw LMDB
     records, only the crop is read. Without ``dataroot_lq``, ground-truth frames are cropped at the bottom and right to
@@ -51,7 +51,7 @@ class ClipDataset(Dataset):
 
     def __init__(self, opt: Mapping[str, Any]) -> None:
         if opt.get('phase', self.of_phase) != self.of_phase:
-            raise InvalidValueError('type must be ClipTestDataset for validation and test sets of custom clips.')
+            raise InvalidValueError('type must be ClipTestDataset for validation and testing, not ClipDataset.')
         self.opt = opt
         self.options = options = ClipDatasetOptions.from_options(opt, self._name)
         self.scale, self.gt_size = options.scale, options.gt_size
@@ -190,7 +190,10 @@ class ClipDataset(Dataset):
         return {'lq': lq, 'gt': gt, 'key': f'{name}/{clip.frame_name(start)}'}
 
     def _windows(self, frames: list[int], num_frames: int) -> list[list[int]]:
-        """Return the source frame indices of each low-quality frame, or an empty list if LQ is read from disk."""
+        """Return, for each low-quality frame, the indices of the ground-truth frames needed to generate it.
+
+        The list is empty if the low-quality frames are read from disk.
+        """
         if isinstance(self.degradation, Degradation):
             return [self.degradation.window(frame, num_frames) for frame in frames]
         return [[frame] for frame in frames] if self.degradation else []
@@ -198,7 +201,7 @@ class ClipDataset(Dataset):
     def _degrade(
         self, images: Mapping[int, np.ndarray], windows: list[list[int]], corners: list[tuple[int, int]]
     ) -> Tensor:
-        """Generate the low-quality crops (T, 3, h, w) from full ground-truth images, keyed by frame index."""
+        """Generate the low-quality crops (T, 3, h, w) from a mapping of frame indices to full ground-truth images."""
         if isinstance(self.degradation, RealisticDegradation):
             clip = [images[frame] for (frame,) in windows]
             return degrade_clip_crop(self.degradation, clip, corners, self.gt_size)
@@ -247,14 +250,17 @@ class ClipDataset(Dataset):
         return list(zip(rows, columns, strict=True))
 
     def _crop_all(self, images: list[np.ndarray], corners: list[tuple[int, int]], size: int) -> Tensor:
-        """Crop each image at its corner and return uint8 RGB frames (T, 3, size, size)."""
+        """Crop each image at the given top-left corner and return uint8 RGB frames (T, 3, size, size)."""
         if len(set(corners)) == 1:
             return crop_frames(images, *corners[0], size, size)
         crops = [crop_frames([image], *corner, size, size) for image, corner in zip(images, corners, strict=True)]
         return torch.cat(crops)
 
     def _augment(self, lq: Tensor, gt: Tensor) -> tuple[Tensor, Tensor]:
-        """Augment LQ (T, 3, h, w) and GT (T, 3, H, W) identically. Inputs may be uint8, outputs are in [0, 1]."""
+        """Apply the same random augmentations to the LQ frames (T, 3, h, w) and the GT frames (T, 3, H, W).
+
+        The inputs may be uint8. The outputs are floats in [0, 1].
+        """
         options = self.options
         lq, gt = flip_and_transpose(lq, gt, use_hflip=options.use_hflip, use_rot=options.use_rot)
         lq, gt = to_float(lq), to_float(gt)

@@ -69,12 +69,12 @@ class ClipDatasetOptions:
 
     @property
     def lq_roots(self) -> list[Path]:
-        """Paths of all low-quality versions. Empty if the frames are generated on the fly."""
+        """The ``dataroot_lq`` paths as a list, which is empty if low-quality frames are generated on the fly."""
         return list_roots(self.dataroot_lq)
 
     @classmethod
     def from_options(cls, opt: Mapping[str, Any], name: str) -> 'ClipDatasetOptions':
-        """Parse and validate a dataset section, ignoring keys that belong to the data loader.
+        """Parse and validate the options of a training dataset, ignoring the data loader options.
 
         Raises:
             InvalidValueError: A value is missing or out of range.

@@ -30,7 +30,7 @@ WHOLE_CLIPS = -1
 
 
 class RecentFrames:
-    """Reads frames by index from any kind of clip and caches the most recent frames.
+    """A frame reader for image folders, LMDBs and videos that caches the most recently read frames.
 
     As long as a window moves forward, each frame is read once and a video is decoded only once. Requesting an earlier
     frame that is no longer cached decodes the video again from the start.
@@ -82,8 +82,8 @@ class RecentFrames:
         self._size = self._size or image.shape[:2]
         if image.shape[:2] != self._size:
             raise DataError(
-                f'{self.reader.where(self._clip, index)} is {image.shape[0]}x{image.shape[1]} pixels (h x w), but its '
-                f'clip is {self._size[0]}x{self._size[1]}.'
+                f'{self.reader.where(self._clip, index)} is {image.shape[0]}x{image.shape[1]} pixels (h x w), but the '
+                f'rest of the clip is {self._size[0]}x{self._size[1]}.'
             )
         self._kept[index] = image
         while len(self._kept) > self.num_kept:
@@ -132,13 +132,13 @@ class ClipTestOptions:
 
     @classmethod
     def from_options(cls, opt: Mapping[str, Any], where: str) -> 'ClipTestOptions':
-        """Parse and validate a dataset section, ignoring keys that belong to BasicSR's data loader."""
+        """Parse and validate the options of a validation or test dataset, ignoring the data loader options."""
         names = [item.name for item in fields(cls)]
         given = {name: opt[name] for name in names if name in opt}
         for name in ('dataroot_gt', 'dataroot_lq'):  # Python callers may pass a Path
             given[name] = None if given.get(name) is None else str(given[name])
         if opt.get('phase') == 'train':
-            raise InvalidValueError('type must be ClipDataset for a training set of custom clips.')
+            raise InvalidValueError('type must be ClipDataset for training, not ClipTestDataset.')
         options = cls(**given)
         # The degradation is validated when it is built, because that requires the scale.
         check_arguments(cls, {name: value for name, value in given.items() if name != 'degradation'}, where)
@@ -147,7 +147,7 @@ class ClipTestOptions:
                 f'{where}.num_frame must be odd, or {WHOLE_CLIPS} for whole clips, got {options.num_frame}.'
             )
         if options.dataroot_gt is None and options.dataroot_lq is None:
-            raise InvalidValueError(f'{where} has no frames: set dataroot_lq, dataroot_gt or both.')
+            raise InvalidValueError(f'{where} has no data path. Set dataroot_lq, dataroot_gt or both.')
         if options.dataroot_lq is not None and options.degradation:
             raise InvalidValueError(
                 f'{where}.degradation cannot be combined with dataroot_lq, which already provides the low-quality '
@@ -216,7 +216,7 @@ class ClipTestDataset(Dataset):
 
     @property
     def _source(self) -> RecentFrames:
-        """The reader from which the low-quality frames are read or generated."""
+        """The reader for the low-quality frames, or the ground-truth reader if they are generated on the fly."""
         source = self._lq or self._gt
         assert source is not None  # checked by the options
         return source
@@ -246,7 +246,10 @@ class ClipTestDataset(Dataset):
         return found
 
     def _check_clip(self, clip: str) -> int:
-        """Check that a clip has equal LQ and GT lengths and enough frames for the window, and return its length."""
+        """Validate a clip and return its number of frames.
+
+        The LQ and GT clips must have the same length, and must be long enough for the network's input window.
+        """
         length = self._source.reader.num_frames(clip)
         if self._gt is not None and self._gt.reader.num_frames(clip) != length:
             raise DataError(
@@ -264,7 +267,10 @@ class ClipTestDataset(Dataset):
         return length
 
     def _first_missing(self, clip: str) -> str:
-        """Return a sentence naming the first frame that is missing from LQ or GT, or '' if frames are unnamed."""
+        """Return an error hint that names the first frame that exists in only one of the LQ and GT clips.
+
+        Return an empty string if there is no such frame or the frames have no file names.
+        """
         names = [reader.frame_names(clip) for reader in self._readers]
         for reader, own, other in zip(self._readers, names, reversed(names), strict=True):
             for name in other or ():

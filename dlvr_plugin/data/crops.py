@@ -1,4 +1,4 @@
-"""Cropping of clips, and degradation of crops without processing the full frames.
+"""Utilities for cropping clips and for degrading a crop without processing the full frames.
 
 Shapes: T is the number of frames per sample, H and W are the full image size, and h and w are the low-quality crop
 size.
@@ -97,7 +97,10 @@ def degrade_clip_crop(
 
 
 def _draw_margins(margin: int, room_before: int, room_after: int) -> tuple[int, int]:
-    """Sample the margins before and after a crop. They add up to ``2 * margin`` pixels if the image is large enough."""
+    """Randomly choose how many pixels of context to include on each side of a crop along one axis.
+
+    The two margins add up to ``2 * margin`` pixels if the image is large enough.
+    """
     before = min(random.randint(margin // 2, margin + margin // 2), room_before)
     after = min(2 * margin - before, room_after)
     return min(2 * margin - after, room_before), after

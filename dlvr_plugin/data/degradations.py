@@ -102,7 +102,7 @@ class Degradation:
 
     @classmethod
     def from_options(cls, options: str | Mapping[str, Any], *, scale: int, name: str = 'degradation') -> 'Degradation':
-        """Build a degradation from a type name, or from a section with ``type`` and its parameters.
+        """Build a degradation from a type name, or from a mapping with a ``type`` key and parameters.
 
         Raises:
             InvalidValueError: A key is unknown or a value is out of range.
@@ -114,7 +114,8 @@ class Degradation:
         known = {'BI': (), 'BD': ('sigma',), 'motion_blur': ('num_frame', 'linear_light')}[kind]
         for key in section:
             if key not in ('type', *known):
-                raise InvalidValueError(f'{name}: {kind} takes {", ".join(known) or "no options"}, got {key}.')
+                valid = f'Valid options are {", ".join(known)}.' if known else 'It takes no options.'
+                raise InvalidValueError(f'{name}: {kind} does not support the option {key}. {valid}')
         degradation = cls(scale=scale, **section)
         if degradation.num_frame % 2 == 0:
             raise InvalidValueError(f'{name}.num_frame must be odd, got {degradation.num_frame}.')
@@ -138,7 +139,10 @@ class Degradation:
         return [min(max(neighbor, 0), num_frames - 1) for neighbor in around]
 
     def __call__(self, windows: Tensor) -> Tensor:
-        """Degrade windows of N frames (..., N, C, H, W) in [0, 1] and round the result to 8 bits. See ``window``."""
+        """Degrade each group of N neighboring frames (..., N, C, H, W) into one low-quality frame.
+
+        The input is in [0, 1], and the output is quantized to 8 bits. ``window`` returns the indices of the N frames.
+        """
         if self.type == 'motion_blur':
             frames = motion_blur(windows, linear_light=self.linear_light)
         elif self.type == 'BI':
@@ -149,7 +153,7 @@ class Degradation:
 
 
 def degrade_images(images: list[np.ndarray], degradation: Degradation) -> np.ndarray:
-    """Degrade a window of uint8 images (H, W, 3) into a single image (H // scale, W // scale, 3)."""
+    """Generate one low-quality image (H // scale, W // scale, 3) from neighboring uint8 images (H, W, 3)."""
     return to_images(degradation(to_frames(images, degradation.scale))[None])[0]
 
 

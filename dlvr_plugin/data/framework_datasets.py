@@ -1,7 +1,7 @@
-"""Support for raw LMDB records and hand-edited meta files in BasicSR's datasets.
+"""Patches that let BasicSR's datasets read raw (uncompressed) LMDB records and manually edited meta info files.
 
-Only the crop is copied from a raw record. This is an extension rather than a bug fix: the samples are identical to
-samples from PNG records. It is installed by ``import dlvr_plugin``.
+With raw records, only the cropped region of a frame is copied, and the samples are identical to samples read from PNG
+records. These patches add features rather than fix bugs, and are applied by ``import dlvr_plugin``.
 """
 
 import functools
@@ -33,7 +33,10 @@ _installed = False
 
 
 def install() -> None:
-    """Enable raw records and hand-edited meta files in BasicSR's datasets. Calling this again has no effect."""
+    """Patch BasicSR's datasets to read uncompressed LMDB records and manually edited meta info files.
+
+    Calling this function again has no effect.
+    """
     global _installed
     if not _installed:
         _installed = True
@@ -77,7 +80,7 @@ def _decode_raw_records() -> None:
         if not isinstance(content, RawRecord):
             return original_imfrombytes(content, flag, float32)
         if flag == 'grayscale':
-            raise DataError(f'{content.source} is a raw record with a color frame and cannot be read as {flag}.')
+            raise DataError(f'{content.source} is a raw color image and cannot be read as {flag}.')
         image = content.decode()
         return _to_float(image) if float32 else image
 
@@ -104,7 +107,10 @@ def _convert_after_cropping() -> None:
 
 
 def _read_edited_lists() -> None:
-    """Make BasicSR's datasets parse meta files with ``read_list``. They do not open any other text files."""
+    """Patch BasicSR's datasets to read meta info files with ``read_list``.
+
+    Overriding ``open`` in the dataset modules is safe, because they do not open any other text files.
+    """
 
     def open_list(path: Any, mode: str = 'r', **kwargs: Any) -> Any:
         if mode != 'r':

@@ -21,7 +21,7 @@ _TEST_SET_NAMES = ('vid4', 'reds4', 'redsofficial')
 
 
 def build_checked_dataset(options: Mapping[str, Any]) -> Any:
-    """Validate the data of a dataset section and build the dataset.
+    """Check that the files on disk match the dataset options, and build the dataset.
 
     Raises:
         DataError: The files that the section refers to are unusable.
@@ -34,13 +34,16 @@ def build_checked_dataset(options: Mapping[str, Any]) -> Any:
 
 
 def _check_reds(options: Mapping[str, Any]) -> None:
-    """Check that all clips have 100 frames and fit the crop, as ``REDSDataset`` and ``REDSRecurrentDataset`` assume."""
+    """Check that every clip has at least 100 frames and is at least as large as the crop size.
+
+    ``REDSDataset`` and ``REDSRecurrentDataset`` assume both without checking.
+    """
     kind, num_frame, gt_size = (options[name] for name in ('type', 'num_frame', 'gt_size'))
     step = max(options.get('interval_list') or [1])
     reach = (num_frame - 1) * step + 1 if kind == 'REDSDataset' else num_frame * step
     if reach > _REDS_LENGTH:
         raise InvalidValueError(
-            f'num_frame must be lower: {num_frame} frames at interval {step} span {reach} frames, but {kind} uses '
+            f'num_frame is too large: {num_frame} frames at interval {step} span {reach} frames, but {kind} uses '
             f'clips of {_REDS_LENGTH} frames.'
         )
     for clip, (length, size) in read_meta_info(options['meta_info_file']).items():
@@ -61,7 +64,7 @@ def _check_reds(options: Mapping[str, Any]) -> None:
 
 
 def _check_test_clips(options: Mapping[str, Any]) -> None:
-    """Check that the LQ and GT clips are paired and long enough for a padded window."""
+    """Check that the LQ and GT test clips match and have enough frames for ``num_frame`` and the padding mode."""
     if options['name'].lower() not in _TEST_SET_NAMES:
         raise InvalidValueError(
             f'name must be one of {", ".join(_TEST_SET_NAMES)} for {options["type"]}, got {options["name"]!r}. For '
@@ -93,13 +96,16 @@ def _check_test_clips(options: Mapping[str, Any]) -> None:
         length = len(gt_store.clips[clip].frames)
         if padding and num_frame % 2 and _pads_beyond(length, num_frame, padding):
             raise InvalidValueError(
-                f'num_frame must be smaller, got {num_frame}. Clip {clip} has {length} frames, too few for padding '
-                f'{padding}. Reduce num_frame or set padding: replicate.'
+                f'num_frame is too large, got {num_frame}. Clip {clip} has only {length} frames, which is not enough '
+                f'for the padding mode {padding}. Reduce num_frame or set padding: replicate.'
             )
 
 
 def _check_pair_names(options: Mapping[str, Any]) -> None:
-    """Raise an error that lists unpaired images. BasicSR reports only that the file counts differ."""
+    """Raise a DataError that lists the LQ and GT images that have no counterpart in the other folder.
+
+    BasicSR's own error only reports that the file counts differ.
+    """
     if options['io_backend']['type'] != 'disk' or options.get('meta_info_file') or options.get('meta_info'):
         return
     gt_root, lq_root = Path(options['dataroot_gt']), Path(options['dataroot_lq'])
@@ -116,7 +122,7 @@ def _check_pair_names(options: Mapping[str, Any]) -> None:
 
 
 def _pads_beyond(length: int, num_frame: int, padding: Padding) -> bool:
-    """Return True if a padded window at either end of a clip refers to frames outside the clip."""
+    """Return True if a clip is too short for the padding mode, so that padded frame indices would be out of range."""
     ends = {*range(min(length, num_frame)), *range(max(length - num_frame, 0), length)}
     reached = {index for end in ends for index in window_indices(end, length, num_frame, padding)}
     return bool(reached) and (min(reached) < 0 or max(reached) >= length)

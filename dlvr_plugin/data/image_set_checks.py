@@ -1,4 +1,4 @@
-"""Validation of BasicSR's single-image and paired-image datasets by reading every sample."""
+"""Checks for BasicSR's single-image and paired-image datasets that try to load every sample."""
 
 import copy
 from collections.abc import Iterator, Mapping
@@ -17,7 +17,7 @@ IMAGE_DATASETS = ('PairedImageDataset', 'RealESRGANPairedDataset', 'SingleImageD
 
 
 def check_image_set(where: str, options: Mapping[str, Any], *, num_workers: int = 0) -> tuple[int, list[Finding]]:
-    """Return the number of samples in a dataset section, and an error for each sample that would abort a run."""
+    """Try to load every sample of an image dataset, and return the number of samples and the errors found."""
     try:
         dataset = build_checked_dataset(copy.deepcopy(dict(options)))
     except KeyError as error:
@@ -32,7 +32,7 @@ def check_image_set(where: str, options: Mapping[str, Any], *, num_workers: int 
 
 
 class _Problems(Dataset[str]):
-    """Wraps a dataset and returns each sample's error message, or an empty string if the sample is valid."""
+    """A dataset wrapper that returns the error message for each invalid sample and an empty string for valid ones."""
 
     def __init__(self, dataset: Any, scale: int) -> None:
         self._dataset, self._scale = dataset, scale

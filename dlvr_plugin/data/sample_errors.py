@@ -1,4 +1,4 @@
-"""Error messages that name the files of a dataset sample that failed to load."""
+"""Error reporting for dataset samples that fail to load, including the paths of the affected files."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -30,7 +30,10 @@ def read_sample(dataset: Any, index: int) -> Any:
 
 
 def name_sample(dataset: Any, index: int) -> str:
-    """Return a sample's file paths or key if the dataset lists them as BasicSR does, or else its index."""
+    """Describe a sample for error messages by its file paths or key, falling back to its index.
+
+    Paths and keys are only available if the dataset stores them the same way as BasicSR's datasets.
+    """
     for attribute in ('paths', 'keys'):
         entries = getattr(dataset, attribute, None)
         if isinstance(entries, Sequence) and len(entries) == len(dataset):

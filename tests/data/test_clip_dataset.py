@@ -104,7 +104,7 @@ def test_gt_frames_middle_returns_only_center_frame(clip_root, num_frame):
     assert torch.equal(middle['lq'], whole['lq'] if num_frame > 1 else whole['lq'][0])  # a single image
 
 
-def test_late_start_is_moved_back_and_interval_is_preserved(clip_root):
+def test_start_frame_is_adjusted_so_that_strided_sample_fits_in_clip(clip_root):
     dataset = ClipDataset(options(clip_root, interval_list=[3], num_frame=3))
     for start in range(7):
         frames = dataset._choose_frames(dataset.clips['000'], start)
@@ -128,7 +128,7 @@ def test_lmdb_dataset_loads_in_worker_processes(clip_root, context, codec):
     assert next(iter(loader))['lq'].shape == (2, 3, 3, 8, 8)
 
 
-def test_meta_file_and_exclude_clips_select_clips(clip_root):
+def test_clips_are_filtered_by_meta_file_and_exclude_clips(clip_root):
     make_meta_info(clip_root / 'GT', clip_root / 'meta.txt')
     assert (clip_root / 'meta.txt').read_text().splitlines()[0] == '000 7 (64,80,3)'
     meta = str(clip_root / 'meta.txt')
@@ -136,14 +136,14 @@ def test_meta_file_and_exclude_clips_select_clips(clip_root):
     assert list(dataset.clips) == ['000', '002']
 
 
-def test_frame_missing_from_meta_file_count_is_reported(clip_root):
+def test_clip_with_fewer_frames_than_listed_in_meta_file_is_rejected(clip_root):
     make_meta_info(clip_root / 'GT', clip_root / 'meta.txt')
     (clip_root / 'GT' / '001' / '00000003.png').unlink()
     with pytest.raises(DataError, match='001 .* 6 frames.*meta.txt.* 7.*00000003'):
         ClipDataset(options(clip_root, meta_info_file=str(clip_root / 'meta.txt')))
 
 
-def test_numbering_gap_is_reported_but_constant_stride_is_accepted(tmp_path):
+def test_frame_numbering_gap_is_reported_but_constant_stride_is_accepted(tmp_path):
     make_clip(tmp_path / 'GT' / '000', 9, (64, 64))
     for index in (1, 3, 5, 7):
         (tmp_path / 'GT' / '000' / f'{index:08d}.png').unlink()

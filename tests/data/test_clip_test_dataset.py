@@ -40,7 +40,7 @@ def videos(clip_root):
 
 
 @pytest.mark.parametrize('padding', ['replicate', 'reflection', 'reflection_circle', 'circle'])
-def test_windows_match_basicsr_video_test_dataset(clip_root, padding):
+def test_sliding_window_samples_match_basicsr_video_test_dataset(clip_root, padding):
     own = ClipTestDataset(options(clip_root, num_frame=5, padding=padding))
     host = basicsr_dataset(clip_root, padding=padding)
     assert list_frames(own) == list_frames(host)
@@ -192,7 +192,7 @@ def test_corrupt_or_wrongly_sized_frames_are_reported(clip_root):
         ClipTestDataset(options(clip_root, dataroot_gt=str(small), dataroot_lq=None))[0]
 
 
-def test_16_bit_frames_are_rejected_at_construction(clip_root):
+def test_16_bit_frames_are_rejected_when_dataset_is_created(clip_root):
     path = clip_root / 'GT/001/00000004.png'
     cv2.imwrite(str(path), cv2.imread(str(path), cv2.IMREAD_GRAYSCALE))
     assert read(ClipTestDataset(options(clip_root)))[1]['gt'].shape == (7, 3, 64, 80)

@@ -26,7 +26,7 @@ def dataset_of(clip_root, degradation, **changes):
 
 
 @pytest.mark.parametrize('preset', ['real_esrgan', 'real_basicvsr', 'phone', 'dvd', 'web'])
-def test_each_preset_gives_valid_reproducible_samples(clip_root, preset):
+def test_each_preset_produces_valid_and_reproducible_samples(clip_root, preset):
     dataset = dataset_of(clip_root, {'type': 'realistic', 'preset': preset}, use_hflip=True, use_rot=True)
     for index in (0, 9, 20):
         sample = draw(dataset, index, seed=index)

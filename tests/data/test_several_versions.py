@@ -22,7 +22,7 @@ def versions(clip_root):
     return [str(clip_root / 'X4'), str(clip_root / 'black')]
 
 
-def test_each_sample_picks_random_lq_version(clip_root, versions):
+def test_each_sample_uses_a_randomly_chosen_lq_dataset(clip_root, versions):
     dataset, bicubic = (ClipDataset(options(clip_root, dataroot_lq=roots)) for roots in (versions, versions[0]))
     black = []
     for seed in range(60):
@@ -34,7 +34,7 @@ def test_each_sample_picks_random_lq_version(clip_root, versions):
     assert_same([draw(one_listed, 3, seed=0)], [draw(bicubic, 3, seed=0)])
 
 
-def test_invalid_lq_version_lists_are_rejected(clip_root, versions):
+def test_invalid_dataroot_lq_lists_are_rejected(clip_root, versions):
     with pytest.raises(InvalidValueError, match='clips.dataroot_lq.*black.*twice'):
         ClipDataset(options(clip_root, dataroot_lq=[versions[1]] * 2))
     with pytest.raises(InvalidTypeError, match='clips.dataroot_lq must be'):
@@ -44,7 +44,7 @@ def test_invalid_lq_version_lists_are_rejected(clip_root, versions):
         ClipDataset(options(clip_root, dataroot_lq=versions))
 
 
-def test_data_check_and_show_use_all_lq_versions(clip_root, versions, tmp_path, capsys):
+def test_data_check_and_show_commands_use_all_lq_datasets(clip_root, versions, tmp_path, capsys):
     file = tmp_path / 'train.yml'
     dataset = {**options(clip_root, dataroot_lq=versions), 'num_worker_per_gpu': 0, 'batch_size_per_gpu': 1}
     dataset = {key: value for key, value in dataset.items() if key not in ('phase', 'scale')}

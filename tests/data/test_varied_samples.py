@@ -37,7 +37,7 @@ def place_of(crop, image):
 
 
 @pytest.mark.parametrize('degradation', ['BD', 'BI'])
-def test_moving_first_frame_shifts_crop_by_gt_pixels(clip_root, degradation):
+def test_moving_first_frame_shifts_crop_in_gt_pixel_steps(clip_root, degradation):
     made = options(clip_root, dataroot_lq=None, degradation=degradation, num_frame=5, moving_first_frame=1)
     dataset = ClipDataset(made)
     whole = read_frame(clip_root / 'GT/000/00000001.png')

@@ -1,4 +1,7 @@
-"""Resumable building of training datasets, test datasets and the demo clips. Existing data is preserved."""
+"""Builds training datasets, test datasets and the demo clips.
+
+Interrupted builds can be resumed, and existing data is not overwritten by default.
+"""
 
 import json
 import os
@@ -53,7 +56,7 @@ def prepare_store(
         force: Overwrite a finished target, and discard a partial target that was started with different arguments.
         allow_cut_videos: Accept truncated videos and record a warning in the dataset. See ``find_source``.
         lossy: Reduce 16-bit images to 8 bits and treat transparent pixels as opaque instead of raising an error.
-        named_like: An existing dataset with the same clips, whose clip naming scheme is reused.
+        named_like: An existing dataset of the same clips. The new dataset uses the same clip naming scheme.
         **selection: Clip selection options. See ``find_source``.
 
     Raises:
@@ -90,13 +93,16 @@ def prepare_store(
         writer.finish(source.keys(writer.records))
     get_root_logger().info(f'{target} is complete: {len(writer.records)} frames.')
     if skipped:
-        get_root_logger().warning(f'{target} does not include all frames.{skipped}')
+        get_root_logger().warning(f'{target} does not include all source frames.{skipped}')
     for warning in writer.warnings.values():
         get_root_logger().warning(f'{warning}. This warning is recorded in {target}.')
 
 
 def _describe_skipped(writer: StoreWriter, min_frames: int) -> str:
-    """Return a message about the frames that were skipped because their scenes are too short, or '' if none were."""
+    """Return a message that reports the frames skipped because their scene is shorter than ``min_frames``.
+
+    Return an empty string if no frames were skipped.
+    """
     skipped = {stamp.rsplit(' ', 1)[0]: number for stamp, number in writer.ended.items() if number}
     if not skipped:
         return ''
@@ -108,7 +114,7 @@ def _describe_skipped(writer: StoreWriter, min_frames: int) -> str:
 
 
 def describe_store(root: Path, target: Path, processing: Processing, **selection: Any) -> dict[str, Any]:
-    """Return a JSON-compatible record of the settings with which a dataset is built.
+    """Return the settings used to build a dataset as a JSON-serializable dict.
 
     The source path is relative to the dataset's parent folder, so that the two can be moved together.
     """
@@ -133,7 +139,7 @@ def _check_space(target: Path, source: ClipFrames | VideoFrames, num_done: int) 
         hint = ''
         if source.processing.codec == 'raw' and (as_png := source.estimate('png')) <= free:
             force = ' --force' * (num_done > 0)  # the frames written so far are raw
-            hint = f' Or use --codec png{force}, which needs about {as_png / 1e9:.2f} GB but slows down training.'
+            hint = f' You can use --codec png{force}, which needs about {as_png / 1e9:.2f} GB but slows down training.'
         if isinstance(source, VideoFrames):
             hint += ' You can also use only part of each video, for example with --seconds-per-minute 2.'
         raise OSError(f'{message} Not enough disk space. Free up space or choose a different disk.{hint}')

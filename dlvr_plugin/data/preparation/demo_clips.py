@@ -40,10 +40,10 @@ def load_photograph(name: str) -> np.ndarray:
 
 
 def view_matrix(motion: Motion, frame: int, num_frames: int, size: tuple[int, int], photo: np.ndarray) -> np.ndarray:
-    """Return the affine matrix (2, 3) that maps frame coordinates (x, y) to photograph coordinates.
+    """Return the affine matrix (2, 3) that maps frame coordinates (x, y) to coordinates in the source photograph.
 
-    The view is centered on the photograph halfway through the clip. It starts at a 1:1 pixel scale, so that the motion
-    never causes aliasing.
+    The virtual camera is centered on the photograph halfway through the clip. It starts at a 1:1 pixel scale, so that
+    the motion never causes aliasing.
     """
     time = frame - (num_frames - 1) / 2
     scale = motion.zoom**-frame
@@ -76,7 +76,10 @@ def _sample(photo: np.ndarray, matrix: np.ndarray, size: tuple[int, int]) -> np.
 
 
 def _paste_disc(view: np.ndarray, photo: np.ndarray, center: np.ndarray, radius: float) -> np.ndarray:
-    """Paste a soft-edged disc, textured with the flipped photograph, that moves rigidly with its center (x, y)."""
+    """Draw a soft-edged disc centered at (x, y) as a moving foreground object.
+
+    The disc is textured with the flipped photograph, and the texture moves with the disc.
+    """
     height, width = view.shape[:2]
     flipped = np.ascontiguousarray(photo[::-1, ::-1])
     shift = np.array([photo.shape[1] / 3, photo.shape[0] / 3]) - center

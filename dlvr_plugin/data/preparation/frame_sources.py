@@ -30,7 +30,7 @@ from dlvr_plugin.data.preparation.video_source import SceneChoice, VideoFrames
 
 
 class ClipFrames(Dataset[list[Item]]):
-    """A source that reads frames from clips and processes them individually or together with their neighbors.
+    """Reads and processes the frames of clip folders or an LMDB for dataset preparation.
 
     ``lossy`` converts frames to 8-bit RGB even if information is lost. ``in_ascii`` restricts clip names to ASCII, as
     older versions did.
@@ -108,7 +108,7 @@ class ClipFrames(Dataset[list[Item]]):
             yield self.store.read(clip, index)
 
     def is_current(self, key: str, stamp: str) -> bool:
-        """Return True if the source of an already written frame is unchanged."""
+        """Return True if a frame's source file has not changed since the frame was written to the dataset."""
         return self._stamps.get(key) == stamp
 
     def skip(self, keys: Container[str], ended: Container[str]) -> None:
@@ -117,7 +117,7 @@ class ClipFrames(Dataset[list[Item]]):
         self._todo = [run for run in self._runs if any(key not in keys for key in run)]
 
     def keys(self, records: Iterable[str]) -> list[str]:
-        """Return the keys of the finished dataset."""
+        """Return the keys of all frames that the dataset will contain once it is complete."""
         return list(self._frames)
 
     def __len__(self) -> int:
@@ -216,7 +216,7 @@ def _choose(names: Sequence[str], clips: Sequence[str], exclude_clips: Sequence[
 def _choose_scenes(
     videos: Sequence[Path], clips: Sequence[str], exclude_clips: Sequence[str], root: Path, *, are_split: bool
 ) -> dict[Path, SceneChoice]:
-    """Resolve video and scene names, and return the scene selection for each video to read."""
+    """Map the requested video and scene names to the videos to read and the scenes to extract from each."""
     by_name = {safe_name(video.stem, in_ascii=True): video for video in videos}  # as older versions named them
     by_name |= {safe_name(video.stem): video for video in videos} | {video.stem: video for video in videos}
 

@@ -1,4 +1,4 @@
-"""Checks that datasets are intact, and that low-quality frames are aligned with their ground truth."""
+"""Dataset integrity checks, including the alignment of low-quality frames with their ground truth."""
 
 import os
 import zlib
@@ -136,7 +136,10 @@ class StoreReport:
     digests: dict[str, list[int | None]] = field(default_factory=dict)  # checksum of each frame's pixels, by clip
 
     def add(self, level: Level, what: str, clip: str | None = None, *, part: str | None = None) -> None:
-        """Add a finding for the whole dataset or for one clip. ``part`` narrows it down, for example to a frame."""
+        """Record an error, warning or note for the dataset or one of its clips.
+
+        ``part`` optionally gives a more precise location, such as a frame.
+        """
         place = ', '.join(each for each in (f'clip {clip}' if clip else None, part) if each)
         self.findings.append(Finding(level, f'{self.root}: {place}' if place else str(self.root), what, clip))
 
@@ -267,7 +270,7 @@ def _check_frames(report: StoreReport, store: ClipStore, num_workers: int) -> No
 
 
 def _check_repeated(report: StoreReport) -> None:
-    """Report runs of identical frames, and frames that occur in more than one clip."""
+    """Report sequences of identical consecutive frames, and frames that occur in more than one clip."""
     seen: dict[int, str] = {}
     for name, digests in report.digests.items():
         position = 0
@@ -284,7 +287,7 @@ def _check_repeated(report: StoreReport) -> None:
 
 def _hint_at_cache(report: StoreReport, store: ClipStore) -> None:
     if not store.is_lmdb:
-        report.add('note', 'frames are individual files; a raw LMDB (dlvr data prepare) is faster to read')
+        report.add('note', 'frames are stored as image files. For faster loading, build an LMDB with dlvr data prepare')
         return
     num_bytes = (store.root / 'data.mdb').stat().st_size
     memory = os.sysconf('SC_PAGE_SIZE') * os.sysconf('SC_PHYS_PAGES') if hasattr(os, 'sysconf') else None
@@ -292,7 +295,7 @@ def _hint_at_cache(report: StoreReport, store: ClipStore) -> None:
         what = f'{num_bytes / 1e9:.1f} GB is too large to cache in {memory / 1e9:.1f} GB of RAM, so use an SSD'
         report.add('note', what)
     if any(record.suffix == 'png' for record in read_records(store.root)):
-        report.add('note', 'PNG records require decoding full frames for every sample; raw records need no decoding')
+        report.add('note', 'PNG records must be decoded in full for every sample. Raw records are faster to load')
 
 
 def check_meta_info(info: Mapping[str, tuple[int, tuple[int, int]]], store: ClipStore, path: str) -> Iterator[Finding]:
@@ -302,13 +305,16 @@ def check_meta_info(info: Mapping[str, tuple[int, tuple[int, int]]], store: Clip
         if clip is None:
             yield Finding('error', path, f'lists clip {name}, which does not exist in {store.root}', name)
         elif len(clip.frames) != num_frames:
-            yield Finding('error', path, f'clip {name} has {len(clip.frames)} frames, not {num_frames}', name)
+            yield Finding('error', path, f'clip {name} has {len(clip.frames)} frames, expected {num_frames}', name)
         elif (found := _size_of(store, clip)) not in (None, size):
-            yield Finding('error', path, f'clip {name} is {found} (h, w), not {size}', name)
+            yield Finding('error', path, f'clip {name} has frame size {found} (h, w), expected {size}', name)
 
 
 def _size_of(store: ClipStore, clip: Clip) -> tuple[int, int] | None:
-    """Return the size of a clip's first frame, or None if it is unreadable. The frame check reports that error."""
+    """Return the size of a clip's first frame, or None if the frame cannot be read.
+
+    Unreadable frames are reported by a separate check.
+    """
     try:
         height, width = store.read(clip, 0).shape[:2]
     except DataError:

@@ -72,7 +72,7 @@ class Processing:
         return self.degradation.run_length(num_frames, size) if isinstance(self.degradation, StoredCopy) else 1
 
     def make(self, read: Callable[[int], np.ndarray], run: range, *, clip: str, num_frames: int) -> list[np.ndarray]:
-        """Process a run of up to ``run_length`` consecutive frames from a clip.
+        """Process a chunk of up to ``run_length`` consecutive frames from a clip.
 
         ``read`` returns the frame at a given index as a uint8 BGR image (h, w, 3). ``num_frames`` is the length of the
         whole clip.
@@ -90,7 +90,10 @@ class Processing:
         return degrade_images([image], Degradation(scale=self.downscale)) if self.downscale > 1 else image
 
     def num_bytes(self, num_frames: int, size: tuple[int, int], compression: float) -> int:
-        """Estimate the stored size in bytes of frames with the given input size. ``compression`` is the PNG ratio."""
+        """Estimate how many bytes the given number of source frames will occupy in the dataset after processing.
+
+        ``compression`` is the ratio of the PNG size to the uncompressed size.
+        """
         height, width = (side // self.scale for side in size)
         frame = height * width * 3 * (compression if self.codec == 'png' else 1)
         return int(num_frames * (frame + 2**12))  # LMDB allocates whole pages
@@ -98,7 +101,7 @@ class Processing:
 
 @dataclass(frozen=True)
 class SourceEnd:
-    """A marker indicating that a video has been read completely."""
+    """A sentinel that signals that all frames of a video have been read."""
 
     stamp: str  # identifies the current version of the video file
     num_short: int  # number of frames skipped because their scenes are too short
@@ -109,7 +112,7 @@ Item = EncodedFrame | SourceEnd
 
 
 def file_stamp(path: Path) -> str:
-    """Return a string of the file's size and modification time, for detecting changes."""
+    """Return a fingerprint of a file's size and modification time, used to detect whether the file has changed."""
     state = path.stat()
     return f'{state.st_size}-{state.st_mtime_ns}'
 

@@ -1,4 +1,4 @@
-"""The video file source for dataset preparation."""
+"""Reads frames from video files for dataset preparation."""
 
 from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -37,7 +37,7 @@ class SceneChoice:
 
 
 class _Part(NamedTuple):
-    """Selects the first ``length`` frames out of every ``period`` frames."""
+    """A frame filter that keeps the first ``length`` frames out of every ``period`` frames."""
 
     length: int
     period: int
@@ -56,9 +56,9 @@ class _Part(NamedTuple):
 
 
 class VideoFrames(IterableDataset[list[Item]]):
-    """A source that reads video files and splits them into one clip per scene. See ``find_source`` for the arguments.
+    """Reads video files for dataset preparation and splits them into one clip per scene.
 
-    Each video file is processed by a single worker.
+    See ``find_source`` for the arguments. Each video file is processed by a single worker.
 
     Attributes:
         num_frames: Number of frames to extract, according to the file headers.
@@ -108,7 +108,7 @@ class VideoFrames(IterableDataset[list[Item]]):
         return estimate_bytes(replace(self.processing, codec=codec), self._lengths, first_frames)
 
     def is_current(self, key: str, stamp: str) -> bool:
-        """Return True if the source video of an already written frame is unchanged."""
+        """Return True if a frame's source video has not changed since the frame was written to the dataset."""
         return stamp in self._videos
 
     def skip(self, keys: Container[str], ended: Container[str]) -> None:
@@ -116,7 +116,7 @@ class VideoFrames(IterableDataset[list[Item]]):
         self._done, self._ended = keys, ended
 
     def keys(self, records: Iterable[str]) -> list[str]:
-        """Return the keys of the finished dataset."""
+        """Return the keys of all frames that the dataset will contain once it is complete."""
         return list(records)
 
     def __iter__(self) -> Iterator[list[Item]]:

@@ -1,4 +1,4 @@
-"""Per-frame blur kernels and their application to frames.
+"""Functions that generate blur kernels and apply a separate kernel to each frame.
 
 Shapes: N is the number of kernels, K the (odd) kernel size, T the number of frames, and H and W the frame size.
 """
@@ -85,7 +85,7 @@ def blur(frames: Tensor, kernels: Tensor) -> Tensor:
 
 
 def _trimmed(kernel: np.ndarray) -> np.ndarray:
-    """Remove the outer rings of a kernel (K, K) whose total weight is negligible."""
+    """Crop a kernel (K, K) by removing border rows and columns whose total weight is negligible."""
     offsets = np.abs(np.arange(len(kernel)) - len(kernel) // 2)
     rings = np.maximum(offsets[:, None], offsets)
     weights = np.bincount(rings.ravel(), np.abs(kernel).ravel())

@@ -1,4 +1,4 @@
-"""Sampling and application of realistic degradation chains."""
+"""Randomly samples realistic degradation pipelines and applies them to clips."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -17,7 +17,10 @@ from dlvr_plugin.data.realistic.stages import Place, Stage
 
 @dataclass(frozen=True, kw_only=True)
 class Chain:
-    """A fully sampled degradation chain for one clip. The output depends only on the frames and their indices."""
+    """A sequence of degradations for one clip, with all random parameters already sampled.
+
+    The output depends only on the input frames and their indices.
+    """
 
     scale: int
     num_frames: int
@@ -76,15 +79,18 @@ class RealisticDegradation:
 
     @property
     def margin(self) -> int:
-        """Context to include around a crop, in low-quality pixels.
+        """The number of context pixels to include around a crop before degrading it, at the low-quality resolution.
 
-        Kernels rarely extend further than this, and anything beyond it is reflected. Eight pixels is also the JPEG
-        block size, so crops align with the block grid as full frames do. For comparison, Real-ESRGAN degrades 400
-        pixels for a 256-pixel crop, and RealBasicVSR uses no margin.
+        Blur kernels rarely extend further than this, and reflection padding is used if they do. Eight pixels is also
+        the JPEG block size, so crops align with the JPEG block grid just like full frames. For comparison, Real-ESRGAN
+        degrades a 400-pixel region for a 256-pixel crop, and RealBasicVSR uses no margin.
         """
         return 8
 
     def draw(self, rng: RandomSource, *, num_frames: int) -> Chain:
-        """Sample the degradation chain for a clip, using only ``rng`` (a ``random.Random`` or the module itself)."""
+        """Sample a degradation pipeline for one clip.
+
+        All randomness comes from ``rng``, which is a ``random.Random`` instance or the ``random`` module.
+        """
         draw = Draw(rng=rng, num_frames=num_frames, change=self.options.change)
         return Chain(scale=self.scale, num_frames=num_frames, stages=draw_stages(self.options, draw))

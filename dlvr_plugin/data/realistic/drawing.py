@@ -1,4 +1,4 @@
-"""Sampling of numbers, categories and slowly varying strengths from a single random source."""
+"""Random sampling of degradation parameters, including parameters that vary slowly from frame to frame."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -39,7 +39,10 @@ class Draw:
         return low + step * int(self.rng.random() * ((high - low) // step + 1))
 
     def kind(self, weights: Mapping[str, float]) -> Any:
-        """Sample a name according to its weight. The return type is Any so that callers can use it as a Literal."""
+        """Randomly choose a name from a mapping of names to sampling weights.
+
+        The return type is ``Any`` so that callers can use the result as a ``Literal``.
+        """
         left = self.rng.random() * sum(weights.values())
         for name, weight in weights.items():
             left -= weight
@@ -48,11 +51,11 @@ class Draw:
         return name  # reached only through rounding errors
 
     def seed(self) -> int:
-        """Return a random seed for another generator."""
+        """Return a random integer for seeding another random number generator."""
         return self.rng.getrandbits(63)
 
     def walk(self, limits: Limits, *, step: float, start: float | None = None) -> tuple[float, ...]:
-        """Sample one strength per frame from a random walk between the limits.
+        """Sample one parameter value per frame, using a random walk that stays within ``limits``.
 
         The value changes by at most ``step * change`` per frame. The initial value is random unless ``start`` is given.
         """

@@ -1,4 +1,4 @@
-"""Sampling of the stages of a degradation chain from their options."""
+"""Randomly selects the stages of a degradation pipeline and samples their parameters."""
 
 import math
 from collections.abc import Iterator
@@ -66,7 +66,7 @@ def _compression(options: OrderOptions | LastOptions, draw: Draw) -> Iterator[St
 
 
 def _happens(options: _Options | None, draw: Draw) -> TypeGuard[_Options]:
-    """Return True if a stage is enabled and is randomly selected according to its probability."""
+    """Randomly decide whether to apply a degradation stage, using its probability. Return False if disabled."""
     section: Any = options
     return section is not None and draw.chance(section.probability)
 
@@ -93,7 +93,10 @@ def _blur(options: BlurOptions, draw: Draw) -> Stage:
 
 
 def _shape(limits: Limits, step: float, draw: Draw) -> Strengths:
-    """Sample per-frame kernel betas. As in BasicSR, if the range spans 1, both sides of 1 are equally likely."""
+    """Sample the blur kernel's shape parameter (beta) for each frame.
+
+    As in BasicSR, if the range includes 1, the initial value is equally likely to be below or above 1.
+    """
     low, high = limits
     if low < 1 < high:
         start = draw.number((low, 1) if draw.chance(0.5) else (1, high))
@@ -123,7 +126,7 @@ def _noise(options: NoiseOptions, draw: Draw) -> Noise:
 
 
 def _video(options: VideoOptions, draw: Draw) -> VideoCompression:
-    """Sample the video compression for a clip. Like a real file, the clip has one codec and one quality setting."""
+    """Sample the video compression settings for a clip. All frames share the same codec and quality setting."""
     codec = draw.kind(options.codecs.as_mapping())
     bits_per_pixel, quality = None, None
     if draw.chance(options.by_bit_rate):

@@ -13,7 +13,7 @@ _LUMA = (0.299, 0.587, 0.114)  # BT.601 weights for red, green and blue
 
 
 def generator_of(seed: int, index: int) -> torch.Generator:
-    """Return the noise generator for a frame, which depends only on the seed and the frame index."""
+    """Return the random number generator for a frame's noise, seeded from ``seed`` and the frame index."""
     return torch.Generator().manual_seed(random.Random(f'{seed}/{index}').getrandbits(63))
 
 

@@ -308,7 +308,7 @@ class OrderOptions:
 
 
 def _second_round() -> OrderOptions:
-    """Return Real-ESRGAN's second round. Its JPEG stage is part of ``LastOptions``."""
+    """Return the defaults for Real-ESRGAN's second round of degradations, except JPEG, which is in ``LastOptions``."""
     directions = DirectionWeights(up=0.3, down=0.4, keep=0.3)
     return OrderOptions(
         blur=SECOND_BLUR,

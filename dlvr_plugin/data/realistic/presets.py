@@ -50,7 +50,7 @@ def _recorded(
     blur: BlurOptions | None = None,
     resize: ResizeOptions | None = None,
 ) -> RealisticOptions:
-    """Return a preset whose second round is an optional blur or resize followed by video compression."""
+    """Build a preset whose second round of degradations is an optional blur or resize followed by video compression."""
     second = OrderOptions(blur=blur, resize=resize, noise=None, jpeg=None, video=video)
     return RealisticOptions(preset=preset, first=first, second=second, last=LastOptions(sinc=None, jpeg=None))
 

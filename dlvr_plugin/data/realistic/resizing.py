@@ -1,4 +1,4 @@
-"""Resizing that imitates common software of varying quality. Only the 'area' mode is antialiased."""
+"""Resizing methods of varying quality, as found in common software. Only the 'area' mode is antialiased."""
 
 import cv2
 from torch import Tensor
@@ -30,7 +30,7 @@ def resize(frames: Tensor, size: tuple[int, int], mode: ResizeMode) -> Tensor:
 
 
 def scaled_size(size: tuple[int, int], factor: float, of: tuple[int, int]) -> tuple[int, int]:
-    """Return the size ``of`` multiplied by ``factor`` and rounded down, with a shorter side of at least 16 pixels.
+    """Scale the reference size ``of`` by ``factor``, rounding down and keeping the shorter side at least 16 pixels.
 
     Frames whose shorter side is already below 16 pixels are not downscaled further.
 

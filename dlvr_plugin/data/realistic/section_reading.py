@@ -1,4 +1,4 @@
-"""Merging of a realistic degradation section into its preset, with validation."""
+"""Validates user options for realistic degradations and merges them with a preset."""
 
 import dataclasses
 from collections.abc import Mapping
@@ -22,7 +22,9 @@ _Options = TypeVar('_Options')
 
 
 def read_options(section: Mapping[str, Any], name: str) -> RealisticOptions:
-    """Merge an option section into its preset. Subsections are merged key by key, but weights are replaced entirely.
+    """Return the options of the selected preset, overridden by the user's degradation options.
+
+    Nested options are merged key by key, except for sampling weights, which are replaced as a whole.
 
     Raises:
         InvalidValueError: A key or preset is unknown, a value is out of range, a range is reversed, or a codec is
@@ -39,7 +41,7 @@ def read_options(section: Mapping[str, Any], name: str) -> RealisticOptions:
 
 
 def _merged(options: _Options, given: Any, name: str) -> _Options:
-    """Return options with the given keys replaced, and validate the result with all its subsections."""
+    """Return a copy of ``options`` updated with the values in ``given``, and validate it recursively."""
     declaring: Any = type(options)
     declared = annotations_of(declaring)
     if not isinstance(given, Mapping):
@@ -70,7 +72,7 @@ def _section_in(annotation: Any) -> type[Any] | None:
 
 
 def _checked(name: str, value: Any, annotation: Any) -> Any:
-    """Validate and return a value. A range must be in ascending order and is converted to a tuple."""
+    """Validate an option value and return it. A [low, high] range must be in order and is returned as a tuple."""
     check_value(name, value, annotation)
     if get_origin(annotation) is not tuple:
         return value

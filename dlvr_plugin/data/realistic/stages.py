@@ -1,4 +1,7 @@
-"""The stages of a degradation chain. Each stage is a pure function of frames with all parameters already sampled."""
+"""The stages of a degradation pipeline, such as blur, resizing, noise and compression.
+
+Each stage stores parameters that have already been sampled, so applying it is deterministic.
+"""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -19,7 +22,7 @@ Strengths = tuple[float, ...]
 
 
 class Place(NamedTuple):
-    """The index of the first input frame within the clip, and the final output height and width."""
+    """The context passed to a degradation stage: the index of the first frame in the clip and the final output size."""
 
     first: int
     size: tuple[int, int]
@@ -89,7 +92,10 @@ class ResizeToResult:
 
 @dataclass(frozen=True, kw_only=True)
 class Noise:
-    """A noise stage, seeded by ``seed`` and the frame index. ``strength`` is the Gaussian sigma or Poisson scale."""
+    """A degradation stage that adds Gaussian or Poisson noise.
+
+    ``strength`` is the Gaussian sigma or the Poisson scale. The noise is determined by ``seed`` and the frame index.
+    """
 
     kind: Literal['gaussian', 'poisson']
     strength: Strengths
@@ -117,7 +123,7 @@ class Jpeg:
     quality: Strengths
 
     def __call__(self, frames: Tensor, place: Place) -> Tensor:
-        """Encode and decode each frame."""
+        """Apply JPEG compression to each frame."""
         return compress_jpeg(frames, [round(each) for each in _of_frames(self.quality, frames, place)])
 
 
@@ -128,7 +134,7 @@ class Video:
     compression: VideoCompression
 
     def __call__(self, frames: Tensor, place: Place) -> Tensor:
-        """Encode and decode the frames as one clip."""
+        """Compress the frames with a video codec and return the decoded frames."""
         return self.compression(frames)
 
 

@@ -1,4 +1,7 @@
-"""Offline realistic degradation. Parameters are sampled once per clip and applied in runs of consecutive frames."""
+"""Offline generation of realistically degraded dataset copies.
+
+The degradation parameters are sampled once per clip, and the frames are processed in chunks.
+"""
 
 import math
 import random
@@ -31,11 +34,11 @@ class StoredCopy:
         return self.degradation.scale
 
     def run_length(self, num_frames: int, size: tuple[int, int]) -> int:
-        """Return the number of frames to degrade at a time for a clip of the given length and frame size.
+        """Return the number of frames to degrade per chunk for a clip of the given length and frame size.
 
-        Larger frames use shorter runs to limit memory, and all runs have about the same length. Noise and strengths
-        depend on the frame index within the clip, so runs join seamlessly. Video codecs start each run with a key
-        frame.
+        Larger frames use shorter chunks to limit memory use, and all chunks have about the same length. Noise and
+        degradation parameters depend on the frame index within the clip, so they are unaffected by chunk boundaries.
+        Video codecs start each chunk with a key frame.
         """
         most = min(max(_MAX_PIXELS // (size[0] * size[1]), _SHORTEST_RUN), _LONGEST_RUN)
         return math.ceil(num_frames / math.ceil(num_frames / most))
@@ -57,7 +60,10 @@ class StoredCopy:
 
 @contextmanager
 def _one_thread() -> Iterator[None]:
-    """Limit PyTorch to one thread, as in worker processes. Multithreaded sums can differ in the last bit."""
+    """Temporarily limit PyTorch to one thread, so that results are identical in the main and worker processes.
+
+    Multithreaded reductions can produce slightly different floating-point results.
+    """
     number = torch.get_num_threads()
     torch.set_num_threads(1)
     try:

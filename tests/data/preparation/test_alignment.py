@@ -16,7 +16,7 @@ def downscale(image, kind='BI', scale=4):
 
 @pytest.mark.parametrize('kind', ['BI', 'BD'])
 @pytest.mark.parametrize('scale', [2, 3, 4])
-def test_aligned_frames_have_zero_offset_and_detected_degradation(kind, scale):
+def test_aligned_frames_have_zero_offset_and_degradation_is_identified(kind, scale):
     patches = align_frames(PHOTO, downscale(PHOTO, kind, scale), scale)
     assert len(patches) >= 3
     assert all((patch.offset, patch.degradation) == ((0, 0), kind) for patch in patches)
@@ -32,7 +32,7 @@ def test_shift_is_measured_in_ground_truth_pixels(shift):
     assert f'by {shift}' in describe_misalignment(patches)
 
 
-def test_noise_compression_and_other_interpolations_are_not_misalignment():
+def test_noise_compression_and_interpolation_are_not_reported_as_misalignment():
     lq = downscale(PHOTO)
     noisy = np.clip(lq + np.random.normal(0, 15, lq.shape), 0, 255).astype(np.uint8)
     jpeg = cv2.imdecode(cv2.imencode('.jpg', lq, [cv2.IMWRITE_JPEG_QUALITY, 30])[1], cv2.IMREAD_COLOR)

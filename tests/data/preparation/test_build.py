@@ -125,7 +125,7 @@ def test_force_backs_up_frame_folder_from_older_version(clip_root):
     assert (clip_root / 'X4_kept/000/00000000.png').read_bytes() == b'no stamp'
 
 
-def test_reading_lmdb_does_not_modify_it(clip_root):
+def test_reading_does_not_modify_lmdb_files(clip_root):
     make_lmdb(clip_root / 'GT', clip_root / 'GT.lmdb')
     before = {path.name: path.stat().st_mtime_ns for path in (clip_root / 'GT.lmdb').iterdir()}
     store = ClipStore(clip_root / 'GT.lmdb')
@@ -144,7 +144,7 @@ def test_failed_overwrite_preserves_old_dataset(clip_root):
 
 
 @pytest.mark.parametrize('target', ['GT.lmdb', 'copy'])
-def test_prepare_resumes_after_source_is_fixed(clip_root, target):
+def test_preparation_resumes_after_corrupt_source_is_fixed(clip_root, target):
     bad = clip_root / 'GT/001/00000005.png'
     good = bad.read_bytes()
     cv2.imwrite(str(bad), cv2.imread(str(bad))[:60])
@@ -191,7 +191,7 @@ def test_resume_with_different_arguments_is_rejected(clip_root):
     assert all(record.startswith(b'\x89PNG') for record in read_records(clip_root / 'GT.lmdb').values())
 
 
-def test_concurrent_prepare_of_same_target_is_rejected(clip_root):
+def test_concurrent_writes_to_same_dataset_are_rejected(clip_root):
     target = clip_root / 'GT.lmdb'
     with FolderLock(lock_beside(target), target), pytest.raises(InUseError, match=r'GT.lmdb is in use.*process \d+'):
         make_lmdb(clip_root / 'GT', target)
@@ -202,7 +202,7 @@ def test_concurrent_prepare_of_same_target_is_rejected(clip_root):
 
 @pytest.mark.parametrize('largest', [1000, 20_000, 60_000])
 @pytest.mark.parametrize('target', ['GT.lmdb', 'GT_png'])
-def test_full_disk_is_reported_and_prepare_resumes(clip_root, target, largest, monkeypatch):
+def test_preparation_can_resume_after_disk_full_error(clip_root, target, largest, monkeypatch):
     """A file size limit simulates a full disk, with room for nothing, for the LMDB header, or for a few frames.
 
     Output is redirected to memory, because pytest would capture it in a file that is subject to the same limit.
@@ -222,7 +222,7 @@ def test_full_disk_is_reported_and_prepare_resumes(clip_root, target, largest, m
 
 
 @pytest.mark.parametrize('target', ['GT.lmdb', 'GT_png'])
-def test_symlink_at_partial_path_is_not_followed(clip_root, target):
+def test_symlink_at_temporary_output_path_is_not_followed(clip_root, target):
     precious = clip_root / 'precious'
     precious.mkdir()
     (precious / 'file').touch()
@@ -245,7 +245,7 @@ def test_insufficient_disk_space_is_reported_before_writing(clip_root, monkeypat
         make_lmdb(clip_root / 'GT', clip_root / 'GT.lmdb', 'png')
 
 
-def test_empty_partial_dataset_does_not_block_different_settings(clip_root):
+def test_empty_unfinished_dataset_can_be_rebuilt_with_different_settings(clip_root):
     """Older versions left the settings file behind even if no frames had been written."""
     partial = store_writer.partial_path(clip_root / 'GT.lmdb')
     partial.mkdir()
@@ -256,7 +256,7 @@ def test_empty_partial_dataset_does_not_block_different_settings(clip_root):
     assert b'\x89PNG' in (clip_root / 'GT.lmdb/data.mdb').read_bytes()
 
 
-def test_16_bit_frames_are_rejected_without_lossy(clip_root):
+def test_16_bit_frames_are_rejected_unless_lossy_is_set(clip_root):
     cv2.imwrite(str(clip_root / 'GT/001/00000002.png'), np.zeros((64, 80, 3), np.uint16))
     message = r'001/00000002.png.*16.bit'
     with pytest.raises(DataError, match=message):

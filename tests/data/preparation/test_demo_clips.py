@@ -7,7 +7,7 @@ from dlvr_plugin.data.preparation.demo_clips import DEMO_CLIPS, Motion, load_pho
 
 
 @pytest.mark.parametrize('pan', [(1.5, 0.0), (-0.5, 2.0)])
-def test_pan_matches_phase_correlation(pan):
+def test_camera_pan_matches_shift_estimated_by_phase_correlation(pan):
     photo = load_photograph('coffee')
     first, second = render_clip(photo, Motion(pan=pan), num_frames=2, size=(128, 160))
     grey = [cv2.cvtColor(frame, cv2.COLOR_RGB2GRAY).astype(np.float64) for frame in (first, second)]

@@ -167,7 +167,7 @@ def pairs(gt_root, lq_root, scale=None):
     return errors(check_pairs(check_store(gt_root).store, check_store(lq_root).store, scale))
 
 
-def test_pair_mismatches_in_names_lengths_and_sizes_are_reported(clip_root):
+def test_lq_gt_name_length_and_size_mismatches_are_reported(clip_root):
     shutil.rmtree(clip_root / 'X4/000')
     (clip_root / 'X4/001/00000006.png').unlink()
     for path in (clip_root / 'X4/002').iterdir():
@@ -191,7 +191,7 @@ def test_shifted_lq_clip_is_reported(tmp_path):
         assert re.search(rf'X4: clip 001, frame {index}: .*shifted.*\(0, -4\)', message)
 
 
-def test_pair_may_mix_raw_and_png_records(clip_root):
+def test_lq_and_gt_datasets_can_use_different_record_formats(clip_root):
     make_lmdb(clip_root / 'GT', clip_root / 'GT.lmdb', 'raw')
     make_lmdb(clip_root / 'X4', clip_root / 'X4.lmdb', 'png')
     assert pairs(clip_root / 'GT.lmdb', clip_root / 'X4.lmdb') == []

@@ -38,14 +38,14 @@ def test_degraded_frames_stay_correlated_with_source(preset):
 
 @pytest.mark.parametrize('scale', [1, 2, 3, 4])
 @pytest.mark.parametrize(('num_frames', 'height', 'width'), [(1, 96, 72), (3, 96, 72), (2, 24, 12), (2, 48, 48)])
-def test_chain_supports_all_scales_single_frames_and_tiny_frames(scale, num_frames, height, width):
+def test_degradation_supports_all_scales_single_frames_and_tiny_frames(scale, num_frames, height, width):
     frames, rng = clip(num_frames, 96, 96)[..., :height, :width], random.Random(0)
     for _ in range(3):
         lq = make(scale=scale, preset='real_basicvsr').draw(rng, num_frames=num_frames)(frames)
         assert lq.shape == (num_frames, 3, height // scale, width // scale)
 
 
-def test_chain_without_stages_only_resizes():
+def test_degradation_only_resizes_when_all_stages_are_disabled():
     frames = clip()
     lq = make(first=None, second=None, last=ONLY_RESIZE).draw(random.Random(0), num_frames=5)(frames)
     expected = F.avg_pool2d(frames, 4).mul(255).round().div(255)
@@ -112,7 +112,7 @@ def test_noise_is_independent_across_frames():
         assert abs(torch.corrcoef(torch.stack((a.flatten(), b.flatten())))[0, 1]) < 0.05
 
 
-def test_chain_rejects_invalid_frame_size_and_range():
+def test_degradation_rejects_invalid_frame_size_and_frame_indices():
     chain = Chain(scale=4, num_frames=5, stages=(ResizeToResult(mode='area'),))
     with pytest.raises(InvalidValueError, match='multiples of 4, got 98x128'):
         chain(torch.rand(5, 3, 98, 128))

@@ -32,7 +32,7 @@ def only(stage: str, options: dict, number: int = 600, num_frames: int = 1):
     return [stages[0] for stages in chains if len(stages) == 2]
 
 
-def test_stage_order_is_fixed_except_for_final_resize():
+def test_degradation_order_is_fixed_except_for_final_resize():
     chains = drawn(300, preset='real_basicvsr')
     names = Counter(' '.join(type(stage).__name__ for stage in stages) for stages in chains)
     second = 'Resize Noise Jpeg '
@@ -49,16 +49,16 @@ def test_stage_order_is_fixed_except_for_final_resize():
 
 @pytest.mark.parametrize('probability', [0.0, 0.3, 1.0])
 @pytest.mark.parametrize('stage', ['blur', 'resize', 'noise', 'jpeg', 'video'])
-def test_stage_frequency_matches_probability(stage, probability):
+def test_degradation_stage_is_applied_with_configured_probability(stage, probability):
     assert len(only(stage, {'probability': probability})) / 600 == pytest.approx(probability, abs=0.07)
 
 
-def test_round_frequency_matches_probability():
+def test_degradation_round_is_applied_with_configured_probability():
     chains = drawn(400, second={'probability': 0.25})
     assert sum(len(stages_of([stages], Noise)) == 2 for stages in chains) / 400 == pytest.approx(0.25, abs=0.07)
 
 
-def test_sampled_kernels_follow_weights_and_ranges():
+def test_sampled_kernels_follow_configured_probabilities_and_ranges():
     stages = only('blur', {}, number=3000)
     shares = Counter(
         'sinc' if isinstance(each, Sinc) else (each.shape, each.beta[0] != 1, each.sigma_x != each.sigma_y)
@@ -87,7 +87,7 @@ def test_sampled_kernels_follow_weights_and_ranges():
     assert 0.2 <= min(large) < 1 / 3
 
 
-def test_strengths_change_slowly_within_a_clip():
+def test_degradation_parameters_vary_slowly_within_a_clip():
     for stage in only('blur', {'kinds': {'aniso': 1, 'generalized_aniso': 1, 'plateau_aniso': 1}}, 30, num_frames=50):
         for values, step in ((stage.sigma_x, 0.02), (stage.sigma_y, 0.02), (stage.angle, 0.3142), (stage.beta, 0.1)):
             assert len(values) == 50
@@ -100,14 +100,14 @@ def test_strengths_change_slowly_within_a_clip():
     assert max(abs(a - b) for a, b in pairwise(noise.strength)) <= 0.1 + 1e-9
 
 
-def test_strengths_are_constant_if_change_is_zero():
+def test_degradation_parameters_are_constant_when_change_rate_is_zero():
     stages = drawn(20, num_frames=9, change=0, preset='real_basicvsr')
     for stage in stages_of(stages, (Blur, Noise, Jpeg, Sinc)):
         for values in vars(stage).values():
             assert not isinstance(values, tuple) or len(set(values)) == 1
 
 
-def test_resize_factors_follow_direction_weights():
+def test_resize_factors_follow_upscale_and_downscale_probabilities():
     stages = only('resize', {'directions': {'up': 1, 'down': 2, 'keep': 1}, 'factor': [0.5, 1.5]}, number=1500)
     factors = [each.factor for each in stages]
     assert min(factors) >= 0.5
@@ -117,7 +117,7 @@ def test_resize_factors_follow_direction_weights():
     assert {each.mode for each in stages} == {'area', 'bilinear', 'bicubic'}
 
 
-def test_sampled_noise_follows_weights_and_ranges():
+def test_sampled_noise_follows_configured_probabilities_and_ranges():
     stages = only('noise', {'kinds': {'gaussian': 1, 'poisson': 3}, 'grey': 0.2}, number=1000)
     assert sum(each.kind == 'poisson' for each in stages) / 1000 == pytest.approx(0.75, abs=0.05)
     assert sum(each.is_grey for each in stages) / 1000 == pytest.approx(0.2, abs=0.05)

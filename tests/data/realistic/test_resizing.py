@@ -36,5 +36,5 @@ def test_area_resize_weights_partially_covered_pixels():
         ((32, 32), 0.5, (8, 8), (16, 16)),
     ],
 )
-def test_scaled_size_respects_minimum_side(size, factor, of, expected):
+def test_scaled_size_enforces_minimum_side_length(size, factor, of, expected):
     assert scaled_size(size, factor, of) == expected

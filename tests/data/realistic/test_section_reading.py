@@ -11,17 +11,17 @@ def read(**section):
     return read_options(section, 'd')
 
 
-def test_empty_section_gives_real_esrgan_preset():
+def test_empty_options_default_to_real_esrgan_preset():
     assert read() == PRESETS['real_esrgan']
 
 
 @pytest.mark.parametrize('preset', PRESETS)
-def test_each_preset_matches_its_name_and_passes_validation(preset):
+def test_each_preset_can_be_loaded_by_name(preset):
     assert PRESETS[preset].preset == preset
     assert read(preset=preset) == PRESETS[preset]
 
 
-def test_section_keys_override_preset_individually():
+def test_user_options_override_only_the_specified_preset_values():
     options = read(preset='phone', change=0.5, first={'noise': {'grey': 0}, 'resize': None}, second=None)
     phone = PRESETS['phone']
     assert options.change == 0.5
@@ -32,20 +32,20 @@ def test_section_keys_override_preset_individually():
     assert options.last == phone.last
 
 
-def test_weights_are_replaced_entirely_and_ranges_become_tuples():
+def test_sampling_weights_are_not_merged_and_ranges_are_converted_to_tuples():
     options = read(first={'resize': {'modes': {'area': 2}, 'factor': [0.5, 1.2]}})
     assert options.first.resize.modes == ModeWeights(area=2)
     assert options.first.resize.factor == (0.5, 1.2)
     assert options.first.resize.directions == PRESETS['real_esrgan'].first.resize.directions
 
 
-def test_stage_disabled_in_preset_uses_published_defaults_when_enabled():
+def test_enabling_a_stage_missing_from_preset_uses_default_values():
     assert read(second={'jpeg': {'probability': 0.5}}).second.jpeg == JpegOptions(probability=0.5)
     assert read(first=None).first is None
     assert read(preset='dvd', first={'jpeg': {}}).first.jpeg == JpegOptions()
 
 
-def test_null_for_required_section_keeps_preset_value():
+def test_required_section_set_to_null_falls_back_to_preset():
     assert read(preset='phone', last=None, first={'blur': {'kinds': None}}) == PRESETS['phone']
 
 
@@ -71,12 +71,12 @@ def test_null_for_required_section_keeps_preset_value():
         ({'first': {'noise': {'sigma': ['1e1', 20]}}}, r"d.first.noise.sigma\[0\] .*number.*'1e1'"),
     ],
 )
-def test_invalid_section_is_rejected_with_key_path(section, words):
+def test_invalid_option_error_includes_full_key_path(section, words):
     with pytest.raises((InvalidValueError, InvalidTypeError), match=f'^{words}'):
         read(**section)
 
 
-def test_unavailable_codec_is_rejected_with_key_path(monkeypatch):
+def test_unavailable_codec_error_includes_full_key_path(monkeypatch):
     monkeypatch.setattr(video_codecs, '_is_available', lambda codec: codec != 'h265')
     with pytest.raises(InvalidValueError, match=r'^d.second.video.codecs.h265: .*not supported.*h264, mpeg2'):
         read(preset='phone')

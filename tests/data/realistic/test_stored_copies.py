@@ -44,7 +44,7 @@ def by_hand(images, rng, runs):
     return (made * 255).round().byte().permute(0, 2, 3, 1).numpy()[..., ::-1]
 
 
-def test_stored_frames_match_directly_applied_chain(clip_root, monkeypatch):
+def test_stored_frames_match_degradation_applied_in_memory(clip_root, monkeypatch):
     monkeypatch.setattr(stored_copies, '_LONGEST_RUN', 4)
     prepare_store(clip_root / 'GT', clip_root / 'lq', processing=processing(seed=3, copy=1))
     runs = [range(4), range(4, 7)]
@@ -65,7 +65,7 @@ def test_output_is_independent_of_worker_count(clip_root, monkeypatch, codec):
     assert read_meta(clip_root / '0.lmdb') == read_meta(clip_root / '2.lmdb')
 
 
-def test_different_copies_and_seeds_give_different_frames(clip_root):
+def test_different_copy_indices_and_seeds_produce_different_frames(clip_root):
     made = {}
     for seed, copy in ((0, 0), (0, 1), (1, 0)):
         target = clip_root / f'{seed}_{copy}'
@@ -93,7 +93,7 @@ def test_dataset_records_degradation_settings(clip_root):
 
 
 @pytest.mark.parametrize('change', ['a frame', 'the number of frames'])
-def test_resume_regenerates_runs_affected_by_source_change(clip_root, monkeypatch, change):
+def test_resume_regenerates_chunks_whose_source_frames_changed(clip_root, monkeypatch, change):
     monkeypatch.setattr(stored_copies, '_LONGEST_RUN', 3)
     bad = clip_root / 'GT/002/00000005.png'
     good = bad.read_bytes()
@@ -111,7 +111,7 @@ def test_resume_regenerates_runs_affected_by_source_change(clip_root, monkeypatc
         assert np.array_equal(read_clip(clip_root / 'lq', name), read_clip(clip_root / 'other', name))
 
 
-def test_resume_does_not_rewrite_frames_of_partial_run(clip_root, monkeypatch):
+def test_resume_does_not_rewrite_saved_frames_of_interrupted_chunk(clip_root, monkeypatch):
     put = store_writer.StoreWriter.put
 
     def fail_at_the_third(writer, frame):
