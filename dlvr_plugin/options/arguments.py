@@ -14,7 +14,7 @@ DEBUG_FREQ = 8  # validation and checkpoint interval with ``--debug``, in iterat
 
 
 def check_launcher(*, is_distributed: bool) -> None:
-    """Raise InvalidValueError if torchrun started several processes, but each would run on its own."""
+    """Raise InvalidValueError if torchrun started multiple processes but ``--launcher`` was not passed."""
     if not is_distributed and 'LOCAL_RANK' in os.environ and os.environ.get('WORLD_SIZE', '1') != '1':
         raise InvalidValueError(
             f'A launcher started {os.environ["WORLD_SIZE"]} processes, but --launcher is missing. Add --launcher '
@@ -64,12 +64,19 @@ def add_run_arguments(parser: argparse.ArgumentParser, *, is_train: bool = True)
 
 
 def input_path(text: str) -> Path:
-    """Convert an argument to a path. As an argparse type, it marks a file or folder that must exist."""
+    """Convert a command-line argument to a ``Path``.
+
+    Arguments that use this function as their argparse ``type`` are checked for existence by ``missing_input``.
+    """
     return Path(text)
 
 
 def input_text(text: str) -> str:
-    """Return an argument unchanged. As an argparse type, it marks an input path, glob pattern or ``NAME=PATH``."""
+    """Return a command-line argument unchanged.
+
+    Use this function as the argparse ``type`` of an input path, glob pattern or ``NAME=PATH`` pair, so that
+    ``missing_input`` checks that the path exists.
+    """
     return text
 
 
@@ -83,7 +90,7 @@ def missing_input(parser: argparse.ArgumentParser, args: argparse.Namespace) -> 
 
 
 def _paths_in(value: Any) -> Iterator[Path]:
-    """Yield the paths in the value of an input argument, skipping glob patterns."""
+    """Yield the file paths in a parsed command-line argument, skipping glob patterns."""
     if isinstance(value, list):
         for each in value:
             yield from _paths_in(each)

@@ -104,7 +104,7 @@ _WITHOUT_PADDING = {name: each for name, each in _TEST_CLIPS.items() if name != 
 
 
 def _sections(phase: str) -> dict[str, Section]:
-    """Return the schema of each BasicSR dataset class for the given phase."""
+    """Return the option schema of each BasicSR dataset class for training or validation."""
     pairs = {
         **_required({**_GT, **_LQ}),
         'meta_info_file': Option(TEXT | None, 'file that lists the images; ~ uses all images'),
@@ -152,7 +152,9 @@ def _sections(phase: str) -> dict[str, Section]:
         },
         'VideoRecurrentTestDataset': {
             **_WITHOUT_PADDING,
-            'num_frame': Option(Annotated[int, Range(minimum=-1)], '-1 uses all frames of a clip', is_required=True),
+            'num_frame': Option(
+                Annotated[int, Range(minimum=-1)], 'number of frames; -1 uses the whole clip', is_required=True
+            ),
             'cache_data': Option(Literal[True], 'must be true for this dataset class', is_required=True),
         },
     }
@@ -165,7 +167,7 @@ def _sections(phase: str) -> dict[str, Section]:
 
 @once_a_registry
 def datasets(phase: str) -> Variants:
-    """Return the schemas of all registered datasets for the phase 'train' or 'val'. Tests also use 'val'.
+    """Return the option schemas of all registered datasets for the phase 'train' or 'val'. Test sets use 'val'.
 
     For an unknown dataset class that declares no options, only the data loader options are validated.
     """

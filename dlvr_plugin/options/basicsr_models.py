@@ -1,4 +1,4 @@
-"""The options that each model class uses: its networks, and the keys of ``train`` and ``val``.
+"""Option schemas for model classes, covering their networks and their ``train`` and ``val`` options.
 
 A plugin model or custom model inherits the options of its nearest base class that is described here. It can declare
 more ``train`` keys as fields of a ``TrainOptions`` dataclass, and more networks in ``network_letters``. A model that
@@ -36,7 +36,7 @@ _DECAY = Annotated[float, Range(minimum=0, below=1)]
 
 @dataclass(frozen=True)
 class ModelOptions:
-    """The options that a model class uses."""
+    """The networks, training options and validation options that a model class supports."""
 
     networks: tuple[str, ...] = ('g',)  # network suffixes, such as ``g`` for ``network_g``
     train: Mapping[str, Option] = field(default_factory=dict)  # ``train`` keys, excluding the training loop's keys
@@ -111,17 +111,17 @@ def options_of(name: str) -> ModelOptions:
 
 
 def _with_keys_of_fork(model: Any, known: ModelOptions) -> ModelOptions:
-    """Add the keys of ``train`` that a fork's version of a BasicSR class reads, such as SAFMN's ``fft_opt``."""
+    """Add the extra ``train`` options that a BasicSR fork reads in its model class, such as SAFMN's ``fft_opt``."""
     keys = re.findall(r"train_opt(?:\.get\(|\[)['\"](\w+)['\"]", source_of(model))
-    added = {key: Option(doc='option added by this fork') for key in keys if key not in known.train}
+    added = {key: Option(doc='option added by the installed BasicSR fork') for key in keys if key not in known.train}
     return dataclasses.replace(known, train={**known.train, **added}) if added else known
 
 
 def declared_of(model: Any, base: type[Any] | None = None) -> tuple[tuple[str, ...], dict[str, Option] | None]:
-    """Return the network letters and the ``train`` keys that a model class declares.
+    """Return the network suffixes (such as 'g' for ``network_g``) and the ``train`` options declared by a model class.
 
-    Keys are collected from the class and its base classes, stopping before ``base``. The second value is None if none
-    of these classes has ``TrainOptions``.
+    The options are collected from the class and its base classes, up to but excluding ``base``. They are None if none
+    of these classes defines ``TrainOptions``.
     """
     lineage = list(getattr(model, '__mro__', ()))
     declared = [declared_by(each, 'TrainOptions') for each in lineage[: lineage.index(base) if base else None]]
@@ -130,7 +130,10 @@ def declared_of(model: Any, base: type[Any] | None = None) -> tuple[tuple[str, .
 
 
 def _nearest_described(model: Any) -> type[Any] | None:
-    """Return the nearest base class with known options, or None if an unknown BasicSR class comes first."""
+    """Return the closest base class of a model that has an option schema.
+
+    Return None if there is no such class, or if a BasicSR class without a schema comes earlier in the MRO.
+    """
     for base in model.__mro__ if isinstance(model, type) else ():
         if base in models():
             return base

@@ -13,7 +13,7 @@ from dlvr_plugin.options.yaml_reader import read_file
 
 
 def read_datasets(path: Path, imports: Sequence[str] = ()) -> Iterator[tuple[str, int, dict[str, Any]]]:
-    """Yield the phase, the scale and the options of each dataset in an option file, parsed as for a run.
+    """Yield the phase, scale and options of each dataset in an option file, parsed the same way as for training.
 
     Missing keys, and problems in other sections of the file, are ignored.
 

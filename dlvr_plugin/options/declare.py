@@ -41,7 +41,7 @@ _DOC_ARGUMENT = re.compile(r'^( +)(\w+)(?: \(([^:]*)\))?: *(.*(?:\n\1 +.*)*)', r
 def section_of(
     function: Callable[..., Any], *, skip: Collection[str] = (), types_of: Mapping[str, Any] | None = None
 ) -> Section:
-    """Return the section schema for the arguments of a class or function.
+    """Build an option schema from the signature and docstring of a class or function.
 
     Args:
         function: The callable that receives the keys of the section, or a dataclass that declares them.
@@ -96,7 +96,10 @@ def _fields_of(markers: Sequence[Any], **arguments: Any) -> dict[str, Option]:
 
 
 def _option_of(annotation: Any) -> Option:
-    """Convert an annotation to an ``Option``. Dataclasses and marked mappings become nested sections."""
+    """Convert a type annotation to an ``Option``.
+
+    Dataclasses, and mappings annotated with ``Built`` or ``FieldsOf``, get a nested schema.
+    """
     markers = markers_of(annotation)
     parts = [annotation]
     if get_origin(annotation) in (Union, types.UnionType):
@@ -122,7 +125,10 @@ def _is_mapping(annotation: Any) -> bool:
 
 
 def _variants(kinds: Sequence[Any]) -> Variants:
-    """Return the variants for a union of dataclasses. The ``type`` field of each lists the values that select it."""
+    """Build a schema for a union of dataclasses, in which the value of the ``type`` key selects the dataclass.
+
+    Each dataclass lists its accepted values in the annotation of its ``type`` field.
+    """
     sections: dict[str, Section] = {}
     for kind in kinds:
         found = section_of(kind)
@@ -141,7 +147,7 @@ def _annotations(function: Callable[..., Any]) -> Mapping[str, Any]:
 
 
 def _docs(function: Callable[..., Any]) -> dict[str, tuple[str, str]]:
-    """Return the documented type and first sentence for each argument, from the class and constructor docstrings.
+    """Parse the class and constructor docstrings, and return each argument's type and one-sentence description.
 
     For a dataclass, the docstrings of its base classes are also searched, because they describe the inherited fields.
     """

@@ -19,7 +19,7 @@ _LONGEST_MESSAGE = 300
 
 
 class Refuses(Protocol):
-    """Interface for the user's original options, which can locate an error in the option file."""
+    """Protocol for parsed options that can attribute an error message to a location in the option file."""
 
     values: dict[str, Any]
     """The options as plain Python values."""
@@ -30,10 +30,10 @@ class Refuses(Protocol):
 
 @contextmanager
 def naming_sections(given: Refuses, *key: str) -> Iterator[None]:
-    """Convert exceptions from the setup or first step of a run into option errors with a file and line number.
+    """Re-raise exceptions from the setup or first step of a run as option errors with a file name and line number.
 
-    Bugs in the plugin, I/O errors, and errors that already name their section are re-raised unchanged. Pass the path of
-    the section as ``key`` if it is known.
+    Bugs in the plugin, I/O errors, and errors that already have a location are re-raised unchanged. If the responsible
+    section of the option file is known, pass its key path as ``key``.
     """
     try:
         yield
@@ -54,7 +54,10 @@ def naming_sections(given: Refuses, *key: str) -> Iterator[None]:
 
 
 def _find_section(error: Exception, options: Mapping[str, Any]) -> tuple[tuple[str, ...], type | None]:
-    """Return the section and class of the outermost traceback frame whose class is named in the options."""
+    """Find the section of the option file that caused an exception, and return its key path and class.
+
+    The traceback is searched, outermost frame first, for a method of a class that is used as a ``type`` in the options.
+    """
     sections: dict[tuple[str, ...], Any] = {
         (name,): section for name, section in options.items() if name.startswith('network_')
     }

@@ -106,14 +106,17 @@ def check_types(opt: dict[str, Any], *, is_train: bool) -> tuple[dict[str, Any],
 
 
 def find_warnings(document: Document, *, is_train: bool) -> list[str]:
-    """Return a warning for each key in the document that has no effect."""
+    """Return a warning for each key in the option file that has no effect."""
     found: list[Problem] = []
     run_options(is_train).check(document.value, (), found)
     return _report(document, [each for each in found if each.is_harmless])
 
 
 def check_options(document: Document, *, is_train: bool, num_gpu: int | None = None) -> dict[str, Any]:
-    """Validate a document and return its converted options, or raise an OptionsError that lists all problems."""
+    """Validate a parsed option file and return its options, converted to their declared types.
+
+    Raise an OptionsError that lists all problems if the options are invalid.
+    """
     checked, problems = find_problems(document.value, is_train=is_train, num_gpu=num_gpu)
     refuse(document, problems)
     return checked
@@ -127,13 +130,13 @@ def refuse(document: Document, problems: Sequence[Problem]) -> None:
 
 
 def _report(document: Document, problems: Sequence[Problem]) -> list[str]:
-    """Format each problem as one line, and remove duplicates."""
+    """Format each validation error as a line with its location and key, and remove duplicate lines."""
     lines = [f'{document.place(each.key)}: {dotted(each.key)}: {each.message}' for each in problems]
     return list(dict.fromkeys(lines))
 
 
 def _line(place: str) -> tuple[bool, int]:
-    """Return a sort key that orders file locations by line number, followed by command-line overrides."""
+    """Return a sort key that orders errors by line number and puts errors in command-line overrides last."""
     number = place.rpartition(':')[-1]
     return (not number.isdigit() or place.startswith('--'), int(number) if number.isdigit() else 0)
 

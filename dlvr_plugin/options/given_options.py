@@ -22,7 +22,7 @@ _NOT_DESCRIBED = Option()
 
 
 class GivenOptions:
-    """The options from the file and the command line, without the values that are derived for a run.
+    """The options that the user set in the option file and on the command line, excluding derived values.
 
     ``values`` contains the validated options as plain strings, numbers, booleans, lists and dictionaries.
     """
@@ -60,7 +60,10 @@ class GivenOptions:
         return section, message
 
     def changes_since(self, state: Mapping[str, Any]) -> list[str] | None:
-        """Return a log line for each change that takes effect on resume, or None if the state contains no options."""
+        """Compare the options with those saved in a training state, and return a log line for each applied change.
+
+        Return None if the training state does not contain any options.
+        """
         before = _options_in(state)
         if before is None:
             return None
@@ -72,7 +75,10 @@ class GivenOptions:
         ]
 
     def check_resumable(self, state: Mapping[str, Any], file: Path) -> None:
-        """Raise an OptionsError with the old and new values if options changed that must stay the same on resume."""
+        """Raise an OptionsError if an option that cannot change on resume differs from the saved training state.
+
+        The error message shows the old and new values.
+        """
         found = [
             each
             for each in find_differences(_options_in(state) or self.values, self.values)
@@ -83,7 +89,7 @@ class GivenOptions:
         lines = [f'{self._document.place(each.key)}: {each}: {each.on_resume.note}.' for each in found]
         report = format_report(f'{self._document.name} ({file} cannot be resumed with these changes)', lines)
         raise OptionsError(
-            f'{report}\nRevert these options to resume. Or {advise_new_run(file, state["iter"])}',
+            f'{report}\nRevert these changes to resume, or {advise_new_run(file, state["iter"])}',
             [Problem(each.key, each.on_resume.note) for each in found],
         )
 
@@ -137,6 +143,6 @@ def _value(section: Mapping[str, Any], name: str, option: Option | None) -> Any:
 
 
 def _options_in(state: Mapping[str, Any]) -> dict[str, Any] | None:
-    """Return the options saved in a training state, or None if BasicSR or an older plugin version saved it."""
+    """Return the options saved in a training state, or None for states from BasicSR or older plugin versions."""
     options = state.get('options')
     return plain(options) if isinstance(options, dict) else None

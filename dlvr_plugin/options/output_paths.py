@@ -1,4 +1,4 @@
-"""Resolves option paths that point into output folders, so that one training stage finds the outputs of another."""
+"""Resolves relative paths into the output folders, so that a training stage can load an earlier stage's outputs."""
 
 import os
 from pathlib import Path

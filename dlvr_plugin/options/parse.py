@@ -54,10 +54,13 @@ def parse_options(
 def complete_options(
     document: Document, root: Path, *, is_train: bool, launcher: str = 'none', is_debugged: bool = False
 ) -> tuple[dict[str, Any], GivenOptions]:
-    """Validate a document, and return both the completed options and the original options.
+    """Validate a parsed option file and add the derived options, such as the output paths and the process rank.
 
-    Custom classes that the document refers to must already be loaded. A debug run gets a ``debug_`` name prefix, and
-    saves and validates more often.
+    Any custom classes that the file refers to must already be loaded. In debug mode, the run name gets the prefix
+    ``debug_``, and checkpoints and validation are more frequent.
+
+    Returns:
+        The options including the derived values, and the options as the user specified them.
 
     Raises:
         OptionsError: The options are invalid.
@@ -88,11 +91,11 @@ def complete_options(
 
 @contextmanager
 def process_group() -> Iterator[None]:
-    """Destroy the process group that ``parse_options`` joined, unless that could deadlock.
+    """Destroy the distributed process group on exit, unless doing so could deadlock.
 
-    Destroying an NCCL group waits for the other processes. After an error in only one process, they are waiting in a
-    collective, so the error would not be printed before the timeout. The process exits instead, and the launcher stops
-    the others.
+    Destroying an NCCL process group blocks until all ranks do the same. If only one rank fails, the other ranks are
+    still waiting in a collective operation, so the error would not be printed until the timeout. In that case, the
+    failing process exits without destroying the group, and the launcher terminates the remaining ranks.
     """
     is_agreed = False
     try:

@@ -1,4 +1,4 @@
-"""Validation problems in option files, and the error that reports them."""
+"""Classes and helpers for reporting validation errors in option files."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -25,7 +25,7 @@ _REDUCTION = Literal['none', 'mean', 'sum']
 _GAN_TYPE = Literal['vanilla', 'lsgan', 'wgan', 'wgan_softplus', 'hinge']
 _LAYERS = Section({}, {r'(conv|relu|pool|bn)[\d_]+': Option(float, 'loss weight for this VGG layer')})
 _VGG = one_of(f'vgg{depth}{bn}' for bn in ('', '_bn') for depth in (11, 13, 16, 19))
-_CRITERION = Annotated[Literal['l1', 'fro'], Refused('l2', 'BasicSR maps l2 to a loss that is not in PyTorch.')]
+_CRITERION = Annotated[Literal['l1', 'fro'], Refused('l2', 'For l2, BasicSR uses a loss that is not in PyTorch.')]
 _LOSS_TYPES: dict[str, dict[str, Any]] = {
     'L1Loss': {'reduction': _REDUCTION},
     'MSELoss': {'reduction': _REDUCTION},
@@ -74,7 +74,7 @@ _Description = TypeVar('_Description')
 
 
 def once_a_registry(function: Callable[..., _Description]) -> Callable[..., _Description]:
-    """Cache the result of a function until another class is registered."""
+    """Cache a function's result, and invalidate the cache whenever a new class is added to a BasicSR registry."""
     cached = functools.lru_cache(lambda registered, *args: function(*args))
     registries = (ARCH_REGISTRY, DATASET_REGISTRY, LOSS_REGISTRY, METRIC_REGISTRY, MODEL_REGISTRY)
 

@@ -1,4 +1,4 @@
-"""The schema of a complete option file: the top-level keys, and the sections that do not depend on a class."""
+"""The schema of a complete option file, including the top-level keys and the ``path``, ``val`` and ``logger`` keys."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
@@ -100,14 +100,20 @@ def _top_level(name: str, model: ModelOptions, is_train: bool) -> Section:
 
 
 def _unread(name: str, model: ModelOptions, keys: Iterable[str], options: Iterable[str]) -> dict[str, str]:
-    """Return the keys that a BasicSR model ignores, mapped to its name. Other models get an empty mapping."""
+    """Return a mapping from each option that a BasicSR model ignores to the model's name, for use in warnings.
+
+    The mapping is empty if the model is not one of BasicSR's built-in models.
+    """
     is_one = model.is_known and name in MODEL_REGISTRY and is_of_host(MODEL_REGISTRY.get(name))
     return dict.fromkeys(sorted(set(keys) - set(options)), name) if is_one else {}
 
 
 @once_a_registry
 def _trained_networks() -> Variants:
-    """Return the network schemas, with ``*_path`` options free to change because resuming loads the saved weights."""
+    """Return the network schemas, with all ``*_path`` options allowed to change when training is resumed.
+
+    These paths no longer matter at that point, because the weights are loaded from the run's checkpoint.
+    """
     sections = {}
     for name, found in networks().sections.items():
         files = {key: each for key, each in found.merged().options.items() if key.endswith('_path')}
@@ -134,12 +140,15 @@ def _datasets(is_train: bool) -> Section:
 
 
 def _path(name: str, model: ModelOptions) -> Section:
-    """Return the schema of the ``path`` section. BasicSR would create a folder for any other key."""
+    """Return the schema of the ``path`` section.
+
+    Unknown keys are rejected, because BasicSR would treat them as output folders and create them.
+    """
     options = {
         'resume_state': Option(TEXT | None, 'training state to resume from'),
         'experiments_root': Option(TEXT | None, 'parent folder for the outputs of training runs'),
         'results_root': Option(TEXT | None, 'parent folder for test results'),
-        'ignore_resume_networks': Option(list[TEXT] | None, 'networks that are not loaded when resuming'),
+        'ignore_resume_networks': Option(list[TEXT] | None, 'networks whose checkpoints are not loaded when resuming'),
     }
     of_a_network = {
         'pretrain_network': Option(TEXT | None, 'path to the pretrained weights'),
@@ -162,7 +171,7 @@ def _path(name: str, model: ModelOptions) -> Section:
 
 @once_a_registry
 def _keys_of_train() -> Mapping[str, bool]:
-    """Return the ``train`` keys of all models, each mapped to True if a BasicSR model uses it."""
+    """Return a mapping from the ``train`` option names of all models to whether a built-in BasicSR model uses them."""
     found = {key: True for options in models().values() for key in options.train}
     for _, model in MODEL_REGISTRY:
         found |= {key: False for key in declared_of(model)[1] or {} if key not in found}
@@ -190,7 +199,7 @@ def _train(name: str, model: ModelOptions) -> Section:
 def _val(name: str, model: ModelOptions, is_train: bool) -> Section:
     basicsr_keys = {key for other in models().values() for key in other.val}
     phase, reader = 'training' if is_train else 'test', ''.join(f'.{key}' for key in model.val)
-    each = Section({}, {r'.+': section(metrics(), 'a metric; the key is its name in the logs')})
+    each = Section({}, {r'.+': section(metrics(), 'settings for one metric; the key is used as its name in the logs')})
     return Section(
         {
             'val_freq': Option(_COUNT, 'validation interval in iterations', is_required=is_train),
@@ -209,7 +218,7 @@ def _val(name: str, model: ModelOptions, is_train: bool) -> Section:
 def _logger() -> Section:
     wandb = Section(
         {
-            'project': Option(TEXT | None, 'Weights & Biases project; ~ disables it'),
+            'project': Option(TEXT | None, 'Weights & Biases project name; ~ disables Weights & Biases logging'),
             'resume_id': Option(TEXT | None, 'ID of the Weights & Biases run to resume'),
         }
     )
@@ -218,7 +227,7 @@ def _logger() -> Section:
             'print_freq': Option(_COUNT, 'logging interval in iterations', is_required=True),
             'save_checkpoint_freq': Option(_COUNT, 'checkpoint interval in iterations', is_required=True),
             'use_tb_logger': Option(bool, 'whether to write TensorBoard logs', is_required=True),
-            'wandb': section(wandb, 'Weights & Biases', or_nothing=True),
+            'wandb': section(wandb, 'Weights & Biases logging settings', or_nothing=True),
             'keep_last': section_of(RunOptions).options['keep_last'],
         },
         name='logger',

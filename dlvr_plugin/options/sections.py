@@ -66,7 +66,7 @@ class Option:
 
 
 def section(content: 'Section | Variants', doc: str = '', *, or_nothing: bool = False, **others: Any) -> Option:
-    """Return an option whose value is a nested section. With ``or_nothing``, the value may also be ``~``."""
+    """Create an ``Option`` for a nested section. If ``or_nothing`` is True, the section may also be null (``~``)."""
     return Option(Mapping | None if or_nothing else Mapping, doc, section=content, **others)
 
 
@@ -87,11 +87,14 @@ class Section:
         return replace(self, options={**self.options, **options}, name='', **changes)
 
     def merged(self) -> 'Section':
-        """Return this section unchanged. This mirrors ``Variants.merged``."""
+        """Return this schema unchanged, for compatibility with ``Variants.merged``."""
         return self
 
     def find_in(self, value: Mapping[Any, Any], name: Any) -> Option | None:
-        """Return the option for a key, or None if it is unknown. Only ``Variants.find_in`` uses ``value``."""
+        """Look up a key and return its ``Option``, or None if the key is unknown.
+
+        ``value`` is unused and is only accepted for compatibility with ``Variants.find_in``.
+        """
         if name in self.options:
             return self.options[name]
         return next((each for pattern, each in self.patterns.items() if re.fullmatch(pattern, str(name))), None)
@@ -158,7 +161,7 @@ class Variants:
 
     @property
     def selector(self) -> Option:
-        """The option for the selector key."""
+        """The schema of the key that selects the sub-schema, such as ``type`` or ``model_type``."""
         refused = [
             Refused(name, why) for each, why in self.refused.items() for name in {each, each.removesuffix(_SUFFIX)}
         ]
@@ -167,11 +170,11 @@ class Variants:
 
     @property
     def names(self) -> dict[str, str]:
-        """A mapping from each accepted spelling of a selector value to its key in ``sections``."""
+        """A mapping from class names, with or without the ``_basicsr`` suffix, to their keys in ``sections``."""
         return {each.removesuffix(_SUFFIX): each for each in self.sections} | {each: each for each in self.sections}
 
     def merged(self) -> Section:
-        """Merge all variants into one section. A key whose type differs between variants accepts any value."""
+        """Merge all sub-schemas into a single schema. Keys with conflicting types accept any value."""
         parts = [each.merged() for each in self.sections.values()]
         options = {self.key: self.selector}
         for name, option in [each for part in parts for each in part.options.items()]:
@@ -186,17 +189,20 @@ class Variants:
         return None if name is None else self.sections[name].with_options({self.key: replace(self.selector, type=Any)})
 
     def find_in(self, value: Mapping[Any, Any], name: Any) -> Option | None:
-        """Return the option for a key in the variant that ``value`` selects, or None if the key is unknown."""
+        """Look up a key in the sub-schema that ``value`` selects. Return its ``Option``, or None if it is unknown."""
         found = self._chosen(value) or Section({self.key: self.selector})
         return found.find_in(value, name)
 
     def with_options(self, options: Mapping[str, Option], **changes: Any) -> 'Variants':
-        """Return a copy with additional options in every variant."""
+        """Return a copy of this schema with the given options added to every sub-schema."""
         sections = {name: each.with_options(options, **changes) for name, each in self.sections.items()}
         return replace(self, sections=sections)
 
     def check(self, value: Any, key: KeyPath, problems: list[Problem]) -> Any:
-        """Validate a section against the selected variant, or against all variants if the selector is invalid."""
+        """Validate a section against the sub-schema that its selector key, such as ``type``, specifies.
+
+        If the selector is missing or invalid, the section is validated against the union of all sub-schemas.
+        """
         if (found := self._chosen(value)) is not None:
             return found.check({**value, self.key: self.names[value[self.key]]}, key, problems)
         merged = self.merged()
@@ -210,7 +216,7 @@ class Variants:
         return checked
 
     def json_schema(self, define: Define) -> JsonSchema:
-        """Return the JSON Schema, with one if/then condition per variant."""
+        """Return the JSON Schema, with an if/then condition for each value of the selector key."""
         return define(self.name, lambda: self._conditions(define))
 
     def _conditions(self, define: Define) -> JsonSchema:

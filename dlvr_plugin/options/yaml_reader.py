@@ -108,7 +108,10 @@ def read_text(text: str, name: str, *, with_lines: bool = True) -> Document:
 
 
 def _find_odd_space(text: str, mark: yaml.Mark) -> str:
-    """Return a hint about the last Unicode space up to the line of an error, or an empty string if there is none."""
+    """Return an error hint about a Unicode space character, such as a no-break space, that may have broken parsing.
+
+    The hint refers to the last line that contains one, at or before the error. Return an empty string if there is none.
+    """
     lines = re.split('\r\n|[\r\n\x85\u2028\u2029]', text)[: mark.line + 1]
     for number, line in reversed(list(enumerate(lines, start=1))):
         if found := re.search(_ODD_SPACE, re.split(r'(?:^|\s)#', line)[0]):
@@ -138,7 +141,7 @@ class _Loader(yaml.SafeLoader):
         return OptionsError(f'{self.place(node)}: {message}')
 
     def compose_node(self, parent: yaml.Node | None, index: Any) -> yaml.Node:
-        """Compose a node, and enforce the size and depth limits with all aliases expanded."""
+        """Compose a YAML node while enforcing the size and nesting limits, counting aliases at their expanded size."""
         event = self.peek_event()
         self.num_nodes, self.depth = self.num_nodes + 1, self.depth + 1
         if self.depth > _DEEPEST:
@@ -184,7 +187,7 @@ class _Loader(yaml.SafeLoader):
         return values if isinstance(node, yaml.MappingNode) else list(values.values())
 
     def _entries(self, node: yaml.MappingNode) -> dict[str | int, tuple[yaml.Node, yaml.Node]]:
-        """Return the entries of a mapping, including merged entries. Its own entries take precedence."""
+        """Return the items of a YAML mapping with merge keys (``<<``) resolved. Explicit keys take precedence."""
         own: dict[str | int, tuple[yaml.Node, yaml.Node]] = {}
         merged: dict[str | int, tuple[yaml.Node, yaml.Node]] = {}
         for name_node, value_node in node.value:

@@ -31,12 +31,12 @@ def own_clips(clip_root, kind, **changes):
 
 
 @pytest.mark.parametrize('kind', NUM_FRAME)
-def test_custom_clips_are_accepted(clip_root, kind):
+def test_options_with_custom_clip_datasets_pass_validation(clip_root, kind):
     assert refusal(own_clips(clip_root, kind)) == ''
     assert refusal(own_clips(clip_root, kind, datasets__test__dataroot_lq=None)) == ''
 
 
-def test_whole_clips_are_the_default(clip_root):
+def test_clip_test_dataset_defaults_to_whole_clips(clip_root):
     opt = own_clips(clip_root, 'clip')
     del opt['datasets']['test']['num_frame']
     assert refusal(opt) == ''
@@ -68,7 +68,7 @@ def test_only_full_reference_metrics_require_ground_truth(clip_root):
     assert re.search('val.metrics.warp.*mine', refusal(opt))
 
 
-def test_dataset_class_must_match_the_phase(clip_root):
+def test_dataset_class_for_wrong_phase_is_rejected(clip_root):
     opt = own_clips(clip_root, 'window', datasets__test__type='ClipDataset')
     assert refusal(opt).startswith('datasets.test.type: must be ClipTestDataset')
     opt = read_options(REPOSITORY / 'options/demo/1_pretrain.yml')
@@ -89,7 +89,7 @@ def test_invalid_options_and_incomplete_clips_are_reported(clip_root):
     assert re.match(r'datasets.test: .*000.* 7 frames.*\b9\b.*skip_frames', line)
 
 
-def test_data_check_reads_the_clips(clip_root, tmp_path, capsys):
+def test_data_check_detects_corrupt_and_missing_frames(clip_root, tmp_path, capsys):
     path = write_options(own_clips(clip_root, 'clip'), tmp_path / 'test.yml')
     assert main(['data', 'check', str(path), '--jobs', '1']) == 0
     assert '0 errors' in capsys.readouterr().out

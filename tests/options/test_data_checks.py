@@ -70,7 +70,7 @@ def reds_options(clip_root, meta):
         ('001 100 (64,80,3)\n', {'interval_list': [60]}, 'num_frame: .*interval.* 60'),
     ],
 )
-def test_clips_unsupported_by_reds_dataset_are_rejected(clip_root, meta, changes, pattern):
+def test_reds_dataset_rejects_unsupported_clips(clip_root, meta, changes, pattern):
     opt = reds_options(clip_root, meta)
     opt['datasets']['train'].update(changes)
     assert re.search(pattern, refusal(opt))

@@ -39,7 +39,7 @@ def test_identical_options_have_no_differences(opt):
     assert changes(opt, opt) == {}
 
 
-def test_each_difference_has_its_resume_rule(opt):
+def test_changed_options_are_classified_as_allowed_or_rejected_on_resume(opt):
     after = deepcopy(opt)
     after['train']['optim_g'].update(lr=2e-5, betas=[0.8, 0.99])
     after['train']['optim_t'].update(type='AdamW', amsgrad=True)
@@ -64,7 +64,7 @@ def test_each_difference_has_its_resume_rule(opt):
     }
 
 
-def test_explicit_defaults_are_not_differences(opt):
+def test_setting_an_option_to_its_default_is_not_reported_as_a_change(opt):
     after = deepcopy(opt)
     after['train'].update(
         accum_iter=1, amp=None, channels_last=False, grad_clip_t=None, divergence={'max_rollbacks': 3}
@@ -95,7 +95,7 @@ def test_changing_a_section_type_reports_each_changed_key(opt):
     }
 
 
-def test_pretrained_weight_paths_may_change_but_the_architecture_may_not(opt):
+def test_resume_allows_new_pretrained_paths_but_rejects_architecture_changes(opt):
     opt['host_model'] = 'VideoRecurrentModel'
     opt['network_g'] = {'type': 'BasicVSR', 'num_feat': 8, 'num_block': 1, 'spynet_path': 'there.pth'}
     opt['datasets']['train'].update(gt_size=144)
@@ -107,7 +107,7 @@ def test_pretrained_weight_paths_may_change_but_the_architecture_may_not(opt):
     }
 
 
-def test_changing_the_model_type_is_rejected(opt):
+def test_changing_model_type_on_resume_is_rejected(opt):
     after = deepcopy(opt)
     after['host_model'] = 'VideoBaseModel'
     assert changes(opt, after)['host_model: EDVRModel -> VideoBaseModel'] == 'refused'
@@ -139,7 +139,7 @@ def test_resume_error_lists_the_rejected_change_and_the_fix(opt, tmp_path):
     assert [problem.key for problem in error.value.problems] == [('train', 'optim_g', 'type')]
 
 
-def test_state_without_options_can_be_resumed(opt):
+def test_training_can_resume_from_state_without_saved_options(opt):
     for state in ({'iter': 1}, {'iter': 1, 'options': None}):
         assert given(opt).changes_since(state) is None
         given(opt).check_resumable(state, REPOSITORY)
@@ -166,7 +166,7 @@ def rules(section, prefix=''):
             yield from rules(option.section, f'{key}.')
 
 
-def test_documented_resume_rules_match_the_declarations():
+def test_documented_resume_rules_match_option_schema():
     page = (REPOSITORY / 'docs/train.md').read_text()
     (table,) = (block for block in page.split('\n\n') if '\n| `model_type`, `host_model`' in block)
     *rows, default = (row.strip('| ').split(' | ') for row in table.split('\n')[2:])

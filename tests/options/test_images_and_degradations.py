@@ -71,7 +71,7 @@ def run_all():
     ],
     ids=' '.join,
 )
-def test_photographs_train_without_temporal_terms(flags):
+def test_training_on_still_images_uses_no_temporal_losses_or_metrics(flags):
     assert new('--gt', 'photos', *flags) == 0
     pretrain, finetune, test = run_all()
     assert finetune['train']['perceptual_opt']['type'] == 'LearnedPerceptualLoss'
@@ -81,7 +81,7 @@ def test_photographs_train_without_temporal_terms(flags):
 
 
 @pytest.mark.parametrize('target', ['gt.lmdb', 'gt'])
-def test_paired_image_folders_can_be_prepared_checked_and_trained_on(target, capsys):
+def test_prepare_check_and_train_commands_support_paired_image_folders(target, capsys):
     lq = target.replace('gt', 'lq')
     assert main(['data', 'check', 'photos', '--lq', 'small', '--jobs', '1']) == 0
     assert '5 single images' in capsys.readouterr().out
@@ -102,7 +102,7 @@ def test_data_check_reports_corrupt_and_unpaired_images(capsys):
     assert '0007 is missing' in output
 
 
-def test_unrelated_tiles_in_a_subfolder_get_a_warning(host_log, capsys):
+def test_folder_of_unrelated_images_used_as_clip_triggers_warning(host_log, capsys):
     Path('tiles/hr').mkdir(parents=True)
     for seed in range(8):
         cv2.imwrite(f'tiles/hr/{seed}.png', photograph((64, 64), seed))
@@ -114,7 +114,7 @@ def test_unrelated_tiles_in_a_subfolder_get_a_warning(host_log, capsys):
 
 
 @pytest.mark.parametrize('scale', [2, 3])
-def test_clips_train_at_scales_that_edvr_does_not_support(scale, host_log):
+def test_video_training_works_at_scales_unsupported_by_edvr(scale, host_log):
     assert new('--gt', 'GT', '--scale', str(scale)) == 0
     for opt in run_all():
         assert {each['degradation'] for each in opt['datasets'].values()} == {'BI'}
@@ -134,7 +134,7 @@ def test_clips_train_at_scales_that_edvr_does_not_support(scale, host_log):
         (['--gt', 'GT', '--preset', 'phone'], '--preset'),
     ],
 )
-def test_unclear_or_impossible_degradation_is_rejected(host_log, flags, named):
+def test_ambiguous_or_incompatible_degradation_is_rejected(host_log, flags, named):
     assert (
         new(*(write_model(Path('n.pth'), word) if word in ('SRVGGNetCompact', 'RRN') else word for word in flags)) == 1
     )

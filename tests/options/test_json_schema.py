@@ -46,7 +46,7 @@ def sections_of(opt):
             yield from value.values() if name == 'metrics' else sections_of(value)
 
 
-def test_misspelled_keys_are_invalid(validator):
+def test_json_schema_rejects_misspelled_keys(validator):
     number = 0
     for path in (OPTIONS / 'demo/2_discriminative_space.yml', OPTION_FILES[-1], OPTION_FILES[3]):
         original = read_file(path).value
@@ -101,7 +101,7 @@ def test_schema_agrees_with_option_validation(validator, key, value, is_valid):
 
 
 @pytest.mark.parametrize('key', ['name', 'train', 'logger', 'network_t'])
-def test_missing_required_keys_are_invalid(validator, key):
+def test_json_schema_rejects_missing_required_keys(validator, key):
     opt = read_file(OPTIONS / 'demo/2_discriminative_space.yml').value
     del opt[key]
     assert not validator.is_valid(opt)

@@ -29,7 +29,7 @@ def here(clip_root, monkeypatch):
     return clip_root
 
 
-def test_generated_files_are_valid(here, capsys):
+def test_generated_option_files_are_valid(here, capsys):
     assert main(['options', 'new', 'mine', '--gt', 'GT']) == 0
     assert 'dlvr test -opt mine/3_test.yml' in capsys.readouterr().out
     assert main(['options', 'check', 'mine/1_pretrain.yml']) == 0
@@ -56,7 +56,7 @@ def test_single_clip_with_small_frames_is_supported(here, host_log, capsys):
     assert 'gt_size' in out
 
 
-def test_name_validation_clips_and_scale_flags_are_applied(here):
+def test_generated_options_reflect_name_val_clips_and_scale_flags(here):
     make_clip(here / 'sharp' / '1', 7, (96, 208))
     make_clip(here / 'sharp' / '2', 7, (160, 208))
     make_clip(here / 'sharp' / 'a b', 7, (96, 96))
@@ -70,7 +70,7 @@ def test_name_validation_clips_and_scale_flags_are_applied(here):
 
 
 @pytest.mark.parametrize('scale', [4, 1])
-def test_lmdb_without_low_quality_frames_generates_them_during_training(here, scale):
+def test_gt_only_lmdb_uses_on_the_fly_degradation(here, scale):
     make_lmdb(here / 'GT', here / 'GT.lmdb')
     assert main(['options', 'new', 'mine', '--gt', 'GT.lmdb', '--scale', str(scale)]) == 0
     assert read_options(here / 'mine/1_pretrain.yml')['datasets']['train']['dataroot_lq'] is None
@@ -116,7 +116,9 @@ def test_existing_files_are_not_overwritten(here, host_log):
         (10**4, 0.001, 64, 8, 600_000),
     ],
 )
-def test_hours_selects_settings_that_fit(here, monkeypatch, hours, seconds, num_feat, batch_size, iterations):
+def test_hours_flag_selects_settings_within_time_budget(
+    here, monkeypatch, hours, seconds, num_feat, batch_size, iterations
+):
     def measure(document, root):
         size, batch = document.value['network_g']['num_feat'], document.value['datasets']['train']['batch_size_per_gpu']
         if batch > 8:
@@ -132,7 +134,7 @@ def test_hours_selects_settings_that_fit(here, monkeypatch, hours, seconds, num_
     assert (opt['train']['total_iter'], second['train']['total_iter']) == (iterations, iterations // 2)
 
 
-def test_hours_enables_bfloat16_if_the_gpu_supports_it(here, monkeypatch):
+def test_hours_flag_enables_bfloat16_on_supported_gpus(here, monkeypatch):
     monkeypatch.setattr(time_budget, 'measure_step', lambda document, root: 0.1)
     monkeypatch.setattr(time_budget, '_has_bf16', lambda: True)
     assert main(['options', 'new', 'mine', '--gt', 'GT', '--hours', '1']) == 0
@@ -143,7 +145,7 @@ def test_hours_enables_bfloat16_if_the_gpu_supports_it(here, monkeypatch):
     ('name', 'num_frame', 'host_model'),
     [('SRVGGNetCompact', 3, 'SRModel'), ('EDVR', 5, 'VideoBaseModel'), ('FRNet', 7, 'VideoRecurrentModel')],
 )
-def test_finetune_generates_files_for_a_pretrained_network(here, monkeypatch, name, num_frame, host_model):
+def test_finetune_flag_generates_option_files_for_pretrained_network(here, monkeypatch, name, num_frame, host_model):
     monkeypatch.setattr(time_budget, 'measure_step', lambda document, root: 3.0)
     weights = write_model(here / 'trained.pth', name)
     assert main(['options', 'new', 'mine', '--gt', 'GT', '--finetune', weights, '--hours', '1']) == 0
@@ -154,7 +156,7 @@ def test_finetune_generates_files_for_a_pretrained_network(here, monkeypatch, na
     assert main(['options', 'check', 'mine/1_discriminative_space.yml']) == 0
 
 
-def test_finetune_requires_opt_for_weights_without_a_description(here, host_log):
+def test_finetune_requires_opt_flag_if_checkpoint_has_no_architecture_metadata(here, host_log):
     torch.save(tiny_generator('FRNet').net.state_dict(), here / 'published.pth')
     words = ['options', 'new', 'mine', '--gt', 'GT', '--finetune', 'published.pth']
     assert main(words) == 1
@@ -165,13 +167,13 @@ def test_finetune_requires_opt_for_weights_without_a_description(here, host_log)
 
 
 @pytest.mark.slow
-def test_hours_with_real_timing_generates_valid_files(here):
+def test_hours_flag_generates_valid_option_files_without_mocked_timing(here):
     assert main(['options', 'new', 'mine', '--gt', 'GT', '--hours', '0.5']) == 0
     assert main(['options', 'check', 'mine/1_pretrain.yml']) == 0
 
 
 @pytest.mark.slow
-def test_all_three_generated_files_run(here, host_log):
+def test_generated_pretrain_finetune_and_test_configs_run_end_to_end(here, host_log):
     assert main(['options', 'new', 'mine', '--gt', 'GT']) == 0
     small = ['num_feat=8', 'deformable_groups=2', 'num_extract_block=1', 'num_reconstruct_block=1']
     flags = ['--force_yml', 'num_gpu=0', *(f'network_g:{each}' for each in small)]
@@ -193,7 +195,7 @@ def test_built_package_includes_the_templates(tmp_path):
 
 
 @pytest.mark.parametrize('has_hardware', [True, False])
-def test_hours_uses_one_gpu_and_only_native_bfloat16(here, monkeypatch, has_hardware):
+def test_hours_flag_uses_one_gpu_and_avoids_emulated_bfloat16(here, monkeypatch, has_hardware):
     measured = []
     monkeypatch.setattr(torch.cuda, 'is_available', lambda: True)
     monkeypatch.setattr(torch.cuda, 'get_device_name', lambda device: 'one of two')
@@ -207,7 +209,7 @@ def test_hours_uses_one_gpu_and_only_native_bfloat16(here, monkeypatch, has_hard
 
 
 @pytest.mark.parametrize(('memory', 'chosen'), [(64 * 8, (64, 8)), (16 * 4, (16, 4)), (16, (16, 1)), (1, None)])
-def test_hours_keeps_the_largest_size_that_fits(here, monkeypatch, host_log, memory, chosen):
+def test_hours_flag_selects_largest_model_and_batch_that_fit_in_memory(here, monkeypatch, host_log, memory, chosen):
     def measure(document, root):
         if document.value['network_g']['num_feat'] * document.value['datasets']['train']['batch_size_per_gpu'] > memory:
             raise torch.OutOfMemoryError('CUDA out of memory.')
@@ -222,6 +224,6 @@ def test_hours_keeps_the_largest_size_that_fits(here, monkeypatch, host_log, mem
         assert 'out of memory' in host_log[-1]
 
 
-def test_unsupported_scale_points_to_finetune(here, host_log):
+def test_unsupported_scale_error_suggests_finetune_flag(here, host_log):
     assert main(['options', 'new', 'mine', '--gt', 'GT', '--scale', '8']) == 1
     assert '--finetune' in host_log[-1]

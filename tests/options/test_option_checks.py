@@ -72,7 +72,7 @@ def test_plugin_validation_options_are_accepted():
     assert lines(opt) == []
 
 
-def test_report_lists_all_problems_in_line_order(clip_root, tmp_path):
+def test_error_report_lists_all_problems_sorted_by_line_number(clip_root, tmp_path):
     opt = tiny_options(clip_root)
     opt['train']['optim_g']['lr'] = '1e-4'
     opt['train']['warmup_itr'] = opt['train'].pop('warmup_iter')
@@ -100,7 +100,7 @@ def test_report_lists_all_problems_in_line_order(clip_root, tmp_path):
         assert re.match(pattern, line.partition(': ')[2])
 
 
-def test_long_report_is_truncated():
+def test_long_error_report_is_truncated():
     text = '\n'.join(f'unknown_{index}: 1' for index in range(100))
     with pytest.raises(OptionsError) as caught:
         check_options(read_text(text, 'x.yml'), is_train=True)
@@ -127,7 +127,7 @@ def test_unsupported_host_models_are_rejected_with_a_reason(name):
         find_host_model(opt)
 
 
-def test_validation_and_model_accept_the_same_host_models():
+def test_option_schema_and_model_class_accept_the_same_host_model_values():
     hosts, refused = host_models()
     for name in ('AdversarialModel', 'DiscriminativeSpaceModel'):
         assert run_options(True).sections[name].sections.keys() == hosts.keys()

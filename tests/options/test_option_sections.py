@@ -161,7 +161,7 @@ def problems_of(opt):
     return {'.'.join(map(str, each.key)) for each in find_problems(opt, is_train=True)[1]}
 
 
-def test_third_party_classes_are_validated_as_far_as_they_are_declared(monkeypatch):
+def test_only_declared_options_of_third_party_classes_are_validated(monkeypatch):
     class ThirdNet:
         def __init__(self, num_feat: int, **kwargs): ...
 

@@ -16,7 +16,7 @@ def rows_of(title):
     return {row[1].strip('`'): row[2:5] for row in cells}
 
 
-def test_page_matches_the_command_output(capsys):
+def test_option_reference_page_is_up_to_date(capsys):
     assert main(['options', 'table']) == 0
     assert capsys.readouterr().out == format_reference()
     assert PAGE.read_text() == format_reference(), 'Run python scripts/generate_docs.py.'
@@ -28,7 +28,7 @@ def test_every_option_has_a_description():
     assert all(len(row) == 4 and len(row[3]) > 8 for row in rows)
 
 
-def test_method_comes_first_and_no_table_is_empty_or_repeated():
+def test_reference_starts_with_discriminative_opt_and_has_no_empty_or_duplicate_tables():
     sections = PAGE.read_text().split('\n### ')[1:]
     assert sections[0].startswith('`train.discriminative_opt`')
     assert all('| `' in section or 'same' in section.lower() for section in sections)
@@ -36,7 +36,7 @@ def test_method_comes_first_and_no_table_is_empty_or_repeated():
     assert len(tables) == len(set(tables))
 
 
-def test_defaults_and_ranges_match_the_code():
+def test_documented_defaults_and_ranges_match_the_code():
     assert rows_of('`train.discriminative_opt`')['delta'][:2] == ['`0.01`', 'number > 0']
     rows = rows_of('`datasets.*` with `type: ClipDataset`')
     assert list(rows) == [name for name in ClipDataset.Options.__annotations__ if name != 'scale']

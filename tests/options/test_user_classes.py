@@ -27,7 +27,7 @@ def opt(clip_root):
 
 
 @pytest.mark.parametrize('way', ['flag', 'key', 'name'])
-def test_custom_arch_loss_model_and_dataset_train(opt, own_classes, tmp_path, monkeypatch, host_log, way):  # noqa: F811
+def test_training_works_with_custom_arch_loss_model_and_dataset(opt, own_classes, tmp_path, monkeypatch, host_log, way):  # noqa: F811
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
     flags = []
     if way == 'flag':
@@ -44,7 +44,7 @@ def test_custom_arch_loss_model_and_dataset_train(opt, own_classes, tmp_path, mo
     assert weights['layers.0.weight'].shape == (4, 3, 3, 3)
 
 
-def test_image_network_error_suggests_num_frame_1(opt, own_classes, tmp_path, monkeypatch, host_log):  # noqa: F811
+def test_single_image_arch_error_suggests_num_frame_1(opt, own_classes, tmp_path, monkeypatch, host_log):  # noqa: F811
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
     own_classes.write_text(own_classes.read_text().replace('clip[:, clip.shape[1] // 2]', 'clip'))
     path = write_options(opt, tmp_path / 'mine.yml')
@@ -54,7 +54,7 @@ def test_image_network_error_suggests_num_frame_1(opt, own_classes, tmp_path, mo
 
 
 @pytest.mark.parametrize('way', ['flag', 'key', pytest.param('workers', marks=pytest.mark.slow)])
-def test_custom_arch_restores_frames(own_classes, tmp_path, way, host_log):  # noqa: F811
+def test_restore_command_works_with_custom_arch(own_classes, tmp_path, way, host_log):  # noqa: F811
     own_classes.write_text(
         f'{own_classes.read_text()}\nfrom dlvr_plugin.archs import ArchSpec\n'
         "MyNet.spec = ArchSpec(takes='window', gives='frame', num_frame=3, scale='upscale')\n"  # MyNet has no spec
@@ -147,7 +147,7 @@ class MyRealESRGAN(RealESRGANModel):
     assert MODEL_REGISTRY.get('MyGAN').network_letters == ('d',)
 
 
-def test_custom_model_can_be_the_host_model(clip_root, own_classes):  # noqa: F811
+def test_custom_model_is_accepted_as_host_model_option(clip_root, own_classes):  # noqa: F811
     load_user_classes([str(own_classes)])
     opt = tiny_options(clip_root)
     opt.update(host_model='MyModel', network_g={'type': 'MyNet'})
@@ -158,7 +158,7 @@ def test_custom_model_can_be_the_host_model(clip_root, own_classes):  # noqa: F8
     assert dotted(problem.key) == 'train.darknes'
 
 
-def test_failing_import_is_reported_with_its_line(opt, own_classes, tmp_path, monkeypatch, host_log):  # noqa: F811
+def test_import_error_is_reported_with_line_number(opt, own_classes, tmp_path, monkeypatch, host_log):  # noqa: F811
     root = tmp_path / 'root'
     root.mkdir()
     monkeypatch.setenv('DLVR_ROOT', str(root))

@@ -92,7 +92,7 @@ def test_files_without_weights_are_reported(weights, tmp_path, network, content,
     assert re.search(message, line)
 
 
-def test_lpips_never_executes_code_from_the_cache(weights, clip_root, tmp_path, monkeypatch):
+def test_loading_cached_lpips_weights_never_executes_code(weights, clip_root, tmp_path, monkeypatch):
     monkeypatch.setenv('TORCH_HOME', str(tmp_path))
     path = tmp_path / 'hub' / 'checkpoints' / 'alexnet-owt-7be5be79.pth'
     path.parent.mkdir(parents=True)

@@ -138,7 +138,7 @@ def test_explicit_infinity_is_accepted():
 
 
 @pytest.mark.parametrize('num_keys', [1000, 2400])
-def test_large_merges_are_rejected_quickly(num_keys):
+def test_oversized_yaml_merges_are_rejected_quickly(num_keys):
     sections = ['{' + ', '.join(f'{name}{index}: 1' for index in range(num_keys // 2)) + '}' for name in 'ab']
     text = f'a: &a {sections[0]}\nb: &b {sections[1]}\n' + ''.join(f'c{i}: {{<<: [*a, *b]}}\n' for i in range(40))
 
@@ -149,7 +149,7 @@ def test_large_merges_are_rejected_quickly(num_keys):
     assert seconds_of(check_rejected) < 1
 
 
-def test_many_small_merges_are_parsed_quickly():
+def test_many_small_yaml_merges_are_parsed_quickly():
     lines = [f'a{index}: &a{index} {{k{index}: 1}}' for index in range(900)]
     text = '\n'.join([*lines, 'c: {<<: [' + ', '.join(f'*a{index}' for index in range(900)) + ']}'])
     assert len(read(text).value['c']) == 900
@@ -226,7 +226,7 @@ def test_malformed_force_yml_entries_are_rejected(entry, message):
     assert str(caught.value).startswith(f'--force_yml {entry}')
 
 
-def test_forced_values_are_never_executed(tmp_path):
+def test_force_yml_values_are_never_executed_as_code(tmp_path):
     marker = tmp_path / 'marker'
     code = f"__import__('os').system('touch {marker}')"
     document = read('name: run')
