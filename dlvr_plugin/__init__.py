@@ -1,10 +1,10 @@
 """BasicSR plugin for video restoration with loss functions that are learned in a discriminative space.
 
-Importing it, before or after torch, makes ``basicsr`` importable and registers the plugin's archs, datasets, losses,
-metrics and models. BasicSR's bugs are patched only when one of its scripts or a ``dlvr`` command starts a run, or when
-a program calls ``host.apply()``.
+Importing this package, before or after torch, makes ``basicsr`` importable and registers the plugin's architectures,
+datasets, losses, metrics and models. Bug fixes for BasicSR are applied only when a BasicSR script or a ``dlvr`` command
+starts a run, or when a program calls ``host.apply()``.
 
-Registering takes seconds, mostly to import PyTorch, so the ``dlvr`` command parses its arguments first.
+Registration takes a few seconds, mostly to import PyTorch, so the ``dlvr`` command parses its arguments first.
 """
 
 import dlvr_plugin._compat.moved  # noqa: F401  must come first, because it affects later imports

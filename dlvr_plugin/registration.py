@@ -1,4 +1,4 @@
-"""Registers the archs, datasets, losses, metrics and models of the plugin with BasicSR."""
+"""Registers the plugin's architectures, datasets, losses, metrics and models with BasicSR."""
 
 import logging
 import sys
@@ -33,9 +33,9 @@ def register() -> None:
 
 
 def is_basicsr_loading() -> bool:
-    """Return True if BasicSR is only partly imported, so that registering now would import it in a cycle.
+    """Return True if BasicSR is still being imported, in which case registration would cause a circular import.
 
-    This happens if the import hook is loading the plugin, or if a module of a fork imports one of the losses.
+    This happens while the import hook loads the plugin, or when a BasicSR fork imports one of the plugin's losses.
     """
     if getattr(sys.modules.get(HOOK_MODULE), 'is_loading', False):
         return True
@@ -45,7 +45,7 @@ def is_basicsr_loading() -> bool:
 
 @cache
 def _warn_of_hidden_fork(folder: Path) -> None:
-    """Warn if the running script or the current folder belongs to a copy of BasicSR that was not imported."""
+    """Warn if a local BasicSR fork, next to the script or in the current folder, is shadowed by another install."""
     used = [Path(each).resolve() for each in getattr(sys.modules.get('basicsr'), '__path__', ())]
     script_folder = Path(getattr(sys.modules['__main__'], '__file__', None) or '.').resolve().parent
     forks = [each for each in (script_folder, folder.resolve() / 'basicsr') if each.name == 'basicsr' and each.is_dir()]

@@ -110,7 +110,7 @@ def test_weights_stay_in_sync_across_processes(clip_root, tmp_path, root, losses
         assert len(set(digests)) == 1
 
 
-def test_two_processes_validate_a_network_with_buffers(clip_root, root):
+def test_distributed_validation_works_for_network_with_buffers(clip_root, root):
     """The 21 frames do not split evenly, and the second process starts in the middle of a clip."""
     opt = tiny_options(clip_root)
     opt.update(host_model='SwinIRModel', generator_type='image', network_g=SWINIR)

@@ -134,7 +134,7 @@ def places_of(earlier):
 
 
 @pytest.mark.parametrize('command', WITH_FORCE + WITHOUT_FORCE + ARCHIVING)
-def test_commands_preserve_files_that_they_did_not_write(command, inputs, tmp_path, host_log):
+def test_commands_do_not_modify_unrelated_files(command, inputs, tmp_path, host_log):
     words, earlier = [word.format(inputs) for word in command.split()], tmp_path / 'earlier'
     earlier.mkdir()
     with working_in(earlier):
@@ -192,7 +192,7 @@ def test_commands_preserve_files_that_they_did_not_write(command, inputs, tmp_pa
         'data prepare GT out --lq-source X4 --lq-target X4 --jobs 1',
     ],
 )
-def test_force_never_replaces_an_input(command, inputs, tmp_path):
+def test_force_flag_never_overwrites_input_files(command, inputs, tmp_path):
     folder = Path(shutil.copytree(inputs, tmp_path / 'copy'))
     (folder / 'link.mp4').symlink_to('film.mp4')
     before = snapshot(files_in(folder))

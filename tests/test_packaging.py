@@ -71,7 +71,7 @@ def test_environment_is_reinstalled_only_if_package_metadata_changes(checkout):
         assert set_up(checkout) == []
 
 
-def test_requirements_include_the_needed_packages_and_versions(monkeypatch):
+def test_requirements_list_expected_packages_and_versions(monkeypatch):
     arguments = {}
     monkeypatch.setattr(setuptools, 'setup', arguments.update)
     runpy.run_path(str(REPOSITORY / 'setup.py'))
@@ -82,7 +82,7 @@ def test_requirements_include_the_needed_packages_and_versions(monkeypatch):
     }
 
 
-def test_workflow_creates_the_environment_with_the_matrix_python():
+def test_ci_workflow_creates_venv_with_matrix_python_version():
     steps = yaml.safe_load((REPOSITORY / '.github/workflows/test.yml').read_text())['jobs']['test']['steps']
     commands = '\n'.join(step.get('run', '') for step in steps)
     assert commands.index('python -m venv .venv') < commands.index('scripts/test.sh')

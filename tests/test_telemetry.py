@@ -37,7 +37,7 @@ def test_telemetry_variable_set_by_the_user_is_preserved(monkeypatch):
     assert [os.environ[name] for name in VARIABLES] == ['0', '1']
 
 
-def test_vapoursynth_script_opts_out_before_the_import():
+def test_vapoursynth_script_disables_telemetry_before_importing_onnxruntime():
     script = (REPOSITORY / 'dlvr_plugin/inference/templates/restore.vpy').read_text()
     assert script.index("setdefault('ORT_DISABLE_TELEMETRY', '1')") < script.index('import onnxruntime')
 
@@ -51,7 +51,7 @@ def test_vapoursynth_script_opts_out_before_the_import():
         'train -opt tiny.yml',
     ],
 )
-def test_command_is_offline_and_leaves_home_empty(clip_root, command):
+def test_commands_do_not_access_network_or_write_to_home_directory(clip_root, command):
     write_model(clip_root / 'net_g.pth', 'SRVGGNetCompact')
     write_video(clip_root / 'film.mp4', (2,))
     opt = tiny_options(clip_root)

@@ -1,7 +1,7 @@
-"""Makes BasicSR's unmodified ``train.py`` and ``test.py`` run the plugin's option files.
+"""Support for running the plugin's option files with BasicSR's unmodified ``train.py`` and ``test.py``.
 
-The scripts keep their own loop. They enter the plugin when they call ``parse_options``, which ``install`` wraps, so
-programs that only import BasicSR are not affected. ``script_run`` then adapts that one run.
+The scripts still use BasicSR's training loop. ``install`` hooks into ``parse_options``, so programs that only import
+BasicSR are not affected. When a script calls that function, ``script_run`` applies the patches that the run needs.
 """
 
 import functools
@@ -15,7 +15,7 @@ from dlvr_plugin.core.replacing import replace_everywhere
 
 @functools.cache
 def install() -> None:
-    """Wrap the function that BasicSR's scripts call to start a run. Calling it again has no effect."""
+    """Hook into ``parse_options``, which BasicSR's scripts call at startup. Repeated calls have no effect."""
     parse_options = from_basicsr('utils.options', 'parse_options')
     build_model = from_basicsr('models', 'build_model')
     if not is_missing(parse_options):

@@ -1,4 +1,4 @@
-"""Installs and removes the two files in site-packages that load the plugin together with BasicSR."""
+"""Installs and removes the import hook that loads the plugin automatically whenever BasicSR is imported."""
 
 from importlib.resources import files
 from pathlib import Path
@@ -29,7 +29,7 @@ def install_hook(folder: Path) -> None:
     contents = _contents(folder)
     for path in contents:
         if (path.exists() or path.is_symlink()) and not _is_own(path):
-            raise FileExistsError(f'{path} already exists and was not written by dlvr register. Move it away.')
+            raise FileExistsError(f'{path} already exists and was not written by dlvr register. Move or rename it.')
     for path, content in contents.items():
         write_atomic(path, content)
 

@@ -1,8 +1,8 @@
-"""Installed by ``dlvr register``: loads dlvr_plugin when, and only when, a program imports BasicSR.
+"""Installed by ``dlvr register``: an import hook that loads dlvr_plugin when a program imports BasicSR.
 
-This file is copied into site-packages and imported by a ``.pth`` file at every start of Python. It therefore imports
-nothing but ``sys`` at first, and it does nothing if the plugin has been uninstalled. ``dlvr register --remove`` deletes
-it. ``DLVR_REGISTER=0`` disables it for one command.
+This file is copied into site-packages and imported by a ``.pth`` file every time Python starts, so it only imports
+``sys`` at module level. It does nothing if the plugin has been uninstalled. Run ``dlvr register --remove`` to delete
+the hook, or set ``DLVR_REGISTER=0`` to disable it for a single command.
 """
 
 import sys
@@ -21,7 +21,7 @@ has_loaded = False
 
 
 class _Finder:
-    """Wraps the loader of ``basicsr``. A program that only looks for BasicSR loads nothing."""
+    """A meta path finder that wraps the loader of ``basicsr``. Calling ``find_spec`` does not load the plugin."""
 
     def find_spec(self, name: str, path: 'Any' = None, target: 'Any' = None) -> 'ModuleSpec | None':
         if name != 'basicsr' or 'dlvr_plugin' in sys.modules:
@@ -39,7 +39,7 @@ class _Finder:
 
 
 class _Loader:
-    """Runs BasicSR's own loader between the two steps of loading the plugin."""
+    """A loader that imports the plugin, runs BasicSR's original loader, and then registers the plugin's classes."""
 
     def __init__(self, loader: 'Any') -> None:
         self._loader = loader
@@ -66,7 +66,7 @@ def _import_plugin() -> None:
 
 
 def _attempt(step: 'Any') -> bool:
-    """Run a step and return True if it succeeds. A broken plugin must not break programs that use only BasicSR."""
+    """Call ``step`` and return True on success. Errors are only printed, so a broken plugin cannot break BasicSR."""
     try:
         step()
     except Exception as error:

@@ -25,7 +25,7 @@ _VALIDATION_KEYS = {each.name for each in fields(ValidationOptions)} - {'pbar'} 
 
 
 def uses_plugin(opt: Mapping[str, Any]) -> bool:
-    """Return True if the options name a class of the plugin, or set an option that BasicSR does not have."""
+    """Return True if the options refer to one of the plugin's classes or set a plugin-specific option."""
     all_registries = (value for name, value in vars(registries).items() if name.endswith('_REGISTRY'))
     own = {name for each in all_registries for name, value in each if registries.is_of_plugin(value)} | {'Muon'}
     return bool(
@@ -37,7 +37,7 @@ def uses_plugin(opt: Mapping[str, Any]) -> bool:
 
 
 def types_in(section: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the values of all ``type`` keys, at any depth."""
+    """Recursively yield the value of every ``type`` key in a nested option dict."""
     for key, value in section.items():
         if isinstance(value, Mapping):
             yield from types_in(value)
@@ -48,7 +48,7 @@ def types_in(section: Mapping[str, Any]) -> Iterator[str]:
 def reject_loop_options(opt: Mapping[str, Any], script_source: str) -> None:
     """Raise InvalidValueError for options that BasicSR's training loop would ignore.
 
-    An option is accepted if the script or the model of a fork has a key of the same name.
+    An option is allowed if its name appears in the source of the script or the model, because a fork may implement it.
     """
     if not opt['is_train']:
         return

@@ -14,7 +14,7 @@ from dlvr_plugin.options.yaml_reader import force, read_file
 
 
 class PinnedOptions(OrderedDict[str, Any]):
-    """Options whose ``root_path`` cannot be reassigned. The training script would reset it to its own location."""
+    """An option dict with a read-only ``root_path``, which BasicSR's training script would otherwise overwrite."""
 
     def __setitem__(self, key: str, value: Any) -> None:
         if key != 'root_path' or key not in self:
@@ -23,7 +23,7 @@ class PinnedOptions(OrderedDict[str, Any]):
 
 @contextmanager
 def accepting_lists_of_roots() -> Iterator[None]:
-    """Let BasicSR's parser accept a list in ``dataroot_lq``, although it calls ``osp.expanduser`` on the value."""
+    """Temporarily patch ``osp.expanduser`` in BasicSR's option parser so that ``dataroot_lq`` can be a list."""
     options = sys.modules['basicsr.utils.options']
     if getattr(options, 'osp', None) is not os.path:
         yield
@@ -42,8 +42,9 @@ def accepting_lists_of_roots() -> Iterator[None]:
 def choose_root(script_root: str | Path) -> Path:
     """Return the folder that contains ``experiments``, ``results`` and ``tb_logger``.
 
-    BasicSR's scripts use the parent of their package. ``DLVR_ROOT`` overrides that folder, and the current folder
-    replaces it if it is site-packages. Any other root was chosen by the calling program and is kept.
+    BasicSR's scripts default to the parent folder of the ``basicsr`` package. ``DLVR_ROOT`` overrides this default. If
+    it is unset and BasicSR is installed in site-packages, the current folder is used. A custom root that the calling
+    program passed is returned unchanged.
     """
     root = Path(script_root)
     is_installed = root.name in ('site-packages', 'dist-packages')
@@ -54,7 +55,7 @@ def choose_root(script_root: str | Path) -> Path:
 
 
 def apply_given_root(opt: dict[str, Any], file: str, forced: list[str]) -> None:
-    """Apply ``path.experiments_root`` and ``path.results_root``, which BasicSR up to 1.4.2 overwrites."""
+    """Restore the user's ``path.experiments_root`` or ``path.results_root``, which BasicSR <= 1.4.2 overwrites."""
     key, given = 'experiments_root' if opt['is_train'] else 'results_root', None
     with suppress(UserError):  # a fork's file may use YAML features that only the fork's loader accepts
         document = read_file(file)

@@ -1,4 +1,8 @@
-"""Adapts one run of a BasicSR script: its arguments and folders, and, for plugin option files, its data and model."""
+"""Runtime patches for BasicSR's training and test scripts.
+
+Command-line arguments and output folders are handled for every run. The data loaders and the model are only patched if
+the option file uses the plugin.
+"""
 
 import sys
 import warnings
@@ -39,15 +43,15 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
     """Parse the options with the script's own parser, and prepare the run.
 
     Args:
-        parse: BasicSR's ``parse_options``, taking the root folder.
-        script_root: The root folder that the script chose.
-        pipeline: The frame of the function that called ``parse_options``.
+        parse: A wrapper around BasicSR's ``parse_options`` that takes the root folder.
+        script_root: The root folder that the script passed to ``parse_options``.
+        pipeline: The stack frame of the function that called ``parse_options``.
 
     Returns:
         The result of ``parse``: the options and the arguments, or only the options in older BasicSR versions.
 
     Raises:
-        InvalidValueError: ``--launcher`` is missing under a launcher, or an option requires ``dlvr train``.
+        InvalidValueError: If a distributed launch is missing ``--launcher``, or an option requires ``dlvr train``.
     """
     _shorten_user_errors()
     # Launchers have passed --local-rank since PyTorch 2.0, but BasicSR accepts only --local_rank.
@@ -78,7 +82,7 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
 
 
 def build_without_start(build_model: Callable[..., Any], opt: dict[str, Any], pipeline: FrameType) -> Any:
-    """Build the model for a script that parses its options without ``parse_options``."""
+    """Build the model for older BasicSR scripts, which parse options themselves instead of using ``parse_options``."""
     if not uses_plugin(opt):
         return build_model(opt)
     _shorten_user_errors()
@@ -89,11 +93,11 @@ def build_without_start(build_model: Callable[..., Any], opt: dict[str, Any], pi
 
 
 class _ScriptRun:
-    """Wraps the functions with which a script builds its loaders and its model.
+    """Wraps the functions that a BasicSR script calls to build its data loaders and model.
 
     Args:
         opt: The parsed options.
-        is_stock_loop: The script runs BasicSR's unmodified training loop. A fork's loop keeps its own data order.
+        is_stock_loop: Whether the script runs BasicSR's unmodified training loop. If not, the sampler is not replaced.
     """
 
     def __init__(self, opt: dict[str, Any], *, is_stock_loop: bool) -> None:
@@ -102,7 +106,7 @@ class _ScriptRun:
         self._training: SeededTraining | None = None
 
     def adapt(self, script: dict[str, Any]) -> None:
-        """Replace the functions in the global namespace of the script."""
+        """Replace the script's global loader, model and wandb setup functions with this object's wrappers."""
         for name in filter(script.__contains__, _ADAPTED):
             script[name] = _Adapter(getattr(self, name), script[name])
 
@@ -120,7 +124,7 @@ class _ScriptRun:
         init_wandb_logger(opt)
 
     def build_model(self, build: Callable[..., Any], opt: dict[str, Any]) -> Any:
-        """Build the model with the plugin's validation, and try each validation set before the first iteration."""
+        """Build the model, install the plugin's validation loop, and sanity-check each validation set."""
         if self._is_stock_loop:
             step_features.install()
         elif {'AdamW', 'Muon'}.intersection(types_in(opt)):  # otherwise, a fork keeps its own optimizers
@@ -138,11 +142,11 @@ class _ScriptRun:
 
 
 class _Adapter(partial[Any]):
-    """A method of ``_ScriptRun``, bound to the function of the script that it replaces."""
+    """A ``partial`` that binds a ``_ScriptRun`` wrapper method to the original function that it replaces."""
 
 
 def restore_functions(script: dict[str, Any]) -> None:
-    """Undo the adaptation for an earlier run, in programs that call a pipeline several times."""
+    """Restore a script's original functions, in case an earlier run in the same process replaced them."""
     for name in _ADAPTED:
         if isinstance(script.get(name), _Adapter):
             script[name] = script[name].args[0]
@@ -154,7 +158,7 @@ def _save_and_prune(save: Callable[..., None], opt: dict[str, Any], keep: int, e
 
 
 def _patch_basicsr(script: dict[str, Any]) -> None:
-    """Apply the bug fixes for BasicSR 1.4.2. Functions that a fork has changed are left alone."""
+    """Apply the bug fixes for BasicSR 1.4.2, skipping any function that a fork has modified."""
     with warnings.catch_warnings():
         warnings.simplefilter('ignore', RuntimeWarning)  # in a fork, changed functions are expected
         host.apply()
@@ -165,7 +169,7 @@ def _patch_basicsr(script: dict[str, Any]) -> None:
 
 
 def _shorten_user_errors() -> None:
-    """Print an uncaught ``UserError`` as the ``dlvr`` command does, without a traceback."""
+    """Install an exception hook that prints an uncaught ``UserError`` without a traceback, like the ``dlvr`` CLI."""
 
     def hook(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:
         if isinstance(error, UserError):

@@ -1,4 +1,4 @@
-"""Gives BasicSR's stock training loop the samples and random numbers of ``dlvr train``, so both train identically."""
+"""Makes BasicSR's training loop use the same sample order and seeds as ``dlvr train``, so their results match."""
 
 import math
 from collections.abc import Iterator, Mapping
@@ -12,12 +12,12 @@ from dlvr_plugin.training.processes import gather
 
 
 class SeededTraining(Sampler[Place]):
-    """A sampler that splits the sample stream of ``dlvr train`` into the epochs that BasicSR's loop expects.
+    """A sampler that yields samples in the same order as ``dlvr train``, split into epochs for BasicSR's loop.
 
     Args:
         opt: The parsed options.
         dataset: The training set.
-        epoch_sampler: BasicSR's sampler, on which the loop sets the epoch.
+        epoch_sampler: BasicSR's original sampler, which provides the current epoch.
 
     Attributes:
         dataset: The training set, seeded per sample.
@@ -49,7 +49,7 @@ class SeededTraining(Sampler[Place]):
         return iter(ResumableSampler(self._order, max(first, self._start_iter), stop))
 
     def attach(self, model: Any) -> None:
-        """Seed each training step of a model, and continue the stream where a resumed run stopped."""
+        """Patch the model to seed every training step, and to restore the sampler's position on resume."""
         resume, update, optimize = model.resume_training, model.update_learning_rate, model.optimize_parameters
 
         def resume_training(state: dict[str, Any]) -> None:

@@ -101,7 +101,7 @@ def discriminator_lead(real_logits: Tensor, fake_logits: Tensor, gan_type: GanTy
 
 
 def _effective_logits(real_logits: Tensor, fake_logits: Tensor, gan_type: GanType) -> tuple[Tensor, Tensor]:
-    """Return the logits to pass to the sigmoid. Relativistic logits are offset by the mean of the other class."""
+    """Return the logits to pass to the sigmoid. The relativistic loss subtracts the mean logit of the other class."""
     if gan_type == 'vanilla':
         return real_logits, fake_logits
     return real_logits - fake_logits.mean(), fake_logits - real_logits.mean()

@@ -67,7 +67,7 @@ class DiscriminativeSpaceLoss(nn.Module):
         self.said_no_window = False
 
     def train(self, mode: bool = True) -> 'DiscriminativeSpaceLoss':
-        """Keep T in evaluation mode."""
+        """Set the training mode, but always keep the frozen loss network in evaluation mode."""
         return super().train(False)
 
     def forward(self, output: Tensor, gt: Tensor) -> tuple[Tensor, None]:

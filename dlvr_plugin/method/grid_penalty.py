@@ -5,10 +5,10 @@ from torch import Tensor
 
 
 def grid_penalty(output: Tensor, target: Tensor, period: int = 4) -> Tensor:
-    """Return the amplitude of the part of the error that repeats every ``period`` pixels across a whole frame.
+    """Measure grid artifacts as the amplitude of the error component that repeats every ``period`` pixels.
 
-    The error is averaged per sub-pixel phase. Texture averages out, but a grid remains. A uniform shift of brightness
-    or color is not penalized.
+    The error is averaged over the frame separately for each pixel position within a ``period`` x ``period`` cell.
+    Texture errors cancel out, while grid artifacts do not. A uniform brightness or color shift is not penalized.
 
     Args:
         output: Restored frames (..., H, W).

@@ -1,4 +1,4 @@
-"""The joint training step, in which one pass of the loss network T provides gradients for the generator G and T."""
+"""The joint training step, which computes gradients for the generator and the loss network in one forward pass."""
 
 from collections.abc import Callable
 from typing import Any, TypeVar
@@ -15,15 +15,16 @@ def joint_step(
     losses_of_g: Callable[[_Pass], dict[str, Tensor]],
     train_t: Callable[[_Pass], None],
 ) -> tuple[Tensor, dict[str, Tensor]]:
-    """Run T once on a detached copy of G's output, and derive the gradients of both networks from that pass.
+    """Compute gradients for both the generator G and the loss network T from a single forward pass of T.
 
-    G's backward pass does not need T's graph afterwards. T can therefore be updated at once, and its memory is freed.
+    T runs on a detached copy of G's output, so G's backward pass does not depend on T's graph. T can therefore be
+    updated immediately and its activations freed.
 
     Args:
-        output: The output of G.
-        run_t: Runs T on the copy.
-        losses_of_g: Returns G's weighted losses by name.
-        train_t: Backpropagates T's own loss.
+        output: The generator's output.
+        run_t: Function that runs T on the detached output.
+        losses_of_g: Function that returns G's weighted losses, keyed by name.
+        train_t: Function that backpropagates T's loss.
 
     Returns:
         The sum of G's losses, which backpropagates through ``output``, and the individual losses.

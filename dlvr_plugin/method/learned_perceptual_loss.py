@@ -1,4 +1,4 @@
-"""The complete method as a single loss module that trains the loss network T during each call."""
+"""A standalone perceptual loss module that trains its own loss network during the forward pass."""
 
 import math
 import warnings
@@ -50,14 +50,14 @@ class ScalarLoss(Tensor):
 class LearnedPerceptualLoss(nn.Module):
     """A perceptual loss that trains its own feature network T, without an adversarial term for the generator.
 
-    In training mode with gradients enabled, each call also takes one optimizer step for T. T is not among
-    ``parameters()``, so the caller's optimizer, EMA and DDP wrapper do not see it. T runs in float32 on the device of
+    In training mode with gradients enabled, each call also takes one optimizer step for T. T is excluded from
+    ``parameters()``, so the caller's optimizer, EMA and DDP wrapper ignore it. T runs in float32 on the same device as
     the input. ``state_dict()`` contains T, its optimizer state and its step count.
 
     Args:
         loss_weight: Weight of the loss. A weight of 1 pairs well with an L1 loss of weight 1.
-        start: Initial weights of T: 'random', or 'bundled' for a twice as wide T that was pretrained on photographs.
-            The bundled T gives more texture on clean input, but noise on compressed input.
+        start: Initial weights of T: 'random', or 'bundled' for a network with twice as many channels, pretrained on
+            photographs. The bundled network produces more texture on clean input, but adds noise on compressed input.
         layers: Layers of T whose features are matched, from 1 to 4.
         lr: Learning rate of T.
         grid_weight: Weight of the penalty on grid artifacts, or 0 to disable it.

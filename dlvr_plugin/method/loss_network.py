@@ -205,7 +205,7 @@ class LossNetT(nn.Module):
         return self._logits(self._taps(deepest))
 
     def _taps(self, deepest: Tensor) -> Tensor:
-        """Return the taps (B, T, 3, C, h, w) of the classifier's first convolution. See ``TemporalConv.taps``."""
+        """Apply each temporal kernel slice of the classifier's first convolution, giving (B, T, 3, C, h, w)."""
         if min(deepest.shape[-2:]) < 2:
             raise InvalidValueError(
                 f"LossNetT's classifier requires feature maps of at least 2x2, got "
@@ -216,7 +216,7 @@ class LossNetT(nn.Module):
         return cast(TemporalConv, conv).taps(activation(deepest))
 
     def _logits(self, taps: Tensor) -> Tensor:
-        """Compute the logits (B, 1, T, h, w) from sequences of taps (B, T, 3, C, h, w)."""
+        """Sum the partial convolution outputs (B, T, 3, C, h, w) from ``_taps`` and return logits (B, 1, T, h, w)."""
         _, conv, activation, last = self.classifier
         features = activation(cast(TemporalConv, conv).add_up(taps))
         return last(features.transpose(1, 2))  # (B, T, C, h, w) -> (B, C, T, h, w)
@@ -292,7 +292,7 @@ class LossNetT(nn.Module):
 
 
 def windows(clip: Tensor, radius: int) -> Tensor:
-    """Return all full windows (B*S, 2N+1, ...) of a clip of frames or features (B, T, ...)."""
+    """Return all sliding windows of 2N + 1 frames from a clip (B, T, ...), stacked as (B*S, 2N+1, ...)."""
     length = 2 * radius + 1
     parts = [clip[:, start : start + length] for start in range(clip.shape[1] - length + 1)]
     return torch.stack(parts, dim=1).flatten(0, 1)  # (B, S, L, ...) -> (B*S, L, ...)

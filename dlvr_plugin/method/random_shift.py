@@ -1,4 +1,4 @@
-"""Random cropping that shifts the frames relative to the loss network's stride grid in each iteration."""
+"""Random cropping of the loss network's input, which prevents grid artifacts caused by its strided convolutions."""
 
 from collections.abc import Sequence
 

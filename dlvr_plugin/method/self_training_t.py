@@ -1,4 +1,4 @@
-"""The loss network T together with its optimizer, for a loss that trains T inside its own call."""
+"""A module that bundles the loss network with its optimizer, so that a loss can train it during the forward pass."""
 
 from typing import cast
 
@@ -11,7 +11,9 @@ from dlvr_plugin.method.loss_network import LossNetT
 
 
 class SelfTrainingT(nn.Module):
-    """The loss network T and its Adam state, stored as buffers so that it is saved and moved together with T.
+    """The loss network T with a built-in Adam optimizer.
+
+    The optimizer state is stored in buffers, so it is included in ``state_dict()`` and moves between devices with T.
 
     T always normalizes with batch statistics. Its running statistics are removed, because they would differ between
     processes, and a non-finite batch would corrupt them.
@@ -40,14 +42,14 @@ class SelfTrainingT(nn.Module):
         self.is_synchronized = False
 
     def synchronize(self) -> None:
-        """Copy the state of rank 0 to all processes, unless that has already been done."""
+        """Broadcast the weights and optimizer state from rank 0 to all processes. Later calls have no effect."""
         if not self.is_synchronized and _world_size() > 1:
             for tensor in self.state_dict().values():
                 dist.broadcast(tensor, 0)
             self.is_synchronized = True
 
     def learn(self, loss: Tensor) -> None:
-        """Take one Adam step with gradients averaged across processes. All ranks skip it if they are not finite."""
+        """Average the gradients across processes and take one Adam step, unless the gradients are not finite."""
         parameters: list[Tensor] = list(self.net_t.parameters())
         gradients = [each.contiguous() for each in torch.autograd.grad(loss, parameters)]
         if _world_size() > 1:

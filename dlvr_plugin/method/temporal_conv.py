@@ -41,7 +41,7 @@ class TemporalConv(nn.Conv3d):
         return taps.unflatten(1, (3, -1)).unflatten(0, frames.shape[:2])
 
     def add_up(self, taps: Tensor) -> Tensor:
-        """Sum the per-frame results of ``taps`` into the convolution output (B, T, C_out, h', w')."""
+        """Sum the 2D convolution outputs of the temporal kernel slices into the 3D output (B, T, C_out, h', w')."""
         before, here, after = taps.unbind(2)
         no_padding = (0, 0) * 3  # width, height and channels
         total = F.pad(before[:, :-1], (*no_padding, 1, 0)) + here + F.pad(after[:, 1:], (*no_padding, 0, 1))

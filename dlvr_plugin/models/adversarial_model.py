@@ -93,7 +93,11 @@ class AdversarialModel(LossNetworkModel):
         return discriminator_loss(joint.real_logits, joint.fake_logits, self.options.gan_type)
 
     def is_t_trained_by(self, joint: JointPass) -> bool:
-        """Return True if ``update_interval`` and ``update_threshold`` allow an update of T, or G is not trained yet."""
+        """Return True if the discriminator should be updated in this iteration.
+
+        It is always updated during its pretraining phase. After that, ``update_interval`` and ``update_threshold``
+        determine when it is updated.
+        """
         options, is_behind = self.options, True
         if options.update_threshold is not None:
             self.lead = discriminator_lead(joint.real_logits, joint.fake_logits, options.gan_type)
@@ -105,11 +109,17 @@ class AdversarialModel(LossNetworkModel):
         return self.generator_iter < 1 or (is_due and is_behind)
 
     def frames_for_t(self, frames: Tensor) -> Tensor:
-        """Select the frames that get a gradient from T: the whole clip for a recurrent G with ``fake: generated``."""
+        """Select the restored frames that receive the adversarial gradient.
+
+        A recurrent generator with ``fake: generated`` uses the whole clip. Other cases use the base class's selection.
+        """
         if self.options.fake == 'generated' and self.generator_type == 'recurrent':
             return frames
         return super().frames_for_t(frames)
 
     def values_of_t(self) -> dict[str, Tensor]:
-        """Return T's losses and accuracies for the log, and its margin ``t_lead`` if ``update_threshold`` is set."""
+        """Return the discriminator's losses and accuracies for logging.
+
+        If ``update_threshold`` is set, the margin between real and fake sequences is included as ``t_lead``.
+        """
         return super().values_of_t() | ({} if self.lead is None else {'t_lead': self.lead})

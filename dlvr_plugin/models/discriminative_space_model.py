@@ -43,11 +43,11 @@ class DiscriminativeSpaceOptions(LossNetworkOptions):
         super().__post_init__()
         key = f'train.{self.section}.edge_frames'
         if self.edge_frames and self.radius == 0:
-            raise InvalidValueError(f'{key} must be false with radius: 0, because every frame has a full window.')
+            raise InvalidValueError(f'{key} must be false with radius: 0, because no frames are skipped in that case.')
         if self.edge_frames and self.bn_statistics == 'per_sequence':
             raise InvalidValueError(
-                f'{key} must be false with bn_statistics: per_sequence, which only normalizes full windows, and the '
-                'first and last frames of a clip have none. Use bn_statistics: joint.'
+                f'{key} must be false with bn_statistics: per_sequence, which requires a full temporal window '
+                'around every frame. Use bn_statistics: joint.'
             )
 
     @property
@@ -65,7 +65,7 @@ class DiscriminativeSpaceOptions(LossNetworkOptions):
 
     @classmethod
     def read_section(cls, given: dict[str, Any], opt: Mapping[str, Any]) -> dict[str, Any]:
-        """Return the field values from ``discriminative_opt``, collecting the feature matching keys in ``matching``."""
+        """Parse ``discriminative_opt`` into constructor arguments, grouping the loss options under ``matching``."""
         own = [*_SHARED, 'edge_frames']
         cls.refuse_unknown(given, [*_MATCHING_KEYS, *own])
         values = {name: given.pop(name) for name in own if name in given}
@@ -117,7 +117,7 @@ class DiscriminativeSpaceModel(LossNetworkModel):
         return matching.by_name(joint.gen_features, joint.gt_features, edge_frames=self.options.edge_frames)
 
     def frames_for_t(self, frames: Tensor) -> Tensor:
-        """Return the restored frames that get a gradient from T. With ``edge_frames``, this is the whole clip."""
+        """Select the restored frames that the feature losses apply to. With ``edge_frames``, all frames are used."""
         return frames if self.options.edge_frames else super().frames_for_t(frames)
 
     def loss_of_t(self, joint: JointPass) -> SequenceLoss:

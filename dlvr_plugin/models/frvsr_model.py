@@ -83,7 +83,7 @@ class FRVSRModel(VideoRecurrentModel):  # type: ignore[misc, valid-type]
 
     @contextmanager
     def _capturing_flow(self) -> Iterator[None]:
-        """Request the flow from the generator and store it in ``lr_flow``, passing only the frames on to BasicSR."""
+        """Temporarily hook the generator to store its optical flow in ``lr_flow`` and return only the frames."""
         self.lr_flow = None
         if self.cri_warp is None:
             yield
@@ -105,7 +105,7 @@ class FRVSRModel(VideoRecurrentModel):  # type: ignore[misc, valid-type]
                 hook.remove()
 
     def _own_losses(self, output: Tensor) -> dict[str, Tensor]:
-        """Return the warping and ping-pong losses by name, and store them for the log."""
+        """Compute the warping and ping-pong losses, store them for logging, and return them keyed by name."""
         losses = {}
         if self.cri_warp is not None and self.lr_flow is not None and self.lr_flow.shape[1]:
             previous, current = self.lq[:, :-1].flatten(0, 1), self.lq[:, 1:].flatten(0, 1)

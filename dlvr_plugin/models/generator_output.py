@@ -52,7 +52,7 @@ def describe(output: Any) -> str:
 
 @torch.no_grad()
 def explain(net: nn.Module, *, lq: Tensor, gt: Tensor, num_frame: int, generator_type: GeneratorType) -> str | None:
-    """Run a generator on its input and explain why it is incompatible with its host model.
+    """Diagnose a shape mismatch between a generator and the BasicSR model that trains it, by running the generator.
 
     Args:
         net: The generator, in training mode.
@@ -62,8 +62,8 @@ def explain(net: nn.Module, *, lq: Tensor, gt: Tensor, num_frame: int, generator
         generator_type: The generator type according to the options.
 
     Returns:
-        An error message, or None if the problem lies elsewhere. That is the case if the output has the shape of ``gt``,
-        or if the generator fails on every kind of input.
+        An error message, or None if no mismatch is found: either the output has the same shape as ``gt``, or the
+        generator fails on every input layout.
     """
     name, got = type(net).__name__, f'Its input has shape {tuple(lq.shape)}, because generator_type is {generator_type}'
     net.eval()
@@ -92,7 +92,7 @@ def explain(net: nn.Module, *, lq: Tensor, gt: Tensor, num_frame: int, generator
 
 
 def _try(net: nn.Module, lq: Tensor) -> tuple[Any, str]:
-    """Run a network and return its output and '', or None and the start of the error message if it fails."""
+    """Run a network and return ``(output, '')``, or ``(None, message)`` with a shortened message if it raises."""
     try:
         return net(lq), ''
     except Exception as error:  # any exception means that the network does not accept this input

@@ -1,4 +1,4 @@
-"""Detection of augmentations that a host model applies in ``feed_data``, so that T's window can be augmented to match.
+"""Detects augmentations that a BasicSR model applies in ``feed_data`` and replays them on the loss network's input.
 
 Shapes: B is the batch size, T the number of frames in a clip, S the number of restored frames and C the number of
 channels. H x W is the frame size, and h x w the size of a crop or a low-quality frame.
@@ -58,15 +58,15 @@ class _UnfollowedError(Exception):
 
 
 def follow(window: Window, gt: Tensor, lq: Tensor) -> Window:
-    """Apply to a window the same transform that the host model applied to the ground truth.
+    """Detect how the BasicSR model augmented the ground truth, and apply the same transform to the temporal window.
 
     Rotations, flips, crops, and temporal reversal, mirroring and trimming are detected by exact comparison, first for
-    the whole batch and then per sample. If several transforms produce the same ground truth, as with black frames, the
-    candidates that also reproduce the host model's ``lq`` are preferred, and among them the identity. The common case
-    of an unchanged ground truth needs no comparison.
+    the whole batch and then per sample. Several transforms can produce the same ground truth, for example on black
+    frames. In that case, transforms that also reproduce ``lq`` take precedence, and remaining ties go to the identity.
+    If the ground truth is unchanged, which is the common case, the comparison is skipped.
 
     Args:
-        window: The window of the sample as the dataset returned it.
+        window: The temporal window from the dataset, before augmentation.
         gt: The ground truth that the host model passes to its losses: (B, C, H, W), (B, S, C, H, W) or (B*S, C, H, W).
         lq: The input that the host model passes to the generator.
 
@@ -109,7 +109,7 @@ def _is_same_memory(one: Tensor, other: Tensor) -> bool:
 
 
 def _follow_samples(window: Window, frames: Tensor, lq: Tensor) -> Window:
-    """Find and apply one transform for the whole batch or, failing that, one per sample."""
+    """Detect and apply a single transform for the whole batch, falling back to one transform per sample."""
     samples: Iterable[int | slice] = (slice(None),)
     change = _find_change(window, frames, lq)
     if change is None and len(frames) > 1:
@@ -151,7 +151,7 @@ def _changed(window: Window, change: Change) -> tuple[Tensor, list[Tensor]]:
 
 
 def _find_change(window: Window, frames: Tensor, lq: Tensor) -> Change | None:
-    """Return the transform that maps a window's ground truth to the host model's, or None if there is none.
+    """Return the transform that maps the window's original ground truth to ``frames``, or None if none matches.
 
     Raises:
         _UnfollowedError: If several transforms match but produce different windows.
@@ -198,7 +198,7 @@ def _orders(num_frame: int, num_taken: int) -> list[tuple[int, ...] | None]:
 
 
 def _places(clip: Tensor, part: Tensor) -> list[tuple[int, int]]:
-    """Return the (top, left) offsets at which ``part`` occurs in ``clip``, with one offset for the whole batch."""
+    """Return every (top, left) offset at which the crop ``part`` matches ``clip`` in all samples of the batch."""
     height, width = part.shape[-2:]
     places = _likely_places(clip[:, :1], part[:, :1])
     if len(places) > _MAX_CROPS:  # the first frame is flat; the others may not be
@@ -209,7 +209,7 @@ def _places(clip: Tensor, part: Tensor) -> list[tuple[int, int]]:
 
 
 def _likely_places(clip: Tensor, part: Tensor) -> list[tuple[int, int]]:
-    """Return the candidate crop offsets at which a few probe pixels of ``part`` match ``clip``."""
+    """Return candidate offsets of the crop ``part`` within ``clip``, comparing only a few pixels for speed."""
     height, width = part.shape[-2:]
     rows, columns = clip.shape[-2] - height + 1, clip.shape[-1] - width + 1
     fits = torch.ones(rows, columns, dtype=torch.bool, device=clip.device)

@@ -1,4 +1,4 @@
-"""The requirements on a host model, and the optional protocols that it can implement.
+"""Required and optional interfaces of a host model, the BasicSR model that the ``host_model`` option selects.
 
 A host model must call ``self.cri_perceptual(output, gt)`` in ``optimize_parameters``. It may skip iterations or call it
 several times per iteration.
@@ -25,7 +25,7 @@ class PicksOutput(Protocol):
 
 @runtime_checkable
 class BeginsLater(Protocol):
-    """A host model that starts calling its perceptual loss at a later iteration."""
+    """Protocol for BasicSR models that only enable their perceptual loss after a number of iterations."""
 
     first_perceptual_iter: int
     """The iteration of the first call, where 1 is the first iteration that trains the generator."""
@@ -61,9 +61,9 @@ class PerceptualCalls:
     def check(self, model: Any, current_iter: int) -> None:
         """Record a finished iteration, and raise an error if the perceptual loss has still not been called.
 
-        A call is expected every ``net_d_iters`` iterations, from ``first_perceptual_iter`` and after
-        ``net_d_init_iters``. A run that resumes after the first ``PATIENCE`` expected calls is not checked, because a
-        model may stop calling the loss later on.
+        The model should call the loss every ``net_d_iters`` iterations, once ``first_perceptual_iter`` is reached and
+        ``net_d_init_iters`` has passed. The check is skipped if training resumes after the first ``PATIENCE`` expected
+        calls, because a model may disable the loss later in training.
 
         Args:
             model: The host model.

@@ -1,4 +1,4 @@
-"""Lookup of the supported host models and of the generator type."""
+"""Resolves the ``host_model`` and ``generator_type`` options."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -69,11 +69,11 @@ def find_host_model(opt: Mapping[str, Any]) -> type[Any]:
 def find_generator_type(opt: Mapping[str, Any], host_model: type[Any]) -> GeneratorType:
     """Return the generator type: image (frame to frame), sliding window (clip to frame) or recurrent (clip to clip).
 
-    The type is taken from the architecture's spec. Without a spec, it is taken from the ``generator_type`` option or,
-    if that is not set, inferred from the host model class.
+    The type is read from the architecture's ``ArchSpec`` if it has one. Otherwise, the ``generator_type`` option is
+    used. If that is not set either, the type is inferred from the host model class.
 
     Raises:
-        InvalidValueError: If ``generator_type`` is unknown, or contradicts the spec or the host model.
+        InvalidValueError: If ``generator_type`` is unknown, or conflicts with the ``ArchSpec`` or the host model.
     """
     given = opt.get('generator_type')
     if given is not None:

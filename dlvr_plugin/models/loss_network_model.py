@@ -155,7 +155,7 @@ class LossNetworkModel(HostModel):
                     super().update_learning_rate(count, warmup_iter)
 
     def schedule_iters(self, current_iter: int) -> list[int]:
-        """Return each scheduler's own iteration count. T's scheduler comes last and counts all iterations."""
+        """Return the iteration count of each scheduler. Generator schedulers exclude the first ``init_t_iters``."""
         generator_iter = current_iter - self.options.init_t_iters
         return [generator_iter] * (len(self.schedulers) - 1) + [current_iter]
 
@@ -285,15 +285,15 @@ class LossNetworkModel(HostModel):
         return loss if perceptual is None else loss + perceptual, style
 
     def losses_of_g(self, joint: JointPass) -> dict[str, Tensor]:
-        """Return the generator's weighted scalar losses for a pass of T, keyed by their names in the training log."""
+        """Compute the generator's weighted losses from the loss network's outputs, keyed by their log names."""
         raise NotImplementedError
 
     def loss_of_t(self, joint: JointPass) -> SequenceLoss:
-        """Return T's classification loss for a pass of T."""
+        """Compute the loss network's real/fake classification loss from its outputs."""
         raise NotImplementedError
 
     def is_t_trained_by(self, joint: JointPass) -> bool:
-        """Return True if this pass should update T. The result must be the same in all processes."""
+        """Return True if the loss network should be updated on this batch. All processes must return the same value."""
         return True
 
     def keep_for_log(self, losses: dict[str, Tensor]) -> None:
@@ -303,7 +303,7 @@ class LossNetworkModel(HostModel):
             self.generator_losses[name] = value.detach() if before is None else before + value.detach()
 
     def _add_gradients_of_t(self, joint: JointPass) -> None:
-        """Accumulate T's gradients. This frees T's graph before G's backward pass needs the memory."""
+        """Backpropagate the loss network's loss, which frees its graph before the generator's backward pass."""
         loss = self.loss_of_t(joint)
         if self.is_t_trained_by(joint):
             loss.total.backward(inputs=list(self.net_t.parameters()))
@@ -311,7 +311,7 @@ class LossNetworkModel(HostModel):
         self.sequence_losses.append(SequenceLoss(*(value.detach() for value in loss)))
 
     def _follow_ground_truth(self, gt: Tensor) -> None:
-        """Update T's window to match the ground truth that the host model passes to its losses."""
+        """Apply the host model's ground-truth augmentation to the frames that the loss network receives."""
         host, num_needed = self.perceptual_calls.host, 2 * self.radius + 1
         try:
             self.window = follow(self.sample_window, gt, self.lq)
@@ -324,7 +324,10 @@ class LossNetworkModel(HostModel):
             )
 
     def _run_t(self, restored: Tensor, frames: Tensor) -> JointPass:
-        """Run T on the ground-truth window and G's output. ``restored`` is the part of ``frames`` with a gradient."""
+        """Run the loss network on the ground-truth and generated frames.
+
+        ``frames`` is the generator's full output, and ``restored`` is the subset of frames that receives gradients.
+        """
         radius, generated = self.radius, [restored]
         if self.options.fake == 'generated' and self.generator_type == 'recurrent':
             clip, num_left = frames.detach(), (frames.shape[1] - restored.shape[1]) // 2
@@ -358,7 +361,10 @@ class LossNetworkModel(HostModel):
         )
 
     def frames_for_t(self, frames: Tensor) -> Tensor:
-        """Select the restored frames (B, S, C, H, W) that get a gradient from T: the frames with a full window."""
+        """Select the restored frames (B, S, C, H, W) that have ``radius`` neighbors on both sides.
+
+        Only these frames receive gradients from the loss network.
+        """
         if self.generator_type != 'recurrent':
             return frames
         return frames[:, self.radius : frames.shape[1] - self.radius]
@@ -374,16 +380,16 @@ class LossNetworkModel(HostModel):
     def validation(
         self, dataloader: DataLoader, current_iter: int | str, tb_logger: Any, save_img: bool = False
     ) -> None:
-        """Run the host model's validation, which does not use T."""
+        """Run the host model's validation, which does not use the loss network."""
         with self._replaced(is_train=False):
             super().validation(dataloader, current_iter, tb_logger, save_img)
 
     def current_losses(self) -> list[Tensor]:
-        """Return the current iteration's losses that are not computed by the host model's own criteria."""
+        """Return this iteration's generator and classification losses from the loss network, for divergence checks."""
         return [*self.generator_losses.values(), *(loss.total for loss in self.sequence_losses)]
 
     def reduce_loss_dict(self, loss_dict: dict[str, Tensor]) -> dict[str, Tensor]:
-        """Prepare the losses for logging, renaming BasicSR's keys and adding the values from T."""
+        """Prepare the losses for logging: rename BasicSR's keys and add the loss network's losses and accuracies."""
         losses = {_LOG_KEYS.get(name, name): value for name, value in loss_dict.items()}
         for name in ('l_percep', 'l_g_percep'):  # the sum of the individual losses added below
             losses.pop(name, None)
@@ -394,7 +400,7 @@ class LossNetworkModel(HostModel):
         return super().reduce_loss_dict(losses)
 
     def values_of_t(self) -> dict[str, Tensor]:
-        """Return T's losses and accuracies for the log."""
+        """Return the loss network's losses and accuracies for logging."""
         loss = add_up(self.sequence_losses)
         return {'l_t_real': loss.real, 'l_t_fake': loss.fake, 't_acc_real': loss.acc_real, 't_acc_fake': loss.acc_fake}
 

@@ -112,7 +112,7 @@ class LossNetworkOptions:
 
 
 def check_norm(norm: str | None, *, on_gpu: bool, where: str = 'network_t') -> None:
-    """Check that synchronized batch norm is only used on a GPU. ``where`` is the option section to report.
+    """Check that synchronized batch norm is only used on a GPU. The error message is prefixed with ``where``.
 
     Raises:
         InvalidValueError: If ``norm`` is 'sync' and the model runs on a CPU.

@@ -1,4 +1,4 @@
-"""Splitting of a training sample into the generator's input and the loss network's ground-truth window.
+"""Splits a training sample into the generator's input and the ground-truth frames for the loss network.
 
 Shapes: B is the batch size, T the number of frames in a clip, N the temporal radius and C the number of channels.
 Low-quality frames are h x w, and ground-truth frames are H x W.

@@ -1,4 +1,4 @@
-"""Dry runs, which build the run that an option file describes and try its first step without writing anything."""
+"""Dry runs that build the model and datasets from an option file and run one step without writing any files."""
 
 import gc
 import time

@@ -1,7 +1,7 @@
 """A trial training step that is run and rolled back before a run writes any files.
 
-Errors that would abort the first iteration are raised here instead. The trial uses the number of the last iteration,
-so that all networks are trained.
+This surfaces errors that would otherwise abort the first iteration. The step runs as if it were the final iteration, so
+that every network is past its warm-up phase and gets updated.
 """
 
 import time
@@ -127,7 +127,7 @@ def _explain_error(model: BaseModel, error: str) -> str | None:
 
 
 def _explain_shapes(model: BaseModel) -> str | None:
-    """Return an error message if single frames are compared with clips or vice versa, or else None."""
+    """Return an error message if a loss compares single frames with clips, or None otherwise."""
     output, gt = (vars(model).get(name) for name in ('output', 'gt'))
     if not (torch.is_tensor(output) and torch.is_tensor(gt)) or {output.dim(), gt.dim()} != {4, 5}:
         return None

@@ -109,7 +109,7 @@ class DataOrder:
         return batches[:, self.rank].ravel()
 
     def batch_in_iteration(self, index: int) -> int:
-        """Convert this process's batch index within an iteration to the batch index across all processes."""
+        """Convert a local gradient accumulation index to a global batch index across all processes."""
         return index * self.world_size + self.rank
 
     @property
@@ -119,7 +119,7 @@ class DataOrder:
 
 
 def random_numbers_of(order: DataOrder, current_iter: int, index: int) -> AbstractContextManager[None]:
-    """Seed the random generators from the iteration and the batch's global index, independently of the process.
+    """Seed the random generators from the iteration and the global batch index, regardless of the world size.
 
     Returns:
         A context manager in which ``shared_generator`` yields the same numbers for all batches of the iteration.
@@ -236,7 +236,7 @@ def build_train_loader(
 def without_racing_thread(options: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return the training dataset options, with ``prefetch_mode: cpu`` disabled if there are no workers.
 
-    The prefetching thread would read the samples itself, and reseed the random generators in the middle of a step.
+    Without workers, the prefetch thread would load samples itself and reseed the global random generators mid-step.
     """
     is_racing = options.get('prefetch_mode') == 'cpu' and not options.get('num_worker_per_gpu')
     return {**options, 'prefetch_mode': None} if is_racing else options

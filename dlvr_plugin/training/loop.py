@@ -78,7 +78,7 @@ def train(opt: dict[str, Any], opt_file: str, given: GivenOptions) -> None:
 
 
 class TrainingLoop:
-    """Runs a prepared training run from its current iteration: validate, step, log, save, and stop on request.
+    """The main training loop, which handles optimization, logging, validation, checkpointing and stop requests.
 
     Args:
         training: The prepared run.
@@ -97,7 +97,7 @@ class TrainingLoop:
         self.phase = ''
 
     def run(self) -> dict[str, Any] | None:
-        """Train to the last iteration and return None, or return the state to roll back to after a divergence."""
+        """Run the training loop. Return None on completion, or the state to roll back to if training diverges."""
         try:
             with self.progress, closing(self.training.batches) as batches:
                 while self.position.current_iter < self.training.total_iter:
@@ -113,7 +113,7 @@ class TrainingLoop:
         return None
 
     def _state_to_roll_back_to(self, error: DivergenceError) -> dict[str, Any]:
-        """Return the last saved training state, from which the run continues with a different data order.
+        """Return the most recent saved training state, so that a diverged run can retry with a different data order.
 
         Raises:
             DivergenceError: If the divergence policy is 'stop', the rollback limit is reached, or there is no state.
@@ -138,7 +138,7 @@ class TrainingLoop:
         self.opt['path'].pop('ignore_resume_networks', None)
         state = load_state({**self.opt, 'auto_resume': True}, self.training.given)
         if state is None:
-            raise DivergenceError(f'{where} There is no checkpoint yet to roll back to. {advice}') from error
+            raise DivergenceError(f'{where} Cannot roll back, because no checkpoint exists yet. {advice}') from error
         self.logger.warning(
             f'{where} Rolling back to iteration {state["iter"]} with a different data order '
             f'(rollback {self.position.rollbacks + 1} of {divergence.max_rollbacks}).'
@@ -226,7 +226,7 @@ class TrainingLoop:
             self._validate()
 
     def _validate(self) -> None:
-        """Save the current iteration if necessary, validate it, and add the best metrics to its training state."""
+        """Save a checkpoint if needed, run validation, and record the best metrics in the saved training state."""
         if self.position.last_saved != self.position.current_iter:
             self._save(is_spare=True)
         try:
@@ -263,7 +263,7 @@ class TrainingLoop:
                 remove_old_states(self.opt, self.training.options.keep_last)
 
     def _flush_log(self) -> None:
-        """Flush TensorBoard events to disk, because a resumed run does not log them again."""
+        """Flush TensorBoard events to disk, because a resumed run does not log earlier iterations again."""
         if self.tb_logger is not None:
             self.tb_logger.flush()
 

@@ -57,7 +57,7 @@ class Precision:
         compiled: Names of the networks to compile: 'net_g', 'net_t' or both.
 
     Attributes:
-        scalers: Gradient scalers for fp16, keyed by network letter.
+        scalers: Gradient scalers for fp16, keyed by network suffix, such as 'g' for ``net_g``.
 
     Raises:
         InvalidValueError: If mixed precision or compilation is used with several GPUs in one process.

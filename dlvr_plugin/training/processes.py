@@ -9,7 +9,7 @@ from dlvr_plugin.core.errors import CheckpointError
 
 
 def gather(value: Any) -> list[Any]:
-    """Return the value of every process, ordered by rank."""
+    """Gather a value from all processes and return the values in rank order."""
     if not dist.is_initialized():
         return [value]
     values = [None] * dist.get_world_size()
@@ -35,6 +35,6 @@ def check_same_start(start_iter: int, folder: str) -> None:
     if len(set(starts)) > 1:
         found = ', '.join(f'rank {starts.index(start)} from iteration {start}' for start in dict.fromkeys(starts))
         raise CheckpointError(
-            f'The processes would resume from different iterations: {found}. Put {folder} on a disk that all machines '
-            'share, or copy the folder from the machine of rank 0 to the others.'
+            f'The processes would resume from different iterations: {found}. Put {folder} on a shared file system, '
+            'or copy it from the rank 0 node to the other nodes.'
         )

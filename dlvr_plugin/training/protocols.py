@@ -31,10 +31,10 @@ class HasPhases(Protocol):
 
 @runtime_checkable
 class CountsIterations(Protocol):
-    """A model whose ``update_learning_rate`` starts some schedulers later, as reported by ``schedule_iters``."""
+    """Protocol for models that delay some of their learning rate schedulers and report each scheduler's progress."""
 
     def schedule_iters(self, current_iter: int) -> list[int]:
-        """Return each scheduler's own 1-based iteration count, which is below 1 if it has not started yet."""
+        """Return the 1-based iteration count of each scheduler. A count below 1 means that it has not started yet."""
 
 
 @runtime_checkable
@@ -46,7 +46,7 @@ class HasAverage(Protocol):
 
 
 class GivenOptions(Refuses, Protocol):
-    """The options as the user wrote them, with methods to compare them with the options in a training state.
+    """The user's original options, with methods for comparing them against the options saved in a training state.
 
     Training states store ``values`` under the key ``options``.
     """
@@ -66,7 +66,7 @@ class WatchesOffsets(Protocol):
 
 
 def networks_of(model: Any, letters: str) -> dict[str, nn.Module]:
-    """Return the model's ``net_*`` networks for the requested letters, keyed by letter and skipping missing ones.
+    """Return the model's networks keyed by suffix, such as 'g' for ``net_g``. Missing networks are skipped.
 
     Every model has the generator ``net_g``, which may be wrapped for multi-GPU training.
     """
@@ -74,5 +74,5 @@ def networks_of(model: Any, letters: str) -> dict[str, nn.Module]:
 
 
 def optimizers_of(model: Any) -> dict[str, Optimizer]:
-    """Return the model's ``optimizer_*`` optimizers, keyed by network letter."""
+    """Return the model's optimizers keyed by suffix, such as 'g' for ``optimizer_g``."""
     return {letter: vars(model)[f'optimizer_{letter}'] for letter in LETTERS if f'optimizer_{letter}' in vars(model)}

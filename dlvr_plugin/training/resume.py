@@ -117,7 +117,7 @@ def with_new_options(model: Any, state: Mapping[str, Any], *, warmup_iter: int, 
 
 
 def _param_groups_differ(optimizer: Optimizer, saved: Mapping[str, Any]) -> bool:
-    """Return True if the parameter group sizes differ from the saved sizes, as after adding a per-group rate."""
+    """Return True if the optimizer's parameter groups differ in size from the groups in a saved state dict."""
     sizes = [[len(group['params']) for group in groups] for groups in (optimizer.param_groups, saved['param_groups'])]
     return sizes[0] != sizes[1]
 
@@ -144,7 +144,7 @@ def _rebuild_saved_optimizers(model: Any, state: Mapping[str, Any]) -> list[Opti
 
 
 def _remap_state(saved: Mapping[str, Any], before: Optimizer, after: Optimizer) -> dict[str, Any]:
-    """Convert a state dict from the parameter order of ``before`` to the order and hyperparameters of ``after``."""
+    """Remap a state dict saved by the optimizer ``before`` to the parameter order and hyperparameters of ``after``."""
     indices = {id(weight): index for index, weight in enumerate(_weights_of(after))}
     order = [indices[id(weight)] for weight in _weights_of(before)]
     return {
@@ -183,7 +183,7 @@ def check_random_state(state: Mapping[str, Any], file: Path, *, manual_seed: int
 
 
 def compare_divisions(before: Mapping[str, int] | None, after: Mapping[str, int]) -> str:
-    """Return a log line if the number of processes, accumulation steps or batch size changed on resume, or else ''.
+    """Describe any change in world size, accumulation steps or batch size on resume. Return '' if there is none.
 
     Args:
         before: The ``DataOrder.division`` stored in the training state, or None if unknown.
@@ -209,7 +209,7 @@ def _describe(division: Mapping[str, int]) -> str:
 
 
 def _is_basicsr_state(state: Mapping[str, Any]) -> bool:
-    """Return True if BasicSR saved the state, in which case it has no seed and none of the plugin's entries."""
+    """Return True if a training state was saved by plain BasicSR, so it has no seed or other plugin-specific keys."""
     return not {'seed', 'rollbacks', 'division', 'options'} & set(state)
 
 

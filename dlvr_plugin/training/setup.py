@@ -1,4 +1,4 @@
-"""Setup of a training run's data, model and counters, from scratch or from a training state."""
+"""Builds the data loaders, model and progress counters for a new or resumed training run."""
 
 from contextlib import nullcontext
 from dataclasses import dataclass
@@ -41,7 +41,7 @@ class Position:
 
     @classmethod
     def from_state(cls, state: dict[str, Any], opt: dict[str, Any], given: GivenOptions) -> 'Position':
-        """Return the position of a run that resumes from a state."""
+        """Restore the progress counters from a saved training state."""
         folder = Path(opt['path']['training_states'])
         is_own = Path(opt['path']['resume_state']).resolve().parent == folder.resolve()
         return cls(
@@ -57,7 +57,7 @@ class Position:
 
 
 def prepare(opt: dict[str, Any], given: GivenOptions) -> 'Training':
-    """Build a run and try its first step, without writing anything. See ``loop.train`` for arguments and errors."""
+    """Set up training and run a trial step without writing files. See ``loop.train`` for arguments and exceptions."""
     state = load_state(opt, given)
     with naming_sections(given, 'val'):
         load_metrics(opt.get('val'))  # load them before training, because their weights may have to be downloaded
@@ -79,8 +79,8 @@ def load_state(opt: dict[str, Any], given: GivenOptions) -> dict[str, Any] | Non
 class Training:
     """The data loaders, model and progress counters of a training run.
 
-    The constructor builds everything and starts the data loader. ``loop.TrainingLoop`` trains it, and closing
-    ``batches`` stops the data loader. A rollback builds a new instance.
+    The constructor builds all components and starts the data loader. Pass the instance to ``loop.TrainingLoop`` to
+    train, and close ``batches`` to stop the data loader. A new instance is built after each rollback.
 
     Args:
         opt: The parsed and validated options.
@@ -137,7 +137,7 @@ class Training:
             self.first_batch, self.batches = prefetch(loader, opt)  # ``batches`` also yields the first one
 
     def _run_state(self) -> dict[str, Any]:
-        """Return the entries that the patched ``save_training_state`` stores next to optimizers and schedulers."""
+        """Return the extra fields that are saved in a training state along with the optimizers and schedulers."""
         return {
             'options': self.given.values,
             'seed': self.position.seed,
@@ -171,7 +171,7 @@ class Training:
         self.model.resume_training(state)
 
     def try_out(self) -> None:
-        """Run a trial training step and restore one frame per validation set, without changing the run's state."""
+        """Run a trial training step and inference on one frame per validation set, without side effects."""
         if self.first_batch is None:  # the run is finished
             return
         with naming_sections(self.given), self.naming_operators():

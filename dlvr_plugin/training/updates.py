@@ -80,12 +80,12 @@ class GuardedUpdates:
     Args:
         model: A BasicSR model. See ``protocols`` for how its optimizers and losses are found.
         accum_iter: Number of batches to accumulate per optimizer step.
-        max_norms: Gradient clipping norm per optimizer letter ('g', 't').
+        max_norms: Gradient clipping norms, keyed by optimizer suffix ('g' for ``optimizer_g``, or 't').
         max_offset: Limit on the mean absolute offset of a deformable convolution in pixels, or None for no limit.
-        scalers: Gradient scalers for fp16, keyed by optimizer letter.
+        scalers: Gradient scalers for fp16, keyed by optimizer suffix.
 
     Attributes:
-        grad_norms: Gradient norms before clipping for the optimizers that stepped in this iteration, keyed by letter.
+        grad_norms: Gradient norms before clipping for the optimizers that stepped in this iteration, keyed by suffix.
         offset: Largest mean absolute offset in pixels before this iteration's generator update. It is None if there
             are no deformable convolutions or the generator was not updated.
 

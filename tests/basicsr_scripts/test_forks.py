@@ -75,7 +75,7 @@ def mixed_loss_options(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize('family', FAMILIES)
-def test_fork_trains_with_the_loss(fork, tmp_path, python, family):
+def test_loss_works_in_basicsr_fork(fork, tmp_path, python, family):
     delete(fork, family)
     file = write_options(mixed_loss_options(tmp_path), tmp_path / 'mixed.yml')
     output = python(fork / 'train.py', '-opt', file, path=[fork.parent])
@@ -85,7 +85,7 @@ def test_fork_trains_with_the_loss(fork, tmp_path, python, family):
 
 
 @pytest.mark.slow
-def test_stripped_fork_runs_dlvr_and_reports_missing_classes(fork, tmp_path, python):
+def test_cli_works_with_minimal_fork_and_reports_missing_classes(fork, tmp_path, python):
     for family in FAMILIES:
         delete(fork, family)
     (fork / 'archs/arch_util.py').unlink()
@@ -121,7 +121,7 @@ def old_fork(tmp_path):
 
 
 @pytest.mark.slow
-def test_fork_without_registries_imports_the_losses(old_fork, python):
+def test_losses_can_be_imported_in_fork_without_registries(old_fork, python):
     hidden = python(old_fork / 'train.py', path=[old_fork.parent], code=1)
     assert f'{old_fork} is not used' in hidden
     assert str(old_fork / '__init__.py') in hidden

@@ -16,7 +16,7 @@ def site_packages(tmp_path, monkeypatch):
     return tmp_path
 
 
-def test_register_status_and_remove(site_packages, capsys):
+def test_register_command_installs_reports_and_removes_hook(site_packages, capsys):
     def state(*flags):
         assert main(['register', *flags]) == 0
         return capsys.readouterr().out.partition(' is ')[2].partition(' in ')[0]
@@ -28,7 +28,7 @@ def test_register_status_and_remove(site_packages, capsys):
     assert list(site_packages.iterdir()) == []
 
 
-def test_register_preserves_an_unrelated_file(site_packages, capsys):
+def test_register_command_does_not_overwrite_unrelated_file(site_packages, capsys):
     (site_packages / 'dlvr_plugin_hook.pth').write_text('mine')
     assert [main(['register']), main(['register', '--remove'])] == [1, 0]
     assert [path.read_text() for path in site_packages.iterdir()] == ['mine']

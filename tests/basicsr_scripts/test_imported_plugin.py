@@ -31,7 +31,7 @@ def start(tmp_path):
     return run
 
 
-def test_script_trains_validates_and_resumes(clip_root, tmp_path, start):
+def test_basicsr_script_trains_validates_and_resumes_after_importing_plugin(clip_root, tmp_path, start):
     """The script uses the plugin's model on a CPU, without calling ``host.apply()``."""
     opt = tiny_options(clip_root)
     opt['train']['ema_decay'] = 0.9
@@ -52,7 +52,7 @@ def test_script_trains_validates_and_resumes(clip_root, tmp_path, start):
     assert re.search(r'iter: +3, lr', output)
 
 
-def test_script_trains_after_applying_the_patches(clip_root, start):
+def test_basicsr_script_trains_with_patches_applied(clip_root, start):
     code, output = start(IMPORT + APPLY + TRAIN, tiny_options(clip_root))
     assert code == 0, output[-3000:]
     assert re.search(r'iter: +2, .*l_g_content: .*t_acc_fake: ', output)

@@ -36,7 +36,7 @@ def stock_options(clip_root, model, slot):
     ('model', 'slot'),
     [('SRModel', 'perceptual_opt'), ('EDVRModel', 'pixel_opt'), ('VideoRecurrentModel', 'perceptual_opt')],
 )
-def test_both_entry_points_train_and_resume_identically(clip_root, tmp_path, monkeypatch, pipeline, model, slot):
+def test_basicsr_script_and_dlvr_train_match_after_resume(clip_root, tmp_path, monkeypatch, pipeline, model, slot):
     opt, roots = stock_options(clip_root, model, slot), (tmp_path / 'script', tmp_path / 'command')
 
     def run_both():
@@ -64,7 +64,7 @@ def as_built(opt):
 
 
 @pytest.mark.parametrize(('model', 'frames'), [('SRModel', ()), ('VideoRecurrentModel', (4,))])
-def test_weights_match_discriminative_space_model(clip_root, model, frames):
+def test_learned_loss_produces_same_weights_as_discriminative_space_model(clip_root, model, frames):
     adam = {'type': 'Adam', 'lr': 1e-4, 'betas': [0.9, 0.99], 'fused': True}
     opt = stock_options(clip_root, model, 'perceptual_opt')
     opt['train']['perceptual_opt'].update(loss_weight=1 / MATCHING_SCALE, layers=[1, 2, 3, 4], lr=1e-4, grid_weight=0)

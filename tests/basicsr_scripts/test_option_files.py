@@ -28,7 +28,7 @@ def ready(*_, **__):
 
 @pytest.mark.slow
 @pytest.mark.parametrize('name', FILES)
-def test_shipped_file_is_built_by_the_script(prepare, reds, pipeline, tmp_path, monkeypatch, name):  # noqa: F811
+def test_basicsr_scripts_accept_bundled_option_files(prepare, reds, pipeline, tmp_path, monkeypatch, name):  # noqa: F811
     monkeypatch.setattr(sys.modules['basicsr.train'], 'MessageLogger', ready)
     monkeypatch.setattr(script_run, 'validate', ready)
     with forgetting_classes(tmp_path):
@@ -47,7 +47,7 @@ def test_shipped_file_is_built_by_the_script(prepare, reds, pipeline, tmp_path, 
 
 @pytest.mark.slow
 @pytest.mark.parametrize('finetunes', [False, True])
-def test_generated_files_run_in_order(clip_root, pipeline, monkeypatch, finetunes):
+def test_generated_option_files_run_sequentially_with_basicsr_scripts(clip_root, pipeline, monkeypatch, finetunes):
     monkeypatch.chdir(clip_root)
     flags = (
         ['--finetune', write_model(clip_root / 'net.pth', 'SRVGGNetCompact'), '--degradation', 'BI']

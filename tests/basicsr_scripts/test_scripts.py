@@ -222,7 +222,7 @@ def custom_models(monkeypatch):
         monkeypatch.setitem(MODEL_REGISTRY._obj_map, model.__name__, model)
 
 
-def test_model_with_custom_validation_loop_gets_clip_metrics_and_frames(
+def test_custom_validation_loop_reports_clip_metrics_and_saves_frames(
     make_test_options, custom_models, tmp_path, pipeline, dlvr
 ):
     opt, results = make_test_options('image'), tmp_path / 'dlvr/results/tested'
@@ -253,7 +253,7 @@ def test_experiments_root_and_results_root_are_used(clip_root, make_test_options
     assert not (tmp_path / 'results').exists()
 
 
-def test_torchrun_without_launcher_names_the_flag(clip_root, monkeypatch, pipeline, dlvr):
+def test_torchrun_without_launcher_flag_raises_helpful_error(clip_root, monkeypatch, pipeline, dlvr):
     monkeypatch.setenv('WORLD_SIZE', '2')
     monkeypatch.setenv('LOCAL_RANK', '1')
     assert '--launcher pytorch' in dlvr(tiny_options(clip_root), code=1)

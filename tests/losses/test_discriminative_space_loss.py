@@ -66,7 +66,7 @@ def test_random_shift_crops_output_and_ground_truth_at_same_offset(trained_t):
     assert not all(torch.allclose(value, each) for each in expected)
 
 
-def test_bundled_loss_network_penalizes_blur_more_than_equal_brightness_error():
+def test_bundled_loss_network_penalizes_blur_more_than_brightness_shift():
     loss = build_loss({'type': 'DiscriminativeSpaceLoss'})
     gt = torch.from_numpy(data.stereo_motorcycle()[0][200:328, 300:428]).permute(2, 0, 1)[None] / 255
     blurred = gaussian_blur(gt, 7, 1.5)

@@ -34,7 +34,7 @@ def state_of(module):
     return copy.deepcopy(dict(module.state_dict()))
 
 
-def test_step_equals_two_separate_passes_with_torch_adam():
+def test_training_step_matches_two_pass_reference_with_torch_adam():
     criterion = LearnedPerceptualLoss(loss_weight=2.0, layers=[2, 4], lr=1e-3, grid_weight=0, random_shift=0)
     net_t = copy.deepcopy(criterion.learner.net_t)
     optimizer = torch.optim.Adam(net_t.parameters(), 1e-3, betas=(0.9, 0.99), fused=True)
@@ -90,7 +90,7 @@ def test_invalid_argument_is_reported_in_error(options):
 
 
 @pytest.mark.parametrize('mode', ['no_grad', 'inference_mode', 'eval'])
-def test_validation_leaves_t_and_the_random_generator_unchanged(mode):
+def test_validation_does_not_change_loss_network_or_rng_state(mode):
     criterion, (output, target) = LearnedPerceptualLoss(), pair()
     before, random_state = state_of(criterion), torch.get_rng_state()
     criterion.train(mode != 'eval')
@@ -128,14 +128,14 @@ def train(*, dtype=None, scaler=None, parts=1, wrap=lambda net: net, move=lambda
     ],
     ids=['bf16', 'fp16 with GradScaler', 'channels_last', 'compile'],
 )
-def test_gradient_matches_plain_float32(options):
+def test_gradient_with_amp_channels_last_or_compile_matches_float32(options):
     (expected, _), (found, state) = train(), train(**options)
     assert (found - expected).norm() < 0.05 * expected.norm()
     assert state['steps'] == 1
     assert state['net_t.extractor.0.conv.weight'].dtype == torch.float32
 
 
-def test_gradients_accumulate_and_t_steps_once_per_call():
+def test_gradients_accumulate_and_loss_network_steps_once_per_call():
     (first, _), (total, state) = train(), train(parts=2)
     assert state['steps'] == 2
     assert 1.5 < total.norm() / first.norm() < 2.5

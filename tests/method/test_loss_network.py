@@ -92,7 +92,7 @@ def test_windows_and_fake_windows_select_expected_frames():
 
 
 @pytest.mark.parametrize('all_generated', [False, True])
-def test_joint_pass_logits_match_classified_feature_windows(all_generated):
+def test_forward_logits_match_classifying_each_window_separately(all_generated):
     net = LossNetT()
     gt, gen = torch.rand(2, 3, 3, 64, 64), torch.rand(2, 3 if all_generated else 1, 3, 64, 64)
     joint = net(gt, gen)
@@ -128,7 +128,7 @@ def test_per_sequence_statistics_match_separate_passes():
     assert not torch.allclose(joint.real_logits, apart.real_logits, atol=1e-4)
 
 
-def test_joint_and_per_sequence_agree_with_frozen_batch_norm():
+def test_bn_statistics_modes_agree_with_frozen_batch_norm():
     net = LossNetT(norm='frozen').train()
     gt, gen = torch.rand(1, 5, 3, 64, 64), torch.rand(1, 3, 3, 64, 64)
     joint, apart = net(gt, gen), net(gt, gen, bn_statistics='per_sequence')

@@ -27,6 +27,6 @@ def test_clips_share_one_uniformly_sampled_offset():
     assert counts.max() < 140
 
 
-def test_shift_as_large_as_frame_is_rejected():
+def test_shift_equal_to_frame_size_is_rejected():
     with pytest.raises(ValueError, match='random_shift: 8 .*8x9'):
         shift_at_random([torch.rand(1, 1, 3, 8, 9)], 8)

@@ -141,7 +141,7 @@ def test_init_phase_trains_only_loss_network():
 @pytest.mark.parametrize('host_model', ['EDVRModel', 'VideoRecurrentModel', 'SRModel'])
 @pytest.mark.parametrize('fake', ['mixed', 'generated'])
 @pytest.mark.parametrize('bn_statistics', ['joint', 'per_sequence'])
-def test_every_generator_type_trains(host_model, fake, bn_statistics):
+def test_training_works_for_every_generator_type(host_model, fake, bn_statistics):
     model = build_model(model_options(host_model, fake=fake, bn_statistics=bn_statistics))
     before = state_of(model.net_g)
     for iteration in (1, 2):
@@ -224,7 +224,7 @@ def test_generator_schedule_starts_after_init_phase():
     assert rate_t == pytest.approx([2e-4] + [1e-4] * 6)
 
 
-def test_tsa_iter_counts_generator_iterations():
+def test_tsa_iter_excludes_loss_network_pretraining_iterations():
     opt = model_options()
     opt['train'].update(init_t_iters=2, tsa_iter=2)
     model = build_model(opt)
@@ -294,7 +294,7 @@ def test_missing_optim_t_is_reported(train):
         ('SRModel', {'type': 'TinyImageNet'}, 'image'),
     ],
 )
-def test_generator_type_comes_from_spec_then_host_model(host_model, network, expected):
+def test_generator_type_is_inferred_from_arch_spec_or_host_model(host_model, network, expected):
     opt = {'host_model': host_model, 'network_g': network}
     assert find_generator_type(opt, find_host_model(opt)) == expected
     assert find_generator_type({**opt, 'generator_type': expected}, find_host_model(opt)) == expected

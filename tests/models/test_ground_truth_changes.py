@@ -98,7 +98,7 @@ def windows_of(gt, lq, generator_type='sliding_window', fake='mixed'):
     return take_window(lq, gt, generator_type=generator_type, radius=1, fake=fake, section='discriminative_opt')
 
 
-def test_input_disambiguates_transform_of_black_ground_truth():
+def test_augmentation_is_inferred_from_lq_when_gt_is_black():
     """The center frame is black but its neighbors are not, so only the input reveals the flip."""
     torch.manual_seed(0)
     gt, lq = torch.rand(2, 3, 3, 8, 8), torch.rand(2, 3, 3, 4, 4)
@@ -115,7 +115,7 @@ def test_input_disambiguates_transform_of_black_ground_truth():
         follow(window, crop.clone(), noisy[..., 1:3, 0:2])
 
 
-def test_ground_truth_folded_into_batch_is_matched_to_clip():
+def test_ground_truth_with_merged_batch_and_time_dims_is_supported():
     gt, lq = torch.rand(2, 5, 3, 8, 8), torch.rand(2, 5, 3, 4, 4)
     window = windows_of(gt, lq, generator_type='recurrent')
     assert follow(window, gt.view(-1, 3, 8, 8), lq) is window
@@ -126,7 +126,7 @@ def test_ground_truth_folded_into_batch_is_matched_to_clip():
         follow(window, gt[:1], lq)
 
 
-def test_crop_not_aligned_to_input_pixels_is_rejected_for_generated_fakes():
+def test_misaligned_crop_is_rejected_when_neighbors_are_generated():
     gt, lq = torch.rand(2, 5, 3, 16, 16), torch.rand(2, 5, 3, 8, 8)
     window = windows_of(gt, lq, fake='generated')
     with pytest.raises(InvalidValueError, match=r'\(3, 0, 8, 8\).*lq'):

@@ -78,7 +78,7 @@ def test_host_model_that_never_calls_perceptual_loss_is_rejected(init_t_iters):
         model.optimize_parameters(init_t_iters + 3)
 
 
-def test_missed_calls_are_counted_only_in_generator_iterations():
+def test_unused_perceptual_loss_check_ignores_discriminator_only_iterations():
     model = build('SRGANModel', train={'net_d_iters': 2, 'net_d_init_iters': 3})
     model.cri_perceptual = None  # simulate a host model that dropped the loss
     for iteration in range(1, 8):
@@ -94,7 +94,7 @@ def test_missed_calls_are_counted_only_in_generator_iterations():
     assert not resumed.perceptual_calls.seen
 
 
-def test_two_perceptual_loss_calls_accumulate():
+def test_gradients_accumulate_over_two_perceptual_loss_calls():
     model = build('CallingTwice')
     data = sample()
     model.feed_data(data)
@@ -159,7 +159,7 @@ def test_stale_gradients_are_not_scaled_clipped_or_logged():
 
 
 @pytest.mark.parametrize('fake', ['mixed', 'generated'])
-def test_recurrent_gan_host_with_zero_gan_weight_matches_recurrent_host(fake):
+def test_recurrent_gan_model_with_zero_gan_weight_matches_non_gan_model(fake):
     """With an adversarial weight of 0, G and T are bit-exact with a run that uses VideoRecurrentModel."""
     gan_opt = {'type': 'GANLoss', 'gan_type': 'vanilla', 'loss_weight': 0.0}
     train = {'gan_opt': gan_opt, 'fix_flow': None, 'init_t_iters': 1}

@@ -58,7 +58,7 @@ def test_old_datasets_can_be_resumed_and_read(release, host_log):
     assert not [name for name in os.listdir() if 'partial' in name]
 
 
-def test_old_evaluation_can_be_reported_and_reproduced(release):
+def test_old_evaluation_results_can_be_loaded_and_reproduced(release):
     before = json.loads(Path('evaluation/metrics.json').read_text())['methods']
     results = ['--results', 'ours=gt', 'other=other', '--crop-border', '4', '--skip-frames', '0', '--jobs', '1']
     assert main(['report', 'evaluation']) == 0
@@ -87,7 +87,7 @@ def test_old_sweep_is_recognized_as_finished(release, capsys):
 
 
 @pytest.mark.parametrize('release', ['0.2.0'], indirect=True)
-def test_old_sweep_keeps_evaluating_non_ema_weights(release):
+def test_sweep_from_older_release_still_evaluates_non_ema_weights(release):
     """New sweeps evaluate the EMA weights. Switching an old sweep over would mix both kinds of results in its table."""
     new = make_plan(read_sweep_file(Path('sweep.yml'), []), Path.cwd()).sweep
     sweep = join_recorded(new)

@@ -190,7 +190,7 @@ def test_incompatible_change_is_rejected_without_modifying_files(opt, run, tmp_p
 
 
 @pytest.mark.slow
-def test_resuming_from_another_experiment_leaves_it_unchanged(opt, run, tmp_path):
+def test_resuming_from_another_experiment_does_not_modify_its_files(opt, run, tmp_path):
     """The new run continues exactly as the original would, and the same compatibility checks apply."""
     run(changed(opt))
     whole = everything(tmp_path / 'root', 'tiny', TOTAL)

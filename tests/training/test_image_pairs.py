@@ -67,7 +67,7 @@ def name_at(position):
 
 
 @pytest.mark.parametrize(('fault', 'workers'), [*((fault, 0) for fault in FAULTS), ('one pixel too wide', 1)])
-def test_bad_pair_is_reported_and_run_resumes_exactly(opt, tmp_path, host_log, fault, workers):
+def test_invalid_image_pair_is_reported_and_run_resumes_exactly(opt, tmp_path, host_log, fault, workers):
     opt['train']['accum_iter'] = 2
     opt['datasets']['train']['num_worker_per_gpu'] = workers
     assert train({**opt, 'name': 'intact'}) == 0
@@ -83,7 +83,7 @@ def test_bad_pair_is_reported_and_run_resumes_exactly(opt, tmp_path, host_log, f
 
 
 @pytest.mark.slow
-def test_bad_pair_in_second_process_saves_checkpoint(opt, tmp_path):
+def test_checkpoint_is_saved_when_another_rank_loads_invalid_image_pair(opt, tmp_path):
     FAULTS['corrupt'](name_at(7))
     assert [finish(process) for process in start_together(opt, tmp_path, number=2)] == [1, 1]
     assert Path('experiments/pairs/training_states/3.state').exists()
@@ -91,7 +91,7 @@ def test_bad_pair_in_second_process_saves_checkpoint(opt, tmp_path):
 
 
 @pytest.mark.parametrize('phase', ['train', 'val'])
-def test_data_check_lists_every_bad_pair(opt, capsys, phase):
+def test_data_check_lists_all_invalid_image_pairs(opt, capsys, phase):
     section = {key: value for key, value in opt['datasets']['train'].items() if key != 'meta_info_file'}
     if phase == 'val':
         opt['datasets']['val'] = {

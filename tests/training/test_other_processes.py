@@ -155,7 +155,7 @@ def test_gradient_accumulation_matches_multiple_processes(opt, tmp_path):
     assert_same_run(runs[0][1], runs[1][1])
 
 
-def test_changed_batch_layout_is_described_for_log():
+def test_resume_message_describes_changed_world_size():
     before = {'world_size': 2, 'accum_iter': 1, 'batch_size': 4}
     after = {**before, 'world_size': 8}
     assert compare_divisions(None, after) == compare_divisions(before, before) == ''

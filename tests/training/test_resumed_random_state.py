@@ -36,7 +36,7 @@ def test_invalid_random_state_entries_are_rejected(problem):
     assert 'path.pretrain_network_g: /runs/experiments/tiny/models/net_g_7.pth' in str(error.value)
 
 
-def test_complete_states_are_accepted():
+def test_valid_training_states_are_accepted():
     check_random_state(COMPLETE, FILE, manual_seed=None)
     check_random_state({name: COMPLETE[name] for name in ('iter', 'seed', 'rollbacks')}, FILE, manual_seed=None)
 

@@ -147,7 +147,7 @@ def test_signal_during_first_batch_saves_checkpoint(opt, tmp_path, number):
     assert (root / 'experiments/X/training_states/1.state').exists()
 
 
-def test_restarts_before_the_first_checkpoint_share_a_folder(opt, tmp_path):
+def test_restart_before_first_checkpoint_reuses_experiment_folder(opt, tmp_path):
     root = tmp_path / 'root'
     endless = {**opt, 'logger': {**opt['logger'], 'save_checkpoint_freq': 10**6}}
     endless['train'] = {**opt['train'], 'total_iter': 10**6}
@@ -189,7 +189,7 @@ def test_locked_run_is_rejected_in_all_processes(opt, root):
     assert 'Traceback' not in log
 
 
-def test_test_command_archives_results_only_after_successful_start(opt, tmp_path, root, host_log):
+def test_test_command_archives_old_results_only_if_setup_succeeds(opt, tmp_path, root, host_log):
     assert train_command.main(['-opt', str(write_options(opt, tmp_path / 'X.yml'))]) == 0
     clip_root = Path(opt['datasets']['train']['dataroot_gt']).parent
     options = {

@@ -59,7 +59,7 @@ def test_advance_schedules_matches_stepping_every_iteration(seed):
         assert states(advanced) == states(stepped)
 
 
-def test_advancing_to_iteration_zero_changes_nothing():
+def test_advancing_schedulers_to_iteration_zero_is_a_no_op():
     model = model_with(MultiStepRestartLR, milestones=[0], gamma=0.5)
     before = states(model)
     advance_schedules(model, 0, 10)

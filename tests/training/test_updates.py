@@ -41,7 +41,7 @@ def step(model, updates, batches, iteration=1):
     ('host_model', 'is_adversarial'),
     [('EDVRModel', False), ('SRModel', False), ('VideoRecurrentModel', False), ('VideoRecurrentModel', True)],
 )
-def test_two_accumulated_batches_match_one_combined_batch(host_model, is_adversarial):
+def test_gradient_accumulation_matches_single_large_batch(host_model, is_adversarial):
     torch.manual_seed(1)
     batches = [sample(5 if host_model == 'VideoRecurrentModel' else 3) for _ in range(2)]
     both = {name: torch.cat([batch[name] for batch in batches]) for name in ('lq', 'gt')}

@@ -1,1 +1,1 @@
-"""Generates the option files of ``dlvr options new``."""
+"""Option file generation for the ``dlvr options new`` command."""

@@ -1,4 +1,4 @@
-"""The dataset sections of generated option files: the validation split, the crop size and the degradation."""
+"""Chooses the validation split, crop size and degradation for generated option files."""
 
 import json
 import re
@@ -25,16 +25,16 @@ _TEMPORAL_METRICS = '    tof:  # measures flicker and motion errors; lower is be
 
 @dataclass(frozen=True)
 class Clips:
-    """The data for which option files are written.
+    """The dataset settings for generating option files.
 
     Attributes:
-        folder: The folder for the option files. It is created.
-        name: The prefix of the run names.
+        folder: Output folder for the option files, created if necessary.
+        name: Prefix for the experiment names.
         gt: Ground truth: a folder of clip folders, a folder of single images, or an LMDB.
-        lq: Low-quality frames with the same names and format. None uses the dataset that ``dlvr data prepare`` wrote
-            next to ``gt``, or else generates the frames during training.
-        val_clips: Clips or images for validation. By default, the last clip or the last few images.
-        degradation: The degradation if ``lq`` is None. By default BI, or motion_blur at scale 1.
+        lq: Low-quality frames with the same file names and format as ``gt``. If None, a dataset that
+            ``dlvr data prepare`` wrote next to ``gt`` is used if present. Otherwise, frames are degraded on the fly.
+        val_clips: Clips or images for validation. Defaults to the last clip or the last few images.
+        degradation: Degradation to apply if ``lq`` is None. Defaults to BI (bicubic), or motion_blur at scale 1.
         preset: The preset of the realistic degradation.
     """
 
@@ -47,11 +47,11 @@ class Clips:
     preset: RealisticPreset = 'real_esrgan'
 
     def degradation_at(self, scale: int) -> AnyDegradationType:
-        """Return the chosen degradation, or the default for a scale."""
+        """Return the configured degradation, or the default degradation for ``scale`` if none is set."""
         return self.degradation or ('motion_blur' if scale == 1 else 'BI')
 
     def stored_lq(self, scale: int) -> Path | None:
-        """Return the dataset of low-quality frames, or None if they are generated during training."""
+        """Return the path of the low-quality dataset, or None if its frames are generated during training."""
         kind = self.degradation_at(scale)
         if self.lq is not None or kind == 'realistic':  # the name of a prepared dataset does not contain its preset
             return self.lq
@@ -59,20 +59,20 @@ class Clips:
         return lq if lq.is_dir() else None
 
     def describe_input(self, scale: int) -> str:
-        """Return a sentence that states the source of the low-quality frames."""
+        """Return a message that describes where the low-quality frames come from."""
         if lq := self.stored_lq(scale):
             return f'Low-quality frames are read from {lq}.'
         return f'Low-quality frames are generated with the degradation {_degradation_option(self, scale)}, x{scale}.'
 
 
 def values_of_clips(clips: Clips, scale: int, *, step: int = _STEP, smallest: int = 2 * _STEP) -> dict[str, str]:
-    """Return the template values for the run names and the datasets.
+    """Return the experiment name and dataset settings to substitute into the option file templates.
 
     Args:
-        clips: The data.
+        clips: The dataset settings.
         scale: The upscaling factor.
-        step: The crop size is a multiple of this.
-        smallest: The smallest crop size.
+        step: The crop size is rounded down to a multiple of this value.
+        smallest: The minimum crop size.
 
     Raises:
         InvalidValueError: The name or the degradation is invalid.
@@ -124,7 +124,7 @@ def values_of_clips(clips: Clips, scale: int, *, step: int = _STEP, smallest: in
 
 
 def store_validation(clips: Clips, scale: int) -> None:
-    """Write the validation set next to the option files if its degradation is random, so that it stays the same."""
+    """Save a fixed validation set next to the option files if the degradation is random, for comparable metrics."""
     if not _stores_validation(clips):
         return
     gt, lq = _validation_roots(clips)
@@ -157,7 +157,9 @@ def _check_degradation(kind: AnyDegradationType, scale: int, store: ClipStore) -
         problem = 'it does not change frames at scale 1'
     else:
         return
-    raise InvalidValueError(f'The degradation {kind} cannot be used: {problem}. Pass another --degradation, or --lq.')
+    raise InvalidValueError(
+        f'The degradation {kind} cannot be used: {problem}. Choose a different --degradation, or pass --lq.'
+    )
 
 
 def _quoted(path: Path | None) -> str:

@@ -106,7 +106,7 @@ def make_texts(
     degradation: AnyDegradationType | None = None,
     preset: RealisticPreset = 'real_esrgan',
 ) -> dict[Path, str]:
-    """Return the contents of three commented option files, for pretraining, the learned loss and testing.
+    """Generate three commented option files: pretraining, fine-tuning with the learned loss, and testing.
 
     Args:
         folder: The folder for the option files.
@@ -171,7 +171,7 @@ def fill_in(template: str, values: Mapping[str, str]) -> str:
 
 
 def check_new(texts: Mapping[Path, str]) -> None:
-    """Raise FileExistsError if any of the files already exists."""
+    """Raise FileExistsError if any of the output paths already exists."""
     for path in texts:
         if os.path.lexists(path):
             raise FileExistsError(f'{path} already exists. Choose another folder.')

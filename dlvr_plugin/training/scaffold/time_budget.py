@@ -39,13 +39,13 @@ Texts = Callable[[Size], Mapping[Path, str]]
 
 
 def fit_hours(make_texts: Texts, hours: float, root: Path) -> Size:
-    """Return the settings with which both training stages fit in the time budget on this machine.
+    """Choose the network size, batch size and iteration count so that training fits in the time budget.
 
-    The largest generator that gets enough iterations is chosen. Any remaining time is used first for a larger batch
-    size, as far as memory allows, and then for more iterations.
+    The largest generator that can be trained for enough iterations on this machine is chosen. Any remaining time goes
+    first to a larger batch size, as far as memory allows, and then to more iterations.
 
     Args:
-        make_texts: Generates the option files for a size. The first two files are timed.
+        make_texts: Function that generates the option files for a ``Size``. The first two files are benchmarked.
         hours: The time budget for both stages together.
         root: The parent folder of ``experiments``. Nothing is written to it.
 
@@ -67,7 +67,7 @@ def fit_hours(make_texts: Texts, hours: float, root: Path) -> Size:
     if found is None:
         raise InvalidValueError(
             f'--hours: even the smallest network with a batch size of 1 runs out of memory on {device}. Close other '
-            'programs that use it, or omit --hours and lower gt_size in the option files.'
+            'programs to free memory, or omit --hours and reduce gt_size in the option files.'
         )
     while found.pretrain_iters >= 2 * Size().pretrain_iters and found.batch_size < _LARGEST_BATCH:
         larger = _measured(make_texts, replace(found, batch_size=2 * found.batch_size), hours, root)
@@ -78,7 +78,10 @@ def fit_hours(make_texts: Texts, hours: float, root: Path) -> Size:
 
 
 def _measured(make_texts: Texts, size: Size, hours: float, root: Path) -> Size | None:
-    """Return the size with its iteration count fitted to the time budget, or None if it runs out of memory."""
+    """Benchmark a configuration and return it with an iteration count that fits the time budget.
+
+    Return None if the benchmark runs out of memory.
+    """
     seconds = []
     for path, text in list(make_texts(size).items())[:2]:
         try:
@@ -98,10 +101,12 @@ def _measured(make_texts: Texts, size: Size, hours: float, root: Path) -> Size |
 
 
 def fit_length(make_texts: Callable[[Length], Mapping[Path, str]], hours: float, root: Path) -> Length:
-    """Return the fine-tuning length that fits in the time budget. The first half of the iterations trains only T.
+    """Choose the number of fine-tuning iterations that fits in the time budget.
+
+    The first half of the iterations trains only the loss network.
 
     Args:
-        make_texts: Generates the option files for a length. The first file is timed.
+        make_texts: Function that generates the option files for a ``Length``. The first file is benchmarked.
         hours: The time budget.
         root: The parent folder of ``experiments``. Nothing is written to it.
 
