@@ -1,4 +1,4 @@
-"""Print the demo's summary: its output files, its losses, its metrics and the next steps."""
+"""Print a summary of the demo run: output files, losses, metrics and suggested next steps."""
 
 import sys
 import textwrap
@@ -14,7 +14,10 @@ EVALUATION = Path('results/demo_evaluation')
 
 
 def first_and_last(run: str) -> dict[str, tuple[float, float]]:
-    """Return the first and the last logged value of every loss and accuracy of a run, each the mean of three."""
+    """Return the initial and final value of each loss and accuracy in a training run.
+
+    The values are averaged over the first three and the last three log entries.
+    """
     values = {}
     for tag, series in read_scalars(Path('tb_logger') / run).items():
         name = tag.rsplit('/', 1)[-1]
@@ -24,7 +27,7 @@ def first_and_last(run: str) -> dict[str, tuple[float, float]]:
 
 
 def main(pair: str) -> int:
-    """Print the summary, including a comparison of the first method of the pair with the second."""
+    """Print the demo summary, including a comparison of the two methods named in ``pair``."""
     lines = ['', '== Done. Output files', '']
     for label, path in (
         ('demo datasets', 'datasets/demo'),

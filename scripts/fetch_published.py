@@ -24,7 +24,7 @@ from dlvr_plugin.weights.checkpoint import checkpoint_bytes, read_weights
 
 
 class Published(NamedTuple):
-    """The download URLs of a model, a function that reads the first downloaded file, and the expected ``digest``."""
+    """A published model: its download URLs, a function that loads its weights, and their expected SHA-256 hash."""
 
     urls: list[str]
     read: Callable[[Path], dict[str, Tensor]]
@@ -32,7 +32,7 @@ class Published(NamedTuple):
 
 
 def read_imdn(path: Path) -> dict[str, Tensor]:
-    """Read IMDN weights with either numbered layers (as published) or named layers."""
+    """Load IMDN weights from a checkpoint whose layers are either numbered (as in the official release) or named."""
     numbered = {'head': 'model.0', 'blocks': 'model.1.sub', 'tail': 'model.1.sub.8', 'up': 'model.2'}
     weights = {}
     for name, value in read_weights(path).items():
@@ -106,9 +106,11 @@ def fetch(published: Published, target: Path, file: Path | None = None) -> None:
 def main() -> None:
     """Fetch the weights of the network specified on the command line."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument('network', type=str.lower, choices=PUBLISHED)
+    parser.add_argument('network', type=str.lower, choices=PUBLISHED, help='pretrained network to download')
     parser.add_argument(
-        '--file', type=Path, help='use this local copy instead of downloading (for TensorFlow, pass the .index file)'
+        '--file',
+        type=Path,
+        help='read the weights from this local file instead of downloading them (for TensorFlow, pass the .index file)',
     )
     args = parser.parse_args()
     socket.setdefaulttimeout(30)  # torch.hub has no timeout of its own

@@ -1,4 +1,4 @@
-"""Regenerate the command, API and option references in docs, and the option schema."""
+"""Regenerate the CLI, API and option reference pages in docs/, and the JSON Schema for option files."""
 
 import argparse
 import importlib
@@ -27,7 +27,7 @@ METHODS = ('forward', 'step', 'extract', '__call__')
 
 
 def escape(text: str) -> str:
-    """Return plain text as Markdown, with flags and reStructuredText literals as code."""
+    """Convert plain text to Markdown, formatting command-line flags and reStructuredText literals as inline code."""
     parts = re.split(r'(``.+?``|`[^`]+`|(?<![\w-])--[a-z][\w-]*)', text)
     parts[::2] = [re.sub(r'([*\[]|(?<!\w)_)', r'\\\1', part).replace('<', '&lt;') for part in parts[::2]]
     parts[1::2] = [f'`{part.strip("`")}`' for part in parts[1::2]]
@@ -101,7 +101,7 @@ def format_docstring(definition: Any) -> Iterator[str]:
 
 
 def format_signature(name: str, definition: Any) -> str:
-    """Return a call signature without annotations, which the docstrings explain better."""
+    """Return a call signature without type annotations, since the docstrings describe the parameters."""
     parameters = [
         each.replace(annotation=each.empty, default=... if ' at 0x' in repr(each.default) else each.default)
         for each in inspect.signature(definition).parameters.values()

@@ -1,4 +1,4 @@
-"""The arguments, range checks and logger that several commands share."""
+"""Command-line arguments, range checks and the logger shared by several commands."""
 
 import argparse
 import inspect
@@ -56,13 +56,19 @@ def check_least(args: argparse.Namespace, least: int, *names: str) -> None:
 
 
 def reject_unused(args: argparse.Namespace, names: str, reason: str) -> None:
-    """Raise InvalidValueError if one of the space-separated arguments differs from its default but has no effect."""
+    """Raise InvalidValueError if a flag that has no effect was set to a non-default value.
+
+    ``names`` is a space-separated list of the arguments to check. ``reason`` explains why they have no effect.
+    """
     for name in names.split():
         if getattr(args, name) != args.parser.get_default(name):
-            raise InvalidValueError(f'--{name.replace("_", "-")} has no effect, because {reason}. Remove the flag.')
+            raise InvalidValueError(f'--{name.replace("_", "-")} has no effect because {reason}. Remove the flag.')
 
 
 def options_of(args: argparse.Namespace, kind: Callable[..., _Options], **others: Any) -> _Options:
-    """Create an options object from the parsed arguments that match its field names. ``others`` takes precedence."""
+    """Create an options object of type ``kind`` from the parsed arguments that match its parameter names.
+
+    Keyword arguments in ``others`` override the parsed values.
+    """
     names = inspect.signature(kind).parameters.keys() - others.keys()
     return kind(**{name: getattr(args, name) for name in names}, **others)

@@ -15,7 +15,7 @@ def add_parser(groups: Any) -> None:
         'blend',
         help='interpolate between two checkpoints, for example to weaken the effect of fine-tuning',
         description='Interpolate between two checkpoints of the same architecture, for example a pretrained model and '
-        'its fine-tuned version. The result is between the two in sharpness and fidelity.',
+        'its fine-tuned version. This lets you trade off sharpness against fidelity.',
     )
     parser.add_argument('first', type=input_path, help='first checkpoint, such as the pretrained model')
     parser.add_argument('second', type=input_path, help='second checkpoint, with the same architecture')
@@ -24,10 +24,12 @@ def add_parser(groups: Any) -> None:
         type=float,
         default=0.65,
         metavar='S',
-        help='interpolation weight of the second checkpoint, from 0 to 1 (default: 0.65)',
+        help='interpolation weight of the second checkpoint, between 0 and 1 (default: 0.65)',
     )
     parser.add_argument('-o', '--out', type=Path, required=True, metavar='FILE', help='output checkpoint (.pth)')
-    parser.add_argument('--force', action='store_true', help='overwrite the earlier output of this command')
+    parser.add_argument(
+        '--force', action='store_true', help='overwrite the output file if it was created by dlvr blend or dlvr convert'
+    )
 
 
 def run(args: argparse.Namespace) -> None:

@@ -9,10 +9,10 @@ from dlvr_plugin.core.names import nearest
 
 
 class RecordValues(argparse.Action):
-    """Stores a flag's value as usual, and also lists all values that were passed in ``args.given[name]``."""
+    """An argparse action that stores a flag's last value and records all of its values in ``args.given[name]``."""
 
     def __call__(self, parser: Any, namespace: argparse.Namespace, values: Any, option_string: Any = None) -> None:
-        """Store and record a value."""
+        """Store the flag's value and append it to the list of values passed for this flag."""
         setattr(namespace, self.dest, values)
         namespace.given = {**namespace.given, self.dest: [*namespace.given.get(self.dest, ()), values]}
 
@@ -26,7 +26,7 @@ class CommandParser(argparse.ArgumentParser):
         self.set_defaults(parser=self)  # after parsing, ``args.parser`` is the parser of the innermost subcommand
 
     def parse_command(self, words: Sequence[str]) -> argparse.Namespace:
-        """Parse a command line. Print the help and exit if it does not select a command that sets ``module``."""
+        """Parse the command line. If no runnable subcommand is specified, print the help and exit with code 2."""
         args, unknown = self.parse_known_args(words)
         command: CommandParser = args.parser
         if unknown:

@@ -1,4 +1,4 @@
-"""``dlvr convert``: convert third-party generator weights to a checkpoint for option files and ``dlvr`` commands."""
+"""``dlvr convert``: convert third-party generator weights to a BasicSR checkpoint."""
 
 import argparse
 import sys
@@ -30,11 +30,13 @@ def add_parser(groups: Any) -> None:
         'file', type=Path, help='input weight file; for TensorFlow, the .index file, with the .data file next to it'
     )
     parser.add_argument('target', type=Path, help='output checkpoint (.pth)')
-    parser.add_argument('--force', action='store_true', help='overwrite the earlier output of this command')
+    parser.add_argument(
+        '--force', action='store_true', help='overwrite the output file if it was created by dlvr blend or dlvr convert'
+    )
 
 
 def run(args: argparse.Namespace) -> None:
-    """Write the converted checkpoint and print its ``network_g`` section."""
+    """Write the converted checkpoint and print the ``network_g`` options needed to load it."""
     from dlvr_plugin.archs import spec_of
     from dlvr_plugin.archs.conversion import convert
     from dlvr_plugin.core.files import make_folder, write_atomic

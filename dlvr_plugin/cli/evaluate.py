@@ -57,7 +57,7 @@ def add_parser(commands: Any) -> None:
         nargs='+',
         required=True,
         metavar='NAME=DIR',
-        help='name and restored clips of each method',
+        help='methods to evaluate, each given as a name and the path to its restored clips',
     )
     parser.add_argument(
         '--bicubic', action='store_true', help='add a baseline that upscales --input with bicubic interpolation'
@@ -67,7 +67,8 @@ def add_parser(commands: Any) -> None:
         '--match',
         choices=get_args(Match),
         default='name',
-        help='match frames by file name or by order (default: name)',
+        help='how to pair restored frames with reference frames: by file name or by position in the clip (default: '
+        'name)',
     )
     parser.add_argument(
         '--metrics',
@@ -80,14 +81,17 @@ def add_parser(commands: Any) -> None:
         '--missing',
         choices=get_args(MissingPolicy),
         default='error',
-        help='whether to fail or skip a metric if its weights or external program are missing (default: error)',
+        help='what to do if the weights or external program required by a metric are missing: raise an error or skip '
+        'the metric (default: error)',
     )
     parser.add_argument(
         '--out', type=Path, metavar='DIR', help='output folder for metrics.json, metrics.csv, table.md and table.tex'
     )
     add_jobs(parser)
     parser.add_argument(
-        '--allow-cut-videos', action='store_true', help='evaluate the readable part of truncated videos'
+        '--allow-cut-videos',
+        action='store_true',
+        help='accept truncated videos and evaluate the frames that can be decoded',
     )
     parser.add_argument('--device', help='device to compute metrics on: cpu or cuda (default: cuda if available)')
     parser.format_help = partial(_with_metrics, parser.format_help)
@@ -105,7 +109,7 @@ def add_parser(commands: Any) -> None:
 
 
 def _with_metrics(format_help: Callable[[], str]) -> str:
-    """Return the help text followed by a table of all metrics, which are imported lazily because that is slow."""
+    """Return the help text followed by a table of all metrics. The metrics are imported lazily to speed up startup."""
     from dlvr_plugin.registration import register
 
     register()
@@ -117,7 +121,10 @@ def _with_metrics(format_help: Callable[[], str]) -> str:
 
 
 def _add_protocol(group: Any) -> None:
-    """Add an argument for each ``Protocol`` field, using the field's annotation, default and docstring entry."""
+    """Add a command-line flag for each field of the evaluation ``Protocol``.
+
+    The flag's type, default and help text come from the field's annotation, default value and documentation.
+    """
     for field in fields(Protocol):
         annotation = get_type_hints(Protocol)[field.name]
         found = re.search(rf'^( +){field.name}: (.*(?:\n\1 +.*)*)', Protocol.__doc__ or '', re.MULTILINE)

@@ -36,7 +36,12 @@ def add_parser(groups: Any) -> None:
         nargs='?',
         help='output safetensors file (default: the checkpoint path with the extension .safetensors)',
     )
-    parser.add_argument('--safetensors', type=Path, metavar='FILE', help='output safetensors file (same as target)')
+    parser.add_argument(
+        '--safetensors',
+        type=Path,
+        metavar='FILE',
+        help='output safetensors file; an alternative to the positional target argument',
+    )
     parser.add_argument('--onnx', type=Path, metavar='FILE', help='write an ONNX file (.onnx) instead of safetensors')
     parser.add_argument(
         '--opt',
@@ -56,7 +61,9 @@ def add_parser(groups: Any) -> None:
         '--param-key', help='checkpoint key of the weights to export (default: params_ema if present, otherwise params)'
     )
     parser.add_argument('--half', action='store_true', help='store float32 weights as float16 (safetensors only)')
-    parser.add_argument('--force', action='store_true', help='overwrite the earlier output of this command')
+    parser.add_argument(
+        '--force', action='store_true', help='overwrite the output file if it was created by this command'
+    )
 
 
 def _size(text: str) -> tuple[int, int]:
@@ -117,7 +124,7 @@ def run(args: argparse.Namespace) -> None:
 
 
 def _is_export(path: Path) -> bool:
-    """Return True for a safetensors file with the metadata that this command writes."""
+    """Return True if the file is a safetensors file created by ``dlvr export``, based on its metadata."""
     from safetensors import SafetensorError, safe_open
 
     try:
@@ -128,7 +135,10 @@ def _is_export(path: Path) -> bool:
 
 
 def _check_sizes(weights: 'Mapping[str, Tensor]', path: Path) -> None:
-    """Reject huge expanded views of a small storage, because materializing them could exhaust the memory."""
+    """Raise CheckpointError if a tensor is a very large expanded view of a small storage.
+
+    Making such a tensor contiguous for export could run out of memory.
+    """
     for name, value in weights.items():
         needed, stored = value.numel() * value.element_size(), value.untyped_storage().nbytes()
         if needed > max(_MAX_EXPANDED_BYTES, stored):

@@ -63,7 +63,7 @@ def run(args: argparse.Namespace) -> None:
 
 
 def _is_export(path: Path) -> bool:
-    """Return True for an ONNX file with the metadata that this command writes."""
+    """Return True if the file is an ONNX model created by ``dlvr export``, based on its metadata."""
     from google.protobuf.message import DecodeError
 
     onnx, _ = import_onnx()

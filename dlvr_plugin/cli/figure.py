@@ -44,7 +44,10 @@ def _add_frames(kinds: Any) -> None:
         help='region to zoom in on, in pixels; can be repeated',
     )
     crops.add_argument(
-        '--profile-row', type=int, metavar='Y', help='add a temporal profile of row Y below each crop that contains it'
+        '--profile-row',
+        type=int,
+        metavar='Y',
+        help='show a temporal profile (x-t slice) of pixel row Y below each crop that contains this row',
     )
     crops.add_argument(
         '--zoom',
@@ -62,11 +65,14 @@ def _add_frames(kinds: Any) -> None:
         type=int,
         nargs=2,
         metavar=('A', 'B'),
-        help='show only pixels A to B - 1 of the row or column (default: all)',
+        help='limit the temporal profile to pixel positions from A (inclusive) to B (exclusive) (default: the entire '
+        'row or column)',
     )
 
     flow = _add_kind(kinds, 'flow', "compare each method's optical flow with the ground-truth flow")
-    flow.add_argument('--frame', type=int, required=True, metavar='N', help='show the flow from frame N - 1 to frame N')
+    flow.add_argument(
+        '--frame', type=int, required=True, metavar='N', help='visualize the optical flow from frame N - 1 to frame N'
+    )
     flow.add_argument(
         '--max-length',
         type=float,
@@ -86,7 +92,7 @@ def _add_kind(kinds: Any, name: str, what: str) -> argparse.ArgumentParser:
         nargs='+',
         action='extend',
         metavar='NAME=DIR',
-        help='name and result folder of each method to compare',
+        help='methods to compare, each given as a name and the path to its restored clips',
     )
     parser.add_argument(
         '--evaluation',

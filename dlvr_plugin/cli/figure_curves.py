@@ -33,7 +33,7 @@ def _draw_curves(args: argparse.Namespace) -> tuple[str, Figure]:
 def choose_tags(
     runs: Mapping[str, Mapping[str, Series]], wanted: list[str] | None, *, flag: str, what: str
 ) -> list[str]:
-    """Return the tags to plot, and log a warning for each run that has none of them."""
+    """Return the TensorBoard tags to plot, and log a warning for each run that logged none of these tags."""
     try:
         tags = find_tags(sorted({tag for run in runs.values() for tag in run}), wanted)
     except InvalidValueError as error:
@@ -79,15 +79,18 @@ def _warn_of_differences(evaluations: Mapping[Path, Evaluation]) -> None:
 
 
 def _collect_points(evaluations: Mapping[Path, Evaluation], x: str, y: str) -> dict[str, tuple[float, float]]:
-    """Return the mean x and y metric of each method. A method that appears twice must have identical values."""
+    """Return a mapping from method name to the mean values of the metrics ``x`` and ``y``.
+
+    A method that appears in several evaluations must have the same values in all of them.
+    """
     points: dict[str, tuple[float, float]] = {}
     for folder, evaluation in evaluations.items():
         for name, method in evaluation['methods'].items():
             point = (method['mean'][x], method['mean'][y])
             if points.setdefault(name, point) != point:
                 raise DataError(
-                    f'Method {name} has different values in {folder} than in an earlier evaluation. '
-                    'Use a different method name in one of them.'
+                    f'Method {name} appears in multiple evaluations, but its metric values differ in {folder}. '
+                    'Rename the method in one of the evaluations.'
                 )
     finite = {name: point for name, point in points.items() if all(math.isfinite(value) for value in point)}
     for name in points.keys() - finite.keys():

@@ -62,7 +62,7 @@ class _ClipSet:
         self.size: tuple[int, int] = next(reference.read_frames(self.clip, 0, 1)).shape[:2]
 
     def read(self, name: str, start: int = 0, stop: int | None = None) -> Iterator[np.ndarray]:
-        """Yield the frames of a method, the ground truth or the upscaled input."""
+        """Yield the frames of one version of the clip: a method's result, the ground truth or the upscaled input."""
         source, scale = self.sources[name], self.input_scales.get(name, 1)
         for index, frame in enumerate(source.read_frames(self.clip, start, stop), start):
             size = tuple(scale * side for side in frame.shape[:2])
@@ -75,11 +75,11 @@ class _ClipSet:
             yield enlarge_image(frame, scale)
 
     def read_frame(self, name: str, index: int) -> np.ndarray:
-        """Return one frame."""
+        """Return a single frame from one version of the clip."""
         return next(self.read(name, index, index + 1))
 
     def describe(self, what: str) -> str:
-        """Return the caption for the reference frame. It names the method unless the reference is the ground truth."""
+        """Return the caption of the reference frame, including the method name if there is no ground truth."""
         return f'{self.clip}, {what}' + ('' if self.last == GROUND_TRUTH else f' of {self.last}')
 
     def check_frame(self, index: int, first: int = 0) -> None:
@@ -98,7 +98,7 @@ class _ClipSet:
 
 
 def _find_roots(args: argparse.Namespace, evaluation: Evaluation | None) -> dict[str, Path]:
-    """Return the folder of each method by name, along with the input and ground-truth folders if available."""
+    """Return a mapping from method name to result folder, including the input and ground truth if available."""
     roots, gt_root = parse_results(args.results) if args.results else {}, args.gt
     if evaluation:
         roots = roots or {name: Path(method['root']) for name, method in evaluation['methods'].items()}

@@ -8,7 +8,7 @@ from typing import Any
 
 
 def add_parser(commands: Any) -> None:
-    """Add the command to ``dlvr``."""
+    """Add the ``register`` subcommand to the ``dlvr`` parser."""
     parser = commands.add_parser(
         'register',
         help="make BasicSR's unmodified train.py and test.py load the plugin",
@@ -17,12 +17,14 @@ def add_parser(commands: Any) -> None:
     )
     parser.set_defaults(needs_basicsr=False)  # removing the hook must work even if BasicSR is broken
     action = parser.add_mutually_exclusive_group()
-    action.add_argument('--remove', action='store_true', help='remove the hook')
-    action.add_argument('--status', action='store_true', help='only print whether the hook is installed')
+    action.add_argument('--remove', action='store_true', help='uninstall the import hook')
+    action.add_argument(
+        '--status', action='store_true', help='print whether the import hook is installed, without changing anything'
+    )
 
 
 def run(args: argparse.Namespace) -> int:
-    """Install or remove the hook, and print its state."""
+    """Install or remove the import hook that loads the plugin, and print whether it is installed."""
     from dlvr_plugin.basicsr_scripts.hook_files import hook_state, install_hook, remove_hook
 
     folder = Path(sysconfig.get_path('purelib'))

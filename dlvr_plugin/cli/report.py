@@ -20,7 +20,9 @@ def add_parser(commands: Any) -> None:
         description='Create an offline HTML report from an evaluation. The report contains the results table, a viewer '
         'for comparing the frames of all methods, and plots of the per-frame metrics.',
     )
-    parser.add_argument('evaluation', type=input_path, help='output folder of dlvr evaluate --out')
+    parser.add_argument(
+        'evaluation', type=input_path, help='folder with the evaluation results, as written by dlvr evaluate --out'
+    )
     parser.add_argument('--out', type=Path, metavar='DIR', help='output folder (default: EVALUATION/report)')
     add_page_arguments(parser)
 
@@ -37,7 +39,11 @@ def add_page_arguments(parser: argparse.ArgumentParser) -> None:
         help='image format of the frames; png is lossless, and webp is about five times smaller (default: png)',
     )
     parser.add_argument(
-        '--quality', type=int, default=95, metavar='N', help='jpg and webp quality, from 1 to 100 (default: 95)'
+        '--quality',
+        type=int,
+        default=95,
+        metavar='N',
+        help='compression quality for JPEG and WebP frames, between 1 and 100 (default: 95)',
     )
     parser.add_argument(
         '--frame-rate',

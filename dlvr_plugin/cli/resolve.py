@@ -1,4 +1,4 @@
-"""Resolves ``NAME=DIR`` arguments, which name the results of several methods."""
+"""Parsing of ``NAME=DIR`` arguments, which map method names to result folders."""
 
 from collections.abc import Sequence
 from pathlib import Path

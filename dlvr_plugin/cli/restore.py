@@ -55,8 +55,8 @@ def add_parser(commands: Any) -> None:
         action=RecordValues,
         type=input_path,
         metavar='FILE',
-        help='second checkpoint of the same architecture; --strength then interpolates between the two sets of '
-        'weights instead of blending with the input',
+        help='second checkpoint of the same architecture to interpolate with; if set, --strength interpolates the '
+        'model weights instead of blending the output with the input',
     )
     add_import_flag(parser)
     parser.add_argument(
@@ -77,13 +77,15 @@ def _add_input(group: argparse._ArgumentGroup) -> None:
     group.add_argument(
         '--start', metavar='POS', help='first frame to restore, as a zero-based frame number or a time (90s, 1:30)'
     )
-    group.add_argument('--end', metavar='POS', help='stop before this frame, given as a frame number or a time')
+    group.add_argument(
+        '--end', metavar='POS', help='end of the range to restore (exclusive), as a frame number or a time'
+    )
     group.add_argument(
         '--fps',
         action=RecordValues,
         default='24',
         metavar='N',
-        help='frame rate of a video made from a frame folder or an LMDB dataset (default: 24)',
+        help='frame rate of the output video if the input is a frame folder or an LMDB dataset (default: 24)',
     )
     group.add_argument(
         '--deinterlace', action='store_true', help='deinterlace the video, even if it is not flagged as interlaced'
@@ -95,7 +97,9 @@ def _add_input(group: argparse._ArgumentGroup) -> None:
     )
     group.add_argument('--tonemap', action='store_true', help='tone-map HDR video (HLG, PQ) to SDR (BT.709)')
     group.add_argument(
-        '--allow-cut-videos', action='store_true', help='restore the readable part of truncated or corrupt videos'
+        '--allow-cut-videos',
+        action='store_true',
+        help='accept truncated or corrupt videos and restore the frames that can be decoded',
     )
     group.add_argument(
         '--scene-threshold',
@@ -111,10 +115,14 @@ def _add_network(group: argparse._ArgumentGroup) -> None:
         '--tile',
         default='auto',
         metavar='N',
-        help='tile size in input pixels; 0 disables tiling, and auto fits the tiles to the free memory (default: auto)',
+        help='tile size in input pixels; 0 disables tiling, and auto picks a size based on available memory (default: '
+        'auto)',
     )
     group.add_argument(
-        '--tile-overlap', type=int, metavar='N', help='tile overlap in input pixels (default: measured for the model)'
+        '--tile-overlap',
+        type=int,
+        metavar='N',
+        help='overlap between adjacent tiles in input pixels (default: determined automatically for the model)',
     )
     group.add_argument('--bf16', action='store_true', help='run inference in bfloat16 mixed precision')
     group.add_argument('--compile', action='store_true', help='compile the network with torch.compile')
@@ -136,14 +144,14 @@ def _add_network(group: argparse._ArgumentGroup) -> None:
         type=int,
         default=30,
         metavar='N',
-        help='frames per chunk for whole-clip models such as BasicVSR (default: 30)',
+        help='number of frames processed at once by models that take a whole clip, such as BasicVSR (default: 30)',
     )
     group.add_argument(
         '--chunk-overlap',
         type=int,
         default=10,
         metavar='N',
-        help='number of context frames on each side of a chunk (default: 10)',
+        help='number of extra context frames before and after each chunk of frames (see --chunk; default: 10)',
     )
 
 
@@ -154,7 +162,8 @@ def _add_output(group: argparse._ArgumentGroup) -> None:
         type=float,
         default=1.0,
         metavar='S',
-        help='restoration strength from 0 to 1; lower values blend the output with the upscaled input (default: 1)',
+        help='restoration strength between 0 and 1; values below 1 blend the output with the upscaled input (default: '
+        '1)',
     )
     group.add_argument(
         '--outscale', type=float, metavar='X', help="final upscaling factor of the output (default: the model's scale)"
@@ -189,8 +198,8 @@ def _add_work(group: argparse._ArgumentGroup) -> None:
     group.add_argument(
         '--share',
         metavar='I/N',
-        help='process part I of N, to split a job across machines with a shared disk; the last part to finish writes '
-        'the output',
+        help='split the job across N machines with a shared file system and process part I on this machine; the '
+        'machine that finishes last writes the output',
     )
     group.add_argument(
         '--segment', type=int, default=100, metavar='N', help='save progress every N frames (default: 100)'

@@ -1,4 +1,4 @@
-"""Converts the flags of ``dlvr restore`` to a request, and rejects flags that would have no effect."""
+"""Validation of the ``dlvr restore`` flags and their conversion to a ``RestoreRequest``."""
 
 import argparse
 import math
@@ -22,7 +22,7 @@ from dlvr_plugin.video.encoder import Quality
 
 
 def read_request(args: argparse.Namespace) -> RestoreRequest:
-    """Return the request that the arguments describe.
+    """Build a ``RestoreRequest`` from the parsed command-line arguments.
 
     Raises:
         InvalidValueError: A value is out of range, or flags contradict each other.
@@ -59,7 +59,7 @@ def read_request(args: argparse.Namespace) -> RestoreRequest:
 def read_options(args: argparse.Namespace) -> RestoreOptions:
     """Validate the arguments and convert them to ``RestoreOptions``."""
     if args.outscale is not None and not (math.isfinite(args.outscale) and 0 < args.outscale <= 16):
-        raise InvalidValueError(f'--outscale must be above 0 and at most 16, got {args.outscale}.')
+        raise InvalidValueError(f'--outscale must be greater than 0 and at most 16, got {args.outscale}.')
     if not (math.isfinite(args.scene_threshold) and args.scene_threshold >= 0):
         raise InvalidValueError(f'--scene-threshold must be at least 0, got {args.scene_threshold}.')
     check_least(args, 1, 'segment', 'preview', 'chunk')
@@ -117,7 +117,7 @@ def read_devices(text: str | None) -> list[str]:
 
 
 def read_share(text: str | None) -> tuple[int, int]:
-    """Parse ``--share`` into the zero-based index of this part and the number of parts."""
+    """Parse ``--share I/N``, which splits a job across N machines, and return ``(I - 1, N)``."""
     if text is None:
         return 0, 1
     number, _, count = text.partition('/')
@@ -143,7 +143,7 @@ def read_frame_rate(text: str) -> Fraction:
     except (ValueError, ZeroDivisionError) as error:
         raise InvalidValueError(f'--fps must be a number such as 24, 29.97 or 30000/1001, got {text!r}.') from error
     if not 0 < rate <= 1000:
-        raise InvalidValueError(f'--fps must be above 0 and at most 1000, got {text}.')
+        raise InvalidValueError(f'--fps must be greater than 0 and at most 1000, got {text}.')
     return rate
 
 
@@ -152,7 +152,7 @@ def check_arguments(args: argparse.Namespace) -> None:
     for name in ('model', 'blend', 'opt'):
         if len(values := dict.fromkeys(args.given.get(name, ()))) > 1:
             raise InvalidValueError(
-                f'--{name} was passed more than once ({", ".join(map(str, values))}), but only one is used. To chain '
+                f'--{name} was passed more than once ({", ".join(map(str, values))}), but takes one value. To chain '
                 'models, run dlvr restore again on the result.'
             )
     if args.field_order is not None and not args.deinterlace:
@@ -160,26 +160,26 @@ def check_arguments(args: argparse.Namespace) -> None:
     if args.blend is not None and 'strength' not in args.given:
         raise InvalidValueError('--blend has no effect at full strength. Add --strength, for example --strength 0.7.')
     if args.tile_overlap and args.tile == '0':
-        raise InvalidValueError('--tile-overlap has no effect with --tile 0. Remove one of them.')
+        raise InvalidValueError('--tile-overlap has no effect with --tile 0. Remove one of the two flags.')
 
 
 def check_effects(
     args: argparse.Namespace, jobs: Sequence[VideoRestoration], spec: NetworkSpec | None, frame_rate: Fraction
 ) -> None:
-    """Raise InvalidValueError for a flag that affects none of the jobs. Flags at their default value are accepted."""
+    """Raise InvalidValueError if a flag has a non-default value but does not apply to any of the inputs."""
     if not jobs:
         return
     if 'fps' in args.given and not any(_takes_frame_rate(job, frame_rate, args) for job in jobs):
         raise InvalidValueError(
-            f'--fps {args.fps} has no effect: it sets the frame rate of a video that is made from a folder of frames. '
-            'A video input keeps its timestamps. Remove --fps, or write a folder of frames to a video with -o NAME.mp4.'
+            f'--fps {args.fps} has no effect, because it only applies when a folder of frames is encoded as a video. '
+            'Video inputs keep their timestamps. Remove --fps, or use -o NAME.mp4 to encode a folder of frames.'
         )
     for names, reason in _unused(jobs, spec):
         reject_unused(args, names, reason)
 
 
 def _takes_frame_rate(job: VideoRestoration, frame_rate: Fraction, args: argparse.Namespace) -> bool:
-    """Return True if a job uses the frame rate, or if its video has that rate anyway."""
+    """Return True if ``--fps`` affects this job or matches the frame rate of its input video."""
     if job.source.info is not None:
         return abs((job.source.info.frame_rate or 0) - frame_rate) < Fraction(1, 100)
     has_times = any(each is not None and each.seconds is not None for each in (job.options.start, job.options.end))
@@ -187,7 +187,7 @@ def _takes_frame_rate(job: VideoRestoration, frame_rate: Fraction, args: argpars
 
 
 def _unused(jobs: Sequence[VideoRestoration], spec: NetworkSpec | None) -> Iterator[tuple[str, str]]:
-    """Yield the names of arguments that no job reads, with the reason."""
+    """Yield ``(names, reason)`` pairs for the command-line arguments that have no effect on any of the jobs."""
     if all(job.source.info is None for job in jobs):
         yield 'deinterlace tonemap allow_cut_videos', 'no input is a video file'
     if all(job.targets.video is None for job in jobs):

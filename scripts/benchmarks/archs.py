@@ -36,7 +36,7 @@ ARCHS = ('FRNet', 'STFAN', 'STRCNN', 'DBN', 'EnhanceNet')
 
 
 def unfolded(features: Tensor, kernels: Tensor, size: int) -> Tensor:
-    """Apply a per-element filter by unfolding the features into one copy per kernel position."""
+    """Apply a separate filter at each pixel and channel, using one shifted copy of the features per kernel tap."""
     batch, channels, height, width = features.shape
     padded = F.pad(features, (size // 2,) * 4, mode='replicate')
     copies = F.unfold(padded, size).view(batch, channels, size * size, height, width)
@@ -54,7 +54,7 @@ def plain_forms() -> Iterator[None]:
 
 
 def restore(net: nn.Module, name: str, frames: Tensor, way: str, kind: str) -> Tensor:
-    """Restore frames with the selected implementation."""
+    """Run the network on the frames, using either the optimized or the baseline implementation."""
     if way == 'ours' or name != 'FRNet':
         return net(frames)
     if kind == 'inference':
@@ -107,7 +107,7 @@ def memory_of_step(name: str, kind: str, way: str, args: argparse.Namespace) -> 
 
 
 def measure_seconds(name: str, kind: str, args: argparse.Namespace) -> dict[str, list[float]]:
-    """Time both implementations in alternation and return their seconds per frame in each round."""
+    """Time the baseline and optimized implementations in turn, and return the seconds per frame for each round."""
     steps = {way: make_step(name, kind, way, args) for way in WAYS}
     seconds: dict[str, list[float]] = {way: [] for way in WAYS}
     for index in range(args.rounds + 1):
@@ -123,10 +123,22 @@ def main() -> None:
     """Run the benchmark, print a table, and optionally save the results as JSON."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     add_measurement(parser, rounds=5)
-    parser.add_argument('--archs', nargs='+', choices=ARCHS, default=ARCHS, help='networks to time (default: all)')
-    parser.add_argument('--kinds', nargs='+', choices=KINDS, default=KINDS, help='steps to time (default: both)')
     parser.add_argument(
-        '--size', type=positive, nargs=2, default=(720, 1280), help='height and width of the output frames'
+        '--archs', nargs='+', choices=ARCHS, default=ARCHS, help='network architectures to benchmark (default: all)'
+    )
+    parser.add_argument(
+        '--kinds',
+        nargs='+',
+        choices=KINDS,
+        default=KINDS,
+        help='whether to benchmark inference, training, or both (default: both)',
+    )
+    parser.add_argument(
+        '--size',
+        type=positive,
+        nargs=2,
+        default=(720, 1280),
+        help='height and width of the output frames in pixels (default: 720 1280)',
     )
     parser.add_argument('--frames', type=positive, default=3, help='clip length for recurrent networks (default: 3)')
     parser.add_argument('--memory-of', nargs=3, metavar=('ARCH', 'KIND', 'WAY'), help=argparse.SUPPRESS)

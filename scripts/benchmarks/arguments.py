@@ -38,7 +38,7 @@ def output_file(text: str) -> Path:
 
 
 def write_json(path: Path, figures: object) -> None:
-    """Write the results. Only the output of an earlier benchmark is replaced."""
+    """Write benchmark results to a JSON file. An existing file is overwritten only if this project created it."""
     from dlvr_plugin.core.outputs import write_outputs
 
     write_outputs({path: (json.dumps(figures, indent=2) + '\n').encode()})
@@ -48,7 +48,19 @@ def add_measurement(parser: argparse.ArgumentParser, *, rounds: int) -> None:
     """Add the ``--device``, ``--rounds``, ``--threads`` and ``--json`` arguments."""
     import torch  # imported lazily, because memory benchmarks use this module without loading PyTorch
 
-    parser.add_argument('--device', choices=('cpu', 'cuda'), default='cpu')
-    parser.add_argument('--rounds', type=positive, default=rounds, help=f'number of timed rounds (default: {rounds})')
-    parser.add_argument('--threads', type=positive, default=torch.get_num_threads())
+    parser.add_argument(
+        '--device', choices=('cpu', 'cuda'), default='cpu', help='device to run the benchmark on (default: %(default)s)'
+    )
+    parser.add_argument(
+        '--rounds',
+        type=positive,
+        default=rounds,
+        help='number of times to repeat each measurement (default: %(default)s)',
+    )
+    parser.add_argument(
+        '--threads',
+        type=positive,
+        default=torch.get_num_threads(),
+        help='number of CPU threads used by PyTorch (default: %(default)s)',
+    )
     parser.add_argument('--json', type=output_file, help='save the results to this JSON file')

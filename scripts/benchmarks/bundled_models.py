@@ -20,7 +20,7 @@ SIZE = (180, 320)
 
 
 def main() -> None:
-    """Restore the same clip with every model, alternating after each frame, and print the median times."""
+    """Time each bundled model on the same clip, switching models after every frame, and print the median times."""
     parser = argparse.ArgumentParser(description=__doc__)
     add_measurement(parser, rounds=15)
     args = parser.parse_args()

@@ -27,7 +27,7 @@ CASES = [
 
 
 def make_step(way: str, batch: int, size: int, dtype: str, device: str) -> Callable[[], Tensor]:
-    """Return a function that computes the output and all gradients."""
+    """Return a function that runs the forward and backward passes of a deformable convolution."""
     torch.manual_seed(0)
     num_feat, groups = 64, 8
     x, offset, weight, bias, mask = (
@@ -69,7 +69,7 @@ def measure_memory(case: tuple[int, int, str], args: argparse.Namespace) -> dict
 
 
 def measure_seconds(case: tuple[int, int, str], args: argparse.Namespace) -> dict[str, list[float]]:
-    """Time both implementations in alternation and return their seconds per step in each round."""
+    """Time both deformable convolution implementations in turn, and return the seconds per step for each round."""
     steps = {way: make_step(way, *case, args.device) for way in WAYS}
     seconds: dict[str, list[float]] = {way: [] for way in WAYS}
     for index in range(args.rounds + 2):
@@ -89,7 +89,7 @@ def main() -> None:
         '--dtypes',
         nargs='+',
         choices=('float32', 'bfloat16'),
-        help='data types to benchmark (default: float32 on CPU, both on GPU)',
+        help='data types to benchmark (default: float32 on a CPU; float32 and bfloat16 on a GPU)',
     )
     parser.add_argument('--memory-of', nargs=4, metavar=('WAY', 'BATCH', 'SIZE', 'DTYPE'), help=argparse.SUPPRESS)
     args = parser.parse_args()

@@ -26,7 +26,7 @@ NUM_FRAMES, GT_SIZE, SCALE = 7, 128, 4
 
 
 def seconds(function: Callable[[], torch.Tensor]) -> float:
-    """Return the duration of one call in seconds."""
+    """Call a function once and return the elapsed time in seconds."""
     start = time.perf_counter()
     function()
     return time.perf_counter() - start
@@ -76,9 +76,24 @@ def print_realistic(taken: Mapping[str, Mapping[str, float]]) -> None:
 def main() -> None:
     """Run the benchmark, print the tables, and optionally save the results as JSON."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument('--rounds', type=int, default=30)
-    parser.add_argument('--samples', type=int, default=200, help='number of samples per realistic degradation preset')
-    parser.add_argument('--threads', type=int, default=torch.get_num_threads())
+    parser.add_argument(
+        '--rounds',
+        type=int,
+        default=30,
+        help='number of timed calls to each downsampling function (default: %(default)s)',
+    )
+    parser.add_argument(
+        '--samples',
+        type=int,
+        default=200,
+        help='number of training samples to generate with each realistic degradation preset (default: %(default)s)',
+    )
+    parser.add_argument(
+        '--threads',
+        type=int,
+        default=torch.get_num_threads(),
+        help='number of CPU threads used by PyTorch (default: %(default)s)',
+    )
     parser.add_argument('--json', type=output_file, help='save the results to this JSON file')
     args = parser.parse_args()
     torch.manual_seed(0)

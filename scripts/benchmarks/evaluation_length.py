@@ -61,10 +61,17 @@ def evaluate(root: Path) -> tuple[float, float]:
 def main() -> None:
     """Run the benchmark, print the medians, and optionally save the results as JSON."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument('--frames', type=int, default=5000, help='number of frames in the shorter clip (default: 5000)')
-    parser.add_argument('--rounds', type=int, default=3)
+    parser.add_argument(
+        '--frames',
+        type=int,
+        default=5000,
+        help='length of the shorter test clip in frames; the other clip is twice as long (default: 5000)',
+    )
+    parser.add_argument(
+        '--rounds', type=int, default=3, help='number of times to repeat each measurement (default: %(default)s)'
+    )
     parser.add_argument('--side', type=int, default=32, help='frame height and width in pixels (default: 32)')
-    parser.add_argument('--skip-8k', action='store_true', help='skip the memory measurement on 8K frames')
+    parser.add_argument('--skip-8k', action='store_true', help='skip measuring the peak memory usage on 8K frames')
     parser.add_argument('--json', type=output_file, help='save the results to this JSON file')
     args = parser.parse_args()
     lengths = (args.frames, 2 * args.frames)

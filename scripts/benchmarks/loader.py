@@ -57,7 +57,7 @@ def make_data(root: Path, source: Path, num_clips: int) -> None:
 
 
 def build_dataset(reader: str, root: Path) -> Any:
-    """Build the dataset for a reader. The BasicSR baseline is built without importing the plugin."""
+    """Build the dataset to benchmark. The BasicSR baseline is built without importing the plugin."""
     name, codec = READERS[reader]
     opt = {
         'name': 'benchmark',
@@ -142,7 +142,7 @@ def drop_caches() -> bool:
 
 
 def fill_caches(root: Path, reader: str) -> None:
-    """Load a reader's LMDB files into the disk cache."""
+    """Warm the disk cache by reading the LMDB files of the dataset being benchmarked."""
     for part in ('gt', 'lq'):
         with (root / f'{part}_{READERS[reader][1]}.lmdb' / 'data.mdb').open('rb') as file:
             while file.read(2**24):
@@ -150,7 +150,10 @@ def fill_caches(root: Path, reader: str) -> None:
 
 
 def run_reader(args: argparse.Namespace, reader: str, num_workers: int, cache: str, seed: int) -> dict[str, float]:
-    """Benchmark a reader in a separate process. Cold-cache runs load only a few samples, so the cache stays cold."""
+    """Benchmark one dataset implementation in a separate process.
+
+    Cold-cache runs load only a few samples to avoid warming the disk cache.
+    """
     command = [sys.executable, __file__, '--data', str(args.data), '--seconds', str(args.seconds)]
     command += ['--reader', reader, '--workers', str(num_workers), '--seed', str(seed)]
     command += ['--max_samples', str(COLD_SAMPLES)] if cache == 'cold' else []
@@ -158,7 +161,7 @@ def run_reader(args: argparse.Namespace, reader: str, num_workers: int, cache: s
 
 
 def compare(args: argparse.Namespace) -> dict[str, Any]:
-    """Benchmark all readers in alternation and return their throughput relative to the baseline."""
+    """Benchmark all dataset implementations in turn and return their throughput relative to the BasicSR baseline."""
     measured: dict[tuple[str, int, str], list[dict[str, float]]] = {}
     jobs = [(reader, num_workers, 'hot') for num_workers in args.workers for reader in READERS]
     if drop_caches():
@@ -201,14 +204,31 @@ def main() -> None:
     """Compare the readers, print a table, and optionally save the results as JSON."""
     root = Path(__file__).resolve().parents[2]
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument('--source', type=Path, default=root / 'datasets/clips', help='folder of real clips')
+    parser.add_argument(
+        '--source',
+        type=Path,
+        default=root / 'datasets/clips',
+        help='folder of video clips to generate the benchmark data from (default: datasets/clips)',
+    )
     parser.add_argument(
         '--data', type=Path, default=root / 'datasets/benchmark_loader', help='folder for the generated LMDB datasets'
     )
-    parser.add_argument('--clips', type=int, default=3, help='number of 100-frame clips (default: 3)')
-    parser.add_argument('--workers', type=int, nargs='+', default=[0, 1, 2])
-    parser.add_argument('--rounds', type=int, default=3)
-    parser.add_argument('--seconds', type=float, default=8.0, help='duration of each measurement in seconds')
+    parser.add_argument(
+        '--clips', type=int, default=3, help='number of 100-frame clips to generate for the benchmark (default: 3)'
+    )
+    parser.add_argument(
+        '--workers',
+        type=int,
+        nargs='+',
+        default=[0, 1, 2],
+        help='numbers of data loader workers to benchmark (default: 0 1 2)',
+    )
+    parser.add_argument(
+        '--rounds', type=int, default=3, help='number of times to repeat each measurement (default: %(default)s)'
+    )
+    parser.add_argument(
+        '--seconds', type=float, default=8.0, help='duration of each measurement in seconds (default: %(default)s)'
+    )
     parser.add_argument('--json', type=output_file, help='save the results to this JSON file')
     parser.add_argument('--reader', choices=READERS, help=argparse.SUPPRESS)
     parser.add_argument('--max_samples', type=float, default=float('inf'), help=argparse.SUPPRESS)

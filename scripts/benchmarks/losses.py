@@ -1,7 +1,8 @@
-"""Time and peak memory of one call of a perceptual loss, including the backward pass and the update of its network.
+"""Benchmark the time and peak memory of perceptual losses.
 
-All networks have random weights, which does not affect the cost. The losses are timed in turn in one process. Memory
-is the peak of PyTorch's tensors, including the weights and the optimizer state of the loss.
+Each call includes the backward pass and, for trainable losses, the update of the loss network. All networks have random
+weights, which does not affect the cost. The losses are timed in turn in one process. The reported memory is the peak
+size of all PyTorch tensors, including the weights and optimizer state of the loss.
 """
 
 import argparse
@@ -25,7 +26,7 @@ from basicsr.losses import build_loss
 
 
 class UNetGAN(nn.Module):
-    """Real-ESRGAN's adversarial loss: one pass for the generator, and one update of the discriminator."""
+    """Real-ESRGAN's adversarial loss. Each call computes the generator loss and updates the U-Net discriminator."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -43,7 +44,7 @@ class UNetGAN(nn.Module):
 
 
 def vgg19() -> nn.Module:
-    """Return BasicSR's perceptual loss up to conv5_4."""
+    """Build BasicSR's VGG19 perceptual loss, with random weights and feature layers up to conv5_4."""
     with random_vgg():
         return build_loss(dict(PERCEPTUAL))
 
@@ -68,7 +69,7 @@ def call(loss: nn.Module, frames: Tensor) -> float:
 
 
 def peak_memory(loss: nn.Module, frames: Tensor) -> float:
-    """Return the peak memory of one call in MiB, including the weights and optimizer state of the loss."""
+    """Return the peak memory of one loss computation in MiB, including the loss's weights and optimizer state."""
     states = loss.optimizer.state.values() if isinstance(loss, UNetGAN) else ()
     moments = [each for state in states for each in state.values()]
     own = sum({each.data_ptr(): each.nbytes for each in (*loss.state_dict().values(), *moments)}.values())
@@ -84,11 +85,13 @@ def peak_memory(loss: nn.Module, frames: Tensor) -> float:
 
 
 def main() -> None:
-    """Measure all losses, and print a table."""
+    """Benchmark all losses and print the results as a table."""
     parser = argparse.ArgumentParser(description=__doc__)
     add_measurement(parser, rounds=5)
     parser.add_argument('--batch', type=positive, default=4, help='batch size (default: 4)')
-    parser.add_argument('--size', type=positive, default=128, help='height and width (default: 128)')
+    parser.add_argument(
+        '--size', type=positive, default=128, help='height and width of the input frames in pixels (default: 128)'
+    )
     args = parser.parse_args()
     torch.set_num_threads(args.threads)
     frames = torch.rand(2, args.batch, 3, args.size, args.size, device=args.device)

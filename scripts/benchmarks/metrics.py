@@ -53,7 +53,7 @@ def measure_plainly(gt: Path, results: Path, skip_frames: int, crop_border: int)
 
 
 def measure_with_plugin(gt: Path, results: Path, skip_frames: int, crop_border: int, jobs: int) -> Means:
-    """Return the means over clips as ``dlvr evaluate`` computes them."""
+    """Compute the metrics with the ``dlvr evaluate`` implementation, and return their means over all clips."""
     run = EvaluationRun(
         ClipReader(gt),
         {'results': ClipReader(results)},
@@ -106,9 +106,20 @@ def main() -> None:
     """Run the benchmark, print a table, and optionally save the results as JSON."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('--gt', type=Path, required=True, help='ground-truth clips as PNG folders, for example Vid4')
-    parser.add_argument('--results', type=Path, help='restored clips with matching names (default: blurred copies)')
-    parser.add_argument('--rounds', type=int, default=3)
-    parser.add_argument('--jobs', type=int, default=os.cpu_count() or 1)
+    parser.add_argument(
+        '--results',
+        type=Path,
+        help='folder of restored clips, named like the --gt clips (default: use blurred copies of the ground truth)',
+    )
+    parser.add_argument(
+        '--rounds', type=int, default=3, help='number of times to repeat each measurement (default: %(default)s)'
+    )
+    parser.add_argument(
+        '--jobs',
+        type=int,
+        default=os.cpu_count() or 1,
+        help='number of worker processes for dlvr evaluate (default: number of CPU cores)',
+    )
     parser.add_argument('--json', type=output_file, help='save the results to this JSON file')
     args = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder:

@@ -74,11 +74,21 @@ def main() -> None:
     """Run the benchmark, print a table, and optionally save the results as JSON."""
     root = Path(__file__).resolve().parents[2]
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument('--source', type=Path, default=root / 'datasets/clips', help='folder of real clips')
     parser.add_argument(
-        '--data', type=Path, default=root / 'datasets/benchmark_prepare', help='folder for the generated frames'
+        '--source',
+        type=Path,
+        default=root / 'datasets/clips',
+        help='folder of video clips to generate the benchmark data from (default: datasets/clips)',
     )
-    parser.add_argument('--rounds', type=int, default=3)
+    parser.add_argument(
+        '--data',
+        type=Path,
+        default=root / 'datasets/benchmark_prepare',
+        help='folder in which to save the generated benchmark frames',
+    )
+    parser.add_argument(
+        '--rounds', type=int, default=3, help='number of times to repeat each measurement (default: %(default)s)'
+    )
     parser.add_argument('--json', type=output_file, help='save the results to this JSON file')
     args = parser.parse_args()
     if not args.source.is_dir():

@@ -38,7 +38,7 @@ def make_clip(root: Path, num_frames: int, size: tuple[int, int]) -> None:
 
 
 def make_weights(path: Path) -> None:
-    """Save seeded random weights that produce deformable offsets of a few pixels."""
+    """Save reproducible random EDVR weights whose deformable convolutions have offsets of a few pixels."""
     make_framework_importable()
     from basicsr.archs import build_network
 
@@ -184,10 +184,16 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     add_measurement(parser, rounds=3)
     parser.add_argument(
-        '--size', type=positive, nargs=2, default=(180, 320), help='height and width of low-quality frames'
+        '--size',
+        type=positive,
+        nargs=2,
+        default=(180, 320),
+        help='height and width of the low-quality input frames in pixels (default: 180 320)',
     )
-    parser.add_argument('--frames', type=positive, default=6)
-    parser.add_argument('--skip-memory', action='store_true', help='skip the memory measurement on long clips')
+    parser.add_argument(
+        '--frames', type=positive, default=6, help='number of frames in the benchmark clip (default: %(default)s)'
+    )
+    parser.add_argument('--skip-memory', action='store_true', help='skip measuring the peak memory usage on long clips')
     parser.add_argument('--run', choices=(STOCK, OURS), help=argparse.SUPPRESS)
     parser.add_argument('--root', type=Path, help=argparse.SUPPRESS)
     args = parser.parse_args()

@@ -151,8 +151,12 @@ def main() -> None:
         run_one(*sys.argv[2:])
         return
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument('--frames', type=positive, default=200, help='number of frames to time (default: 200)')
-    parser.add_argument('--no-memory', action='store_true', help='skip the memory measurement, which takes minutes')
+    parser.add_argument(
+        '--frames', type=positive, default=200, help='number of frames in the benchmark video (default: 200)'
+    )
+    parser.add_argument(
+        '--no-memory', action='store_true', help='skip measuring the peak memory usage, which takes several minutes'
+    )
     add_measurement(parser, rounds=5)
     args = parser.parse_args()
     if args.device != 'cpu':

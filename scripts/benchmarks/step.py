@@ -101,7 +101,7 @@ class PlainLossNet(nn.Module):
 
 
 class TwoStepModel(EDVRModel):
-    """Base class for the baselines that update G and T in separate passes."""
+    """Base class for the baseline models that update the generator and the discriminator in separate passes."""
 
     def __init__(self, opt: dict[str, Any], net_t: nn.Module) -> None:
         super().__init__(opt)
@@ -114,7 +114,7 @@ class TwoStepModel(EDVRModel):
         super().feed_data({'lq': data['lq'], 'gt': data['gt'][:, 2]})
 
     def optimize_parameters(self, current_iter: int) -> None:
-        """Update G with T frozen, then update T."""
+        """Update the generator while the discriminator is frozen, then update the discriminator."""
         self.net_t.requires_grad_(False)
         self.optimizer_g.zero_grad()
         self.output = self.net_g(self.lq)
@@ -140,7 +140,7 @@ class TwoPassModel(TwoStepModel):
         return {'l_g_content': content, 'l_g_relation': relation}
 
     def step_t(self, fake: Tensor) -> dict[str, Tensor]:
-        """Compute T's real and fake losses and backpropagate them in a single pass."""
+        """Compute the loss network's losses on real and fake sequences, and backpropagate them in a single pass."""
         (_, real_logits), (_, fake_logits) = self.net_t(self.window), self.net_t(fake)
         losses = {
             'l_t_real': F.binary_cross_entropy_with_logits(real_logits, torch.ones_like(real_logits)),
@@ -179,7 +179,7 @@ class PlainAdversarialModel(TwoStepModel):
             self.cri_perceptual = build_loss(dict(PERCEPTUAL)).to(self.device)
 
     def classify(self, clip: Tensor) -> Tensor:
-        """Return the logits of a sequence."""
+        """Return the discriminator's logits for a frame sequence."""
         return self.net_t.classify(self.net_t.extract(clip)[-1])
 
     def losses_of_g(self, fake: Tensor) -> dict[str, Tensor]:
@@ -188,7 +188,7 @@ class PlainAdversarialModel(TwoStepModel):
         return {'l_percep': perceptual, 'l_g_gan': self.cri_gan(self.classify(fake), True, is_disc=False)}
 
     def step_t(self, fake: Tensor) -> dict[str, Tensor]:
-        """Compute T's real and fake losses and backpropagate each separately."""
+        """Compute the discriminator's losses on real and fake sequences, and backpropagate each loss separately."""
         losses = {}
         for name, clip, is_real in (('l_d_real', self.window, True), ('l_d_fake', fake, False)):
             losses[name] = self.cri_gan(self.classify(clip), is_real, is_disc=True)
@@ -197,7 +197,7 @@ class PlainAdversarialModel(TwoStepModel):
 
 
 def build(name: str, network_g: dict[str, Any], device: str, **discriminative_opt: Any) -> EDVRModel:
-    """Build the model for a benchmark variant."""
+    """Build the model for one of the benchmarked training setups."""
     opt = options(network_g, device=device)
     if name == 'b':
         opt = our_options(network_g, device=device, **discriminative_opt)
@@ -233,7 +233,10 @@ def make_step(name: str, model: EDVRModel, data: dict[str, Tensor], **precision_
 
 
 def largest_difference(network_g: dict[str, Any], data: dict[str, Tensor], device: str) -> float:
-    """Return the maximum relative difference between the losses of variants b and c with identical weights."""
+    """Return the maximum relative difference between the losses of the plugin's model and the two-pass baseline.
+
+    Both models (variants b and c) use identical weights.
+    """
     ours = build('b', network_g, device, bn_statistics='per_sequence')
     plain = build('c', network_g, device)
     plain.net_g.load_state_dict(ours.net_g.state_dict())
@@ -243,7 +246,7 @@ def largest_difference(network_g: dict[str, Any], data: dict[str, Tensor], devic
 
 
 def measure_memory(args: argparse.Namespace) -> dict[str, float]:
-    """Return the peak process or GPU memory of each variant over three steps, in MiB."""
+    """Return the peak process or GPU memory of each training setup over three steps, in MiB."""
     peaks = {}
     for name in NAMES:
         if name == 's':
@@ -279,7 +282,7 @@ def timed(step: Step) -> Callable[[], float]:
 
 
 def measure_seconds(args: argparse.Namespace, data: dict[str, Tensor]) -> dict[str, list[float]]:
-    """Return the seconds per step of each variant in each round. The order of the variants rotates between rounds."""
+    """Return the seconds per step of each training setup in each round. The order rotates between rounds."""
     ways: dict[str, dict[str, Any]] = {name: {} for name in NAMES if name != 's'}
     if args.channels_last:
         ways['b channels_last'] = {'channels_last': True}
@@ -306,7 +309,7 @@ def measure_seconds(args: argparse.Namespace, data: dict[str, Tensor]) -> dict[s
 
 
 def median_ratio(values: list[float], reference: list[float]) -> float:
-    """Return the median of the per-round ratios, which is robust to changes in machine speed."""
+    """Return the median of the per-round timing ratios, which is robust to fluctuations in machine speed."""
     return statistics.median(value / other for value, other in zip(values, reference, strict=True))
 
 
@@ -315,10 +318,25 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     add_measurement(parser, rounds=15)
     parser.add_argument('--batch', type=positive, help='batch size (default: 2 on CPU, 32 on GPU)')
-    parser.add_argument('--lq-size', type=positive, default=32)
-    parser.add_argument('--amp', choices=('bf16', 'fp16'), help='also time variant b with mixed precision')
-    parser.add_argument('--channels-last', action='store_true', help='also time variant b in channels-last format')
-    parser.add_argument('--compile', action='store_true', help='also time variant b with torch.compile')
+    parser.add_argument(
+        '--lq-size',
+        type=positive,
+        default=32,
+        help='height and width of the low-quality training patches in pixels (default: %(default)s)',
+    )
+    parser.add_argument(
+        '--amp',
+        choices=('bf16', 'fp16'),
+        help='also benchmark DiscriminativeSpaceModel (variant b) with mixed precision in this data type',
+    )
+    parser.add_argument(
+        '--channels-last',
+        action='store_true',
+        help='also benchmark DiscriminativeSpaceModel (variant b) with the channels-last memory format',
+    )
+    parser.add_argument(
+        '--compile', action='store_true', help='also benchmark DiscriminativeSpaceModel (variant b) with torch.compile'
+    )
     parser.add_argument('--memory-of', choices=NAMES[1:], help=argparse.SUPPRESS)
     args = parser.parse_args()
     host.apply()

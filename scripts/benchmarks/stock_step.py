@@ -23,7 +23,7 @@ OPTIMIZER = {'type': 'Adam', 'lr': 1e-5, 'betas': [0.9, 0.99]}
 
 
 def make_framework_importable() -> None:
-    """Provide a module that BasicSR imports but torchvision has removed. The imported function is not used here."""
+    """Add a stub for a module that BasicSR imports but that was removed from torchvision."""
     import torchvision.transforms.functional as functional
 
     os.environ['DLVR_REGISTER'] = '0'  # after dlvr register, importing BasicSR would load the plugin
@@ -76,10 +76,14 @@ def hardware(device: str) -> str:
 def main() -> None:
     """Run one training step for each line of standard input."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument('--device', choices=('cpu', 'cuda'), default='cpu')
-    parser.add_argument('--batch', type=int, required=True)
-    parser.add_argument('--lq-size', type=int, required=True)
-    parser.add_argument('--threads', type=int, required=True)
+    parser.add_argument(
+        '--device', choices=('cpu', 'cuda'), default='cpu', help='device to train on (default: %(default)s)'
+    )
+    parser.add_argument('--batch', type=int, required=True, help='batch size')
+    parser.add_argument(
+        '--lq-size', type=int, required=True, help='height and width of the low-quality training patches in pixels'
+    )
+    parser.add_argument('--threads', type=int, required=True, help='number of CPU threads used by PyTorch')
     args = parser.parse_args()
     make_framework_importable()
     from basicsr.models import build_model

@@ -33,7 +33,7 @@ RUNS: dict[str, dict[str, Any]] = {
 
 
 def make_options(run: str, args: argparse.Namespace) -> dict[str, Any]:
-    """Return the training options for a benchmark variant."""
+    """Return the training options for one of the benchmarked training setups."""
     codec = 'png' if run == STOCK else 'raw'
     dataset = {
         'name': 'benchmark',
@@ -125,20 +125,54 @@ def main() -> None:
     """Run the benchmark, print a table, and optionally save the results as JSON."""
     project = Path(__file__).resolve().parents[2]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument('--source', type=Path, default=project / 'datasets/clips', help='folder of clips')
+    parser.add_argument(
+        '--source',
+        type=Path,
+        default=project / 'datasets/clips',
+        help='folder of video clips to generate the training data from (default: datasets/clips)',
+    )
     parser.add_argument(
         '--data', type=Path, default=project / 'datasets/benchmark_loader', help='folder for the generated LMDBs'
     )
-    parser.add_argument('--clips', type=positive, default=3, help='number of 100-frame clips (default: 3)')
-    parser.add_argument('--device', choices=('cpu', 'cuda'), default='cuda')
-    parser.add_argument('--batch', type=positive, default=32)
-    parser.add_argument('--lq-size', type=positive, default=32)
-    parser.add_argument('--workers', type=int, default=8)
-    parser.add_argument('--iterations', type=positive, default=300)
-    parser.add_argument('--skip', type=int, default=100, help='number of warm-up iterations to exclude from timing')
-    parser.add_argument('--print-freq', type=positive, default=20)
-    parser.add_argument('--rounds', type=positive, default=1)
-    parser.add_argument('--runs', nargs='+', choices=RUNS, default=list(RUNS))
+    parser.add_argument(
+        '--clips', type=positive, default=3, help='number of 100-frame clips to generate for the benchmark (default: 3)'
+    )
+    parser.add_argument(
+        '--device', choices=('cpu', 'cuda'), default='cuda', help='device to train on (default: %(default)s)'
+    )
+    parser.add_argument('--batch', type=positive, default=32, help='batch size (default: %(default)s)')
+    parser.add_argument(
+        '--lq-size',
+        type=positive,
+        default=32,
+        help='height and width of the low-quality training patches in pixels (default: %(default)s)',
+    )
+    parser.add_argument('--workers', type=int, default=8, help='number of data loader workers (default: %(default)s)')
+    parser.add_argument(
+        '--iterations', type=positive, default=300, help='number of training iterations per run (default: %(default)s)'
+    )
+    parser.add_argument(
+        '--skip',
+        type=int,
+        default=100,
+        help='number of warm-up iterations to exclude from timing (default: %(default)s)',
+    )
+    parser.add_argument(
+        '--print-freq',
+        type=positive,
+        default=20,
+        help='logging interval in iterations; timings are computed from the log timestamps (default: %(default)s)',
+    )
+    parser.add_argument(
+        '--rounds', type=positive, default=1, help='number of times to repeat each training run (default: %(default)s)'
+    )
+    parser.add_argument(
+        '--runs',
+        nargs='+',
+        choices=RUNS,
+        default=list(RUNS),
+        help='training setups to benchmark; "framework" is unmodified BasicSR and "ours" is the plugin (default: all)',
+    )
     parser.add_argument('--json', type=output_file, help='save the results to this JSON file')
     parser.add_argument('--run', choices=RUNS, help=argparse.SUPPRESS)
     parser.add_argument('--option-file', help=argparse.SUPPRESS)

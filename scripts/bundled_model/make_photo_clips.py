@@ -23,15 +23,27 @@ Camera = Callable[[np.ndarray, float], np.ndarray]  # renders the view of an ima
 
 
 def main() -> None:
-    """Write the clips."""
+    """Parse the command line and generate the synthetic clips."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument('target', type=Path, help='output folder')
-    parser.add_argument('--photos', type=Path, nargs='+', default=[], metavar='FILE', help='additional photographs')
+    parser.add_argument(
+        '--photos',
+        type=Path,
+        nargs='+',
+        default=[],
+        metavar='FILE',
+        help='additional photographs to generate clips from',
+    )
     parser.add_argument('--clips', type=int, default=480, help='number of clips (default: %(default)s)')
     parser.add_argument('--frames', type=int, default=14, help='frames per clip (default: %(default)s)')
     parser.add_argument('--seed', type=int, default=0, help='random seed for images and motion (default: %(default)s)')
     parser.add_argument(
-        '--scenes', choices=SCENES, nargs='+', default=['near'], help='scene types to cycle through (default: near)'
+        '--scenes',
+        choices=SCENES,
+        nargs='+',
+        default=['near'],
+        help='scene types to cycle through: near (large objects), far (fine, hazy detail) or plain (flat shapes) '
+        '(default: near)',
     )
     args = parser.parse_args()
     options = {'photos': args.photos, 'num_clips': args.clips, 'num_frames': args.frames, 'seed': args.seed}
@@ -41,7 +53,10 @@ def main() -> None:
 def make_clips(
     target: Path, *, photos: list[Path], num_clips: int, num_frames: int, seed: int, scenes: Sequence[str] = ('near',)
 ) -> None:
-    """Write one folder of frames per clip. Every twelfth clip has a scene cut, to simulate undetected cuts."""
+    """Write each synthetic clip as a folder of frames.
+
+    Every twelfth clip contains a scene cut, to simulate cuts that scene detection misses.
+    """
     photographs = load_photographs(photos)
     with atomic_folder(target) as partial:
         for number in tqdm(range(num_clips), desc='Clips', unit='clip', disable=None):

@@ -1,4 +1,7 @@
-"""Redistributable photographs and collages generated from them. All images are uint8 RGB with shape (h, w, 3)."""
+"""Source images for synthetic clips: redistributable photographs and generated collages.
+
+All images are uint8 RGB arrays of shape (h, w, 3).
+"""
 
 import string
 from collections.abc import Sequence
@@ -47,7 +50,10 @@ def draw_near(photos: Sequence[np.ndarray], random: np.random.Generator) -> np.n
 
 
 def draw_far(photos: Sequence[np.ndarray], random: np.random.Generator) -> np.ndarray:
-    """Return a hazy 2x2 grid of half-size images, whose fine, faint detail turns into blotches when compressed."""
+    """Return a hazy 2x2 grid of half-size images that simulates a distant scene.
+
+    Its fine, low-contrast detail turns into blotches when compressed.
+    """
     draw = cut_photograph if random.random() < 0.35 else partial(draw_collage, num_shapes=(300, 1200))
     whole = Image.fromarray(np.vstack([np.hstack([draw(photos, random) for _ in 'ab']) for _ in 'ab']))
     image = np.asarray(whole.resize((SIDE, SIDE), Image.Resampling.LANCZOS))
@@ -57,7 +63,7 @@ def draw_far(photos: Sequence[np.ndarray], random: np.random.Generator) -> np.nd
 
 
 def draw_plain(_photos: Sequence[np.ndarray], random: np.random.Generator) -> np.ndarray:
-    """Return a few flat, saturated shapes on a gradient. Like titles and cartoons, they have no texture to restore."""
+    """Return an image of a few flat, saturated shapes on a gradient, to mimic untextured titles and cartoons."""
     corners = random.uniform(-60, 315, (2, 2, 3)).clip(0, 255).astype(np.uint8)
     canvas = Image.fromarray(corners).resize((_CANVAS, _CANVAS), Image.Resampling.BICUBIC)
     for side in random.integers(60, 300, random.integers(4, 24)).tolist():

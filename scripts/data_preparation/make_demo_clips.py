@@ -14,7 +14,12 @@ if __name__ == '__main__':
         '--num_frames', type=int, default=100, help="frames per clip (BasicSR's REDS datasets require 100)"
     )
     parser.add_argument(
-        '--size', type=int, nargs=2, default=(192, 256), metavar=('H', 'W'), help='frame size, in multiples of 4'
+        '--size',
+        type=int,
+        nargs=2,
+        default=(192, 256),
+        metavar=('H', 'W'),
+        help='frame height and width in pixels; both must be multiples of 4',
     )
     args = parser.parse_args()
     sys.exit(exit_code_of(lambda: make_demo_clips(args.root, num_frames=args.num_frames, size=tuple(args.size))))

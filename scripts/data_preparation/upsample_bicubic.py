@@ -10,7 +10,9 @@ from dlvr_plugin.evaluation.bicubic import enlarge_clips
 def main() -> None:
     """Write the upsampled frames as PNG files, with one folder per clip."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument('source', type=Path, help='low-quality clips: folders of frames, LMDB or videos')
+    parser.add_argument(
+        'source', type=Path, help='low-quality clips to upsample, stored as frame folders, an LMDB or video files'
+    )
     parser.add_argument('target', type=Path, help='output folder')
     parser.add_argument('--scale', type=int, default=4, metavar='N', help='upscaling factor (default: 4)')
     parser.add_argument('--clips', nargs='+', metavar='CLIP', help='clips to upsample (default: all)')

@@ -105,7 +105,7 @@ def test_missing_or_empty_source_is_reported(tmp_path, errors):
     assert 'nowhere does not exist' in errors[-1]
 
 
-def test_check_fix_lists_usable_clips_without_modifying_sources(clip_root, capsys):
+def test_data_check_fix_flag_lists_usable_clips_without_modifying_dataset(clip_root, capsys):
     (clip_root / 'GT/001/00000002.png').write_bytes(b'no image')
     before = {path: path.read_bytes() for path in clip_root.glob('*/*/*')}
     assert check(clip_root / 'GT', '--lq', clip_root / 'X4', '--fix', clip_root / 'usable.txt') == 1
@@ -122,7 +122,7 @@ def test_check_fix_lists_usable_clips_without_modifying_sources(clip_root, capsy
     assert (clip_root / 'long.txt').read_text() == '002 7 (64,80,3)\n'
 
 
-def test_check_and_show_accept_option_files(clip_root, capsys, errors):
+def test_data_check_and_show_commands_accept_option_files(clip_root, capsys, errors):
     opt = tiny_options(clip_root)
     path = write_options(opt, clip_root / 'good.yml')
     assert check(path, '--fix', clip_root / 'usable.txt') == 1
@@ -140,7 +140,7 @@ def test_check_and_show_accept_option_files(clip_root, capsys, errors):
     assert re.search('7 frames.*ClipDataset.* 9', capsys.readouterr().out)
 
 
-def test_check_and_show_parse_option_files_like_training(clip_root, monkeypatch, capsys, errors):
+def test_data_check_and_show_commands_parse_option_files_like_train_command(clip_root, monkeypatch, capsys, errors):
     """``~`` is expanded and invalid dataset options are rejected, but errors in other sections are ignored."""
     monkeypatch.setenv('HOME', str(clip_root))
     opt = tiny_options(clip_root)

@@ -9,7 +9,7 @@ from tests.warm_python import run_python
 
 
 @pytest.mark.slow
-def test_show_reads_raw_records_through_reds_dataset(tmp_path):
+def test_data_show_supports_reds_dataset_with_raw_lmdb(tmp_path):
     make_clip(tmp_path / 'GT' / '001', 100, (48, 64))
     make_lq(tmp_path / 'GT', tmp_path / 'LQ')
     for name in ('GT', 'LQ'):

@@ -75,7 +75,7 @@ def test_bicubic_baseline_is_upscaled_from_the_input(folders):
     np.testing.assert_allclose(written, expected, rtol=0, atol=0.501)
 
 
-def test_command_line_options_set_the_protocol(folders):
+def test_command_line_flags_configure_the_evaluation_protocol(folders):
     arguments = ['--metrics', 'psnr', 'tof', '--skip-frames', '0', '--crop-border', '4', '--color-space', 'y']
     arguments += ['--tof-norm', 'absolute', '--tof-crop', 'border', '--average', 'frame', '--clips', 'b']
     assert evaluate(folders, *arguments, '--out', folders / 'out', methods=('strong',)) == 0
@@ -91,7 +91,7 @@ def test_command_line_options_set_the_protocol(folders):
     assert list(content['clips']) == ['b']
 
 
-def test_frames_numbered_from_one_require_match_order(folders, host_log):
+def test_one_based_frame_names_require_matching_by_order(folders, host_log):
     for clip in ('a', 'b'):
         for index, path in reversed(list(enumerate(sorted((folders / 'strong' / clip).iterdir()), start=1))):
             path.rename(path.with_name(f'{index}.png'))
@@ -108,7 +108,7 @@ def test_help_lists_every_metric(capsys):
     assert all(f'\n  {name} ' in printed for name in METRICS)
 
 
-def test_random_weights_are_labeled(folders, capsys, host_log):
+def test_metrics_computed_with_random_weights_are_labeled(folders, capsys, host_log):
     arguments = ['--metrics', 'lpips', '--lpips-random-weights', '--out', folders / 'out']
     assert evaluate(folders, *arguments, methods=('strong',)) == 0
     assert 'LPIPS (random weights)↓' in capsys.readouterr().out
@@ -126,7 +126,7 @@ def no_weights(tmp_path, monkeypatch):
 
 
 @pytest.mark.usefixtures('no_weights')
-def test_missing_leave_out_skips_metrics_without_weights(folders, capsys, host_log):
+def test_metrics_with_missing_weights_are_skipped_on_request(folders, capsys, host_log):
     arguments = ['--metrics', 'lpips', 'psnr', 'tlp', '--missing', 'leave-out', '--out', folders / 'out']
     assert evaluate(folders, *arguments, methods=('strong',)) == 0
     content = json.loads((folders / 'out' / 'metrics.json').read_text())
@@ -188,7 +188,7 @@ def test_video_with_too_few_frames_is_reported(folders, host_log):
     assert any(re.search('videos: clip b .*7 frames.*ground truth.* 8', message) for message in host_log)
 
 
-def test_rebuilt_result_lmdb_is_evaluated_again(folders, host_log):
+def test_results_are_reevaluated_after_their_lmdb_is_rebuilt(folders, host_log):
     def prepare(source):
         arguments = [str(folders / source), str(folders / 'r.lmdb'), '--codec', 'png', '--force', '--jobs', '1']
         assert main(['data', 'prepare', *arguments]) == 0

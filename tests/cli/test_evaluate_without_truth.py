@@ -169,14 +169,14 @@ def test_metrics_that_cannot_be_computed_are_reported(folders, host_log, argumen
     assert not (folders / 'out/metrics.json').exists()
 
 
-def test_consistency_requires_the_input(folders, host_log):
+def test_consistency_metric_requires_input_clips(folders, host_log):
     assert evaluate(folders, '--metrics', 'consistency', lq=None) == 1
     assert re.search('consistency .*--input', host_log[-1])
     assert evaluate(folders, '--metrics', 'psnr', lq=None) == 1
     assert 'flicker, niqe, sharpness.' in host_log[-1]
 
 
-def test_warping_error_with_the_flow_of_the_result_equals_flicker(folders):
+def test_warping_error_equals_flicker_when_flow_is_estimated_from_restored_frames(folders):
     metrics = ('flicker', 'warping_error')
     assert evaluate(folders, '--metrics', *metrics, '--warping-frames', 'result', lq=None) == 0
     for method in read_evaluation(folders / 'out')['methods'].values():

@@ -47,7 +47,7 @@ def test_failed_export_keeps_the_existing_file(checkpoint, tmp_path, host_log):
     assert (tmp_path / 'net_g_10.safetensors').read_bytes() == before
 
 
-def test_malformed_checkpoint_description_is_rejected(tmp_path, host_log):
+def test_malformed_checkpoint_metadata_is_rejected(tmp_path, host_log):
     for network in ({'type': torch.ones(2)}, torch.ones(2)):
         torch.save({'params': {'a': torch.ones(2)}, 'description': {'network': network}}, tmp_path / 'net.pth')
         assert main(['export', str(tmp_path / 'net.pth')]) == 1

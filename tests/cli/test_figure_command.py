@@ -86,7 +86,7 @@ def test_figures_get_default_file_names(clips, sources, monkeypatch):
     assert is_png('flow_walk_1.png')
 
 
-def test_evaluation_provides_clips_and_metrics(clips, monkeypatch):
+def test_figure_reads_clips_and_metrics_from_evaluation_folder(clips, monkeypatch):
     roots = {name: clips / name for name in ('blue', 'perfect')}
     evaluation = write_evaluation(
         clips / 'evaluation', {'blue': (20, 1), 'perfect': (30, 0)}, roots, gt_root=str(clips / 'GT')
@@ -181,7 +181,7 @@ def test_tradeoff_plot_combines_and_validates_evaluations(tmp_path, host_log):
     with pytest.raises(ValueError, match='lpips.*--y'):
         draw('tradeoff', first, '--x', 'tof')
     other = write_evaluation(tmp_path / 'other', {'EDVR': (27, 0.3)})
-    with pytest.raises(ValueError, match='EDVR .*different values'):
+    with pytest.raises(ValueError, match='EDVR .*values differ'):
         draw('tradeoff', first, other)
 
 

@@ -102,7 +102,7 @@ def test_interrupt_during_imports_exits_without_a_traceback(monkeypatch, capsys)
 
 
 @pytest.mark.parametrize('name', ['train', 'test'])
-def test_train_and_test_forward_their_flags_to_the_modules(name, tmp_path, host_log):
+def test_train_and_test_commands_forward_flags_to_their_entry_points(name, tmp_path, host_log):
     args = parse([name, '-opt', 'x.yml', '--auto_resume', '--force_yml', 'name=a', 'scale=2'])
     assert args.module == f'dlvr_plugin.{name}'
     assert args.words == ['-opt', 'x.yml', '--auto_resume', '--force_yml', 'name=a', 'scale=2']
@@ -112,7 +112,7 @@ def test_train_and_test_forward_their_flags_to_the_modules(name, tmp_path, host_
 
 @pytest.mark.parametrize('name', ['train', 'test'])
 @pytest.mark.parametrize('as_module', [False, True], ids=['dlvr', 'python -m'])
-def test_training_flags_are_accepted_everywhere_but_shown_only_in_train_help(name, as_module, capsys, host_log):
+def test_training_only_flags_are_accepted_by_test_command_but_hidden_from_its_help(name, as_module, capsys, host_log):
     run = importlib.import_module(f'dlvr_plugin.{name}').main if as_module else lambda words: main([name, *words])
     with pytest.raises(SystemExit):
         run(['--help'])

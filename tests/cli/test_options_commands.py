@@ -12,7 +12,7 @@ FILES = [str(path) for path in OPTION_FILES]
 
 
 @pytest.mark.slow
-def test_bundled_option_files_pass_the_check(capsys):
+def test_bundled_option_files_pass_validation(capsys):
     assert main(['options', 'check', '--no-files', *FILES]) == 0
     assert capsys.readouterr().out == ''.join(f'{path}: no problems\n' for path in FILES)
 

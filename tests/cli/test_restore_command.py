@@ -242,7 +242,7 @@ def test_existing_output_is_overwritten_only_with_force(tmp_path, host_log):
     assert any('is the input' in line for line in host_log)
 
 
-def test_shared_job_matches_a_single_run(tmp_path, capsys):
+def test_job_split_across_workers_matches_a_single_run(tmp_path, capsys):
     model, source = write_model(tmp_path / 'net_g.pth', 'EDVR'), write_video(tmp_path / 'in.mp4', (8, 4))
     whole, shared = tmp_path / 'whole.mkv', tmp_path / 'shared.mkv'
     words = ['restore', source, '--model', model, '--segment', '3', '-o']
@@ -303,7 +303,7 @@ def start():
 
 
 @pytest.mark.slow
-def test_output_is_unchanged_after_ten_kills(tmp_path, start):
+def test_output_is_identical_after_job_is_killed_and_resumed_ten_times(tmp_path, start):
     model, source = write_model(tmp_path / 'net_g.pth', 'FRNet'), write_video(tmp_path / 'in.mp4', (25, 15))
     whole, killed, log = tmp_path / 'whole.mp4', tmp_path / 'killed.mp4', tmp_path / 'log.txt'
     words = ['restore', source, '--model', model, '--segment', '5', '--write', 'both', '-o']
@@ -370,7 +370,7 @@ def test_ctrl_c_saves_progress_and_explains_how_to_resume(tmp_path, start, devic
     assert_same_video(tmp_path / 'whole.mkv', out)
 
 
-def test_checkpoint_without_metadata_uses_the_option_file_of_its_run(tmp_path, host_log):
+def test_checkpoint_without_metadata_is_loaded_using_its_training_option_file(tmp_path, host_log):
     source, model = write_frames(tmp_path / 'in', moving_images(2)), tmp_path / 'run/models/net_g_1.pth'
     model.parent.mkdir(parents=True)
     torch.save({'params': tiny_generator('FRNet').net.state_dict()}, model)

@@ -60,21 +60,21 @@ def test_unsupported_output_is_rejected(restore, host_log, out):
     assert not Path(out).exists()
 
 
-def test_force_is_not_suggested_for_a_foreign_file(restore, host_log):
+def test_error_does_not_suggest_force_for_file_not_created_by_dlvr(restore, host_log):
     Path('Videos/holiday_x4.mp4').write_bytes(Path('Videos/holiday.mp4').read_bytes())
     assert restore('Videos/holiday.mp4') == 1
     assert 'holiday_x4.mp4' in host_log[-1]
     assert '--force' not in host_log[-1]
 
 
-def test_force_removes_stale_frames_of_the_earlier_result(restore):
+def test_force_removes_stale_frames_from_previous_output(restore):
     assert restore('Videos/clip -o out') == 0
     Path('out/notes.txt').write_text('mine')
     assert restore('Videos/clip -o out --end 1 --force') == 0
     assert sorted(path.name for path in Path('out').iterdir()) == ['f0.png', 'notes.txt']
 
 
-def test_link_in_place_of_the_work_folder_is_not_followed(restore):
+def test_symlink_at_work_folder_path_is_not_followed(restore):
     Path('.out.mp4.restoring').symlink_to('Videos')
     before = files()
     assert restore('Videos/holiday.mp4 -o out.mp4 --force') == 1

@@ -46,14 +46,14 @@ def write_capture(path, order, *codec):
 
 @pytest.mark.parametrize('order', ['tff', 'bff'])
 @pytest.mark.parametrize(('name', 'codec'), [('tape.mp4', ()), ('tape.avi', ('-c:v', 'huffyuv'))])
-def test_deinterlace_detects_the_field_order_without_flags(tmp_path, host_log, name, codec, order):
+def test_deinterlace_detects_field_order_without_interlacing_metadata(tmp_path, host_log, name, codec, order):
     expected = write_capture(tmp_path / name, order, *codec)
     frames = np.stack([frame.image for frame in VideoSource(tmp_path / name, deinterlace=True).read()])
     assert np.abs(frames.astype(int) - expected).mean() < 1  # the combed frames differ by 5
     assert any(f'({order})' in line for line in host_log)
 
 
-def test_field_order_can_be_given_and_is_part_of_the_job(restore, host_log):
+def test_field_order_flag_changes_output_and_deinterlacing_cannot_change_on_resume(restore, host_log):
     write_capture(Path('tape.mp4'), 'tff')
     assert restore('tape.mp4 -o plain') == 0
     assert any('--deinterlace' in line for line in host_log)
@@ -85,7 +85,7 @@ def test_non_finite_output_stops_the_job_and_keeps_finished_segments(restore, mo
 
 
 @pytest.mark.parametrize('tint', [(1, 1, 1), (1, 0.85, 0.6)], ids=['gray', 'sepia'])
-def test_cut_in_monochrome_film_is_found(tint):
+def test_scene_cut_is_detected_in_monochrome_video(tint):
     scenes = [moving_images(4, (90, 160), seed) for seed in (0, 1)]
     gray = [cv2.normalize(image[..., 0], None, 0, 255, cv2.NORM_MINMAX) for scene in scenes for image in scene]
     frames = [(image[..., None] * np.array(tint)).astype(np.uint8) for image in gray]
@@ -94,7 +94,7 @@ def test_cut_in_monochrome_film_is_found(tint):
 
 @torch.no_grad()
 @pytest.mark.parametrize('name', ['phone', 'photographs'])
-def test_changed_subtitle_does_not_inherit_old_letters(name):
+def test_subtitle_change_leaves_no_ghosting_from_previous_text(name):
     net = load_generator(find_model(name)).net
 
     def frame(text):
@@ -116,13 +116,13 @@ def test_changed_subtitle_does_not_inherit_old_letters(name):
         ('--outscale 1.5 --pixel-format yuv422p', (45, 80), 'yuv422p'),
     ],
 )
-def test_outscale_rounds_to_what_the_pixel_format_requires(restore, words, size, pixel_format):
+def test_outscale_rounds_output_size_to_fit_chroma_subsampling(restore, words, size, pixel_format):
     assert restore(f'film.mp4 -o out.mp4 {words}') == 0
     info = probe_video('out.mp4')
     assert (info.size, info.pixel_format) == (size, pixel_format)
 
 
-def test_job_of_version_0_3_resumes_with_its_odd_size(restore, monkeypatch, host_log):
+def test_job_started_in_v0_3_keeps_odd_frame_size_when_resumed(restore, monkeypatch, host_log):
     words = 'film.mp4 -o out.mp4 --outscale 1.5 --segment 1'
     with monkeypatch.context() as patch:
         patch.setattr(job, 'size_multiples', lambda *_: (1, 1))
@@ -137,14 +137,14 @@ def test_job_of_version_0_3_resumes_with_its_odd_size(restore, monkeypatch, host
     assert any('yuv444p' in line for line in host_log)
 
 
-def test_gray_source_becomes_420(restore):
+def test_grayscale_video_is_encoded_as_yuv420p(restore):
     ffmpeg('-i', 'film.mp4', '-pix_fmt', 'gray', '-c:v', 'ffv1', 'gray.mkv')
     assert restore('gray.mkv -o out.mp4') == 0
     assert probe_video('out.mp4').pixel_format == 'yuv420p'
 
 
 @pytest.mark.parametrize('name', ['out.mp4', 'out.mov'])
-def test_index_precedes_the_media_data(restore, name):
+def test_moov_atom_is_written_before_media_data(restore, name):
     assert restore(f'film.mp4 -o {name}') == 0
     content = Path(name).read_bytes()
     assert content.index(b'moov') < content.index(b'mdat')
@@ -157,7 +157,7 @@ def test_ffv1_defaults_to_matroska(restore, source, result):
 
 
 @pytest.mark.parametrize('metadata', ['max-cll=4000,400', 'master-display=G(1,1)B(1,1)R(1,1)WP(1,1)L(40000000,1)'])
-def test_tonemap_preserves_highlights_up_to_the_peak_of_the_file(tmp_path, metadata):
+def test_tonemap_preserves_highlights_up_to_peak_luminance_in_metadata(tmp_path, metadata):
     codes = np.array([0.76, 0.83, 0.9])  # PQ of about 1080, 2050 and 3900 cd/m2
     steps = np.broadcast_to(np.repeat(np.round(255 * codes), 32).astype(np.uint8)[:, None], (2, 32, 96, 3))
     parameters = f'log-level=error:lossless=1:transfer=smpte2084:colorprim=bt2020:{metadata}'
@@ -187,7 +187,7 @@ def test_tonemap_preserves_highlights_up_to_the_peak_of_the_file(tmp_path, metad
         ('film.mp4 --blend net_g.pth', '--blend'),
     ],
 )
-def test_flag_without_effect_is_rejected(restore, host_log, words, flag):
+def test_flag_that_has_no_effect_is_rejected(restore, host_log, words, flag):
     before = sorted(Path().rglob('*'))
     assert restore(words) == 1
     assert flag in host_log[-1]
@@ -199,7 +199,7 @@ def test_flag_that_applies_to_at_least_one_input_is_accepted(restore, words):
     assert restore(words) == 0
 
 
-def test_unwritable_folder_suggests_another_output(restore, monkeypatch, host_log):
+def test_unwritable_folder_error_suggests_a_different_output_path(restore, monkeypatch, host_log):
     def deny(*_, **__):
         raise PermissionError(13, 'Permission denied')
 
@@ -208,7 +208,7 @@ def test_unwritable_folder_suggests_another_output(restore, monkeypatch, host_lo
     assert 'with -o' in host_log[-1]
 
 
-def test_openvino_without_onnx_names_the_package(restore, monkeypatch, host_log):
+def test_openvino_engine_error_suggests_installing_missing_onnx_package(restore, monkeypatch, host_log):
     find_spec = importlib.util.find_spec
     monkeypatch.setattr(
         importlib.util, 'find_spec', lambda name, *more: None if name == 'onnx' else find_spec(name, *more)

@@ -41,7 +41,7 @@ def test_rerun_restores_only_new_inputs(album, monkeypatch, capsys, out):
         assert len(after) == len(before) + (1 if out else 2)  # the new output, plus its input if in the same folder
 
 
-def test_unrelated_files_with_output_names_are_not_overwritten(album, host_log, capsys):
+def test_unrelated_files_at_output_paths_are_not_overwritten(album, host_log, capsys):
     folder, words = album
     write_frames(folder / 'b_x4', moving_images(3))  # this folder is also restored, as an input
     before = contents(folder / 'b_x4')
@@ -76,7 +76,7 @@ def test_failing_input_does_not_stop_the_other_inputs(album, host_log):
     assert any('0.mp4' in line for line in host_log)
 
 
-def test_first_pass_outputs_can_be_restored_with_different_options(album, host_log):
+def test_restored_outputs_can_be_restored_again_with_different_options(album, host_log):
     folder, words = album
     one, two = (str(folder.parent / name) for name in ('one', 'two'))
     assert main([*words, '-o', one, '--outscale', '1']) == 0

@@ -49,7 +49,9 @@ def test_audio_is_copied_or_transcoded_to_suit_the_container(films, capsys, host
 
 
 @pytest.mark.parametrize('first_folder', ['films', 'here', 'there'])
-def test_failed_join_can_be_resumed_with_another_output_path(films, tmp_path, monkeypatch, host_log, first_folder):
+def test_job_resumes_with_new_output_path_after_segment_concatenation_fails(
+    films, tmp_path, monkeypatch, host_log, first_folder
+):
     _, words = films
     with monkeypatch.context() as patch:
         check = concat.check_file

@@ -23,7 +23,7 @@ def make(evaluation, out, *words):
     return main(['survey', 'make', str(evaluation), '--out', str(out), '--pairs', PAIR, '--frames', '2', *words])
 
 
-def test_make_and_table_commands_run_end_to_end(evaluation, tmp_path, capsys, host_log):
+def test_survey_make_and_table_commands_run_end_to_end(evaluation, tmp_path, capsys, host_log):
     study = tmp_path / 'study'
     assert make(evaluation, study, '--participants', '30') == 0
     assert re.search(r'10%.* 104 ', '\n'.join(host_log))
@@ -63,7 +63,7 @@ def test_invalid_make_arguments_are_rejected(evaluation, tmp_path, host_log, wor
     assert not (tmp_path / 'study').exists()
 
 
-def test_commands_reject_folder_without_study(tmp_path, host_log):
+def test_survey_commands_reject_folder_that_contains_no_study(tmp_path, host_log):
     for command in (['table', str(tmp_path)], ['serve', str(tmp_path)], ['collect', str(tmp_path), 'x']):
         assert main(['survey', *command]) == 1
         assert re.search(r'study\.json .*dlvr survey make', '\n'.join(host_log))

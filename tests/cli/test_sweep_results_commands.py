@@ -43,7 +43,7 @@ def test_sweep_can_be_specified_by_folder_file_or_name(sweep, tmp_path, capsys):
     assert set(printed) == {printed[0]}
 
 
-def test_all_formats_are_written(sweep, tmp_path, capsys):
+def test_sweep_table_writes_all_output_formats(sweep, tmp_path, capsys):
     assert main(['sweep', 'table', 'made', '--format', 'all', '--out', 'new/tables']) == 0
     assert files_of(tmp_path / 'new/tables') == ['table.csv', 'table.md', 'table.tex', 'table.txt']
     assert (tmp_path / 'new/tables/table.txt').read_text() == capsys.readouterr().out
@@ -105,7 +105,7 @@ def test_curves_skips_tradeoff_plot_if_evaluation_settings_differ(tmp_path, monk
     assert main(['sweep', 'curves', 'made', '--x', 'psnr']) == 1
 
 
-def test_report_shows_cases_as_methods(sweep, evaluation_folder, tmp_path):  # noqa: F811
+def test_sweep_report_shows_each_configuration_as_a_method(sweep, evaluation_folder, tmp_path):  # noqa: F811
     evaluation = read_evaluation(evaluation_folder)
     for number, case in enumerate(sweep.cases):
         methods = {case.name: evaluation['methods'][METHODS[number]]}

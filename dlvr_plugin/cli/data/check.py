@@ -26,11 +26,28 @@ def add_parser(commands: Any) -> None:
         help='check an LMDB, a folder of clips, or the datasets of an option file',
         description='Check every frame of an LMDB or a folder of clips. Exits with code 1 if any errors are found.',
     )
-    parser.add_argument('source', type=input_path, help='LMDB, folder of clip folders or images, or option file (.yml)')
+    parser.add_argument(
+        'source',
+        type=input_path,
+        help='dataset to check: an LMDB, a folder of clips or images, or an option file (.yml) that lists datasets',
+    )
     parser.add_argument('--lq', type=input_path, help='low-quality clips paired with SOURCE')
-    parser.add_argument('--scale', type=int, help='scale factor between SOURCE and --lq (default: inferred from sizes)')
-    parser.add_argument('--meta-info', type=Path, help="meta info file for SOURCE (default: the LMDB's own file)")
-    parser.add_argument('--num-frame', type=int, metavar='N', help='minimum frames per clip (default: no minimum)')
+    parser.add_argument(
+        '--scale',
+        type=int,
+        help='scale factor between the SOURCE and --lq frames (default: inferred from the frame sizes)',
+    )
+    parser.add_argument(
+        '--meta-info',
+        type=Path,
+        help='meta info file that lists the clips in SOURCE (default: the file stored with the LMDB)',
+    )
+    parser.add_argument(
+        '--num-frame',
+        type=int,
+        metavar='N',
+        help='report clips with fewer than N frames as errors (default: no minimum)',
+    )
     add_jobs(parser)
     parser.add_argument(
         '--fix',

@@ -39,7 +39,9 @@ def add_parser(commands: Any) -> None:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument(
-        'source', type=input_path, help='folder of clip folders, videos or images, an LMDB, or a video file'
+        'source',
+        type=input_path,
+        help='input data: a video file, an LMDB, or a folder that contains clip folders, videos or images',
     )
     parser.add_argument('target', type=Path, help='output LMDB (NAME.lmdb) or output folder')
     parser.add_argument(
@@ -51,7 +53,7 @@ def add_parser(commands: Any) -> None:
         '--downscale', type=int, default=1, metavar='N', help='downscale frames by N to reduce compression artifacts'
     )
     parser.add_argument(
-        '--subfolder', default='', metavar='NAME', help='subfolder of each clip that contains its frames'
+        '--subfolder', default='', metavar='NAME', help='read the frames from this subfolder of each clip folder'
     )
     parser.add_argument(
         '--clips',
@@ -63,14 +65,17 @@ def add_parser(commands: Any) -> None:
     parser.add_argument('--exclude-clips', nargs='+', default=[], metavar='NAME', help='skip these clips')
     parser.add_argument('--lossy', action='store_true', help='convert 16-bit and transparent images to 8-bit RGB')
     add_jobs(parser)
-    parser.add_argument('--force', action='store_true', help='overwrite datasets that this command wrote earlier')
+    parser.add_argument(
+        '--force', action='store_true', help='overwrite existing datasets that were created by this command'
+    )
     videos = parser.add_argument_group('video options')
     videos.add_argument(
         '--scene-threshold',
         type=float,
         default=27.0,
         metavar='X',
-        help='mean pixel difference (0 to 255) at which a scene cut starts a new clip; 0 disables this (default: 27)',
+        help='scene cut threshold for splitting videos into clips, as the mean pixel difference between consecutive '
+        'frames (0 to 255); 0 disables splitting (default: 27)',
     )
     videos.add_argument(
         '--min-frames', type=int, default=15, metavar='N', help='skip scenes shorter than N frames (default: 15)'
@@ -79,59 +84,82 @@ def add_parser(commands: Any) -> None:
         '--seconds-per-minute',
         type=float,
         metavar='S',
-        help='extract one S-second clip from each minute of video, to subsample large collections (default: use all)',
+        help='subsample long videos by extracting one S-second clip per minute (default: use all frames)',
     )
     videos.add_argument(
         '--allow-cut-videos',
         action='store_true',
-        help='use the readable part of truncated videos and record a warning in the dataset',
+        help='accept truncated videos, using the frames that can be decoded, and record a warning in the dataset',
     )
     lq = parser.add_argument_group(
         'low-quality (LQ) frame options', 'If no LQ frames are prepared, they are generated on the fly during training.'
     )
-    lq.add_argument('--lq-source', type=input_path, help='existing LQ frames, with the same clips and frames as SOURCE')
+    lq.add_argument(
+        '--lq-source',
+        type=input_path,
+        help='path to existing low-quality frames; must contain the same clips and frames as SOURCE',
+    )
     lq.add_argument(
         '--lq-subfolder',
         metavar='NAME',
-        help='subfolder of each LQ clip that contains its frames (default: --subfolder)',
+        help='read the LQ frames from this subfolder of each clip folder (default: same as --subfolder)',
     )
     lq.add_argument(
         '--degradation',
         choices=get_args(AnyDegradationType),
-        help='generate LQ frames from the ground truth with this degradation',
+        help='generate low-quality frames from the ground truth using bicubic downsampling (BI), Gaussian blur and '
+        'downsampling (BD), motion blur, or a realistic mix of degradations',
     )
     lq.add_argument(
-        '--lq-target', type=Path, help='output path for the LQ frames (default with --degradation: e.g. TARGET_BIx4)'
+        '--lq-target',
+        type=Path,
+        help='output path for the low-quality frames (default with --degradation: TARGET plus a suffix such as _BIx4)',
     )
     lq.add_argument(
-        '--scale', type=int, default=4, metavar='N', help='downscaling factor for BI, BD and realistic (default: 4)'
+        '--scale',
+        type=int,
+        default=4,
+        metavar='N',
+        help='downscaling factor for the BI, BD and realistic degradations (default: 4)',
     )
-    lq.add_argument('--sigma', type=float, default=1.5, help='Gaussian blur sigma for BD, in pixels (default: 1.5)')
+    lq.add_argument(
+        '--sigma',
+        type=float,
+        default=1.5,
+        help='standard deviation of the Gaussian blur for --degradation BD, in pixels (default: 1.5)',
+    )
     lq.add_argument(
         '--blur-frames',
         type=int,
         default=7,
         metavar='N',
-        help='number of frames to average for motion_blur (default: 7)',
+        help='number of frames to average for --degradation motion_blur (default: 7)',
     )
-    lq.add_argument('--linear-light', action='store_true', help='compute motion_blur in linear light instead of sRGB')
+    lq.add_argument(
+        '--linear-light',
+        action='store_true',
+        help='average the frames for --degradation motion_blur in linear RGB instead of sRGB',
+    )
     realistic = parser.add_argument_group(
         'realistic degradation options', 'With --degradation realistic, the parameters are sampled once per clip.'
     )
     realistic.add_argument(
-        '--preset', choices=get_args(RealisticPreset), help='type of footage to simulate (default: real_esrgan)'
+        '--preset',
+        choices=get_args(RealisticPreset),
+        help='type of footage that --degradation realistic simulates (default: real_esrgan)',
     )
     realistic.add_argument(
         '--degradation-options',
         type=Path,
         metavar='FILE.yml',
-        help="YAML file that overrides the preset's parameter ranges",
+        help='YAML file that overrides the parameter ranges of the degradation preset',
     )
     realistic.add_argument(
         '--copies',
         type=int,
         metavar='N',
-        help='number of independently degraded copies, named TARGET_realisticx4_0 and so on (default: 1)',
+        help='number of low-quality datasets to generate, each with different random degradations; they are named '
+        'TARGET_realisticx4_0, TARGET_realisticx4_1, etc. (default: 1)',
     )
     realistic.add_argument('--seed', type=int, help='random seed (default: 0)')
 
@@ -201,7 +229,7 @@ def _gt_job(args: argparse.Namespace) -> _Job:
     if args.seconds_per_minute is not None:
         if not 0 < args.seconds_per_minute <= 60:
             raise InvalidValueError(
-                f'--seconds-per-minute must be above 0 and at most 60, got {args.seconds_per_minute}.'
+                f'--seconds-per-minute must be greater than 0 and at most 60, got {args.seconds_per_minute}.'
             )
         selection['seconds_per_minute'] = args.seconds_per_minute
     return args.source, args.target, _processing(args, args.target, downscale=args.downscale), selection
@@ -265,7 +293,10 @@ def _has_single_images(args: argparse.Namespace) -> bool:
 
 
 def _realistic_jobs(args: argparse.Namespace) -> list[_Job]:
-    """Return one job per degraded copy. Each job reads the ground-truth dataset that the first job writes."""
+    """Return one dataset preparation job for each randomly degraded copy of the ground truth.
+
+    These jobs read the prepared ground-truth dataset, so it must be written first.
+    """
     from dlvr_plugin.data.realistic.stored_copies import StoredCopy
 
     check_least(args, 1, 'copies')
@@ -302,7 +333,10 @@ def _with_suffix(target: Path, suffix: str) -> Path:
 
 
 def _check_pairs(args: argparse.Namespace, lq_subfolder: str) -> None:
-    """Check that the GT and LQ sources have the same clips and frames before starting hours of work."""
+    """Check that the ground-truth and low-quality sources contain the same clips and frames.
+
+    Preparing a dataset can take hours, so mismatches are reported up front.
+    """
     from dlvr_plugin.clips.clip_store import ClipStore, check_pair
 
     gt_store = ClipStore(args.source, subfolder=args.subfolder)

@@ -15,7 +15,7 @@ from dlvr_plugin.options.datasets_of_files import read_datasets
 
 
 class SetChecks:
-    """Collects the findings for several datasets, checking each shared data root only once."""
+    """Collects the problems found in several datasets. A path shared by multiple datasets is checked only once."""
 
     def __init__(self, num_workers: int) -> None:
         self.num_workers = num_workers
@@ -24,7 +24,7 @@ class SetChecks:
         self.image_sets: dict[str, int] = {}  # number of samples, by section
 
     def check_once(self, root: Path) -> StoreReport:
-        """Check a data root and return its report, reusing the report if the root was already checked."""
+        """Check the dataset at a path and return the report. Reports are cached, so each path is checked only once."""
         if root not in self.reports:
             self.reports[root] = check_store(root, num_workers=self.num_workers)
             self.findings += self.reports[root].findings
@@ -79,7 +79,7 @@ class SetChecks:
 
 
 def check_use(phase: str, dataset: dict[str, Any], store: ClipStore | None) -> Iterator[Finding]:
-    """Yield an error for each clip that is too short or too small for the dataset options."""
+    """Yield an error for each clip that has too few frames or is smaller than the configured crop size."""
     needed = 100 if str(dataset.get('type', '')).startswith('REDS') else dataset.get('num_frame')
     for clip in store.clips.values() if store is not None else ():
         if clip.name in [str(name) for name in dataset.get('exclude_clips') or ()]:

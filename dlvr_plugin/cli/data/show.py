@@ -24,7 +24,11 @@ def add_parser(commands: Any) -> None:
         description='Render training samples after cropping and augmentation, with the low-quality (LQ) frames above '
         'the ground truth (GT).',
     )
-    parser.add_argument('source', type=input_path, help='LMDB, folder of clip folders, or option file (.yml)')
+    parser.add_argument(
+        'source',
+        type=input_path,
+        help='dataset to sample from: an LMDB, a folder of clip folders, or a training option file (.yml)',
+    )
     parser.add_argument(
         '--lq', type=input_path, help='low-quality clips paired with SOURCE (default: generated on the fly)'
     )
@@ -32,19 +36,28 @@ def add_parser(commands: Any) -> None:
     parser.add_argument('--samples', type=int, default=4, metavar='N', help='number of samples to show (default: 4)')
     parser.add_argument('--seed', type=int, default=0, help='random seed (default: 0)')
     parser.add_argument('--num-frame', type=int, default=5, metavar='N', help='frames per sample (default: 5)')
-    parser.add_argument('--gt-size', type=int, default=128, metavar='N', help='GT crop size in pixels (default: 128)')
-    parser.add_argument('--scale', type=int, default=4, metavar='N', help='scale factor from LQ to GT (default: 4)')
+    parser.add_argument(
+        '--gt-size', type=int, default=128, metavar='N', help='ground-truth crop size in pixels (default: 128)'
+    )
+    parser.add_argument(
+        '--scale',
+        type=int,
+        default=4,
+        metavar='N',
+        help='scale factor between the low-quality and ground-truth frames (default: 4)',
+    )
     parser.add_argument(
         '--degradation',
         choices=get_args(AnyDegradationType),
-        help='degradation for generating LQ frames on the fly (default: BI, or motion_blur with --scale 1)',
+        help='degradation used to generate low-quality frames on the fly (default: BI, i.e. bicubic downsampling, or '
+        'motion_blur with --scale 1)',
     )
     parser.add_argument('--preset', choices=get_args(RealisticPreset), help='preset for --degradation realistic')
     add_import_flag(parser)
 
 
 def run(args: argparse.Namespace) -> None:
-    """Write the contact sheet."""
+    """Render a grid of training samples and save it as a PNG file."""
     from dlvr_plugin.clips.images import image_bytes
     from dlvr_plugin.clips.store_writer import read_warnings
     from dlvr_plugin.core.outputs import check_outside, write_outputs
@@ -72,7 +85,7 @@ def run(args: argparse.Namespace) -> None:
 
 
 def _build_from_file(path: Path, imports: Sequence[str]) -> Any:
-    """Build the training dataset of an option file. It may be a BasicSR dataset that reads raw LMDB records."""
+    """Build the training dataset defined in an option file, with raw LMDB support enabled for BasicSR datasets."""
     from basicsr.data import build_dataset
 
     from dlvr_plugin import host

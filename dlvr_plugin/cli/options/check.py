@@ -21,9 +21,13 @@ def add_parser(commands: Any) -> None:
     )
     parser.add_argument('files', nargs='+', type=Path, metavar='FILE', help='YAML option files to check')
     parser.add_argument(
-        '--force_yml', nargs='+', default=[], metavar='SECTION:KEY=VALUE', help='override options, as in dlvr train'
+        '--force_yml',
+        nargs='+',
+        default=[],
+        metavar='SECTION:KEY=VALUE',
+        help='override values in the option files before checking them',
     )
-    parser.add_argument('--no-files', action='store_true', help='skip the checks that read data or weights')
+    parser.add_argument('--no-files', action='store_true', help='skip checks that need to read datasets or checkpoints')
     add_import_flag(parser)
 
 
@@ -64,10 +68,10 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _dry_run_errors(document: 'Document', root: Path) -> list['OptionsError']:
-    """Return the errors from a dry run.
+    """Do a dry run of an option file and return the errors.
 
-    If only the pretrained weights fail, try again without them to find further errors, because an earlier training
-    stage may not have saved them yet.
+    Pretrained weights may be missing because an earlier training stage has not run yet. If they cause the only errors,
+    the dry run is repeated without them to find any remaining errors.
     """
     from dlvr_plugin.options.problems import OptionsError
     from dlvr_plugin.training.dry_run import try_run

@@ -37,26 +37,26 @@ def add_parser(commands: Any) -> None:
         '--lq',
         type=Path,
         metavar='SOURCE',
-        help='low-quality frames with the same names as the ground truth (default: the output of dlvr data prepare '
-        'next to --gt if it exists, otherwise they are generated during training)',
+        help='low-quality frames, named like the ground-truth frames (default: use the frames that dlvr data prepare '
+        'saved next to --gt, or generate them during training if there are none)',
     )
     parser.add_argument(
         '--scale',
         type=int,
         default=4,
         metavar='N',
-        help='upscaling factor, from 1 to 4; with --finetune, the scale of the model is used (default: 4)',
+        help="upscaling factor, between 1 and 4; with --finetune, the pretrained model's scale is used (default: 4)",
     )
     parser.add_argument(
         '--degradation',
         choices=get_args(AnyDegradationType),
-        help='degradation that generates the low-quality frames; required with --finetune unless the frames are '
-        'already on disk (default: BI, or motion_blur at scale 1)',
+        help='degradation used to generate the low-quality frames; required with --finetune unless low-quality frames '
+        'already exist (default: BI, i.e. bicubic downsampling, or motion_blur with --scale 1)',
     )
     parser.add_argument(
         '--preset', choices=get_args(RealisticPreset), help='preset for --degradation realistic (default: real_esrgan)'
     )
-    parser.add_argument('--name', help='prefix for the run names (default: name of DIR)')
+    parser.add_argument('--name', help='prefix for the experiment names (default: the name of the output folder)')
     parser.add_argument(
         '--val-clips',
         nargs='+',
@@ -131,20 +131,20 @@ def _check_flags(args: argparse.Namespace) -> None:
         raise InvalidValueError(f'--hours must be a finite number greater than 0, got {args.hours:g}.')
     for flag, is_given in (('--opt', args.opt), ('--import', args.imports)):
         if is_given and args.finetune is None:
-            raise InvalidValueError(f'{flag} requires --finetune, because it describes the pretrained network.')
+            raise InvalidValueError(f'{flag} requires --finetune, because it only applies to a pretrained network.')
     if args.finetune is None and not 1 <= args.scale <= 4:
         raise InvalidValueError(
-            f'--scale must be from 1 to 4, got {args.scale}. For another scale, pass a pretrained model of that scale '
+            f'--scale must be between 1 and 4, got {args.scale}. To use a different scale, pass a pretrained model '
             'with --finetune FILE.'
         )
     if args.lq and args.degradation:
-        raise InvalidValueError('--lq provides the frames that --degradation would generate. Use only one of them.')
+        raise InvalidValueError('--lq cannot be combined with --degradation. Use only one of them.')
     if args.preset and args.degradation != 'realistic':
         raise InvalidValueError('--preset requires --degradation realistic.')
 
 
 def _log_data(clips: 'Clips', scale: int) -> None:
-    """Log how the data will be used, and warn if that is probably not intended."""
+    """Log how the training inputs will be obtained, and warn about likely mistakes in the dataset."""
     from dlvr_plugin.clips.clip_store import ClipStore
     from dlvr_plugin.clips.unrelated_frames import describe_unrelated
 
@@ -176,8 +176,8 @@ def _finetune(args: argparse.Namespace, clips: 'Clips') -> tuple[dict[Path, str]
     scale = (generator.spec and generator.spec.scale) or 1
     if generator.spec is not None and args.degradation is None and clips.stored_lq(scale) is None:
         raise InvalidValueError(
-            f'--finetune requires --degradation or --lq, because {args.finetune} does not specify the input that it '
-            'was trained for. Use BI for bicubic super-resolution, realistic for noisy or compressed input, BD for '
+            f'--finetune requires --degradation or --lq, because {args.finetune} does not record which degradation it '
+            'was trained on. Use BI for bicubic super-resolution, realistic for noisy or compressed input, BD for '
             'Gaussian blur, or motion_blur for video deblurring.'
         )
     make = partial(make_finetuning, clips, args.finetune, generator, imports=list(model.imports))

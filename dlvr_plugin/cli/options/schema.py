@@ -22,7 +22,7 @@ def add_parser(commands: Any) -> None:
         '--out',
         default=DEFAULT_FILE,
         metavar='FILE',
-        help='output file, or - for stdout (default: %(default)s, and also stdout if it is redirected)',
+        help='output file, or - for stdout (default: %(default)s; the schema is also printed if stdout is redirected)',
     )
     add_import_flag(parser)
 

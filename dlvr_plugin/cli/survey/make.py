@@ -21,8 +21,16 @@ def add_parser(commands: Any) -> None:
         description='Create a blind user study from an evaluation. This writes the images under anonymized names, the '
         'exclusion rules, and a trial sequence, link and web page for each participant.',
     )
-    parser.add_argument('evaluation', type=input_path, help='output folder of dlvr evaluate --out')
-    parser.add_argument('--out', type=Path, required=True, metavar='DIR', help='output folder; must not exist yet')
+    parser.add_argument(
+        'evaluation', type=input_path, help='folder with the evaluation results, as written by dlvr evaluate --out'
+    )
+    parser.add_argument(
+        '--out',
+        type=Path,
+        required=True,
+        metavar='DIR',
+        help='output folder for the user study; must not already exist',
+    )
     parser.add_argument(
         '--pairs', nargs='+', required=True, metavar='METHOD:OTHER', help='pairs of evaluated methods to compare'
     )
@@ -30,12 +38,16 @@ def add_parser(commands: Any) -> None:
         '--mode',
         choices=('toggle', 'side-by-side', 'both'),
         default='toggle',
-        help='let participants toggle between the two images, show the images side by side, or run each comparison '
-        'both ways (default: toggle)',
+        help='how each image pair is presented: one image at a time with a toggle, side by side, or in both modes '
+        '(default: toggle)',
     )
     shown = parser.add_mutually_exclusive_group()
     shown.add_argument(
-        '--frames', type=int, default=3, metavar='N', help='number of evenly spaced frames per clip (default: 3)'
+        '--frames',
+        type=int,
+        default=3,
+        metavar='N',
+        help='number of evenly spaced frames to show from each clip (default: 3)',
     )
     shown.add_argument(
         '--whole-clips', action='store_true', help='show whole clips, looped and in sync, instead of single frames'
@@ -58,7 +70,8 @@ def add_parser(commands: Any) -> None:
         type=int,
         default=1,
         metavar='N',
-        help='number of attention checks of each type: identical images, and original vs. bicubic (default: 1)',
+        help='number of attention-check trials of each type (two identical images; original vs. bicubic upscaling; '
+        'default: 1)',
     )
     parser.add_argument(
         '--practice',
@@ -97,13 +110,17 @@ def add_parser(commands: Any) -> None:
         nargs='+',
         default=['en'],
         metavar='FILE',
-        help='languages of the study page: en, de, or YAML files with custom text (default: en)',
+        help='languages offered to participants: en, de, or paths to YAML files with custom translations (default: en)',
     )
     parser.add_argument(
         '--image-format', choices=('png', 'webp'), default='png', help='image format; png is lossless (default: png)'
     )
     parser.add_argument(
-        '--quality', type=int, default=95, metavar='N', help='webp quality, from 90 to 100 (default: 95)'
+        '--quality',
+        type=int,
+        default=95,
+        metavar='N',
+        help='compression quality for WebP images, between 90 and 100 (default: 95)',
     )
     parser.add_argument(
         '--frame-rate',
@@ -136,7 +153,10 @@ def run(args: argparse.Namespace) -> None:
 
 
 def describe_numbers(study: 'Study', half_width: float) -> list[str]:
-    """Return lines that compare the sample size needed for the target interval with the study's maximum sample size."""
+    """Return summary lines that compare the required and available number of answers.
+
+    The required number is the sample size needed to reach the target confidence interval width.
+    """
     from dlvr_plugin.survey.preference import answers_needed, widest_half
 
     def describe(count: int) -> str:

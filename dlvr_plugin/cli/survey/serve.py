@@ -30,7 +30,7 @@ def add_parser(commands: Any) -> None:
     parser.add_argument(
         '--proxy',
         metavar='ADDRESS',
-        help='address of a trusted reverse proxy (default: none)',
+        help='IP address of a reverse proxy whose X-Forwarded headers should be trusted (default: none)',
     )
 
 

@@ -25,7 +25,7 @@ def find_sweep(text: str) -> Sweep:
 
 
 def check_case(sweep: Sweep, name: str, argument: str) -> str:
-    """Return ``name`` if the sweep has a case with that name, and raise InvalidValueError otherwise."""
+    """Return ``name`` if it is one of the sweep's configurations (cases). Otherwise, raise InvalidValueError."""
     names = [case.name for case in sweep.cases]
     if name not in names:
         raise InvalidValueError(

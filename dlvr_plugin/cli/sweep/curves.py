@@ -33,9 +33,11 @@ def add_parser(commands: Any) -> None:
     parser.add_argument(
         '--totals',
         action='store_true',
-        help='plot the total loss of the generator and of the loss network T instead of the individual terms',
+        help='plot the total losses of the generator and the loss network instead of the individual loss terms',
     )
-    parser.add_argument('--cases', nargs='+', metavar='CASE', help='cases to plot (default: all)')
+    parser.add_argument(
+        '--cases', nargs='+', metavar='CASE', help='sweep configurations (cases) to plot (default: all)'
+    )
     add_smooth(parser)
     parser.add_argument('--x', metavar='METRIC', help='metric on the x-axis of the tradeoff plot (default: psnr)')
     parser.add_argument(
@@ -79,7 +81,10 @@ def _draw_losses(args: argparse.Namespace, sweep: 'Sweep', cases: 'list[Case]') 
 
 
 def _draw_checkpoints(args: argparse.Namespace, sweep: 'Sweep', cases: 'list[Case]') -> 'dict[str, Figure]':
-    """Return the tradeoff figure keyed by its file name, or an empty dict if it cannot be plotted."""
+    """Plot the perception-distortion tradeoff of the evaluated checkpoints.
+
+    Return a dict that maps the file name to the figure, or an empty dict if the required metrics are unavailable.
+    """
     from dlvr_plugin.report.curve_figures import draw_tradeoff
     from dlvr_plugin.report.tradeoff import second_metrics
     from dlvr_plugin.sweep.curves import points_of, read_checkpoints

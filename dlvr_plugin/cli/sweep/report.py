@@ -1,4 +1,4 @@
-"""``dlvr sweep report``: create an HTML report that compares the cases of a sweep."""
+"""``dlvr sweep report``: create an HTML report that compares the configurations of a sweep."""
 
 import argparse
 from pathlib import Path
@@ -12,7 +12,7 @@ def add_parser(commands: Any) -> None:
     """Register the ``dlvr sweep report`` subcommand."""
     parser = commands.add_parser(
         'report',
-        help='create an HTML report that compares the cases',
+        help='create an HTML report that compares the configurations of a sweep',
         description='Create the same HTML report as dlvr report, with each case of the sweep shown as a method. The '
         'report uses the runs of a single seed.',
     )

@@ -26,9 +26,16 @@ def add_parser(commands: Any) -> None:
         'the same command again to resume. Finished work is not repeated. If a run fails, the other runs continue '
         'and the exit code is 1.',
     )
-    parser.add_argument('file', type=input_path, metavar='FILE', help='sweep file (.yml), see docs/sweeps.md')
+    parser.add_argument(
+        'file', type=input_path, metavar='FILE', help='YAML file that defines the sweep (see docs/sweeps.md)'
+    )
     parser.add_argument('--dry-run', action='store_true', help='validate the sweep and list its runs without training')
-    parser.add_argument('--only', nargs='+', metavar='CASE', help='run only these cases and the runs they depend on')
+    parser.add_argument(
+        '--only',
+        nargs='+',
+        metavar='CASE',
+        help='run only these sweep configurations (cases) and their prerequisite runs',
+    )
     parser.add_argument(
         '--reuse',
         nargs='+',
@@ -50,7 +57,9 @@ def add_parser(commands: Any) -> None:
     )
     cluster = parser.add_argument_group('cluster options', 'These options require the submitit package.')
     cluster.add_argument(
-        '--cluster', choices=['local', 'slurm'], help='submit each run as a job that resumes after preemption'
+        '--cluster',
+        choices=['local', 'slurm'],
+        help='use submitit to run each training run as a local or SLURM job that resumes after preemption',
     )
     cluster.add_argument(
         '--slurm',
@@ -102,7 +111,7 @@ def run(args: argparse.Namespace) -> int:
         _show_plan(join_recorded(plan.sweep), chosen, others)
         return 0
     folder = plan.sweep.folder
-    with FolderLock(lock_inside(folder), folder, 'Wait for it to finish, or stop it.'):
+    with FolderLock(lock_inside(folder), folder, 'Wait for the running sweep to finish, or stop it.'):
         sweep = join_recorded(plan.sweep)
         write_sweep(sweep)
         _reuse(sweep, chosen, others)
@@ -121,7 +130,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _choose(plan: 'Plan', names: Sequence[str] | None) -> 'list[tuple[Case, Run]]':
-    """Return the runs of the named cases (all cases if None) and their prerequisites, in dependency order."""
+    """Return the runs of the selected configurations (all if None) and their prerequisites, in dependency order."""
     runs = list(plan.sweep.runs())
     if names is None:
         return runs

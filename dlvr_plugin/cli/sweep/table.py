@@ -1,4 +1,4 @@
-"""``dlvr sweep table``: compare the cases of a sweep, with confidence intervals over seeds and clips."""
+"""``dlvr sweep table``: compare the configurations of a sweep, with confidence intervals over seeds and clips."""
 
 import argparse
 import sys
@@ -14,7 +14,7 @@ def add_parser(commands: Any) -> None:
     """Register the ``dlvr sweep table`` subcommand."""
     parser = commands.add_parser(
         'table',
-        help='compare the cases in a table',
+        help='print a results table that compares the configurations of a sweep',
         description='Print a paper-style results table for a sweep. It shows the mean of each case over seeds and '
         'clips, 95% bootstrap confidence intervals, and paired differences from a reference case. If the sweep is '
         'unfinished, the table shows the runs that have been evaluated so far.',
@@ -26,15 +26,19 @@ def add_parser(commands: Any) -> None:
         default='text',
         help="output format; 'all' writes one file per format and requires --out (default: text)",
     )
-    parser.add_argument('--metrics', nargs='+', metavar='METRIC', help='metrics to show (default: all computed)')
     parser.add_argument(
-        '--reference', metavar='CASE', help='case to compare against (default: the reference in the sweep file)'
+        '--metrics', nargs='+', metavar='METRIC', help='metrics to show (default: all computed metrics)'
+    )
+    parser.add_argument(
+        '--reference',
+        metavar='CASE',
+        help='sweep configuration (case) to use as the baseline (default: the reference set in the sweep file)',
     )
     parser.add_argument(
         '--at-equal',
         metavar='METRIC',
-        help="interpolate each series of cases named NAME@NUMBER to the reference's value of this metric, and "
-        'compare the other metrics at that point',
+        help='compare methods at the same value of METRIC; configurations named NAME@NUMBER (such as Ours@1 and '
+        "Ours@3) form a curve, which is interpolated at the baseline's METRIC value",
     )
     parser.add_argument('--per-clip', action='store_true', help='also show a table for each clip')
     parser.add_argument('--out', type=Path, metavar='DIR', help='output folder for table.txt, .md, .tex or .csv')
