@@ -1,1 +1,1 @@
-"""The ``dlvr restore`` job: input discovery, planning, resumable processing and output."""
+"""Implementation of ``dlvr restore``: input discovery, job planning, resumable inference and output writing."""

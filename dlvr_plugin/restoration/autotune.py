@@ -1,4 +1,4 @@
-"""Measurements on the first frames of a video: tile size, tile overlap, speed, and the error caused by chunking."""
+"""Profiles the first frames of a video to choose tile settings and to estimate speed and chunking error."""
 
 import ctypes
 import math
@@ -33,7 +33,8 @@ def choose_tiles(
 ) -> tuple[int, int]:
     """Return the tile size (0 for no tiling) and the tile overlap.
 
-    If ``tile`` is None, the size is chosen to fit the free memory. If ``overlap`` is None, it is measured.
+    If ``tile`` is None, the size is chosen based on available memory. If ``overlap`` is None, it is determined with
+    ``measure_overlap``.
 
     Raises:
         InvalidValueError: The requested tile size is too small for the overlap.
@@ -63,7 +64,7 @@ def _first_images(engine: Engine, source: FrameSource, scan: Scan) -> list[np.nd
 
 
 def _restore(engine: Engine, images: list[np.ndarray]) -> torch.Tensor:
-    """Treat the images as one scene, and restore up to three frames from its start."""
+    """Restore up to the first three frames of ``images``, treating them as a single scene."""
     part = ScenePart(0, len(images), 0, min(3, len(images)))
     restorer = engine.restorer(images[0].shape[:2])
     return torch.cat(list(engine.restore(restorer, iter(images), part)))
@@ -103,7 +104,7 @@ def _middle(side: int, overlap: int) -> tuple[int, int]:
 
 
 def _side_that_fits(engine: Engine, source: FrameSource, scan: Scan) -> int:
-    """Return the tile size that fits in the free memory, or 0 if the whole frame fits."""
+    """Return a tile size based on available memory, or 0 if no tiling is needed."""
     height, width = scan.size
     free = _free_bytes(engine.options.device)
     if height * width <= _ALWAYS_WHOLE or free is None:
@@ -120,15 +121,18 @@ def _side_that_fits(engine: Engine, source: FrameSource, scan: Scan) -> int:
         waiting = (part.stop - part.start) * height * width * engine.scale**2 * 12
         if waiting > free:
             get_root_logger().warning(
-                f'{source.name}: one restored chunk needs {waiting / 2**30:.1f} GiB, but {free / 2**30:.1f} GiB are '
-                'free. Use a smaller --chunk.'
+                f'{source.name}: one restored chunk needs {waiting / 2**30:.1f} GiB of memory, but only '
+                f'{free / 2**30:.1f} GiB is available. Use a smaller --chunk.'
             )
         pixels = max(pixels - waiting / bytes_per_pixel, 0)
     return max(int(math.sqrt(pixels)) // ALIGNMENT * ALIGNMENT, 2 * _LARGEST_OVERLAP + 4 * ALIGNMENT)
 
 
 def _largest_part(engine: Engine, scan: Scan) -> ScenePart:
-    """Return frames whose restoration reaches the peak memory of the job: the largest chunk, or three frames."""
+    """Return the frame range to use for measuring peak memory.
+
+    This is the largest chunk for whole-clip networks, and the first three frames of the longest scene for all others.
+    """
     begin, end = max(pairwise(scan.scenes), key=lambda scene: scene[1] - scene[0])
     if engine.way != 'chunks':
         return ScenePart(begin, end, begin, min(begin + 3, end))
@@ -138,14 +142,14 @@ def _largest_part(engine: Engine, scan: Scan) -> ScenePart:
 
 
 def _restore_repeated(engine: Engine, image: np.ndarray, part: ScenePart) -> None:
-    """Restore a part whose frames are all the same image. Time and memory do not depend on the content."""
+    """Run inference on copies of a single image for profiling. Time and memory use do not depend on the content."""
     restorer = engine.restorer(image.shape[:2])
     with suppress(NonFiniteOutputError):  # the job reports it with the number of a real frame
         deque(engine.restore(restorer, repeat(image, len(restorer.needed(part))), part), maxlen=0)
 
 
 def _bytes_per_pixel(engine: Engine, crop: np.ndarray, part: ScenePart) -> float | None:
-    """Return the peak memory per input pixel while a part is restored, or None if the system does not report it."""
+    """Return the peak inference memory in bytes per input pixel, or None if it cannot be measured on this system."""
     is_gpu = torch.device(engine.options.device).type == 'cuda'
     if is_gpu:
         before = torch.cuda.memory_allocated(engine.options.device)
@@ -191,10 +195,10 @@ def _trim() -> None:
 
 
 def measure_seconds(engine: Engine, source: FrameSource, plan: Scan) -> float:
-    """Estimate the seconds that the network takes per frame.
+    """Estimate the inference time per frame, in seconds.
 
-    A CPU is timed on a crop, because its time grows with the area. A GPU is timed on whole frames, in the tiles of the
-    engine, because kernel launches dominate the time of a crop.
+    On a CPU, a small crop is timed and the result is scaled by the frame area. On a GPU, full frames are timed with the
+    engine's tile settings, because kernel launch overhead would dominate on a small crop.
     """
     device = torch.device(engine.options.device)
     is_gpu = device.type == 'cuda'

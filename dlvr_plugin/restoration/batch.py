@@ -1,4 +1,4 @@
-"""Runs ``dlvr restore``: loads the model, finds the inputs, and restores those that are not finished."""
+"""Runs ``dlvr restore``: loads the model, finds the inputs, and restores each input that is not already done."""
 
 import errno
 import sys
@@ -36,7 +36,7 @@ from dlvr_plugin.weights.blend import blend
 
 @dataclass(frozen=True, kw_only=True)
 class RestoreRequest:
-    """The arguments of ``dlvr restore``, parsed and checked."""
+    """The parsed and validated arguments of ``dlvr restore``."""
 
     inputs: Sequence[str]  # paths or glob patterns
     reading: Mapping[str, Any]  # keyword arguments of ``find_sources``
@@ -97,7 +97,11 @@ def restore(request: RestoreRequest) -> int:
 
 @contextmanager
 def _loaded(request: RestoreRequest) -> Iterator[tuple[LoadedModel, RestoreOptions]]:
-    """Yield the model and the options to run it with. With ``blend``, the strength is applied to the weights."""
+    """Load the requested model, and yield it with its restoration options.
+
+    With ``--blend``, the two checkpoints are interpolated using ``--strength`` as the weight, and the strength in the
+    yielded options is reset to 1.
+    """
     options = request.options
     model = load_model(find_model(request.model), option_file=request.option_file, imports=request.imports)
     if request.blend is None:
@@ -118,7 +122,10 @@ def _make_jobs(
     *,
     is_one: bool,
 ) -> list[VideoRestoration]:
-    """Return a job per source. ``is_one`` means that the request names one video, not a folder or a pattern."""
+    """Create one restoration job per input.
+
+    ``is_one`` is True if the user passed a single video rather than a folder of videos or a glob pattern.
+    """
     spec, out, without = model.generator.spec, request.out, request.without
     factor = options.outscale or (spec.scale if spec is not None else None) or 1
     if out is not None and out.name not in ('', '..') and len(sources) == 1:
@@ -151,7 +158,7 @@ def _run_job(job: VideoRestoration, model: LoadedModel, earlier: Path | None, re
 
 @contextmanager
 def _explaining_failures(job: VideoRestoration, request: RestoreRequest) -> Iterator[None]:
-    """Add advice about helpful flags to non-finite output, out-of-memory and permission errors."""
+    """Re-raise non-finite output, out-of-memory and permission errors with a hint about which flags to try."""
     try:
         with _suggesting_another_folder():
             yield
@@ -172,14 +179,14 @@ def _explaining_failures(job: VideoRestoration, request: RestoreRequest) -> Iter
         if not is_out_of_memory(error):
             raise
         raise InvalidValueError(
-            f'{job.source.path}: out of memory. Close other programs and run the same command again to resume. Or '
-            'start over with --force and a smaller --tile (or, for whole-clip models, a smaller --chunk).'
+            f'{job.source.path}: out of memory. Close other programs and run the same command again to resume, or '
+            'start over with --force and a smaller --tile (or a smaller --chunk for whole-clip models).'
         ) from error
 
 
 @contextmanager
 def _suggesting_another_folder() -> Iterator[None]:
-    """Add the advice to use ``-o`` to the error of a folder that is not writable."""
+    """Re-raise errors caused by an unwritable output folder with a hint to choose another folder with ``-o``."""
     try:
         yield
     except OSError as error:
@@ -191,7 +198,8 @@ def _suggesting_another_folder() -> Iterator[None]:
 def without_results(jobs: Sequence[VideoRestoration], model: LoadedModel) -> list[VideoRestoration]:
     """Exclude inputs that are themselves restored outputs, such as ``holiday_x4.mp4`` next to ``holiday.mp4``.
 
-    If all inputs are outputs that were made with other options, they are treated as a first pass and restored again.
+    If every input is an output that was produced with different options, the user is assumed to want a second
+    restoration pass, and the inputs are kept.
 
     Raises:
         DataError: All inputs were excluded.
@@ -223,11 +231,11 @@ def without_finished(
     on_problem: Callable[[DataError], None],
     earlier: Path | None = None,
 ) -> list[VideoRestoration]:
-    """Exclude and report the jobs whose outputs are already complete.
+    """Filter out and report the jobs whose outputs are already complete.
 
     A job whose output would overwrite another file is also excluded, and its error is passed to ``on_problem``.
-    ``earlier`` is the checkpoint that the model name used to refer to. Its outputs count as complete unless the job
-    has ``replaces`` set.
+    ``earlier`` is the checkpoint that the bundled model's name referred to in an older version. Outputs of that
+    checkpoint also count as complete, unless ``job.replaces`` is True.
     """
     inputs, left, taken = {job.source.path.resolve() for job in jobs}, [], dict[Path, Path]()
     for job in jobs:
@@ -251,7 +259,7 @@ def without_finished(
                 DataError(
                     f'{found[0]} already exists and does not match the current options or the contents of {source}, '
                     'so this input is skipped. Choose a different path with -o'
-                    + (', or overwrite the output with --force.' if replaceable else ', or move the existing output.')
+                    + (', or overwrite the output with --force.' if replaceable else ', or move or rename it.')
                 )
             )
         taken.setdefault(first, source)
@@ -272,11 +280,14 @@ def _mark_of(job: VideoRestoration, model: LoadedModel) -> Mark:
 
 
 def _why_done(job: VideoRestoration, model: LoadedModel) -> str:
-    """Return a message that explains why a job counts as finished, or an empty string if it does not."""
+    """Return the reason for skipping a job whose output is already complete, or an empty string if it is not."""
     results = [target for target in job.targets if target is not None]
     marks = {read_mark(result) for result in results}
     if marks == {_mark_of(job, model)}:
         return 'already done.'
     if marks == {None} and not job.replaces and all(looks_restored(result, job, model) for result in results):
-        return 'skipped, because its size and length match the output of an older version. Move it to restore again.'
+        return (
+            'skipped, because its frame size and frame count suggest that an older version of dlvr already restored '
+            'it. Move or rename it to restore the input again.'
+        )
     return ''

@@ -1,4 +1,4 @@
-"""Finds the videos, folders of frames and LMDB clips that paths and glob patterns refer to."""
+"""Resolves input paths and glob patterns to videos, frame folders and LMDB clips."""
 
 import glob
 import re
@@ -46,7 +46,8 @@ class _Folder(NamedTuple):
 def look_into(folder: Path) -> Contents:
     """Find the videos and frame folders to restore in a folder and its subfolders.
 
-    Images count as frames if there is no video next to them, or if at least 24 of them are numbered without gaps.
+    Images are treated as video frames if their folder contains no videos, or if at least 24 of them are numbered
+    consecutively.
     """
     top, *below = _walk(folder)
     has_videos = any(each.videos for each in (top, *below))
@@ -146,7 +147,7 @@ def find_sources(
     field_order: FieldOrder | None = None,
     on_problem: Callable[[DataError], None] | None = None,
 ) -> list[FrameSource]:
-    """Return the sources to restore, in order, and log the files that were skipped in folders and patterns.
+    """Resolve input paths and patterns to an ordered list of frame sources, and log any skipped files.
 
     Args:
         words: Paths or glob patterns.
@@ -180,7 +181,10 @@ def find_sources(
 
 
 def _expand(words: Sequence[str]) -> list[Path]:
-    """Expand glob patterns. If several files match and not all are images, keep only videos and folders."""
+    """Expand glob patterns into paths.
+
+    If there are multiple matches and they are not all images, only videos and folders are kept.
+    """
     paths: list[Path] = []
     for word in words:
         matches = [word] if Path(word).exists() else sorted(glob.glob(word, recursive=True), key=by_number)

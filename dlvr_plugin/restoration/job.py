@@ -1,4 +1,4 @@
-"""The description of a restoration job: its input, its outputs, and the parameters that its result depends on."""
+"""Defines a restoration job: its input, its outputs, and the parameters that affect the result."""
 
 import hashlib
 import json
@@ -72,10 +72,10 @@ def parameters_of(job: VideoRestoration, model: LoadedModel) -> dict[str, Any]:
 def result_size(
     given: tuple[int, ...], engine: Engine, options: RestoreOptions, encoded: FrameSource | None = None
 ) -> tuple[int, int]:
-    """Return the size (H, W) of a result for an input size.
+    """Return the output size (H, W) for a given input size.
 
-    ``encoded`` is the source if the result is a video. A size that needs resampling anyway is then rounded to what the
-    video's chroma subsampling requires.
+    When writing a video, pass the frame source as ``encoded``. If ``outscale`` requires resizing, the size is then
+    rounded to a multiple that is compatible with the video's chroma subsampling.
     """
     height, width = given
     if options.outscale in (None, engine.scale):

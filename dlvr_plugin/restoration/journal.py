@@ -1,4 +1,4 @@
-"""The saved progress of a restoration job: a folder next to the output, with the plan and finished segments."""
+"""Saves the progress of a restoration job in a folder next to the output, so that the job can be resumed."""
 
 import hashlib
 import io
@@ -47,7 +47,7 @@ _VALUES_NOT_SHOWN = ('model', 'network', 'input', 'video', 'start', 'end')  # ha
 
 @dataclass(frozen=True)
 class Plan(Scan):
-    """The segments and tiling of a restoration job. The same command always produces the same plan."""
+    """Describes how a job splits a video into segments and tiles. The same command always produces the same plan."""
 
     parameters: Mapping[str, Any]  # the result of ``parameters_of``
     segments: list[Segment]  # the units in which frames are restored and saved
@@ -98,11 +98,11 @@ class RestoreJournal:
             self._link = source.with_name(f'.{result.name}.{place}{ENDING}')
 
     def exists(self) -> bool:
-        """Return True if the job has been started, which means that its plan is saved."""
+        """Return True if the job has been started, that is, if ``plan.json`` exists."""
         return (self.folder / PLAN).exists()
 
     def read_plan(self) -> Plan:
-        """Load the plan. Raise DataError if it is corrupt or has an unsupported format version."""
+        """Load the job's ``plan.json``. Raise DataError if it is corrupt or has an unsupported format version."""
         path = self.folder / PLAN
         content = read_json(path)
         try:
@@ -117,7 +117,7 @@ class RestoreJournal:
             ) from error
 
     def write_plan(self, plan: Plan) -> None:
-        """Save the plan, which marks the job as started."""
+        """Save the job's parameters, segments and tile settings to ``plan.json``, which marks the job as started."""
         make_folder(self.folder)
         write_atomic(self.folder / PLAN, json.dumps({'format': _FORMAT, **asdict(plan)}).encode())
         if self._link is not None:
@@ -147,17 +147,17 @@ class RestoreJournal:
         write_atomic(self.folder / f'{segment.number:06d}.done', b'')
 
     def state_after(self, number: int) -> Path:
-        """Return the path of the hidden state that a segment passes to the next segment."""
+        """Return the path of the file that stores the recurrent hidden state at the end of segment ``number``."""
         return self.folder / f'{number:06d}.state'
 
     def lock(self, chain: int) -> FolderLock:
-        """Return a context manager that locks a chain of segments against other processes."""
+        """Return an inter-process lock for a chain of segments (consecutive segments that share a hidden state)."""
         return FolderLock(
             self.folder / f'{chain:06d}.lock', self.folder, 'Wait for it to finish, or split the job with --share.'
         )
 
     def write_scan(self, parameters: Mapping[str, Any], part: PartOfScan) -> None:
-        """Save the progress of scanning a long video, before the plan exists."""
+        """Save scan progress for a long video, so that an interrupted scan can resume."""
         write_atomic(self.folder / _SCAN, json.dumps({'parameters': parameters, **asdict(part)}).encode())
 
     def read_scan(self, parameters: Mapping[str, Any]) -> PartOfScan | None:
@@ -172,7 +172,10 @@ class RestoreJournal:
             return None
 
     def begin_finishing(self) -> None:
-        """Record that the outputs are assembled. From now on, a missing work file has been moved into place."""
+        """Record that the outputs are complete and are about to be moved to their final paths.
+
+        If the job is resumed after this point, a missing temporary file is assumed to have been moved already.
+        """
         (self.folder / _FINISHING).touch()
 
     def is_finishing(self) -> bool:
@@ -186,7 +189,7 @@ class RestoreJournal:
             remove_own(self._link, Path.is_symlink)
 
     def clear(self) -> None:
-        """Discard the saved progress, but not the locks, which are held."""
+        """Delete the saved progress, except for the lock files, which are still in use."""
         for path in self.folder.iterdir():
             if path.suffix != '.lock':
                 remove_own(path, self._is_work_file)
@@ -197,7 +200,10 @@ class RestoreJournal:
 
 
 def differing(known: Mapping[str, Any], wanted: Mapping[str, Any]) -> list[str]:
-    """Return the names of the parameters that differ. Output paths are compared only by whether they are set."""
+    """Return the names of the job parameters whose values differ between ``known`` and ``wanted``.
+
+    For output paths, only their presence is compared, so that a job can be resumed with a different output path.
+    """
     return [
         name
         for name in {**wanted, **known}
@@ -210,7 +216,10 @@ def differing(known: Mapping[str, Any], wanted: Mapping[str, Any]) -> list[str]:
 
 
 def take_over(journal: RestoreJournal, source: Path, parameters: Mapping[str, Any]) -> None:
-    """Find an idle, unfinished job with the same parameters, and move its saved progress into ``journal``."""
+    """Move the progress of a matching interrupted job into ``journal``, to resume it under a new output path.
+
+    The interrupted job must have the same parameters and must not be in use by another process.
+    """
     for found, known in find_work(journal, source):
         place = found.resolve()
         if place == journal.folder.resolve() or differing(known, parameters):
@@ -223,7 +232,10 @@ def take_over(journal: RestoreJournal, source: Path, parameters: Mapping[str, An
 
 
 def find_work(journal: RestoreJournal, source: Path) -> Iterator[tuple[Path, Mapping[str, Any]]]:
-    """Yield the progress folders (or symlinks to them) next to the source and the output, with their parameters."""
+    """Yield the progress folder and the parameters of each unfinished job found next to the input or the output.
+
+    The yielded path may be a symlink to the progress folder.
+    """
     for folder in dict.fromkeys((source.absolute().parent, journal.folder.absolute().parent)):
         for found in sorted(folder.glob(f'.*{ENDING}')):
             if not found.resolve().name.endswith(ENDING):  # a symlink to an unrelated folder
@@ -252,7 +264,10 @@ def _is_idle(folder: Path) -> bool:
 
 
 def _move(folder: Path, new: Path) -> None:
-    """Move saved progress, possibly across disks. The plan is moved last, so that an interrupted move can resume."""
+    """Move a progress folder, possibly to another file system.
+
+    ``plan.json`` is moved last, so that an interrupted move can be resumed.
+    """
     files = [path for path in folder.rglob('*') if path.is_file() and path.suffix != '.lock']
     for path in sorted(files, key=lambda path: path.name == PLAN):
         target = new / path.relative_to(folder)

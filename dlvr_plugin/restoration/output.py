@@ -44,7 +44,7 @@ _FRAMES = 'frames'
 
 @dataclass(frozen=True, kw_only=True)
 class VideoOptions:
-    """Video encoding options. None selects a value that suits the source (see ``choose_encoding``)."""
+    """Video encoding options. Fields left as None are chosen based on the source (see ``choose_encoding``)."""
 
     codec: VideoCodec | None = None
     quality: Quality | None = None  # the constant rate factor (CRF), or 'lossless'
@@ -110,7 +110,9 @@ class VideoSegments:
 
 
 def choose_container(source: FrameSource, base: Path, *, options: VideoOptions, without: Collection[Kind] = ()) -> Path:
-    """Append the extension of the first container that can store all source streams unchanged to ``base``.
+    """Choose an output container, and return ``base`` with the corresponding file extension appended.
+
+    The first container that can store all source streams unchanged is preferred.
 
     If there is no such container, choose the one that requires the fewest changes. Data streams, such as camera
     telemetry, are never a reason to switch from the source's container.
@@ -142,7 +144,7 @@ def choose_container(source: FrameSource, base: Path, *, options: VideoOptions, 
 
 
 def size_multiples(source: FrameSource, options: VideoOptions) -> tuple[int, int]:
-    """Return what the height and width must be multiples of for the preferred pixel format."""
+    """Return the factors that the output height and width must be divisible by, due to chroma subsampling."""
     chroma = chroma_of_encoding(_encoding(source.info or _info_of_frames(source), _ANY_SIZE, options))
     return 2 if chroma == 0 else 1, 2 if chroma < 2 else 1
 
@@ -185,7 +187,7 @@ class Targets(NamedTuple):
 
     @property
     def first(self) -> Path:
-        """The primary output path, next to which progress is saved."""
+        """The primary output path. The job's progress folder is created next to it."""
         found = self.video or self.frames
         assert found is not None
         return found
@@ -213,7 +215,7 @@ class Results:
         self._mark = str(mark_of(plan.parameters, video.without if video is not None else ()))
 
     def write(self, segment: Segment, index: int, image: np.ndarray) -> None:
-        """Write an RGB frame (H, W, 3) whose bit depth is ``bits``."""
+        """Write a restored RGB frame (H, W, 3) to all outputs. Its bit depth must match ``self.bits``."""
         profile = self.source.color_profile(self.plan.times[index])
         if self._video is not None:
             times = self.plan.times[index], self._duration(index)
@@ -300,7 +302,10 @@ class Results:
 
 
 def _move_into_place(here: Path, target: Path) -> None:
-    """Rename a finished result. Frames are moved individually if their folder exists, to preserve its other files."""
+    """Move a finished output to its final path.
+
+    If the target folder already exists, frames are moved one by one so that other files in the folder are preserved.
+    """
     if not (here.is_dir() and target.is_dir()):
         here.replace(target)
         return

@@ -1,4 +1,4 @@
-"""Decides which existing files a restoration may replace: its own earlier results, and nothing else."""
+"""Safety checks that prevent ``dlvr restore`` from overwriting any file other than its own earlier outputs."""
 
 import os
 from collections import Counter
@@ -14,12 +14,15 @@ from dlvr_plugin.restoration.sources import FrameSource
 
 
 def is_result(path: Path) -> bool:
-    """Return True for a video or an image that ``dlvr restore`` wrote."""
+    """Return True if a video or image was written by ``dlvr restore``."""
     return is_plain_file(path) and read_mark(path) is not None
 
 
 def earlier_frames(folder: Path, source: FrameSource) -> list[Path]:
-    """Return the restored frames in a folder. Results of single images, which share no mark, are not frames."""
+    """Return the frames in a folder that were written by an earlier ``dlvr restore`` run.
+
+    Individually restored images are excluded. Unlike the frames of a video, they do not share a provenance tag.
+    """
     marks = {path: read_mark(path) for path in sorted(folder.glob('*.png')) if is_plain_file(path)}
     counts = Counter(marks.values())
     return [path for path, mark in marks.items() if mark and (counts[mark] > 1 or source.has_frame_name(path.stem))]
@@ -58,7 +61,7 @@ def check_targets(
 
 
 def _check_frame_folder(folder: Path, source: FrameSource) -> None:
-    """Check that no output frame would overwrite an unrelated file, or a file that the input links to."""
+    """Check that no output frame would overwrite an unrelated file or the target of an input symlink."""
     if not folder.is_dir():
         if os.path.lexists(folder):
             raise foreign_file_error(folder)

@@ -68,7 +68,7 @@ class OutputPaths:
 
     def _check_suffix(self, suffix: str) -> None:
         if not self.is_one and suffix in VIDEO_SUFFIXES:
-            raise InvalidValueError(f'With multiple inputs, -o must be a folder, got the video name {self.out}.')
+            raise InvalidValueError(f'With multiple inputs, -o must be a folder, got the video file {self.out}.')
         if suffix in (*VIDEO_SUFFIXES, *IMAGE_SUFFIXES, *_OTHER_FILES) and suffix not in WRITABLE:
             raise InvalidValueError(
                 f'{self.out}: this output format is not supported. Use one of {", ".join(WRITABLE)} for a video, or '
@@ -76,7 +76,7 @@ class OutputPaths:
             )
 
     def _is_frame_folder(self, folder: Path, source: FrameSource) -> bool:
-        """Return True if the frames go directly into an existing folder, instead of a result with a default name."""
+        """Return True if frames should be written directly to the existing ``-o`` folder, not under a default name."""
         if folder.name in ('', '..') or self.write == 'video':
             return False
         video = self.name_video(source, folder) if self.write == 'both' else None

@@ -36,9 +36,10 @@ _MIN_OPENVINO_PIXELS = 10**6  # total pixels above which OpenVINO's speedup outw
 
 
 def restore_video(job: VideoRestoration, model: LoadedModel, *, devices: Sequence[str], share: tuple[int, int]) -> str:
-    """Restore a video or resume its job, with one process per device, and return a summary for the user.
+    """Restore a video or resume an interrupted job, using one process per device, and return a summary message.
 
-    ``share`` splits the job across several commands. It is the zero-based index of this part and the number of parts.
+    ``share`` is ``(index, count)``. It splits the job across ``count`` separate commands, and ``index`` is the
+    zero-based index of this command.
 
     Raises:
         UserError: The input, the model or an option is invalid.
@@ -89,7 +90,7 @@ def _run(
     devices: Sequence[str],
     share: tuple[int, int],
 ) -> None:
-    """Restore the unfinished segments. After an out-of-memory error, retry with smaller tiles if ``tile`` is auto."""
+    """Restore the unfinished segments. If out of memory, retry with smaller tiles unless the user set a tile size."""
     runtime = job.options.engine.runtime
     if runtime == 'auto' and results.plan.num_frames * math.prod(results.plan.size) < _MIN_OPENVINO_PIXELS:
         runtime = 'torch'
@@ -143,8 +144,9 @@ def _video(job: VideoRestoration, size: tuple[int, int]) -> VideoSegments | None
         get_root_logger().warning(f'{job.targets.video}: {_describe_changes(video.changes)}'.rstrip())
     if video.has_widened_chroma:
         get_root_logger().warning(
-            f'{job.targets.video}: the odd size {size[1]}x{size[0]} requires {video.pixel_format}, which many players '
-            'do not support. An even --outscale, such as --outscale 2, gives 4:2:0.'
+            f'{job.targets.video}: the frame size {size[1]}x{size[0]} has an odd dimension and requires the pixel '
+            f'format {video.pixel_format}, which many players do not support. Use an even --outscale, such as '
+            '--outscale 2, to allow 4:2:0 chroma subsampling.'
         )
     return video
 
@@ -154,7 +156,10 @@ def _describe_changes(changes: Sequence[str]) -> str:
 
 
 def _finish(job: VideoRestoration, plan: Plan, journal: RestoreJournal, results: Results) -> int:
-    """Return the number of unfinished segments. If there are none, exactly one process assembles the output."""
+    """Assemble the final output if all segments are done, and return the number of unfinished segments.
+
+    A lock ensures that only one process assembles the output.
+    """
     while True:
         try:
             with FolderLock(lock_beside(journal.folder), journal.folder):  # an open file inside blocks removal on NFS
@@ -169,7 +174,10 @@ def _finish(job: VideoRestoration, plan: Plan, journal: RestoreJournal, results:
 
 
 def _plan(job: VideoRestoration, model: LoadedModel, engine: Engine, journal: RestoreJournal) -> Plan:
-    """Load the plan of an unfinished job, or create a new plan. A lock ensures that only one process creates it."""
+    """Load the segment and tile layout (``Plan``) of an interrupted job, or compute it for a new job.
+
+    A lock ensures that only one process computes it.
+    """
     parameters = parameters_of(job, model)
     while True:
         try:
@@ -187,7 +195,7 @@ def _plan(job: VideoRestoration, model: LoadedModel, engine: Engine, journal: Re
 
 
 def _known_plan(job: VideoRestoration, journal: RestoreJournal, parameters: dict[str, Any]) -> Plan | None:
-    """Return the saved plan to resume from, or None if there is no plan or ``--force`` discards it."""
+    """Return the saved ``Plan`` of an interrupted job, or None if there is none or ``--force`` discards it."""
     if not journal.exists():
         return None
     try:

@@ -145,7 +145,10 @@ def _with_tiles(engine: Engine, source: FrameSource, shown: _Shown, options: Res
 def _begin(
     detail: Path, source: FrameSource, engine: Engine, shown: _Shown, options: RestoreOptions, num_frames: int
 ) -> bool:
-    """Log a time estimate for the whole video. If frames are slow, write a center crop first and return True."""
+    """Log the estimated time to restore the whole video, and write a quick cropped preview if inference is slow.
+
+    Return True if the cropped preview was written.
+    """
     size = shown.scan.size
     seconds = measure_seconds(engine, source, shown.scan)
     wait = seconds * (shown.number + 1 if engine.way == 'steps' else 1)  # the hidden state needs the earlier frames
@@ -154,8 +157,8 @@ def _begin(
         pair = _before_and_after(engine, source, shown.middle(_DETAIL_SIDE), options)
         write_png(detail, _side_by_side(*pair), profile=source.color_profile(shown.frame.pts))
         get_root_logger().info(
-            f'{detail} shows a before/after center crop of the first frame. Full frames follow and take about '
-            f'{timedelta(seconds=math.ceil(wait))} each.'
+            f'{detail} shows a before/after center crop of the first frame. The full-size previews will take '
+            f'about {timedelta(seconds=math.ceil(wait))} each.'
         )
     if num_frames > 1:  # otherwise it is a single image, or a video of unknown length
         tell_size_and_time(
@@ -187,7 +190,10 @@ def is_preview(folder: Path) -> bool:
 
 
 def _check_folder(folder: Path, source: FrameSource) -> Proof:
-    """Check that a folder is absent or contains only a preview, and return a predicate that matches preview files."""
+    """Check that the preview folder contains no unrelated files.
+
+    Return a predicate that identifies the files of an earlier preview, which are safe to delete.
+    """
     page = folder / PAGE
     # Versions up to 0.3 did not stamp the images, but they wrote the page after them.
     written = page.stat().st_mtime if is_preview(folder) else -math.inf
@@ -222,7 +228,10 @@ def _part(source: FrameSource, options: RestoreOptions) -> tuple[int, int]:
 
 
 def _read_around(source: FrameSource, place: float, part: tuple[int, int]) -> _Shown:
-    """Read a frame and its neighbors at a relative position from 0 (the start of ``part``) to 1 (its end)."""
+    """Read a preview frame and its neighboring frames.
+
+    ``place`` is the frame's relative position within the frame range ``part``, from 0 (start) to 1 (end).
+    """
     begin, end = part
     wanted = begin + round(place * (end - begin))
     first = max(begin, wanted - _FRAMES_AROUND // 2)

@@ -1,7 +1,7 @@
-"""Marks that identify restored outputs: hashes of the input and the options, embedded in the output file.
+"""Provenance tags, which identify restored outputs by embedding hashes of the input and the options.
 
-A video stores the mark in the encoder tag of its video stream, the only field that MP4, MOV and Matroska all support.
-A PNG frame stores it in the Software field.
+Videos store the hashes in the encoder tag of the video stream, the only field that MP4, MOV and Matroska all support.
+PNG frames store them in the Software field.
 """
 
 import hashlib
@@ -21,7 +21,7 @@ _OUTPUT_KEYS = ('video_result', 'frames_result')
 
 
 class Mark(NamedTuple):
-    """The hashes of the input and the options that produced an output.
+    """A provenance tag, consisting of hashes of the input and the options that produced an output.
 
     >>> str(Mark('0123456789ab', 'ba9876543210'))
     'dlvr 0123456789ab ba9876543210'
@@ -35,7 +35,7 @@ class Mark(NamedTuple):
 
 
 def mark_of(parameters: Mapping[str, Any], without: Sequence[str] = ()) -> Mark:
-    """Return the mark for a job's parameters (see ``Plan``) and the stream types that its output omits."""
+    """Compute the provenance tag of an output from the job parameters and the excluded stream types (``without``)."""
     of_input = {name: value for name, value in parameters.items() if name in _INPUT_KEYS}
     options = {name: value for name, value in parameters.items() if name not in (*_INPUT_KEYS, *_OUTPUT_KEYS)}
     if without:
@@ -48,7 +48,7 @@ def _hash(values: Mapping[str, Any]) -> str:
 
 
 def read_mark(path: Path) -> Mark | None:
-    """Return the mark of a video, an image or a frame folder, or None if ``dlvr restore`` did not write it."""
+    """Read the provenance tag of a video, image or frame folder. Return None if it is not a restored output."""
     if path.is_dir():
         text = next((read_software(each) for each in sorted(path.glob('[!.]*.png'))), None)
     else:

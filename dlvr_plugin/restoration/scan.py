@@ -43,7 +43,7 @@ def _to_bgr(image: np.ndarray) -> np.ndarray:
 
 
 def parts_of(scenes: list[int], start: int, stop: int) -> Iterator[ScenePart]:
-    """Split the frames ``start`` to ``stop - 1`` at the scene boundaries that ``find_scenes`` returned.
+    """Split the frame range [start, stop) at the scene boundaries returned by ``find_scenes``.
 
     >>> list(parts_of([0, 4, 10], 2, 6))
     [ScenePart(scene_start=0, scene_stop=4, start=2, stop=4), ScenePart(scene_start=4, scene_stop=10, start=4, stop=6)]
@@ -98,7 +98,7 @@ class Scan:
 
 @dataclass(frozen=True)
 class PartOfScan:
-    """The progress of an unfinished scan."""
+    """The saved state of a partially completed video scan, used to resume it."""
 
     scan: Scan
     first: int  # the timestamp of the first frame of the video, in time base units
@@ -201,7 +201,7 @@ class _Scanner:
 
 
 def _is_at(position: Position, number: int, seconds: Fraction) -> bool:
-    """Return True if a frame is at or after a position."""
+    """Return True if the frame with the given index and time is at or after ``position``."""
     if position.frame is not None:
         return number >= position.frame
     assert position.seconds is not None

@@ -1,4 +1,4 @@
-"""Restores the segments of a video, and saves enough progress to resume inside a segment."""
+"""The main inference loop, which restores video segments and saves progress so that it can resume mid-segment."""
 
 import time
 from collections import deque
@@ -102,7 +102,7 @@ def restore_segments(
 
     Args:
         results: The writer for the restored frames.
-        segments: The segments to restore, as complete chains in order.
+        segments: The segments to restore, in order. Segments that share a hidden state must be passed together.
         engine: The inference engine.
         on_frame: Called once with the number of frames that are already finished, then with 1 for each new frame.
 
@@ -146,7 +146,7 @@ def restore_segments(
 
 
 def count_kept(plan: Plan, segments: Sequence[Segment], restorer: SceneRestorer, journal: RestoreJournal) -> int:
-    """Return the number of frames in the segments that are saved and do not have to be restored again."""
+    """Return the number of frames in the given segments that are already saved and can be skipped on resume."""
     kept = KeptFrames(journal)
     ends = [each.stop if journal.is_done(each) else kept.next_frame(each, restorer, plan.scenes) for each in segments]
     return sum(end - segment.start for segment, end in zip(segments, ends, strict=True))
@@ -159,7 +159,7 @@ def _parts(plan: Plan, start: int, stop: int) -> list[ScenePart]:
 def _images(
     source: FrameSource, plan: Plan, parts: Sequence[ScenePart], restorer: SceneRestorer
 ) -> Iterator[np.ndarray]:
-    """Yield the input frames for each scene part in order. Consecutive parts are read without seeking."""
+    """Yield the input frames required by each frame range, in order. Consecutive ranges are read without seeking."""
     needs = [restorer.needed(part) for part in parts]
     is_sequential = source.info is not None and not source.info.can_seek  # each new read would restart at frame 0
     frames: Iterator[TimedImage] = iter(())
@@ -207,7 +207,7 @@ class _Writer:
         self._keeps = True  # False once a frame was not saved, because later frames would be useless
 
     def write_again(self, segment: Segment, number: int, image: np.ndarray) -> None:
-        """Write a frame that was saved before the job was interrupted."""
+        """Write a cached frame from an interrupted run to the output."""
         self._results.write(segment, number, image)
         self._started = time.monotonic()
 
@@ -240,15 +240,15 @@ class _Writer:
 
 
 def with_smaller_tiles(plan: Plan, journal: RestoreJournal, *, overlap: int | None) -> Plan | None:
-    """Save and return a plan whose tiles have half the area, or return None if they cannot be smaller.
+    """Halve the tile area of a job, then save and return the updated ``Plan``.
 
-    The saved hidden states of a recurrent network belong to the old tiles. The recurrence therefore restarts at the
-    first unfinished segment, as it does after a cut.
+    Return None if the tiles are already at the minimum size. The saved hidden states of a recurrent network are only
+    valid for the old tiles, so the hidden state is reset at the first unfinished segment, as it is after a scene cut.
 
     Args:
-        plan: The current plan.
+        plan: The job's current segment and tile layout.
         journal: The saved progress of the job.
-        overlap: The overlap that the user chose, or None.
+        overlap: The tile overlap specified by the user, or None to choose it automatically.
     """
     if overlap is None:
         overlap = plan.tile_overlap if plan.tile else _DEFAULT_OVERLAP

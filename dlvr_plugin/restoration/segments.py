@@ -1,4 +1,4 @@
-"""Splits a video into segments, the units in which a job is saved, resumed and shared between workers."""
+"""Splits a video into segments, so that a job can be checkpointed, resumed and distributed across workers."""
 
 from collections.abc import Callable, Sequence
 from itertools import pairwise
@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 
 class Segment(NamedTuple):
-    """The frames ``start`` to ``stop - 1`` of a video."""
+    """A contiguous range of video frames [start, stop) that is restored and saved together."""
 
     number: int  # zero-based
     start: int
@@ -65,7 +65,10 @@ def _next_border(
 
 
 def share_of(segments: Sequence[Segment], number: int, count: int) -> list[Segment]:
-    """Return the segments for worker ``number`` of ``count``. Workers get complete chains, balanced by frame count."""
+    """Return the segments assigned to worker ``number`` out of ``count`` workers.
+
+    Segments that depend on each other's hidden state go to the same worker. The load is balanced by frame count.
+    """
     frames: dict[int, int] = {}
     for segment in segments:
         frames[segment.chain] = frames.get(segment.chain, 0) + segment.stop - segment.start

@@ -56,7 +56,7 @@ class FrameSource:
         raise NotImplementedError
 
     def log_warnings(self) -> None:
-        """Warn about properties of the input that degrade the result."""
+        """Log warnings about input properties that reduce the output quality."""
 
     def fingerprint(self) -> str:
         """Return the SHA-256 hex digest of the input data."""
@@ -67,12 +67,12 @@ class FrameSource:
         return f'{index:08d}'
 
     def has_frame_name(self, stem: str) -> bool:
-        """Return True if ``frame_name`` could return ``stem``, ignoring case as some file systems do."""
+        """Return True if ``stem`` is a possible output frame name. Case is ignored, as on some file systems."""
         return re.fullmatch('[0-9]{8}', stem) is not None
 
     @property
     def files(self) -> list[Path]:
-        """The files that are read."""
+        """The input files that this source reads from."""
         return [self.path]
 
     def upright(self, image: np.ndarray) -> np.ndarray:
@@ -124,19 +124,25 @@ class VideoSource(FrameSource):
         self._old_times = self._has_warned = False
 
     def take_old_times(self) -> bool:
-        """Compute timestamps as older versions did, to resume their jobs. Return True if this changes ``info``."""
+        """Switch to legacy timestamp computation, to resume a job started by an older version.
+
+        Return True if this changes the video metadata in ``info``.
+        """
         known, self._old_times = self.info, True
         self.info = self._probed = probe_video(self.path, old_times=True)
         return self.info != known
 
     def take_old_tone_mapping(self) -> None:
-        """Ignore the peak luminance of the file, so that a job started by version 0.3 keeps its brightness."""
+        """Ignore the file's peak luminance when tone mapping, as version 0.3 did.
+
+        This keeps the brightness consistent when resuming a job that was started with that version.
+        """
         if self._map is not None:
             self._map = ToneMapper(self._map.transfer)
 
     @cached_property
     def field_order(self) -> FieldOrder | None:
-        """The order in which all frames are deinterlaced, or None if frames are deinterlaced only when flagged."""
+        """The field order used to deinterlace every frame, or None if only flagged frames are deinterlaced."""
         if not self._deinterlace or self._given_order is not None:
             return self._given_order
         assert self.info is not None
@@ -155,10 +161,10 @@ class VideoSource(FrameSource):
         """Warn if the video has an alpha channel, or looks interlaced but is not deinterlaced."""
         assert self.info is not None
         if self.info.has_alpha:
-            get_root_logger().warning(f'{self.path} has an alpha channel, which is lost: the result is opaque.')
+            get_root_logger().warning(f'{self.path} has an alpha channel, which is discarded. The output is opaque.')
         if not self._deinterlace and find_interlacing(self.info).evidence in ('container', 'combing'):
             get_root_logger().warning(
-                f'{self.path} appears to be interlaced, and restoring it sharpens the combing. Add --deinterlace.'
+                f'{self.path} appears to be interlaced. Add --deinterlace to avoid sharpening combing artifacts.'
             )
 
     def read(self, start: int | None = None, *, nearby: bool = False) -> Iterator[TimedImage]:
@@ -240,7 +246,7 @@ class ImageSource(FrameSource):
         return cv2.cvtColor(image, cv2.COLOR_BGR2RGB)
 
     def _warn(self, loss: str) -> None:
-        """Warn once that transparency is dropped, which is the only possible loss for frames of up to 16 bits."""
+        """Warn once that transparency is discarded. No other information is lost for frames of up to 16 bits."""
         if not self._is_lossy:
             get_root_logger().warning(f'A frame of {self.path} {loss}. The result is opaque.')
         self._is_lossy = True
@@ -255,7 +261,7 @@ class ImageSource(FrameSource):
 
     @property
     def files(self) -> list[Path]:
-        """The image files, or the LMDB."""
+        """The paths of the image files or the LMDB dataset that this source reads from."""
         return self._files or [self.path]
 
     def color_profile(self, pts: int) -> bytes | None:

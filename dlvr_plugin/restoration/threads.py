@@ -31,7 +31,9 @@ def made_ahead(items: Iterator[_Item], size: int) -> Iterator[Iterator[_Item]]:
 
 @contextmanager
 def done_behind(size: int) -> Iterator[Callable[..., None]]:
-    """Run calls in order in a background thread, with up to ``size`` calls queued.
+    """Run queued function calls sequentially in a background thread, and wait for them to finish on exit.
+
+    At most ``size`` calls can be queued at a time.
 
     On exit, wait for all calls. If the caller raises an exception, the queued calls still run, so that finished work
     is saved. After Ctrl-C, they are canceled.

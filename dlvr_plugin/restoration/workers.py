@@ -29,7 +29,7 @@ def work_in_processes(
     share: tuple[int, int],
     on_frame: Callable[[int], None],
 ) -> None:
-    """Restore this command's share of the segments, with one process per device.
+    """Restore the segments assigned to this command in parallel, using one worker process per device.
 
     Errors that ``restore_segments`` raises in a worker are re-raised in the calling process.
 
@@ -83,7 +83,7 @@ def work_in_processes(
 def _work(
     results: Results, options: EngineOptions, model: LoadedModel, device: str, share: tuple[int, int], messages: Any
 ) -> None:
-    """Restore a share of the segments in a worker process, and send progress and errors to the parent."""
+    """Restore the segments assigned to one worker process, and report progress and errors to the parent process."""
     ignore_stop_signals()
     end_with_parent()
     try:

@@ -21,7 +21,7 @@ def test_small_receptive_field_gets_the_minimum_overlap(size):
     assert difference < 0.01
 
 
-def test_difference_of_chunks_measures_the_missing_context():
+def test_chunking_error_reflects_missing_temporal_context():
     def running_sum(clip):  # each frame affects all later frames
         return clip.cumsum(dim=1)
 

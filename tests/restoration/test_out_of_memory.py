@@ -43,7 +43,7 @@ def restore(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize('name', ['SRVGGNetCompact', 'RRN'])
-def test_job_continues_with_smaller_tiles(restore, monkeypatch, name):
+def test_job_retries_with_smaller_tiles_after_oom(restore, monkeypatch, name):
     assert restore(name, '-o whole --segment 2') == 0
     assert restore(name, '-o rest --start 2') == 0
     widths = limit_memory(monkeypatch, width=100, after=3)
@@ -54,7 +54,7 @@ def test_job_continues_with_smaller_tiles(restore, monkeypatch, name):
 
 
 @pytest.mark.parametrize('words', ['', '--tile 0', '--share 1/2', '--preview 1 --engine torch'])
-def test_out_of_memory_names_the_flags_if_no_retry_helps(restore, monkeypatch, host_log, words):
+def test_oom_error_suggests_flags_when_all_retries_fail(restore, monkeypatch, host_log, words):
     limit_memory(monkeypatch, width=100 if words else 1)
     assert restore('SRVGGNetCompact', f'-o out {words}') == 1
     assert '--tile' in host_log[-1]
@@ -72,7 +72,7 @@ def test_memory_probe_uses_the_longest_chunk(tmp_path, monkeypatch):
     assert max(lengths) == 30 + 2 * 10
 
 
-def test_previous_chunk_is_released_before_the_next_one():
+def test_previous_chunk_is_freed_before_the_next_chunk_runs():
     results = []
 
     def run(clip):
@@ -86,7 +86,7 @@ def test_previous_chunk_is_released_before_the_next_one():
     assert (len(restored), len(results)) == (6, 3)
 
 
-def test_gpu_is_timed_on_whole_frames_until_its_work_is_done(tmp_path, monkeypatch):
+def test_gpu_timing_uses_full_frames_and_synchronizes(tmp_path, monkeypatch):
     """Kernel launches return at once, and each frame takes one second of asynchronous work."""
     (source,) = find_sources([write_frames(tmp_path / 'in', moving_images(3, (200, 300)))])
     engine, clock, queued = Engine(tiny_generator('SRVGGNetCompact')), [0.0], []

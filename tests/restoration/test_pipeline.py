@@ -47,7 +47,7 @@ class Stop(BaseException):
 @pytest.mark.parametrize(
     ('name', 'seconds'), [('SRVGGNetCompact', 0.0), ('FRNet', 0.0), ('BasicVSR', 0.0), ('SRVGGNetCompact', 1e6)]
 )
-def test_frames_of_a_partial_segment_are_saved_only_if_it_is_slow(tmp_path, monkeypatch, name, seconds):
+def test_frames_are_saved_individually_only_for_slow_segments(tmp_path, monkeypatch, name, seconds):
     monkeypatch.setattr(segment_loop, '_LONG_SECONDS', seconds)
     monkeypatch.setattr(segment_loop, '_STATE_SECONDS', 0.0)
     images, scenes = moving_images(12), [0, 2, 12]
@@ -89,7 +89,7 @@ def test_frames_of_a_partial_segment_are_saved_only_if_it_is_slow(tmp_path, monk
 
 
 @pytest.mark.parametrize(('can_seek', 'starts'), [(True, [0, 11]), (False, [0])])
-def test_videos_without_an_index_are_read_once(can_seek, starts):
+def test_unseekable_video_is_decoded_only_once(can_seek, starts):
     plan, reads = Plan((1, 1), [0, 20], list(range(20)), 1, {}, [], 0, 0), []
 
     def read(start):
@@ -104,7 +104,7 @@ def test_videos_without_an_index_are_read_once(can_seek, starts):
     assert reads == starts
 
 
-def test_segment_chain_is_locked_until_its_last_frame_is_written(tmp_path):
+def test_segment_lock_is_held_until_the_last_frame_is_written(tmp_path):
     """Without the lock, another process could restore a segment that is still being written."""
     segments = plan_segments([0, 6], length=2, starts=lambda scene: scene, has_state=False)
     assert len({segment.chain for segment in segments}) == 3
