@@ -91,9 +91,9 @@ class Engine:
             self._parts = WindowParts(extract=torch.compile(parts.extract), restore=torch.compile(parts.restore))
 
     def configured(self, *, tile: int, tile_overlap: int, runtime: Runtime = 'torch') -> 'Engine':
-        """Return an engine with other tiles that shares the prepared network with this one.
+        """Return a copy of this engine with different tile settings. The copy shares the same network.
 
-        An engine that runs on PyTorch can also switch to another ``runtime``.
+        If this engine runs on PyTorch, ``runtime`` selects the inference backend of the copy.
         """
         engine = copy.copy(self)
         engine.options = replace(self.options, tile=tile, tile_overlap=tile_overlap)
@@ -126,7 +126,7 @@ class Engine:
             return None
 
     def restorer(self, size: tuple[int, int]) -> SceneRestorer:
-        """Return a scene restorer for frames of size (h, w), with tiling if they are larger than one tile."""
+        """Return the inference strategy for frames of size (h, w). Frames larger than the tile size are tiled."""
         overlap = self.options.tile_overlap
         tiles = self.tiles(size, self.options.tile, overlap)
         if not tiles:
@@ -148,7 +148,10 @@ class Engine:
         return tiles_of(size, side, overlap, alignment)
 
     def restore(self, restorer: SceneRestorer, images: Iterable[np.ndarray], part: ScenePart) -> Iterator[Tensor]:
-        """Restore part of a scene from the RGB images (h, w, 3), uint8 or uint16, that ``restorer.needed`` lists.
+        """Run the network on a range of frames within one scene.
+
+        ``images`` must contain the input frames whose indices ``restorer.needed(part)`` returns, as uint8 or uint16 RGB
+        arrays (h, w, 3).
 
         Yields:
             Restored RGB frames (1, 3, H, W) on the device, approximately in [0, 1].
@@ -206,7 +209,7 @@ class Engine:
         return self.chunks(options.chunk_frames, options.chunk_overlap, hold_on_cpu=is_tile)
 
     def chunks(self, length: int, overlap: int, *, hold_on_cpu: bool = False) -> OverlappingChunks:
-        """Return a scene restorer that processes overlapping chunks of ``length`` frames."""
+        """Return an inference strategy that processes a scene in overlapping chunks of ``length`` frames."""
         return OverlappingChunks(
             self._forward, length=length, overlap=overlap, min_frames=self.spec.min_frames, hold_on_cpu=hold_on_cpu
         )

@@ -40,7 +40,10 @@ class WindowCache:
 
 @contextmanager
 def cached_windows(model: BaseModel, spec: NetworkSpec | None) -> Iterator[None]:
-    """Temporarily run a model's generators through a ``WindowCache``, if their spec defines ``parts``."""
+    """Temporarily enable per-frame feature caching (``WindowCache``) for a model's generators.
+
+    This has no effect unless the architecture supports caching, which it declares in ``spec.parts``.
+    """
     with ExitStack() as stack:
         if spec is not None and spec.parts is not None:
             for name in ('net_g', 'net_g_ema'):

@@ -52,10 +52,11 @@ def check_kind(path: Path) -> None:
 
 
 def section_of(weights: Mapping[str, Tensor]) -> dict[str, Any] | None:
-    """Return ``network_g`` if the weights exactly match an RGB ``RRDBNet`` or ``SRVGGNetCompact``, else None.
+    """Infer the ``network_g`` options from a state dict of an RGB ``RRDBNet`` or ``SRVGGNetCompact``.
 
-    spandrel detects everything else, including variants of these two. BasicSR's classes are used for exact matches
-    because generated option files, exports and interrupted jobs refer to them. The order of the names is irrelevant.
+    Return None unless the parameter names and shapes match exactly, in any order. All other architectures, including
+    modified versions of these two, are detected by spandrel. BasicSR's classes are preferred for exact matches because
+    generated option files, exports and interrupted jobs refer to them.
     """
     try:
         section = _rrdbnet(weights) if 'conv_first.weight' in weights else _compact(weights)
@@ -133,7 +134,7 @@ def load_generator(
 
 @dataclass(frozen=True)
 class LoadedModel:
-    """A generator, together with what another process needs to load it again."""
+    """A loaded generator and the information that a worker process needs to reload it."""
 
     file: Path
     network: Mapping[str, Any] | None  # as for ``load_generator``
@@ -142,20 +143,21 @@ class LoadedModel:
 
     @cached_property
     def sha256(self) -> str:
-        """The hash of the checkpoint file, which identifies the model in saved jobs."""
+        """The SHA-256 of the checkpoint file, used to check that a job is resumed with the same model."""
         return hash_file(self.file)
 
 
 def load_model(
     path: Path, *, option_file: Path | None = None, imports: Sequence[str] = (), param_key: str | None = None
 ) -> LoadedModel:
-    """Load the checkpoint that a command names.
+    """Load a generator from a checkpoint that was specified on the command line.
 
     Args:
         path: The checkpoint.
-        option_file: A file with ``network_g``. By default, a checkpoint without metadata uses the file next to it.
+        option_file: An option file that defines ``network_g``. If None and the checkpoint has no metadata, an option
+            file next to the checkpoint is used.
         imports: User modules to import, in addition to the ``imports`` of ``option_file``.
-        param_key: As for ``load_generator``.
+        param_key: The checkpoint key of the weights to load (see ``load_generator``).
 
     Raises:
         UserError: The checkpoint or the option file cannot be used.
@@ -202,7 +204,11 @@ def _find_by_weights(weights: Mapping[str, Tensor], path: Path, description: dic
 
 
 def _build(section: Mapping[str, Any], path: Path) -> nn.Module:
-    """Build a network without loading pretrained submodules (``*_path``), whose weights are in the checkpoint."""
+    """Instantiate a network from its ``network_g`` options.
+
+    Arguments that point to pretrained submodules (``*_path``) are set to None, because the checkpoint already contains
+    those weights.
+    """
     name = section.get('type')
     arch = find_arch(name)
     if arch is None:

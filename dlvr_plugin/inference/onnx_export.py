@@ -34,7 +34,10 @@ _OWN_DOMAINS = ('', 'ai.onnx')
 
 
 class StateLayout(NamedTuple):
-    """The shape of a hidden state tensor. For an input height or width n, its size is ``ceil(n * times / divisor)``."""
+    """The shape of a hidden state tensor relative to the input frame.
+
+    For an input height or width n, the corresponding dimension of the tensor is ``ceil(n * times / divisor)``.
+    """
 
     channels: int
     times: int
@@ -84,7 +87,7 @@ class OnnxStep(nn.Module):
         return height, width
 
     def random_frames(self, size: Size) -> Tensor:
-        """Return a reproducible random input in [0, 1] for one call."""
+        """Return reproducible random frames in [0, 1] as the input for one forward pass."""
         generator = torch.Generator().manual_seed(0)
         return torch.rand(1, self.num_frame * _CHANNELS, *size, generator=generator)
 
@@ -96,11 +99,11 @@ class OnnxStep(nn.Module):
 
     @torch.no_grad()
     def first_step(self, frames: Tensor) -> tuple[Tensor, Any]:
-        """Restore the first frame of a clip with the network's own step method and a state of None."""
+        """Restore the first frame of a clip by calling the network's step method without a hidden state."""
         return getattr(self.net, str(self.spec.step))(self._unstack(frames), None)
 
     def forward(self, frames: Tensor, *state: Tensor) -> Tensor | tuple[Tensor, ...]:
-        """Map (1, num_frame * 3, h, w) to a restored frame (1, 3, H, W), plus the next state if there is one."""
+        """Map frames (1, num_frame * 3, h, w) to a restored frame (1, 3, H, W) and, if recurrent, the next state."""
         inputs = self._unstack(frames)
         if self.state_type is None:
             return self.net(inputs)
@@ -262,7 +265,9 @@ def with_metadata(graph: bytes, facts: dict[str, str]) -> bytes:
 
 
 def check_graph(step: OnnxStep, graph: bytes, sizes: list[Size]) -> float:
-    """Compare an ONNX graph with the PyTorch network at several frame sizes, over several steps if it is recurrent.
+    """Verify that an ONNX graph matches the PyTorch network at several frame sizes.
+
+    Recurrent networks are compared over several time steps.
 
     Returns:
         The maximum absolute difference between the restored frames.

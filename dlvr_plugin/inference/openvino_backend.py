@@ -13,13 +13,13 @@ from dlvr_plugin.inference.onnx_export import LARGEST_DIFFERENCE, OnnxStep, Size
 
 
 def is_installed() -> bool:
-    """Return True if OpenVINO and onnx, which PyTorch needs to export the graph, are installed. Loads neither."""
+    """Return True if openvino and onnx (needed to export the graph) are installed, without importing them."""
     return all(importlib.util.find_spec(name) is not None for name in ('openvino', 'onnx'))
 
 
 @functools.cache
 def _core() -> Any:
-    """Return OpenVINO's core, which lives as long as the process.
+    """Return the OpenVINO ``Core`` singleton, which is kept alive until the process exits.
 
     The CPU plugin installs a signal stack in the thread that loads it. If another thread frees the core, as the garbage
     collector may do, that stack is released, and the next signal (such as SIGCHLD) kills the process.
@@ -53,7 +53,11 @@ class OpenVinoNetwork:
         return self._run(frame)[0]
 
     def step(self, frames: Tensor, state: tuple[Tensor, ...] | None) -> tuple[Tensor, tuple[Tensor, ...]]:
-        """Restore a frame, or the center frame of (1, T, 3, h, w), and return the next state. None starts a scene."""
+        """Run one recurrent step, and return the restored frame and the next hidden state.
+
+        ``frames`` is a single frame, or a window (1, T, 3, h, w) whose center frame is restored. Pass ``state=None``
+        for the first frame of a scene.
+        """
         stacked = frames.flatten(1, 2) if frames.dim() == 5 else frames
         restored, *after = self._run(stacked, *(state or self._first_state(stacked)))
         return restored, tuple(after)
@@ -69,7 +73,7 @@ class OpenVinoNetwork:
         return [torch.from_numpy(results[index]) for index in range(len(results))]
 
     def _compare(self) -> None:
-        """Check that the output matches PyTorch, both at the traced size and at another size."""
+        """Check that OpenVINO's output matches PyTorch's, at both the traced frame size and a different size."""
         for size in (self._step.traced_at(), self._step.other_size()):
             difference = difference_of_graph(self._step, lambda inputs: self._request.infer(inputs).to_tuple(), size)
             if not difference <= LARGEST_DIFFERENCE:

@@ -1,4 +1,4 @@
-"""Finds the architecture and the custom classes of a checkpoint in an option file."""
+"""Reads a checkpoint's architecture and custom class imports from an option file."""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -11,9 +11,10 @@ from dlvr_plugin.options.yaml_reader import read_file
 
 
 def load_named_classes(flags: Sequence[str], file: Path | None) -> list[str]:
-    """Import the custom modules from ``--import`` and an option file's ``imports``, and return their names.
+    """Import the custom modules listed in ``--import`` and an option file's ``imports``, and return their names.
 
-    ``file`` must have been passed explicitly. An option file that is only found next to a checkpoint must not run code.
+    Only pass a ``file`` that the user specified explicitly. An option file that was discovered automatically next to a
+    checkpoint must not be allowed to execute code.
     """
     if file is None:
         load_user_classes(flags)

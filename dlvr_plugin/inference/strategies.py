@@ -1,4 +1,4 @@
-"""The ways to run a generator over a scene in constant memory: sliding windows, recurrent steps and chunks."""
+"""Constant-memory inference strategies: sliding windows, recurrent steps and overlapping chunks."""
 
 from collections import deque
 from collections.abc import Callable, Iterator
@@ -16,7 +16,7 @@ SavedState = list[Any]
 
 
 class ScenePart(NamedTuple):
-    """The frames ``start`` to ``stop - 1`` of a video, within the scene ``scene_start`` to ``scene_stop - 1``."""
+    """A range of video frames [start, stop) within the scene [scene_start, scene_stop)."""
 
     scene_start: int
     scene_stop: int
@@ -24,32 +24,33 @@ class ScenePart(NamedTuple):
     stop: int
 
     def widened(self, before: int, after: int) -> range:
-        """Return the frame range of this part, extended on both sides and clipped to the scene."""
+        """Return the frame range extended by ``before`` and ``after`` frames, clipped to the scene boundaries."""
         return range(max(self.scene_start, self.start - before), min(self.scene_stop, self.stop + after))
 
 
 class SceneRestorer:
-    """Base class for strategies that run a network over the frames of a scene.
+    """Base class for inference strategies, which run a network over the frames of a scene.
 
-    The output does not depend on how a scene is split into parts, provided that each part starts at a frame that
-    ``starts`` allows. If ``has_state`` is True, parts must also be restored in order or resumed from a saved state.
+    A scene can be processed as several frame ranges (``ScenePart``). The output does not depend on how it is split,
+    provided that each range begins at an index returned by ``starts``. If ``has_state`` is True, the ranges must also
+    be restored in order or resumed from a saved hidden state.
     """
 
     has_state = False
 
     def starts(self, scene: range) -> range:
-        """Return the frames at which a part of the scene may start."""
+        """Return the frame indices in a scene at which processing can start or resume."""
         return scene
 
     def needed(self, part: ScenePart) -> range:
-        """Return the range of input frames that is needed to restore a scene part."""
+        """Return the indices of the input frames required to restore the given frame range."""
         raise NotImplementedError
 
     def restore(self, frames: Iterator[Tensor], part: ScenePart) -> Iterator[Tensor]:
-        """Restore part of a scene.
+        """Restore a range of frames within a scene.
 
         Args:
-            frames: The frames that ``needed`` lists, in order. Each is RGB (1, C, h, w) in [0, 1].
+            frames: The input frames whose indices ``needed`` returns, in order. Each is RGB (1, C, h, w) in [0, 1].
             part: The frames to restore and the bounds of their scene.
 
         Yields:
@@ -66,7 +67,7 @@ class SceneRestorer:
 
 
 class SlidingWindow(SceneRestorer):
-    """Restores each frame from the window around it.
+    """Restores each frame from a temporal window of neighboring frames.
 
     Args:
         run: Maps a window (1, T, C, h, w) to a restored frame (1, C, H, W). If ``num_frame`` is None, its input is a
@@ -81,11 +82,11 @@ class SlidingWindow(SceneRestorer):
         self._run, self._num_frame, self._padding = run, num_frame, padding
 
     def needed(self, part: ScenePart) -> range:
-        """Return the frames of a scene part and the neighbors that their windows include."""
+        """Return the indices of the required input frames, including the neighbors in each temporal window."""
         return window_frames(part, self._num_frame or 1, self._padding)
 
     def restore(self, frames: Iterator[Tensor], part: ScenePart) -> Iterator[Tensor]:
-        """Restore each frame of a scene part from its window (see ``SceneRestorer``)."""
+        """Restore each frame in the given range from its temporal window (see ``SceneRestorer``)."""
         if self._num_frame is None:
             yield from map(self._run, frames)
             return
@@ -94,13 +95,15 @@ class SlidingWindow(SceneRestorer):
 
 
 def window_frames(part: ScenePart, num_frame: int, padding: Padding) -> range:
-    """Return the range of input frames that the windows of a scene part can include."""
+    """Return the indices of all input frames that sliding windows over the given frame range may access."""
     reach = num_frame // 2 if padding == 'replicate' else num_frame - 1
     return part.widened(reach, reach)
 
 
 def windows(frames: Iterator[Tensor], part: ScenePart, num_frame: int, padding: Padding) -> Iterator[Tensor]:
-    """Yield the window (1, T, C, h, w) around each frame of a scene part, given the frames from ``window_frames``.
+    """Yield the temporal window (1, T, C, h, w) centered on each frame in the given range.
+
+    ``frames`` must contain the input frames whose indices ``window_frames`` returns.
 
     If the scene is too short for the padding mode, its first and last frames are repeated.
     """
@@ -134,11 +137,13 @@ class StepByStep(SceneRestorer):
         self._saved: list[Tensor] | None = None  # a loaded state, still as a flat list of tensors
 
     def needed(self, part: ScenePart) -> range:
-        """Return the frames of a scene part and the neighbors that their windows include."""
+        """Return the indices of the required input frames, including the neighbors in each temporal window."""
         return window_frames(part, self._num_frame, 'replicate')
 
     def restore(self, frames: Iterator[Tensor], part: ScenePart) -> Iterator[Tensor]:
-        """Restore a scene part (see ``SceneRestorer``). In the middle of a scene, continue from the current state.
+        """Restore a range of frames one at a time (see ``SceneRestorer``).
+
+        If the range starts in the middle of a scene, inference continues from the current hidden state.
 
         Raises:
             RuntimeError: The part starts in the middle of a scene, but there is no hidden state.
@@ -153,7 +158,7 @@ class StepByStep(SceneRestorer):
             yield restored
 
     def _resumed_state(self, first: Tensor) -> Any:
-        """Return the hidden state for the next step, and rebuild its structure if it was just loaded."""
+        """Return the hidden state for the next step, restoring its structure if it was loaded as a flat list."""
         if self._saved is None:
             return self._state
         saved, self._saved = iter(self._saved), None
@@ -199,16 +204,16 @@ class OverlappingChunks(SceneRestorer):
         self._hold_on_cpu = hold_on_cpu
 
     def starts(self, scene: range) -> range:
-        """Return the first frame of each chunk. A part of the scene may start only at these frames."""
+        """Return the index of the first frame of each chunk. Processing can only start or resume at these frames."""
         # A remainder that is no longer than the overlap is merged into the last chunk.
         return range(scene.start, max(scene.stop - self._overlap, scene.start + 1), self._length)
 
     def needed(self, part: ScenePart) -> range:
-        """Return the frames of a scene part, extended by the overlap on both sides."""
+        """Return the indices of the required input frames, including the overlap on both sides."""
         return part.widened(self._overlap, self._overlap)
 
     def restore(self, frames: Iterator[Tensor], part: ScenePart) -> Iterator[Tensor]:
-        """Restore a scene part chunk by chunk (see ``SceneRestorer``)."""
+        """Restore a range of frames chunk by chunk (see ``SceneRestorer``)."""
         kept: list[Tensor] = []
         first = self.needed(part).start  # index of the first buffered frame
         starts = self.starts(range(part.scene_start, part.scene_stop))
@@ -229,7 +234,10 @@ class OverlappingChunks(SceneRestorer):
 
 
 def difference_of_chunks(chunks: OverlappingChunks, whole: OverlappingChunks, clip: Tensor) -> float:
-    """Return the maximum difference between chunked and whole-clip output for a clip (1, T, C, h, w), out of 255."""
+    """Return the maximum difference between chunked and whole-clip inference on a clip (1, T, C, h, w).
+
+    The difference is on a 0-255 scale.
+    """
     part = ScenePart(0, clip.shape[1], 0, clip.shape[1])
     results = [torch.cat(list(each.restore(iter(clip.unbind(1)), part))) for each in (chunks, whole)]
     one, other = (result.clamp(0, 1) for result in results)

@@ -63,9 +63,10 @@ def tiles_of(size: tuple[int, int], side: int, overlap: int, alignment: int = AL
 
 
 def weights_of(tile: Tile, size: tuple[int, int], overlap: int, scale: int) -> Tensor:
-    """Return the unnormalized blending weights (H, W) for the restored pixels of a tile.
+    """Return the unnormalized blending weights (H, W) for a restored tile.
 
-    Toward an inner tile edge, the weight falls from 1 to 0 at a distance of about V, and stays 0 closer to the edge.
+    Near an edge that overlaps another tile, the weight ramps down from 1 to 0 about ``overlap`` input pixels from the
+    edge. Pixels closer to the edge have zero weight.
     """
     (height, width), (top, bottom, left, right) = size, tile
     rows = _ramp(bottom - top, top > 0, bottom < height, overlap, scale)
@@ -85,7 +86,7 @@ def _ramp(length: int, begins_inside: bool, ends_inside: bool, overlap: int, sca
 
 
 class Tiled(SceneRestorer):
-    """Splits frames of size (h, w) into tiles, restores each tile with its own restorer, and blends the outputs."""
+    """Splits frames of size (h, w) into tiles, restores each tile independently, and blends the outputs."""
 
     def __init__(
         self,
@@ -107,15 +108,15 @@ class Tiled(SceneRestorer):
         self._weights = [weights / tile.crop(total, scale) for tile, weights in zip(tiles, self._weights, strict=True)]
 
     def starts(self, scene: range) -> range:
-        """Return the frames at which a part of the scene may start."""
+        """Return the frame indices in a scene at which processing can start or resume."""
         return self._restorers[0].starts(scene)
 
     def needed(self, part: ScenePart) -> range:
-        """Return the range of input frames that is needed to restore a scene part."""
+        """Return the indices of the input frames required to restore the given frame range."""
         return self._restorers[0].needed(part)
 
     def restore(self, frames: Iterator[Tensor], part: ScenePart) -> Iterator[Tensor]:
-        """Restore all tiles of a scene part and yield the blended frames (see ``SceneRestorer``)."""
+        """Restore a range of frames tile by tile and yield the blended frames (see ``SceneRestorer``)."""
         results = [
             restorer.restore(map(tile.crop, copy), part)
             for restorer, tile, copy in zip(self._restorers, self._tiles, tee(frames, len(self._tiles)), strict=True)

@@ -79,7 +79,7 @@ def test_find_model_accepts_names_and_paths(tmp_path):
 
 
 @pytest.mark.parametrize('name', bundled_models())
-def test_flat_colors_stay_flat(name):
+def test_bundled_model_preserves_solid_colors(name):
     """There must be no grid artifacts or color shifts, either at the corners of the RGB cube or inside it."""
     for colour in itertools.product((0, 63.75, 127.5, 191.25, 255), repeat=3):
         image = np.broadcast_to(np.array(colour) * 257, (24, 24, 3)).astype(np.uint16)
@@ -138,20 +138,20 @@ def test_no_ghosting_after_a_scene_cut(tmp_path, name):
 
 
 @pytest.mark.parametrize('name', ['phone', 'photographs'])
-def test_removed_caption_leaves_no_trace_on_a_flat_background(name):
+def test_no_ghosting_after_a_caption_disappears(name):
     flat = np.full((32, 64, 3), (60, 160, 140), np.uint8)
     captioned = cv2.putText(flat.copy(), 'End', (4, 24), cv2.FONT_HERSHEY_SIMPLEX, 0.9, (255, 255, 255), 2)
     assert np.abs(restore(name, captioned, captioned, flat, flat) - flat[0, 0]).max() <= 1
 
 
 @pytest.mark.parametrize('name', ['phone', 'photographs'])
-def test_long_static_scene_does_not_drift(name):
+def test_output_does_not_drift_on_a_long_static_scene(name):
     """The networks were trained on short clips, so check that their per-frame changes do not accumulate."""
     frames = restored(engine_of(name), film('motorcycle', 1) * 200).clamp(0, 1)
     assert (frames[-1] - frames[50]).abs().mean() < 1 / 255
 
 
-def test_moving_saturated_disc_has_less_halo_than_with_the_single_image_model():
+def test_recurrent_model_produces_less_halo_than_single_image_model():
     ground = np.full((512, 768, 3), (40, 150, 160), np.uint8)
     drawn = [cv2.circle(ground.copy(), (200 + 22 * time, 256), 120, (230, 40, 30), -1) for time in range(10)]
     lows = [cv2.resize(frame, (48, 32), interpolation=cv2.INTER_AREA) for frame in drawn]
@@ -160,7 +160,7 @@ def test_moving_saturated_disc_has_less_halo_than_with_the_single_image_model():
     assert ours > single
 
 
-def test_noise_flickers_less_than_with_the_single_image_model():
+def test_recurrent_model_flickers_less_on_noise_than_single_image_model():
     noise = np.random.default_rng(0).normal(0, 3, (12, 32, 40, 1))
     images = [*(film('motorcycle', 1)[0] + noise).clip(0, 255).astype(np.uint8)]
     ours, single = (

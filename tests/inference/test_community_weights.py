@@ -59,7 +59,7 @@ def test_output_matches_spandrel(tmp_path, name, file):
 
 
 @torch.no_grad()
-def test_one_channel_network_restores_luma_and_keeps_color(tmp_path):
+def test_single_channel_network_restores_luma_and_preserves_chroma(tmp_path):
     gray = SRVGGNetCompact(1, 1, num_feat=8, num_conv=2, upscale=2).eval()
     torch.save(gray.state_dict(), tmp_path / 'gray.pth')
     frame = torch.rand(1, 3, 8, 8)
@@ -73,7 +73,7 @@ def test_one_channel_network_restores_luma_and_keeps_color(tmp_path):
     torch.testing.assert_close(restored - luma(restored), bicubic - luma(bicubic))
 
 
-def test_zip_file_around_a_checkpoint_is_explained(tmp_path):
+def test_zipped_checkpoint_error_suggests_extracting_it(tmp_path):
     with zipfile.ZipFile(tmp_path / 'download.zip', 'w', zipfile.ZIP_DEFLATED) as archive:
         archive.writestr('model.pth', 'weights')
     with pytest.raises(CheckpointError, match='download.zip .*Extract'):

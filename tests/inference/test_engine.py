@@ -65,7 +65,7 @@ MOSTLY_FAST = [pytest.param(name, marks=[pytest.mark.slow] * (name in ('BasicVSR
         *(('EDVR', how) for how in ('reflection', 'reflection_circle', 'circle')),
     ],
 )
-def test_engine_output_matches_the_test_command(tmp_path, name, padding):
+def test_engine_output_matches_dlvr_test_output(tmp_path, name, padding):
     generator, images = tiny_generator(name), moving_images(8, (33, 47))
     expected = as_test_command(generator, images, tmp_path, padding)
     found = restored(Engine(generator, EngineOptions(padding=padding)), images)
@@ -140,7 +140,7 @@ def test_missing_arch_spec_and_invalid_options_are_rejected():
 
 
 @pytest.mark.parametrize('length', [1, 64, 65, 80, 97, 200, 331])
-def test_tile_spans_are_aligned_and_cover_the_axis(length):
+def test_tile_spans_are_aligned_and_cover_the_full_length(length):
     found = spans(length, 64, 16)
     assert found[0][0] == 0
     assert found[-1][1] == length

@@ -25,7 +25,7 @@ def windows(clip, num_frame):
 
 @torch.no_grad()
 @pytest.mark.parametrize('name', [name for name in NETWORKS if name != 'EDVR-M'])
-def test_cached_output_matches_the_network(name):
+def test_cached_output_matches_uncached_output(name):
     net, spec = build(**NETWORKS[name])
     cache, seen = WindowCache(net, spec.parts, net.forward), []
     clip = torch.rand(7, 3, 32, 48)

@@ -48,7 +48,7 @@ def test_ema_weights_are_preferred_for_loading_and_export(tmp_path):
     assert exported.spec.scale == 2
 
 
-def test_checkpoint_without_metadata_requires_a_network_section(tmp_path):
+def test_checkpoint_without_metadata_requires_network_options(tmp_path):
     path = tmp_path / 'old.pth'
     net = build_network(EDVR)
     torch.save({'params': net.state_dict()}, path)

@@ -145,7 +145,7 @@ class Own(nn.Module):
         return self.conv(x) * factor[self.kind]()
 
 
-def test_network_that_onnx_cannot_represent_is_rejected(tmp_path, monkeypatch, host_log, capfd):
+def test_export_rejects_network_unsupported_by_onnx(tmp_path, monkeypatch, host_log, capfd):
     monkeypatch.setitem(ARCH_REGISTRY._obj_map, 'Own', Own)
     assert export(tmp_path, {'type': 'Own'})[1] == 1  # the width becomes a constant
     assert all(part in host_log[-1] for part in ('Own', '48x40', 'differs', '--size'))

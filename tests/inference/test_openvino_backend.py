@@ -26,7 +26,7 @@ def test_single_image_network_matches_pytorch_at_any_size():
 
 @torch.no_grad()
 @pytest.mark.parametrize('name', ['FRNet', 'RRN', 'SteadyNet'])
-def test_recurrent_network_carries_its_hidden_state(name):
+def test_recurrent_network_propagates_hidden_state_between_frames(name):
     """Include dark and black frames, whose hidden state can look like the initial all-zero state."""
     generator = tiny_generator(name)
     found, step = openvino_backend.make(generator), getattr(generator.net, generator.spec.step)
@@ -40,7 +40,7 @@ def test_recurrent_network_carries_its_hidden_state(name):
         torch.testing.assert_close(one, other, rtol=0, atol=1e-4)
 
 
-def test_graph_that_differs_from_pytorch_is_rejected(monkeypatch):
+def test_openvino_graph_is_rejected_if_output_differs_from_pytorch(monkeypatch):
     real = OnnxStep.forward
     openvino_backend.make(tiny_generator('SRVGGNetCompact'))
     calls = []

@@ -28,7 +28,7 @@ def test_padding_may_be_larger_than_the_frame():
 
 @pytest.mark.parametrize('size', [(16, 24), (18, 23)])
 @pytest.mark.parametrize('network', [EDVR, {**SWINIR, 'upscale': 2, 'upsampler': 'pixelshuffle'}])
-def test_output_matches_the_cropped_output_for_padded_input(network, size):
+def test_automatic_padding_matches_manual_pad_and_crop(network, size):
     spec = spec_of(network)
     model = host_model_of(network)
     lq = torch.rand(3, 3, *size)
@@ -59,7 +59,7 @@ def test_padding_matches_basicsr_swinir_model():
     assert np.array_equal(tensor2img(host.output), restore(own, lq, gt)[0].result)
 
 
-def test_recurrent_network_restores_frames_below_its_minimum_size():
+def test_recurrent_network_handles_frames_smaller_than_its_minimum_size():
     model = host_model_of({'type': 'BasicVSR', 'num_feat': 4, 'num_block': 1})
     frames = restore(model, torch.rand(3, 3, 20, 34), torch.rand(3, 3, 80, 136))
     assert [frame.result.shape for frame in frames] == [(80, 136, 3)] * 3
