@@ -1,1 +1,1 @@
-"""Backward compatibility: old import paths, and jobs that earlier versions started."""
+"""Backward compatibility with old import paths and with restoration jobs started by earlier versions."""

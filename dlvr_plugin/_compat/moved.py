@@ -259,7 +259,7 @@ def _warn(old: str, new: str) -> None:
 
 
 class _LoaderWithMovedNames(SourceFileLoader):
-    """Loads a module normally, and adds a ``__getattr__`` for the names that were moved out of it."""
+    """A module loader that adds a ``__getattr__`` to resolve names that have moved to other modules."""
 
     def exec_module(self, module: ModuleType) -> None:
         module.__getattr__ = _find_in(module.__name__.removeprefix(_PACKAGE))  # type: ignore[method-assign]
@@ -267,7 +267,10 @@ class _LoaderWithMovedNames(SourceFileLoader):
 
 
 class _PackageThatKeepsFunctions(ModuleType):
-    """Prevents the import of an old module from replacing a function of the same name, such as ``sequence_loss``."""
+    """A package type that keeps a deprecated submodule from shadowing a function of the same name.
+
+    For example, importing the old ``sequence_loss`` module must not replace the ``sequence_loss`` function.
+    """
 
     def __setattr__(self, name: str, value: Any) -> None:
         if not (isinstance(value, ModuleType) and callable(vars(self).get(name))):
@@ -290,7 +293,7 @@ class _MovedModule(Loader):
 
 
 class _Finder(MetaPathFinder):
-    """An import hook for moved modules, and for existing modules that have moved names."""
+    """An import hook that redirects deprecated module paths and resolves names that have moved between modules."""
 
     def find_spec(
         self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None

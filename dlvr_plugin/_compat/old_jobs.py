@@ -1,4 +1,4 @@
-"""Resumes restoration jobs that earlier versions started, and recognizes their results."""
+"""Support for resuming restoration jobs started by earlier versions, and for recognizing their outputs."""
 
 from fractions import Fraction
 from functools import cache
@@ -24,12 +24,15 @@ def earlier_model_file(name: str) -> Path | None:
 
 @cache
 def load_earlier(file: Path) -> LoadedModel:
-    """Load the result of ``earlier_model_file``, once for all jobs."""
+    """Load the checkpoint returned by ``earlier_model_file``. The model is cached and shared by all jobs."""
     return load_model(file)
 
 
 def model_for(job: VideoRestoration, model: LoadedModel, earlier: Path | None) -> LoadedModel:
-    """Return the earlier model if it started a job, so that a video does not change its look halfway."""
+    """Return the model to use for a job, which is the older bundled model if the job was started with it.
+
+    Switching models on resume would change the appearance of the video partway through.
+    """
     if earlier is None:
         return model
     for found, known in find_work(RestoreJournal(job.targets.first), job.source.path):
@@ -44,7 +47,10 @@ def model_for(job: VideoRestoration, model: LoadedModel, earlier: Path | None) -
 
 
 def read_as_planned(source: FrameSource, plan: Plan) -> bool:
-    """Make a source decode as the version that wrote a plan did. Return True if this changes its ``info``."""
+    """Configure a video source to decode frames the same way as the version that started the job.
+
+    Return True if this changes the video metadata in ``source.info``.
+    """
     if not isinstance(source, VideoSource):
         return False
     if plan.has_old_output:
@@ -53,7 +59,10 @@ def read_as_planned(source: FrameSource, plan: Plan) -> bool:
 
 
 def looks_restored(path: Path, job: VideoRestoration, model: LoadedModel) -> bool:
-    """Return True if an unmarked file has the frame count and frame size of the job's expected output."""
+    """Return True if a file has the frame count and frame size expected of the job's output.
+
+    This heuristic recognizes the outputs of older versions, which did not embed a provenance tag.
+    """
     spec = model.generator.spec
     factor = job.options.outscale or (spec.scale if spec is not None else None) or 1
     try:

@@ -1,4 +1,4 @@
-"""The stateful interface that ``metrics.optical_flow`` had up to version 0.3, on top of OpenCV's flow."""
+"""The stateful API of ``metrics.optical_flow`` up to version 0.3, reimplemented with OpenCV's optical flow."""
 
 import numpy as np
 
@@ -13,7 +13,7 @@ def expand_frame(grey: np.ndarray) -> Expansion:
 
 
 class FlowSolver:
-    """Computes the flow between the results of ``expand_frame``."""
+    """Computes the optical flow between two frames that were preprocessed with ``expand_frame``."""
 
     def flow_between(self, previous: Expansion, current: Expansion) -> np.ndarray:
         """Return the optical flow (h, w, 2) from ``previous`` to ``current``."""

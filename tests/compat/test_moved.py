@@ -41,14 +41,14 @@ def test_old_name_warns_and_resolves_to_the_new_name(monkeypatch):
     assert write_whole is dlvr_plugin.core.files.write_atomic
 
 
-def test_unknown_names_still_raise_the_usual_errors():
+def test_importing_an_unknown_name_still_raises_an_error():
     with pytest.raises(AttributeError, match=r"module 'dlvr_plugin.host' has no attribute 'adopt'"):
         dlvr_plugin.host.adopt  # noqa: B018
     with pytest.raises(ModuleNotFoundError, match=r'dlvr_plugin.filez'):
         importlib.import_module('dlvr_plugin.filez')
 
 
-def test_old_names_are_not_reused():
+def test_deprecated_names_are_not_reused():
     package = REPOSITORY / 'dlvr_plugin'
     for old in MODULES:
         assert not (package / f'{old.replace(".", "/")}.py').exists()
@@ -60,7 +60,7 @@ def test_old_names_are_not_reused():
 
 
 @pytest.mark.parametrize('old', MODULES)
-def test_old_module_warns_and_exposes_the_names_of_its_replacements(old, monkeypatch):
+def test_deprecated_module_warns_and_reexports_moved_names(old, monkeypatch):
     monkeypatch.delitem(sys.modules, f'dlvr_plugin.{old}', raising=False)
     with pytest.warns(FutureWarning, match=f'dlvr_plugin.{old} '):
         module = importlib.import_module(f'dlvr_plugin.{old}')
@@ -69,7 +69,7 @@ def test_old_module_warns_and_exposes_the_names_of_its_replacements(old, monkeyp
         assert names <= set(vars(module))
 
 
-def test_old_module_does_not_replace_the_function_of_the_same_name(monkeypatch):
+def test_deprecated_module_does_not_shadow_function_with_the_same_name(monkeypatch):
     monkeypatch.delitem(sys.modules, 'dlvr_plugin.losses.sequence_loss', raising=False)
     with pytest.warns(FutureWarning):
         from dlvr_plugin.losses.sequence_loss import sequence_loss
