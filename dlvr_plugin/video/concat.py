@@ -1,4 +1,4 @@
-"""Joining of restored video segments, together with all source streams that the output container supports."""
+"""Concatenates restored video segments and copies all source streams that the output container supports."""
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
@@ -107,7 +107,9 @@ def check_container(
 
 
 def _find_kept(contents: Contents, out: Path, without: Collection[Kind], *, is_sample: bool) -> KeptStreams:
-    """Determine which streams the container supports, by testing all of them together and then each one separately.
+    """Determine which source streams the output container supports.
+
+    All streams are first tested together. If that fails, each stream is tested separately.
 
     Raises:
         InvalidValueError: The container does not support the video stream itself.
@@ -156,7 +158,7 @@ def _find_kept(contents: Contents, out: Path, without: Collection[Kind], *, is_s
 def _try(
     file: BinaryIO | Path, out: Path, contents: Contents, ways: Mapping[int, Way], *, is_sample: bool = False
 ) -> str:
-    """Write a file and read it back. Return the reason for a failure, or an empty string on success."""
+    """Mux a video file and verify it by reading it back. Return an error message, or an empty string on success."""
     try:
         with naming(out):
             written = write_file(file, out.suffix.lower(), contents, ways, is_sample=is_sample)

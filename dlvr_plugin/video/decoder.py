@@ -91,7 +91,10 @@ def _ends_early(path: Path, container: InputContainer, stream: VideoStream, anno
 
 
 def _has_index(path: Path) -> bool:
-    """Return True if a single-part AVI has its trailing index, in which case missing frames were dropped in capture."""
+    """Return True if a single-part AVI file has an index after its video data.
+
+    Such a file is not truncated, so any missing frames were dropped during capture.
+    """
     with open_regular(path) as file:
         length = file.seek(0, SEEK_END)
         file.seek(4)
@@ -117,7 +120,7 @@ def _has_packets_until(path: Path, end: Fraction) -> bool:
 
 
 def describe_damage(path: Path, stream: VideoStream, done: Progress) -> str:
-    """Return an error message about the corrupt frames of a video. There must be at least one such frame."""
+    """Return an error message describing the corrupt frames of a video. ``done.damaged`` must not be empty."""
     number = len(done.damaged)
     first = f'at {seconds(stream, done.damaged[0])}'
     if number == 1:
@@ -126,7 +129,7 @@ def describe_damage(path: Path, stream: VideoStream, done: Progress) -> str:
 
 
 def seconds(stream: VideoStream, pts: int) -> str:
-    """Format a timestamp in seconds for a message."""
+    """Format a timestamp as seconds for use in log and error messages."""
     return f'{float(pts * (stream.time_base or 0)):.3f} s'
 
 

@@ -1,4 +1,4 @@
-"""Encoding of restored frames into video segments, which are later joined with the other streams of the source."""
+"""Encodes restored frames into video segments, which are later muxed with the source's other streams."""
 
 import os
 from collections.abc import Mapping
@@ -85,7 +85,7 @@ def choose_encoding(
     quality: Quality | None = None,
     pixel_format: str | None = None,
 ) -> Encoding:
-    """Choose defaults for the unspecified encoding settings that preserve the quality of frames of size (H, W).
+    """Fill in unspecified encoding settings with quality-preserving defaults for frames of size (H, W).
 
     The defaults are x264 for 8-bit sources and x265 for higher bit depths, a visually lossless quality, and the
     source's chroma subsampling and bit depth if the encoder supports them.
@@ -144,7 +144,7 @@ def _nearest_format(info: VideoInfo, possible: Mapping[str, _Format]) -> str | N
 
 
 def chroma_of_source(info: VideoInfo) -> int:
-    """Return the chroma subsampling that preserves a source: 0 for 4:2:0, 1 for 4:2:2, 2 for 4:4:4."""
+    """Return the chroma subsampling needed to avoid losing source detail: 0 for 4:2:0, 1 for 4:2:2, 2 for 4:4:4."""
     source = av.VideoFormat(info.pixel_format)
     if source.name.startswith(('gray', 'ya', 'mono')):  # there is no chroma to preserve
         return 0

@@ -58,10 +58,11 @@ def _luma(frame: VideoFrame) -> np.ndarray:
 
 
 def _order_of(first: np.ndarray, second: np.ndarray) -> FieldOrder | None:
-    """Return the field order of two consecutive frames, or None if they are progressive or show no motion.
+    """Detect the field order from two consecutive frames. Return None if they are progressive or show no motion.
 
-    With the top field first, the bottom field of the first frame and the top field of the second are adjacent in time,
-    so weaving them combs less than weaving the other two. In progressive video, both weaves comb equally.
+    In top-field-first video, the bottom field of the first frame and the top field of the second frame are adjacent in
+    time, so weaving them produces fewer combing artifacts than weaving the other two fields. In progressive video, both
+    combinations produce the same amount of combing.
     """
     if len(first) < 4:
         return None

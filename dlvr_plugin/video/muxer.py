@@ -1,4 +1,4 @@
-"""Muxing of restored video with the other streams of its source, and verification of the written file."""
+"""Muxes restored video with the source's other streams, and verifies the output file."""
 
 import heapq
 from collections import Counter
@@ -154,17 +154,18 @@ def check_file(file: BinaryIO | Path, written: Written) -> None:
 
 
 def _name(stream: Stream) -> str:
-    """Return a label that identifies a kind of stream both when a file is written and when it is read back."""
+    """Return a label for a stream's type that stays the same after the file is written and read back."""
     if stream.type == 'attachment' or is_picture(stream):
         return 'extra'
     return f'{stream.type} {getattr(stream, "name", None)}' if stream.type == 'data' else stream.type
 
 
 def _begin(source: InputContainer, info: VideoInfo) -> Fraction:
-    """Return the source time that becomes time 0 in the output. It is 0 unless the source has an arbitrary time origin.
+    """Return the source time, in seconds, that maps to time 0 in the output.
 
-    For such sources, it is the time of the first frame, because MP4 players skip audio that starts slightly earlier. A
-    longer lead-in without video is preserved.
+    This is 0 unless the source's timestamps start at an arbitrary offset. In that case, the time of the first frame is
+    used, because MP4 players skip audio that starts slightly earlier. If other streams start well before the video, the
+    source's start time is used instead, to preserve that lead-in.
     """
     begin, picture = Fraction(source.start_time or 0, av.time_base), info.start * info.time_base
     if not source.format.flags & _TS_DISCONT and begin < _LATE:

@@ -1,4 +1,4 @@
-"""Reading of video metadata: frame size, time base, color space and display orientation."""
+"""Reads video metadata: frame size, time base, color space and display orientation."""
 
 import struct
 from collections.abc import Iterator
@@ -63,7 +63,7 @@ _logged_paths: set[Path] = set()  # files whose assumed color matrix has already
 
 @dataclass(frozen=True)
 class VideoInfo:
-    """The metadata of a video stream, with assumed values for properties that the file does not specify."""
+    """The metadata of a video stream. Properties that the file does not specify are filled in with defaults."""
 
     path: Path
     size: tuple[int, int]  # the coded height and width, before rotation
@@ -165,7 +165,10 @@ _COVER = av.stream.Disposition.attached_pic
 
 
 def announced_frames(container: InputContainer, stream: VideoStream) -> int:
-    """Return the frame count that a file declares, or 0 if it is implausible or missing (an unfinalized recording)."""
+    """Return the frame count from the file header, or 0 if it is missing or implausible.
+
+    This can happen if a recording was not finalized.
+    """
     number = stream.frames
     if number <= 0:
         rate = announced_rate(stream)
@@ -248,7 +251,7 @@ def _first_frame(path: Path, packets: Iterator[Packet], times: FrameTimes) -> tu
 
 
 def no_frame(path: Path) -> DataError:
-    """Return the error for a video file without decodable frames."""
+    """Create the exception to raise for a video file that has no decodable frames."""
     return DataError(f'{path} has no frame that can be decoded: it is truncated, is corrupt, or uses an unknown codec.')
 
 
@@ -286,7 +289,7 @@ def _has_alpha(stream: VideoStream, frame: VideoFrame) -> bool:
 
 
 def _is_center_explicit(codec: str, pixel_format: str) -> bool:
-    """Return True if a detected 'center' chroma location is specified by the format, rather than being a fallback."""
+    """Return True if a detected 'center' chroma location is reliable for this codec, not just FFmpeg's fallback."""
     return codec in ('mjpeg', 'mpeg1video') or (codec in ('h264', 'hevc', 'vvc') and '420' in pixel_format)
 
 
@@ -300,7 +303,7 @@ def _display_matrix(frame: VideoFrame) -> tuple[int, ...] | None:
 
 
 def _peak_luminance(frame: VideoFrame) -> float:
-    """Return the peak luminance in cd/m2 from MaxCLL or, failing that, from the mastering display. The default is 0.
+    """Return the peak luminance in cd/m2 from MaxCLL or the mastering display metadata, or 0 if both are missing.
 
     Source: ``ff_determine_signal_peak`` in libavfilter; the layouts are in libavutil/mastering_display_metadata.h.
     """
@@ -320,8 +323,8 @@ def _log_assumed_matrix(info: VideoInfo) -> None:
     _logged_paths.add(info.path)
     kind = next(kind for kind, matrix in _UNTAGGED_MATRICES.items() if matrix == info.matrix)
     get_root_logger().info(
-        f'{info.path} does not specify a color matrix. Assuming {kind.upper().replace("BT", "BT.")} for this video '
-        f'of {info.size[0]} lines.'
+        f'{info.path} does not specify a color matrix. Assuming {kind.upper().replace("BT", "BT.")} based on its '
+        f'frame height of {info.size[0]} pixels.'
     )
 
 

@@ -1,4 +1,4 @@
-"""Copies or re-encodes the audio, subtitle and other streams of a source for the restored video."""
+"""Copies or re-encodes audio, subtitle and other source streams into the restored video file."""
 
 from collections.abc import Iterable, Iterator
 from fractions import Fraction
@@ -115,7 +115,7 @@ class EncodedText:
             yield made
 
     def end(self) -> Iterable[Packet]:
-        """Return no packets, because subtitles are not buffered."""
+        """Return an empty list, because the subtitle encoder does not buffer packets."""
         return ()
 
 
@@ -128,9 +128,10 @@ def add_encoded(target: OutputContainer, source: Stream, codec: Codec) -> Encode
 
 
 def find_encoder(stream: Stream, container: str) -> Codec | None:
-    """Return the codec for re-encoding a stream that a container does not support, or None if it cannot be re-encoded.
+    """Choose a codec for re-encoding a stream that the output container does not support.
 
-    The codec is widely supported by players for that container. Lossless audio stays lossless.
+    The chosen codec is widely supported by players, and lossless audio stays lossless. Return None if the stream cannot
+    be re-encoded.
     """
     is_apple = container in ('mp4', 'mov')
     if isinstance(stream, AudioStream) and stream.codec_context is not None:
@@ -183,9 +184,9 @@ def describe_stream(stream: Stream) -> str:
 
 
 def streams_beside(source: InputContainer, restored: Stream) -> Iterator[Stream]:
-    """Yield all source streams except the restored video and the tracks that the muxer generates from metadata.
+    """Yield the source streams that can be carried over to the output alongside the restored video.
 
-    The generated tracks are the timecode and the chapter titles.
+    Timecode and chapter title tracks are excluded, because the muxer regenerates them from metadata.
     """
     num_chapters = len(source.chapters())
     has_timecode = 'timecode' in restored.metadata

@@ -1,4 +1,4 @@
-"""Packet and frame timestamps on a continuous timeline, even if the timestamps in the file jump."""
+"""Computes continuous packet and frame timestamps, even for files with timestamp discontinuities."""
 
 import re
 from bisect import bisect_left
@@ -24,11 +24,12 @@ _LOOK = 300  # if a file has real presentation timestamps, reordering shows with
 
 
 def demux(container: InputContainer, streams: Sequence[Stream]) -> Iterator[Packet]:
-    """Demux streams from the start of a file on a continuous timeline, ending with an empty flush packet per stream.
+    """Demux streams from the start of a file, removing timestamp discontinuities.
 
-    In concatenated recordings (TS, VOB, MPG), the timestamps jump at each joint. This function removes the jumps, as
-    ffmpeg does. Video frames are read this way, so use it instead of ``container.demux`` to copy audio or subtitles.
-    The PTS and DTS of all streams then stay in sync, regardless of which streams are requested.
+    In concatenated recordings (TS, VOB, MPG), the timestamps jump at each file boundary. This function removes the
+    jumps, as ffmpeg does. The video decoder also uses it, so call it instead of ``container.demux`` when copying audio
+    or subtitles. The PTS and DTS of all streams then stay in sync, regardless of which streams are requested. Each
+    stream ends with an empty flush packet.
     """
     if not is_joinable(container):
         yield from container.demux(streams)
@@ -46,7 +47,7 @@ def is_joinable(container: InputContainer) -> bool:
 
 
 class _Place(NamedTuple):
-    """The current position of a stream."""
+    """The timeline position of one stream during demuxing."""
 
     part: int
     last: Fraction | float  # the start time of the last packet in seconds; minus infinity before the first packet
@@ -56,8 +57,9 @@ class _Place(NamedTuple):
 class _Clock:
     """Removes discontinuities from packet timestamps.
 
-    Discontinuities are defined as in ffmpeg (``ts_discontinuity_detect`` in fftools/ffmpeg_demux.c). Packets of two
-    parts are interleaved around a joint, so each stream moves to the next part independently.
+    Discontinuities are defined as in ffmpeg (``ts_discontinuity_detect`` in fftools/ffmpeg_demux.c). Near the boundary
+    between two concatenated recordings, packets from both are interleaved, so each stream switches to the next
+    recording independently.
     """
 
     def __init__(self) -> None:
@@ -83,7 +85,7 @@ class _Clock:
         packet.pts = None if packet.pts is None else packet.pts - late
 
     def _find_part(self, packet: Packet, read: Fraction, place: _Place) -> int:
-        """Return the index of the recording part that a packet belongs to."""
+        """Return the index of the recording that a packet belongs to, in a file of concatenated recordings."""
         parts = range(place.part, len(self._shifts))
         part = min(parts, key=lambda each: abs(read - self._shifts[each] - place.following))
         time = read - self._shifts[part]
@@ -101,7 +103,7 @@ class GivenTimes:
     """Frame timestamps taken from the file. A missing or non-increasing timestamp is replaced with the next valid one.
 
     Args:
-        is_exact: Whether the file stores every timestamp, so that it does not depend on the previous frames.
+        is_exact: Whether the file stores a timestamp for every frame, so none has to be derived from earlier frames.
         last: The timestamp of the previous frame, or None at the start.
     """
 
@@ -197,7 +199,10 @@ def read_packets(
 def _find_times(
     container: InputContainer, stream: VideoStream, packets: Iterator[Packet]
 ) -> tuple[Iterator[Packet], FrameTimes]:
-    """Detect which kind of timestamps a file stores. Return all packets and the matching timestamp source."""
+    """Detect whether a file stores presentation or decoding timestamps.
+
+    Return an iterator over all packets, and the object that computes frame timestamps from them.
+    """
     if container.format.name in ('avi', 'asf'):
         return packets, PacketTimes(by_pts=False)
     if not stream.codec_context.has_b_frames:

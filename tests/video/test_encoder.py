@@ -187,7 +187,7 @@ def test_invalid_encoding_settings_frames_and_segments_are_rejected(tmp_path):
     assert not list(tmp_path.glob('.*.partial'))
 
 
-def test_oversized_frames_are_rejected_with_suggested_flags(tmp_path):
+def test_oversized_frame_error_suggests_flags(tmp_path):
     info = probe_video(make_video(tmp_path / 'in.mkv', pictures(1)))
     size = (32, 20_000)
     with pytest.raises(InvalidValueError, match=r'20000x32 pixels.*--outscale.*--write frames'):

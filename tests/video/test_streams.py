@@ -126,7 +126,7 @@ def test_pcm_audio_without_channel_layout_is_preserved_losslessly(tmp_path, code
     assert found == wanted
 
 
-def test_audio_packets_shorter_than_matroska_tick_keep_their_timestamps(tmp_path):
+def test_very_short_audio_packets_keep_their_timestamps_in_matroska(tmp_path):
     source = tmp_path / 'a.mkv'
     ffmpeg(*PICTURE, *TONE, '-ac', '2', '-c:v', 'libx264', '-c:a', 'truehd', '-strict', '-2', str(source))
     restore(source, tmp_path / 'out.mkv')
