@@ -83,7 +83,7 @@ class RunFolder:
 def _contains_results(folder: Path) -> bool:
     """Return True if any subfolder of a run folder contains a completely written file."""
     subfolders = [path for path in folder.iterdir() if path.is_dir()]
-    files = (path for subfolder in subfolders for path in subfolder.rglob('*') if not path.is_dir())
+    files = (path for subfolder in subfolders for path in subfolder.rglob('*') if path.is_symlink() or not path.is_dir())
     return any(not path.name.endswith('.partial') for path in files)
 
 

@@ -95,3 +95,10 @@ def test_failure_to_create_tensorboard_folder_leaves_run_folder_unchanged(finish
     with pytest.raises(FileExistsError, match='tb_logger'):
         take(finished)
     assert tree(finished) == before
+
+
+def test_folder_whose_only_checkpoint_is_a_link_is_archived(tmp_path):
+    take(tmp_path)
+    (tmp_path / 'experiments/X/models/net_g_latest.pth').symlink_to(tmp_path, target_is_directory=True)
+    assert not take(tmp_path).goes_on
+    assert next(tmp_path.glob('experiments/X_archived_*')).joinpath('models/net_g_latest.pth').is_symlink()
