@@ -46,7 +46,7 @@ class GivenOptions:
         return OptionsError(format_report(self._document.name, [line]), [Problem(key, message)])
 
     def _find_key(self, section: KeyPath, message: str) -> tuple[KeyPath, str]:
-        match = re.match(r'([\w.]+)(?::|(?= (?:must|is|has|names|requires|cannot|does)\b)) *(.*)', message)
+        match = re.match(r'([\w.]+)(?::|(?= must| is| has| names)) *(.*)', message)
         parts = tuple(match[1].split('.')) if match else ()
         # A message may use the name of a dataset in place of its section.
         for key in (parts, (*section, *parts), (*section, *parts[1:])):

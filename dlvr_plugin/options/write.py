@@ -2,6 +2,7 @@
 
 import json
 import re
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from itertools import chain
@@ -68,11 +69,14 @@ def format_reference() -> str:
     written: dict[str, dict[str, str]] = {}  # the rows of each table, by title and key
     for heading, tables in _chapters().items():
         parts.append(f'## {heading}\n')
+        titles: dict[tuple[tuple[str, str], ...], dict[str, None]] = defaultdict(dict)  # of identical tables
         for title, options in tables:
             if options and title not in written:
-                rows = {name: _format_row(name, option) for name, option in options.items()}
-                parts.append(f'### {title}\n\n{_format_table(rows, written)}')
-                written[title] = rows
+                titles[tuple((name, _format_row(name, option)) for name, option in options.items())][title] = None
+        for rows, (title, *others) in titles.items():
+            also = f'These options also apply to {"; ".join(others)}.\n\n' if others else ''
+            parts.append(f'### {title}\n\n{also}{_format_table(dict(rows), written)}')
+            written[title] = dict(rows)
     return '\n'.join(parts)
 
 
@@ -185,11 +189,9 @@ def _format_table(rows: Mapping[str, str], written: Mapping[str, Mapping[str, st
     shared = {title: [name for name in rows if other.get(name) == rows[name]] for title, other in written.items()}
     source = max(shared, key=lambda title: len(shared[title]), default='')
     same = shared.get(source, [])
-    if len(same) == len(rows) == len(written[source]):
-        return f'Same options as {source}.\n'
-    if len(same) < 3 or 2 * len(same) < len(rows):
+    if len(same) < len(rows) and (len(same) < 3 or 2 * len(same) < len(rows)):
         same = []
-    parts = [f'The options {", ".join(f"`{name}`" for name in same)} are the same as in {source}.\n'] if same else []
+    parts = [f'Same as in {source}: {", ".join(f"`{name}`" for name in same)}.\n'] if same else []
     if own := [row for name, row in rows.items() if name not in same]:
         parts.append('| Key | Default | Type | Description |\n|---|---|---|---|\n' + ''.join(own))
     return '\n'.join(parts)

@@ -236,6 +236,6 @@ def test_failed_run_is_reported_with_its_log_and_error(undisturbed, tmp_path):
     assert finish(start(root)) == 1
     text = (root / 'out.txt').read_text()
     (line,) = (line for line in text.splitlines() if f'{name} failed with exit code 1' in line)
-    assert 'CheckpointError' in line
+    assert 'net_g_latest.pth cannot be read' in line
     assert 'net_g_latest.pth' in line
     assert f'logs/{name}.log' in text
