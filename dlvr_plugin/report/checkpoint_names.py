@@ -1,4 +1,7 @@
-"""Parsing of ``NAME@ITER`` method names, which identify checkpoints of a run or numeric variants in a sweep."""
+"""Parsing of method names of the form ``NAME@ITER``.
+
+The number after the ``@`` is the iteration of a training checkpoint, or the value of a hyperparameter in a sweep.
+"""
 
 import re
 from typing import NamedTuple
@@ -12,7 +15,7 @@ class Checkpoint(NamedTuple):
 
 
 def parse_checkpoint(name: str) -> Checkpoint:
-    """Split ``NAME@ITER`` into run and iteration. Any other name is treated as a run without an iteration."""
+    """Split ``NAME@ITER`` into a run name and an iteration. For any other name, the iteration is None."""
     match = re.fullmatch(r'(.+)@(\d*\.?\d+(?:e[-+]?\d{1,2})?)', name)
     if match is None:
         return Checkpoint(name, None)

@@ -103,7 +103,7 @@ def _draw_curve_panel(axes: Axes, tag: str, runs: Mapping[str, Mapping[str, Seri
 
 
 def is_wide(values: np.ndarray) -> bool:
-    """Return True if the finite values need a log axis: all are positive and span over two orders of magnitude."""
+    """Return True if the values need a log axis, i.e., they are positive and span more than two orders of magnitude."""
     return len(values) > 0 and values.min() > 0 and values.max() / values.min() > _LOG_RANGE
 
 
@@ -149,7 +149,10 @@ def draw_tradeoff(points: Mapping[str, tuple[float, float]], x: MetricEntry, y: 
 
 
 def _label(checkpoint: Checkpoint, is_last: bool) -> str:
-    """Return the label of a point: its iteration, prefixed with the run name for the run's last checkpoint."""
+    """Return the label for a checkpoint in the tradeoff plot.
+
+    The label is the iteration number. The last checkpoint of each run is also labeled with the run name.
+    """
     if checkpoint.iteration is None:
         return checkpoint.run
     iteration = EngFormatter(sep='')(checkpoint.iteration) if checkpoint.iteration >= 1 else f'{checkpoint.iteration:g}'
@@ -185,7 +188,7 @@ def _place_labels(
     lines: Sequence[np.ndarray],
     corner: _Extent,
 ) -> None:
-    """Place each (text, color, point) label next to its point, minimizing overlap with other plot elements."""
+    """Place each (text, color, point) label next to its data point, minimizing overlap with other plot elements."""
     to_pixels = axes.transData.transform
     unit = axes.get_figure(root=True).dpi / 72  # type: ignore[union-attr]
     taken: list[_Extent] = [corner]
@@ -227,9 +230,10 @@ def _around(place: np.ndarray, half: float) -> _Extent:
 def choose_offset(
     point: np.ndarray, size: tuple[float, float], taken: np.ndarray, bounds: np.ndarray
 ) -> tuple[float, float]:
-    """Return the offset from a point to the center of its label, choosing the first candidate with the least overlap.
+    """Return the offset from a data point to the center of its label that minimizes overlap with other elements.
 
-    ``taken`` contains the (n, 4) boxes to avoid, as left, bottom, right, top. ``bounds`` is the box to stay inside.
+    ``taken`` is an (n, 4) array of bounding boxes to avoid, in (left, bottom, right, top) order. ``bounds`` is the
+    bounding box that the label should stay within. Ties are resolved in favor of the first candidate position.
     """
     best, least = (0.0, 0.0), math.inf
     for gap in _GAPS:

@@ -11,17 +11,20 @@ _FORMATS = {'metrics.csv': format_csv, 'table.md': format_markdown, 'table.tex':
 
 
 def check_folder(folder: Path) -> None:
-    """Raise FileExistsError if writing an evaluation would replace a foreign or edited file."""
+    """Check that an evaluation can be written to ``folder`` without overwriting user files.
+
+    Raise FileExistsError if an existing output file was not created by dlvr or has been edited since.
+    """
     if not _unlisted_files(folder):
         for name in _FORMATS:
             check_output(folder / name)
 
 
 def write_evaluation(folder: Path, evaluation: Evaluation) -> None:
-    """Write the evaluation and its tables, replacing an earlier evaluation.
+    """Write the evaluation results and tables to ``folder``, replacing any previous evaluation.
 
     Raises:
-        FileExistsError: If a foreign or edited file would be replaced.
+        FileExistsError: If an existing output file was not created by dlvr or has been edited.
         OSError: If a file cannot be written.
     """
     older = _unlisted_files(folder)
@@ -37,7 +40,11 @@ def _contents(folder: Path, evaluation: Evaluation) -> dict[Path, bytes]:
 
 
 def _unlisted_files(folder: Path) -> dict[Path, bytes]:
-    """Regenerate the files of an evaluation that has no manifest, such as one from version 0.3."""
+    """Return the expected contents of each output file in an evaluation folder that has no manifest.
+
+    Older versions, such as 0.3, did not write a manifest. Their files are recognized by regenerating the contents from
+    ``metrics.json``. Return an empty dict if the folder has a manifest or does not contain a valid evaluation.
+    """
     if has_manifest(folder) or not (folder / FILE_NAME).is_file():
         return {}
     try:

@@ -48,12 +48,12 @@ def format_csv(evaluation: Evaluation) -> str:
 
 
 def format_markdown(evaluation: Evaluation) -> str:
-    """Return the means as a Markdown table in the layout of the paper's Table 2, followed by the protocol."""
+    """Return the mean scores as a Markdown table modeled on Table 2 of the paper, plus the evaluation settings."""
     return '\n'.join([_format_means(evaluation, MARKDOWN, 'Method', _means(evaluation)), *_notes(evaluation)]) + '\n'
 
 
 def format_latex(evaluation: Evaluation) -> str:
-    """Return the means as a LaTeX ``tabular`` in the layout of the paper's Table 2."""
+    """Return the mean scores as a LaTeX ``tabular`` modeled on Table 2 of the paper."""
     table = _format_means(evaluation, LATEX, 'Method', _means(evaluation))
     return ''.join(f'% {line}\n' for line in _notes(evaluation)) + table
 
@@ -67,7 +67,10 @@ def _means(evaluation: Evaluation) -> dict[str, Mapping[str, float]]:
 
 
 def _all_means(evaluation: Evaluation) -> list[tuple[str, Mapping[str, Mapping[str, float]]]]:
-    """Return (title, per-method means) for each clip if there are several, followed by the means over all clips."""
+    """Return a (title, mean scores per method) pair for each clip, followed by a pair for the overall means.
+
+    If there is only one clip, the per-clip pair is omitted.
+    """
     tables: list[tuple[str, Mapping[str, Mapping[str, float]]]] = []
     if len(evaluation['clips']) > 1:
         for clip in evaluation['clips']:

@@ -60,7 +60,7 @@ def new_figure(height: float, width: float = WIDTH) -> Figure:
 
 
 def line_style(index: int) -> dict[str, Any]:
-    """Return the color and dash pattern for a line. The dash pattern changes each time the colors repeat."""
+    """Return the color and dash pattern for a plot line. The pattern changes each time the color cycle repeats."""
     return {
         'color': COLORS[index % len(COLORS)],
         'linestyle': _LINE_STYLES[index // len(COLORS) % len(_LINE_STYLES)],
@@ -68,7 +68,7 @@ def line_style(index: int) -> dict[str, Any]:
 
 
 def add_panel(figure: Figure, left: float, top: float, width: float, height: float) -> Axes:
-    """Add axes without ticks, placed in inches from the upper left corner."""
+    """Add axes without ticks to a figure. The position is given in inches from the top-left corner."""
     total_width, total_height = figure.get_size_inches()
     axes = figure.add_axes(
         (left / total_width, 1 - (top + height) / total_height, width / total_width, height / total_height)
@@ -96,7 +96,9 @@ def add_text(figure: Figure, x: float, y: float, text: str, **properties: Any) -
 
 
 def fit_texts(texts: Sequence[Text], width: float) -> float:
-    """Shrink each text to fit ``width`` inches, and truncate it if it is still too wide at the minimum font size.
+    """Reduce the font size of each label until it fits in ``width`` inches.
+
+    Labels that are still too wide at the minimum font size are truncated.
 
     Returns:
         The width of the widest text, in inches.
@@ -117,13 +119,13 @@ def fit_texts(texts: Sequence[Text], width: float) -> float:
 
 
 def _measure(text: Text) -> float:
-    """Return the length of a horizontal or vertical text in pixels."""
+    """Return the rendered length of a horizontal or vertical text label, in pixels."""
     extent = text.get_window_extent()
     return extent.height if text.get_rotation() == 90 else extent.width
 
 
 def check_suffix(path: Path) -> list[Path]:
-    """Return the output files for a path: the path itself, or a PNG and a PDF file if it has no extension.
+    """Return the paths to save a figure to. If ``path`` has no extension, return both a PNG and a PDF path.
 
     Raises:
         InvalidValueError: If the extension is not supported.
@@ -143,11 +145,11 @@ def save_figure(figure: Figure, path: Path, dpi: int = 300, *, keep_aside: bool 
 
     The output is byte-for-byte reproducible. ``dpi`` also applies to images embedded in a PDF.
 
-    For ``keep_aside``, see ``write_outputs``.
+    If ``keep_aside`` is True, a conflicting file is renamed instead of raising an error (see ``write_outputs``).
 
     Raises:
         InvalidValueError: If the extension is not supported.
-        FileExistsError: If the path is taken by a file that is not a previously saved figure.
+        FileExistsError: If the output file already exists and is not a previously saved figure.
         OSError: If a file cannot be written.
     """
     contents = {}

@@ -65,7 +65,7 @@ class Box(NamedTuple):
 
 @dataclass(frozen=True)
 class Line:
-    """A segment of one row or column, from pixel ``start`` up to but not including ``stop``."""
+    """A horizontal or vertical line segment in a frame, from pixel ``start`` (inclusive) to ``stop`` (exclusive)."""
 
     axis: Literal['row', 'column']
     position: int
@@ -73,7 +73,7 @@ class Line:
     stop: int
 
     def cut(self, image: np.ndarray) -> np.ndarray:
-        """Return the (n, 3) image pixels on this line."""
+        """Return the pixels of ``image`` along this line segment as an (n, 3) array."""
         whole = image[self.position] if self.axis == 'row' else image[:, self.position]
         return whole[self.start : self.stop]
 
@@ -86,13 +86,13 @@ class Line:
 
 
 def temporal_profile(frames: Iterable[np.ndarray], line: Line) -> np.ndarray:
-    """Stack the line's pixels from every frame into a (T, n, 3) image, with time running downward."""
+    """Stack the pixels along ``line`` from all frames into a (T, n, 3) image, with time on the vertical axis."""
     return np.stack([line.cut(frame) for frame in frames])
 
 
 @dataclass(frozen=True)
 class _Panel:
-    """One panel in a method's vertical stack: a crop, or the temporal profile of the crop's columns."""
+    """A single panel of the crop comparison figure, showing either an image crop or its temporal profile."""
 
     box: Box
     color: str
@@ -102,7 +102,10 @@ class _Panel:
 
 @dataclass(frozen=True)
 class _CropGrid:
-    """Layout of the crops: a grid with one block per method, next to a reference frame of the same total height."""
+    """Layout of the crop comparison figure: a full reference frame next to a grid with one cell per method.
+
+    The reference frame and the grid have the same height.
+    """
 
     num_columns: int
     crop_width: float
@@ -127,12 +130,13 @@ class _CropGrid:
         usable = [grid for grid in grids if grid.crop_width > 0]
         if not usable:
             raise InvalidValueError(
-                'There are too many boxes, or they are too tall, to fit in one figure. Use fewer or wider boxes.'
+                'The crops do not fit in one figure: there are too many boxes, or the boxes are too tall. '
+                'Use fewer or wider boxes.'
             )
         return min(usable, key=lambda grid: abs(grid.reference_size[0] / WIDTH - _REFERENCE_SHARE))
 
     def corner(self, index: int) -> tuple[float, float]:
-        """Return the left and top position of a method's block."""
+        """Return the (left, top) coordinates of the grid cell for the method at ``index``."""
         line, column = divmod(index, self.num_columns)
         left = _MARGIN + self.reference_size[0] + 2 * _GAP + column * (self.crop_width + _GAP)
         return left, _MARGIN + line * (self.block_height + self.label_height + _GAP)
@@ -148,11 +152,11 @@ def draw_crops(
     profile_row: int = 0,
     zoom: Zoom = 'nearest',
 ) -> Figure:
-    """Draw a reference frame with the boxes outlined, and each method's crops of those boxes next to it.
+    """Draw a full reference frame with the crop regions outlined, next to the corresponding crops from each method.
 
-    The reference is the last entry of ``frames``, which is the ground truth if available. The caption appears below
-    the reference, and the notes appear below the method names. ``profiles`` contains full-row temporal profiles of
-    shape (T, w, 3), which are cropped to the columns of each box.
+    The reference is the last image in ``frames``, which is the ground truth if available. The caption appears below the
+    reference, and the notes appear below the method names. ``profiles`` contains full-width temporal profiles of shape
+    (T, w, 3), which are cropped to the horizontal extent of each box.
 
     Raises:
         InvalidValueError: If the boxes do not fit in one figure.
@@ -191,7 +195,11 @@ def draw_crops(
 
 
 def _plan_panels(boxes: Sequence[Box], num_frames: int, row: int) -> list[_Panel]:
-    """Return a method's panels from top to bottom, including temporal profiles if ``num_frames`` is nonzero."""
+    """Return the panels to draw for each method, from top to bottom.
+
+    Each box gets a crop panel. If ``num_frames`` is nonzero, each box that contains the pixel row ``row`` also gets a
+    temporal profile panel.
+    """
     panels = []
     for index, box in enumerate(boxes):
         color = _BOX_COLORS[index % len(_BOX_COLORS)]
@@ -252,7 +260,7 @@ def flow_of(pair: tuple[np.ndarray, np.ndarray]) -> np.ndarray:
 
 
 def flow_difference(flow: np.ndarray, reference: np.ndarray) -> np.ndarray:
-    """Return the per-pixel Euclidean distance (h, w) between two flow fields. Its mean is the frame's tOF metric."""
+    """Return the (h, w) endpoint error between two flow fields. Its mean is the temporal optical flow (tOF) metric."""
     return np.linalg.norm(flow - reference, axis=-1)
 
 

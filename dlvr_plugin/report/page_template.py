@@ -1,4 +1,4 @@
-"""Assembly of the HTML report from its template, scripts and data into a single file."""
+"""Rendering of the HTML report, which combines the template, scripts and data into a single file."""
 
 import html
 import re
@@ -37,7 +37,10 @@ def collect_data(
     frame_rate: float,
     pairs: Sequence[Pair],
 ) -> dict[str, Any]:
-    """Return the data for the report's scripts. The input and ground truth are listed last and have no metrics."""
+    """Return the data used by the JavaScript code of the HTML report.
+
+    The input and the ground truth are listed after the evaluated methods and have no metric values.
+    """
     methods = list(evaluation['methods'].values())
     results = [*methods, *[None] * (len(names) - len(methods))]
     return {
@@ -88,17 +91,17 @@ def build_page(
 
 
 def fill_template(name: str, parts: Mapping[str, str], folder: Path = _PARTS) -> str:
-    """Return a template with each placeholder, such as ``{{title}}``, replaced by the part of the same name."""
+    """Load the template file ``name`` and replace each ``{{key}}`` placeholder with ``parts[key]``."""
     return re.sub(r'{{(\w+)}}', lambda match: parts[match[1]], read_parts([name], folder))
 
 
 def read_parts(names: Iterable[str], folder: Path = _PARTS) -> str:
-    """Concatenate asset files from ``folder``. The default is the report's asset folder, which other pages share."""
+    """Read the named asset files from ``folder`` and concatenate them. Defaults to the HTML report's assets."""
     return '\n'.join((folder / name).read_text(encoding='utf-8') for name in names)
 
 
 def data_for_page(data: Any) -> str:
-    """Serialize data as JSON for a script element, escaping "<" so that no string can close the element."""
+    """Serialize data as JSON for embedding in a ``<script>`` tag, escaping "<" so that strings cannot close the tag."""
     return format_json(data).replace('<', '\\u003c')
 
 

@@ -147,7 +147,7 @@ def _check_folder(out: Path) -> None:
 
 
 def _frames_of_report(out: Path) -> Proof:
-    """Return a predicate that recognizes the frame files of the existing report in a folder."""
+    """Return a predicate that checks whether a file is a frame image from the existing report in ``out``."""
     files = list(foreign_files(out / _FRAMES, lambda _: False))
     own = {path for path in files if is_own_output(path) or (path.name == MANIFEST and is_plain_file(path))}
     if not own and _is_report(out / _PAGE):  # versions up to 0.3 recorded their frames only in the page
@@ -182,7 +182,7 @@ def _read_pictures(
 
 
 def _slug_all(names: Sequence[str]) -> list[str]:
-    """Return a safe file name for each name, unique even on case-insensitive file systems."""
+    """Convert each name to a safe file name that is unique even on case-insensitive file systems."""
     slugs: list[str] = []
     taken: set[str] = set()
     for name in names:

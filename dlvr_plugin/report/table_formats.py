@@ -11,14 +11,18 @@ from dlvr_plugin.report.text_table import format_table
 
 
 class Table(NamedTuple):
-    """A table of text. The first column contains names, and the others contain numbers."""
+    """Table headers and rows as strings. The first column contains names, and the other columns contain numbers."""
 
     headers: Sequence[str]
     rows: Sequence[Sequence[str]]
 
 
 class Style(NamedTuple):
-    """An output format: templates for the best and second-best value, the heading of a metric, and the renderer."""
+    """Formatting rules for one table output format, such as Markdown or LaTeX.
+
+    ``marks`` contains the format strings that highlight the best and second-best values. ``heading`` returns the column
+    header for a metric, and ``render`` converts the headers and rows to text.
+    """
 
     marks: tuple[str, str]
     heading: Callable[[MetricEntry], str]
@@ -88,7 +92,10 @@ def format_latex_table(headers: Sequence[str], rows: Sequence[Sequence[str]]) ->
 
 
 def format_csv_rows(rows: Iterable[Iterable[object]]) -> str:
-    """Return rows as CSV. None is an empty cell, and text that a spreadsheet would run as a formula is quoted."""
+    """Format rows as CSV, writing None as an empty cell.
+
+    Strings that a spreadsheet would interpret as a formula are prefixed with an apostrophe.
+    """
     text = io.StringIO()
     csv.writer(text, lineterminator='\n').writerows(
         [f"'{cell}" if isinstance(cell, str) and cell.startswith(('=', '+', '-', '@')) else cell for cell in row]
@@ -98,7 +105,7 @@ def format_csv_rows(rows: Iterable[Iterable[object]]) -> str:
 
 
 def escape_markdown(text: str) -> str:
-    """Escape text for a Markdown table cell so that it cannot end the cell or open an HTML tag."""
+    """Escape pipes and HTML tags so that the text can be used in a Markdown table cell."""
     return text.replace('|', '\\|').replace('<', '&lt;')
 
 

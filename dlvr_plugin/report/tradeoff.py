@@ -21,7 +21,7 @@ _ASPECTS: dict[Aspect, str] = {
 
 
 def second_metrics() -> list[str]:
-    """Return the perceptual and motion metrics that can be plotted against distortion, in order of preference."""
+    """Return the names of the perceptual and motion metrics to plot against distortion, in order of preference."""
     return [name for aspect in ('perception', 'motion') for name in METRICS if METRICS[name].aspect == aspect]
 
 
@@ -51,7 +51,10 @@ def parse_pair(text: str, evaluation: Evaluation) -> Pair:
 
 
 def list_findings(evaluation: Evaluation, pairs: Iterable[Pair]) -> list[str]:
-    """Return the summary lines for the top of a report: each pair's tradeoff, excluded frames and skipped metrics."""
+    """Return the summary lines shown at the top of a report.
+
+    The summary compares each method with its reference, and notes any excluded frames and skipped metrics.
+    """
     findings = [describe_tradeoff(evaluation, pair) for pair in pairs] + describe_infinite(evaluation)
     if missing := evaluation['protocol'].get('not_measured'):
         findings.append(f'Not measured: {missing}')
@@ -61,9 +64,10 @@ def list_findings(evaluation: Evaluation, pairs: Iterable[Pair]) -> list[str]:
 def describe_tradeoff(evaluation: Evaluation, pair: Pair) -> str:
     """Return a sentence that lists the metrics on which a method is better or worse than its reference.
 
-    Metrics keep their requested order and are grouped by the quality aspect they measure. An aspect is reported as
-    'mixed' if its metrics disagree. Metrics whose rounded means are equal are omitted. A built-in lower-is-better
-    metric is also omitted if it is at most 0 for both methods, because it then detects no artifacts in either.
+    Metrics are listed in the requested order and grouped by category, such as perceptual quality or pixel fidelity. A
+    category is reported as 'mixed' if some of its metrics improve and others get worse. Metrics whose rounded means are
+    equal are omitted. A built-in lower-is-better metric is also omitted if it is at most 0 for both methods, which
+    means that neither method has the artifact that it measures.
     """
     better: dict[str, list[str]] = {}
     worse: dict[str, list[str]] = {}
@@ -85,7 +89,10 @@ def describe_tradeoff(evaluation: Evaluation, pair: Pair) -> str:
 
 
 def _describe_change(metric: MetricEntry, texts: list[str], mean: float, reference: float) -> str:
-    """Describe a metric's change, such as 'LPIPS 0.437 → 0.302, -30.9%'. Only unitless metrics get a percentage."""
+    """Format the change in a metric, e.g., 'LPIPS 0.437 → 0.302, -30.9%'.
+
+    The relative change is only included for unitless metrics.
+    """
     change = f'{metric["label"]} {texts[0]} → {texts[1]}'
     if metric['unit']:
         return f'{change} {metric["unit"]}'
@@ -95,5 +102,5 @@ def _describe_change(metric: MetricEntry, texts: list[str], mean: float, referen
 
 
 def _list(word: str, changes: dict[str, list[str]]) -> str:
-    """Join the metric changes into a phrase such as 'better in A (x; y) and in B (z)'."""
+    """Join metric changes into a phrase such as 'better in pixel fidelity (...) and in sharpness (...)'."""
     return f'{word} in ' + ' and in '.join(f'{aspect} ({"; ".join(parts)})' for aspect, parts in changes.items())

@@ -48,7 +48,11 @@ def read_scalars(folder: Path) -> dict[str, Series]:
 
 
 def _keep_latest(steps: list[int], values: list[float]) -> Series:
-    """Drop each value that is superseded by a later entry at the same or an earlier step. Inputs are in write order."""
+    """Remove stale values from a logged series, such as those superseded after training resumed from a checkpoint.
+
+    ``steps`` and ``values`` must be in the order in which they were logged. A value is stale if a value that was logged
+    later has the same or a lower step number.
+    """
     kept: list[tuple[int, float]] = []
     for step, value in zip(reversed(steps), reversed(values), strict=True):
         if not kept or step < kept[-1][0]:
@@ -58,18 +62,21 @@ def _keep_latest(steps: list[int], values: list[float]) -> Series:
 
 
 def find_tags(tags: list[str], wanted: list[str] | None) -> list[str]:
-    """Return the tags that match ``wanted`` by full name or last component, in the requested order.
+    """Select the TensorBoard tags in ``wanted``, matching either the full tag or the part after the last slash.
+
+    The tags are returned in the requested order.
 
     If ``wanted`` is None, return all losses followed by all accuracies.
 
     Raises:
-        InvalidValueError: If a requested tag does not exist, or if there are no losses or accuracies to default to.
+        InvalidValueError: If a requested tag does not exist, or if ``wanted`` is None and no losses or accuracies
+            were logged.
     """
     if wanted is None:
         losses = [tag for tag in tags if short_name(tag).startswith('l_')]
         found = losses + [tag for tag in tags if 'acc' in short_name(tag) and tag not in losses]
         if not found:
-            raise InvalidValueError(f'The runs contain no losses or accuracies. Available tags: {", ".join(tags)}.')
+            raise InvalidValueError(f'No losses or accuracies were logged. Available tags: {", ".join(tags)}.')
         return found
     found = []
     for name in wanted:

@@ -37,7 +37,11 @@ class _Screen(_Entry):
 
 
 class _View(_Entry):
-    """The zoom in screen pixels per image pixel, and the viewport center as fractions of the image size."""
+    """Zoom and pan state of the image viewer.
+
+    ``scale`` is the number of screen pixels per image pixel. ``x`` and ``y`` are the coordinates of the viewport
+    center, normalized by the image size.
+    """
 
     scale: Annotated[float, Range(minimum=0, maximum=1e4)]
     x: _Fraction
@@ -84,15 +88,15 @@ def read_answer(content: Any, study: Study, participant: Participant) -> Answer:
     """Validate a participant's submission and return it as an ``Answer``.
 
     Raises:
-        DataError: If the submission is malformed or does not refer to one of this participant's turns.
+        DataError: If the submission is malformed or refers to a question not assigned to this participant.
     """
     read_content(content, _Sent, is_strict=False)  # the model itself is strict, except that lists may replace tuples
     if content['choice'] == 'none' and not study.allow_no_difference:
         raise DataError('this study does not accept "none" (no difference) as an answer')
     if content['language'] not in study.texts:
-        raise DataError('the answer specifies a language that this study does not offer')
+        raise DataError('the answer specifies a language that is not available in this study')
     turns = {study.turn_id(participant.token, index): index for index in range(len(participant.turns))}
     if content['turn'] not in turns:
-        raise DataError('the answer refers to a turn that does not belong to this participant')
+        raise DataError('the answer refers to a question that was not assigned to this participant')
     record = {name: content[name] for name in _Sent.model_fields if name not in ('turn', 'submission', 'choice')}
     return Answer(turns[content['turn']], content['submission'], content['choice'], record)

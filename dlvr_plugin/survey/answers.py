@@ -37,7 +37,10 @@ class Progress(NamedTuple):
 
 
 class StoredAnswer(NamedTuple):
-    """An answer from the database. ``turn`` is a zero-based index, and ``received`` is a Unix timestamp in seconds."""
+    """An answer loaded from the database.
+
+    ``turn`` is the zero-based index of the question, and ``received`` is a Unix timestamp in seconds.
+    """
 
     participant: str
     turn: int
@@ -98,12 +101,15 @@ class AnswerStore:
             self._add_consent(participant, language)
 
     def add(self, participant: str, answer: Answer) -> Outcome:
-        """Store an answer if it is for the participant's next turn. The answer is on disk when this method returns."""
+        """Store an answer and flush it to disk, provided that it is for the participant's next unanswered question."""
         with self._transaction():
             return self._add(participant, answer)
 
     def add_all(self, participant: str, language: str, answers: Sequence[Answer]) -> dict[Outcome, int]:
-        """Store all of a participant's answers, or none if any is rejected, and return the count of each outcome."""
+        """Store a participant's answers in a single transaction, which is rolled back if any answer is rejected.
+
+        Return the number of new ('stored'), duplicate ('known') and rejected ('refused') answers.
+        """
         outcomes: dict[Outcome, int] = {'stored': 0, 'known': 0, 'refused': 0}
         with self._transaction() as connection:
             self._add_consent(participant, language)
@@ -115,7 +121,7 @@ class AnswerStore:
         return outcomes
 
     def read(self) -> list[StoredAnswer]:
-        """Return all answers, sorted by participant and turn."""
+        """Return all answers, sorted by participant and question index."""
         with self._lock:
             rows = self._connection.execute(
                 'SELECT participant, turn, choice, received, record FROM answers ORDER BY participant, turn'
@@ -149,7 +155,7 @@ class AnswerStore:
 
     @contextmanager
     def _transaction(self) -> Iterator[sqlite3.Connection]:
-        """Run the block in a write transaction that excludes other writers and is rolled back on error."""
+        """Context manager for an exclusive write transaction that is rolled back on error."""
         with self._lock:
             self._connection.execute('BEGIN IMMEDIATE')
             try:

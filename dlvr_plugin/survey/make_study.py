@@ -126,7 +126,10 @@ def _parse_pairs(texts: Sequence[str], evaluation: Evaluation) -> list[Pair]:
 def _list_comparisons(
     evaluation: Evaluation, clips: Sequence[str], pairs: Sequence[Pair], options: StudyOptions, requests: Requests
 ) -> Iterator[Comparison]:
-    """Yield the trials, attention checks and practice trials, and add each distinct stimulus to ``requests``."""
+    """Yield all comparisons of the study: regular trials, attention checks and practice trials.
+
+    The images or clips that the comparisons need are added to ``requests``, without duplicates.
+    """
     modes = _MODES[options.mode]
     # The original in a bicubic check is the ground truth if available, and otherwise the first method's result.
     good = GROUND_TRUTH if 'gt_root' in evaluation else pairs[0].method

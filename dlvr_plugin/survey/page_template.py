@@ -1,4 +1,7 @@
-"""Rendering of a participant's HTML page. Served and static pages differ only in where they store the answers."""
+"""Rendering of the HTML page for a user study participant.
+
+The server-backed and static versions of the page differ only in where they store the answers.
+"""
 
 import base64
 import hashlib
@@ -17,9 +20,9 @@ _SHARED_STYLES = ('base.css', 'viewer.css')
 def build_page(study: Study, participant: Participant, *, signing_key: str | None = None) -> str:
     """Return the HTML page for a participant.
 
-    The page does not reveal methods, clips or attention checks: image names are anonymized, and all turns look alike.
-    With a hexadecimal ``signing_key``, the page stores the answers in the browser and exports them as a signed file.
-    Without a key, it sends the answers to the server that delivered it.
+    The page does not reveal method names, clip names or attention checks, because image names are anonymized and all
+    questions look alike. If a hexadecimal ``signing_key`` is given, the page stores the answers in the browser and
+    exports them as a signed file. Otherwise, it submits the answers to the study server.
     """
     # The data is escaped so that it cannot close its element. The CSP hashes allow only the page's own script to run.
     script = '\n' + read_parts(_SHARED_SCRIPTS) + read_parts(_SCRIPTS, _PARTS)
@@ -38,7 +41,10 @@ def build_page(study: Study, participant: Participant, *, signing_key: str | Non
 
 
 def collect_data(study: Study, participant: Participant, signing_key: str | None) -> dict[str, Any]:
-    """Return the data for the page's scripts. ``clips`` lists the turns, and ``methods`` lists the sides A and B."""
+    """Return the data used by the JavaScript code of a participant's page.
+
+    Each question is stored as an item of ``clips``, and the anonymized options A and B are stored in ``methods``.
+    """
     return {
         'study': study.id,
         'token': participant.token,

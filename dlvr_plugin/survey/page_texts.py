@@ -29,7 +29,7 @@ def read_texts(wanted: Sequence[str]) -> dict[str, dict[str, str]]:
     """Load the page text, and return it as ``{language: {key: text}}``.
 
     Each item of ``wanted`` is a bundled language code or the path of a YAML file that maps keys to strings and includes
-    a ``language`` key. A file for a bundled language needs to contain only the keys that it overrides.
+    a ``language`` key. A file for a bundled language only needs to contain the keys that it overrides.
 
     Raises:
         DataError: If a file cannot be read, is missing a key, or contains an unknown key.
@@ -74,7 +74,8 @@ def _check(path: str, found: Mapping[str, str], reference: Mapping[str, str]) ->
             raise DataError(f'{path}: unknown key {name}.{nearest(name, reference)}')
         if not text.strip() or len(text) > _MAX_LENGTH:
             raise DataError(
-                f'{path}: {name} must be non-blank and 1 to {_MAX_LENGTH} characters long, got {len(text)}.'
+                f'{path}: {name} must be a non-blank string of at most {_MAX_LENGTH} characters, '
+                f'got a string of length {len(text)}.'
             )
         if mismatched := set(_PLACEHOLDER.findall(reference[name])) ^ set(_PLACEHOLDER.findall(text)):
             raise DataError(

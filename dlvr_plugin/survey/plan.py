@@ -1,4 +1,4 @@
-"""Seeded randomization of each participant's trials, their order and their A/B assignment."""
+"""Seeded randomization of trial selection, trial order and A/B assignment for each user study participant."""
 
 from collections.abc import Sequence
 from typing import get_args
@@ -12,11 +12,12 @@ from dlvr_plugin.survey.study import Comparison, Kind, Turn
 def draw_turns(
     comparisons: Sequence[Comparison], *, num_participants: int, num_trials: int | None, seed: int
 ) -> list[tuple[Turn, ...]]:
-    """Sample the sequence of turns for each participant. The same seed produces the same plan.
+    """Generate a randomized sequence of questions for each participant. The result is deterministic for a given seed.
 
-    Practice trials come first, in a fixed order. Trials and attention checks follow, shuffled for each participant.
-    The first method is shown as A in half of a participant's trials, rounded up or down. If participants see only a
-    subset of the trials, the least-used trials are picked first, so that the trial counts differ by at most one.
+    Practice trials come first, in a fixed order. Regular trials and attention checks follow, shuffled for each
+    participant. The first method is shown as A in half of a participant's trials, rounded up or down. If participants
+    see only a subset of the trials, the least-used trials are picked first, so that all trials are shown equally often
+    (to within one).
 
     Raises:
         InvalidValueError: If ``num_trials`` exceeds the number of available trials.
@@ -43,7 +44,10 @@ def draw_turns(
 
 
 def _draw_sides(indices: Sequence[int], rng: np.random.Generator) -> list[Turn]:
-    """Return turns with A and B swapped in a random half of them. An odd count is rounded up or down at random."""
+    """Create a ``Turn`` for each comparison index, swapping images A and B in a randomly chosen half of them.
+
+    If the number of comparisons is odd, the number of swaps is randomly rounded up or down.
+    """
     swapped = (np.arange(len(indices)) + rng.integers(2)) % 2 == 1
     return [Turn(index, bool(side)) for index, side in zip(indices, rng.permutation(swapped), strict=True)]
 

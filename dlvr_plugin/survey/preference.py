@@ -45,7 +45,7 @@ def binomial_p_value(num_for: int, num_answers: int) -> float:
 
 
 def answers_needed(half_width: float) -> int:
-    """Return the smallest number of answers for which the exact interval's half-width is at most ``half_width``.
+    """Return the minimum sample size for which the Clopper-Pearson interval has at most the given half-width.
 
     This assumes a proportion of 0.5, where the interval is widest.
 
@@ -62,7 +62,10 @@ def answers_needed(half_width: float) -> int:
 
 
 def widest_half(num_answers: int) -> float:
-    """Return the worst-case half-width of the exact interval for ``num_answers``, which occurs at proportion 0.5."""
+    """Return the worst-case half-width of the Clopper-Pearson interval for a sample size of ``num_answers``.
+
+    The interval is widest at a proportion of 0.5.
+    """
     bounds = exact_interval(num_answers // 2, num_answers)
     return (bounds.high - bounds.low) / 2
 
@@ -124,7 +127,7 @@ def bradley_terry(wins: np.ndarray) -> list[Score] | None:
 
 
 def _most_likely(wins: np.ndarray) -> np.ndarray:
-    """Return the zero-mean maximum likelihood scores, with shape (M,)."""
+    """Return the maximum likelihood Bradley-Terry scores as a zero-mean array of shape (M,)."""
 
     def loss(scores: np.ndarray) -> tuple[float, np.ndarray]:
         difference = scores[:, None] - scores[None]

@@ -14,7 +14,10 @@ _ROW, _TITLE, _BOTTOM, _LEFT, _RIGHT = 0.22, 0.32, 0.42, 1.3, 0.9  # inches
 
 
 def draw_preferences(tally: Tally) -> Figure:
-    """Plot the first method's preference rate per clip and overall, with one panel for each pair and mode."""
+    """Plot how often the first method of each pair was preferred, both per clip and overall.
+
+    The figure has one panel for each method pair and presentation mode.
+    """
     groups = tally.groups
     heights = [_ROW * (len(group.clips) + 1) for group in groups]
     with figure_style():

@@ -8,7 +8,7 @@ _MAX_BUCKETS = 10_000  # bounds memory use regardless of the number of clients
 
 
 class RateLimit:
-    """Token bucket limiter that allows ``per_second`` sustained requests, and up to ``burst`` after an idle period.
+    """Token bucket rate limiter with a sustained rate of ``per_second`` requests and a burst size of ``burst``.
 
     >>> limit = RateLimit(per_second=1, burst=2, clock=lambda: 0.0)
     >>> [limit.allows('somebody') for _ in range(3)]

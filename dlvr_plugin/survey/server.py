@@ -100,7 +100,7 @@ class SurveyServer:
         content = parse_json(await _read_body(request))
         language = content.get('language') if isinstance(content, dict) else None
         if not isinstance(language, str) or language not in self.store.study.texts:
-            raise DataError('the consent request specifies a language that this study does not offer')
+            raise DataError('the consent request specifies a language that is not available in this study')
         await run_in_threadpool(self.store.consent, participant.token, language)
         return _as_json(await run_in_threadpool(self.store.progress, participant.token))
 

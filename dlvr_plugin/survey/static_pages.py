@@ -29,7 +29,10 @@ def write_pages(study: Study, site: Path) -> None:
 
 
 class Collected(NamedTuple):
-    """The result of merging an answer file: the counts of new and already stored answers, or the rejection reason."""
+    """The result of importing an answer file.
+
+    Contains the number of new and duplicate answers, or the reason why the file was rejected.
+    """
 
     file: Path
     num_stored: int = 0
@@ -38,7 +41,7 @@ class Collected(NamedTuple):
 
 
 def collect_files(store: AnswerStore, files: Iterable[Path]) -> list[Collected]:
-    """Merge answer files into the database. Each file is merged either completely or not at all."""
+    """Import answer files into the database. Each file is imported atomically."""
     return [_collect(store, file) for file in files]
 
 
@@ -57,7 +60,7 @@ def _collect(store: AnswerStore, file: Path) -> Collected:
 def _read_signed(study: Study, file: Path) -> tuple[Participant, str, list[Answer]]:
     signed = parse_json(read_regular(file, most_bytes=_MAX_FILE_BYTES))
     if not isinstance(signed, Mapping) or not all(isinstance(signed.get(key), str) for key in ('payload', 'signature')):
-        raise DataError('the file is not an answer file, because it has no payload or no signature')
+        raise DataError('the file is not a valid answer file: the payload or signature is missing')
     content = parse_json(signed['payload'])
     if not isinstance(content, Mapping) or content.get('study') != study.id:
         raise DataError('the file belongs to another study')
@@ -71,8 +74,8 @@ def _read_signed(study: Study, file: Path) -> tuple[Participant, str, list[Answe
         raise DataError('the signature does not match the content, so the file was modified or forged')
     answers, language = content.get('answers'), content.get('language')
     if not isinstance(answers, list) or not isinstance(language, str) or language not in study.texts:
-        raise DataError('the file is not a valid answer file, because its answer list or language is invalid')
+        raise DataError('the file is not a valid answer file: the answer list or language is invalid')
     read = [read_answer(answer, study, participant) for answer in answers]
     if [answer.turn for answer in read] != list(range(len(read))):
-        raise DataError('the file contains missing, duplicate or out-of-order answers')
+        raise DataError('the file has missing, duplicate or out-of-order answers')
     return participant, language, read

@@ -68,7 +68,11 @@ class Comparison:
 
 
 class Turn(NamedTuple):
-    """One step in a participant's sequence: a comparison, and whether its second stimulus is shown as A (left)."""
+    """A question shown to a participant.
+
+    ``comparison`` is an index into the study's comparisons. If ``swapped`` is True, the second image or clip of the
+    comparison is shown as A (on the left).
+    """
 
     comparison: int
     swapped: bool
@@ -76,7 +80,7 @@ class Turn(NamedTuple):
 
 @dataclass(frozen=True, kw_only=True)
 class Participant:
-    """A study participant and their sequence of turns."""
+    """A study participant and the sequence of questions assigned to them."""
 
     token: str  # identifies and authenticates the participant; anyone who has it can answer
     turns: tuple[Turn, ...]  # in presentation order
@@ -104,11 +108,11 @@ class Study:
         return next((each for each in self.participants if each.token == token), None)
 
     def turn_id(self, token: str, index: int) -> str:
-        """Return the opaque ID that the page uses for a participant's turn."""
+        """Return the opaque ID that identifies a participant's question on the study page."""
         return derive(self.key, f'turn/{token}/{index}')[:24]
 
     def signing_key(self, token: str) -> str:
-        """Return the hexadecimal key that signs a participant's answers."""
+        """Return the hexadecimal key used to sign a participant's answers."""
         return derive(self.key, f'answers/{token}')
 
 

@@ -31,7 +31,7 @@ def format_text(study: Study, tally: Tally) -> str:
 
 
 def format_markdown(study: Study, tally: Tally) -> str:
-    """Return the preference rates in percent as Markdown, with one table per mode in the paper's Table 8 layout."""
+    """Format the preference rates (%) as one Markdown table per presentation mode, as in Table 8 of the paper."""
     tables = []
     for mode, groups in _by_mode(tally):
         headers, rows = _paper_table(groups)
@@ -41,7 +41,7 @@ def format_markdown(study: Study, tally: Tally) -> str:
 
 
 def format_latex(study: Study, tally: Tally) -> str:
-    """Return the preference rates in percent as LaTeX, with one ``tabular`` per mode in the paper's Table 8 layout."""
+    """Format the preference rates (%) as one LaTeX ``tabular`` per presentation mode, as in Table 8 of the paper."""
     comments = ''.join(f'% {line}\n' for line in format_notes(study, tally).splitlines())
     tables = []
     for mode, groups in _by_mode(tally):
@@ -52,7 +52,10 @@ def format_latex(study: Study, tally: Tally) -> str:
 
 
 def format_csv(study: Study, answers: Sequence[StoredAnswer]) -> str:
-    """Return CSV with one row per answer and its comparison, including practice trials and attention checks."""
+    """Export the raw answers as CSV, including practice trials and attention checks.
+
+    Each row contains one answer and the details of the comparison that was shown.
+    """
     rows: list[Sequence[object]] = [_COLUMNS]
     numbers = {each.token: index for index, each in enumerate(study.participants)}
     for answer in answers:

@@ -17,7 +17,7 @@ Reason = Literal['failed check', 'too quick', 'no switch']
 
 
 class Vote(NamedTuple):
-    """A valid answer in a trial between two methods: which method was preferred, and whether it was shown as A."""
+    """A valid answer to a pairwise comparison, recording which method was preferred and whether it was shown as A."""
 
     participant: str
     comparison: int
@@ -49,7 +49,7 @@ class Group:
         return sum(counted), len(counted)
 
     def questions(self) -> list[tuple[int, int]]:
-        """Return the vote counts for the first and second method in each comparison."""
+        """Return a (votes for the first method, votes for the second method) tuple for each comparison."""
         counts: dict[int, Counter[bool]] = {}
         for _, vote in self.votes:
             counts.setdefault(vote.comparison, Counter())[vote.prefers_first] += 1
@@ -58,7 +58,7 @@ class Group:
     def interval_of_participants(self) -> Interval | None:
         """Return a bootstrap confidence interval for the preference rate, or None with fewer than two participants.
 
-        The exact interval assumes independent answers, but one participant's answers are correlated if tastes differ.
+        The exact interval assumes independent answers, but answers from the same participant may be correlated.
         This method therefore resamples whole participants, using the percentile bootstrap (2000 resamples, seed 0).
         """
         totals: dict[str, list[int]] = {}
@@ -138,8 +138,9 @@ def _prefers_first(answer: StoredAnswer, turn: Turn) -> bool:
 def _fails(study: Study, answer: StoredAnswer, comparison: Comparison, turn: Turn) -> bool:
     """Return True if an answer fails an attention check.
 
-    A bicubic check fails unless the original is preferred. An identical-image check fails if either image is preferred,
-    but only if the study offers 'no difference' as an answer.
+    When an image is compared with a bicubic upscaled version, the participant must prefer the original. When two
+    identical images are compared, the participant must answer 'no difference', provided that the study allows this
+    answer.
     """
     if comparison.kind == 'bicubic':
         return answer.choice == 'none' or not _prefers_first(answer, turn)

@@ -1,4 +1,4 @@
-"""Expansion of a sweep file into cases and runs, tracking the source location of every option."""
+"""Expansion of a sweep file into configurations (cases) and runs, tracking where each option was defined."""
 
 import itertools
 import re
@@ -23,7 +23,7 @@ Changes = tuple[KeyPath, KeyPath]
 
 @dataclass(frozen=True)
 class PlannedRun:
-    """A run together with the documents that its options come from, which validation uses to locate errors."""
+    """A sweep run with its training and test options, including their source locations for use in error messages."""
 
     run: Run
     case: str  # case name
@@ -42,7 +42,7 @@ class Plan:
 
 @dataclass(frozen=True)
 class _CaseSource:
-    """The definition of a case: a base option file and the overrides to apply to it, in order."""
+    """The definition of a sweep configuration: a base option file and an ordered list of overrides."""
 
     name: str
     base: str
@@ -117,8 +117,8 @@ class _Planner:
         if not name.strip() or not name.isprintable() or len(name) > _LONGEST_NAME or name == GROUND_TRUTH:
             raise self._error(
                 key,
-                f'the name must be a single line of 1 to {_LONGEST_NAME} characters and must not be {GROUND_TRUTH}, '
-                f'got {name!r}.',
+                f'the name must be a single line of between 1 and {_LONGEST_NAME} characters and must not be '
+                f'{GROUND_TRUTH}, got {name!r}.',
             )
         self._reject_debug_name(name, key)
         slug = re.sub(r'[^\w.]+', '-', name)[:_LONGEST_SLUG].strip('-.')
@@ -132,7 +132,7 @@ class _Planner:
         return slug
 
     def _base(self, path: str, key: KeyPath) -> Document:
-        """Read and cache a base option file. Errors are reported at ``key`` in the sweep file."""
+        """Read and cache a base option file. Error messages point to the location of ``key`` in the sweep file."""
         if path not in self._bases:
             try:
                 self._bases[path] = read_file(path)
@@ -163,7 +163,7 @@ class _Planner:
         before: Mapping[str, Case] | None = None,
         test: str | None = None,
     ) -> Run:
-        """Create a training run and add it to the plan."""
+        """Create the training run for one configuration and seed, and add it to the sweep's list of runs."""
         before, document = self._before if before is None else before, self._file.document
         folders = {name: f'experiments/{each.runs[seed].name}' for name, each in before.items()}
         key = ('before' if test is None else 'cases', case, 'base')
@@ -252,7 +252,7 @@ class _Planner:
         return run
 
     def _sources(self) -> Iterator[_CaseSource]:
-        """Yield every combination of a named case and the axis values."""
+        """Yield a configuration for each combination of a named case and a point in the search grid (``axes``)."""
         cases, axes = self._value['cases'], self._value['axes']
         general: tuple[Changes, ...] = (((), ('options',)),)
         points = list(itertools.product(*(list(self._points(axis, values)) for axis, values in axes.items())))

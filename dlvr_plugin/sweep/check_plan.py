@@ -1,6 +1,7 @@
 """Validation of all options and input files of a sweep before the first run starts.
 
-Checkpoints from prerequisite runs do not exist yet, so validation checks that those runs will save them.
+Checkpoints from prerequisite runs, such as pretraining, do not exist at this point. They are validated by checking that
+the prerequisite run is configured to save them.
 """
 
 import copy
@@ -29,12 +30,12 @@ _NETWORK = re.compile(r'models/net_([a-z]+)_(latest|[0-9]+)\.pth')
 
 
 def check_plan(plan: Plan, names: Sequence[str], *, runs_here: bool = True) -> None:
-    """Validate the options, data and metrics of the named runs.
+    """Validate the options, datasets and metrics of the sweep runs listed in ``names``.
 
-    The first step of each run is also tested, unless ``runs_here`` is False because the runs execute on a cluster.
+    If ``runs_here`` is True, also perform a dry run of the first step of each run. Pass False for cluster jobs.
 
     Raises:
-        UserError: For the first problem found. The message includes the file, line and key.
+        UserError: If validation fails. The message includes the file, line and key.
     """
     checked: list[tuple[str, Any]] = []
     for name in names:
@@ -57,7 +58,10 @@ def _path_of(kind: str, options: ChangedOptions) -> dict[str, Any]:
 
 
 def _check_options(plan: Plan, options: ChangedOptions, *, is_train: bool, is_tried: bool) -> None:
-    """Validate a run without its pending input files, and check that a prerequisite run will create them."""
+    """Validate the options of a run before it starts.
+
+    Input files that do not exist yet are skipped if a prerequisite run, such as pretraining, will create them.
+    """
     source = options.document
     document = Document(source.name, copy.deepcopy(source.value), source.places)
     load_classes_of(document)
@@ -78,7 +82,7 @@ def _check_options(plan: Plan, options: ChangedOptions, *, is_train: bool, is_tr
 
 
 def _awaited_files(opt: Any, options: ChangedOptions) -> Iterator[tuple[KeyPath, Path]]:
-    """Yield the key and path of each input file that a prerequisite run has not created yet."""
+    """Yield the option key and path of each input file that has yet to be created by a prerequisite run."""
     for key, _ in options.awaited:
         value = opt
         for part in key:
@@ -88,7 +92,7 @@ def _awaited_files(opt: Any, options: ChangedOptions) -> Iterator[tuple[KeyPath,
 
 
 def _why_not_saved(path: Path, maker: PlannedRun) -> str:
-    """Return the reason why a checkpoint will be missing after a run, or an empty string if it will exist."""
+    """Explain why the run ``maker`` will not save the checkpoint at ``path``. Return an empty string if it will."""
     opt = maker.run.options
     match = _NETWORK.fullmatch('/'.join(path.parts[-2:]))
     networks = [name.removeprefix('network_') for name in opt if str(name).startswith('network_')]
@@ -140,7 +144,7 @@ test_set.__test__ = False  # type: ignore[attr-defined]  # prevent pytest from c
 
 
 def check_metrics(plan: Plan) -> None:
-    """Check that the evaluation protocol is valid and that the metrics have the weights and tools they require."""
+    """Check that the evaluation protocol is valid and that the weights and tools for each metric are available."""
     document, measure = plan.file.document, plan.sweep.measure
     try:
         protocol = Protocol(**measure.protocol)
@@ -165,7 +169,7 @@ def check_metrics(plan: Plan) -> None:
 def load_network(
     spec: MetricSpec, measure: Measure, protocol: Protocol, device: str = 'cpu'
 ) -> dict[str, MetricNetwork]:
-    """Load the network that a metric uses and return it keyed by name, or return an empty dict if it uses none."""
+    """Load the network that a metric requires and return it as ``{name: network}``, or ``{}`` if none is required."""
     weights = spec.weights
     if weights is None:
         return {}

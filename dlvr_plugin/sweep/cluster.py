@@ -81,7 +81,7 @@ class ClusterRun:
         return code
 
     def checkpoint(self) -> 'DelayedSubmission':
-        """Wait for training to save its state and return the job to resubmit. Called by submitit."""
+        """Stop training, wait for its state to be saved, and return the job to requeue. Called by submitit."""
         from submitit.helpers import DelayedSubmission
 
         if self._process is not None:
@@ -112,7 +112,9 @@ class ClusterJobs:
             self._parameters.setdefault('slurm_signal_delay_s', min(_SECONDS_TO_SAVE, 30 * minutes))
 
     def starter(self, sweep: Sweep, share: Share) -> StartRun:
-        """Return a function that submits a run of the sweep. ``share`` assigns CPU cores and GPUs to local jobs.
+        """Return a function that submits a sweep run as a job.
+
+        For local jobs, the ``share`` callback returns the environment variables that assign CPU cores and GPUs.
 
         Raises:
             InvalidValueError: If the cluster is not available or does not support a parameter.

@@ -8,7 +8,7 @@ from dlvr_plugin.sweep.results import SweepResults, check_alike, result_of
 
 
 def combine(results: SweepResults, seed: int) -> Evaluation:
-    """Merge the results of one seed into a single evaluation in which each case is a method.
+    """Merge the sweep results for one seed into a single evaluation, treating each configuration (case) as a method.
 
     Cases whose run for this seed has not been evaluated are skipped with a warning.
 

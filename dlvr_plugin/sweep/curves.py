@@ -17,7 +17,7 @@ _TOTALS = ('l_g', 'l_d', 'l_t')  # loss prefixes of the generator, the host mode
 
 
 def read_curves(sweep: Sweep, cases: Sequence[Case], *, totals: bool = False) -> dict[str, dict[str, Series]]:
-    """Read the TensorBoard scalars of each case, keeping only the iterations that all of its runs have logged.
+    """Read the TensorBoard scalars of each sweep configuration (case), keeping the iterations logged by all its runs.
 
     If ``totals`` is True, return the total loss of each network (``l_g``, ``l_d`` and ``l_t``) instead of the
     individual terms. The logged terms are already weighted, so each total is the objective that was minimized.
@@ -48,10 +48,10 @@ def read_curves(sweep: Sweep, cases: Sequence[Case], *, totals: bool = False) ->
 
 
 def stack(runs: Mapping[str, Mapping[str, Series]]) -> dict[str, Series]:
-    """Stack the series of several seeds into one series per tag, with one row per run.
+    """Stack the logged scalars of runs with different seeds into one array per tag, with one row per run.
 
-    If one run is behind the others, the series is truncated to that run with a warning. Otherwise, the later part of
-    the curve would average fewer runs and would not be comparable.
+    If the runs have different lengths, all curves are truncated to the shortest run and a warning is logged. This
+    ensures that every point on a curve is averaged over the same runs.
     """
     stacked, is_short = {}, set()
     for tag in sorted({tag for series in runs.values() for tag in series}):
@@ -63,12 +63,14 @@ def stack(runs: Mapping[str, Mapping[str, Series]]) -> dict[str, Series]:
             rows = [each.values[np.isin(each.steps, steps)] for each in series.values()]
             stacked[tag] = Series(steps, np.stack(rows))
     for run in sorted(is_short):
-        get_root_logger().warning(f'{run} is behind the other seeds, so the curves of its case are truncated.')
+        get_root_logger().warning(
+            f'{run} has logged fewer iterations than the runs with other seeds. Their curves are truncated to match.'
+        )
     return stacked
 
 
 def add_up(series: Mapping[str, Series]) -> dict[str, Series]:
-    """Return the total loss of each network at the iterations for which all of its terms were logged."""
+    """Sum the logged loss terms of each network, keeping only the iterations at which all terms were logged."""
     sums = {}
     for total in _TOTALS:
         terms = [each for tag, each in series.items() if short_name(tag).startswith(f'{total}_')]
@@ -115,7 +117,10 @@ def read_checkpoints(sweep: Sweep, cases: Sequence[Case]) -> dict[str, list[Eval
 
 
 def points_of(checkpoints: Mapping[str, Sequence[Evaluation]], x: str, y: str) -> dict[str, tuple[float, float]]:
-    """Return two metrics per checkpoint, averaged over runs. Non-finite points are skipped with a warning."""
+    """Return the (x, y) metric values of each checkpoint, averaged over runs.
+
+    Checkpoints with a non-finite value are skipped with a warning.
+    """
     points = {}
     for name, evaluations in checkpoints.items():
         means = [np.mean([result_of(each)['mean'][metric] for each in evaluations]) for metric in (x, y)]

@@ -44,7 +44,7 @@ class LiveTable:
             self._num_lines, self._shown_at = len(lines), time.monotonic()
 
     def format(self, statuses: Sequence[RunStatus], num_lines: int) -> str:
-        """Format the status table. If it does not fit in ``num_lines`` lines, active runs take priority."""
+        """Format the status table, prioritizing active runs if not all runs fit in ``num_lines`` lines."""
         room = max(num_lines - _LINES_AROUND, 1)
         shown = list(statuses)
         if len(shown) > room:

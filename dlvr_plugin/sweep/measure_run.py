@@ -1,4 +1,4 @@
-"""Evaluation of a sweep run: restore the test set with its checkpoints and compute metrics as in ``dlvr evaluate``."""
+"""Evaluation of a sweep run: test set inference with its checkpoints, followed by metrics as in ``dlvr evaluate``."""
 
 import copy
 import re
@@ -35,12 +35,12 @@ _JOURNAL = '.measured.jsonl'
 
 
 def measure_run(sweep: Sweep, name: str, restore: Callable[[Path], object]) -> None:
-    """Restore the test set and compute metrics for each checkpoint of a run that has not been evaluated yet.
+    """Run inference on the test set and compute metrics for each checkpoint that has not been evaluated yet.
 
-    ``restore`` takes a test option file and runs it like ``dlvr test``.
+    ``restore`` is a callback that runs inference for a given test option file, like ``dlvr test``.
 
     Raises:
-        InvalidValueError: If the sweep has no such run to evaluate.
+        InvalidValueError: If the sweep does not contain a run with this name that can be evaluated.
         InUseError: If another process is evaluating the same run.
         UserError: If the frames, the weights or the protocol are invalid.
         OSError: If an output folder is not writable.
@@ -74,7 +74,7 @@ def _restore(sweep: Sweep, case: Case, run: Run, iteration: int | None, restore:
 
 
 def _measure(sweep: Sweep, case: Case, run: Run, iteration: int | None) -> None:
-    """Compute metrics on the restored frames. Frames of numbered checkpoints are then deleted to save disk space."""
+    """Compute metrics on the restored frames. For intermediate checkpoints, delete the frames to save disk space."""
     target = sweep.metrics_file(run, iteration)
     evaluation = _evaluate(sweep, case, run, iteration)
     write_atomic(target, format_json(evaluation).encode())
@@ -87,7 +87,7 @@ def _measure(sweep: Sweep, case: Case, run: Run, iteration: int | None) -> None:
 
 
 def _remove_results(folder: Path) -> None:
-    """Delete the frames and logs that a test wrote. Any other file in the folder is preserved."""
+    """Delete the frames and logs written by a test run, preserving any other files in the folder."""
     log = re.compile(rf'test_{re.escape(folder.name)}_\d{{8}}_\d{{6}}\.log')
     remove_own(folder, lambda path: has_stamp(path) or is_temporary(path) or log.fullmatch(path.name) is not None)
 

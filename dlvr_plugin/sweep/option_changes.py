@@ -52,10 +52,10 @@ class ChangedOptions:
             section.pop(key[-1], None)
 
     def apply(self, changes: Mapping[Any, Any] | None, source: Document, where: KeyPath, into: KeyPath = ()) -> None:
-        """Apply nested or dotted overrides, found at ``where`` in the sweep file, to the option section ``into``.
+        """Merge overrides with nested or dotted keys into the options at the key path ``into``.
 
-        A section is merged into the existing section, unless it specifies a different ``type``. In that case it
-        replaces the existing section.
+        ``where`` is the key path of the overrides in the sweep file. Nested mappings are merged recursively, except
+        that a mapping with a different ``type`` replaces the existing mapping.
         """
         for name, value in (changes or {}).items():
             at, key = (*where, name), (*into, *str(name).split('.'))

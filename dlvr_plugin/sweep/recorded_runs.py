@@ -1,4 +1,4 @@
-"""Checks that runs which have already started still have the same options after the sweep file is edited."""
+"""Validation that editing a sweep file has not changed the options of runs that have already started."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -13,7 +13,7 @@ from dlvr_plugin.weights.training_state import states_in
 
 
 def join_recorded(sweep: Sweep) -> Sweep:
-    """Merge a planned sweep with the runs recorded in its ``sweep.json``.
+    """Merge the runs defined in a sweep file with the runs previously saved in ``sweep.json``.
 
     Cases and seeds can be added or removed. Once a run has a checkpoint, its options must not change, except for
     options that do not affect the result, such as the logging frequency.
@@ -35,13 +35,13 @@ def join_recorded(sweep: Sweep) -> Sweep:
         if run.name not in recorded:
             raise InvalidValueError(
                 f'{sweep.experiment_folder(run)} already exists and does not belong to this sweep, so case '
-                f'{case.name!r} cannot use it. Move the folder or rename the sweep.'
+                f'{case.name!r} cannot use it. Move or rename the folder, or use a different sweep name.'
             )
         changes = changes_of(recorded[run.name].options, run.options)
         lines += [f'case {case.name!r}, {run.seed_label}: {each}' for each in changes]
     if lines:
         report = format_report(f'{sweep.folder / FILE_NAME}: these runs were started with different options', lines)
-        raise InvalidValueError(f'{report}\nRevert these options to resume, or rename the changed cases or the sweep.')
+        raise InvalidValueError(f'{report}\nRevert the changes to resume, or rename the sweep or the affected cases.')
     named = {run.name for _, run in sweep.runs()}
     return replace(sweep, retired=tuple(run for name, run in recorded.items() if name not in named))
 

@@ -1,4 +1,4 @@
-"""Loading of the evaluation results of a sweep, and checks that they are comparable."""
+"""Utilities for loading the evaluation results of a sweep and checking that they are comparable."""
 
 import math
 from collections.abc import Iterable, Mapping, Sequence
@@ -38,7 +38,7 @@ class CaseResults:
         return len(self.evaluations) == self.num_wanted
 
     def of_seed(self, seed: int) -> Evaluation | None:
-        """Return the evaluation for a seed, or None if its run has not been evaluated yet."""
+        """Return the evaluation results for a seed, or None if that seed has not been evaluated yet."""
         run = self.case.runs.get(seed)
         return self.evaluations.get(run.name) if run else None
 
@@ -68,8 +68,8 @@ def read_results(sweep: Sweep) -> SweepResults:
     evaluations = {run: each for case in cases.values() for run, each in case.evaluations.items()}
     if not evaluations:
         raise DataError(
-            f'Sweep {sweep.name} in {sweep.folder} has no results yet. Run dlvr sweep run again. It evaluates each '
-            'run when training finishes.'
+            f'Sweep {sweep.name} in {sweep.folder} has no results yet. Run dlvr sweep run again to train and '
+            'evaluate the remaining runs.'
         )
     check_alike(sweep, evaluations)
     first = next(iter(evaluations.values()))
@@ -81,7 +81,7 @@ def read_measured(file: Path) -> Evaluation:
     try:
         return read_evaluation(file)
     except DataError as error:
-        raise DataError(f'{error} This file belongs to a sweep. Delete it and run dlvr sweep run again.') from error
+        raise DataError(f'{error} Delete the file and run dlvr sweep run again to regenerate it.') from error
 
 
 def check_alike(sweep: Sweep, evaluations: Mapping[str, Evaluation], *, versions: bool = False) -> None:
@@ -122,12 +122,18 @@ def different_versions(evaluations: Iterable[Evaluation]) -> list[str]:
 
 
 def _settings(evaluation: Evaluation) -> Mapping[str, Any]:
-    """Return the protocol without the warnings about truncated videos, whose wording depends on the version."""
+    """Return the evaluation settings to compare between runs.
+
+    Warnings about truncated videos are excluded, because their wording differs between versions.
+    """
     return {name: value for name, value in evaluation['protocol'].items() if name != 'cut_videos'}
 
 
 def _gt_signature(evaluation: Evaluation) -> dict[str, Any]:
-    """Return the fields that identify the ground truth, omitting the frame rate, which may come from the outputs."""
+    """Return the size, frame names and checksum of each ground-truth clip.
+
+    The frame rate is excluded, because it may have been read from the restored videos instead of the ground truth.
+    """
     return {clip: (entry['size'], entry['frames'], entry['sha256']) for clip, entry in evaluation['clips'].items()}
 
 
@@ -143,14 +149,17 @@ def _difference(expected: Mapping[str, Any], found: Mapping[str, Any]) -> str:
 
 
 def result_of(evaluation: Evaluation) -> MethodEntry:
-    """Return the only method entry in the evaluation of a run."""
+    """Return the results from a run's evaluation, which contains exactly one method."""
     return next(iter(evaluation['methods'].values()))
 
 
 def choose_metrics(
     results: SweepResults, wanted: Sequence[str] | None, *, argument: str = '--metrics'
 ) -> dict[str, MetricEntry]:
-    """Return the requested metrics in order, or all metrics if None. ``argument`` is the flag named in errors."""
+    """Return the requested metrics in order, or all metrics if ``wanted`` is None.
+
+    ``argument`` is the command-line flag to mention in the error message if a metric was not computed.
+    """
     for name in wanted or ():
         if name not in results.metrics:
             raise InvalidValueError(

@@ -14,7 +14,9 @@ from dlvr_plugin.sweep.sweep_folder import Run, Sweep
 
 
 def find_reusable(sweep: Sweep, others: Iterable[Sweep]) -> Iterator[tuple[Run, Sweep, Run]]:
-    """Yield ``(run, other_sweep, other_run)`` for each unstarted run that another sweep has already finished.
+    """Find pending runs that can be skipped because another sweep has already completed an identical run.
+
+    Yields ``(run, other_sweep, other_run)`` tuples.
 
     Two runs match if their options are identical except for the names of the runs and of their prerequisite runs. The
     prerequisite runs must also match, recursively.

@@ -36,9 +36,9 @@ def read_progress(log: Path) -> Progress | None:
 
 
 def last_error(log: Path) -> str:
-    """Return the last error in a log, including the first problem if the error lists several.
+    """Return the last error message in a log. If the error lists several problems, only the first is included.
 
-    If the log contains no error, return its last line. If it is empty or missing, return an empty string.
+    If the log contains no error, return its last line. If the log is empty or missing, return an empty string.
     """
     lines = [line.strip() for line in _end_of(log).splitlines() if line.strip()]
     errors = [number for number, line in enumerate(lines) if 'Error: ' in line]

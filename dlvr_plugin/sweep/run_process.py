@@ -1,4 +1,4 @@
-"""Sequential execution of the commands of a run as subprocesses that write to the run's log file."""
+"""Execution of a run's training and evaluation commands as sequential subprocesses that share a log file."""
 
 import contextlib
 import os
@@ -90,7 +90,10 @@ class RunProcess:
         return f'{self.step.action}{" in another process" if self.waits_for_lock else ""}'
 
     def stop(self) -> None:
-        """Send SIGTERM to the current command. Training saves its state first, so use ``poll`` to detect the exit."""
+        """Send SIGTERM to the current command.
+
+        Training saves its state before exiting, so call ``poll`` to find out when the command has stopped.
+        """
         self._is_stopped = True
         if self._child is not None:
             self._child.terminate()

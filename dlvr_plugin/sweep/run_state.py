@@ -1,4 +1,4 @@
-"""Detection of a run's progress from its files on disk, and selection of the next command."""
+"""Utilities for determining a run's progress from its output files and choosing the next command to execute."""
 
 import sys
 from dataclasses import dataclass
@@ -23,7 +23,7 @@ _UNHASHED = ('all_checkpoints', 'averaged')  # evaluation settings that do not i
 
 @dataclass(frozen=True)
 class Step:
-    """The next command of a run."""
+    """A training or evaluation command to execute for a sweep run."""
 
     action: Literal['training', 'measuring']
     command: tuple[str, ...]
@@ -63,10 +63,11 @@ def checkpoints_to_measure(sweep: Sweep, run: Run) -> list[int | None]:
 
 
 def has_stage(sweep: Sweep, case: Case, run: Run, iteration: int | None, stage: Stage) -> bool:
-    """Return True if a checkpoint has reached a stage with the current settings and the stage's output still exists.
+    """Return True if the evaluation of a checkpoint has reached ``stage`` and its output is up to date.
 
-    ``iteration`` is None for the final checkpoint. The stage 'restoring' means that inference has started. The stages
-    'restored' and 'measured' mean that inference and metric computation, respectively, have finished.
+    The stages are 'restoring' (inference has started), 'restored' (inference has finished) and 'measured' (metrics have
+    been computed). The output is up to date if it exists and was produced with the current settings. ``iteration`` is
+    None for the final checkpoint.
     """
     result = {'measured': sweep.metrics_file(run, iteration), 'restored': results_folder(sweep, run, iteration)}
     exists = stage not in result or result[stage].exists()
@@ -74,7 +75,7 @@ def has_stage(sweep: Sweep, case: Case, run: Run, iteration: int | None, stage: 
 
 
 def mark_stage(sweep: Sweep, case: Case, run: Run, iteration: int | None, stage: Stage) -> None:
-    """Record that a checkpoint has reached a stage with the current settings. See ``has_stage`` for the arguments."""
+    """Record that the evaluation of a checkpoint has reached ``stage``. See ``has_stage`` for the arguments."""
     stages = {**_read_stages(sweep, run, iteration), stage: _digest(sweep, case, run, iteration, stage)}
     path = sweep.metrics_file(run, iteration).with_name(_STAGES)
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -93,7 +94,7 @@ def test_options(sweep: Sweep, run: Run, iteration: int | None) -> dict[str, Any
 
 
 def results_folder(sweep: Sweep, run: Run, iteration: int | None) -> Path:
-    """Return the folder in which the frames restored with a checkpoint are saved."""
+    """Return the output folder for the frames restored with a given checkpoint."""
     return sweep.root / 'results' / test_options(sweep, run, iteration)['name']
 
 
@@ -106,7 +107,7 @@ def write_option_file(path: Path, options: Any) -> None:
 
 
 def _digest(sweep: Sweep, case: Case, run: Run, iteration: int | None, stage: Stage) -> str:
-    """Return a hash of all settings that affect the output of a stage."""
+    """Return a hash of all settings that affect the output of an evaluation stage (inference or metrics)."""
     options = test_options(sweep, run, iteration)
     if stage != 'measured':
         return digest_of(options)
@@ -115,7 +116,7 @@ def _digest(sweep: Sweep, case: Case, run: Run, iteration: int | None, stage: St
 
 
 def _read_stages(sweep: Sweep, run: Run, iteration: int | None) -> dict[str, Any]:
-    """Return the recorded stages of a checkpoint. A corrupt file is treated as missing."""
+    """Return the evaluation progress saved for a checkpoint. A corrupt progress file is treated as missing."""
     path = sweep.metrics_file(run, iteration).with_name(_STAGES)
     try:
         content = read_json(path) if path.exists() else {}

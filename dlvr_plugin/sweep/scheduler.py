@@ -45,7 +45,7 @@ class RunStatus:
 
 
 class Scheduler:
-    """Executes runs in parallel and in dependency order, periodically passing their statuses to ``show``."""
+    """Executes runs in parallel and in dependency order, periodically reporting progress to the ``show`` callback."""
 
     def __init__(
         self,

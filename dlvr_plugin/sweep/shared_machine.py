@@ -11,7 +11,9 @@ Share = Callable[[int], Mapping[str, str]]  # maps a slot index to the environme
 
 
 def find_gpus(text: str | None) -> list[str]:
-    """Convert PyTorch GPU indices such as '0,1' to CUDA_VISIBLE_DEVICES entries. Return an empty list for None.
+    """Convert a list of PyTorch GPU indices, such as '0,1', to device IDs for CUDA_VISIBLE_DEVICES.
+
+    Return an empty list if ``text`` is None.
 
     Raises:
         InvalidValueError: If an index is not an integer, is repeated, or refers to a GPU that does not exist.
@@ -29,7 +31,10 @@ def find_gpus(text: str | None) -> list[str]:
 
 
 def slot_environment(slot: int, num_slots: int, gpus: Sequence[str]) -> dict[str, str]:
-    """Return the environment variables that assign a GPU and a share of the CPU cores to a zero-based slot."""
+    """Return the environment variables that set the GPU and CPU thread count for one of several parallel runs.
+
+    ``slot`` is the zero-based worker index, and ``num_slots`` is the number of workers.
+    """
     environment = {'CUDA_VISIBLE_DEVICES': gpus[slot % len(gpus)]} if gpus else {}
     if num_slots > 1 and 'OMP_NUM_THREADS' not in os.environ:
         # With more threads than cores, the threads spin while waiting for each other. Two runs that each use all cores

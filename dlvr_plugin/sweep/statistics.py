@@ -12,7 +12,7 @@ MIN_VALUES = 3  # minimum number of scores (seeds x clips) for an interval; with
 
 
 class Scores(NamedTuple):
-    """The scores of one case for one metric."""
+    """The per-seed, per-clip values of one metric for one sweep configuration."""
 
     values: np.ndarray  # per-clip means, shape (seeds, clips)
     weights: np.ndarray  # positive clip weights: 1, or the number of frames when averaging over frames
@@ -71,18 +71,19 @@ def estimate_difference(scores: Scores, reference: Scores) -> Estimate:
 
 
 def estimate_at_equal(members: Sequence[tuple[Scores, Scores]], reference: tuple[Scores, Scores]) -> Estimate:
-    """Compare a series of cases with a reference on one metric, at the point where they match on another metric.
+    """Estimate the difference from a reference in one metric while holding a second metric equal.
 
-    The members of the series are sorted by the matched metric and interpolated linearly. Resampling works as in
-    ``estimate_mean`` and uses the same seeds and clips for all inputs. If the reference falls outside the series in a
-    resample, the nearest segment is extrapolated.
+    For example, compare LPIPS at equal PSNR. The configurations in ``members`` are sorted by the matched metric (PSNR)
+    and linearly interpolated at the reference's value. Bootstrap resampling works as in ``estimate_mean`` and uses the
+    same seeds and clips for all inputs. If the reference is out of range in a resample, the nearest segment is
+    extrapolated.
 
     Args:
-        members: Scores of the matched metric and the compared metric for each of the two or more members.
+        members: Scores of the matched metric and the compared metric for each of at least two configurations.
         reference: The same pair of scores for the reference, over the same seeds and clips.
 
     Returns:
-        The interpolated value minus the reference value. If the reference is outside the range of the series, the
+        The interpolated value minus the reference value. If the reference is outside the range of ``members``, the
         value is NaN and there is no interval.
     """
 
@@ -112,22 +113,26 @@ def _has_interval(scores: Scores) -> bool:
 
 
 def _all_of(scores: Scores) -> tuple[np.ndarray, np.ndarray]:
-    """Return sample counts that include each seed and each clip exactly once."""
+    """Return sampling counts for the original data, in which each seed and each clip appears exactly once."""
     num_seeds, num_clips = scores.values.shape
     return np.ones((1, num_seeds)), np.ones((1, num_clips))
 
 
 def _resample(scores: Scores) -> tuple[np.ndarray, np.ndarray]:
-    """Return the bootstrap sample counts of the seeds, shape (resamples, seeds), and the clips, (resamples, clips)."""
+    """Draw bootstrap resamples and return how often each seed and each clip was sampled.
+
+    The two arrays have shapes (resamples, seeds) and (resamples, clips).
+    """
     rng = np.random.default_rng(SEED)
     seeds, clips = (rng.multinomial(size, np.full(size, 1 / size), DRAWS) for size in scores.values.shape)
     return seeds, clips
 
 
 def _means(scores: Scores, seeds: np.ndarray, clips: np.ndarray) -> np.ndarray:
-    """Return one mean per resample: a weighted mean over the sampled clips, averaged over the sampled seeds.
+    """Return the mean score of each bootstrap resample, computed as a weighted mean over clips and then over seeds.
 
-    ``seeds`` and ``clips`` are sample counts with shapes (resamples, seeds) and (resamples, clips).
+    ``seeds`` and ``clips`` contain the number of times each seed and clip was sampled, with shapes (resamples, seeds)
+    and (resamples, clips).
     """
     per_seed = clips @ (scores.values * scores.weights).T / (clips @ scores.weights.T)  # (resamples, seeds)
     return (per_seed * seeds).sum(axis=1) / seeds.sum(axis=1)

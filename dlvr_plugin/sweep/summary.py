@@ -28,7 +28,10 @@ class CaseSummary:
 def summarise(
     results: SweepResults, metrics: Iterable[str], reference: str, clips: Sequence[str] | None = None
 ) -> dict[str, CaseSummary]:
-    """Return each case's means and differences from the reference, computed on ``clips`` (all clips if None)."""
+    """Return the mean scores of each sweep configuration and their differences from the reference configuration.
+
+    The scores are computed on ``clips``, or on all clips if ``clips`` is None.
+    """
     chosen, names = list(results.clips if clips is None else clips), list(metrics)
     summaries = {}
     for name, case in results.cases.items():
@@ -52,10 +55,11 @@ def summarise(
 def compare_series(
     results: SweepResults, equal: str, metrics: Iterable[str], reference: str
 ) -> dict[str, dict[str, Estimate]]:
-    """Compare each series of cases with the reference at the point where the metric ``equal`` has the same value.
+    """Compare hyperparameter series with the reference configuration while holding the metric ``equal`` fixed.
 
-    A series consists of two or more cases named ``NAME@NUMBER``, such as one loss with different weights. The series
-    that contains the reference is excluded.
+    A series consists of two or more configurations named ``NAME@NUMBER``, such as the same loss with different weights.
+    Each series is interpolated to match the reference's value of ``equal``, for example to compare LPIPS at equal PSNR.
+    The series that contains the reference is skipped.
 
     Returns:
         Differences from the reference, indexed by series and then by metric.
@@ -83,13 +87,18 @@ def compare_series(
     if not compared:
         raise InvalidValueError(
             f'--at-equal: found no series to compare with {reference}. A series needs at least two cases named '
-            "NAME@NUMBER. NAME must differ from the reference's, and the cases must share an evaluated seed with it."
+            'NAME@NUMBER, such as gan@0.1 and gan@0.5. The reference must not be part of the series, and at least '
+            'one seed must have been evaluated for both the series and the reference.'
         )
     return compared
 
 
 def _paired_evaluations(results: SweepResults, cases: Sequence[CaseResults]) -> list[tuple[Evaluation, ...]]:
-    """Return a tuple of evaluations for each seed that all cases have. Seeds that use identical runs count once."""
+    """Pair the evaluations of the given configurations by seed, and return one tuple per seed.
+
+    Seeds that have not been evaluated for every configuration are skipped. Seeds that share the same runs are only
+    included once.
+    """
     found = {}
     for seed in results.sweep.seeds:
         evaluations = tuple(each for case in cases if (each := case.of_seed(seed)) is not None)

@@ -52,7 +52,7 @@ def _section() -> Section:
     before = Section(
         {
             'base': Option(TEXT, 'training option file', is_required=True),
-            'seeds': Option(Literal['each', 'shared'], 'one run per seed (each) or one run for all seeds (shared)'),
+            'seeds': Option(Literal['each', 'shared'], 'train once per seed (each) or once for all seeds (shared)'),
             'options': _CHANGES,
         }
     )
@@ -71,8 +71,8 @@ def _section() -> Section:
             'name': Option(FolderName, 'sweep name, also used as its folder name', is_required=True),
             'base': Option(TEXT, 'training option file that the cases are based on', is_required=True),
             'seeds': Option(seeds, 'values of manual_seed to train each case with', is_required=True),
-            'reference': Option(TEXT, 'case that the other cases are compared against'),
-            'before': _named(section(before), 'prerequisite runs shared by the cases'),
+            'reference': Option(TEXT, 'name of the baseline case that the other cases are compared against'),
+            'before': _named(section(before), 'prerequisite runs, such as pretraining, that the cases depend on'),
             'options': _CHANGES,
             'cases': _named(section(case, or_nothing=True), 'named cases'),
             'axes': _named(axis, 'options to vary in a grid search'),
@@ -82,7 +82,7 @@ def _section() -> Section:
 
 
 def _named(each: Option, doc: str) -> Option:
-    """Declare a section whose keys are user-defined names."""
+    """Return the schema for a mapping with user-defined keys, whose values are all validated against ``each``."""
     return section(Section({}, {_ANY_NAME: each}), doc, or_nothing=True)
 
 
@@ -101,7 +101,7 @@ def _measure() -> Section:
 
 
 def _find_contradictions(value: dict[str, Any]) -> list[Problem]:
-    """Find conflicts between values that are individually valid."""
+    """Return errors for duplicate, missing or conflicting settings that the type checks do not catch."""
     problems: list[Problem] = []
     for key in (('seeds',), ('measure', 'metrics')):
         entries = value[key[0]] if len(key) == 1 else value[key[0]][key[1]]
@@ -120,7 +120,7 @@ def _find_contradictions(value: dict[str, Any]) -> list[Problem]:
             problems.append(
                 Problem(
                     ('cases', name, others[0]),
-                    'has no effect with result_of, because such a case is not trained. Remove one of the two keys.',
+                    'has no effect when result_of is set, because no model is trained. Remove one of the two keys.',
                 )
             )
     return problems

@@ -32,7 +32,7 @@ class Run:
 
     @property
     def trains(self) -> bool:
-        """Whether the run trains a model, as opposed to only evaluating another run."""
+        """Whether the run trains a model, as opposed to only evaluating the checkpoints of another run."""
         return self.experiment == self.name
 
     @property
@@ -48,7 +48,7 @@ class Run:
 
 @dataclass(frozen=True, kw_only=True)
 class Case:
-    """One configuration in a sweep, or a prerequisite stage such as pretraining, with its run for each seed."""
+    """A sweep configuration or a prerequisite stage such as pretraining, together with its runs (one per seed)."""
 
     name: str  # any single line of text
     slug: str  # version of the name used in file names
@@ -86,7 +86,7 @@ class Sweep:
         return self.root / 'sweeps' / self.name
 
     def runs(self) -> Iterator[tuple[Case, Run]]:
-        """Yield each distinct run with its case, in dependency order."""
+        """Yield a (case, run) pair for each distinct run, in dependency order."""
         seen: set[str] = set()
         for case in (*self.before, *self.cases):
             for run in case.runs.values():
@@ -111,11 +111,14 @@ class Sweep:
         return self.root / 'experiments' / run.experiment
 
     def tb_folder(self, run: Run) -> Path:
-        """Return a run's TensorBoard folder, for use with ``report.training_log.read_scalars``. It may not exist."""
+        """Return the path of a run's TensorBoard log folder, which may not exist yet."""
         return self.root / 'tb_logger' / run.experiment
 
     def metrics_file(self, run: Run, iteration: int | None = None) -> Path:
-        """Return the metrics file of a numbered checkpoint, or of the final checkpoint if None. It may not exist."""
+        """Return the path of the metrics file for a checkpoint. The file may not exist yet.
+
+        If ``iteration`` is None, the final checkpoint is used.
+        """
         folder = self.folder / 'measured' / run.name
         return (folder if iteration is None else folder / str(iteration)) / METRICS_FILE
 
@@ -136,7 +139,7 @@ def read_sweep(folder: str | Path) -> Sweep:
         raise DataError(f'{folder} is not a sweep folder because {path} does not exist. Pass sweeps/NAME.')
     content = read_json(path)
     if not isinstance(content, dict) or content.get('format') != FORMAT:
-        raise DataError(f'{path} is not a sweep record in the supported format (version {FORMAT}).')
+        raise DataError(f'{path} is not a sweep record or has an unsupported format (expected version {FORMAT}).')
     try:
         sweep = _from_json(content, path.parents[2])
     except (KeyError, TypeError, ValueError, AttributeError) as error:

@@ -140,7 +140,7 @@ def _numbers(estimate: Estimate | None) -> list[float | None]:
 
 
 def _tables(content: TableContent, style: Style) -> list[Table]:
-    """Return the tables of per-clip means (if requested), overall means, confidence intervals and differences."""
+    """Return the result tables: per-clip means (optional), overall means, confidence intervals and differences."""
     metrics = [style.heading(metric) for metric in content.metrics.values()]
     title = f'mean of {content.num_clips} clips' if content.by_clip else 'Case'
     tables = [
@@ -169,7 +169,10 @@ def _difference_row(content: TableContent, name: str, differences: Mapping[str, 
 
 
 def _mean_rows(content: TableContent, summaries: Mapping[str, CaseSummary], style: Style) -> list[list[str]]:
-    """Return a row with the name, run count and means of each case. Only fully evaluated cases are ranked."""
+    """Return one table row per sweep configuration, containing its name, number of runs and mean scores.
+
+    Only configurations whose runs have all been evaluated are ranked.
+    """
     columns = []
     for name, metric in content.metrics.items():
         means = {case: summary.means[name].value for case, summary in summaries.items() if summary.means}
@@ -223,8 +226,8 @@ def _notes(content: TableContent) -> list[str]:
     fewest = min((summary.num_runs for summary in summaries.values() if summary.num_runs > 1), default=_FEW)
     if num_clips < _FEW or fewest < _FEW:
         notes.append(
-            f'With fewer than {_FEW} seeds or clips, the actual coverage is below 95%. An interval requires at least '
-            f'{MIN_VALUES} scores.'
+            f'With fewer than {_FEW} seeds or clips, the intervals have less than 95% coverage. An interval requires '
+            f'at least {MIN_VALUES} scores.'
         )
     if unfinished := [f'{case} ({_format_runs(each)})' for case, each in summaries.items() if not each.is_whole]:
         notes.append(f'Unfinished and not ranked: {", ".join(unfinished)}.')

@@ -33,7 +33,7 @@ def test_raw_and_smoothed_values_are_plotted():
     assert losses.xaxis.get_major_formatter()(1_500_000) == '1.5M'
 
 
-def test_non_finite_values_are_marked():
+def test_non_finite_values_are_plotted_as_x_markers():
     figure = draw_curves({'a': {'l_x': series(1, np.nan, np.inf, 2)}}, ['l_x'])
     marks = figure.axes[0].lines[-1]
     assert marks.get_xdata().tolist() == [2000, 3000]

@@ -26,7 +26,7 @@ def make_evaluation(means):
     }
 
 
-def test_best_and_second_best_follow_metric_direction():
+def test_ranking_respects_whether_higher_or_lower_is_better():
     text = format_markdown(make_evaluation({'x': (30, 0.5), 'y': (31, 0.2), 'z': (29, 0.1)}))
     assert '| x | <u>30.00</u> | 0.500 |' in text
     assert '| y | **31.00** | <u>0.200</u> |' in text
@@ -40,13 +40,13 @@ def test_values_equal_after_rounding_share_a_rank():
     assert '| z | <u>29.00</u> |' in text
 
 
-def test_single_method_is_unranked_and_infinity_uses_symbol():
+def test_single_method_is_not_ranked_and_inf_is_shown_as_infinity_symbol():
     evaluation = make_evaluation({'x': (math.inf, 0)})
     assert '| x | ∞ | 0.000 |' in format_markdown(evaluation)
     assert r'x & $\infty$ & 0.000 \\' in format_latex(evaluation)
 
 
-def test_too_few_clips_for_confidence_interval_is_reported():
+def test_table_notes_when_there_are_too_few_clips_for_confidence_intervals():
     evaluation = make_evaluation({'x': (30, 1), 'y': (31, 1)})
     assert 'at least 3 clips' in format_terminal(evaluation)
     evaluation['clips'] = dict.fromkeys('abc', evaluation['clips']['a'])

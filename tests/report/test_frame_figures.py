@@ -44,7 +44,7 @@ def texts_of(figure):
 
 
 @pytest.mark.parametrize('zoom', ['nearest', 'bicubic'])
-def test_crops_show_box_contents(tmp_path, zoom):
+def test_crop_panels_show_selected_image_regions(tmp_path, zoom):
     left, right = plain(RED), plain(BLUE)
     left[10:30, 20:60] = GREEN
     figure = draw_crops(
@@ -70,7 +70,7 @@ def test_nearest_zoom_does_not_blend_pixels(tmp_path):
     assert {tuple(color) for color in crop.reshape(-1, 3).tolist()} == {RED, BLUE}
 
 
-def test_profile_is_drawn_below_box_containing_its_row():
+def test_temporal_profile_is_only_drawn_for_crops_that_contain_the_sampled_row():
     image, profile = plain(RED), np.zeros((12, 64, 3), np.uint8)
     profile[:, 20:60] = GREEN
     boxes = [Box(10, 20, 20, 40), Box(32, 0, 10, 20)]
@@ -97,7 +97,7 @@ def test_reference_frame_and_crop_grid_have_equal_height(num_methods):
         assert size[1] / size[0] == pytest.approx(height / width)
 
 
-def test_too_many_boxes_are_rejected():
+def test_too_many_crop_boxes_raise_error():
     with pytest.raises(ValueError, match='too many'):
         draw_crops({'GT': plain(RED)}, [Box(0, 0, 1, 60)] * 120, caption='')
 
@@ -110,7 +110,7 @@ def test_temporal_profile_stacks_one_line_per_frame():
     assert np.array_equal(column, np.stack([frame[:, 9] for frame in frames]))
 
 
-def test_time_runs_downward_in_profiles(tmp_path):
+def test_temporal_profile_is_plotted_with_time_increasing_downward(tmp_path):
     profile = np.concatenate([plain(RED, (5, 40)), plain(BLUE, (5, 40))])
     line = Line('column', 9, 0, 40)
     figure = draw_profiles(plain(GREEN), line, {'a': profile, 'GT': profile[::-1]}, caption='clip')

@@ -46,7 +46,7 @@ def choose_mode(page, mode):
     page.locator(f'#modes label:has([value="{mode}"])').click()
 
 
-def test_click_and_keys_toggle_between_sides(page):
+def test_mouse_and_keyboard_toggle_between_methods_a_and_b(page):
     assert pixel(page) == colour_of(0, 0, 0)
     page.locator('#stage').click()
     assert pixel(page) == colour_of(1, 0, 0)
@@ -134,7 +134,7 @@ def test_side_by_side_mode_shows_both_methods(page):
     assert (pixel(page, 0.25), pixel(page, 0.75)) == (colour_of(0, 0, 0), colour_of(1, 0, 0))
 
 
-def test_difference_is_multiplied_by_the_gain(page):
+def test_difference_image_is_scaled_by_gain(page):
     choose_mode(page, 'difference')
     page.locator('#gain').fill('1')
     assert pixel(page) == (80, 0, 0)

@@ -49,7 +49,7 @@ def test_infinite_and_missing_values_are_preserved(evaluation_folder, tmp_path):
     assert data['methods'][2]['mean'] is None
 
 
-def test_requested_pair_is_summarized_and_shown_first(evaluation_folder, tmp_path):
+def test_requested_method_pair_is_summarized_and_selected_by_default(evaluation_folder, tmp_path):
     options = ReportOptions(pairs=[f'{METHODS[0]}:{METHODS[1]}'])
     page = write_report(evaluation_folder, tmp_path / 'out', options).page
     finding = re.search('<p class="finding">(.*?)</p>', page.read_text())[1]

@@ -25,14 +25,14 @@ EVALUATION = make(
 )
 
 
-def test_summary_lists_gains_first_with_percentages_for_unitless_metrics():
+def test_summary_lists_improvements_first_with_percentages_for_unitless_metrics():
     assert describe_tradeoff(EVALUATION, Pair('new', 'old')) == (
         'new vs. old: better in perceptual quality (LPIPS 0.400 → 0.300, -25.0%), '
         'worse in pixel fidelity (PSNR 21.29 → 20.47 dB; SSIM 0.6000 → 0.5700, -5.0%).'
     )
 
 
-def test_aspect_with_disagreeing_metrics_is_reported_as_mixed():
+def test_metric_category_is_reported_as_mixed_when_its_metrics_disagree():
     other = make({'psnr': PSNR, 'ssim': SSIM}, old={'psnr': 27.4, 'ssim': 0.8574}, new={'psnr': 27.59, 'ssim': 0.8565})
     summary = describe_tradeoff(other, Pair('new', 'old'))
     assert 'mixed' in summary
@@ -49,7 +49,7 @@ def test_metrics_equal_after_rounding_are_omitted():
 
 
 @pytest.mark.parametrize(('old', 'new', 'is_listed'), [(-1.4, -0.9, False), (-1.4, 0.1, True), (2.0, -0.1, True)])
-def test_grid_metric_is_listed_only_if_either_method_has_artifacts(old, new, is_listed):
+def test_grid_artifact_metric_is_listed_only_if_either_method_has_artifacts(old, new, is_listed):
     found = describe_tradeoff(make({'grid': GRID}, old={'grid': old}, new={'grid': new}), Pair('new', 'old'))
     assert ('grid' in found) is is_listed
     assert 'Custom' in describe_tradeoff(make({'own': OWN}, old={'own': old}, new={'own': new}), Pair('new', 'old'))
@@ -70,6 +70,6 @@ def test_method_names_in_pair_may_contain_colons(text, pair):
 
 
 @pytest.mark.parametrize('text', ['new', 'new:', 'new:new', 'new:older', ''])
-def test_invalid_pair_is_rejected(text):
+def test_invalid_method_pair_is_rejected(text):
     with pytest.raises(InvalidValueError, match=f'METHOD:REFERENCE.*{text!r}.*old, new'):
         parse_pair(text, make({}, old={}, new={}))

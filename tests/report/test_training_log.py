@@ -72,5 +72,5 @@ def test_tags_match_by_full_name_or_last_component():
     assert find_tags(tags, ['psnr', 'losses/l_g_pix', 'l_g_pix']) == ['metrics/reds/psnr', 'losses/l_g_pix']
     with pytest.raises(ValueError, match=r'l_x.*losses/l_g_pix, losses/l_t_real'):
         find_tags(tags, ['l_x'])
-    with pytest.raises(ValueError, match='no losses or accuracies'):
+    with pytest.raises(ValueError, match='No losses or accuracies'):
         find_tags(['lr'], None)

@@ -102,7 +102,7 @@ def test_malformed_answers_are_rejected(store, change):
         read_answer({**body_of(study, participant.token, 0), **change}, study, participant)
 
 
-def test_answer_for_another_participants_turn_is_rejected(store):
+def test_answer_for_another_participants_question_is_rejected(store):
     study = store.study
-    with pytest.raises(DataError, match='turn .*participant'):
+    with pytest.raises(DataError, match='question .*participant'):
         read_answer(body_of(study, study.participants[1].token, 0), study, study.participants[0])

@@ -72,7 +72,7 @@ class Load:
             thread.join()
 
 
-def test_acknowledged_answers_survive_server_kills(tmp_path):
+def test_acknowledged_answers_persist_after_server_is_killed(tmp_path):
     folder, study = write_study(tmp_path, pairs=PAIRS, mode='both', frames=6, participants=200)
     rng = random.Random(0)
     with socket.socket() as listener:

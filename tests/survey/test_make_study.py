@@ -26,7 +26,7 @@ def picture(folder, name):
     return cv2.imread(str(folder / 'site/frames' / name))
 
 
-def test_trial_images_match_method_frames(tmp_path):
+def test_trial_images_match_restored_frames_of_each_method(tmp_path):
     folder, study = write_study(tmp_path, pairs=[PAIR, f'{METHODS[1]}:{METHODS[2]}'], mode='both')
     trials = [each for each in study.comparisons if each.kind == 'trial']
     assert len(trials) == 2 * 2 * 2 * 2  # pairs, modes, clips, frames
@@ -53,7 +53,7 @@ def test_attention_checks_use_bicubic_and_identical_images(tmp_path):
         assert np.array_equal(picture(folder, one), picture(folder, other))
 
 
-def test_bicubic_check_is_cropped_to_multiple_of_scale(tmp_path):
+def test_bicubic_attention_check_images_are_cropped_to_multiple_of_scale(tmp_path):
     write_evaluation(tmp_path, size=(50, 67))
     _, study = write_study(tmp_path)
     [check] = [each for each in study.comparisons if each.kind == 'bicubic']

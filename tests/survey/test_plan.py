@@ -8,13 +8,13 @@ from tests.survey.helpers import plain_study
 PAIRS, CLIPS = (('A', 'B'), ('C', 'D')), ('walk', 'city', 'foliage')
 
 
-def test_plan_is_determined_by_seed():
+def test_trial_order_is_deterministic_for_given_seed():
     plans = [tuple(each.turns for each in plain_study(PAIRS, CLIPS, seed=seed).participants) for seed in (3, 3, 4)]
     assert plans[0] == plans[1] != plans[2]
     assert len(set(plans[0])) == len(plans[0])  # each participant gets a different order
 
 
-def test_participants_see_all_comparisons_with_balanced_sides():
+def test_participants_see_all_comparisons_with_balanced_left_right_placement():
     study = plain_study(PAIRS, CLIPS, checks=2)
     for participant in study.participants:
         shown = [turn.comparison for turn in participant.turns]

@@ -23,7 +23,7 @@ def test_exact_interval_matches_beta_quantiles(num_for, num_answers):
     assert exact_interval(num_for, num_answers) == pytest.approx((low, high), abs=1e-9)
 
 
-def test_no_answers_give_full_interval_and_p_value_of_one():
+def test_empty_sample_returns_unit_interval_and_p_value_of_one():
     assert exact_interval(0, 0) == (0, 1)
     assert binomial_p_value(0, 0) == 1
 

@@ -127,7 +127,7 @@ def test_clips_play_in_sync(serve, visit):
     assert ['pause', 'key'] in events
 
 
-def test_reload_resumes_at_current_turn(serve, visit):
+def test_reload_resumes_at_current_question(serve, visit):
     running = serve('browser')
     visitor = visit(running)
     visitor.agree()

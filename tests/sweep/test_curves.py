@@ -24,7 +24,7 @@ def series(values):
     return Series(np.array(list(values)), np.array(list(values.values()), float))
 
 
-def test_seeds_are_stacked_as_rows_of_one_series(tmp_path):
+def test_loss_curves_are_stacked_with_one_row_per_seed(tmp_path):
     sweep = make_sweep(tmp_path, ['x', 'y'])
     write_scalars(sweep, 'x', 0, {'losses/l_g_pix': {10: 4, 20: 2}, 'lr': {10: 1}})
     write_scalars(sweep, 'x', 1, {'losses/l_g_pix': {10: 6, 20: 1}})
@@ -41,7 +41,7 @@ def test_curve_is_truncated_to_shortest_run(host_log):
     assert [line.split()[0] for line in host_log if 'truncated' in line] == ['b']
 
 
-def test_shared_run_is_read_once_and_missing_logs_are_reported(tmp_path, host_log):
+def test_run_shared_by_all_seeds_is_read_once_and_missing_logs_are_reported(tmp_path, host_log):
     sweep = make_sweep(tmp_path, ['x', 'y'], shared=['x'])
     with pytest.raises(DataError, match='sweep made .*use_tb_logger: false'):
         read_curves(sweep, sweep.cases)
@@ -53,7 +53,7 @@ def test_shared_run_is_read_once_and_missing_logs_are_reported(tmp_path, host_lo
     assert 'made_case1_seed1' in ' '.join(host_log)
 
 
-def test_totals_sum_loss_terms_per_network():
+def test_total_loss_is_sum_of_loss_terms_for_each_network():
     totals = add_up(
         {
             'losses/l_g_pix': series({10: 1, 20: 2}),
@@ -68,7 +68,7 @@ def test_totals_sum_loss_terms_per_network():
     assert totals['losses/l_t'].values.tolist() == [18, 8, 10]
 
 
-def test_band_spans_minimum_to_maximum_over_seeds():
+def test_shaded_band_spans_min_to_max_across_seeds():
     steps, values = np.array([10, 20, 30]), np.array([[1.0, 2.0, 4.0], [3.0, 2.0, 0.0]])
     axes = draw_curves({'x': {'l': Series(steps, values)}}, ['l'], smoothing=0.5).axes[0]
     averages = np.array([smooth(row, 0.5) for row in values])

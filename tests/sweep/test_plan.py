@@ -53,13 +53,13 @@ def test_run_depends_on_prerequisite_with_same_seed(clip_root):
 
 
 @pytest.mark.parametrize(('before', 'folder'), [('pretrain', '7'), ('seed', 'experiments/tiny_seed_seed7')])
-def test_seed_placeholder_expands_to_seed_unless_prerequisite_has_that_name(clip_root, before, folder):
+def test_seed_placeholder_is_expanded_unless_a_prerequisite_run_is_named_seed(clip_root, before, folder):
     changes = {'before': {before: {'base': str(clip_root / 'pretrain.yml')}}, 'cases': {'Ours': {}}, 'seeds': [3, 7]}
     sweep = plan_of(clip_root, options={'path.pretrain_network_g': '{seed}/g.pth'}, **changes).sweep
     assert sweep.cases[0].runs[7].options['path']['pretrain_network_g'] == f'{folder}/g.pth'
 
 
-def test_axes_expand_to_all_combinations(clip_root):
+def test_grid_axes_expand_to_all_combinations(clip_root):
     axes = {
         'train.discriminative_opt.layers': [[1], [1, 2]],
         'loss': {'L1': {'train.pixel_opt': {'type': 'L1Loss', 'loss_weight': 2}}, 'Huber': {}},
@@ -159,7 +159,7 @@ def test_changing_options_of_started_run_is_rejected(clip_root):
         join_recorded(plan_of(clip_root, 'before:pretrain:options:datasets:train:gt_size=64').sweep)
 
 
-def test_case_can_be_removed_and_added_again(clip_root):
+def test_case_can_be_removed_from_sweep_and_added_back(clip_root):
     write_sweep(join_recorded(plan_of(clip_root).sweep))
     mark_started(clip_root)
     without = join_recorded(plan_of(clip_root, cases={'Layer 1': {}}, reference=None).sweep)

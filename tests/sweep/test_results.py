@@ -70,7 +70,7 @@ def test_edited_metrics_file_is_rejected_unless_only_frame_rate_differs(sweep, c
         assert len(read_results(sweep).cases['y'].evaluations) == 1
 
 
-def test_combine_merges_runs_of_one_seed(sweep):
+def test_combine_merges_runs_with_same_seed(sweep):
     add_measured(sweep, 'y', 0, {'psnr': [20.0, 21.0], 'lpips': [0.1, 0.1]})
     add_measured(sweep, 'y', 1, {'psnr': [22.0, 23.0], 'lpips': [0.1, 0.1]})
     results = read_results(sweep)

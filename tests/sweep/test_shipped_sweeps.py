@@ -69,7 +69,7 @@ def test_all_runs_have_valid_options(plan_of, path):
         ('tradeoff_EDSR_small', 'Adv+LPIPS@400', ('pixel_opt', 'loss_weight'), 400.0),
     ],
 )
-def test_case_overrides_match_case_name(plan_of, file, case, key, value):
+def test_bundled_sweep_cases_set_expected_training_options(plan_of, file, case, key, value):
     plan = plan_of(REPOSITORY / f'options/sweep/{file}.yml')
     found = next(each for each in plan.sweep.cases if each.name == case).runs[0].options['train']
     for part in key:

@@ -35,7 +35,7 @@ late                  -                       -
 
 Means over seeds and 3 clips, with 95% bootstrap confidence intervals. Differences are paired by seed and clip.
 Single run: Pretrained, w/o | 50%. These intervals reflect variation across clips, not seeds.
-With fewer than 5 seeds or clips, the actual coverage is below 95%. An interval requires at least 3 scores.
+With fewer than 5 seeds or clips, the intervals have less than 95% coverage. An interval requires at least 3 scores.
 Unfinished and not ranked: w/o | 50% (1 of 2), late (0 of 2).
 Protocol: skip_frames 0, average clip.
 *: best, _: second best.
@@ -62,7 +62,7 @@ def test_plain_text_table_matches_expected_output(sweep):
     assert format_terminal(table_of(sweep), styled=False) == TEXT
 
 
-def test_terminal_table_highlights_best_and_second_best(sweep):
+def test_terminal_table_highlights_best_and_second_best_values(sweep):
     text = format_terminal(table_of(sweep), styled=True)
     assert '\033[1m27.00\033[0m' in text
     assert '\033[4m26.50\033[0m' in text
@@ -175,7 +175,7 @@ def test_infinite_values_are_shown(tmp_path):
     assert 'x & 1 & \\textbf{$\\infty$} \\\\' in format_latex(table_of(sweep))
 
 
-def test_at_equal_compares_series_at_matched_metric(tmp_path):
+def test_at_equal_option_interpolates_results_to_match_reference_metric(tmp_path):
     sweep = make_sweep(tmp_path, ['Ours@1', 'Ours@3', 'Adv@1', 'Adv@0.3', 'late@1', 'late@2', 'other'])
     for case, psnr, lpips in (
         ('Ours@1', 27, 0.25),
@@ -206,7 +206,7 @@ def test_at_equal_compares_series_at_matched_metric(tmp_path):
     )
 
 
-def test_at_equal_requires_series_and_known_metric(sweep):
+def test_at_equal_option_rejects_unknown_metric_or_sweep_without_numbered_cases(sweep):
     with pytest.raises(InvalidValueError, match='--at-equal: .*no series .*Ours'):
         table_of(sweep, at_equal='lpips')
     with pytest.raises(InvalidValueError, match='--at-equal: ssim .*psnr, lpips'):
