@@ -19,6 +19,7 @@ nav:
   - Home: README.md
   - Getting started:
       - tutorial.md
+      - platforms.md
       - how_it_works.md
       - results.md
   - Training:

@@ -14,12 +14,15 @@ REQUIREMENTS = [
     # 17.1 adds set_display_matrix and is the last release for Python 3.10. 19 removes metadata_errors.
     'av>=17.1,<19',
     'basicsr>=1.4.2',  # the release that the patches target; pip keeps an installed fork with a higher version
+    'colorama>=0.4.6; sys_platform == "win32"',
+    'filelock>=3.30',  # lock_descriptor
     'lmdb>=3',  # lmdb.verify
     'lpips==0.1.4',  # pinned, so that results are comparable
     'matplotlib>=3.10',  # Artist.get_figure(root=...), interpolation 'auto'
     'numpy>=1.24.4',
     'opencv-python>=4.8.0.76',
     'pillow>=10.1',
+    'psutil>=5.9',
     'pydantic>=2.7',  # option validation
     'pyyaml>=6.0.1',
     'safetensors>=0.4.3',
@@ -48,6 +51,7 @@ setup(
         'Environment :: GPU :: NVIDIA CUDA',
         'Intended Audience :: Developers',
         'Intended Audience :: Science/Research',
+        'Operating System :: Microsoft :: Windows',
         'Operating System :: POSIX :: Linux',
         'Programming Language :: Python :: 3',
         'Programming Language :: Python :: 3.10',
@@ -103,6 +107,8 @@ setup(
             'submitit>=1.5',
             'starlette',
             'types-PyYAML<=6.0.12.20261223',
+            'types-colorama',
+            'types-psutil<8',
             'uvicorn',
         ],
     },

@@ -9,6 +9,7 @@ Registration takes a few seconds, mostly to import PyTorch, so the ``dlvr`` comm
 
 import dlvr_plugin._compat.moved  # noqa: F401  must come first, because it affects later imports
 from dlvr_plugin import host
+from dlvr_plugin.core.platforms import enable_mps_fallback
 from dlvr_plugin.core.program import is_dlvr_command, let_threads_sleep
 from dlvr_plugin.core.telemetry import disable_telemetry
 from dlvr_plugin.core.version import __version__
@@ -16,6 +17,7 @@ from dlvr_plugin.registration import is_basicsr_loading, register
 
 disable_telemetry()
 let_threads_sleep()
+enable_mps_fallback()
 if not is_dlvr_command() and not is_basicsr_loading():
     register()
 

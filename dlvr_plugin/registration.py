@@ -30,6 +30,7 @@ def register() -> None:
     host.restore_moved_names()
     framework_datasets.install()
     basicsr_scripts.install()
+    host.apply_in_spawned_worker()
 
 
 def is_basicsr_loading() -> bool:

@@ -7,8 +7,8 @@ from pathlib import Path
 
 from dlvr_plugin import host
 from dlvr_plugin.core.command import exit_code_of
+from dlvr_plugin.core.platforms import keep_freed_memory
 from dlvr_plugin.core.project_root import project_root
-from dlvr_plugin.core.system import keep_freed_memory
 from dlvr_plugin.options.parse import parse_options, process_group
 from dlvr_plugin.training import step_features
 from dlvr_plugin.training.loop import train

@@ -8,7 +8,8 @@ while [ $# -gt 0 ]; do
   case $1 in
     --seed) seed=${2:?--seed requires a number} && shift 2 ;;
     --lpips-weights)
-      file=$(realpath -e -- "${2:?--lpips-weights requires a file}")
+      file=$(realpath -- "${2:?--lpips-weights requires a file}")
+      if [ ! -f "$file" ]; then printf '%s does not exist.\n' "$2" >&2 && exit 1; fi
       lpips=(--lpips-weights "$file")
       shift 2
       ;;

@@ -1,16 +1,20 @@
 # Sourced by the other scripts. Sets PYTHON to the interpreter in .venv, where the plugin is installed.
 # The first call creates the environment and downloads PyTorch (a few gigabytes).
 
+is_windows() {  # Git Bash, MSYS2 or Cygwin
+  [[ $OSTYPE == msys* || $OSTYPE == cygwin* ]]
+}
+
 find_python() {
   local candidate
-  for candidate in python3.12 python3.11 python3.10 python3.13 python3.14 python3 python; do
+  for candidate in python3.12 python3.11 python3.10 python3.13 python3.14 python3 python py; do
     if command -v "$candidate" >/dev/null &&
       "$candidate" -c 'import sys; sys.exit(not (3, 10) <= sys.version_info[:2] < (3, 15))' 2>/dev/null; then
       command -v "$candidate"
       return
     fi
   done
-  echo 'Python 3.10 to 3.14 is required. Install it with: apt install python3 python3-venv, or uv python install 3.12.' >&2
+  echo 'Python 3.10 to 3.14 is required. Install it from python.org, or with: apt install python3 python3-venv' >&2
   return 1
 }
 
@@ -18,6 +22,7 @@ setup_env() {
   local stamp=.venv/installed wanted
   wanted=$(cat setup.py dlvr_plugin/core/version.py dlvr_plugin/basicsr_scripts/import_hook.py | cksum)
   PYTHON=$PWD/.venv/bin/python
+  if is_windows; then PYTHON=$PWD/.venv/Scripts/python.exe; fi
   if [ "$(cat "$stamp" 2>/dev/null)" = "$wanted" ]; then return; fi
   local python=$PYTHON
   if [ ! -x "$PYTHON" ]; then python=$(find_python); fi

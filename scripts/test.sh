@@ -6,8 +6,12 @@ source scripts/setup_env.sh
 
 "$PYTHON" -m ruff check .
 "$PYTHON" -m ruff format --check --quiet .
-"$PYTHON" -m mypy
+"$PYTHON" -m mypy --platform linux
+"$PYTHON" -m mypy --platform win32 --cache-dir .mypy_cache/win32
 # Precompile the package. If bytecode caching is disabled, every test subprocess would otherwise compile it again.
 "$PYTHON" -m compileall -q dlvr_plugin
+# Most slow tests fork processes or send POSIX signals, so Windows runs only the fast tests.
+selection='slow or not slow'
+if is_windows; then selection='not slow'; fi
 # Two single-threaded workers are the fastest setup on two CPU cores.
-OMP_NUM_THREADS=1 "$PYTHON" -m pytest -q -m 'slow or not slow' --numprocesses 2 --dist loadfile --durations=10 "$@"
+OMP_NUM_THREADS=1 "$PYTHON" -m pytest -q -m "$selection" --numprocesses 2 --dist loadfile --durations=10 "$@"

@@ -3,6 +3,7 @@
 import gc
 import logging
 import random
+import sys
 from collections import Counter
 from pathlib import Path
 
@@ -28,6 +29,11 @@ _REMEDIES = {
 
 host.apply()  # as the commands do
 step_features.install()
+
+
+def pytest_runtest_setup(item):
+    if sys.platform == 'win32' and (marker := item.get_closest_marker('posix')):
+        pytest.skip(f'requires POSIX {marker.args[0]}')
 
 
 def pytest_collection_finish():

@@ -27,3 +27,23 @@ jobs:
           .venv/bin/python --version | grep -F 'Python ${{ matrix.python }}.'
       - name: Set up, check and test
         run: bash scripts/test.sh
+
+  other-systems:
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [windows-latest, macos-latest]
+    defaults:
+      run:
+        shell: bash  # Git Bash on Windows
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version: '3.12'
+      - name: Set up, check and run the fast tests
+        run: |
+          python -m venv .venv
+          bash scripts/test.sh -m 'not slow'

@@ -11,7 +11,7 @@ from dlvr_plugin.core.regular_files import hash_file
 from dlvr_plugin.inference.bundled_models import EARLIER_MODELS, find_model
 from dlvr_plugin.inference.loading import LoadedModel, load_model
 from dlvr_plugin.restoration.job import VideoRestoration, parameters_of
-from dlvr_plugin.restoration.journal import Plan, RestoreJournal, differing, find_work
+from dlvr_plugin.restoration.journal import Plan, RestoreJournal, differing, find_work, follow_link
 from dlvr_plugin.restoration.sources import FrameSource, ImageSource, VideoSource
 
 _FRAME_TOLERANCE = 2  # the frame count in a video's header may be off by this much
@@ -40,7 +40,7 @@ def model_for(job: VideoRestoration, model: LoadedModel, earlier: Path | None) -
         if known.get('model') == hash_file(earlier) and not differing(known, parameters_of(job, load_earlier(earlier))):
             get_root_logger().info(
                 f'{job.source.path}: resuming with the model that started this job, now named {earlier.stem}. To '
-                f'start over with {model.file.stem}, delete {found.resolve()}.'
+                f'start over with {model.file.stem}, delete {follow_link(found)}.'
             )
             return load_earlier(earlier)
     return model

@@ -3,11 +3,11 @@
 import argparse
 import inspect
 import logging
-import os
 from collections.abc import Callable
 from typing import Any, TypeVar
 
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.platforms import default_num_workers
 
 LOG = logging.getLogger('basicsr')  # the same logger as get_root_logger(), without importing BasicSR
 
@@ -19,9 +19,9 @@ def add_jobs(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         '--jobs',
         type=int,
-        default=os.cpu_count() or 1,
+        default=default_num_workers(),
         metavar='N',
-        help='number of worker processes (default: number of CPU cores)',
+        help='number of worker processes (default: number of CPU cores; at most 4 on Windows and macOS)',
     )
 
 

@@ -14,12 +14,11 @@ from dlvr_plugin.cli.arguments import LOG, add_jobs, check_least, options_of
 from dlvr_plugin.core.choices import Match, MissingPolicy, WeightedNetwork
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.files import append_line
+from dlvr_plugin.core.platforms import format_command
 from dlvr_plugin.evaluation.protocol import Protocol
 from dlvr_plugin.options.arguments import input_path, input_text
 
 if TYPE_CHECKING:
-    import torch
-
     from dlvr_plugin.clips.clip_reader import ClipReader
     from dlvr_plugin.metrics.spec import MetricSpec
     from dlvr_plugin.metrics.weights import MetricNetwork
@@ -93,7 +92,7 @@ def add_parser(commands: Any) -> None:
         action='store_true',
         help='accept truncated videos and evaluate the frames that can be decoded',
     )
-    parser.add_argument('--device', help='device to compute metrics on: cpu or cuda (default: cuda if available)')
+    parser.add_argument('--device', help='device to compute metrics on: cpu, cuda or mps (default: a GPU if available)')
     parser.format_help = partial(_with_metrics, parser.format_help)
     _add_protocol(parser.add_argument_group('evaluation protocol', 'The defaults follow the paper.'))
     weights = parser.add_argument_group(
@@ -140,9 +139,12 @@ def _add_protocol(group: Any) -> None:
 
 def run(args: argparse.Namespace) -> None:
     """Run the evaluation, print the results table and write the output files."""
+    import torch
+
     from dlvr_plugin.cli.resolve import parse_results
     from dlvr_plugin.clips.clip_reader import ClipReader
     from dlvr_plugin.core.folder_lock import FolderLock, lock_inside
+    from dlvr_plugin.core.system import choose_device
     from dlvr_plugin.evaluation.evaluation_run import EvaluationRun
     from dlvr_plugin.metrics import METRICS
     from dlvr_plugin.metrics.spec import check_metrics, check_references, metrics_without_truth
@@ -150,7 +152,7 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.report.evaluation_tables import format_terminal
 
     check_least(args, 1, 'jobs')
-    device = _find_device(args.device)
+    device = choose_device(args.device, '--device')
     protocol = options_of(args, Protocol)
     open_clips = partial(ClipReader, allow_cut_videos=args.allow_cut_videos)
     results = {name: open_clips(folder) for name, folder in parse_results(args.results).items()}
@@ -158,7 +160,7 @@ def run(args: argparse.Namespace) -> None:
     default = _DEFAULT_METRICS if args.gt else metrics_without_truth(has_input=lq is not None)
     metrics = args.metrics or list(default)
     check_metrics(metrics)
-    load = partial(_load_network, args, protocol, str(device or 'cpu'))
+    load = partial(_load_network, args, protocol, device)
     specs = [protocol.specify(METRICS[name]) for name in metrics]
     check_references(specs, has_truth=gt is not None, has_input=lq is not None)  # before weights are loaded
     missing = _find_missing(specs, load, args.missing)
@@ -178,7 +180,8 @@ def run(args: argparse.Namespace) -> None:
             protocol=protocol,
             networks={spec.weights.name: load(spec) for spec in measured if spec.weights},
             clips=args.clips,
-            device=device,
+            # PSNR and SSIM need float64, which MPS does not support.
+            device=torch.device(device) if device.startswith('cuda') else None,
             num_workers=args.jobs if args.jobs > 1 else 0,
             journal=args.out / _JOURNAL if args.out else None,
             match=args.match,
@@ -186,11 +189,15 @@ def run(args: argparse.Namespace) -> None:
         if args.out:
             append_line(args.out / _JOURNAL, '')  # fail early if the output folder is not writable
         evaluation = run.run()
-        sys.stdout.write(format_terminal(evaluation, styled=sys.stdout.isatty()))
+        try:
+            if args.out:
+                write_evaluation(args.out, evaluation)
+        finally:  # a failure of one output must not lose the other
+            sys.stdout.write(format_terminal(evaluation, styled=sys.stdout.isatty()))
         if args.out:
-            write_evaluation(args.out, evaluation)
             LOG.info(
-                f'Wrote metrics.json, metrics.csv, table.md and table.tex to {args.out}. Next: dlvr report {args.out}'
+                f'Wrote metrics.json, metrics.csv, table.md and table.tex to {args.out}. Next: '
+                + format_command('dlvr', 'report', args.out)
             )
 
 
@@ -247,14 +254,3 @@ def _find_missing(
             missing[spec.name] = str(error)
             LOG.warning(f'Skipping {spec.label}: {error}')
     return missing
-
-
-def _find_device(name: str | None) -> 'torch.device | None':
-    """Return the GPU to use, or None for the CPU."""
-    import torch
-
-    if name not in (None, 'cpu', 'cuda'):
-        raise InvalidValueError(f'--device must be cpu or cuda, got {name!r}.')
-    if name == 'cuda' and not torch.cuda.is_available():
-        raise InvalidValueError('--device cuda was requested, but no GPU is available. Omit --device to use the CPU.')
-    return torch.device('cuda') if name != 'cpu' and torch.cuda.is_available() else None

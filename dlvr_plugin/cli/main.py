@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from dlvr_plugin.cli.command_parser import CommandParser
+from dlvr_plugin.core.platforms import set_up_console
 from dlvr_plugin.core.version import __version__
 from dlvr_plugin.options.arguments import add_run_arguments, missing_input
 
@@ -39,6 +40,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         The exit code: 0 on success, 1 after an error, 2 for invalid arguments, 130 if interrupted, or the code that the
         subcommand returns.
     """
+    set_up_console()
     args = parse(argv)
     # This early check only avoids importing PyTorch. If it is already loaded, the command logs the error itself.
     if 'torch' not in sys.modules and (problem := missing_input(args.parser, args)) is not None:

@@ -193,7 +193,7 @@ def _add_work(group: argparse._ArgumentGroup) -> None:
     group.add_argument(
         '--devices',
         metavar='A,B',
-        help='devices to run on: cpu, cuda, or a list such as cuda:0,cuda:1 (default: cuda if a GPU is available)',
+        help='devices to run on: cpu, cuda, mps, or a list such as cuda:0,cuda:1 (default: a GPU if available)',
     )
     group.add_argument(
         '--share',

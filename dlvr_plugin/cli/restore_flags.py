@@ -6,12 +6,11 @@ from collections.abc import Iterator, Sequence
 from fractions import Fraction
 from functools import partial
 
-import torch
-
 from dlvr_plugin.archs import NetworkSpec
 from dlvr_plugin.cli.arguments import check_least, reject_unused
 from dlvr_plugin.core.choices import KINDS, Kind
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.system import choose_device
 from dlvr_plugin.inference.engine import EngineOptions
 from dlvr_plugin.report.preview_page import write_preview_page
 from dlvr_plugin.restoration.batch import RestoreRequest
@@ -100,20 +99,7 @@ def _quality(text: str | None) -> Quality | None:
 
 def read_devices(text: str | None) -> list[str]:
     """Parse ``--devices`` and check that every device is available."""
-    if text is None:
-        return ['cuda' if torch.cuda.is_available() else 'cpu']
-    names = text.split(',')
-    for name in names:
-        kind, _, number = name.partition(':')
-        if kind not in ('cpu', 'cuda') or (
-            ':' in name and not (kind == 'cuda' and number.isascii() and number.isdigit())
-        ):
-            raise InvalidValueError(f'--devices must be a comma-separated list of cpu, cuda or cuda:N, got {name!r}.')
-        if kind == 'cuda' and int(number or 0) >= torch.cuda.device_count():
-            raise InvalidValueError(
-                f'--devices {name} is not available: this machine has {torch.cuda.device_count()} GPU(s).'
-            )
-    return names
+    return [choose_device(name, '--devices') for name in ([None] if text is None else text.split(','))]
 
 
 def read_share(text: str | None) -> tuple[int, int]:

@@ -3,6 +3,7 @@
 import functools
 import logging
 import os
+import posixpath
 import re
 from collections.abc import Iterable, Sequence
 from pathlib import Path
@@ -107,7 +108,7 @@ def find_clip_folders(root: Path, subfolder: str = '') -> dict[str, list[str]]:
     """
     folders = ['']
     for _ in range(_DEEPEST):
-        folders = sorted(os.path.join(above, name) for above in folders for name in list_folders(root / above))
+        folders = sorted(posixpath.join(above, name) for above in folders for name in list_folders(root / above))
         clips = {}
         for folder in folders:
             place = root / folder / subfolder

@@ -2,7 +2,6 @@
 
 import io
 import re
-import shlex
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
@@ -17,6 +16,7 @@ from dlvr_plugin.clips.images import Channels, DecodeFlag, decode_frame, decode_
 from dlvr_plugin.clips.lmdb_records import LmdbFile, RawRecord, find_lmdb_problem, is_raw, open_lmdb, prefetch
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.files import what_is_wrong_with
+from dlvr_plugin.core.platforms import format_command
 from dlvr_plugin.core.regular_files import MOST_BYTES_OF_IMAGE, check_name, open_regular, read_list, read_regular
 
 _MOST_HEADERS, _MOST_DECODED = 10_000, 50  # the maximum numbers of frames that are checked before a run
@@ -187,7 +187,7 @@ class ClipStore:
         """An error message hint that shows the command for converting the dataset to 8-bit RGB."""
         root = self.root if self.root.name.strip('.') else self.root.resolve()  # . and .. have no usable name
         target = root.with_name(f'{root.stem}_rgb{root.suffix}')
-        command = f'dlvr data prepare {shlex.quote(str(self.root))} {shlex.quote(str(target))} --lossy'
+        command = f'dlvr data prepare {format_command(self.root)} {format_command(target)} --lossy'
         return f'Convert it to 8-bit RGB first: {command}'
 
     def check_frames(self, clips: Iterable[Clip]) -> None:

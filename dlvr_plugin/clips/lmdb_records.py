@@ -12,6 +12,7 @@ import functools
 import io
 import mmap
 import struct
+import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from tokenize import TokenError
@@ -124,7 +125,7 @@ class RecordMap:
     def __init__(self, file: Path) -> None:
         with open_regular(file) as opened:
             self._map = mmap.mmap(opened.fileno(), 0, access=mmap.ACCESS_READ)
-        if hasattr(mmap, 'MADV_RANDOM'):
+        if sys.platform != 'win32':
             self._map.madvise(mmap.MADV_RANDOM)
         self._content = memoryview(self._map)
         try:
@@ -179,7 +180,7 @@ def prefetch(arrays: Sequence[np.ndarray]) -> None:
 
     Without this, pages are read one at a time on first access. The function does nothing if ``madvise`` is unavailable.
     """
-    if _madvise is None:
+    if sys.platform == 'win32' or _madvise is None:
         return
     for array in arrays:
         first = array.__array_interface__['data'][0]

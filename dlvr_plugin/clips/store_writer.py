@@ -26,6 +26,7 @@ from dlvr_plugin.core.choices import Codec
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.files import free_name, naming, partial_path, write_atomic
 from dlvr_plugin.core.folder_lock import FolderLock, lock_beside
+from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.core.regular_files import read_json, read_regular
 from dlvr_plugin.core.removal import Proof, foreign_files, is_plain_file, remove_own
 from dlvr_plugin.core.stamps import has_stamp
@@ -68,7 +69,8 @@ class _LmdbSink:
         is_new = not (folder / 'data.mdb').exists()
         try:
             with self._writing():
-                self.env = lmdb.open(str(folder), map_size=2**30, lock=False, max_readers=1)
+                # The folder exists, and on Windows, py-lmdb would try to create it under a garbled name.
+                self.env = lmdb.open(str(folder), map_size=2**24, lock=False, max_readers=1, create=False)
         except OSError:
             if is_new:  # an incomplete header would prevent resuming
                 remove_own(folder / 'data.mdb')
@@ -81,7 +83,7 @@ class _LmdbSink:
         needed = used + 2 * sum(len(frame.content) for frame in frames) + 2**24
         with self._writing():
             if needed > info['map_size']:
-                self.env.set_mapsize(2 * needed)
+                self.env.set_mapsize(needed + _COMMIT_BYTES)  # Windows allocates the whole map on disk
             with self.env.begin(write=True) as transaction:
                 for frame in frames:
                     transaction.put(frame.key.encode(), frame.content)
@@ -107,7 +109,10 @@ class _LmdbSink:
                     transaction.delete(key)
 
     def close(self) -> None:
+        used = (self.env.info()['last_pgno'] + 1) * self.page_size
         self.env.close()
+        if (self.folder / 'data.mdb').stat().st_size > used:
+            os.truncate(self.folder / 'data.mdb', used)
 
 
 class _FolderSink:
@@ -344,8 +349,8 @@ class StoreWriter:
         """Move the new dataset into place. The old one is deleted, or renamed if it contains unrecognized files."""
         old = free_name(self.target, '_kept')
         if self.target.exists():
-            self.target.rename(old)
-        self.folder.rename(self.target)
+            rename(self.target, old)
+        rename(self.folder, self.target)
         remove_own(self.target / _JOURNAL, is_plain_file)
         proof = _files_of_dataset(old)
         if next(foreign_files(old, proof), None) is None:
@@ -396,7 +401,7 @@ def adopt_begun(target: Path) -> None:
     """Migrate an unfinished dataset from version 0.1 by renaming its temporary folder and removing its lock file."""
     partial, former = partial_path(target), target.with_name(f'.{target.stem}.partial{target.suffix}')
     if (former / _DESCRIPTION).is_file() and not partial.exists():
-        former.rename(partial)
+        rename(former, partial)
     remove_own(partial / '.lock')
 
 

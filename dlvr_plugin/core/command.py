@@ -12,6 +12,7 @@ from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import StopRequested, UserError
 from dlvr_plugin.core.names import shorten
+from dlvr_plugin.core.platforms import set_up_console
 from dlvr_plugin.core.project_root import AROUND_PACKAGE
 from dlvr_plugin.core.system import LESS_MEMORY, is_out_of_memory
 from dlvr_plugin.core.workers import describe_dead_worker
@@ -29,7 +30,7 @@ def environment_for_commands(root: Path) -> dict[str, str]:
     paths = [str(AROUND_PACKAGE)] if AROUND_PACKAGE.name not in _INSTALLED else []
     if before := os.environ.get('PYTHONPATH'):
         paths.append(before)
-    variables = {'DLVR_ROOT': str(root), 'PYTHONSAFEPATH': '1'}
+    variables = {'DLVR_ROOT': str(root), 'PYTHONSAFEPATH': '1', 'PYTHONUTF8': '1'}
     return {**variables, 'PYTHONPATH': os.pathsep.join(paths)} if paths else variables
 
 
@@ -48,6 +49,7 @@ def exit_code_of(action: Callable[[], int | None]) -> int:
     os.environ['TORCH_FORCE_WEIGHTS_ONLY_LOAD'] = '1'
     # The first call binds the logger to stderr. Make it now, because classes are later built with stderr muted.
     get_root_logger()
+    set_up_console()
     try:
         return action() or 0
     except (UserError, OSError) as error:

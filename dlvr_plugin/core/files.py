@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 from dlvr_plugin.core.names import nearest_beside
+from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.core.removal import remove_own
 
 
@@ -131,7 +132,7 @@ def write_atomic(path: Path, content: bytes, *, sync: bool = True) -> None:
                 if sync:
                     file.flush()
                     os.fsync(file.fileno())
-            partial.replace(path)
+            rename(partial, path)
         except BaseException:
             remove_own(partial)
             raise
@@ -161,7 +162,7 @@ def atomic_folder(target: Path) -> Iterator[Path]:
         raise FileExistsError(f'{target} already exists. Remove it or choose a different name.')
     partial = make_partial_folder(target)
     yield partial
-    partial.rename(target)
+    rename(partial, target)
 
 
 def make_partial_folder(target: Path) -> Path:

@@ -1,6 +1,6 @@
 """Exclusive folder locks that are released automatically when the owning process exits or is killed.
 
-The lock is an ``flock`` on a file, so it also works across machines if the shared file system supports locking. Forked
+It is a native file lock, so it also works across machines if the shared file system supports locking. Forked
 processes do not inherit it, so a worker that outlives a killed run does not block other runs.
 """
 
@@ -12,18 +12,16 @@ import socket
 import time
 from pathlib import Path
 
+import filelock
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import InUseError
 from dlvr_plugin.core.files import make_folder, remove_made
+from dlvr_plugin.core.platforms import IS_WINDOWS
 from dlvr_plugin.core.removal import remove_own
 
-try:
-    import fcntl
-except ImportError:  # not a POSIX system
-    fcntl = None  # type: ignore[assignment]
-
 _GRACE_SECONDS = 0.5  # a killed process takes a moment to exit
+_OPEN_SECONDS = 1.0
 _UNSUPPORTED = {errno.ENOLCK, errno.ENOSYS, errno.ENOTSUP, errno.EOPNOTSUPP}
 _HOLDER = re.compile(rb'(process \d+ on .*\n)?')
 _held: set[int] = set()  # file descriptors
@@ -107,7 +105,9 @@ class FolderLock:
             if not is_mine:
                 time.sleep(_GRACE_SECONDS / 10)
         _held.add(self._descriptor)
-        if _is_lock_file(self.file):  # a file of another program with this name is locked, but not changed
+        if _HOLDER.fullmatch(
+            _read(self._descriptor)
+        ):  # a file of another program with this name is locked, but not changed
             _write_holder(self._descriptor)
 
     def release(self) -> None:
@@ -115,33 +115,42 @@ class FolderLock:
         descriptor, self._descriptor = self._descriptor, None
         if descriptor not in _held:  # never acquired, or acquired by the parent before a fork
             return
-        with contextlib.suppress(OSError):
-            if self._is_in_place(descriptor):
-                remove_own(self.file, _is_lock_file)
         _held.remove(descriptor)
-        os.close(descriptor)
+        # POSIX needs the file to be removed while it is locked. Windows cannot remove a file that is open.
+        is_removable = self._is_in_place(descriptor) and _HOLDER.fullmatch(_read(descriptor))
+        if IS_WINDOWS:
+            os.close(descriptor)
+        with contextlib.suppress(OSError):  # on Windows, the next holder may have opened it already
+            remove_own(self.file, lambda _: bool(is_removable), wait=False)
+        if not IS_WINDOWS:
+            os.close(descriptor)
         remove_made(self._made)
 
     def _open(self) -> int:
+        flags = os.O_RDWR | os.O_CREAT | getattr(os, 'O_NOFOLLOW', 0) | getattr(os, 'O_BINARY', 0)
+        deadline = time.monotonic() + _OPEN_SECONDS
         while True:
             try:
                 self._made += make_folder(self.file.parent)
-                return os.open(self.file, os.O_RDWR | os.O_CREAT | getattr(os, 'O_NOFOLLOW', 0), 0o666)
-            except FileNotFoundError:  # the process that created the folder has just removed it
-                continue
-            except PermissionError as error:
-                raise PermissionError(
-                    f'{self.what} cannot be written: no permission to create {error.filename}.'
-                ) from error
+                if self.file.is_symlink():  # Windows has no O_NOFOLLOW
+                    raise OSError(errno.ELOOP, os.strerror(errno.ELOOP), str(self.file))
+                return os.open(self.file, flags, 0o666)
+            except FileNotFoundError as error:  # usually, the previous holder has just removed the folder
+                if time.monotonic() > deadline:
+                    raise FileNotFoundError(
+                        f'{self.what} cannot be written, because {error.filename} cannot be created. Check that the '
+                        'drive is connected and that the path is not too long.'
+                    ) from error
+            except PermissionError as error:  # Windows also reports this while the previous holder deletes the file
+                if not IS_WINDOWS or time.monotonic() > deadline:
+                    raise PermissionError(
+                        f'{self.what} cannot be written: no permission to create {error.filename}.'
+                    ) from error
 
     def _try(self, descriptor: int) -> bool:
         """Try to lock the open file, and return False if another process holds the lock."""
         try:
-            if fcntl is None:
-                raise OSError(errno.ENOSYS, 'flock is not supported on this system')
-            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            return False
+            return filelock.lock_descriptor(descriptor, blocking=False)
         except OSError as error:
             if error.errno not in _UNSUPPORTED:
                 raise OSError(error.errno, error.strerror, str(self.file)) from error
@@ -157,22 +166,22 @@ class FolderLock:
             return False
 
 
-def _is_lock_file(path: Path) -> bool:
-    """Return True if a file is empty or contains only what ``_write_holder`` writes."""
-    if not path.is_file():
-        return False
-    with path.open('rb') as file:
-        return _HOLDER.fullmatch(file.read(1000)) is not None
-
-
 def _write_holder(descriptor: int) -> None:
     """Record the process ID, host and time in the lock file. Write errors are ignored, as the lock still works."""
     text = f'process {os.getpid()} on {socket.gethostname()}, since {time.strftime("%Y-%m-%d %H:%M:%S")}\n'
     with contextlib.suppress(OSError):
         os.ftruncate(descriptor, 0)
-        os.pwrite(descriptor, text.encode(), 0)
+        os.lseek(descriptor, 0, os.SEEK_SET)
+        os.write(descriptor, text.encode())
 
 
 def _holder(descriptor: int) -> str:
-    line = os.pread(descriptor, 300, 0).decode(errors='replace').partition('\n')[0]
-    return ''.join(filter(str.isprintable, line)) or 'another process'
+    """Describe the process that holds a lock. The first byte is skipped, because Windows locks it against reading."""
+    line = _read(descriptor, start=1).decode(errors='replace').partition('\n')[0]
+    match = re.search(r'\d+ on .*', ''.join(filter(str.isprintable, line)))
+    return f'process {match[0]}' if match else 'another process'
+
+
+def _read(descriptor: int, start: int = 0) -> bytes:
+    os.lseek(descriptor, start, os.SEEK_SET)
+    return os.read(descriptor, 1000)

@@ -5,10 +5,16 @@ from collections.abc import Iterable
 from difflib import SequenceMatcher, get_close_matches
 from pathlib import Path
 
+from dlvr_plugin.core.platforms import FORBIDDEN_IN_NAMES
 from dlvr_plugin.core.project_root import project_root
 
 LONGEST_NAME = 221
 """The maximum length of a run or dataset name, in bytes. File names allow 255, and prefixes and suffixes use 34."""
+
+BACKSLASH_HINT = (
+    ' In YAML, a backslash inside double quotes starts an escape sequence. Put Windows paths in single quotes, or use '
+    'forward slashes.'
+)
 
 _UNPRINTABLE = ('Cc', 'Cs', 'Zl', 'Zp')  # Unicode categories: controls, surrogates, line and paragraph separators
 
@@ -34,6 +40,8 @@ def nearest(name: object, known: Iterable[object]) -> str:
 
 def nearest_beside(path: Path) -> str:
     """Return a "Did you mean" hint for a missing path, searching the project root and the path's parent folder."""
+    if any(character < ' ' for character in str(path)):
+        return BACKSLASH_HINT
     root = project_root()
     if not path.is_absolute() and (root / path).exists():
         return f' Did you mean {root / path}?'
@@ -55,6 +63,8 @@ def why_not_a_folder(name: str) -> str:
         return f'it contains the path separator {separator}'
     if unprintable is not None:
         return f'it contains the control character {unprintable!a}'
+    if forbidden := next((each for each in name if each in FORBIDDEN_IN_NAMES), None):
+        return f'it contains {forbidden}, which Windows does not allow in file names'
     if name.startswith('.'):
         return 'it starts with a dot, which is reserved for hidden and temporary files'
     if name != name.strip():

@@ -14,6 +14,7 @@ from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.files import append_line, free_name, write_atomic
+from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.core.regular_files import hash_open
 from dlvr_plugin.core.removal import Proof, input_within, is_plain_file
 from dlvr_plugin.core.stamps import STAMPED_SUFFIXES, has_stamp, stamp
@@ -122,7 +123,7 @@ def write_outputs(
     if conflicts and not keep_aside:
         raise foreign_file_error(conflicts[0])
     for path in conflicts:
-        kept = path.rename(free_name(path, '_kept'))
+        rename(path, kept := free_name(path, '_kept'))
         get_root_logger().warning(f'{path} was edited or created by another version, so it was renamed to {kept}.')
     for path, content in contents.items():
         if not path.parent.is_dir():

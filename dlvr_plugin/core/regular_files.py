@@ -62,7 +62,11 @@ def read_regular(path: str | Path, *, most_bytes: int | None = None, error: type
     """Return the contents of a regular file. See ``open_regular`` for the arguments and exceptions."""
     with open_regular(path, most_bytes=most_bytes, error=error) as file:
         try:
-            content = file.read() if most_bytes is None else file.read(most_bytes + 1)
+            # read(n) allocates n bytes first, so the limit is requested only if the file has grown.
+            size = os.fstat(file.fileno()).st_size
+            content = file.read(size + 1)
+            if len(content) > size:
+                content += file.read(-1 if most_bytes is None else max(most_bytes - size, 0))
         except OSError as problem:
             raise error(f'{path} cannot be read: {problem.strerror}.') from problem
     if most_bytes is not None and len(content) > most_bytes:  # the file grew while it was being read

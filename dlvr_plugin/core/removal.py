@@ -4,7 +4,10 @@ import contextlib
 import os
 import re
 from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from pathlib import Path
+
+from dlvr_plugin.core.platforms import retry_if_open
 
 Proof = Callable[[Path], bool]
 """Returns True if this program wrote the given file."""
@@ -25,11 +28,13 @@ def is_temporary(path: Path) -> bool:
     return any(_TEMPORARY.fullmatch(name) for name in (*Path(os.path.realpath(path.parent)).parts, path.name))
 
 
-def remove_own(path: Path, proof: Proof = is_temporary) -> None:
+def remove_own(path: Path, proof: Proof = is_temporary, *, wait: bool = True) -> None:
     """Recursively delete the files at ``path`` that the predicate ``proof`` identifies as created by this program.
 
     All other files are preserved, together with the folders that contain them. Links are never followed. A missing
     path is ignored.
+
+    With ``wait``, a file that another program has open on Windows is retried for a few seconds.
 
     Raises:
         OSError: A file cannot be deleted.
@@ -41,7 +46,11 @@ def remove_own(path: Path, proof: Proof = is_temporary) -> None:
         with contextlib.suppress(OSError):  # it still contains other files
             path.rmdir()
     elif os.path.lexists(path) and proof(path):
-        path.unlink(missing_ok=True)
+        unlink = partial(path.unlink, missing_ok=True)
+        if wait:
+            retry_if_open(unlink, path)
+        else:
+            unlink()
 
 
 def foreign_files(path: Path, proof: Proof) -> Iterator[Path]:

@@ -14,6 +14,7 @@ from basicsr.utils import get_root_logger, get_time_str
 
 from dlvr_plugin.core.files import make_folder, make_partial_folder, remove_made
 from dlvr_plugin.core.folder_lock import FolderLock, lock_beside
+from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.core.removal import remove_own
 
 _SUBFOLDERS = ('models', 'training_states', 'visualization')
@@ -83,7 +84,9 @@ class RunFolder:
 def _contains_results(folder: Path) -> bool:
     """Return True if any subfolder of a run folder contains a completely written file."""
     subfolders = [path for path in folder.iterdir() if path.is_dir()]
-    files = (path for subfolder in subfolders for path in subfolder.rglob('*') if path.is_symlink() or not path.is_dir())
+    files = (
+        path for subfolder in subfolders for path in subfolder.rglob('*') if path.is_symlink() or not path.is_dir()
+    )
     return any(not path.name.endswith('.partial') for path in files)
 
 
@@ -94,7 +97,7 @@ def _replace_folders(folders: Mapping[Path, Sequence[str]]) -> None:
     moved: list[tuple[Path, Path]] = []
 
     def move(path: Path, target: Path) -> None:
-        path.rename(target)
+        rename(path, target)
         moved.append((path, target))
 
     try:
@@ -111,7 +114,7 @@ def _replace_folders(folders: Mapping[Path, Sequence[str]]) -> None:
             move(partial, folder)
     except BaseException:
         for path, target in reversed(moved):
-            target.rename(path)
+            rename(target, path)
         for partial in partials:
             remove_own(partial)
         remove_made(made)

@@ -1,47 +1,17 @@
-"""Utilities for process memory, out-of-memory errors and device names."""
+"""Selection and description of compute devices, and detection of out-of-memory errors."""
 
-import ctypes
+import logging
 import re
-import sys
-from pathlib import Path
 
 import torch
 
-# See mallopt(3).
-_M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -1, -3
-_LARGEST_TRIM_THRESHOLD, _LARGEST_MMAP_THRESHOLD = 2**31 - 1, 2**25  # the C library rejects larger values
+from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.platforms import has_nvidia_driver
 
 LESS_MEMORY = 'Lower batch_size_per_gpu or gt_size for training, or use shorter clips or smaller frames for testing.'
 
-_DRIVER = Path('/proc/driver/nvidia/version')
+_PYTORCH_BUILDS = 'https://pytorch.org/get-started/locally'
 _OUT_OF_MEMORY = re.compile(r"out of memory|can't allocate memory|not enough memory|STATUS_ALLOC_FAILED")
-
-
-def peak_memory() -> float | None:
-    """Return the peak resident memory of this process in MiB, or None if the platform does not report it."""
-    try:  # on Linux, getrusage would include the peak of the parent process
-        status = Path('/proc/self/status').read_text()
-        return int(status.partition('VmHWM:')[2].split()[0]) / 2**10
-    except (OSError, IndexError):
-        pass
-    try:
-        import resource
-    except ImportError:  # Windows
-        return None
-    peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
-    return peak / (2**20 if sys.platform == 'darwin' else 2**10)  # bytes on macOS, else KiB
-
-
-def keep_freed_memory() -> None:
-    """Configure the glibc allocator to reuse freed memory. This has no effect with other C libraries.
-
-    By default, the memory of large tensors is returned to the operating system and faulted in again for every training
-    step and restored frame. This still happens for tensors larger than 32 MiB.
-    """
-    mallopt = getattr(ctypes.CDLL(None), 'mallopt', None) if sys.platform == 'linux' else None
-    if mallopt is not None:
-        mallopt(_M_MMAP_THRESHOLD, _LARGEST_MMAP_THRESHOLD)
-        mallopt(_M_TRIM_THRESHOLD, _LARGEST_TRIM_THRESHOLD)
 
 
 def is_out_of_memory(error: BaseException | None) -> bool:
@@ -59,12 +29,51 @@ def name_device(device: torch.device) -> str:
     """Describe a device for a log message, including the reason if a GPU is present but not used."""
     if device.type == 'cuda':
         return f'the GPU ({torch.cuda.get_device_name(device)})'
+    if device.type == 'mps':
+        return 'the Apple GPU (MPS)'
     if torch.cuda.is_available():
         return 'the CPU as the options specify, although a GPU is available'
-    if _DRIVER.exists():
-        cuda = f'needs a driver for CUDA {torch.version.cuda}' if torch.version.cuda else 'was built without CUDA'
+    return f'the CPU. {problem}' if (problem := unused_gpu_problem()) else 'the CPU'
+
+
+def unused_gpu_problem() -> str:
+    """Return the reason and the fix if PyTorch cannot use an installed NVIDIA GPU, or an empty string."""
+    if torch.cuda.is_available() or not has_nvidia_driver():
+        return ''
+    if torch.version.cuda:
         return (
-            f'the CPU, although an NVIDIA GPU is present: PyTorch {torch.__version__} {cuda}. See '
-            'https://pytorch.org/get-started/locally for a matching PyTorch version'
+            f'An NVIDIA GPU is present, but PyTorch {torch.__version__} needs a driver for CUDA {torch.version.cuda}. '
+            f'Update the driver, or install a matching PyTorch build from {_PYTORCH_BUILDS}'
         )
-    return 'the CPU'
+    return (
+        f'An NVIDIA GPU is present, but PyTorch {torch.__version__} was built without CUDA. To use the GPU, run '
+        f'"pip uninstall torch torchvision", and then the install command for your CUDA version from {_PYTORCH_BUILDS}'
+    )
+
+
+def default_device() -> str:
+    """Return the best available device for inference: 'cuda', 'mps' or 'cpu'."""
+    if torch.cuda.is_available():
+        return 'cuda'
+    return 'mps' if torch.backends.mps.is_available() else 'cpu'
+
+
+def choose_device(name: str | None, flag: str) -> str:
+    """Validate the device that a flag names. For None, return the default, and warn if a GPU cannot be used.
+
+    Raises:
+        InvalidValueError: If the name is not 'cpu', 'mps', 'cuda' or 'cuda:N', or the device is not available.
+    """
+    if name is None:
+        if problem := unused_gpu_problem():
+            logging.getLogger('basicsr').warning(f'Running on the CPU. {problem}')
+        return default_device()
+    if not (match := re.fullmatch(r'cpu|mps|cuda(?::([0-9]+))?', name)):
+        raise InvalidValueError(f'{flag} must be cpu, cuda, cuda:N or mps, got {name!r}.')
+    if name == 'mps' and not torch.backends.mps.is_available():
+        raise InvalidValueError(f'{flag} mps is not available, because it requires a Mac with an Apple GPU.')
+    if name.startswith('cuda') and int(match[1] or 0) >= (count := torch.cuda.device_count()):
+        raise InvalidValueError(
+            f'{flag} {name} is not available: PyTorch found {count} GPU(s). {unused_gpu_problem()}'.strip()
+        )
+    return name

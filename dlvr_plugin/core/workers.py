@@ -3,17 +3,19 @@
 import multiprocessing
 import os
 import signal
-import sys
 import threading
+from collections.abc import Sized
 from typing import Any
 
 import cv2
 from torch.utils.data import DataLoader, Dataset
 
-from dlvr_plugin.core.system import keep_freed_memory
+from dlvr_plugin.core.platforms import FORKS_WORKERS, accept_sigterm_only_from_parent, keep_freed_memory
+
+_ITEMS_PER_SPAWNED_WORKER = 8
 
 STOP_SIGNALS = tuple(
-    getattr(signal, name) for name in ('SIGINT', 'SIGTERM', 'SIGUSR1', 'SIGUSR2') if hasattr(signal, name)
+    getattr(signal, name) for name in ('SIGINT', 'SIGTERM', 'SIGUSR1', 'SIGUSR2', 'SIGBREAK') if hasattr(signal, name)
 )
 """Ctrl-C, termination, and the signals that cluster schedulers send to all processes of a job before its time limit."""
 
@@ -23,6 +25,8 @@ def load_items(dataset: Dataset[Any], num_workers: int) -> DataLoader[Any]:
 
     The workers exit when this process exits. With ``num_workers=0``, the items are loaded in this process.
     """
+    if not FORKS_WORKERS and isinstance(dataset, Sized):  # starting a worker takes longer than loading a few items
+        num_workers = min(num_workers, len(dataset) // _ITEMS_PER_SPAWNED_WORKER)
     return DataLoader(
         dataset,
         batch_size=None,
@@ -30,7 +34,7 @@ def load_items(dataset: Dataset[Any], num_workers: int) -> DataLoader[Any]:
         collate_fn=_unchanged,
         worker_init_fn=_set_up_worker,
         # Python 3.14 no longer forks by default, and other start methods lose the metrics registered at runtime.
-        multiprocessing_context='fork' if num_workers and sys.platform == 'linux' else None,
+        multiprocessing_context='fork' if num_workers and FORKS_WORKERS else None,
     )
 
 
@@ -65,15 +69,7 @@ def ignore_stop_signals() -> None:
     for number in STOP_SIGNALS:
         if number != signal.SIGTERM:
             signal.signal(number, signal.SIG_IGN)
-    if hasattr(signal, 'sigwaitinfo'):  # not on macOS
-        signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
-        threading.Thread(target=_end_at_parents_signal, args=(os.getppid(),), daemon=True).start()
-
-
-def _end_at_parents_signal(parent: int) -> None:
-    while signal.sigwaitinfo({signal.SIGTERM}).si_pid != parent:
-        pass
-    os._exit(0)
+    accept_sigterm_only_from_parent()
 
 
 def describe_dead_worker(error: BaseException) -> str | None:

@@ -1,6 +1,5 @@
 """The test pipeline, which runs a trained model on the test datasets of an option file and computes metrics."""
 
-import shlex
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +10,7 @@ from basicsr.utils import get_root_logger, get_time_str
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.log import log_start, set_up_log
+from dlvr_plugin.core.platforms import format_command
 from dlvr_plugin.core.run_folder import RunFolder
 from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.data.framework_sets import build_checked_dataset
@@ -81,7 +81,7 @@ def _evaluation(options: dict[str, Any], name: str, results: Path) -> str | None
     if options.get('clips') or options.get('exclude_clips'):
         words += ['--clips', *clips]
     out = results.parents[1] / 'evaluation'
-    return shlex.join(['dlvr', 'evaluate', *map(str, words), '--results', f'{name}={results}', '--out', str(out)])
+    return format_command(*['dlvr', 'evaluate', *map(str, words), '--results', f'{name}={results}', '--out', str(out)])
 
 
 def _build_loader(opt: dict[str, Any], options: dict[str, Any]) -> Any:

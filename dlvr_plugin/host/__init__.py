@@ -4,8 +4,14 @@
 CPUs, distributed runs, corrupt files and resuming. It runs when a ``dlvr`` command or a BasicSR script starts.
 """
 
+import os
+import sys
+
+from dlvr_plugin.core.platforms import IS_WINDOWS
 from dlvr_plugin.host import imports
 from dlvr_plugin.host.repair import Repair
+
+_PATCHED = 'DLVR_PATCH_WORKERS'
 
 
 def repair_imports() -> None:
@@ -33,7 +39,19 @@ def apply() -> list[Repair]:
 
     A function that differs from BasicSR 1.4.2 is not patched, and a warning is emitted.
     """
-    return [repair for repair in repairs() if repair.apply()]
+    applied = [repair for repair in repairs() if repair.apply()]
+    os.environ[_PATCHED] = '1'
+    if IS_WINDOWS:
+        from dlvr_plugin.host import unicode_paths
+
+        unicode_paths.install()
+    return applied
+
+
+def apply_in_spawned_worker() -> None:
+    """Patch BasicSR in a worker that a patched process has spawned. Unlike a forked worker, it starts unpatched."""
+    if os.environ.get(_PATCHED) and '--multiprocessing-fork' in sys.orig_argv:
+        apply()
 
 
 __all__ = ['Repair', 'apply', 'repair_imports', 'repairs', 'restore_moved_names']

@@ -15,6 +15,7 @@ from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.regular_files import check_regular
 from dlvr_plugin.core.replacing import replace_everywhere
 from dlvr_plugin.host.repair import Function, patches
+from dlvr_plugin.host.unicode_paths import UnicodeOpenCV
 
 data_util, reds_dataset = from_basicsr('data.data_util'), from_basicsr('data.reds_dataset')
 PrefetchGenerator = from_basicsr('data.prefetch_dataloader', 'PrefetchGenerator')
@@ -98,7 +99,7 @@ def _name_odd_frame(host_read: Function, path: Any, *args: Any, **kwargs: Any) -
     except (AttributeError, RuntimeError) as error:
         sizes = {}
         for name in paths:
-            image = cv2.imread(name)
+            image = UnicodeOpenCV.imread(name)
             if image is None:
                 raise DataError(f'{name} cannot be decoded. The file is truncated or corrupt.') from error
             sizes[name] = image.shape[:2]

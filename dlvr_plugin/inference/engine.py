@@ -52,7 +52,7 @@ class EngineOptions:
         InvalidTypeError: A value has the wrong type.
     """
 
-    device: str = 'cpu'  # 'cpu', 'cuda' or 'cuda:N'
+    device: str = 'cpu'  # 'cpu', 'cuda', 'cuda:N' or 'mps'
     bf16: bool = False  # use bfloat16 autocast
     compiled: bool = False
     runtime: Runtime = 'torch'
@@ -260,7 +260,8 @@ def _way_of(spec: NetworkSpec) -> Way:
 
 def to_tensor(image: np.ndarray, device: str | torch.device = 'cpu') -> Tensor:
     """Convert a uint8 or uint16 RGB image (h, w, 3) to a tensor (1, 3, h, w) in [0, 1]."""
-    values = torch.from_numpy(np.ascontiguousarray(image)).to(device)
+    values = torch.from_numpy(np.ascontiguousarray(image))
+    values = (values if image.dtype == np.uint8 else values.int()).to(device)  # MPS has limited uint16 support
     return values.permute(2, 0, 1)[None].float().contiguous().div_(np.iinfo(image.dtype).max)
 
 

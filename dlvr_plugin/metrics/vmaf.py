@@ -52,7 +52,9 @@ def vmaf(restored: Iterable[np.ndarray], ground_truth: Iterable[np.ndarray], *, 
         )
         command = [ffmpeg, '-hide_banner', '-loglevel', 'error', '-nostdin']
         command += [*raw, path.name, *raw, path2.name, '-lavfi', graph, '-f', 'null', '-']
-        result = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
+        result = subprocess.run(
+            command, cwd=folder, capture_output=True, encoding='utf-8', errors='replace', check=False
+        )
         if result.returncode or not log.is_file():
             raise DataError(f'{ffmpeg} could not compute VMAF: {result.stderr.strip()[-500:]}')
         return [float(frame['metrics']['vmaf']) for frame in json.loads(log.read_text())['frames']]
@@ -74,7 +76,9 @@ def _write_raw(path: Path, frames: Iterable[np.ndarray]) -> tuple[int, tuple[int
 
 def ffmpeg_version() -> str:
     """Return the version of the ffmpeg binary used for VMAF."""
-    printed = subprocess.run([find_ffmpeg(), '-version'], capture_output=True, text=True, check=False).stdout
+    printed = subprocess.run(
+        [find_ffmpeg(), '-version'], capture_output=True, encoding='utf-8', errors='replace', check=False
+    ).stdout
     return printed.split('version ')[-1].split(' ')[0]
 
 
@@ -93,7 +97,13 @@ def find_ffmpeg() -> str:
     except (ImportError, RuntimeError):
         pass  # the package is optional and may be installed without its binary
     for candidate in filter(None, candidates):
-        filters = subprocess.run([candidate, '-hide_banner', '-filters'], capture_output=True, text=True, check=False)
+        filters = subprocess.run(
+            [candidate, '-hide_banner', '-filters'],
+            capture_output=True,
+            encoding='utf-8',
+            errors='replace',
+            check=False,
+        )
         if 'libvmaf' in filters.stdout:
             return candidate
     raise DataError('VMAF requires an ffmpeg build with libvmaf, but none was found. Run pip install imageio-ffmpeg.')

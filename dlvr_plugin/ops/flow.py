@@ -36,8 +36,10 @@ def warp(frames: Tensor, flow: Tensor, *, mode: Literal['bilinear', 'bicubic'] =
     across = right + flow[:, 0] * (2 / max(width - 1, 1))
     along = down[:, None] + flow[:, 1] * (2 / max(height - 1, 1))
     grid = torch.stack((across, along), dim=-1)  # (B, h, w, 2)
-    sampled = F.grid_sample(frames.to(grid.dtype), grid, mode, padding_mode='border', align_corners=True)
-    return sampled.to(frames.dtype)
+    if grid.device.type == 'mps':  # older MPS kernels reject border padding instead of falling back to the CPU
+        grid = grid.cpu()
+    sampled = F.grid_sample(frames.to(grid.device, grid.dtype), grid, mode, padding_mode='border', align_corners=True)
+    return sampled.to(frames.device, frames.dtype)
 
 
 @torch.no_grad()

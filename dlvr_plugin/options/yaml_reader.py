@@ -14,7 +14,7 @@ from typing import Any
 import yaml
 
 from dlvr_plugin.core import regular_files
-from dlvr_plugin.core.names import nearest_beside, shorten
+from dlvr_plugin.core.names import BACKSLASH_HINT, nearest_beside, shorten
 from dlvr_plugin.options.problems import KeyPath, OptionsError, dotted
 
 _MOST_BYTES = 2**18  # the largest bundled option file has about 3,000 bytes
@@ -102,6 +102,7 @@ def read_text(text: str, name: str, *, with_lines: bool = True) -> Document:
         problem = '. '.join(' '.join(part.split()) for part in (error.context, error.problem) if part)
         where = f'{name}:{mark.line + 1}' if with_lines else name
         cause = _find_odd_space(text, mark) if with_lines else ''
+        cause = BACKSLASH_HINT if 'escape' in problem else cause
         raise OptionsError(f'{where}, column {mark.column + 1}: invalid YAML: {problem}.{cause}') from error
     except yaml.YAMLError as error:
         raise OptionsError(f'{name}: invalid YAML: {" ".join(str(error).split())}.') from error

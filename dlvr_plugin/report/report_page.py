@@ -16,6 +16,7 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.files import make_partial_folder, partial_path, write_atomic
 from dlvr_plugin.core.folder_lock import FolderLock, lock_inside
 from dlvr_plugin.core.outputs import MANIFEST, foreign_file_error, is_own_output, write_outputs
+from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.removal import Proof, foreign_files, is_plain_file, remove_own
 from dlvr_plugin.evaluation.evaluated_clips import EvaluatedClips, choose_clips, open_all
@@ -124,7 +125,7 @@ def _write(source: Path | Evaluation, out: Path, options: ReportOptions) -> Repo
     if options.embed:
         remove_own(partial)
     else:
-        partial.rename(frames)
+        rename(partial, frames)
     return Report(out / _PAGE, num_frames, len(page) + (0 if options.embed else num_bytes))
 
 

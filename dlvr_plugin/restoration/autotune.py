@@ -1,19 +1,18 @@
 """Profiles the first frames of a video to choose tile settings and to estimate speed and chunking error."""
 
-import ctypes
 import math
-import sys
 import time
 from collections import deque
 from contextlib import suppress
+from functools import partial
 from itertools import islice, pairwise, repeat
-from pathlib import Path
 
 import numpy as np
 import torch
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import NonFiniteOutputError
+from dlvr_plugin.core.platforms import available_memory, measure_added_memory
 from dlvr_plugin.inference.engine import Engine
 from dlvr_plugin.inference.strategies import ScenePart, difference_of_chunks
 from dlvr_plugin.inference.tiling import ALIGNMENT
@@ -107,12 +106,10 @@ def _side_that_fits(engine: Engine, source: FrameSource, scan: Scan) -> int:
     """Return a tile size based on available memory, or 0 if no tiling is needed."""
     height, width = scan.size
     free = _free_bytes(engine.options.device)
-    if height * width <= _ALWAYS_WHOLE or free is None:
+    if height * width <= _ALWAYS_WHOLE:
         return 0
     part = _largest_part(engine, scan)
     bytes_per_pixel = _bytes_per_pixel(engine, next(source.read(scan.times[0])).image[:_PROBE, :_PROBE], part)
-    if bytes_per_pixel is None:
-        return 0
     pixels = _MEMORY_FRACTION * free / bytes_per_pixel
     if pixels >= height * width:
         return 0
@@ -148,50 +145,25 @@ def _restore_repeated(engine: Engine, image: np.ndarray, part: ScenePart) -> Non
         deque(engine.restore(restorer, repeat(image, len(restorer.needed(part))), part), maxlen=0)
 
 
-def _bytes_per_pixel(engine: Engine, crop: np.ndarray, part: ScenePart) -> float | None:
-    """Return the peak inference memory in bytes per input pixel, or None if it cannot be measured on this system."""
-    is_gpu = torch.device(engine.options.device).type == 'cuda'
-    if is_gpu:
-        before = torch.cuda.memory_allocated(engine.options.device)
-        torch.cuda.reset_peak_memory_stats(engine.options.device)
+def _bytes_per_pixel(engine: Engine, crop: np.ndarray, part: ScenePart) -> float:
+    """Return the peak memory per input pixel while a range of frames is restored."""
+    device, action = engine.options.device, partial(_restore_repeated, engine, crop, part)
+    if torch.device(device).type == 'cuda':
+        before = torch.cuda.memory_allocated(device)
+        torch.cuda.reset_peak_memory_stats(device)
+        action()
+        added = torch.cuda.max_memory_allocated(device) - before
     else:
-        _trim()
-        before = _status_bytes('VmRSS')
-        if not _reset_peak():
-            return None
-    _restore_repeated(engine, crop, part)
-    peak = torch.cuda.max_memory_allocated(engine.options.device) if is_gpu else _status_bytes('VmHWM')
-    return max(peak - before, 1) / (crop.shape[0] * crop.shape[1])
+        added = measure_added_memory(action, torch.mps.current_allocated_memory if device == 'mps' else None)
+    return max(added, 1) / (crop.shape[0] * crop.shape[1])
 
 
-def _free_bytes(device: str) -> int | None:
+def _free_bytes(device: str) -> int:
     if torch.device(device).type == 'cuda':
         return int(torch.cuda.mem_get_info(device)[0])
-    try:
-        text = Path('/proc/meminfo').read_text()
-        return int(text.partition('MemAvailable:')[2].split()[0]) * 1024
-    except (OSError, IndexError):  # not Linux
-        return None
-
-
-def _status_bytes(name: str) -> int:
-    return int(Path('/proc/self/status').read_text().partition(f'{name}:')[2].split()[0]) * 1024
-
-
-def _reset_peak() -> bool:
-    """Reset the peak memory counter of this process. Return False if the system does not support it."""
-    try:
-        Path('/proc/self/clear_refs').write_text('5')
-    except OSError:
-        return False
-    return True
-
-
-def _trim() -> None:
-    """Release freed memory to the operating system, so that new allocations show up in the resident size."""
-    trim = getattr(ctypes.CDLL(None), 'malloc_trim', None) if sys.platform == 'linux' else None
-    if trim is not None:
-        trim(0)
+    if device == 'mps':  # the GPU shares the system's memory
+        return min(available_memory(), torch.mps.recommended_max_memory() - torch.mps.current_allocated_memory())
+    return available_memory()
 
 
 def measure_seconds(engine: Engine, source: FrameSource, plan: Scan) -> float:
@@ -209,6 +181,8 @@ def measure_seconds(engine: Engine, source: FrameSource, plan: Scan) -> float:
         count = len(_restore(engine, images))
         if is_gpu:
             torch.cuda.synchronize(device)
+        elif device.type == 'mps':
+            torch.mps.synchronize()
         seconds = (time.perf_counter() - started) / count
     if engine.way == 'chunks':  # the probe and the real chunks differ in how many extra frames they restore
         part = _largest_part(engine, plan)

@@ -16,7 +16,8 @@ from dlvr_plugin._compat.old_jobs import earlier_model_file, load_earlier, looks
 from dlvr_plugin.archs import NetworkSpec
 from dlvr_plugin.core.choices import Kind
 from dlvr_plugin.core.errors import DataError, InvalidValueError, NonFiniteOutputError, UserError
-from dlvr_plugin.core.system import is_out_of_memory, keep_freed_memory
+from dlvr_plugin.core.platforms import FileInUseError, keep_freed_memory
+from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.inference.bundled_models import find_model
 from dlvr_plugin.inference.loading import LoadedModel, load_generator, load_model
 from dlvr_plugin.restoration.discovery import find_sources
@@ -85,7 +86,7 @@ def restore(request: RestoreRequest) -> int:
             try:
                 with _explaining_failures(job, request):
                     sys.stdout.write(_run_job(job, model, earlier, request))
-            except (UserError, FileExistsError, PermissionError) as problem:
+            except (UserError, FileExistsError, FileInUseError, PermissionError) as problem:
                 if len(jobs) == 1 and not problems:
                     raise
                 get_root_logger().error(f'Could not restore {job.source.path}: {problem}')

@@ -3,7 +3,6 @@
 import hashlib
 import io
 import json
-import os
 import pickle
 import re
 import shutil
@@ -19,7 +18,8 @@ from basicsr.utils import get_root_logger
 from dlvr_plugin.core.errors import DataError, InUseError, InvalidValueError, UserError
 from dlvr_plugin.core.files import make_folder, write_atomic
 from dlvr_plugin.core.folder_lock import FolderLock, lock_beside
-from dlvr_plugin.core.regular_files import read_json, read_regular
+from dlvr_plugin.core.platforms import IS_WINDOWS, relative_path
+from dlvr_plugin.core.regular_files import read_json, read_regular, read_text
 from dlvr_plugin.core.removal import is_temporary, remove_own
 from dlvr_plugin.inference.strategies import SavedState
 from dlvr_plugin.restoration.scan import PartOfScan, Scan
@@ -123,8 +123,7 @@ class RestoreJournal:
         if self._link is not None:
             with suppress(OSError):  # the source folder may be read-only; the progress is still found by output path
                 # A relative link stays valid if both folders are moved together.
-                target = os.path.relpath(self.folder.resolve(), self._link.parent.resolve())
-                self._link.symlink_to(target, target_is_directory=True)
+                _write_link(self._link, relative_path(self.folder, self._link.parent))
 
     def check_parameters(self, plan: Plan, parameters: Mapping[str, Any]) -> None:
         """Raise InvalidValueError if the parameters differ from the ones that the job was started with."""
@@ -186,7 +185,7 @@ class RestoreJournal:
         """Delete the saved progress and its symlink."""
         remove_own(self.folder, self._is_work_file)
         if self._link is not None:
-            remove_own(self._link, Path.is_symlink)
+            remove_own(self._link, _is_link)
 
     def clear(self) -> None:
         """Delete the saved progress, except for the lock files, which are still in use."""
@@ -221,13 +220,13 @@ def take_over(journal: RestoreJournal, source: Path, parameters: Mapping[str, An
     The interrupted job must have the same parameters and must not be in use by another process.
     """
     for found, known in find_work(journal, source):
-        place = found.resolve()
+        place = follow_link(found)
         if place == journal.folder.resolve() or differing(known, parameters):
             continue
         if not _journal_in(place).is_finishing() and _is_idle(place):
             get_root_logger().info(f'{journal.folder}: resuming from the progress saved in {place}.')
             _move(place, journal.folder)
-            remove_own(found, Path.is_symlink)
+            remove_own(found, _is_link)
             return
 
 
@@ -238,13 +237,33 @@ def find_work(journal: RestoreJournal, source: Path) -> Iterator[tuple[Path, Map
     """
     for folder in dict.fromkeys((source.absolute().parent, journal.folder.absolute().parent)):
         for found in sorted(folder.glob(f'.*{ENDING}')):
-            if not found.resolve().name.endswith(ENDING):  # a symlink to an unrelated folder
+            if not follow_link(found).name.endswith(ENDING):  # a symlink to an unrelated folder
                 continue
             try:
-                plan = _journal_in(found.resolve()).read_plan()
+                plan = _journal_in(follow_link(found)).read_plan()
             except UserError:  # the plan is missing or unusable
                 continue
             yield found, plan.parameters
+
+
+def _write_link(link: Path, target: str) -> None:
+    """Create a link to a progress folder. Windows restricts symlinks, so it gets a text file that contains the path."""
+    if IS_WINDOWS:
+        write_atomic(link, target.encode())
+    else:
+        link.symlink_to(target, target_is_directory=True)
+
+
+def _is_link(path: Path) -> bool:
+    return path.name.endswith(ENDING) and (path.is_symlink() or path.is_file())
+
+
+def follow_link(path: Path) -> Path:
+    """Return the progress folder that a result of ``find_work`` is or points to."""
+    if path.is_file():
+        with suppress(DataError, ValueError):
+            return (path.parent / read_text(path, most_bytes=2**16)).resolve()
+    return path.resolve()
 
 
 def _journal_in(folder: Path) -> RestoreJournal:

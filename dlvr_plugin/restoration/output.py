@@ -15,6 +15,7 @@ from dlvr_plugin.clips.png_metadata import to_srgb, write_png
 from dlvr_plugin.core.choices import Kind
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.files import make_folder, partial_path, write_atomic
+from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.core.removal import remove_own
 from dlvr_plugin.restoration.journal import Plan, RestoreJournal
 from dlvr_plugin.restoration.output_checks import check_targets, earlier_frames, is_result
@@ -307,11 +308,11 @@ def _move_into_place(here: Path, target: Path) -> None:
     If the target folder already exists, frames are moved one by one so that other files in the folder are preserved.
     """
     if not (here.is_dir() and target.is_dir()):
-        here.replace(target)
+        rename(here, target)
         return
     for frame in sorted(here.glob('*.png')):
         try:
-            frame.replace(target / frame.name)
+            rename(frame, target / frame.name)
         except OSError as error:
             if error.errno != errno.EXDEV:  # the folder is a mount point, or a link to another disk
                 raise

@@ -9,8 +9,9 @@ import torch
 from basicsr.utils import get_root_logger
 from tqdm.contrib.logging import logging_redirect_tqdm
 
+from dlvr_plugin.core.platforms import peak_memory
 from dlvr_plugin.core.progress_bar import progress_bar
-from dlvr_plugin.core.system import name_device, peak_memory
+from dlvr_plugin.core.system import name_device
 
 _LONG_SECONDS = 300
 _LARGEST_SCREEN = 4096  # width in pixels

@@ -1,13 +1,13 @@
 """Worker processes that restore the segments of one video on multiple devices."""
 
 import multiprocessing
-import signal
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
 from dlvr_plugin.core.errors import UserError
+from dlvr_plugin.core.platforms import ctrl_c_hidden_from_children
 from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.core.user_modules import load_user_classes
 from dlvr_plugin.core.workers import end_with_parent, ignore_stop_signals
@@ -50,12 +50,9 @@ def work_in_processes(
         )
         for device, own in zip(devices, shares, strict=True)
     ]
-    previous = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})  # inherited, so only the parent gets Ctrl-C
-    try:
+    with ctrl_c_hidden_from_children():
         for process in processes:
             process.start()
-    finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, previous)
     try:
         num_ended = 0
         while num_ended < len(processes):

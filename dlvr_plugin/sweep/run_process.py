@@ -1,8 +1,6 @@
 """Execution of a run's training and evaluation commands as sequential subprocesses that share a log file."""
 
-import contextlib
 import os
-import shlex
 import subprocess
 import time
 from collections.abc import Mapping
@@ -12,6 +10,7 @@ from typing import BinaryIO
 from dlvr_plugin.core.command import environment_for_commands
 from dlvr_plugin.core.errors import InUseError
 from dlvr_plugin.core.folder_lock import FolderLock
+from dlvr_plugin.core.platforms import format_command, request_stop, start_in_new_group, wait_for_exit
 from dlvr_plugin.sweep.run_state import Step, next_step
 from dlvr_plugin.sweep.sweep_folder import Case, Run, Sweep
 
@@ -70,16 +69,15 @@ class RunProcess:
         if _is_held(self.step.lock):
             self.waits_for_lock, self._lock_checked_at = True, time.monotonic()
             return None
-        self._log(f'$ {shlex.join(self.step.command)}')
+        self._log(f'$ {format_command(*self.step.command)}')
         with self._open_log() as log:
-            # In a new session, the command does not receive Ctrl-C directly, so it gets only one stop signal.
-            self._child = subprocess.Popen(
+            # In a new process group, the command does not receive Ctrl-C directly, so it gets only one stop signal.
+            self._child = start_in_new_group(
                 self.step.command,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=subprocess.STDOUT,
                 env=self._environment,
-                start_new_session=True,
             )
         return None
 
@@ -90,19 +88,18 @@ class RunProcess:
         return f'{self.step.action}{" in another process" if self.waits_for_lock else ""}'
 
     def stop(self) -> None:
-        """Send SIGTERM to the current command.
+        """Ask the current command to stop.
 
         Training saves its state before exiting, so call ``poll`` to find out when the command has stopped.
         """
         self._is_stopped = True
         if self._child is not None:
-            self._child.terminate()
+            request_stop(self._child)
 
     def wait_for_end(self) -> None:
         """Block until the current command exits. This is safe to call from a signal handler."""
         if self._child is not None:
-            with contextlib.suppress(ChildProcessError):  # the interrupted code has just reaped the process
-                os.waitid(os.P_PID, self._child.pid, os.WEXITED | os.WNOWAIT)
+            wait_for_exit(self._child.pid)
 
     def _log(self, line: str) -> None:
         with self._open_log() as file:

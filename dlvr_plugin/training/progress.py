@@ -1,7 +1,6 @@
 """Training progress reporting for the terminal, the log file, TensorBoard and Weights & Biases."""
 
 import datetime
-import shlex
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -16,7 +15,7 @@ from tqdm import tqdm
 from tqdm.contrib.logging import logging_redirect_tqdm
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.system import peak_memory
+from dlvr_plugin.core.platforms import format_command, peak_memory
 
 _FIRST_SECONDS = 20.0  # log the remaining time after this many seconds if no log line has shown it yet
 
@@ -138,7 +137,7 @@ class Progress:
                 str(network),
                 *(word for name in opt.get('imports') or () for word in ('--import', name)),
             ]
-            lines.append(f'Next: dlvr restore VIDEO {shlex.join(words)}')
+            lines.append(f'Next: dlvr restore VIDEO {format_command(*words)}')
         get_root_logger().info('\n\t'.join(lines))
 
 

@@ -23,6 +23,7 @@ from torch.optim.lr_scheduler import LRScheduler
 
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.files import free_name, write_atomic
+from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.training.protocols import CountsIterations
 from dlvr_plugin.weights.training_state import advise_new_run
 
@@ -252,5 +253,5 @@ def keep_option_file(content: bytes, target: Path, last_iter: int) -> None:
         if _HEADERS.sub(b'', old) == text:
             text = old
         else:
-            target.rename(free_name(target, f'_until_{last_iter}'))
+            rename(target, free_name(target, f'_until_{last_iter}'))
     write_atomic(target, header + text)

@@ -4,7 +4,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory, TemporaryFile
-from typing import BinaryIO, NamedTuple
+from typing import IO, NamedTuple
 
 import av
 import numpy as np
@@ -12,6 +12,7 @@ import numpy as np
 from dlvr_plugin.core.choices import Kind
 from dlvr_plugin.core.errors import DataError, InvalidValueError, UserError
 from dlvr_plugin.core.files import naming, partial_path
+from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.core.removal import remove_own
 from dlvr_plugin.video.encoder import SEGMENT_SUFFIX, Encoding, VideoWriter
 from dlvr_plugin.video.muxer import MUXERS, Contents, Cut, check_file, write_file
@@ -58,7 +59,7 @@ def join_segments(
             remove_own(partial)
             problem = _try(partial, out, contents, kept.ways)
             if not problem:
-                partial.replace(out)
+                rename(partial, out)
                 return kept
         raise DataError(
             f'{out}: the joined video failed verification: {problem}. Choose a different container with -o, such as '
@@ -156,7 +157,7 @@ def _find_kept(contents: Contents, out: Path, without: Collection[Kind], *, is_s
 
 
 def _try(
-    file: BinaryIO | Path, out: Path, contents: Contents, ways: Mapping[int, Way], *, is_sample: bool = False
+    file: IO[bytes] | Path, out: Path, contents: Contents, ways: Mapping[int, Way], *, is_sample: bool = False
 ) -> str:
     """Mux a video file and verify it by reading it back. Return an error message, or an empty string on success."""
     try:

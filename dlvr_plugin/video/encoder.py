@@ -16,6 +16,7 @@ from av.video.stream import VideoStream
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.files import naming, partial_path
+from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.core.removal import remove_own
 from dlvr_plugin.video.color import FrameEncoder
 from dlvr_plugin.video.probe import VideoInfo, error_text
@@ -223,7 +224,7 @@ class VideoWriter:
             with naming(self.path):
                 self._container.mux(self._stream.encode(None))
                 self._container.close()
-            partial_path(self.path).replace(self.path)
+            rename(partial_path(self.path), self.path)
         except BaseException:
             self.discard()
             raise

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from fractions import Fraction
 from itertools import chain, islice
 from pathlib import Path
-from typing import TYPE_CHECKING, BinaryIO, NamedTuple
+from typing import IO, TYPE_CHECKING, NamedTuple
 
 import av
 from av.container import InputContainer, OutputContainer
@@ -77,7 +77,7 @@ class Written(NamedTuple):
 
 
 def write_file(
-    file: BinaryIO | Path, suffix: str, contents: Contents, ways: Mapping[int, Way], *, is_sample: bool = False
+    file: IO[bytes] | Path, suffix: str, contents: Contents, ways: Mapping[int, Way], *, is_sample: bool = False
 ) -> Written:
     """Mux the video segments and the selected source streams into an empty file. ``suffix`` selects the container.
 
@@ -121,7 +121,7 @@ def write_file(
         return Written(found, times.number, times.seconds)
 
 
-def check_file(file: BinaryIO | Path, written: Written) -> None:
+def check_file(file: IO[bytes] | Path, written: Written) -> None:
     """Verify a written file by reading all its packets and decoding its first and last frames.
 
     Raises:

@@ -8,7 +8,7 @@ import torch
 from arguments import add_measurement, write_json
 from stock_step import hardware
 
-from dlvr_plugin.core.system import keep_freed_memory
+from dlvr_plugin.core.platforms import keep_freed_memory
 from dlvr_plugin.data.preparation.demo_clips import Motion, load_photograph, render_clip
 from dlvr_plugin.inference import openvino_backend
 from dlvr_plugin.inference.bundled_models import find_model

@@ -27,7 +27,7 @@ _FULL, _EMPTY = 'full', 'empty'
 _8K = """
 import sys
 import cv2, numpy as np
-from dlvr_plugin.core.system import peak_memory
+from dlvr_plugin.core.platforms import peak_memory
 from dlvr_plugin.metrics import tof
 small = np.random.default_rng(0).integers(0, 256, (560, 980, 3)).astype(np.uint8)
 def frame(shift, blur):

@@ -84,7 +84,7 @@ def restore(run: str, root: Path, device: str) -> float:
         make_framework_importable()
     else:
         from dlvr_plugin import host
-        from dlvr_plugin.core.system import keep_freed_memory
+        from dlvr_plugin.core.platforms import keep_freed_memory
         from dlvr_plugin.evaluation.validation import validate
 
         host.apply()

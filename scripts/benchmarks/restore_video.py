@@ -29,7 +29,7 @@ from stock_step import hardware, peak_memory
 
 from dlvr_plugin.cli import restore as command
 from dlvr_plugin.cli.main import parse
-from dlvr_plugin.core.system import keep_freed_memory
+from dlvr_plugin.core.platforms import keep_freed_memory
 from dlvr_plugin.inference.bundled_models import find_model
 from dlvr_plugin.inference.engine import to_image, to_tensor
 from dlvr_plugin.inference.loading import load_generator

@@ -38,7 +38,7 @@ from basicsr.models import build_model
 from basicsr.models.edvr_model import EDVRModel
 
 from dlvr_plugin.archs import LossNetT
-from dlvr_plugin.core.system import keep_freed_memory
+from dlvr_plugin.core.platforms import keep_freed_memory
 from dlvr_plugin.losses import FeatureMatching
 from dlvr_plugin.method.loss_network import fake_windows
 from dlvr_plugin.training import step_features

@@ -3,7 +3,6 @@
 import os
 import random
 import re
-import resource
 import shutil
 import signal
 import sys
@@ -259,6 +258,7 @@ def test_job_resumes_after_a_full_disk_only_with_the_same_options(tmp_path, host
     model, source = write_model(tmp_path / 'net_g.pth', 'FRNet'), write_frames(tmp_path / 'in', moving_images(9))
     words = ['restore', source, '--model', model, '--segment', '3', '-o']
     assert main([*words, str(tmp_path / 'whole.mkv')]) == 0
+    resource = pytest.importorskip('resource', reason='requires POSIX resource limits')
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (12_000, limits[1]))
     try:

@@ -1,5 +1,4 @@
 import os
-import resource
 import signal
 
 import pytest
@@ -73,6 +72,7 @@ def test_atomic_folder_does_not_follow_link_at_temporary_path(tmp_path):
 def test_full_disk_error_includes_file_name(tmp_path):
     """A file size limit simulates the full disk."""
     path = tmp_path / 'a.txt'
+    resource = pytest.importorskip('resource', reason='requires POSIX resource limits')
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
     handler = signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
     resource.setrlimit(resource.RLIMIT_FSIZE, (1000, limits[1]))

@@ -132,13 +132,13 @@ def test_release_removes_created_folders_only_if_empty(tmp_path):
 
 @pytest.mark.parametrize('number', [errno.ENOLCK, errno.EOPNOTSUPP])
 def test_file_system_without_locking_logs_warning(tmp_path, monkeypatch, host_log, number):
-    def unsupported_flock(descriptor, operation):
+    def unsupported_flock(descriptor, blocking):
         raise OSError(number, os.strerror(number))
 
-    monkeypatch.setattr(folder_lock.fcntl, 'flock', unsupported_flock)
+    monkeypatch.setattr(folder_lock.filelock, 'lock_descriptor', unsupported_flock)
     with FolderLock(lock_beside(tmp_path / 'run'), tmp_path / 'run'):
         pass
-    assert any(f'{tmp_path}/run' in message and os.strerror(number) in message for message in host_log)
+    assert any(str(tmp_path / 'run') in message and os.strerror(number) in message for message in host_log)
 
 
 def test_link_at_lock_file_path_is_not_followed(tmp_path):

@@ -1,4 +1,3 @@
-import resource
 import subprocess
 import sys
 from pathlib import Path
@@ -8,7 +7,7 @@ import numpy as np
 import pytest
 
 from dlvr_plugin.core import workers
-from dlvr_plugin.core.system import peak_memory
+from dlvr_plugin.core.platforms import peak_memory
 
 
 @pytest.fixture
@@ -21,6 +20,7 @@ def _without_proc(monkeypatch):
 def test_peak_memory_converts_platform_units(monkeypatch, platform, unit):
     monkeypatch.setattr(sys, 'platform', platform)
     usage = type('Usage', (), {'ru_maxrss': 300 * unit})
+    resource = pytest.importorskip('resource', reason='requires POSIX resource limits')
     monkeypatch.setattr(resource, 'getrusage', lambda who: usage)
     assert peak_memory() == 300
 
@@ -44,7 +44,7 @@ def test_keep_freed_memory_avoids_page_faults():
     code = """
 import resource
 import numpy as np
-from dlvr_plugin.core.system import keep_freed_memory
+from dlvr_plugin.core.platforms import keep_freed_memory
 
 def page_faults():
     begin = resource.getrusage(resource.RUSAGE_SELF).ru_minflt

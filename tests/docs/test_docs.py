@@ -117,7 +117,9 @@ def test_page_has_valid_blocks_and_links(page):
         target = (page.parent / path).resolve() if path else page
         assert target.exists(), f'{_name(page)}: {link} is broken'
         assert not anchor or anchor in anchors_of(target), f'{_name(page)}: {link} does not match a heading'
-    assert not re.search(r'(?<![\w.])/(work|root|tmp|home)\b|(?<![\w&])#\d', text), 'contains a machine path or an issue number'
+    assert not re.search(r'(?<![\w.])/(work|root|tmp|home)\b|(?<![\w&])#\d', text), (
+        'contains a machine path or an issue number'
+    )
 
 
 @pytest.mark.parametrize('page', PAGES, ids=_name)

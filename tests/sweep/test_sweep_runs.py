@@ -11,7 +11,6 @@ import time
 import traceback
 from importlib.util import find_spec
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
@@ -53,10 +52,10 @@ def finish(process):
 class ForkedCommand:
     """A ``Popen`` replacement that forks. The child behaves like a new process, except that modules are preloaded."""
 
-    def __init__(self, command, *, stdin, stdout, stderr, env, start_new_session):
+    def __init__(self, command, *, stdin, stdout, stderr, env):
         program, flag, module, *words = command
         assert (program, flag) == (sys.executable, '-m')
-        assert (stdin, stderr, start_new_session) == (subprocess.DEVNULL, subprocess.STDOUT, True)
+        assert (stdin, stderr) == (subprocess.DEVNULL, subprocess.STDOUT)
         self.pid = os.fork()
         if self.pid:
             return
@@ -90,9 +89,7 @@ def _run(root, flags, forks, folder):
     if folder is not None:
         os.chdir(folder)
     if forks:
-        run_process.subprocess = SimpleNamespace(
-            Popen=ForkedCommand, DEVNULL=subprocess.DEVNULL, STDOUT=subprocess.STDOUT
-        )
+        run_process.start_in_new_group = ForkedCommand
     os.environ.update(DLVR_ROOT=str(root), OMP_NUM_THREADS='1', MKL_NUM_THREADS='1')
     out = os.open(root / 'out.txt', os.O_WRONLY | os.O_CREAT | os.O_APPEND)
     for stream in (1, 2):

@@ -3,7 +3,6 @@
 import multiprocessing
 import os
 import re
-import resource
 import signal
 import socket
 import sys
@@ -14,6 +13,7 @@ from multiprocessing.synchronize import Barrier
 from pathlib import Path
 from typing import Any
 
+import pytest
 import torch
 
 from dlvr_plugin.evaluation import validation
@@ -111,6 +111,7 @@ def _run(
     for stream in (1, 2):
         os.dup2(log, stream)
     if 'largest_file' in faults:
+        resource = pytest.importorskip('resource', reason='requires POSIX resource limits')
         resource.setrlimit(resource.RLIMIT_FSIZE, (faults['largest_file'], -1))
     for fault, (owner, name) in _KILLED_AT.items():
         if fault in faults:

@@ -1,13 +1,13 @@
 """``dlvr data prepare``: build training and test datasets from clips or videos."""
 
 import argparse
-import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeAlias, get_args
 
 from dlvr_plugin.cli.arguments import LOG, add_jobs, check_least, reject_unused
 from dlvr_plugin.core.choices import AnyDegradationType, Codec, RealisticPreset
 from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.core.platforms import format_command
 from dlvr_plugin.options.arguments import input_path
 from dlvr_plugin.options.yaml_reader import read_file
 
@@ -210,7 +210,7 @@ def run(args: argparse.Namespace) -> None:
         LOG.warning('Progress has been saved. Run the same command again to resume.')
         raise
     if args.target.suffix == '.lmdb' and len(finished) < len(jobs):
-        LOG.info(f'Next: dlvr options new my_options --gt {shlex.quote(str(args.target))}')
+        LOG.info(f'Next: dlvr options new my_options --gt {format_command(args.target)}')
 
 
 _ONLY_REALISTIC = ('preset', 'degradation_options', 'copies', 'seed')

@@ -20,7 +20,7 @@ def add_parser(commands: Any) -> None:
 def run(args: argparse.Namespace) -> None:
     """Evaluate the checkpoints of one training run, skipping any that were already evaluated."""
     from dlvr_plugin import host
-    from dlvr_plugin.core.system import keep_freed_memory
+    from dlvr_plugin.core.platforms import keep_freed_memory
     from dlvr_plugin.sweep.measure_run import measure_run
     from dlvr_plugin.sweep.sweep_folder import read_sweep
 

@@ -22,6 +22,7 @@ from dlvr_plugin.clips.store_writer import StoreWriter, adopt_begun, has_ascii_n
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.files import atomic_folder, partial_path, write_atomic
 from dlvr_plugin.core.outputs import check_not_input
+from dlvr_plugin.core.platforms import relative_path
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.workers import load_items
 from dlvr_plugin.data.degradations import Degradation
@@ -119,7 +120,7 @@ def describe_store(root: Path, target: Path, processing: Processing, **selection
     The source path is relative to the dataset's parent folder, so that the two can be moved together.
     """
     chosen = {key: list(value) if isinstance(value, list | tuple) else value for key, value in selection.items()}
-    source = os.path.relpath(root.resolve(), target.resolve().parent)
+    source = relative_path(root, target.resolve().parent)
     made: dict[str, Any] = json.loads(json.dumps(asdict(processing)))
     return {'source': source, **made, **chosen}
 
@@ -202,7 +203,7 @@ def make_demo_clips(root: Path, *, num_frames: int = 100, size: tuple[int, int] 
         )
         meta_info = partial / 'meta_info_demo_GT.txt'
         make_meta_info(partial / 'train_sharp', meta_info)
-        val_line = meta_info.read_text().splitlines(keepends=True)[0]
+        val_line = meta_info.read_text(encoding='utf-8').splitlines(keepends=True)[0]
         (partial / 'meta_info_demo_val_GT.txt').write_text(val_line)
 
 

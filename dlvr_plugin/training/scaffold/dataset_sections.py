@@ -105,8 +105,8 @@ def values_of_clips(clips: Clips, scale: int, *, step: int = _STEP, smallest: in
         'folder': clips.folder.as_posix(),
         'name': name,
         'scale': str(scale),
-        'gt': _quoted(gt),
-        'lq': _quoted(lq),
+        'gt': quoted_path(gt),
+        'lq': quoted_path(lq),
         'degradation': option,
         'io_backend': 'lmdb' if store.is_lmdb else 'disk',
         'val_clips': json.dumps([*held_out, *too_small]),
@@ -119,7 +119,7 @@ def values_of_clips(clips: Clips, scale: int, *, step: int = _STEP, smallest: in
     values |= {'val_gt': values['gt'], 'val_lq': values['lq'], 'val_degradation': option}
     if _stores_validation(clips):
         val_gt, val_lq = _validation_roots(clips)
-        values |= {'val_gt': _quoted(val_gt), 'val_lq': _quoted(val_lq), 'val_degradation': '~', 'chosen': '~'}
+        values |= {'val_gt': quoted_path(val_gt), 'val_lq': quoted_path(val_lq), 'val_degradation': '~', 'chosen': '~'}
     return values
 
 
@@ -162,8 +162,13 @@ def _check_degradation(kind: AnyDegradationType, scale: int, store: ClipStore) -
     )
 
 
-def _quoted(path: Path | None) -> str:
-    return '~' if path is None else json.dumps(path.as_posix())
+def quoted_path(path: Path | None) -> str:
+    """Return a path as a YAML scalar, in single quotes if possible, so that users can paste Windows paths over it."""
+    if path is None:
+        return '~'
+    text = path.as_posix()
+    # Other characters are escaped, because BasicSR reads option files in the locale's encoding.
+    return f"'{text}'" if text.isascii() and text.isprintable() and "'" not in text else json.dumps(text)
 
 
 def _shorter_sides(store: ClipStore) -> dict[str, int]:

@@ -12,6 +12,7 @@ from dlvr_plugin.archs import NetworkSpec
 from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.inference.loading import LoadedGenerator
+from dlvr_plugin.training.scaffold.dataset_sections import quoted_path
 from dlvr_plugin.training.scaffold.option_files import Clips, fill_in, fill_in_for_images, values_of_clips
 from dlvr_plugin.weights.checkpoint import key_to_restore_with, read_checkpoint
 
@@ -75,7 +76,7 @@ def make_finetuning(
         **_values_of(spec),
         'imports': f'imports: {json.dumps(list(imports))}\n' if imports else '',
         'network_g': network,
-        'weights': json.dumps(weights.as_posix()),
+        'weights': quoted_path(weights),
         'param_key': key_to_restore_with(read_checkpoint(weights), weights) or '~',
         'alone': str(length.alone),
         'together': str(length.together),

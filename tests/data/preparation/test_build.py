@@ -2,7 +2,6 @@ import io
 import json
 import os
 import re
-import resource
 import shutil
 import signal
 import sys
@@ -209,6 +208,7 @@ def test_preparation_can_resume_after_disk_full_error(clip_root, target, largest
     """
     monkeypatch.setattr(sys, 'stderr', io.StringIO())
     monkeypatch.setattr(get_root_logger(), 'disabled', True)
+    resource = pytest.importorskip('resource', reason='requires POSIX resource limits')
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (largest, limits[1]))
     try:

@@ -1,0 +1,280 @@
+"""The differences between Linux, Windows and macOS in files, consoles, processes and memory.
+
+This module does not import PyTorch, so commands can use it before they parse their arguments.
+"""
+
+import codecs
+import contextlib
+import ctypes
+import io
+import os
+import shlex
+import shutil
+import signal
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path, PurePosixPath
+from typing import Any
+
+IS_WINDOWS = sys.platform == 'win32'
+FORKS_WORKERS = sys.platform == 'linux'
+"""True if worker processes are forked. Otherwise, each worker starts a new interpreter and imports PyTorch again."""
+
+FORBIDDEN_IN_NAMES = '<>:"|?*' if IS_WINDOWS else ''
+
+_MAX_SPAWNED_WORKERS = 4
+_OPEN_FILE_SECONDS = 3.0  # virus scanners and search indexers open new files for a moment
+_OPEN_FILE_ERRORS = (5, 32, 33)  # ERROR_ACCESS_DENIED, ERROR_SHARING_VIOLATION, ERROR_LOCK_VIOLATION
+_M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -1, -3  # see mallopt(3)
+_LARGEST_TRIM_THRESHOLD, _LARGEST_MMAP_THRESHOLD = 2**31 - 1, 2**25  # the C library rejects larger values
+_CGROUP_FILES = (  # the mount point, the limit, the usage, and the reclaimable cache in memory.stat
+    ('sys/fs/cgroup', 'memory.max', 'memory.current', 'inactive_file'),
+    ('sys/fs/cgroup/memory', 'memory.limit_in_bytes', 'memory.usage_in_bytes', 'total_inactive_file'),
+)
+
+
+# Files
+
+
+class FileInUseError(OSError):
+    """Raised on Windows if a file cannot be replaced, renamed or deleted because another program has it open."""
+
+
+def retry_if_open(action: Callable[[], object], path: Path) -> None:
+    """Run an action that replaces, renames or deletes ``path``, and retry briefly if Windows reports it as open.
+
+    Raises:
+        FileInUseError: If the file, or a file in the folder, is still open after a few seconds.
+    """
+    deadline = time.monotonic() + _OPEN_FILE_SECONDS
+    while True:
+        try:
+            action()
+            return
+        except OSError as error:
+            if getattr(error, 'winerror', None) not in _OPEN_FILE_ERRORS:
+                raise
+            if time.monotonic() > deadline:
+                raise FileInUseError(
+                    f'{path} {"contains a file that is" if path.is_dir() else "is"} open in another program, or is '
+                    'read-only. Close that program, then run the same command again. Saved progress is not lost.'
+                ) from error
+        time.sleep(_OPEN_FILE_SECONDS / 30)
+
+
+def rename(source: Path, target: Path) -> None:
+    """Rename a file or folder atomically, replacing an existing file. See ``retry_if_open`` for the errors."""
+    retry_if_open(lambda: source.replace(target), target if target.exists() else source)
+
+
+def relative_path(path: Path, start: Path) -> str:
+    """Return a path relative to a folder, with forward slashes. On another Windows drive, return it as absolute."""
+    try:
+        return Path(os.path.relpath(path.resolve(), start.resolve())).as_posix()
+    except ValueError:
+        return path.resolve().as_posix()
+
+
+# Consoles
+
+
+def set_up_console() -> None:
+    """Write redirected output as UTF-8 instead of the locale's code page, and enable ANSI styles on Windows."""
+    for stream in (sys.stdout, sys.stderr):
+        if isinstance(stream, io.TextIOWrapper) and codecs.lookup(stream.encoding).name != 'utf-8':
+            keeps_encoding = stream.isatty() or 'PYTHONIOENCODING' in os.environ
+            stream.reconfigure(encoding=None if keeps_encoding else 'utf-8', errors='backslashreplace')
+    if IS_WINDOWS:
+        import colorama
+
+        colorama.just_fix_windows_console()
+
+
+def format_command(*words: object) -> str:
+    """Return a command line that the user can paste into a shell: cmd.exe or PowerShell on Windows, otherwise sh."""
+    if not IS_WINDOWS:
+        return shlex.join(map(str, words))
+    quoted = (subprocess.list2cmdline([str(word)]) for word in words)
+    # list2cmdline quotes only for whitespace, but these characters are also special to the two shells.
+    return ' '.join(f'"{word}"' if '"' not in word and set(word) & set("&|<>^(){};,'") else word for word in quoted)
+
+
+# Processes
+
+
+def default_num_workers() -> int:
+    """Return the number of CPU cores, or at most four if each worker has to load its own copy of PyTorch."""
+    cores = os.cpu_count() or 1
+    return cores if FORKS_WORKERS else min(cores, _MAX_SPAWNED_WORKERS)
+
+
+def start_in_new_group(command: Any, **options: Any) -> 'subprocess.Popen[bytes]':
+    """Start a process that does not receive this terminal's Ctrl-C. ``options`` are passed to ``subprocess.Popen``."""
+    if sys.platform == 'win32':
+        return subprocess.Popen(command, creationflags=subprocess.CREATE_NEW_PROCESS_GROUP, **options)
+    return subprocess.Popen(command, start_new_session=True, **options)
+
+
+def request_stop(process: 'subprocess.Popen[bytes]') -> None:
+    """Send a stop signal that it can handle to a process from ``start_in_new_group``."""
+    if sys.platform == 'win32':
+        with contextlib.suppress(OSError):  # without a console, the process can only be killed
+            process.send_signal(signal.CTRL_BREAK_EVENT)
+            return
+    process.terminate()
+
+
+def wait_for_exit(pid: int) -> None:
+    """Block until a child process exits, without reaping it. This is safe to call from a signal handler."""
+    import psutil
+
+    with contextlib.suppress(psutil.NoSuchProcess):
+        process = psutil.Process(pid)
+        while process.is_running() and process.status() != psutil.STATUS_ZOMBIE:
+            time.sleep(0.05)
+
+
+@contextlib.contextmanager
+def ctrl_c_hidden_from_children() -> Iterator[None]:
+    """Block Ctrl-C in the processes that are started in this block, so that only their parent handles it.
+
+    Windows has no signal masks. There, a worker ignores Ctrl-C only after it has started up.
+    """
+    if sys.platform == 'win32':
+        yield
+        return
+    previous = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
+    try:
+        yield
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, previous)
+
+
+def accept_sigterm_only_from_parent() -> None:
+    """On Linux, make this process ignore SIGTERM unless its parent sends it. Other systems hide the sender."""
+    if sys.platform == 'linux':
+        parent = os.getppid()
+
+        def wait() -> None:
+            while signal.sigwaitinfo({signal.SIGTERM}).si_pid != parent:
+                pass
+            os._exit(0)
+
+        signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
+        threading.Thread(target=wait, daemon=True).start()
+
+
+# GPUs
+
+
+def has_nvidia_driver() -> bool:
+    """Return True if an NVIDIA driver is installed, whether or not PyTorch can use it."""
+    return Path('/proc/driver/nvidia/version').exists() or shutil.which('nvidia-smi') is not None
+
+
+def enable_mps_fallback() -> None:
+    """Run operators that Apple GPUs do not support on the CPU. PyTorch reads this setting when it is imported."""
+    if sys.platform == 'darwin':
+        os.environ.setdefault('PYTORCH_ENABLE_MPS_FALLBACK', '1')
+
+
+# Memory
+
+
+def available_memory() -> int:
+    """Return the bytes that this process can allocate without swapping, within the limit of its container or job."""
+    import psutil
+
+    return min([int(psutil.virtual_memory().available), *cgroup_headroom()])
+
+
+def cgroup_headroom(root: Path = Path('/')) -> Iterator[int]:
+    """Yield the unused bytes under each memory limit of this process's Linux control groups and their ancestors."""
+    try:
+        lines = (root / 'proc/self/cgroup').read_text(encoding='utf-8').splitlines()
+    except OSError:
+        return
+    for _, controllers, path in (line.split(':', 2) for line in lines):
+        if controllers and 'memory' not in controllers.split(','):
+            continue
+        mount, limit_file, usage_file, cache = _CGROUP_FILES[bool(controllers)]  # version 2 lists no controllers
+        group = PurePosixPath(path.lstrip('/'))
+        for folder in (root / mount / each for each in (group, *group.parents)):
+            with contextlib.suppress(OSError, ValueError):  # the group is not visible, or its limit is 'max'
+                limit, usage = (int((folder / name).read_bytes()) for name in (limit_file, usage_file))
+                counters = dict(line.split() for line in (folder / 'memory.stat').read_text('ascii').splitlines())
+                yield max(limit - usage + int(counters.get(cache, 0)), 0)
+
+
+def peak_memory() -> float | None:
+    """Return the peak resident memory of this process in MiB, or None if the platform does not report it."""
+    if sys.platform == 'win32':
+        import psutil
+
+        return float(psutil.Process().memory_info().peak_wset) / 2**20
+    import resource
+
+    with contextlib.suppress(OSError, IndexError):  # on Linux, getrusage would include the peak of the parent process
+        return int(Path('/proc/self/status').read_text().partition('VmHWM:')[2].split()[0]) / 2**10
+    peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
+    return peak / (2**20 if sys.platform == 'darwin' else 2**10)  # bytes on macOS, otherwise KiB
+
+
+def measure_added_memory(action: Callable[[], object], in_use: Callable[[], int] | None = None) -> int:
+    """Run an action and return the most memory that it used at once, in bytes.
+
+    Args:
+        action: The function to run.
+        in_use: Returns the bytes currently in use. The default is the resident memory of this process.
+    """
+    import psutil
+
+    is_exact = in_use is None and _reset_peak_memory()
+    read = in_use or (lambda: int(psutil.Process().memory_info().rss))
+    peak = before = read()
+    if is_exact:
+        action()
+        return int((peak_memory() or 0) * 2**20) - before
+    done = threading.Event()
+
+    def sample() -> None:
+        nonlocal peak
+        while not done.wait(0.001):
+            peak = max(peak, read())
+
+    sampler = threading.Thread(target=sample, daemon=True)
+    sampler.start()
+    try:
+        action()
+    finally:
+        done.set()
+        sampler.join()
+    return max(peak, read()) - before
+
+
+def _reset_peak_memory() -> bool:
+    """Release freed memory and reset the peak memory counter. Return False if the system does not support this."""
+    if sys.platform != 'linux':
+        return False
+    if (trim := getattr(ctypes.CDLL(None), 'malloc_trim', None)) is not None:
+        trim(0)
+    try:
+        Path('/proc/self/clear_refs').write_text('5')
+    except OSError:
+        return False
+    return True
+
+
+def keep_freed_memory() -> None:
+    """Configure the glibc allocator to reuse freed memory. This has no effect with other C libraries.
+
+    By default, the memory of large tensors is returned to the operating system and faulted in again for every training
+    step and restored frame. This still happens for tensors larger than 32 MiB.
+    """
+    mallopt = getattr(ctypes.CDLL(None), 'mallopt', None) if sys.platform == 'linux' else None
+    if mallopt is not None:
+        mallopt(_M_MMAP_THRESHOLD, _LARGEST_MMAP_THRESHOLD)
+        mallopt(_M_TRIM_THRESHOLD, _LARGEST_TRIM_THRESHOLD)
