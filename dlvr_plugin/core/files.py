@@ -1,6 +1,7 @@
 """Atomic writes of files and folders, and related path utilities."""
 
 import contextlib
+import errno
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -65,6 +66,12 @@ def make_folder(path: Path) -> list[Path]:
         try:
             folder.mkdir()
             made.insert(0, folder)
+        except (FileNotFoundError, PermissionError) as error:
+            if folder.parent != folder:
+                raise
+            raise FileNotFoundError(
+                errno.ENOENT, f'Cannot create {path}, because its drive or network share is not available', str(folder)
+            ) from error
         except FileExistsError as error:
             if not folder.is_dir():  # otherwise, another process has just created it
                 raise FileExistsError(
