@@ -67,9 +67,9 @@ def _means(evaluation: Evaluation) -> dict[str, Mapping[str, float]]:
 
 
 def _all_means(evaluation: Evaluation) -> list[tuple[str, Mapping[str, Mapping[str, float]]]]:
-    """Return a (title, mean scores per method) pair for each clip, followed by a pair for the overall means.
+    """Return the mean scores of all methods as (title, scores) tuples: one per clip, then one averaged over all clips.
 
-    If there is only one clip, the per-clip pair is omitted.
+    If there is only one clip, only the overall means are returned.
     """
     tables: list[tuple[str, Mapping[str, Mapping[str, float]]]] = []
     if len(evaluation['clips']) > 1:

@@ -115,7 +115,7 @@ class _CropGrid:
 
     @classmethod
     def fit(cls, num_methods: int, panels: Sequence[_Panel], frame_aspect: float, label_height: float) -> '_CropGrid':
-        """Choose the number of grid rows that brings the reference frame closest to its target width."""
+        """Compute the figure layout, choosing the row count that best matches the reference frame's target width."""
         grids = []
         for num_lines in range(1, num_methods + 1):
             num_columns = math.ceil(num_methods / num_lines)
@@ -130,8 +130,8 @@ class _CropGrid:
         usable = [grid for grid in grids if grid.crop_width > 0]
         if not usable:
             raise InvalidValueError(
-                'The crops do not fit in one figure: there are too many boxes, or the boxes are too tall. '
-                'Use fewer or wider boxes.'
+                'Failed to fit the crops into one figure: there are too many crop boxes, or they are too tall. '
+                'Use fewer or wider crop boxes.'
             )
         return min(usable, key=lambda grid: abs(grid.reference_size[0] / WIDTH - _REFERENCE_SHARE))
 
@@ -195,10 +195,10 @@ def draw_crops(
 
 
 def _plan_panels(boxes: Sequence[Box], num_frames: int, row: int) -> list[_Panel]:
-    """Return the panels to draw for each method, from top to bottom.
+    """Return the panels to draw for each method in the crop comparison figure, from top to bottom.
 
-    Each box gets a crop panel. If ``num_frames`` is nonzero, each box that contains the pixel row ``row`` also gets a
-    temporal profile panel.
+    There is one image panel per crop box. If ``num_frames`` is nonzero, a temporal profile panel is added for each box
+    that intersects the pixel row ``row``.
     """
     panels = []
     for index, box in enumerate(boxes):

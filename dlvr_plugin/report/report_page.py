@@ -142,7 +142,7 @@ def _check_folder(out: Path) -> None:
     temporary = {partial_path(out / _FRAMES).name, partial_path(out / _PAGE).name, lock_inside(out).name}
     if not names <= temporary and not _is_report(out / _PAGE):
         raise FileExistsError(
-            f'{out} is not empty and does not contain a report, so it will not be overwritten. '
+            f'{out} is not empty and does not contain an existing report. Refusing to overwrite it. '
             'Choose another folder with --out.'
         )
 
@@ -206,7 +206,7 @@ def encode_image(image: np.ndarray, image_format: ImageFormat, quality: int) -> 
     done, content = cv2.imencode(f'.{image_format}', image, [flag, quality] if flag else [])
     if not done:
         raise InvalidValueError(
-            f'Frames of size {image.shape[:2]} (h, w) cannot be encoded as {image_format}. Use png instead.'
+            f'Failed to encode a frame of size {image.shape[:2]} (height, width) as {image_format}. Use png instead.'
         )
     return content.tobytes()
 

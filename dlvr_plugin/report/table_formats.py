@@ -35,7 +35,7 @@ def format_value(value: float, decimals: int) -> str:
 
 
 def describe_infinite(evaluation: Evaluation) -> list[str]:
-    """Return one note per metric that counts, for each method, the infinite frame values excluded from its mean."""
+    """Return a note for each metric with infinite values, listing how many frames were excluded from each mean."""
     lines = []
     for name, metric in evaluation['metrics'].items():
         counts = []

@@ -45,7 +45,7 @@ def parse_pair(text: str, evaluation: Evaluation) -> Pair:
         if pair.method in methods and pair.reference in methods and pair.method != pair.reference:
             return pair
     raise InvalidValueError(
-        f'A pair must be METHOD:REFERENCE with two different methods, got {text!r}. '
+        f'Expected METHOD:REFERENCE with two different method names, got {text!r}. '
         f'Available methods: {", ".join(methods)}.'
     )
 
@@ -65,9 +65,10 @@ def describe_tradeoff(evaluation: Evaluation, pair: Pair) -> str:
     """Return a sentence that lists the metrics on which a method is better or worse than its reference.
 
     Metrics are listed in the requested order and grouped by category, such as perceptual quality or pixel fidelity. A
-    category is reported as 'mixed' if some of its metrics improve and others get worse. Metrics whose rounded means are
-    equal are omitted. A built-in lower-is-better metric is also omitted if it is at most 0 for both methods, which
-    means that neither method has the artifact that it measures.
+    category is reported as 'mixed' if some of its metrics improve and others get worse.
+
+    A metric is omitted if both methods have the same mean after rounding. Built-in lower-is-better metrics are also
+    omitted if both means are zero or negative, because neither method then shows the measured artifact.
     """
     better: dict[str, list[str]] = {}
     worse: dict[str, list[str]] = {}

@@ -22,8 +22,8 @@ class Series:
 def read_scalars(folder: Path) -> dict[str, Series]:
     """Read all scalars from a run's ``tb_logger/NAME`` folder, keyed and sorted by tag.
 
-    A resumed run has several event files and repeats the iterations since its last checkpoint. Values that were logged
-    after that checkpoint but before the run was resumed are discarded.
+    If training was resumed from a checkpoint, the event files can contain overlapping iterations. In that case, the
+    values that the interrupted run logged after the checkpoint are discarded.
 
     Raises:
         DataError: If the folder does not exist or contains no scalars.
@@ -39,7 +39,7 @@ def read_scalars(folder: Path) -> dict[str, Series]:
     events = EventAccumulator(str(folder), size_guidance={'scalars': 0}, purge_orphaned_data=False).Reload()
     tags = sorted(events.Tags()['scalars'])
     if not tags:
-        raise DataError(f'The event files in {folder} contain no scalars. The run ended before it logged any.')
+        raise DataError(f'The event files in {folder} contain no scalars. Training stopped before any were logged.')
     series = {}
     for tag in tags:
         written = sorted(events.Scalars(tag), key=lambda event: event.wall_time)
@@ -82,7 +82,7 @@ def find_tags(tags: list[str], wanted: list[str] | None) -> list[str]:
     for name in wanted:
         matches = [tag for tag in tags if name in (tag, short_name(tag))]
         if not matches:
-            raise InvalidValueError(f'The runs do not contain the tag {name}. Available tags: {", ".join(tags)}.')
+            raise InvalidValueError(f'TensorBoard tag {name} not found in any run. Available tags: {", ".join(tags)}.')
         found += [tag for tag in matches if tag not in found]
     return found
 

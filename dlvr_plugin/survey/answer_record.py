@@ -81,7 +81,7 @@ def parse_json(content: bytes | str) -> Any:
     try:
         return json.loads(content)
     except (ValueError, RecursionError) as error:
-        raise DataError(f'the content is not valid JSON ({type(error).__name__})') from error
+        raise DataError(f'failed to parse JSON ({type(error).__name__})') from error
 
 
 def read_answer(content: Any, study: Study, participant: Participant) -> Answer:
@@ -92,11 +92,11 @@ def read_answer(content: Any, study: Study, participant: Participant) -> Answer:
     """
     read_content(content, _Sent, is_strict=False)  # the model itself is strict, except that lists may replace tuples
     if content['choice'] == 'none' and not study.allow_no_difference:
-        raise DataError('this study does not accept "none" (no difference) as an answer')
+        raise DataError('the answer "none" (no difference) is not allowed in this study')
     if content['language'] not in study.texts:
-        raise DataError('the answer specifies a language that is not available in this study')
+        raise DataError('invalid answer: the language is not supported by this study')
     turns = {study.turn_id(participant.token, index): index for index in range(len(participant.turns))}
     if content['turn'] not in turns:
-        raise DataError('the answer refers to a question that was not assigned to this participant')
+        raise DataError('invalid answer: the question was not assigned to this participant')
     record = {name: content[name] for name in _Sent.model_fields if name not in ('turn', 'submission', 'choice')}
     return Answer(turns[content['turn']], content['submission'], content['choice'], record)

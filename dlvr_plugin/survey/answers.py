@@ -61,13 +61,13 @@ class AnswerStore:
         self.study, digest = read_study(folder)
         self.path = folder / ANSWERS
         if not self.path.is_file():
-            raise DataError(f'{self.path} does not exist. Restore the file, or create the study again.')
+            raise DataError(f'{self.path} does not exist. Restore it from a backup, or recreate the study.')
         self._lock = threading.Lock()
         try:
             self._connection = _connect(self.path)
             found = self._connection.execute('SELECT id, sha256 FROM study').fetchall()
         except sqlite3.DatabaseError as error:
-            raise DataError(f'Cannot read {self.path}: {error}. Restore the file from a backup.') from error
+            raise DataError(f'Failed to read {self.path}: {error}. Restore the file from a backup.') from error
         if found != [(self.study.id, digest)]:
             self._connection.close()
             raise DataError(
@@ -101,7 +101,7 @@ class AnswerStore:
             self._add_consent(participant, language)
 
     def add(self, participant: str, answer: Answer) -> Outcome:
-        """Store an answer and flush it to disk, provided that it is for the participant's next unanswered question."""
+        """Store an answer and flush it to disk. Only the participant's next unanswered question is accepted."""
         with self._transaction():
             return self._add(participant, answer)
 

@@ -118,7 +118,7 @@ def _parse_pairs(texts: Sequence[str], evaluation: Evaluation) -> list[Pair]:
     seen: set[frozenset[str]] = set()
     for pair in pairs:
         if frozenset(pair) in seen:
-            raise InvalidValueError(f'The pair {pair.method}:{pair.reference} is listed twice. Remove the duplicate.')
+            raise InvalidValueError(f'Duplicate method pair {pair.method}:{pair.reference}. List each pair only once.')
         seen.add(frozenset(pair))
     return pairs
 

@@ -41,9 +41,10 @@ def build_page(study: Study, participant: Participant, *, signing_key: str | Non
 
 
 def collect_data(study: Study, participant: Participant, signing_key: str | None) -> dict[str, Any]:
-    """Return the data used by the JavaScript code of a participant's page.
+    """Return the JSON-serializable data to embed in a participant's study page.
 
-    Each question is stored as an item of ``clips``, and the anonymized options A and B are stored in ``methods``.
+    The page reuses the frame viewer of the HTML report, so the data follows the viewer's format: ``clips`` has one item
+    per question, and ``methods`` contains the anonymized options A and B.
     """
     return {
         'study': study.id,

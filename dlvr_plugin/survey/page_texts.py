@@ -47,7 +47,7 @@ def read_texts(wanted: Sequence[str]) -> dict[str, dict[str, str]]:
         )
         texts[language] = {**base, **found}
         if missing := [key for key in reference if key not in texts[language]]:
-            raise DataError(f'{name} is missing {", ".join(missing)}. A new language must define every key.')
+            raise DataError(f'{name} is missing required keys: {", ".join(missing)}. A new language needs all keys.')
     return texts
 
 
@@ -79,6 +79,6 @@ def _check(path: str, found: Mapping[str, str], reference: Mapping[str, str]) ->
             )
         if mismatched := set(_PLACEHOLDER.findall(reference[name])) ^ set(_PLACEHOLDER.findall(text)):
             raise DataError(
-                f'{path}: {name} must use the same placeholders as the English text. '
-                f'Missing or unexpected: {", ".join(sorted(mismatched))}.'
+                f'{path}: {name} must use the same placeholders as the English version. '
+                f'Missing or unexpected placeholders: {", ".join(sorted(mismatched))}.'
             )

@@ -15,9 +15,9 @@ def draw_turns(
     """Generate a randomized sequence of questions for each participant. The result is deterministic for a given seed.
 
     Practice trials come first, in a fixed order. Regular trials and attention checks follow, shuffled for each
-    participant. The first method is shown as A in half of a participant's trials, rounded up or down. If participants
-    see only a subset of the trials, the least-used trials are picked first, so that all trials are shown equally often
-    (to within one).
+    participant. Placement is counterbalanced: each method of a pair is shown as option A in about half of a
+    participant's trials. If each participant sees only a subset of the trials, the least frequently assigned trials
+    are picked first, so that the number of participants per trial differs by at most one.
 
     Raises:
         InvalidValueError: If ``num_trials`` exceeds the number of available trials.

@@ -28,10 +28,10 @@ _MEDIA_TYPES = {'.png': 'image/png', '.webp': 'image/webp'}
 
 
 class SurveyServer:
-    """Request handlers for a user study. ``app`` is the application, which runs on any ASGI server.
+    """Request handlers for a user study, exposed as an ASGI application in ``app``.
 
-    There are three rate limits: ``answers`` for API calls per participant, ``pictures`` for image requests per client
-    address, and ``failures`` for 404 responses per client address, which discourages guessing tokens.
+    The server enforces three rate limits. ``answers`` limits API calls per participant, and ``pictures`` limits image
+    requests per client address. ``failures`` limits 404 responses per client address to deter token guessing.
     """
 
     def __init__(
@@ -100,7 +100,7 @@ class SurveyServer:
         content = parse_json(await _read_body(request))
         language = content.get('language') if isinstance(content, dict) else None
         if not isinstance(language, str) or language not in self.store.study.texts:
-            raise DataError('the consent request specifies a language that is not available in this study')
+            raise DataError('invalid consent request: the language is not supported by this study')
         await run_in_threadpool(self.store.consent, participant.token, language)
         return _as_json(await run_in_threadpool(self.store.progress, participant.token))
 

@@ -60,22 +60,22 @@ def _collect(store: AnswerStore, file: Path) -> Collected:
 def _read_signed(study: Study, file: Path) -> tuple[Participant, str, list[Answer]]:
     signed = parse_json(read_regular(file, most_bytes=_MAX_FILE_BYTES))
     if not isinstance(signed, Mapping) or not all(isinstance(signed.get(key), str) for key in ('payload', 'signature')):
-        raise DataError('the file is not a valid answer file: the payload or signature is missing')
+        raise DataError('invalid answer file: missing payload or signature')
     content = parse_json(signed['payload'])
     if not isinstance(content, Mapping) or content.get('study') != study.id:
-        raise DataError('the file belongs to another study')
+        raise DataError('the answer file belongs to another study')
     token = content.get('participant')
     participant = study.participant(token) if isinstance(token, str) else None
     if participant is None:
-        raise DataError('the file is not from a participant of this study')
+        raise DataError('the answer file contains an unknown participant token')
     payload, given = (signed[key].encode(errors='surrogatepass') for key in ('payload', 'signature'))
     signature = hmac.new(bytes.fromhex(study.signing_key(participant.token)), payload, sha256)
     if not hmac.compare_digest(signature.hexdigest().encode(), given):
-        raise DataError('the signature does not match the content, so the file was modified or forged')
+        raise DataError('signature verification failed: the answer file may have been modified')
     answers, language = content.get('answers'), content.get('language')
     if not isinstance(answers, list) or not isinstance(language, str) or language not in study.texts:
-        raise DataError('the file is not a valid answer file: the answer list or language is invalid')
+        raise DataError('invalid answer file: expected a list of answers and a supported language code')
     read = [read_answer(answer, study, participant) for answer in answers]
     if [answer.turn for answer in read] != list(range(len(read))):
-        raise DataError('the file has missing, duplicate or out-of-order answers')
+        raise DataError('invalid answer file: answers are missing, duplicated or out of order')
     return participant, language, read

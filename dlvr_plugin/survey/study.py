@@ -1,6 +1,7 @@
 """The ``study.json`` file, which defines a study's comparisons, exclusion rules and per-participant trial sequences.
 
-Participants must not see this file. It maps images to methods and contains the key for file names and signatures.
+Keep this file hidden from participants: it reveals which method produced each image, and it contains the secret key
+used to anonymize file names and sign answers.
 """
 
 import dataclasses
@@ -135,10 +136,10 @@ def read_study(folder: Path) -> tuple[Study, str]:
     """
     path = folder / STUDY
     if not path.exists():
-        raise DataError(f'{path} does not exist. {folder} is not a study folder created by dlvr survey make --out.')
+        raise DataError(f'{path} does not exist. Expected {folder} to be the output folder of "dlvr survey make".')
     content = read_json(path)
     if not isinstance(content, dict) or content.pop('format', None) != FORMAT:
-        raise DataError(f'{path} is not a study file with format version {FORMAT}. Create the study again.')
+        raise DataError(f'{path} is not a valid study file (expected format version {FORMAT}). Recreate the study.')
     try:
         study = read_content(content, Study, is_strict=False)
     except DataError as error:

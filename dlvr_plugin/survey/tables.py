@@ -99,10 +99,10 @@ def format_notes(study: Study, tally: Tally) -> str:
     votes = [vote for group in tally.groups for _, vote in group.votes]
     chose_a = sum(vote.chose_a for vote in votes)
     if votes:
-        notes.append(f'A was chosen in {_percent_of(chose_a, len(votes))} of the valid answers.')
+        notes.append(f'Option A was chosen in {_percent_of(chose_a, len(votes))} of the valid answers.')
     if tally.same[1]:
         notes.append(
-            f'A was chosen in {_percent_of(*tally.same)} of the {tally.same[1]} choices between identical images.'
+            f'Option A was chosen in {_percent_of(*tally.same)} of the {tally.same[1]} comparisons of identical images.'
         )
     return '\n'.join(notes)
 

@@ -138,9 +138,9 @@ def _prefers_first(answer: StoredAnswer, turn: Turn) -> bool:
 def _fails(study: Study, answer: StoredAnswer, comparison: Comparison, turn: Turn) -> bool:
     """Return True if an answer fails an attention check.
 
-    When an image is compared with a bicubic upscaled version, the participant must prefer the original. When two
-    identical images are compared, the participant must answer 'no difference', provided that the study allows this
-    answer.
+    There are two kinds of check. If an image is paired with a downscaled and bicubic-upscaled copy, the participant
+    must choose the original. If two identical images are shown, the participant must answer 'no difference'. The second
+    check only applies if the study offers that answer.
     """
     if comparison.kind == 'bicubic':
         return answer.choice == 'none' or not _prefers_first(answer, turn)

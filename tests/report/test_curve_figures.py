@@ -52,7 +52,7 @@ def test_wide_value_range_uses_log_axis():
 
 
 @pytest.mark.parametrize('num_tags', [1, 2, 4, 5, 7])
-def test_every_tag_gets_a_panel(num_tags):
+def test_draw_curves_creates_one_panel_per_tag(num_tags):
     tags = [f'l_{index}' for index in range(num_tags)]
     figure = draw_curves({'a': {tag: series(1, 2) for tag in tags}}, tags)
     assert [axes.get_title() for axes in figure.axes] == tags

@@ -55,7 +55,7 @@ def test_table_notes_when_there_are_too_few_clips_for_confidence_intervals():
     assert 'at least 3 clips' not in format_terminal(evaluation)
 
 
-def test_names_are_escaped():
+def test_special_characters_in_table_names_are_escaped():
     evaluation = make_evaluation({'a|b_c & 50%': (1, 1), 'y': (2, 2)})
     assert '| a\\|b_c & 50% |' in format_markdown(evaluation)
     assert r'a|b\_c \& 50\%' in format_latex(evaluation)

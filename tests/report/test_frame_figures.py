@@ -102,7 +102,7 @@ def test_too_many_crop_boxes_raise_error():
         draw_crops({'GT': plain(RED)}, [Box(0, 0, 1, 60)] * 120, caption='')
 
 
-def test_temporal_profile_stacks_one_line_per_frame():
+def test_temporal_profile_stacks_one_scanline_per_frame():
     frames = [texture(seed) for seed in range(4)]
     row = temporal_profile(iter(frames), Line('row', 7, 10, 30))
     assert np.array_equal(row, np.stack([frame[7, 10:30] for frame in frames]))
@@ -165,7 +165,7 @@ def test_saved_figures_are_complete_and_reproducible(tmp_path):
         save_figure(figure, tmp_path / 'missing' / 'figure.png')
 
 
-def test_text_is_shrunk_before_being_truncated():
+def test_long_labels_reduce_font_size_before_truncating():
     figure = new_figure(1)
     short, long, longest = (add_text(figure, 1, 0, text) for text in ('abc', 'a name of a method', 'words ' * 30))
     assert fit_texts([short, long, longest], 0.8) <= 0.8

@@ -65,7 +65,7 @@ def test_method_names_are_displayed_literally(page):
     assert page.locator('#results tbody tr').nth(1).locator('th').inner_text() == METHODS[1]
 
 
-def test_controls_select_clip_frame_and_methods(page):
+def test_viewer_controls_select_clip_frame_and_methods(page):
     page.select_option('#clip', label=CLIPS[1])
     page.fill('#frame-number', '4')
     page.press('#frame-number', 'Enter')
@@ -145,7 +145,7 @@ def test_difference_image_is_scaled_by_gain(page):
     assert pixel(page) == (0, 0, 0)
 
 
-def test_temporal_profile_shows_one_line_per_frame(page):
+def test_temporal_profile_shows_one_scanline_per_frame(page):
     choose_mode(page, 'profile')
     for side, method in (('a', 0), ('b', 1)):
         canvas = f'#profile-{side}'

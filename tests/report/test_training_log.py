@@ -66,7 +66,7 @@ def test_smoothing_matches_known_values():
             smooth(np.ones(2), weight)
 
 
-def test_tags_match_by_full_name_or_last_component():
+def test_find_tags_accepts_full_and_short_tag_names():
     tags = ['losses/l_g_pix', 'losses/l_t_real', 'metrics/reds/psnr', 't_acc_real', 't_norm']
     assert find_tags(tags, None) == ['losses/l_g_pix', 'losses/l_t_real', 't_acc_real']
     assert find_tags(tags, ['psnr', 'losses/l_g_pix', 'l_g_pix']) == ['metrics/reds/psnr', 'losses/l_g_pix']

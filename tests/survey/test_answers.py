@@ -24,7 +24,7 @@ def test_answers_are_stored_in_order_without_duplicates(store):
     assert store.progress(store.study.participants[1].token) == (False, 0)
 
 
-def test_only_first_consent_is_stored(store):
+def test_repeated_consent_does_not_overwrite_first_record(store):
     token = store.study.participants[0].token
     store.consent(token, 'de')
     store.consent(token, 'en')

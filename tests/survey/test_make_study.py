@@ -60,7 +60,7 @@ def test_bicubic_attention_check_images_are_cropped_to_multiple_of_scale(tmp_pat
     assert study.stimuli[check.first].size == study.stimuli[check.second].size == (48, 64)
 
 
-def test_whole_clips_contain_all_frames_in_order(tmp_path):
+def test_video_stimuli_contain_all_frames_in_order(tmp_path):
     folder, study = write_study(tmp_path, whole_clips=True, frame_rate=25)
     trials = [each for each in study.comparisons if each.kind == 'trial']
     assert [(each.clip, each.frame) for each in trials] == [(clip, None) for clip in CLIPS]
@@ -130,7 +130,7 @@ def test_corrupt_study_is_rejected(copy_study, content):
     ('options', 'message'),
     [
         ({'pairs': ['Secret-Alpha:Nobody']}, 'Secret-Alpha:Nobody'),
-        ({'pairs': [PAIR, f'{METHODS[1]}:{METHODS[0]}']}, 'Secret-Beta:Secret-Alpha .*twice'),
+        ({'pairs': [PAIR, f'{METHODS[1]}:{METHODS[0]}']}, 'Duplicate.*Secret-Beta:Secret-Alpha'),
         ({'pairs': []}, 'pairs'),
         ({'clips': ['nowhere']}, 'nowhere'),
         ({'frames': 7}, 'secretwalk.* 6 .*got 7'),

@@ -11,7 +11,7 @@ def test_bundled_languages_define_all_keys():
     assert all(texts['de'][name] != text for name, text in texts['en'].items() if name != 'progress' and len(text) > 12)
 
 
-def test_custom_file_overrides_only_its_own_keys(tmp_path):
+def test_custom_translation_falls_back_to_bundled_text_for_missing_keys(tmp_path):
     path = tmp_path / 'mine.yml'
     path.write_text('language: en\nquestion: Which one is sharper?\n')
     texts = read_texts(['en', str(path)])['en']
@@ -19,10 +19,10 @@ def test_custom_file_overrides_only_its_own_keys(tmp_path):
     assert texts['agree'] == read_texts(['en'])['en']['agree']
 
 
-def test_new_language_requires_all_keys(tmp_path):
+def test_translation_for_new_language_must_define_all_keys(tmp_path):
     path = tmp_path / 'fr.yml'
     path.write_text('language: fr\nquestion: Laquelle ?\n')
-    with pytest.raises(DataError, match='missing language_name, title'):
+    with pytest.raises(DataError, match='missing .*language_name, title'):
         read_texts([str(path)])
     whole = {**read_texts(['en'])['en'], 'language': 'fr', 'question': 'Laquelle ?'}
     path.write_text(''.join(f'{name}: "{text}"\n'.replace('\n\n', '\\n\\n') for name, text in whole.items()))
@@ -44,7 +44,7 @@ def test_new_language_requires_all_keys(tmp_path):
         ('x' * 70000, '70000 bytes'),
     ],
 )
-def test_invalid_text_files_are_rejected(tmp_path, content, message):
+def test_invalid_translation_files_are_rejected(tmp_path, content, message):
     path = tmp_path / 'mine.yml'
     path.write_text(content)
     with pytest.raises(DataError, match=message):

@@ -25,7 +25,7 @@ def test_participants_see_all_comparisons_with_balanced_left_right_placement():
     assert all(5 <= swapped[index] <= 25 for index in range(len(study.comparisons)))  # out of 30 per comparison
 
 
-def test_trial_subsets_cover_all_trials_evenly():
+def test_trials_are_distributed_evenly_across_participants():
     study = plain_study(PAIRS, CLIPS, participants=25, trials=7)
     counts = Counter(turn.comparison for each in study.participants for turn in each.turns)
     trials = [counts[index] for index, each in enumerate(study.comparisons) if each.kind == 'trial']

@@ -62,7 +62,7 @@ def test_observed_agreement_is_fraction_of_matching_answer_pairs():
     assert agreement([(4, 0), (3, 0)]) == (1.0, None)
 
 
-def test_score_difference_of_two_methods_equals_log_odds():
+def test_bradley_terry_score_difference_equals_log_odds_for_two_methods():
     first, second = bradley_terry(np.array([[0, 70], [30, 0]]))
     assert first.score - second.score == pytest.approx(math.log(7 / 3), abs=1e-6)
     # The variance of a logit is 1 / (n p (1 - p)), and each score is half of the difference.
@@ -79,7 +79,7 @@ def test_bradley_terry_scores_match_choix():
         assert scores == pytest.approx(choix.ilsr_pairwise_dense(wins.astype(float)), abs=1e-5)
 
 
-def test_score_intervals_have_nominal_coverage():
+def test_bradley_terry_confidence_intervals_have_nominal_coverage():
     truth, rng = np.array([0.8, 0.1, -0.9]), np.random.default_rng(1)
     covered = []
     for _ in range(300):

@@ -20,7 +20,7 @@ def write_file(store, path, participant=0, *, choice='a', key=None, **changes):
     return path
 
 
-def test_collecting_same_files_twice_is_idempotent(store, tmp_path):
+def test_importing_answer_files_is_idempotent(store, tmp_path):
     files = [write_file(store, tmp_path / f'{index}.json', index) for index in range(2)]
     num_turns = len(store.study.participants[0].turns)
     assert [each[1:] for each in collect_files(store, files)] == [(num_turns, 0, '')] * 2
@@ -44,7 +44,7 @@ def test_importing_complete_file_after_partial_file_adds_remaining_answers(store
     assert found[1:] == (len(store.study.participants[0].turns) - 1, 1, '')
 
 
-def test_forged_files_are_rejected(store, tmp_path):
+def test_tampered_or_malformed_answer_files_are_rejected(store, tmp_path):
     study = store.study
     tokens = [each.token for each in study.participants]
     good = json.loads(write_file(store, tmp_path / 'good.json').read_text())
@@ -95,7 +95,7 @@ def test_index_page_does_not_list_participant_pages(store):
     assert not any(each.token in index for each in store.study.participants)
 
 
-def test_page_contains_only_its_own_token_and_key(store):
+def test_participant_page_does_not_leak_other_tokens_or_keys(store):
     keys = {each.token: store.study.signing_key(each.token) for each in store.study.participants}
     for token in keys:
         page = (store.path.parent / f'site/{token}.html').read_text()

@@ -159,7 +159,7 @@ def test_double_click_submits_one_answer(serve, visit):
     assert [each.choice for each in running.store.read()] == ['a'] * 4
 
 
-def test_answers_survive_lost_connection(serve, visit):
+def test_answers_are_not_lost_when_connection_drops(serve, visit):
     running = serve('browser')
     visitor = visit(running)
     visitor.agree()

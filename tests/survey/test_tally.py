@@ -67,7 +67,7 @@ def test_no_difference_answers_are_counted_separately_from_votes_and_exclusions(
     assert count_answers(study, seen).same == (0, 5)
 
 
-def test_side_by_side_answers_are_counted_without_toggling_between_images():
+def test_side_by_side_mode_does_not_require_minimum_toggle_count():
     study = plain_study(PAIRS, CLIPS)
     study = replace(study, comparisons=tuple(replace(each, mode='side') for each in study.comparisons))
     tally = count_answers(study, simulate(study, lambda _: 1.0, seed=0, switches=0))
@@ -98,7 +98,7 @@ def test_bootstrap_interval_is_wider_than_exact_interval_when_participants_disag
     assert bootstrap.high - bootstrap.low > 3 * (exact.high - exact.low)
 
 
-def test_count_wins_groups_connected_methods():
+def test_win_matrix_is_built_per_connected_group_of_methods():
     pairs = (('A', 'B'), ('C', 'D'), ('B', 'E'))
     study = plain_study(pairs, ('walk',), participants=10, checks=0)
     tally = count_answers(study, simulate(study, lambda each: float(each.pair != 2), seed=0))
