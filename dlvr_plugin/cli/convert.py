@@ -60,4 +60,6 @@ def run(args: argparse.Namespace) -> None:
     write_atomic(args.target, stamp(checkpoint_bytes(content), '.pth'))
     count = sum(value.numel() for value in weights.values())
     section = yaml.safe_dump({'network_g': network}, sort_keys=False)
-    sys.stdout.write(f'{args.target}: {len(weights)} tensors, {count:,d} values. Use in option files:\n\n{section}')
+    sys.stdout.write(
+        f'{args.target}: {len(weights)} tensors, {count:,d} values. Add this section to your option file:\n\n{section}'
+    )

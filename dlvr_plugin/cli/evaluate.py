@@ -80,8 +80,8 @@ def add_parser(commands: Any) -> None:
         '--missing',
         choices=get_args(MissingPolicy),
         default='error',
-        help='what to do if the weights or external program required by a metric are missing: raise an error or skip '
-        'the metric (default: error)',
+        help="whether to raise an error or skip a metric if the metric's pretrained weights or external program are "
+        'missing (default: error)',
     )
     parser.add_argument(
         '--out', type=Path, metavar='DIR', help='output folder for metrics.json, metrics.csv, table.md and table.tex'

@@ -69,7 +69,7 @@ def add_parser(groups: Any) -> None:
 def _size(text: str) -> tuple[int, int]:
     found = re.fullmatch(r'([1-9]\d{0,4})x([1-9]\d{0,4})', text, re.ASCII)
     if found is None:
-        raise argparse.ArgumentTypeError(f'the size must be HEIGHTxWIDTH in pixels, such as 270x480, got {text!r}.')
+        raise argparse.ArgumentTypeError(f'expected HEIGHTxWIDTH in pixels, such as 270x480, got {text!r}.')
     return int(found[1]), int(found[2])
 
 

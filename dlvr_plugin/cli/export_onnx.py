@@ -35,7 +35,7 @@ def run(args: argparse.Namespace) -> None:
         raise InvalidValueError(f'The --onnx path must end in .onnx, got {args.onnx}.')
     if args.half:
         raise InvalidValueError(
-            '--half is not supported with --onnx. Remove it, and convert to float16 in the tool that runs the model.'
+            '--half is not supported with --onnx. Export in float32 and enable float16 in your inference runtime.'
         )
     script = args.onnx.with_suffix('.vpy')
     import_onnx()

@@ -65,8 +65,8 @@ def _add_frames(kinds: Any) -> None:
         type=int,
         nargs=2,
         metavar=('A', 'B'),
-        help='limit the temporal profile to pixel positions from A (inclusive) to B (exclusive) (default: the entire '
-        'row or column)',
+        help='crop the temporal profile to the pixel range [A, B) along the row or column (default: the entire row '
+        'or column)',
     )
 
     flow = _add_kind(kinds, 'flow', "compare each method's optical flow with the ground-truth flow")

@@ -75,7 +75,10 @@ def _warn_of_differences(evaluations: Mapping[Path, Evaluation]) -> None:
     for folder, evaluation in others:
         for what in ('protocol', 'clips'):
             if evaluation[what] != first[what]:  # type: ignore[literal-required]
-                LOG.warning(f'{folder} and {first_folder} differ in "{what}", so their results may not be comparable.')
+                LOG.warning(
+                    f'The evaluations in {folder} and {first_folder} have different "{what}" settings, so their '
+                    'results may not be comparable.'
+                )
 
 
 def _collect_points(evaluations: Mapping[Path, Evaluation], x: str, y: str) -> dict[str, tuple[float, float]]:

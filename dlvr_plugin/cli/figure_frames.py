@@ -109,7 +109,7 @@ def _find_roots(args: argparse.Namespace, evaluation: Evaluation | None) -> dict
             check_method_names(roots)
             roots = {label: Path(evaluation['input']['root']), **roots}
     elif not roots or not gt_root:
-        raise InvalidValueError('Pass either both --gt DIR and --results NAME=DIR ..., or --evaluation DIR.')
+        raise InvalidValueError('Missing inputs. Pass --gt DIR together with --results NAME=DIR, or --evaluation DIR.')
     return {**roots, GROUND_TRUTH: gt_root} if gt_root else roots
 
 
@@ -133,7 +133,7 @@ def _draw_crops(args: argparse.Namespace) -> tuple[str, Figure]:
         clips.check_position('--profile-row', args.profile_row, 0)
         if not any(box.top <= args.profile_row < box.top + box.height for box in boxes):
             raise InvalidValueError(
-                f'--profile-row {args.profile_row} is outside all boxes. Choose a row that passes through a --box.'
+                f'--profile-row {args.profile_row} does not intersect any --box region. Choose a row inside a box.'
             )
         line = Line('row', args.profile_row, 0, clips.size[1])
         profiles = {name: temporal_profile(clips.read(name), line) for name in clips.sources}

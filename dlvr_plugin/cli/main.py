@@ -109,8 +109,8 @@ def _run(args: argparse.Namespace) -> int:
 
     if not HAS_REGISTRIES:
         sys.stderr.write(
-            'ERROR: dlvr requires a BasicSR with registries, but basicsr.utils.registry cannot be imported. Install '
-            'basicsr==1.4.2. Forks without registries can import the losses from dlvr_plugin.losses.\n'
+            'ERROR: Failed to import basicsr.utils.registry, which dlvr requires. Install basicsr==1.4.2. If your '
+            'BasicSR fork has no registries, import the losses directly from dlvr_plugin.losses.\n'
         )
         return 1
     from basicsr.utils import get_root_logger

@@ -29,9 +29,7 @@ def add_parser(commands: Any) -> None:
 
 def add_page_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments that configure the HTML report."""
-    parser.add_argument(
-        '--embed', action='store_true', help='embed the frames to get a single, self-contained HTML file'
-    )
+    parser.add_argument('--embed', action='store_true', help='embed the frames in a single, self-contained HTML file')
     parser.add_argument(
         '--image-format',
         choices=get_args(ImageFormat),

@@ -15,7 +15,7 @@ def parse_results(items: Sequence[str]) -> dict[str, Path]:
         if not equals:
             raise InvalidValueError(f'--results: expected NAME=DIR, such as ours=results/ours, got {item!r}.')
         if not name.strip() or not folder:
-            raise InvalidValueError(f'--results: the {"folder" if name.strip() else "name"} is empty in {item!r}.')
+            raise InvalidValueError(f'--results: empty {"folder" if name.strip() else "name"} in {item!r}.')
         if name.strip() in folders:
             raise InvalidValueError(f'--results: duplicate name {name.strip()!r}. Use a unique name for each folder.')
         if name.strip() == GROUND_TRUTH:

@@ -16,8 +16,8 @@ def add_parser(commands: Any) -> None:
     parser = commands.add_parser(
         'restore',
         help='restore videos and frame folders with a trained model',
-        description='Restore videos, frame folders and LMDB datasets of any length. Progress is saved automatically. '
-        'If the job is interrupted, run the same command again to resume it.',
+        description='Restore videos, images, frame folders and LMDB datasets. There is no limit on the video length. '
+        'Progress is saved automatically. If the job is interrupted, run the same command again to resume it.',
     )
     parser.set_defaults(given={})
     parser.add_argument(
@@ -25,7 +25,8 @@ def add_parser(commands: Any) -> None:
         type=input_text,
         nargs='+',
         metavar='INPUT',
-        help='video file, frame folder, LMDB dataset, or a folder that contains several inputs',
+        help='video file, image, frame folder, LMDB dataset, folder of videos or clips, or a quoted glob pattern such '
+        'as "clips/*.mp4"',
     )
     parser.add_argument(
         '-o',
@@ -65,7 +66,7 @@ def add_parser(commands: Any) -> None:
         help='write a video, PNG frames, or both (default: inferred from OUT, otherwise the same type as the input)',
     )
     parser.add_argument(
-        '--force', action='store_true', help='overwrite earlier results of this command; other files are never replaced'
+        '--force', action='store_true', help='overwrite previous dlvr restore outputs; other files are never replaced'
     )
     _add_input(parser.add_argument_group('input options'))
     _add_network(parser.add_argument_group('inference options'))
@@ -130,8 +131,8 @@ def _add_network(group: argparse._ArgumentGroup) -> None:
         '--engine',
         choices=('auto', 'torch', 'openvino'),
         default='auto',
-        help='inference backend; auto uses OpenVINO on a CPU if it is installed and faster, and PyTorch otherwise '
-        '(default: auto)',
+        help='inference backend; auto selects OpenVINO for CPU inference if it is installed and faster, and falls '
+        'back to PyTorch otherwise (default: auto)',
     )
     group.add_argument(
         '--padding',
@@ -144,7 +145,7 @@ def _add_network(group: argparse._ArgumentGroup) -> None:
         type=int,
         default=30,
         metavar='N',
-        help='number of frames processed at once by models that take a whole clip, such as BasicVSR (default: 30)',
+        help='number of frames per chunk for whole-clip models such as BasicVSR (default: 30)',
     )
     group.add_argument(
         '--chunk-overlap',
@@ -198,8 +199,8 @@ def _add_work(group: argparse._ArgumentGroup) -> None:
     group.add_argument(
         '--share',
         metavar='I/N',
-        help='split the job across N machines with a shared file system and process part I on this machine; the '
-        'machine that finishes last writes the output',
+        help='split the job into N shards and process shard I on this machine; all machines need a shared file '
+        'system, and the last one to finish writes the output',
     )
     group.add_argument(
         '--segment', type=int, default=100, metavar='N', help='save progress every N frames (default: 100)'

@@ -110,7 +110,7 @@ def read_share(text: str | None) -> tuple[int, int]:
     if not (number.isascii() and number.isdigit() and count.isascii() and count.isdigit()):
         raise InvalidValueError(f'--share must have the form I/N, such as 1/2 or 2/2, got {text!r}.')
     if not 1 <= int(number) <= int(count):
-        raise InvalidValueError(f'The first number of --share must be between 1 and {count}, got {text}.')
+        raise InvalidValueError(f'--share I/N requires I to be between 1 and {count}, got {text}.')
     return int(number) - 1, int(count)
 
 
@@ -138,13 +138,13 @@ def check_arguments(args: argparse.Namespace) -> None:
     for name in ('model', 'blend', 'opt'):
         if len(values := dict.fromkeys(args.given.get(name, ()))) > 1:
             raise InvalidValueError(
-                f'--{name} was passed more than once ({", ".join(map(str, values))}), but takes one value. To chain '
-                'models, run dlvr restore again on the result.'
+                f'--{name} accepts a single value, but was passed more than once ({", ".join(map(str, values))}). To '
+                'apply several models in sequence, run dlvr restore again on the output.'
             )
     if args.field_order is not None and not args.deinterlace:
-        raise InvalidValueError('--field-order has no effect without --deinterlace. Add --deinterlace.')
+        raise InvalidValueError('--field-order requires --deinterlace.')
     if args.blend is not None and 'strength' not in args.given:
-        raise InvalidValueError('--blend has no effect at full strength. Add --strength, for example --strength 0.7.')
+        raise InvalidValueError('--blend requires --strength to set the interpolation weight, such as --strength 0.7.')
     if args.tile_overlap and args.tile == '0':
         raise InvalidValueError('--tile-overlap has no effect with --tile 0. Remove one of the two flags.')
 
@@ -179,7 +179,7 @@ def _unused(jobs: Sequence[VideoRestoration], spec: NetworkSpec | None) -> Itera
     if all(job.targets.video is None for job in jobs):
         yield 'codec quality pixel_format without', 'no video is written (see --write)'
     if all(job.targets.frames is None for job in jobs):
-        yield 'bits', 'no PNG frames are written (--pixel-format sets the depth of a video)'
+        yield 'bits', 'no PNG frames are written (use --pixel-format to set the bit depth of a video)'
     if spec is not None and spec.takes != 'window':
         yield 'padding', f'{spec.arch} is not a sliding-window network'
     if spec is not None and (spec.takes != 'clip' or spec.step is not None):

@@ -29,7 +29,7 @@ def errors(host_log):
     return host_log
 
 
-def test_prepare_converts_existing_gt_and_lq_pair(clip_root, errors):
+def test_prepare_builds_paired_datasets_from_existing_gt_and_lq_frames(clip_root, errors):
     arguments = ('--lq-source', clip_root / 'X4', '--lq-target', clip_root / 'lq.lmdb')
     assert prepare(clip_root / 'GT', clip_root / 'gt.lmdb', *arguments) == 0
     assert ClipStore(clip_root / 'gt.lmdb').clips['001'].size == (64, 80)
@@ -140,7 +140,7 @@ def test_data_check_and_show_commands_accept_option_files(clip_root, capsys, err
     assert re.search('7 frames.*ClipDataset.* 9', capsys.readouterr().out)
 
 
-def test_data_check_and_show_commands_parse_option_files_like_train_command(clip_root, monkeypatch, capsys, errors):
+def test_data_commands_parse_option_files_consistently_with_train_command(clip_root, monkeypatch, capsys, errors):
     """``~`` is expanded and invalid dataset options are rejected, but errors in other sections are ignored."""
     monkeypatch.setenv('HOME', str(clip_root))
     opt = tiny_options(clip_root)

@@ -152,7 +152,7 @@ def test_metrics_with_missing_weights_are_skipped_on_request(folders, capsys, ho
         (['--device', 'tpu'], "--device.*got 'tpu'"),
     ],
 )
-def test_setup_error_is_reported_without_creating_the_output_folder(folders, arguments, message, host_log):
+def test_invalid_evaluation_settings_fail_before_output_folder_is_created(folders, arguments, message, host_log):
     assert evaluate(folders, '--out', folders / 'new' / 'out', *arguments, methods=('strong',)) == 1
     assert any(re.search(message, each) for each in host_log)
     assert not (folders / 'new').exists()

@@ -78,7 +78,7 @@ def test_crops_figure_is_saved_as_png_and_pdf(clips, sources, host_log):
     assert (image == (255, 0, 0)).all(axis=-1).mean() > 0.03  # the crops of the solid blue method
 
 
-def test_figures_get_default_file_names(clips, sources, monkeypatch):
+def test_figures_use_default_file_names_when_output_is_not_specified(clips, sources, monkeypatch):
     monkeypatch.chdir(clips)
     draw('profile', *sources, '--column', 79, '--range', 10, 64)
     draw('flow', *sources, '--frame', 1, '--max-length', 2)
@@ -112,7 +112,7 @@ def test_figure_reads_clips_and_metrics_from_evaluation_folder(clips, monkeypatc
         (['crops', '--frame', 0, '--box', -1, 0, 15, 10], '--box'),
         (['crops', '--frame', 0, '--box', 0, 0, 0, 10], '--box'),
         (['crops', '--frame', 0, *BOX, '--profile-row', 64], '--profile-row .* 63 .*got 64'),
-        (['crops', '--frame', 0, *BOX, '--profile-row', 32], '--profile-row 32 .*boxes'),
+        (['crops', '--frame', 0, *BOX, '--profile-row', 32], '--profile-row 32 .*--box'),
         (['profile', '--row', 64], '--row .* 63 .*got 64'),
         (['profile', '--column', 80], '--column .* 79 .*got 80'),
         (['profile', '--row', 0, '--range', 5, 5], '--range .* 80.*got 5 5'),
@@ -191,8 +191,8 @@ def test_parse_results_maps_names_to_folders():
     assert list(folders) == ['b', 'a']
     for items, message in (
         (['results/ours'], "NAME=DIR.*'results/ours'"),
-        (['=x'], 'name is empty'),
-        (['a='], 'folder is empty'),
+        (['=x'], 'empty name'),
+        (['a='], 'empty folder'),
         (['a=x', 'a=y'], "name 'a'"),
     ):
         with pytest.raises(ValueError, match=message):

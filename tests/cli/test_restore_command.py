@@ -65,7 +65,7 @@ def test_default_output_is_written_next_to_the_input(tmp_path):
 
 
 @pytest.mark.parametrize('name', NETWORKS)
-def test_restored_frame_folder_matches_the_engine_output(tmp_path, name):
+def test_restored_frames_match_direct_inference_output(tmp_path, name):
     images = moving_images(9)
     model, source = write_model(tmp_path / 'net_g.pth', name), write_frames(tmp_path / 'in', images)
     assert main(['restore', source, '--model', model, '-o', str(tmp_path / 'out'), '--segment', '3']) == 0
@@ -254,7 +254,7 @@ def test_job_split_across_workers_matches_a_single_run(tmp_path, capsys):
     assert leftovers(tmp_path) == []
 
 
-def test_job_resumes_after_a_full_disk_only_with_the_same_options(tmp_path, host_log):
+def test_resuming_after_disk_full_error_requires_the_same_options(tmp_path, host_log):
     model, source = write_model(tmp_path / 'net_g.pth', 'FRNet'), write_frames(tmp_path / 'in', moving_images(9))
     words = ['restore', source, '--model', model, '--segment', '3', '-o']
     assert main([*words, str(tmp_path / 'whole.mkv')]) == 0

@@ -60,7 +60,7 @@ def test_unsupported_output_is_rejected(restore, host_log, out):
     assert not Path(out).exists()
 
 
-def test_error_does_not_suggest_force_for_file_not_created_by_dlvr(restore, host_log):
+def test_existing_output_error_does_not_suggest_force_for_unrelated_file(restore, host_log):
     Path('Videos/holiday_x4.mp4').write_bytes(Path('Videos/holiday.mp4').read_bytes())
     assert restore('Videos/holiday.mp4') == 1
     assert 'holiday_x4.mp4' in host_log[-1]

@@ -78,7 +78,7 @@ def test_failed_preview_keeps_the_previous_preview(tmp_path):
     assert len(list((tmp_path / 'out_preview').iterdir())) == 4
 
 
-def test_slow_preview_writes_a_center_crop_first(tmp_path, host_log, monkeypatch):
+def test_preview_writes_center_crop_first_when_inference_is_slow(tmp_path, host_log, monkeypatch):
     monkeypatch.setattr('dlvr_plugin.restoration.preview._LONG_SECONDS', 0)
     monkeypatch.setattr('dlvr_plugin.restoration.preview._DETAIL_SIDE', 16)
     model, source = write_model(tmp_path / 'net_g.pth', 'EDVR'), write_video(tmp_path / 'in.mp4', (7,))

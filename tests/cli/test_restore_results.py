@@ -53,7 +53,7 @@ def test_deinterlace_detects_field_order_without_interlacing_metadata(tmp_path, 
     assert any(f'({order})' in line for line in host_log)
 
 
-def test_field_order_flag_changes_output_and_deinterlacing_cannot_change_on_resume(restore, host_log):
+def test_field_order_affects_output_and_resuming_with_changed_deinterlace_flag_fails(restore, host_log):
     write_capture(Path('tape.mp4'), 'tff')
     assert restore('tape.mp4 -o plain') == 0
     assert any('--deinterlace' in line for line in host_log)
@@ -122,7 +122,7 @@ def test_outscale_rounds_output_size_to_fit_chroma_subsampling(restore, words, s
     assert (info.size, info.pixel_format) == (size, pixel_format)
 
 
-def test_job_started_in_v0_3_keeps_odd_frame_size_when_resumed(restore, monkeypatch, host_log):
+def test_resuming_job_from_older_version_preserves_odd_frame_dimensions(restore, monkeypatch, host_log):
     words = 'film.mp4 -o out.mp4 --outscale 1.5 --segment 1'
     with monkeypatch.context() as patch:
         patch.setattr(job, 'size_multiples', lambda *_: (1, 1))
@@ -151,7 +151,7 @@ def test_moov_atom_is_written_before_media_data(restore, name):
 
 
 @pytest.mark.parametrize(('source', 'result'), [('film.mp4', 'film_x4.mkv'), ('frames --write video', 'frames_x4.mkv')])
-def test_ffv1_defaults_to_matroska(restore, source, result):
+def test_ffv1_codec_defaults_to_mkv_container(restore, source, result):
     assert restore(f'{source} --codec ffv1') == 0
     assert probe_video(result).codec == 'ffv1'
 
@@ -208,7 +208,7 @@ def test_unwritable_folder_error_suggests_a_different_output_path(restore, monke
     assert 'with -o' in host_log[-1]
 
 
-def test_openvino_engine_error_suggests_installing_missing_onnx_package(restore, monkeypatch, host_log):
+def test_openvino_backend_suggests_installing_onnx_when_it_is_missing(restore, monkeypatch, host_log):
     find_spec = importlib.util.find_spec
     monkeypatch.setattr(
         importlib.util, 'find_spec', lambda name, *more: None if name == 'onnx' else find_spec(name, *more)

@@ -55,7 +55,7 @@ def test_unrelated_files_at_output_paths_are_not_overwritten(album, host_log, ca
     assert any('a_x4.mp4 already exists' in line for line in host_log)
 
 
-def test_outputs_of_older_versions_are_recognized_by_size_and_length(album, capsys):
+def test_legacy_outputs_are_recognized_by_resolution_and_frame_count(album, capsys):
     folder, words = album
     write_frames(folder / 'b_x4', moving_images(2, (128, 192)))
     before = contents(folder / 'b_x4')

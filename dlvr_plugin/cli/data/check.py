@@ -76,7 +76,7 @@ def run(args: argparse.Namespace) -> int:
         )
     checks = SetChecks(args.jobs if args.jobs > 1 else 0)
     if args.source.is_file():
-        reject_unused(args, 'lq scale meta_info num_frame', 'the option file specifies the datasets')
+        reject_unused(args, 'lq scale meta_info num_frame', 'the dataset settings are read from the option file')
         host.apply()  # makes BasicSR's datasets report which files they cannot decode
         checks.check_options(args.source, args.imports)
     else:
@@ -110,7 +110,7 @@ def _write_usable(path: Path, report: 'StoreReport', findings: 'list[Finding]') 
 
     broken = {finding.clip for finding in findings if finding.level == 'error'}
     if report.store is None or None in broken:
-        raise DataError(f'--fix: {report.root} has errors that affect the whole dataset, so no clips can be selected.')
+        raise DataError(f'--fix cannot list usable clips because {report.root} has dataset-level errors.')
     usable = [clip for name, clip in report.store.clips.items() if name not in broken]
     sizes = [clip.size or report.store.read(clip, 0).shape for clip in usable]
     lines = [format_meta_line(clip.name, len(clip.frames), size) for clip, size in zip(usable, sizes, strict=True)]

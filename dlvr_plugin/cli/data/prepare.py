@@ -50,7 +50,11 @@ def add_parser(commands: Any) -> None:
         help="LMDB record format: raw for speed, or png for compatibility with BasicSR's readers (default: raw)",
     )
     parser.add_argument(
-        '--downscale', type=int, default=1, metavar='N', help='downscale frames by N to reduce compression artifacts'
+        '--downscale',
+        type=int,
+        default=1,
+        metavar='N',
+        help='downscale frames by a factor of N to reduce compression artifacts',
     )
     parser.add_argument(
         '--subfolder', default='', metavar='NAME', help='read the frames from this subfolder of each clip folder'
@@ -174,9 +178,13 @@ def run(args: argparse.Namespace) -> None:
     if _has_single_images(args):
         if args.degradation == 'motion_blur':
             raise InvalidValueError(
-                f'--degradation motion_blur averages consecutive frames, but {args.source} contains single images.'
+                f'--degradation motion_blur requires consecutive video frames, but {args.source} contains only single '
+                'images.'
             )
-        LOG.info(f'{args.source} contains single images. If they are the frames of one clip, use the parent folder.')
+        LOG.info(
+            f'Treating {args.source} as a dataset of single images. To load the images as one clip, pass the parent '
+            'folder.'
+        )
     jobs = [_gt_job(args), *_lq_jobs(args)]
     if any(target.resolve() == args.target.resolve() for _, target, *_ in jobs[1:]):
         raise InvalidValueError(
@@ -321,7 +329,7 @@ def _read_realistic(args: argparse.Namespace) -> 'RealisticDegradation':
             raise InvalidValueError(f'{path}: type must be realistic or omitted, got {section["type"]!r}.')
         if args.preset and 'preset' in section:
             raise InvalidValueError(
-                f'{path} already specifies the preset {section["preset"]}. Remove it from the file or omit --preset.'
+                f'{path} already specifies the preset {section["preset"]}. Remove the preset key or omit --preset.'
             )
     if args.preset:
         section = {'preset': args.preset, **section}

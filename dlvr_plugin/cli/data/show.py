@@ -68,7 +68,7 @@ def run(args: argparse.Namespace) -> None:
     if args.preset and args.degradation != 'realistic':
         raise InvalidValueError('--preset requires --degradation realistic.')
     if args.source.is_file():
-        reject_unused(args, 'lq num_frame gt_size scale degradation', 'the option file specifies the samples')
+        reject_unused(args, 'lq num_frame gt_size scale degradation', 'the dataset settings come from the option file')
     dataset: Any = _build_from_file(args.source, args.imports) if args.source.is_file() else _build_from_store(args)
     options = dataset.opt
     roots = list_roots(options.get('dataroot_gt')) + list_roots(options.get('dataroot_lq'))

@@ -70,8 +70,8 @@ def run(args: argparse.Namespace) -> int:
 def _dry_run_errors(document: 'Document', root: Path) -> list['OptionsError']:
     """Do a dry run of an option file and return the errors.
 
-    Pretrained weights may be missing because an earlier training stage has not run yet. If they cause the only errors,
-    the dry run is repeated without them to find any remaining errors.
+    Pretrained weights may be missing because an earlier training stage has not run yet. If missing weights are the
+    only problem, the dry run is repeated without loading them, so that any other errors are also reported.
     """
     from dlvr_plugin.options.problems import OptionsError
     from dlvr_plugin.training.dry_run import try_run

@@ -37,8 +37,8 @@ def add_parser(commands: Any) -> None:
         '--lq',
         type=Path,
         metavar='SOURCE',
-        help='low-quality frames, named like the ground-truth frames (default: use the frames that dlvr data prepare '
-        'saved next to --gt, or generate them during training if there are none)',
+        help='low-quality frames with the same file names as the ground truth (default: the frames saved next to '
+        '--gt by dlvr data prepare if available, otherwise generated on the fly during training)',
     )
     parser.add_argument(
         '--scale',
@@ -68,8 +68,8 @@ def add_parser(commands: Any) -> None:
         '--hours',
         type=float,
         metavar='H',
-        help='training time budget in hours; a few steps are timed on this machine to choose the network size, batch '
-        'size and number of iterations (default: EDVR-M, 150000 iterations)',
+        help='training time budget in hours; the network size, batch size and number of iterations are chosen based '
+        'on a short benchmark on this machine (default: no time limit; train EDVR-M for 150000 iterations)',
     )
     parser.add_argument(
         '--finetune',
@@ -151,7 +151,10 @@ def _log_data(clips: 'Clips', scale: int) -> None:
     store = ClipStore(clips.gt)
     LOG.info(clips.describe_input(scale))
     if store.has_single_images:
-        LOG.info(f'{clips.gt} contains single images. If they are the frames of one clip, pass the parent folder.')
+        LOG.info(
+            f'Treating {clips.gt} as a dataset of single images. To load the images as one clip, '
+            'pass the parent folder.'
+        )
     for clip in list(store.clips.values())[:3]:
         if problem := describe_unrelated(store, clip):
             LOG.warning(f'{clips.gt / clip.name} {problem}')

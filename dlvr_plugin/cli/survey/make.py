@@ -18,8 +18,9 @@ def add_parser(commands: Any) -> None:
     parser = commands.add_parser(
         'make',
         help='create a user study from an evaluation',
-        description='Create a blind user study from an evaluation. This writes the images under anonymized names, the '
-        'exclusion rules, and a trial sequence, link and web page for each participant.',
+        description='Create a blind user study from an evaluation. The output contains the images with anonymized '
+        'file names and the rules for excluding answers. Each participant gets a trial sequence, a link and a web '
+        'page.',
     )
     parser.add_argument(
         'evaluation', type=input_path, help='folder with the evaluation results, as written by dlvr evaluate --out'
@@ -70,8 +71,8 @@ def add_parser(commands: Any) -> None:
         type=int,
         default=1,
         metavar='N',
-        help='number of attention-check trials of each type (two identical images; original vs. bicubic upscaling; '
-        'default: 1)',
+        help='number of attention checks of each type: a pair of identical images, and an original image paired with '
+        'a bicubic-upscaled copy (default: 1)',
     )
     parser.add_argument(
         '--practice',
@@ -153,7 +154,7 @@ def run(args: argparse.Namespace) -> None:
 
 
 def describe_numbers(study: 'Study', half_width: float) -> list[str]:
-    """Return summary lines that compare the required and available number of answers.
+    """Return a summary of how many answers the user study will collect and how many are required.
 
     The required number is the sample size needed to reach the target confidence interval width.
     """

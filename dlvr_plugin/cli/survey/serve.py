@@ -93,6 +93,6 @@ def _listen(host: str, port: int) -> socket.socket:
         listener.bind((host, port))
     except (OSError, OverflowError, UnicodeError) as error:
         raise OSError(
-            f'Cannot listen on {host}, port {port}: {error}. Choose a different address with --host or --port.'
+            f'Failed to listen on {host}, port {port}: {error}. Choose a different address with --host or --port.'
         ) from error
     return listener

@@ -20,7 +20,9 @@ def find_sweep(text: str) -> Sweep:
         return read_sweep(path.parent)
     name = read_file(path).value.get('name')
     if not isinstance(name, str):
-        raise DataError(f'{path} is not a sweep file because it has no name key. Pass the file used by dlvr sweep run.')
+        raise DataError(
+            f'{path} is not a sweep file: the "name" key is missing. Pass the same file as for dlvr sweep run.'
+        )
     return _read_named(name)
 
 

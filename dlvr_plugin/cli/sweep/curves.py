@@ -19,9 +19,9 @@ def add_parser(commands: Any) -> None:
     parser = commands.add_parser(
         'curves',
         help='plot loss curves and the perception-distortion tradeoff',
-        description='Plot the training losses of a sweep. Each case is drawn as the mean over its seeds, with a '
-        'shaded band from the minimum to the maximum. A second figure shows the perception-distortion tradeoff of '
-        'all evaluated checkpoints.',
+        description='Plot the training losses of a sweep. Each curve is the mean over the seeds of one configuration, '
+        'with a shaded band from the minimum to the maximum. A second figure shows the perception-distortion '
+        'tradeoff of all evaluated checkpoints.',
     )
     add_sweep(parser)
     parser.add_argument(

@@ -13,8 +13,8 @@ def add_parser(commands: Any) -> None:
     parser = commands.add_parser(
         'report',
         help='create an HTML report that compares the configurations of a sweep',
-        description='Create the same HTML report as dlvr report, with each case of the sweep shown as a method. The '
-        'report uses the runs of a single seed.',
+        description='Create an HTML report that compares the configurations of a sweep, in the same format as dlvr '
+        'report. Only the runs of a single seed are included.',
     )
     add_sweep(parser)
     parser.add_argument('--seed', type=int, metavar='K', help='seed of the runs to show (default: the first seed)')

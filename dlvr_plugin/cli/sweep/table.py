@@ -15,9 +15,9 @@ def add_parser(commands: Any) -> None:
     parser = commands.add_parser(
         'table',
         help='print a results table that compares the configurations of a sweep',
-        description='Print a paper-style results table for a sweep. It shows the mean of each case over seeds and '
-        'clips, 95% bootstrap confidence intervals, and paired differences from a reference case. If the sweep is '
-        'unfinished, the table shows the runs that have been evaluated so far.',
+        description='Print a paper-style results table for a sweep. For each configuration, the table shows the mean '
+        'over seeds and clips, 95% bootstrap confidence intervals, and paired differences from a baseline '
+        'configuration. If the sweep is unfinished, only the runs evaluated so far are included.',
     )
     add_sweep(parser)
     parser.add_argument(
