@@ -114,8 +114,8 @@ class Engine:
             return None
         if not fits:
             raise InvalidValueError(
-                f'OpenVINO does not support {self.spec.arch} on {options.device} with these options. It runs only '
-                'single-image and recurrent networks, on a CPU, without --bf16 or --compile. Use --engine torch.'
+                f'Cannot run {self.spec.arch} on {options.device} with OpenVINO. The OpenVINO backend only supports '
+                'single-image and recurrent networks on CPU, without --bf16 or --compile. Use --engine torch instead.'
             )
         try:
             return openvino_backend.make(generator)
@@ -179,8 +179,8 @@ class Engine:
             expected = tuple(side * self.scale for side in padded)
             if restored.shape[-2:] != expected:
                 raise InvalidValueError(
-                    f'{self.spec.arch} returned a {restored.shape[-2]}x{restored.shape[-1]} frame for a '
-                    f'{padded[0]}x{padded[1]} input, but its ArchSpec (scale {self.scale}) requires '
+                    f'Unexpected output size from {self.spec.arch}: got {restored.shape[-2]}x{restored.shape[-1]} for '
+                    f'a {padded[0]}x{padded[1]} input, but its ArchSpec declares scale {self.scale}, which implies '
                     f'{expected[0]}x{expected[1]}. Fix the scale in the ArchSpec.'
                 )
             result = crop_result(restored, padded=padded, original=(height, width))
@@ -242,13 +242,13 @@ def _known_spec(generator: LoadedGenerator) -> NetworkSpec:
     channels = (generator.description.get('network') or {}).get('num_in_ch', 3)
     if channels == 1:
         raise InvalidValueError(
-            f'{name} takes 1 channel. One-channel networks are supported only if spandrel recognizes their '
-            'architecture. Use an RGB model, or evaluate this one with dlvr test.'
+            f'{name} expects single-channel input, which is only supported for architectures that spandrel '
+            'recognizes. Use an RGB model, or evaluate this model with dlvr test.'
         )
     if spec.takes == 'clip' and spec.gives != 'clip':
         raise InvalidValueError(f'{name} returns only one frame per input clip, so it cannot restore a video.')
     if spec.takes == 'window' and not spec.num_frame:
-        raise InvalidValueError(f'{name} is a sliding-window network, but its ArchSpec specifies no window length.')
+        raise InvalidValueError(f'{name} is a sliding-window network, but its ArchSpec does not set num_frame.')
     return spec
 
 

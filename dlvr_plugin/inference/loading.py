@@ -39,10 +39,10 @@ _INPUTS = {3: 4, 12: 2, 48: 1}  # maps the input channels of RRDBNet's first con
 
 
 def check_kind(path: Path) -> None:
-    """Reject a file whose extension belongs to a model format other than PyTorch.
+    """Check that the file extension does not indicate a non-PyTorch model format.
 
     Raises:
-        CheckpointError: The extension belongs to ONNX, ncnn, TensorRT, TensorFlow or Keras.
+        CheckpointError: The file is an ONNX, ncnn, TensorRT, TensorFlow or Keras model.
     """
     if path.suffix.lower() in _OTHER_KINDS:
         raise CheckpointError(
@@ -224,7 +224,7 @@ def _build(section: Mapping[str, Any], path: Path) -> nn.Module:
         inspect.signature(arch).bind(**arguments)
     except TypeError as error:
         raise CheckpointError(
-            f'{path} specifies arguments that {name} does not accept: {error}. The checkpoint was saved with a '
-            'different version of the class.'
+            f'{path} specifies invalid constructor arguments for {name}: {error}. The checkpoint was saved with a '
+            'different version of this class.'
         ) from error
     return arch(**arguments)

@@ -68,8 +68,8 @@ class OnnxStep(nn.Module):
             state = self.first_step(self.random_frames(self.traced_at()))[1]
             if not (isinstance(state, tuple) and hasattr(state, '_fields') and all(each.dim() == 4 for each in state)):
                 raise CheckpointError(
-                    f'{self.spec.arch} cannot be exported to ONNX: its hidden state must be a NamedTuple of tensors '
-                    '(B, C, h, w).'
+                    f'Cannot export {self.spec.arch} to ONNX: the hidden state must be a NamedTuple of tensors with '
+                    'shape (B, C, h, w).'
                 )
             self.state_type, names = type(state), state._fields
         self.input_names = ['frame' if self.num_frame == 1 else 'frames', *(f'state_{name}' for name in names)]
@@ -126,17 +126,17 @@ def _check(loaded: LoadedGenerator) -> NetworkSpec:
     name = section['type']
     if spec is None:
         raise CheckpointError(
-            f'{name} cannot be exported to ONNX, because its input and output format is unknown. Add an ArchSpec to it.'
+            f'Cannot export {name} to ONNX: the input and output formats are unknown. Add an ArchSpec to the class.'
         )
     if spec.takes == 'clip' and spec.step is None:
         raise CheckpointError(
-            f'{name} cannot be exported to ONNX: it needs the whole clip at once, but a graph restores one frame per '
-            'call. Export a single-image or sliding-window network, or a recurrent network with a step method.'
+            f'Cannot export {name} to ONNX: networks that process the whole clip at once are not supported. Use a '
+            'single-image or sliding-window network, or a recurrent network with a step method.'
         )
     channels = section.get('num_in_ch', _CHANNELS)
     if channels != _CHANNELS:
         raise CheckpointError(
-            f'{name} has num_in_ch: {channels}, but ONNX export supports only RGB input ({_CHANNELS} channels).'
+            f'ONNX export only supports RGB input ({_CHANNELS} channels), but {name} has num_in_ch: {channels}.'
         )
     return spec
 
@@ -183,7 +183,7 @@ def build_graph(step: OnnxStep, size: Size | None) -> bytes:
             )
         except torch.onnx.errors.OnnxExporterError as error:
             raise CheckpointError(
-                f'{step.spec.arch} cannot be exported to ONNX: {str(error).splitlines()[0][:200]}'
+                f'Failed to export {step.spec.arch} to ONNX: {str(error).splitlines()[0][:200]}'
             ) from error
     return file.getvalue()
 
@@ -208,8 +208,8 @@ def find_layouts(step: OnnxStep, sizes: Sequence[Size]) -> dict[str, StateLayout
         )
         if (divisor := next(fitting, None)) is None:
             raise CheckpointError(
-                f'{step.spec.arch} cannot be exported to ONNX: the size of {name} must be a multiple or a fraction of '
-                'the frame size.'
+                f'Cannot export {step.spec.arch} to ONNX: the spatial size of the hidden state tensor {name} must be '
+                'proportional to the frame size.'
             )
         layouts[name] = StateLayout(tensors[0].shape[1], times, divisor)
     return layouts
@@ -293,7 +293,7 @@ def check_graph(step: OnnxStep, graph: bytes, sizes: list[Size]) -> float:
             raise CheckpointError(f'{where}: ONNX Runtime raised an error ({str(error)[:200]}). {hint}') from error
         if not difference <= LARGEST_DIFFERENCE:
             raise CheckpointError(
-                f'{where}: its output differs from PyTorch by {difference:.2g}, which exceeds the tolerance of '
+                f'{where}: the ONNX and PyTorch outputs differ by {difference:.2g}, which exceeds the tolerance of '
                 f'{LARGEST_DIFFERENCE:g}. {hint}'
             )
         largest = max(largest, difference)

@@ -93,4 +93,4 @@ def make(generator: LoadedGenerator) -> OpenVinoNetwork:
     except UserError:
         raise
     except Exception as error:  # OpenVINO supports fewer operators than PyTorch, and raises several exception types
-        raise UserError(f'OpenVINO cannot run {type(generator.net).__name__}: {str(error)[:200]}') from error
+        raise UserError(f'Failed to run {type(generator.net).__name__} with OpenVINO: {str(error)[:200]}') from error

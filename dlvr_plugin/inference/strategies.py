@@ -24,7 +24,7 @@ class ScenePart(NamedTuple):
     stop: int
 
     def widened(self, before: int, after: int) -> range:
-        """Return the frame range extended by ``before`` and ``after`` frames, clipped to the scene boundaries."""
+        """Extend the frame range by ``before`` frames at the start and ``after`` at the end, staying in the scene."""
         return range(max(self.scene_start, self.start - before), min(self.scene_stop, self.stop + after))
 
 
@@ -146,7 +146,7 @@ class StepByStep(SceneRestorer):
         If the range starts in the middle of a scene, inference continues from the current hidden state.
 
         Raises:
-            RuntimeError: The part starts in the middle of a scene, but there is no hidden state.
+            RuntimeError: The range starts in the middle of a scene, but no hidden state is available.
         """
         if part.start == part.scene_start:
             self._state = self._saved = None
@@ -158,7 +158,7 @@ class StepByStep(SceneRestorer):
             yield restored
 
     def _resumed_state(self, first: Tensor) -> Any:
-        """Return the hidden state for the next step, restoring its structure if it was loaded as a flat list."""
+        """Return the hidden state for the next step, unflattening it if it was loaded as a list of tensors."""
         if self._saved is None:
             return self._state
         saved, self._saved = iter(self._saved), None

@@ -65,8 +65,8 @@ def tiles_of(size: tuple[int, int], side: int, overlap: int, alignment: int = AL
 def weights_of(tile: Tile, size: tuple[int, int], overlap: int, scale: int) -> Tensor:
     """Return the unnormalized blending weights (H, W) for a restored tile.
 
-    Near an edge that overlaps another tile, the weight ramps down from 1 to 0 about ``overlap`` input pixels from the
-    edge. Pixels closer to the edge have zero weight.
+    On each side that overlaps another tile, the weights fade from 1 to 0. The fade is located about ``overlap`` input
+    pixels from the tile edge, so the outermost pixels have zero weight.
     """
     (height, width), (top, bottom, left, right) = size, tile
     rows = _ramp(bottom - top, top > 0, bottom < height, overlap, scale)

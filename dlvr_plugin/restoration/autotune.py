@@ -128,7 +128,7 @@ def _side_that_fits(engine: Engine, source: FrameSource, scan: Scan) -> int:
 def _largest_part(engine: Engine, scan: Scan) -> ScenePart:
     """Return the frame range to use for measuring peak memory.
 
-    This is the largest chunk for whole-clip networks, and the first three frames of the longest scene for all others.
+    Whole-clip networks use the largest chunk. All other networks use the first three frames of the longest scene.
     """
     begin, end = max(pairwise(scan.scenes), key=lambda scene: scene[1] - scene[0])
     if engine.way != 'chunks':
@@ -146,7 +146,7 @@ def _restore_repeated(engine: Engine, image: np.ndarray, part: ScenePart) -> Non
 
 
 def _bytes_per_pixel(engine: Engine, crop: np.ndarray, part: ScenePart) -> float:
-    """Return the peak memory per input pixel while a range of frames is restored."""
+    """Measure the peak memory usage of inference on a range of frames, in bytes per input pixel."""
     device, action = engine.options.device, partial(_restore_repeated, engine, crop, part)
     if torch.device(device).type == 'cuda':
         before = torch.cuda.memory_allocated(device)
@@ -209,8 +209,8 @@ def measure_chunks(engine: Engine, source: FrameSource, scan: Scan) -> float | N
         frames.append(engine.prepare(frame.image[top : top + _CHUNK_PROBE, left : left + _CHUNK_PROBE]))
     difference = difference_of_chunks(chunks, engine.chunks(count, 0), torch.stack(frames, dim=1))
     get_root_logger().info(
-        f'{source.name}: chunks of {options.chunk_frames} frames with an overlap of {options.chunk_overlap} on each '
-        f'side differ from whole-clip inference by at most {difference:.2f}/255 (measured on {count} frames of '
-        f'{frames[0].shape[-1]}x{frames[0].shape[-2]} pixels).'
+        f'{source.name}: chunked inference ({options.chunk_frames} frames per chunk, overlap of '
+        f'{options.chunk_overlap} on each side) differs from whole-clip inference by at most {difference:.2f}/255 '
+        f'(measured on {count} frames of {frames[0].shape[-1]}x{frames[0].shape[-2]} pixels).'
     )
     return difference

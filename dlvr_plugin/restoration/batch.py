@@ -89,10 +89,10 @@ def restore(request: RestoreRequest) -> int:
             except (UserError, FileExistsError, FileInUseError, PermissionError) as problem:
                 if len(jobs) == 1 and not problems:
                     raise
-                get_root_logger().error(f'Could not restore {job.source.path}: {problem}')
+                get_root_logger().error(f'Failed to restore {job.source.path}: {problem}')
                 problems.append(problem)
     if problems:
-        get_root_logger().error(f'{len(problems)} input(s) could not be restored. See the errors above.')
+        get_root_logger().error(f'Failed to restore {len(problems)} input(s). See the errors above.')
     return len(problems)
 
 
@@ -100,8 +100,8 @@ def restore(request: RestoreRequest) -> int:
 def _loaded(request: RestoreRequest) -> Iterator[tuple[LoadedModel, RestoreOptions]]:
     """Load the requested model, and yield it with its restoration options.
 
-    With ``--blend``, the two checkpoints are interpolated using ``--strength`` as the weight, and the strength in the
-    yielded options is reset to 1.
+    With ``--blend``, ``--strength`` is the interpolation weight between the two checkpoints. The yielded options then
+    have a strength of 1, so that ``--strength`` is not applied a second time to the output frames.
     """
     options = request.options
     model = load_model(find_model(request.model), option_file=request.option_file, imports=request.imports)
@@ -232,10 +232,10 @@ def without_finished(
     on_problem: Callable[[DataError], None],
     earlier: Path | None = None,
 ) -> list[VideoRestoration]:
-    """Filter out and report the jobs whose outputs are already complete.
+    """Return the jobs that still need to run, and report the jobs whose outputs are already complete.
 
     A job whose output would overwrite another file is also excluded, and its error is passed to ``on_problem``.
-    ``earlier`` is the checkpoint that the bundled model's name referred to in an older version. Outputs of that
+    ``earlier`` is the path of the previous release of the selected bundled model. Outputs produced with that
     checkpoint also count as complete, unless ``job.replaces`` is True.
     """
     inputs, left, taken = {job.source.path.resolve() for job in jobs}, [], dict[Path, Path]()

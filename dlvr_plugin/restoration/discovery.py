@@ -249,7 +249,7 @@ def _named_below(folder: Path, make: Callable[[], FrameSource]) -> FrameSource:
         names = [source.frame_name(index, index) for index in range(source.announced)]
         if missing := missing_numbers(names):
             get_root_logger().warning(
-                f'{source.path}: these frame numbers are missing from the file names: {missing}. The remaining frames '
+                f'{source.path}: some frame numbers are missing from the sequence: {missing}. The remaining frames '
                 'are treated as consecutive.'
             )
     return source

@@ -47,7 +47,7 @@ _VALUES_NOT_SHOWN = ('model', 'network', 'input', 'video', 'start', 'end')  # ha
 
 @dataclass(frozen=True)
 class Plan(Scan):
-    """Describes how a job splits a video into segments and tiles. The same command always produces the same plan."""
+    """The layout of a restoration job: how the video is split into segments and tiles. It is deterministic."""
 
     parameters: Mapping[str, Any]  # the result of ``parameters_of``
     segments: list[Segment]  # the units in which frames are restored and saved
@@ -79,7 +79,7 @@ def read_state(path: Path) -> SavedState:
     try:
         state: SavedState = torch.load(io.BytesIO(read_regular(path)), map_location='cpu', weights_only=True)
     except (RuntimeError, ValueError, EOFError, pickle.UnpicklingError) as error:
-        raise DataError(f'Cannot load {path}: {error}. Run the command again with --force to start over.') from error
+        raise DataError(f'Failed to load {path}: {error}. Run the command again with --force to start over.') from error
     return state
 
 
@@ -107,13 +107,13 @@ class RestoreJournal:
         content = read_json(path)
         try:
             if content.pop('format') != _FORMAT:
-                raise ValueError('it was written by an incompatible version of dlvr')
+                raise ValueError('the file was written by an incompatible version of dlvr')
             segments = [Segment(*map(int, each)) for each in content.pop('segments')]
             height, width = content.pop('size')
             return Plan(segments=segments, size=(int(height), int(width)), **content)
         except (AttributeError, KeyError, TypeError, ValueError) as error:
             raise DataError(
-                f'Cannot load {path}: {error}. Run the command again with --force to start over.'
+                f'Failed to load {path}: {error}. Run the command again with --force to start over.'
             ) from error
 
     def write_plan(self, plan: Plan) -> None:
@@ -199,9 +199,9 @@ class RestoreJournal:
 
 
 def differing(known: Mapping[str, Any], wanted: Mapping[str, Any]) -> list[str]:
-    """Return the names of the job parameters whose values differ between ``known`` and ``wanted``.
+    """Return the names of the parameters that differ between a saved job (``known``) and a new job (``wanted``).
 
-    For output paths, only their presence is compared, so that a job can be resumed with a different output path.
+    Output paths are only checked for being set or unset, so that a job can be resumed with a different output path.
     """
     return [
         name
@@ -247,7 +247,7 @@ def find_work(journal: RestoreJournal, source: Path) -> Iterator[tuple[Path, Map
 
 
 def _write_link(link: Path, target: str) -> None:
-    """Create a link to a progress folder. Windows restricts symlinks, so it gets a text file that contains the path."""
+    """Create a symlink to a progress folder. On Windows, where symlinks are restricted, write the path to a file."""
     if IS_WINDOWS:
         write_atomic(link, target.encode())
     else:
@@ -259,7 +259,7 @@ def _is_link(path: Path) -> bool:
 
 
 def follow_link(path: Path) -> Path:
-    """Return the progress folder that a result of ``find_work`` is or points to."""
+    """Resolve a path yielded by ``find_work`` to the actual progress folder, following the link if there is one."""
     if path.is_file():
         with suppress(DataError, ValueError):
             return (path.parent / read_text(path, most_bytes=2**16)).resolve()

@@ -290,7 +290,7 @@ class Results:
 
     @property
     def changes(self) -> tuple[str, ...]:
-        """Descriptions of the source streams that are dropped or re-encoded in the output video."""
+        """Messages that describe which source streams are dropped or re-encoded in the output video."""
         return () if self._video is None else self._video.changes
 
     def _cut(self) -> Cut:

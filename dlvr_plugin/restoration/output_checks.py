@@ -21,7 +21,8 @@ def is_result(path: Path) -> bool:
 def earlier_frames(folder: Path, source: FrameSource) -> list[Path]:
     """Return the frames in a folder that were written by an earlier ``dlvr restore`` run.
 
-    Individually restored images are excluded. Unlike the frames of a video, they do not share a provenance tag.
+    Frames are recognized by the provenance tag that all frames of a video share. Images that were restored
+    individually each have a different tag, so they are excluded.
     """
     marks = {path: read_mark(path) for path in sorted(folder.glob('*.png')) if is_plain_file(path)}
     counts = Counter(marks.values())

@@ -44,7 +44,7 @@ class OutputPaths:
         """
         out = self.out
         if out == Path('-'):
-            raise InvalidValueError('-o -: writing to a pipe is not supported. Pass a file or a folder.')
+            raise InvalidValueError('Writing to a pipe (-o -) is not supported. Pass a file or folder path instead.')
         suffix = out.suffix.lower() if out is not None and not out.is_dir() else ''
         if source.is_picture:
             return self._image_targets(source, suffix if self.is_one else '')
@@ -76,7 +76,7 @@ class OutputPaths:
             )
 
     def _is_frame_folder(self, folder: Path, source: FrameSource) -> bool:
-        """Return True if frames should be written directly to the existing ``-o`` folder, not under a default name."""
+        """Return True if ``-o`` is an existing folder that should hold the frames directly, without a subfolder."""
         if folder.name in ('', '..') or self.write == 'video':
             return False
         video = self.name_video(source, folder) if self.write == 'both' else None

@@ -195,7 +195,7 @@ def _plan(job: VideoRestoration, model: LoadedModel, engine: Engine, journal: Re
 
 
 def _known_plan(job: VideoRestoration, journal: RestoreJournal, parameters: dict[str, Any]) -> Plan | None:
-    """Return the saved ``Plan`` of an interrupted job, or None if there is none or ``--force`` discards it."""
+    """Load the ``Plan`` of an interrupted job. Return None for a new job, or if ``--force`` restarts the job."""
     if not journal.exists():
         return None
     try:

@@ -222,7 +222,7 @@ def _part(source: FrameSource, options: RestoreOptions) -> tuple[int, int]:
     begin, end = number(options.start, 0), min(number(options.end, source.announced), source.announced)
     if source.announced and begin >= end:
         raise InvalidValueError(
-            f'{source.path} has no frames between --start and --end: it has {source.announced} frames.'
+            f'{source.path} has no frames between --start and --end. The input is {source.announced} frames long.'
         )
     return begin, end
 

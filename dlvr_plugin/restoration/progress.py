@@ -19,9 +19,9 @@ _LARGEST_SCREEN = 4096  # width in pixels
 
 @contextmanager
 def frame_progress(total: int | None, what: str, device: str | None) -> Iterator[Callable[[int], None]]:
-    """Show a progress bar on a terminal, with the peak memory of the GPU or, on a CPU, of this process.
+    """Show a progress bar with peak memory usage (GPU memory, or process memory on CPU) when run in a terminal.
 
-    Pass None for ``device`` to omit the memory, and None for ``total`` if the number of frames is unknown.
+    Set ``device`` to None to hide the memory usage. Set ``total`` to None if the number of frames is unknown.
     """
     is_first = True
     with (

@@ -149,7 +149,7 @@ def scan_video(
 
 
 def _until(deadline: float, images: Iterator[np.ndarray], seen: deque[np.ndarray]) -> Iterator[np.ndarray]:
-    """Yield images until the deadline passes, and record the most recent images in ``seen``."""
+    """Yield images until the deadline is reached, and keep the most recent images in ``seen``."""
     for image in images:
         seen.append(image)
         yield image

@@ -175,7 +175,7 @@ def _images(
                 frame, position = next(frames, None), index + 1
                 if frame is None or frame.pts != plan.times[index]:
                     raise DataError(
-                        f'{source.path} has changed since the job started: frame {index} no longer matches.'
+                        f'{source.path} has changed since the job started: timestamp mismatch at frame {index}.'
                     )
                 kept[index] = frame.image
             yield kept[index]

@@ -67,7 +67,7 @@ class FrameSource:
         return f'{index:08d}'
 
     def has_frame_name(self, stem: str) -> bool:
-        """Return True if ``stem`` is a possible output frame name. Case is ignored, as on some file systems."""
+        """Return True if ``stem`` matches the name of an output frame, ignoring case as some file systems do."""
         return re.fullmatch('[0-9]{8}', stem) is not None
 
     @property
@@ -149,7 +149,7 @@ class VideoSource(FrameSource):
         evidence, order = find_interlacing(self.info)
         if evidence == 'frame flags':
             return None
-        reason = {'container': 'as the container specifies', 'combing': 'as detected', None: 'which is a guess'}
+        reason = {'container': 'based on container metadata', 'combing': 'as detected', None: 'which is a guess'}
         get_root_logger().warning(
             f'{self.path} has no frames that are flagged as interlaced. All frames are deinterlaced with the '
             f'{"top" if order == "tff" else "bottom"} field first ({order}), {reason[evidence]}. Use --field-order to '
@@ -231,9 +231,9 @@ class ImageSource(FrameSource):
             if image.shape != size:
                 where = self._reader.where(self._clip, index) if self._reader is not None else self._files[index]
                 raise DataError(
-                    f'{where} has {image.shape[1]}x{image.shape[0]} pixels, but the previous frames have '
-                    f'{size[1]}x{size[0]}. All frames of a video must have the same size. To restore separate photos, '
-                    f'pass a pattern: "{self.path}/*".'
+                    f'{where} is {image.shape[1]}x{image.shape[0]} pixels, but the previous frames are '
+                    f'{size[1]}x{size[0]}. All frames of a video must have the same size. To restore unrelated images '
+                    f'individually, pass a glob pattern: "{self.path}/*".'
                 )
             yield TimedImage(image, index, 1)
 
@@ -246,7 +246,7 @@ class ImageSource(FrameSource):
         return cv2.cvtColor(image, cv2.COLOR_BGR2RGB)
 
     def _warn(self, loss: str) -> None:
-        """Warn once that transparency is discarded. No other information is lost for frames of up to 16 bits."""
+        """Warn once per source that the alpha channel is discarded. Color values of up to 16 bits are preserved."""
         if not self._is_lossy:
             get_root_logger().warning(f'A frame of {self.path} {loss}. The result is opaque.')
         self._is_lossy = True

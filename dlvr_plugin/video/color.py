@@ -101,7 +101,7 @@ def _to_yuv(matrix: str) -> np.ndarray:
 
 
 def _code_ranges(is_full_range: bool, bit_depth: int) -> tuple[float, float, float]:
-    """Return the luma range, the luma offset and the chroma range on a 16-bit scale."""
+    """Return the luma range, luma offset and chroma range of Y'CbCr code values, scaled to 16 bits."""
     if is_full_range:
         span = float((2**bit_depth - 1) << (16 - bit_depth))
         return span, 0.0, span

@@ -62,7 +62,7 @@ def join_segments(
                 rename(partial, out)
                 return kept
         raise DataError(
-            f'{out}: the joined video failed verification: {problem}. Choose a different container with -o, such as '
+            f'Failed to verify the output video {out}: {problem}. Choose a different container with -o, such as '
             '.mkv, or exclude streams with --without.'
         )
     except BaseException:
@@ -94,8 +94,8 @@ def check_container(
         )
     if info.sample_aspect_ratio not in (0, 1) and suffix in _WITHOUT_ASPECT and encoding.codec in ('av1', 'ffv1'):
         raise InvalidValueError(
-            f'{out}: {info.path} has a pixel aspect ratio of {info.sample_aspect_ratio}, which cannot be stored in '
-            f'{suffix} with {encoding.codec}. Use .mp4 or .mov, or the x264 or x265 codec.'
+            f'Cannot write {out}: {suffix} files with {encoding.codec} do not support the pixel aspect ratio of '
+            f'{info.path} ({info.sample_aspect_ratio}). Use .mp4 or .mov, or the x264 or x265 codec.'
         )
     with TemporaryDirectory() as folder:
         sample = Path(folder) / f'sample{SEGMENT_SUFFIX}'
@@ -139,8 +139,8 @@ def _find_kept(contents: Contents, out: Path, without: Collection[Kind], *, is_s
         return KeptStreams(ways, tuple(f'{names[int(index)]} is dropped' for index in found))
     if reason := problem({}):
         raise InvalidValueError(
-            f'{out}: the restored video is not supported in {out.suffix} files: {reason}. Choose a different container '
-            'with -o, or a different --codec.'
+            f'Cannot write {out}: the video stream is not supported by the {out.suffix} container ({reason}). Choose a '
+            'different container with -o, or a different --codec.'
         )
     ways, changes = {}, []
     for index, name in names.items():

@@ -47,7 +47,7 @@ class Progress:
 
 
 def find_end(path: Path, container: InputContainer, stream: VideoStream, done: Progress) -> str | None:
-    """Return an error message if a fully decoded video is shorter than its header declares, or None otherwise."""
+    """Check a decoded video for truncation. Return an error message if it is shorter than its header declares."""
     announced = announced_frames(container, stream)
     if not announced or (done.is_whole and done.num_read >= announced):
         return None

@@ -126,7 +126,7 @@ def _check_quality(quality: Quality | None, chosen: VideoCodec, encoder: _Encode
             )
     elif encoder.quality is None:
         raise InvalidValueError(
-            f'{chosen} is always lossless, so quality {quality} is not supported. Omit the quality.'
+            f'{chosen} is a lossless codec and does not accept a numeric quality, got {quality}. Omit this option.'
         )
     elif not 0 <= quality <= encoder.worst:
         raise InvalidValueError(f'quality must be between 0 (best) and {encoder.worst} for {chosen}, got {quality}.')
@@ -190,8 +190,9 @@ class VideoWriter:
         except (av.FFmpegError, ValueError) as error:
             self.discard()
             raise InvalidValueError(
-                f'{encoding.codec} cannot encode frames of {size[1]}x{size[0]} pixels in {encoding.pixel_format}: '
-                f'{error_text(error)}. Reduce the size with --outscale, or write image files with --write frames.'
+                f'Failed to encode frames of {size[1]}x{size[0]} pixels with {encoding.codec} '
+                f'({encoding.pixel_format}): {error_text(error)}. Reduce the size with --outscale, or write image '
+                'files with --write frames.'
             ) from error
 
     def write(self, rgb: np.ndarray, pts: int, duration: int = 0, *, is_last: bool = False) -> None:
@@ -207,7 +208,7 @@ class VideoWriter:
         if rgb.shape != (*self.size, 3):
             raise InvalidValueError(f'{self.path}: the frame shape must be {(*self.size, 3)}, got {rgb.shape}.')
         if self._last is not None and pts <= self._last:
-            raise InvalidValueError(f'{self.path}: timestamps must increase, got {pts} ticks after {self._last} ticks.')
+            raise InvalidValueError(f'{self.path}: non-increasing timestamp: got {pts} ticks after {self._last} ticks.')
         is_long = is_last and self._last is not None and duration >= 2 * (pts - self._last)
         self._last = pts
         frame = self._convert(rgb)

@@ -141,20 +141,20 @@ def check_file(file: IO[bytes] | Path, written: Written) -> None:
             found[packet.stream.index] += packet.size > 0
         streams = Counter(_name(each) for each in container.streams if found[each.index] or each.type == 'attachment')
         if missing := written.streams - streams:
-            raise ValueError(f'streams are missing ({", ".join(missing)})')
+            raise ValueError(f'missing streams ({", ".join(missing)})')
         if len(shown) != written.frames:
-            raise ValueError(f'it has {len(shown)} frames instead of {written.frames}')
+            raise ValueError(f'expected {written.frames} frames, found {len(shown)}')
         assert video.time_base is not None
         if abs((max(shown) - min(shown)) * video.time_base - written.seconds) > _ROUNDING:
-            raise ValueError('its frame timestamps are wrong')
+            raise ValueError('the frame timestamps do not match the expected duration')
         for time in (min(shown), max(shown)):
             container.seek(time, stream=video)
             if not any(frame.pts == time for frame in container.decode(video)):
-                raise ValueError(f'its frame at {float(time * video.time_base):.3f} s cannot be decoded')
+                raise ValueError(f'failed to decode the frame at {float(time * video.time_base):.3f} s')
 
 
 def _name(stream: Stream) -> str:
-    """Return a label for a stream's type that stays the same after the file is written and read back."""
+    """Return a label for the stream type, used to match the streams that were written with the streams read back."""
     if stream.type == 'attachment' or is_picture(stream):
         return 'extra'
     return f'{stream.type} {getattr(stream, "name", None)}' if stream.type == 'data' else stream.type

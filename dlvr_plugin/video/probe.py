@@ -149,14 +149,14 @@ def open_video(path: str | Path) -> Iterator[tuple[InputContainer, VideoStream]]
         )
     except (av.FFmpegError, OSError, ValueError) as error:
         raise DataError(
-            f'{path} cannot be opened as a video: it is corrupt or has an unknown format ({error_text(error)}).'
+            f'{path} cannot be opened as a video: the file is corrupt or has an unknown format ({error_text(error)}).'
         ) from error
     with container:
         streams = [each for each in container.streams.video if not each.disposition & _COVER]
         stream = container.streams.best('video')
         stream = stream if stream in streams else next(iter(streams), None)
         if not isinstance(stream, VideoStream) or stream.codec_context is None:
-            raise DataError(f'{path} cannot be opened as a video: it has no video stream that can be decoded.')
+            raise DataError(f'{path} cannot be opened as a video: no decodable video stream was found.')
         stream.thread_type = 'AUTO'
         yield container, stream
 
@@ -165,9 +165,9 @@ _COVER = av.stream.Disposition.attached_pic
 
 
 def announced_frames(container: InputContainer, stream: VideoStream) -> int:
-    """Return the frame count from the file header, or 0 if it is missing or implausible.
+    """Return the frame count from the file header, or 0 if the count is missing or implausible.
 
-    This can happen if a recording was not finalized.
+    Recordings that were not finalized can have a missing or placeholder count.
     """
     number = stream.frames
     if number <= 0:
@@ -199,7 +199,7 @@ def _describe(
     has_alpha = _has_alpha(stream, frame)
     if depth > _DEEPEST or 'f' in frame.format.name.removesuffix('le').removeprefix('bayer')[-3:]:
         raise DataError(
-            f'{path} has the pixel format {frame.format.name}, which is not supported. Convert it with ffmpeg first.'
+            f'{path} uses the unsupported pixel format {frame.format.name}. Convert the video with ffmpeg first.'
         )
     location = find_chroma_location(frame)
     if location == 'center' and not _is_center_explicit(stream.codec_context.codec.canonical_name, frame.format.name):
@@ -252,7 +252,7 @@ def _first_frame(path: Path, packets: Iterator[Packet], times: FrameTimes) -> tu
 
 def no_frame(path: Path) -> DataError:
     """Create the exception to raise for a video file that has no decodable frames."""
-    return DataError(f'{path} has no frame that can be decoded: it is truncated, is corrupt, or uses an unknown codec.')
+    return DataError(f'{path} has no decodable frames. The file may be truncated or corrupt, or use an unknown codec.')
 
 
 def _matrix(path: Path, frame: VideoFrame, untagged: Untagged, assumed: set[str]) -> str:
@@ -265,7 +265,7 @@ def _matrix(path: Path, frame: VideoFrame, untagged: Untagged, assumed: set[str]
         return _UNTAGGED_MATRICES[kind]
     if matrix not in LUMA_WEIGHTS:
         raise DataError(
-            f'{path} uses the color matrix {matrix}, which is not supported. Convert it with ffmpeg to one of '
+            f'{path} uses the unsupported color matrix {matrix}. Use ffmpeg to convert the video to one of: '
             f'{", ".join(LUMA_WEIGHTS)}.'
         )
     return matrix
@@ -289,7 +289,7 @@ def _has_alpha(stream: VideoStream, frame: VideoFrame) -> bool:
 
 
 def _is_center_explicit(codec: str, pixel_format: str) -> bool:
-    """Return True if a detected 'center' chroma location is reliable for this codec, not just FFmpeg's fallback."""
+    """Return True if a 'center' chroma location can be trusted for this codec, rather than being FFmpeg's default."""
     return codec in ('mjpeg', 'mpeg1video') or (codec in ('h264', 'hevc', 'vvc') and '420' in pixel_format)
 
 

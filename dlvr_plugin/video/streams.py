@@ -176,7 +176,7 @@ def is_empty(stream: Stream) -> bool:
 
 
 def describe_stream(stream: Stream) -> str:
-    """Describe a stream's type, index and codec for a message. The codec is unknown if FFmpeg has no decoder for it."""
+    """Format a stream's type, index and codec for log messages. The codec is unknown if FFmpeg cannot decode it."""
     known = stream.codec_context.name if stream.codec_context is not None else getattr(stream, 'name', None)
     name = known or ', '.join(['unknown codec', *filter(None, [stream.metadata.get('handler_name')])])
     kind = 'cover' if is_picture(stream) else stream.type

@@ -68,7 +68,7 @@ class _Clock:
         self._last: Fraction | None = None  # the start time of the last audio or video packet
 
     def set(self, packet: Packet) -> None:
-        """Correct the timestamps of the next packet in place."""
+        """Adjust a packet's timestamps in place to remove discontinuities. Packets must be passed in order."""
         ticks, tick = packet.pts if packet.dts is None else packet.dts, packet.time_base
         if ticks is None:
             return
@@ -85,7 +85,7 @@ class _Clock:
         packet.pts = None if packet.pts is None else packet.pts - late
 
     def _find_part(self, packet: Packet, read: Fraction, place: _Place) -> int:
-        """Return the index of the recording that a packet belongs to, in a file of concatenated recordings."""
+        """Return the index of the recording that contains a packet, for files made by concatenating recordings."""
         parts = range(place.part, len(self._shifts))
         part = min(parts, key=lambda each: abs(read - self._shifts[each] - place.following))
         time = read - self._shifts[part]
@@ -100,10 +100,10 @@ class _Clock:
 
 
 class GivenTimes:
-    """Frame timestamps taken from the file. A missing or non-increasing timestamp is replaced with the next valid one.
+    """Provides the frame timestamps stored in the file, repairing any that are missing or non-increasing.
 
     Args:
-        is_exact: Whether the file stores a timestamp for every frame, so none has to be derived from earlier frames.
+        is_exact: Whether the file stores a timestamp for every frame, so that timestamps never depend on earlier ones.
         last: The timestamp of the previous frame, or None at the start.
     """
 
@@ -185,10 +185,10 @@ def read_packets(
     """Return an iterator over all packets of a video stream, and an object that computes their frame timestamps.
 
     Args:
-        container: The open file. No packets must have been read from it yet.
+        container: The open file, positioned before its first packet.
         stream: The video stream.
-        old_times: Compute timestamps as older versions did, in order to resume a job that such a version started. They
-            differ for concatenated recordings and for files that store only decoding timestamps.
+        old_times: Use legacy timestamps, to resume a job started by an older version. Legacy timestamps differ for
+            concatenated recordings and for files that store only decoding timestamps.
     """
     if old_times:
         packets, times = _find_times(container, stream, container.demux(stream))

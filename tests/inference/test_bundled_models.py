@@ -90,7 +90,7 @@ def test_bundled_model_preserves_solid_colors(name):
 
 @needs_vid4
 @needs_lpips
-def test_photographs_model_beats_bicubic_upsampling(lpips):
+def test_bundled_photographs_model_outperforms_bicubic_upsampling(lpips):
     gains, ratios = [], []
     for clip in ('calendar', 'city'):
         truths = [read(clip, index) for index in range(11, 16)]
@@ -104,7 +104,7 @@ def test_photographs_model_beats_bicubic_upsampling(lpips):
 
 @needs_vid4
 @needs_lpips
-def test_phone_model_beats_the_other_models_on_compressed_clips(lpips):
+def test_bundled_phone_model_has_lowest_lpips_on_compressed_clips(lpips):
     degradation = RealisticDegradation.from_options({'preset': 'phone'}, scale=4)
     distances = {'bicubic': [], 'photographs': [], 'phone_edsr': [], 'phone': []}
     for seed, clip in enumerate(('calendar', 'city')):
@@ -160,7 +160,7 @@ def test_recurrent_model_produces_less_halo_than_single_image_model():
     assert ours > single
 
 
-def test_recurrent_model_flickers_less_on_noise_than_single_image_model():
+def test_recurrent_model_flickers_less_than_single_image_model_on_noisy_input():
     noise = np.random.default_rng(0).normal(0, 3, (12, 32, 40, 1))
     images = [*(film('motorcycle', 1)[0] + noise).clip(0, 255).astype(np.uint8)]
     ours, single = (
@@ -170,7 +170,7 @@ def test_recurrent_model_flickers_less_on_noise_than_single_image_model():
 
 
 @pytest.mark.parametrize('name', ['phone', 'photographs'])
-def test_job_started_with_an_earlier_model_resumes_with_that_model(tmp_path, name):
+def test_interrupted_job_resumes_with_its_original_bundled_model(tmp_path, name):
     """The earlier model finishes one clip and starts another. Only the third clip uses the current model."""
     images = film('motorcycle', 4)
     done, started, _ = (write_frames(tmp_path / 'in' / clip, images[index:]) for index, clip in enumerate('abc'))

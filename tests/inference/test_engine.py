@@ -65,7 +65,7 @@ MOSTLY_FAST = [pytest.param(name, marks=[pytest.mark.slow] * (name in ('BasicVSR
         *(('EDVR', how) for how in ('reflection', 'reflection_circle', 'circle')),
     ],
 )
-def test_engine_output_matches_dlvr_test_output(tmp_path, name, padding):
+def test_inference_engine_matches_test_command_output(tmp_path, name, padding):
     generator, images = tiny_generator(name), moving_images(8, (33, 47))
     expected = as_test_command(generator, images, tmp_path, padding)
     found = restored(Engine(generator, EngineOptions(padding=padding)), images)
@@ -123,7 +123,7 @@ def test_bfloat16_output_is_float32_and_close_to_full_precision():
         assert 0 < (exact - near).abs().max() < 0.1
 
 
-def test_8_and_16_bit_images_convert_to_tensors_and_back():
+def test_image_tensor_round_trip_for_8_and_16_bit():
     image = np.random.default_rng(0).integers(0, 65536, (4, 6, 3)).astype(np.uint16)
     assert np.array_equal(to_image(to_tensor(image), 16), image)
     assert np.array_equal(to_image(to_tensor(image), 8), np.round(image / 257).astype(np.uint8))

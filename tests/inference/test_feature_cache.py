@@ -45,7 +45,7 @@ def test_cache_handles_interleaved_clips_of_different_sizes():
         torch.testing.assert_close(cache(window), host_forward(net, window), rtol=0, atol=1e-5)
 
 
-def test_batches_and_training_bypass_the_cache():
+def test_cache_is_bypassed_for_batched_input_and_in_training_mode():
     net, spec = build()
     cache = WindowCache(net, spec.parts, net.forward)
     batch = torch.rand(2, 5, 3, 16, 16)

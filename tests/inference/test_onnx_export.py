@@ -148,11 +148,11 @@ class Own(nn.Module):
 def test_export_rejects_network_unsupported_by_onnx(tmp_path, monkeypatch, host_log, capfd):
     monkeypatch.setitem(ARCH_REGISTRY._obj_map, 'Own', Own)
     assert export(tmp_path, {'type': 'Own'})[1] == 1  # the width becomes a constant
-    assert all(part in host_log[-1] for part in ('Own', '48x40', 'differs', '--size'))
+    assert all(part in host_log[-1] for part in ('Own', '48x40', 'differ by', '--size'))
     assert export(tmp_path, {'type': 'Own', 'kind': 'none'})[1] == 1
     assert all(part in host_log[-1] for part in ('25x33', ' nan'))
     assert export(tmp_path, {'type': 'Own', 'kind': 'bessel'})[1] == 1
-    assert 'Own cannot be exported' in host_log[-1]
+    assert 'export Own to ONNX' in host_log[-1]
     assert 'i0' in host_log[-1]
     assert len(capfd.readouterr().out) < 2000  # the graph is not printed
     assert [path.name for path in tmp_path.iterdir()] == ['net.pth']

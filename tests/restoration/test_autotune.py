@@ -15,13 +15,13 @@ from tests.restoration.videos import moving_images, tiny_generator
 
 
 @pytest.mark.parametrize('size', [(170, 180), (20, 30), (40, 300), (100, 20)])  # includes frames smaller than the probe
-def test_small_receptive_field_gets_the_minimum_overlap(size):
+def test_minimum_tile_overlap_is_chosen_for_small_receptive_field(size):
     overlap, difference = measure_overlap(Engine(tiny_generator('SRVGGNetCompact')), moving_images(1, size))
     assert overlap == 16
     assert difference < 0.01
 
 
-def test_chunking_error_reflects_missing_temporal_context():
+def test_chunked_inference_deviates_when_temporal_context_is_missing():
     def running_sum(clip):  # each frame affects all later frames
         return clip.cumsum(dim=1)
 
@@ -37,7 +37,7 @@ def source(tmp_path):
 
 
 @pytest.mark.slow
-def test_chunk_error_is_measured_only_if_there_are_several_chunks(source, host_log):
+def test_chunking_error_is_only_measured_for_multi_chunk_scenes(source, host_log):
     scan = scan_video(source)
     assert scan == Scan((40, 48), [0, 9], list(range(9)), 1)
     engine = Engine(tiny_generator('BasicVSR'), EngineOptions(chunk_frames=3, chunk_overlap=1))

@@ -62,7 +62,7 @@ def test_alpha_channel_is_dropped_with_a_warning_only_if_transparent(tmp_path, h
     assert all(f'{tmp_path}/clip' in line and 'alpha channel' in line for line in host_log)
 
 
-def test_images_matched_by_a_pattern_are_separate_sources(tmp_path):
+def test_glob_pattern_yields_one_source_per_image(tmp_path):
     names = ['a.png', 'b.png', 'c.webp']
     for name in names:
         cv2.imwrite(str(tmp_path / name), np.zeros((4, 4, 3), np.uint8))

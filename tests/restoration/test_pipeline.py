@@ -47,7 +47,7 @@ class Stop(BaseException):
 @pytest.mark.parametrize(
     ('name', 'seconds'), [('SRVGGNetCompact', 0.0), ('FRNet', 0.0), ('BasicVSR', 0.0), ('SRVGGNetCompact', 1e6)]
 )
-def test_frames_are_saved_individually_only_for_slow_segments(tmp_path, monkeypatch, name, seconds):
+def test_frames_are_checkpointed_only_when_inference_is_slow(tmp_path, monkeypatch, name, seconds):
     monkeypatch.setattr(segment_loop, '_LONG_SECONDS', seconds)
     monkeypatch.setattr(segment_loop, '_STATE_SECONDS', 0.0)
     images, scenes = moving_images(12), [0, 2, 12]

@@ -40,7 +40,7 @@ def test_prefetching_is_bounded_and_cleans_up_its_thread(error):
     assert threading.active_count() == before
 
 
-def test_queued_calls_are_skipped_after_an_error():
+def test_background_queue_skips_remaining_calls_after_an_error():
     done = []
 
     def work(item):

@@ -148,7 +148,7 @@ def test_audio_subtitles_chapters_and_metadata_are_copied(tmp_path, suffix):
         assert after.streams.audio[1].language == 'fra'
 
 
-def test_default_quality_has_high_psnr(tmp_path):
+def test_default_encoding_quality_achieves_high_psnr(tmp_path):
     source = make_video(tmp_path / 'a.mp4', pictures(8), pixel_format='yuv444p')
     for codec in ('x264', 'x265'):
         before = restore(source, tmp_path / 'out.mp4', codec=codec)
@@ -187,7 +187,7 @@ def test_invalid_encoding_settings_frames_and_segments_are_rejected(tmp_path):
     assert not list(tmp_path.glob('.*.partial'))
 
 
-def test_oversized_frame_error_suggests_flags(tmp_path):
+def test_oversized_frame_error_suggests_outscale_or_frame_output(tmp_path):
     info = probe_video(make_video(tmp_path / 'in.mkv', pictures(1)))
     size = (32, 20_000)
     with pytest.raises(InvalidValueError, match=r'20000x32 pixels.*--outscale.*--write frames'):

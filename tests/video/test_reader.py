@@ -103,7 +103,7 @@ def test_low_disk_space_only_warns_when_preparing_a_subset_of_scenes(videos, tmp
 
 
 @pytest.mark.parametrize('scene_threshold', [27.0, 0])
-def test_seconds_per_minute_selects_the_start_of_each_minute(tmp_path, monkeypatch, host_log, scene_threshold):
+def test_seconds_per_minute_option_keeps_first_seconds_of_each_minute(tmp_path, monkeypatch, host_log, scene_threshold):
     monkeypatch.setattr(video_source, 'read_frame_rate', lambda path: 0.5)
     write_video(tmp_path / 'long.avi', (np.full((64, 96, 3), 60 + 2 * number, np.uint8) for number in range(95)))
     choice = {'scene_threshold': scene_threshold, 'min_frames': 5, 'seconds_per_minute': 16}

@@ -160,7 +160,7 @@ def test_duration_of_last_frame_is_preserved(tmp_path, codec, suffix):
         assert last.duration * last.time_base == 3
 
 
-def test_av1_quality_0_is_the_highest_quality(film, tmp_path):
+def test_av1_encoder_treats_quality_zero_as_highest_quality(film, tmp_path):
     sizes = []
     for quality in (0, 1, 35):
         restore(film, tmp_path / 'out.mkv', codec='av1', quality=quality)
@@ -213,7 +213,7 @@ def read_extra(path):
         ('cover', '.mov', None, 'cover stream 1 (png)'),
     ],
 )
-def test_attachments_and_covers_are_copied_or_reported_as_dropped(tmp_path, extra, suffix, kind, dropped):
+def test_attachments_and_cover_art_are_copied_or_reported_as_dropped(tmp_path, extra, suffix, kind, dropped):
     (source, content), out = film_with(extra, tmp_path), tmp_path / f'out{suffix}'
     restore(source, out, changes=(f'{dropped} is dropped',) if dropped else ())
     assert len(list(read_frames(out))) == 15
