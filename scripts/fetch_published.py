@@ -69,7 +69,8 @@ def download(urls: list[str], folder: Path) -> Path:
             torch.hub.download_url_to_file(url, str(folder / Path(url).name))
         except (OSError, HTTPException) as error:
             raise DataError(
-                f'The download failed ({error}). Download {" and ".join(urls)} manually and pass the path with --file.'
+                f'Failed to download the weights ({error}). Download {" and ".join(urls)} manually and pass the path '
+                'with --file.'
             ) from error
     return folder / Path(urls[0]).name
 

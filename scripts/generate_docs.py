@@ -44,7 +44,7 @@ def commands_of(parser: argparse.ArgumentParser) -> Iterator[tuple[str, argparse
 
 
 def argument_name(action: argparse.Action) -> str:
-    """Return an argument as it is written on the command line."""
+    """Return the name of an argparse argument in command-line syntax."""
     choices = '{' + ','.join(map(str, action.choices)) + '}' if action.choices else None
     value = action.metavar or choices or action.dest.upper()
     value = ' '.join(value) if isinstance(value, tuple) else value
@@ -54,7 +54,7 @@ def argument_name(action: argparse.Action) -> str:
 
 
 def format_command(summary: str, parser: argparse.ArgumentParser) -> Iterator[str]:
-    """Yield the paragraphs that describe a command."""
+    """Yield the Markdown paragraphs that document a CLI command."""
     yield f'## {parser.prog}'
     yield escape(' '.join((parser.description or f'{summary[0].upper()}{summary[1:]}.').split()))
     formatter = parser._get_formatter()
@@ -112,7 +112,7 @@ def format_signature(name: str, definition: Any) -> str:
 
 
 def format_definition(name: str, definition: Any) -> Iterator[str]:
-    """Yield the paragraphs that describe a class or a function."""
+    """Yield the Markdown paragraphs that document a class or a function."""
     yield f'### {name}'
     yield format_signature(name, definition)
     yield from format_docstring(definition)

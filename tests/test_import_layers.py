@@ -57,7 +57,7 @@ def test_packages_import_only_from_lower_layers():
     assert wrong_imports(PACKAGE) == []
 
 
-def test_method_does_not_import_basicsr():
+def test_method_package_does_not_import_basicsr():
     """``dlvr_plugin/__init__.py`` registers the plugin, so this test imports ``method`` without running it."""
     code = f"""
 import importlib, pkgutil, sys, types, torch

@@ -150,13 +150,13 @@ def small_samples(opt, name):
 
 @pytest.mark.slow
 @pytest.mark.parametrize('name', TRAIN_FILES + DEMO_TRAIN_FILES)
-def test_training_option_file_completes_a_trial_step(prepare, name):
+def test_training_option_file_passes_dry_run(prepare, name):
     assert refusal(small_samples(prepare(name), name)) == ''
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize('name', TEST_FILES + DEMO_TEST_FILES)
-def test_test_option_file_completes_a_trial_evaluation(prepare, tmp_path, name):
+def test_evaluation_option_file_passes_dry_run(prepare, tmp_path, name):
     opt = prepare(name)
     if 'BasicVSR' in name:  # its flow network needs frames larger than 32 pixels
         root = tmp_path / 'larger'

@@ -1,4 +1,4 @@
-"""Installs and removes the import hook that loads the plugin automatically whenever BasicSR is imported."""
+"""Installation and removal of the import hook that loads the plugin whenever BasicSR is imported."""
 
 from importlib.resources import files
 from pathlib import Path

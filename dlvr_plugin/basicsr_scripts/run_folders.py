@@ -1,4 +1,4 @@
-"""Handles the input and output folders of a run that was started by BasicSR's scripts."""
+"""Input and output path handling for runs started with BasicSR's ``train.py`` or ``test.py``."""
 
 import os
 import sys
@@ -14,7 +14,7 @@ from dlvr_plugin.options.yaml_reader import force, read_file
 
 
 class PinnedOptions(OrderedDict[str, Any]):
-    """An option dict with a read-only ``root_path``, which BasicSR's training script would otherwise overwrite."""
+    """An option dict that prevents BasicSR's training script from overwriting ``root_path``."""
 
     def __setitem__(self, key: str, value: Any) -> None:
         if key != 'root_path' or key not in self:

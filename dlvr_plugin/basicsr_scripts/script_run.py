@@ -106,7 +106,7 @@ class _ScriptRun:
         self._training: SeededTraining | None = None
 
     def adapt(self, script: dict[str, Any]) -> None:
-        """Replace the script's global loader, model and wandb setup functions with this object's wrappers."""
+        """Wrap the functions that the BasicSR script calls to create its data loaders, model and wandb logger."""
         for name in filter(script.__contains__, _ADAPTED):
             script[name] = _Adapter(getattr(self, name), script[name])
 
@@ -142,7 +142,10 @@ class _ScriptRun:
 
 
 class _Adapter(partial[Any]):
-    """A ``partial`` that binds a ``_ScriptRun`` wrapper method to the original function that it replaces."""
+    """A ``functools.partial`` subclass for wrapping a BasicSR function.
+
+    It binds the original function to a ``_ScriptRun`` method, so that the original can be restored later.
+    """
 
 
 def restore_functions(script: dict[str, Any]) -> None:

@@ -1,4 +1,4 @@
-"""Makes BasicSR's training loop use the same sample order and seeds as ``dlvr train``, so their results match."""
+"""Deterministic sampling and seeding for BasicSR's training loop, so that it reproduces ``dlvr train``."""
 
 import math
 from collections.abc import Iterator, Mapping

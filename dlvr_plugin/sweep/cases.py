@@ -33,7 +33,7 @@ class PlannedRun:
 
 @dataclass
 class Plan:
-    """A sweep file and the cases and runs that it expands to."""
+    """A parsed sweep file, together with the configurations and training runs generated from it."""
 
     file: SweepFile
     sweep: Sweep
@@ -52,7 +52,7 @@ class _CaseSource:
 
 
 def make_plan(file: SweepFile, root: Path, *, lpips_random_weights: bool = False) -> Plan:
-    """Expand a sweep file into cases and runs whose outputs are stored under ``root``.
+    """Expand a sweep file into configurations (cases) and runs, with their output folders under ``root``.
 
     Raises:
         OptionsError: If a base file cannot be read, two cases have the same name, or an override cannot be applied.
@@ -117,8 +117,8 @@ class _Planner:
         if not name.strip() or not name.isprintable() or len(name) > _LONGEST_NAME or name == GROUND_TRUTH:
             raise self._error(
                 key,
-                f'the name must be a single line of between 1 and {_LONGEST_NAME} characters and must not be '
-                f'{GROUND_TRUTH}, got {name!r}.',
+                f'invalid case name {name!r}. Names must be non-empty, printable and at most {_LONGEST_NAME} '
+                f'characters long. The name {GROUND_TRUTH} is reserved for the ground truth.',
             )
         self._reject_debug_name(name, key)
         slug = re.sub(r'[^\w.]+', '-', name)[:_LONGEST_SLUG].strip('-.')
@@ -226,7 +226,7 @@ class _Planner:
         if source.result_of not in self._before:
             known = ', '.join(self._before) or 'none'
             hint = nearest(source.result_of, self._before) or f' Runs defined there: {known}.'
-            raise self._error((*key, 'result_of'), f"{source.result_of} is not a run in the 'before' section.{hint}")
+            raise self._error((*key, 'result_of'), f"{source.result_of} is not defined in the 'before' section.{hint}")
         before = self._before[source.result_of].runs
         is_shared = len({run.name for run in before.values()}) == 1
         results = {
@@ -252,7 +252,7 @@ class _Planner:
         return run
 
     def _sources(self) -> Iterator[_CaseSource]:
-        """Yield a configuration for each combination of a named case and a point in the search grid (``axes``)."""
+        """Yield one configuration for each combination of a ``cases`` entry and the grid search values in ``axes``."""
         cases, axes = self._value['cases'], self._value['axes']
         general: tuple[Changes, ...] = (((), ('options',)),)
         points = list(itertools.product(*(list(self._points(axis, values)) for axis, values in axes.items())))

@@ -82,7 +82,7 @@ def _check_options(plan: Plan, options: ChangedOptions, *, is_train: bool, is_tr
 
 
 def _awaited_files(opt: Any, options: ChangedOptions) -> Iterator[tuple[KeyPath, Path]]:
-    """Yield the option key and path of each input file that has yet to be created by a prerequisite run."""
+    """Yield the option key and path of each input file that an earlier run, such as pretraining, will create."""
     for key, _ in options.awaited:
         value = opt
         for part in key:
@@ -92,7 +92,10 @@ def _awaited_files(opt: Any, options: ChangedOptions) -> Iterator[tuple[KeyPath,
 
 
 def _why_not_saved(path: Path, maker: PlannedRun) -> str:
-    """Explain why the run ``maker`` will not save the checkpoint at ``path``. Return an empty string if it will."""
+    """Return an error message if the prerequisite run ``maker`` will not save a checkpoint at ``path``.
+
+    Return an empty string if the run is configured to save the checkpoint.
+    """
     opt = maker.run.options
     match = _NETWORK.fullmatch('/'.join(path.parts[-2:]))
     networks = [name.removeprefix('network_') for name in opt if str(name).startswith('network_')]
@@ -162,7 +165,7 @@ def check_metrics(plan: Plan) -> None:
             key: KeyPath = ('measure', 'lpips_weights') if names_file else ('measure', 'metrics', index)
             advice = ' Set measure.lpips_weights to a weights file, or remove the metric.' if is_lpips else ''
             raise DataError(
-                f'{document.place(key)}: {dotted(key)}: {name} cannot be computed: {error}{advice}'
+                f'{document.place(key)}: {dotted(key)}: {name} is not available: {error}{advice}'
             ) from error
 
 

@@ -53,9 +53,9 @@ def _variables(values: Mapping[str, str]) -> Iterator[None]:
 
 
 class ClusterRun:
-    """A cluster job that executes one run of ``sweeps/NAME`` and resumes it when the job is requeued.
+    """A cluster job that trains and evaluates a single sweep run, and resumes after being requeued.
 
-    The variables in ``environment`` are added to the job's environment for each subprocess.
+    ``environment`` contains additional environment variables for the training and evaluation subprocesses.
     """
 
     def __init__(self, folder: str, name: str, environment: Mapping[str, str] | None = None) -> None:
@@ -138,7 +138,7 @@ class ClusterJobs:
                 with _variables(environment_for_commands(sweep.root)):
                     job = executor.submit(ClusterRun(str(sweep.folder), run.name, environment))
             except (errors.FailedSubmissionError, errors.FailedJobError) as error:  # sbatch errors raise the latter
-                raise InvalidValueError(f'--cluster {self._cluster}: could not submit the job: {error}') from error
+                raise InvalidValueError(f'--cluster {self._cluster}: failed to submit the job: {error}') from error
             return _Job(job)
 
         return start
@@ -176,6 +176,6 @@ def _parse(parameters: Sequence[str]) -> dict[str, Any]:
         if not equals or not key.isidentifier():
             raise InvalidValueError(f'--slurm: expected KEY=VALUE, such as partition=gpu, got {each!r}.')
         if key in _RESERVED:
-            raise InvalidValueError(f'--slurm: {key} is set automatically for each run. Remove it.')
+            raise InvalidValueError(f'--slurm: {key} is managed by the sweep and cannot be overridden.')
         found[key if key in _GENERAL else f'slurm_{key}'] = read_text(text, f'--slurm {each}', with_lines=False).value
     return found

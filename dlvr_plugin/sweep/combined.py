@@ -1,4 +1,4 @@
-"""Merging of the per-case evaluations of a sweep into a single evaluation."""
+"""Utilities for merging the evaluation results of all sweep configurations into a single evaluation."""
 
 from basicsr.utils import get_root_logger
 
@@ -20,7 +20,7 @@ def combine(results: SweepResults, seed: int) -> Evaluation:
     sweep = results.sweep
     if seed not in sweep.seeds:
         raise InvalidValueError(
-            f'Sweep {sweep.name} has no seed {seed}. Available seeds: {", ".join(map(str, sweep.seeds))}.'
+            f'Unknown seed {seed} for sweep {sweep.name}. Available seeds: {", ".join(map(str, sweep.seeds))}.'
         )
     if GROUND_TRUTH in results.cases:
         raise DataError(f'The case name {GROUND_TRUTH} is reserved for the ground truth in reports. Rename the case.')

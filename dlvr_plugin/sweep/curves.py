@@ -64,7 +64,7 @@ def stack(runs: Mapping[str, Mapping[str, Series]]) -> dict[str, Series]:
             stacked[tag] = Series(steps, np.stack(rows))
     for run in sorted(is_short):
         get_root_logger().warning(
-            f'{run} has logged fewer iterations than the runs with other seeds. Their curves are truncated to match.'
+            f'{run} has logged fewer iterations than the other seeds. All curves are truncated to this length.'
         )
     return stacked
 
@@ -82,7 +82,7 @@ def add_up(series: Mapping[str, Series]) -> dict[str, Series]:
 
 
 def read_checkpoints(sweep: Sweep, cases: Sequence[Case]) -> dict[str, list[Evaluation]]:
-    """Read the checkpoint evaluations of the given cases.
+    """Load the evaluation results for each checkpoint of the given sweep configurations (cases).
 
     Returns:
         One evaluation per run, keyed by ``CASE@ITERATION``. Only iterations shared by all evaluated runs of a case are

@@ -1,4 +1,4 @@
-"""Evaluation of a sweep run: test set inference with its checkpoints, followed by metrics as in ``dlvr evaluate``."""
+"""Evaluation of a sweep run: runs inference on the test set, then computes the ``dlvr evaluate`` metrics."""
 
 import copy
 import re
@@ -47,7 +47,7 @@ def measure_run(sweep: Sweep, name: str, restore: Callable[[Path], object]) -> N
     """
     found = [(case, run) for case, run in sweep.runs() if run.name == name and run.test is not None]
     if not found:
-        raise InvalidValueError(f'{sweep.folder} has no run named {name!r} to evaluate.')
+        raise InvalidValueError(f'Run {name!r} is not defined in {sweep.folder} or has no evaluation step.')
     case, run = found[0]
     folder = sweep.metrics_file(run).parent
     with FolderLock(lock_inside(folder), folder):

@@ -13,7 +13,7 @@ _RUN_BEFORE = re.compile(r'\{([^{}:]+)\}')  # does not match frame name template
 
 
 class ChangedOptions:
-    """A copy of a base option file to which the overrides of a sweep are applied.
+    """A copy of the base options with sweep overrides applied.
 
     Args:
         base: Parsed base options. They are not modified.
@@ -33,7 +33,7 @@ class ChangedOptions:
 
     @property
     def needs(self) -> list[str]:
-        """Names of the prerequisite runs that the options refer to."""
+        """Names of the earlier runs, such as pretraining, whose outputs these options depend on."""
         return list(dict.fromkeys(name for _, name in self.awaited))
 
     def find(self, key: KeyPath) -> Any:

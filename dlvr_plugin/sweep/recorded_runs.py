@@ -1,4 +1,4 @@
-"""Validation that editing a sweep file has not changed the options of runs that have already started."""
+"""Detection of sweep file edits that change the options of runs that have already started."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -34,13 +34,13 @@ def join_recorded(sweep: Sweep) -> Sweep:
             continue
         if run.name not in recorded:
             raise InvalidValueError(
-                f'{sweep.experiment_folder(run)} already exists and does not belong to this sweep, so case '
-                f'{case.name!r} cannot use it. Move or rename the folder, or use a different sweep name.'
+                f'{sweep.experiment_folder(run)} already exists and was not created by this sweep (case '
+                f'{case.name!r}). Move or rename the folder, or use a different sweep name.'
             )
         changes = changes_of(recorded[run.name].options, run.options)
         lines += [f'case {case.name!r}, {run.seed_label}: {each}' for each in changes]
     if lines:
-        report = format_report(f'{sweep.folder / FILE_NAME}: these runs were started with different options', lines)
+        report = format_report(f'{sweep.folder / FILE_NAME}: options have changed since these runs started', lines)
         raise InvalidValueError(f'{report}\nRevert the changes to resume, or rename the sweep or the affected cases.')
     named = {run.name for _, run in sweep.runs()}
     return replace(sweep, retired=tuple(run for name, run in recorded.items() if name not in named))

@@ -22,19 +22,19 @@ _RERUN_HINT = (
 
 @dataclass(frozen=True)
 class CaseResults:
-    """The evaluation results available for one case of a sweep."""
+    """The evaluation results of a single sweep configuration, across its seeds."""
 
     case: Case
     evaluations: Mapping[str, Evaluation]  # evaluated runs by name; several seeds may share one run
 
     @property
     def num_wanted(self) -> int:
-        """Number of distinct runs planned for the case."""
+        """Total number of runs for this sweep configuration, including unfinished runs."""
         return len({run.name for run in self.case.runs.values()})
 
     @property
     def is_whole(self) -> bool:
-        """Whether all runs of the case have been evaluated."""
+        """Whether all runs of this sweep configuration have been evaluated."""
         return len(self.evaluations) == self.num_wanted
 
     def of_seed(self, seed: int) -> Evaluation | None:
@@ -85,7 +85,7 @@ def read_measured(file: Path) -> Evaluation:
 
 
 def check_alike(sweep: Sweep, evaluations: Mapping[str, Evaluation], *, versions: bool = False) -> None:
-    """Check that evaluations are comparable: each has one method, and all share the same clips and settings.
+    """Check that each evaluation contains a single method and that all use the same clips and settings.
 
     Raises:
         DataError: If they are not comparable, or if ``versions`` is True and the package versions differ. The message
@@ -96,8 +96,7 @@ def check_alike(sweep: Sweep, evaluations: Mapping[str, Evaluation], *, versions
         folder = sweep.folder / 'measured' / run
         if len(evaluation['methods']) != 1:
             raise DataError(
-                f'{folder} contains results for {len(evaluation["methods"])} methods, but exactly one is expected. '
-                f'{_RERUN_HINT}'
+                f'{folder}: expected results for exactly one method, found {len(evaluation["methods"])}. {_RERUN_HINT}'
             )
         for what, found, expected in (
             ('protocols', _settings(evaluation), _settings(first)),
@@ -149,7 +148,7 @@ def _difference(expected: Mapping[str, Any], found: Mapping[str, Any]) -> str:
 
 
 def result_of(evaluation: Evaluation) -> MethodEntry:
-    """Return the results from a run's evaluation, which contains exactly one method."""
+    """Return the metrics of the only method in a sweep run's evaluation."""
     return next(iter(evaluation['methods'].values()))
 
 

@@ -48,7 +48,7 @@ def _copy(source: Path, target: Path) -> None:
 
 
 def _recipes(sweep: Sweep) -> list[tuple[Run, str]]:
-    """Return each training run of a sweep with a hash of its options and its prerequisite runs."""
+    """Return each training run of a sweep with a hash that covers its options and its dependencies' options."""
     digests: dict[str, str] = {}
     runs = [run for _, run in sweep.runs() if run.trains]
     for run in runs:

@@ -1,4 +1,4 @@
-"""Extraction of the training progress and the last error from the log of a run."""
+"""Utilities for parsing the training progress and the last error message from a run's log file."""
 
 import os
 import re

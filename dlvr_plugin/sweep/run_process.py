@@ -1,4 +1,4 @@
-"""Execution of a run's training and evaluation commands as sequential subprocesses that share a log file."""
+"""Runs the training and evaluation commands of a sweep run as sequential subprocesses with a shared log file."""
 
 import os
 import subprocess

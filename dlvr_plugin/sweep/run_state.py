@@ -63,7 +63,7 @@ def checkpoints_to_measure(sweep: Sweep, run: Run) -> list[int | None]:
 
 
 def has_stage(sweep: Sweep, case: Case, run: Run, iteration: int | None, stage: Stage) -> bool:
-    """Return True if the evaluation of a checkpoint has reached ``stage`` and its output is up to date.
+    """Return True if a checkpoint has up-to-date output for the given evaluation stage.
 
     The stages are 'restoring' (inference has started), 'restored' (inference has finished) and 'measured' (metrics have
     been computed). The output is up to date if it exists and was produced with the current settings. ``iteration`` is

@@ -29,7 +29,7 @@ class Estimate(NamedTuple):
 
 
 def estimate_mean(scores: Scores) -> Estimate:
-    """Return the mean score of a case with its 95% bootstrap confidence interval.
+    """Return the mean score of a sweep configuration with its 95% bootstrap confidence interval.
 
     The mean is the average of the per-seed evaluation results. For the interval, the S seeds and the C clips are
     resampled 2000 times, independently and with replacement. Each resample combines every sampled seed with every
@@ -51,7 +51,7 @@ def estimate_mean(scores: Scores) -> Estimate:
 
 
 def estimate_difference(scores: Scores, reference: Scores) -> Estimate:
-    """Return the mean of a case minus the mean of a reference, with a paired bootstrap confidence interval.
+    """Return the difference in mean score from a reference, with a paired bootstrap confidence interval.
 
     Both inputs must cover the same seeds and clips in the same order. Resampling works as in ``estimate_mean`` and uses
     the same seeds and clips for both, so shared effects, such as a clip that is hard for every case, cancel out.
@@ -71,7 +71,7 @@ def estimate_difference(scores: Scores, reference: Scores) -> Estimate:
 
 
 def estimate_at_equal(members: Sequence[tuple[Scores, Scores]], reference: tuple[Scores, Scores]) -> Estimate:
-    """Estimate the difference from a reference in one metric while holding a second metric equal.
+    """Estimate the difference from a reference in one metric, at the same value of a second metric.
 
     For example, compare LPIPS at equal PSNR. The configurations in ``members`` are sorted by the matched metric (PSNR)
     and linearly interpolated at the reference's value. Bootstrap resampling works as in ``estimate_mean`` and uses the
@@ -113,7 +113,7 @@ def _has_interval(scores: Scores) -> bool:
 
 
 def _all_of(scores: Scores) -> tuple[np.ndarray, np.ndarray]:
-    """Return sampling counts for the original data, in which each seed and each clip appears exactly once."""
+    """Return bootstrap counts of all ones, which represent the original seeds and clips without resampling."""
     num_seeds, num_clips = scores.values.shape
     return np.ones((1, num_seeds)), np.ones((1, num_clips))
 

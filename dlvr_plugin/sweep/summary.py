@@ -12,7 +12,7 @@ from dlvr_plugin.sweep.statistics import Estimate, estimate_at_equal, estimate_d
 
 @dataclass(frozen=True)
 class CaseSummary:
-    """Summary statistics of one case, keyed by metric."""
+    """Summary statistics of a single sweep configuration, keyed by metric."""
 
     num_runs: int  # number of distinct runs that have been evaluated
     num_wanted: int  # number of distinct runs planned
@@ -21,7 +21,7 @@ class CaseSummary:
 
     @property
     def is_whole(self) -> bool:
-        """Whether all runs of the case have been evaluated."""
+        """Whether all runs of this sweep configuration have been evaluated."""
         return self.num_runs == self.num_wanted
 
 

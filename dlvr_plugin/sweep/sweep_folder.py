@@ -69,7 +69,7 @@ class Measure:
 
 @dataclass(frozen=True, kw_only=True)
 class Sweep:
-    """The cases of a sweep, their evaluation settings, and the paths of their outputs."""
+    """A sweep: its configurations (cases), evaluation settings and output paths."""
 
     root: Path  # folder that contains ``experiments``, ``results`` and ``sweeps``
     name: str
@@ -136,18 +136,18 @@ def read_sweep(folder: str | Path) -> Sweep:
     """
     path = Path(folder).resolve() / FILE_NAME
     if not path.exists():
-        raise DataError(f'{folder} is not a sweep folder because {path} does not exist. Pass sweeps/NAME.')
+        raise DataError(f'{folder} is not a sweep folder: {path} does not exist. Expected a path like sweeps/NAME.')
     content = read_json(path)
     if not isinstance(content, dict) or content.get('format') != FORMAT:
-        raise DataError(f'{path} is not a sweep record or has an unsupported format (expected version {FORMAT}).')
+        raise DataError(f'{path} has an unsupported format: expected sweep metadata version {FORMAT}.')
     try:
         sweep = _from_json(content, path.parents[2])
     except (KeyError, TypeError, ValueError, AttributeError) as error:
-        raise DataError(f'{path} is corrupt or was edited by hand: {error!r}.') from error
+        raise DataError(f'{path} is corrupt: {error!r}.') from error
     all_runs = [*(run for _, run in sweep.runs()), *sweep.retired]
     for name in (sweep.name, *(name for run in all_runs for name in (run.name, run.experiment))):
         if reason := why_not_a_folder(name):
-            raise DataError(f'{path} is corrupt or was edited by hand: {name!r} is not a valid folder name ({reason}).')
+            raise DataError(f'{path} is corrupt: {name!r} is not a valid folder name ({reason}).')
     if sweep.folder != path.parent:
         raise DataError(f'{path} belongs to a sweep named {sweep.name}. Rename {path.parent} to {sweep.folder}.')
     return sweep

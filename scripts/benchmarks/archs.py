@@ -36,7 +36,7 @@ ARCHS = ('FRNet', 'STFAN', 'STRCNN', 'DBN', 'EnhanceNet')
 
 
 def unfolded(features: Tensor, kernels: Tensor, size: int) -> Tensor:
-    """Apply a separate filter at each pixel and channel, using one shifted copy of the features per kernel tap."""
+    """Compute a filter-adaptive convolution naively, using one shifted copy of the features per kernel element."""
     batch, channels, height, width = features.shape
     padded = F.pad(features, (size // 2,) * 4, mode='replicate')
     copies = F.unfold(padded, size).view(batch, channels, size * size, height, width)
@@ -107,7 +107,7 @@ def memory_of_step(name: str, kind: str, way: str, args: argparse.Namespace) -> 
 
 
 def measure_seconds(name: str, kind: str, args: argparse.Namespace) -> dict[str, list[float]]:
-    """Time the baseline and optimized implementations in turn, and return the seconds per frame for each round."""
+    """Time the baseline and optimized implementations alternately. Return the seconds per frame for each round."""
     steps = {way: make_step(name, kind, way, args) for way in WAYS}
     seconds: dict[str, list[float]] = {way: [] for way in WAYS}
     for index in range(args.rounds + 1):

@@ -28,12 +28,12 @@ def output_file(text: str) -> Path:
     """
     path = Path(text)
     if path.is_dir() or not path.parent.is_dir():
-        raise argparse.ArgumentTypeError(f'must be a file path in an existing folder, got {text}.')
+        raise argparse.ArgumentTypeError(f'expected a file path whose parent folder exists, got {text}.')
     if os.path.lexists(path):
         from dlvr_plugin.core.outputs import is_own_output
 
         if not is_own_output(path):
-            raise argparse.ArgumentTypeError(f'{text} already exists and is not the output of a benchmark.')
+            raise argparse.ArgumentTypeError(f'{text} already exists and is not a benchmark result file.')
     return path
 
 

@@ -25,7 +25,7 @@ def main() -> None:
     add_measurement(parser, rounds=15)
     args = parser.parse_args()
     if args.device != 'cpu':
-        parser.error('--device must be cpu for this benchmark.')
+        parser.error('This benchmark only supports --device cpu.')
     keep_freed_memory()
     torch.set_num_threads(args.threads)
     images = [*render_clip(load_photograph('coffee'), Motion(pan=(1.3, 0.6)), num_frames=args.rounds, size=SIZE)]

@@ -69,7 +69,7 @@ def measure_memory(case: tuple[int, int, str], args: argparse.Namespace) -> dict
 
 
 def measure_seconds(case: tuple[int, int, str], args: argparse.Namespace) -> dict[str, list[float]]:
-    """Time both deformable convolution implementations in turn, and return the seconds per step for each round."""
+    """Time both deformable convolution implementations alternately. Return the seconds per step for each round."""
     steps = {way: make_step(way, *case, args.device) for way in WAYS}
     seconds: dict[str, list[float]] = {way: [] for way in WAYS}
     for index in range(args.rounds + 2):

@@ -40,7 +40,7 @@ print(peak_memory())
 
 
 def write_clips(root: Path, num_frames: int, side: int) -> None:
-    """Write one clip of random noise as the ground truth and another as the restored result."""
+    """Write two clips of random noise to use as the ground truth and the restored output."""
     rng = np.random.default_rng(0)
     for name in ('gt', 'results'):
         (root / name / 'clip').mkdir(parents=True)
@@ -65,7 +65,7 @@ def main() -> None:
         '--frames',
         type=int,
         default=5000,
-        help='length of the shorter test clip in frames; the other clip is twice as long (default: 5000)',
+        help='benchmark the evaluation on clips with this many frames and twice as many (default: 5000)',
     )
     parser.add_argument(
         '--rounds', type=int, default=3, help='number of times to repeat each measurement (default: %(default)s)'

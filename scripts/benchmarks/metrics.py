@@ -105,11 +105,17 @@ def blur_clips(gt: Path, target: Path) -> None:
 def main() -> None:
     """Run the benchmark, print a table, and optionally save the results as JSON."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument('--gt', type=Path, required=True, help='ground-truth clips as PNG folders, for example Vid4')
+    parser.add_argument(
+        '--gt',
+        type=Path,
+        required=True,
+        help='folder of ground-truth clips, such as Vid4, with one subfolder of PNG frames per clip',
+    )
     parser.add_argument(
         '--results',
         type=Path,
-        help='folder of restored clips, named like the --gt clips (default: use blurred copies of the ground truth)',
+        help='folder of restored clips with the same names as the ground-truth clips (default: use blurred copies of '
+        'the ground truth)',
     )
     parser.add_argument(
         '--rounds', type=int, default=3, help='number of times to repeat each measurement (default: %(default)s)'

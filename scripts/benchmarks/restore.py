@@ -114,7 +114,7 @@ def measure(run: str, root: Path, args: argparse.Namespace) -> tuple[float, floa
     command = [sys.executable, __file__, '--run', run, '--root', str(root), *flags]
     done = subprocess.run(command, capture_output=True, text=True)
     if done.returncode:
-        raise SystemExit(f'{run}: exit code {done.returncode}\n{(done.stdout + done.stderr)[-4000:]}')
+        raise SystemExit(f'{run} failed with exit code {done.returncode}:\n{(done.stdout + done.stderr)[-4000:]}')
     seconds, memory = done.stdout.split()[-2:]
     return float(seconds), float(memory)
 
@@ -163,7 +163,7 @@ def report(
     long_memory: dict[int, float],
     difference: int,
 ) -> None:
-    """Print the results of `measure_in_turn` as a table, and save them if `--json` is given."""
+    """Print the benchmark results as a table, and save them if ``--json`` is given."""
     ratio = statistics.median(ours / stock for stock, ours in zip(speeds[STOCK], speeds[OURS], strict=True))
     print(f'{"":12}{"frames/s":>10}{"MiB":>8}')
     for run, values in speeds.items():

@@ -132,7 +132,7 @@ def measure(way: str, source: Path, target: Path, checkpoint: Path, threads: int
         [sys.executable, __file__, '--one', *map(str, words)], check=True, stdout=subprocess.PIPE, text=True
     )
     if not target.exists():
-        raise SystemExit(f'{way} did not create {target.name}.')
+        raise SystemExit(f'Benchmark {way!r} failed to create the output file {target.name}.')
     return json.loads(done.stdout.splitlines()[-1])
 
 
@@ -160,7 +160,7 @@ def main() -> None:
     add_measurement(parser, rounds=5)
     args = parser.parse_args()
     if args.device != 'cpu':
-        parser.error('--device must be cpu for this benchmark.')
+        parser.error('This benchmark only supports --device cpu.')
     seconds: dict[str, list[float]] = {way: [] for way in WAYS}
     peaks: dict[str, float] = {}
     with tempfile.TemporaryDirectory() as folder:

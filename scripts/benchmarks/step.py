@@ -1,5 +1,7 @@
 """Benchmark one EDVR-M training step with a pixel loss, the discriminative-space loss, and adversarial training.
 
+The results table labels each training setup with a letter:
+
 s  BasicSR's unmodified EDVRModel with a pixel loss, in a process that never imports the plugin
 a  the same model with the plugin's patches
 b  ours: alternating training of the loss network T and EDVR with ``DiscriminativeSpaceModel``
@@ -8,8 +10,8 @@ d  adversarial training in typical GAN code: T as the sequence discriminator, pl
    (VGG19 with random weights)
 e  the same losses as d, using the plugin's ``AdversarialModel``
 
-Variants a to e are timed in alternation in one process, interleaved with s. The memory of each variant is measured in a
-separate process.
+Setups a to e share one process, and their timed steps are interleaved with the steps of setup s. The memory usage of
+each setup is measured in a separate process.
 """
 
 import argparse
@@ -235,7 +237,7 @@ def make_step(name: str, model: EDVRModel, data: dict[str, Tensor], **precision_
 def largest_difference(network_g: dict[str, Any], data: dict[str, Tensor], device: str) -> float:
     """Return the maximum relative difference between the losses of the plugin's model and the two-pass baseline.
 
-    Both models (variants b and c) use identical weights.
+    Both models use identical weights.
     """
     ours = build('b', network_g, device, bn_statistics='per_sequence')
     plain = build('c', network_g, device)
@@ -327,15 +329,15 @@ def main() -> None:
     parser.add_argument(
         '--amp',
         choices=('bf16', 'fp16'),
-        help='also benchmark DiscriminativeSpaceModel (variant b) with mixed precision in this data type',
+        help='also benchmark DiscriminativeSpaceModel with automatic mixed precision, using the given dtype',
     )
     parser.add_argument(
         '--channels-last',
         action='store_true',
-        help='also benchmark DiscriminativeSpaceModel (variant b) with the channels-last memory format',
+        help='also benchmark DiscriminativeSpaceModel with the channels-last memory format',
     )
     parser.add_argument(
-        '--compile', action='store_true', help='also benchmark DiscriminativeSpaceModel (variant b) with torch.compile'
+        '--compile', action='store_true', help='also benchmark DiscriminativeSpaceModel with torch.compile'
     )
     parser.add_argument('--memory-of', choices=NAMES[1:], help=argparse.SUPPRESS)
     args = parser.parse_args()
@@ -351,7 +353,9 @@ def main() -> None:
     data = random_batch(args.batch, args.lq_size)
     difference = largest_difference(NETWORK_G, data, args.device)
     if difference > 1e-3:
-        raise SystemExit(f'Variants b and c must compute the same losses, but differ by {difference:.1e} (relative).')
+        raise SystemExit(
+            f'Loss mismatch between DiscriminativeSpaceModel and the baseline: relative difference {difference:.1e}.'
+        )
     memory = measure_memory(args)
     seconds = measure_seconds(args, data)
     print(f'{"":22}{"seconds":>10}{"vs. s":>8}{"vs. a":>8}{"MiB":>9}')

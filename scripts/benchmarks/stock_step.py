@@ -1,7 +1,7 @@
 """Run training steps of BasicSR's unmodified EDVRModel in a process that never imports the plugin.
 
-As a module, this file provides helpers shared by all variants in ``step.py``. As a script, it runs one step per line of
-standard input and prints the duration in seconds. When the input ends, it prints the peak memory in MiB.
+As a module, this file provides helper functions for the ``step.py`` benchmark. As a script, it runs one step per line
+of standard input and prints the duration in seconds. When the input ends, it prints the peak memory in MiB.
 """
 
 import argparse

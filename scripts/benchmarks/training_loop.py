@@ -115,7 +115,7 @@ def measure(run: str, args: argparse.Namespace, number: int) -> list[float]:
     command = [sys.executable, __file__, '--run', run, '--option-file', str(option_file), '--data', str(root)]
     done = subprocess.run(command, capture_output=True, text=True)
     if done.returncode:
-        raise SystemExit(f'{run}: exit code {done.returncode}\n{(done.stdout + done.stderr)[-4000:]}')
+        raise SystemExit(f'{run} failed with exit code {done.returncode}:\n{(done.stdout + done.stderr)[-4000:]}')
     seconds = seconds_between_lines(done.stdout + done.stderr, args.print_freq, args.skip)
     print(f'round {number + 1}: {run}: {statistics.median(seconds):.4f} s per iteration', file=sys.stderr)
     return seconds
@@ -184,8 +184,8 @@ def main() -> None:
         parser.error(f'{args.source} is not a folder. Pass a folder of clips with --source.')
     if args.iterations < args.skip + 3 * args.print_freq:
         parser.error(
-            f'--iterations must be at least {args.skip + 3 * args.print_freq} to log two lines after the warm-up, '
-            f'got {args.iterations}.'
+            f'--iterations must be at least {args.skip + 3 * args.print_freq} for the given --skip and '
+            f'--print-freq, got {args.iterations}. Timing requires two log lines after the warm-up.'
         )
     make_data(args.data, args.source, args.clips)
     seconds: dict[str, list[float]] = {run: [] for run in args.runs}

@@ -42,8 +42,8 @@ def main() -> None:
         choices=SCENES,
         nargs='+',
         default=['near'],
-        help='scene types to cycle through: near (large objects), far (fine, hazy detail) or plain (flat shapes) '
-        '(default: near)',
+        help='scene types to cycle through: near (close-ups of large objects), far (distant, hazy scenes) or plain '
+        '(untextured shapes) (default: near)',
     )
     args = parser.parse_args()
     options = {'photos': args.photos, 'num_clips': args.clips, 'num_frames': args.frames, 'seed': args.seed}
@@ -97,7 +97,7 @@ def _film(
 
 
 def _move(random: np.random.Generator, *, speed: float) -> Camera:
-    """Return a camera that pans by about ``speed`` pixels per frame, and also shakes, rotates and zooms."""
+    """Return a random camera trajectory with panning (about ``speed`` pixels per frame), shake, roll and zoom."""
     pan, shake = random.normal(0, speed, (2, 2))
     pace, phase = random.uniform(0.3, 1.2, 2), random.uniform(0, 2 * np.pi, 2)
     tilt, turn, zoom = random.normal(0, [random.choice([2, 30]), 0.1 * speed, 0.002 * speed])

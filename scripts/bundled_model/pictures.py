@@ -45,7 +45,7 @@ def cut_photograph(photos: Sequence[np.ndarray], random: np.random.Generator, si
 
 
 def draw_near(photos: Sequence[np.ndarray], random: np.random.Generator) -> np.ndarray:
-    """Return a photograph or collage with objects large enough to be recognizable at low resolution."""
+    """Return a close-up photograph or collage whose objects remain recognizable after downscaling."""
     return (cut_photograph if random.random() < 0.5 else draw_collage)(photos, random)
 
 

@@ -15,10 +15,10 @@ RUNS = {
 
 
 def main() -> None:
-    """Write the figure."""
+    """Draw the teaser figure and save it as a JPEG file."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument('--results', type=Path, default=Path('results'), help="the sweep's results folder")
-    parser.add_argument('--gt', type=Path, default=Path('datasets/Vid4/GT'), help='the ground truth of Vid4')
+    parser.add_argument('--results', type=Path, default=Path('results'), help='folder containing the sweep results')
+    parser.add_argument('--gt', type=Path, default=Path('datasets/Vid4/GT'), help='Vid4 ground-truth folder')
     args = parser.parse_args()
     columns = {title: args.results / run / 'visualization/clips' for title, run in RUNS.items()}
     columns['Ground truth'] = args.gt

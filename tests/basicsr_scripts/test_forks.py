@@ -137,7 +137,7 @@ def test_color_functions_of_basicsr_1_3_are_importable():
 
 
 @pytest.mark.parametrize('padding', ['replicate', 'reflection', 'reflection_circle', 'circle'])
-def test_window_indices_match_basicsr(padding):
+def test_sliding_window_frame_indices_match_basicsr(padding):
     for length in range(1, 9):
         for center in range(length):
             for num_frame in (1, 3, 5, 7):

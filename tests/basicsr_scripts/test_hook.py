@@ -16,7 +16,7 @@ def site_packages(tmp_path, monkeypatch):
     return tmp_path
 
 
-def test_register_command_installs_reports_and_removes_hook(site_packages, capsys):
+def test_register_command_can_install_check_and_remove_import_hook(site_packages, capsys):
     def state(*flags):
         assert main(['register', *flags]) == 0
         return capsys.readouterr().out.partition(' is ')[2].partition(' in ')[0]
@@ -47,7 +47,7 @@ def plain_basicsr(tmp_path):
     return tmp_path / 'plain'
 
 
-def test_hook_can_be_disabled(python, plain_basicsr):
+def test_import_hook_can_be_disabled(python, plain_basicsr):
     assert python('-c', 'import basicsr' + PRINT_STATE, path=[plain_basicsr], DLVR_REGISTER='0', warm=False).endswith(
         'False\n'
     )

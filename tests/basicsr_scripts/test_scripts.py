@@ -101,7 +101,7 @@ def dlvr(tmp_path, monkeypatch, host_log):
 
 @pytest.mark.slow
 @pytest.mark.parametrize('kind', ['window', 'recurrent', 'image'])
-def test_unmodified_scripts_match_the_dlvr_commands(clip_root, tmp_path, python, dlvr, kind):
+def test_basicsr_scripts_and_dlvr_commands_produce_same_results(clip_root, tmp_path, python, dlvr, kind):
     opt = training_options(clip_root, kind)
     opt['logger']['use_tb_logger'] = True
     if kind == 'window':
@@ -123,7 +123,7 @@ def test_unmodified_scripts_match_the_dlvr_commands(clip_root, tmp_path, python,
 
 
 @pytest.mark.slow
-def test_script_trains_in_two_processes_with_the_legacy_launcher(clip_root, tmp_path, python):
+def test_distributed_training_works_with_legacy_launcher(clip_root, tmp_path, python):
     """The command matches BasicSR's scripts/dist_train.sh. Workers are spawned, so they also need the hook."""
     opt = training_options(clip_root, 'image')
     opt['datasets']['train']['num_worker_per_gpu'] = 1
@@ -139,7 +139,7 @@ def test_script_trains_in_two_processes_with_the_legacy_launcher(clip_root, tmp_
     assert len(frames_in(tmp_path / 'experiments')) == 10
 
 
-def test_resumed_script_matches_an_uninterrupted_run(clip_root, tmp_path, pipeline, dlvr):
+def test_resumed_training_matches_uninterrupted_training(clip_root, tmp_path, pipeline, dlvr):
     """With 15 samples and a batch of 8, BasicSR's own sampler would stop after half of the iterations."""
     opt = training_options(clip_root, 'image')
     del opt['val'], opt['datasets']['val']
@@ -243,7 +243,7 @@ def test_unsupported_validation_loop_is_rejected_early(clip_root, custom_models,
 
 
 @pytest.mark.parametrize('is_train', [True, False])
-def test_experiments_root_and_results_root_are_used(clip_root, make_test_options, tmp_path, pipeline, dlvr, is_train):
+def test_custom_output_roots_are_respected(clip_root, make_test_options, tmp_path, pipeline, dlvr, is_train):
     opt = tiny_options(clip_root) if is_train else make_test_options('image')
     for name, run in (('script', pipeline), ('command', dlvr)):
         opt['path'].update(experiments_root=str(tmp_path / name), results_root=str(tmp_path / name))
@@ -261,7 +261,7 @@ def test_torchrun_without_launcher_flag_raises_helpful_error(clip_root, monkeypa
         pipeline(tiny_options(clip_root))
 
 
-def test_dlvr_accepts_local_rank_with_a_hyphen(clip_root, tmp_path, monkeypatch):
+def test_train_command_accepts_hyphenated_local_rank_flag(clip_root, tmp_path, monkeypatch):
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
     assert (
         main(['train', '-opt', str(write_options(tiny_options(clip_root), tmp_path / 'a.yml')), '--local-rank=0']) == 0

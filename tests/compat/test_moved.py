@@ -30,7 +30,7 @@ def test_public_names_of_earlier_versions_are_importable():
     assert gone == []
 
 
-def test_old_name_warns_and_resolves_to_the_new_name(monkeypatch):
+def test_deprecated_alias_warns_and_resolves_to_its_replacement(monkeypatch):
     with pytest.warns(FutureWarning, match=r'host.adapt .*host.apply') as warned:
         assert dlvr_plugin.host.adapt is dlvr_plugin.host.apply
     assert warned[0].filename == __file__

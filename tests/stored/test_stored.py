@@ -47,7 +47,7 @@ def test_old_training_state_can_be_resumed(release):
     assert {float(each['step']) for each in resumed['optimizers'][0]['state'].values()} == {2.0}  # 1 old + 1 new G step
 
 
-def test_old_datasets_can_be_resumed_and_read(release, host_log):
+def test_datasets_from_older_release_can_be_completed_and_read(release, host_log):
     for name in ('half.lmdb', 'half', 'whole.lmdb'):
         assert main(['data', 'prepare', 'gt', name, '--jobs', '1']) == 0
         store = ClipStore(Path(name))
@@ -79,7 +79,7 @@ def test_old_checkpoint_loads_and_interrupted_restoration_resumes(release):
 
 
 @pytest.mark.parametrize('release', ['0.2.0'], indirect=True)
-def test_old_sweep_is_recognized_as_finished(release, capsys):
+def test_finished_sweep_from_older_release_is_not_rerun(release, capsys):
     assert main(['sweep', 'run', 'sweep.yml', '--dry-run']) == 0
     assert '0 of 1 runs' in capsys.readouterr().out
     assert main(['sweep', 'table', 'sweep']) == 0

@@ -41,7 +41,7 @@ def test_curve_is_truncated_to_shortest_run(host_log):
     assert [line.split()[0] for line in host_log if 'truncated' in line] == ['b']
 
 
-def test_run_shared_by_all_seeds_is_read_once_and_missing_logs_are_reported(tmp_path, host_log):
+def test_read_curves_deduplicates_shared_runs_and_reports_missing_logs(tmp_path, host_log):
     sweep = make_sweep(tmp_path, ['x', 'y'], shared=['x'])
     with pytest.raises(DataError, match='sweep made .*use_tb_logger: false'):
         read_curves(sweep, sweep.cases)
@@ -85,7 +85,7 @@ def test_nan_in_one_seed_is_marked_in_plot():
     assert axes.lines[-1].get_xdata().tolist() == [20]
 
 
-def test_tradeoff_points_average_checkpoints_shared_by_all_seeds(tmp_path):
+def test_tradeoff_plot_averages_checkpoint_metrics_across_seeds(tmp_path):
     sweep = make_sweep(tmp_path, ['x', 'y', 'late'], all_checkpoints=True)
     assert read_checkpoints(sweep, sweep.cases) == {}
     add_measured(sweep, 'y', 0, {'psnr': [30], 'lpips': [0.5]})

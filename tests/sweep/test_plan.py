@@ -24,7 +24,7 @@ def line_of(root, text):
     return next(number for number, line in enumerate(lines, 1) if text in line)
 
 
-def test_run_options_merge_base_sweep_and_case_options(clip_root):
+def test_sweep_and_case_overrides_are_merged_into_base_options(clip_root):
     sweep = plan_of(clip_root).sweep
     assert [run.name for _, run in sweep.runs()] == [
         'tiny_pretrain_shared', 'tiny_init_t_shared', 'tiny_Pretrained_shared', 'tiny_Ours_seed0', 'tiny_Ours_seed1',
@@ -44,7 +44,7 @@ def test_run_options_merge_base_sweep_and_case_options(clip_root):
     assert 'metrics' not in run.test['val']
 
 
-def test_run_depends_on_prerequisite_with_same_seed(clip_root):
+def test_run_depends_on_pretraining_run_with_same_seed(clip_root):
     before = {'pretrain': {'base': str(clip_root / 'pretrain.yml')}}
     options = {'path.pretrain_network_g': '{pretrain}/models/net_g_latest.pth'}
     sweep = plan_of(clip_root, before=before, options=options).sweep
@@ -53,7 +53,7 @@ def test_run_depends_on_prerequisite_with_same_seed(clip_root):
 
 
 @pytest.mark.parametrize(('before', 'folder'), [('pretrain', '7'), ('seed', 'experiments/tiny_seed_seed7')])
-def test_seed_placeholder_is_expanded_unless_a_prerequisite_run_is_named_seed(clip_root, before, folder):
+def test_seed_placeholder_is_expanded_unless_shadowed_by_run_name(clip_root, before, folder):
     changes = {'before': {before: {'base': str(clip_root / 'pretrain.yml')}}, 'cases': {'Ours': {}}, 'seeds': [3, 7]}
     sweep = plan_of(clip_root, options={'path.pretrain_network_g': '{seed}/g.pth'}, **changes).sweep
     assert sweep.cases[0].runs[7].options['path']['pretrain_network_g'] == f'{folder}/g.pth'

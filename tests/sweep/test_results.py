@@ -55,7 +55,7 @@ def test_runs_with_different_evaluation_settings_are_rejected(sweep, values, cha
         (lambda content: content['clips']['clip1'].update(sha256={'0.png': 'cd'}), 'ground truth.*clip1'),
         (
             lambda content: content['methods'].update(other=content['methods']['any']),
-            'made_case1_seed0 .*2 methods',
+            'made_case1_seed0: .*one method, found 2',
         ),
         (lambda content: content.clear(), 'metrics.json .*dlvr sweep run again'),
         (lambda content: content['clips']['clip1'].update(frame_rate=25.0), None),  # may come from the outputs
@@ -96,7 +96,7 @@ def test_package_version_mismatch_is_reported_and_rejected_by_combine(sweep):
         combine(results, 0)
 
 
-def test_combine_rejects_case_named_gt(tmp_path):
+def test_combine_rejects_case_name_reserved_for_ground_truth(tmp_path):
     sweep = make_sweep(tmp_path, ['GT'])
     add_measured(sweep, 'GT', 0, VALUES)
     with pytest.raises(DataError, match='GT .*ground truth'):

@@ -106,7 +106,7 @@ def test_estimate_at_equal_interpolates_linearly_between_configurations():
     assert math.isnan(estimate_at_equal(equal, equal[0]).value)
 
 
-def test_estimate_at_equal_interval_matches_naive_bootstrap():
+def test_confidence_interval_of_interpolated_difference_matches_naive_bootstrap():
     rng = np.random.default_rng(6)
     hard = rng.normal(size=(1, 5))  # clip difficulty, shared by all cases
     levels = [number + hard + 0.1 * rng.normal(size=(4, 5)) for number in range(3)]

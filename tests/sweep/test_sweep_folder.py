@@ -59,7 +59,7 @@ def test_measured_iterations_are_sorted_numerically(tmp_path):
 @pytest.mark.parametrize(
     ('change', 'message'),
     [
-        (lambda content: content.update(format=99), 'sweep.json is not a .*format'),
+        (lambda content: content.update(format=99), 'sweep.json .*unsupported format'),
         (lambda content: content.pop('cases'), "corrupt.*'cases'"),
         (lambda content: content['runs'].pop('s_Ours_seed0'), "corrupt.*'s_Ours_seed0'"),
         (lambda content: content['runs']['s_Ours_seed0'].update(experiment='../../x'), r"'\.\./\.\./x' .*folder name"),

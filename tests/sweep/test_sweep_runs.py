@@ -155,7 +155,7 @@ def test_all_cases_and_seeds_are_evaluated_only_once(undisturbed):
     assert changed == ['sweep.json']  # no work is repeated
 
 
-def test_repeatedly_killed_sweep_gives_identical_results(clips, undisturbed, tmp_path):
+def test_repeatedly_killed_sweep_matches_uninterrupted_sweep(clips, undisturbed, tmp_path):
     root, draw = root_for(clips, tmp_path / 'root'), random.Random(0)
     flags = ('--only', 'Pretrained', 'Ours', '--jobs', '2')
 

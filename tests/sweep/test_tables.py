@@ -69,7 +69,7 @@ def test_terminal_table_highlights_best_and_second_best_values(sweep):
     assert 'Bold: best, underlined: second best.' in text
 
 
-def test_markdown_table_highlights_ranks_and_escapes_pipes(sweep):
+def test_markdown_table_highlights_best_values_and_escapes_pipes(sweep):
     lines = format_markdown(table_of(sweep, metrics=['psnr'])).splitlines()
     assert lines[:7] == [
         '| Case | runs | PSNR↑ |',
@@ -85,7 +85,7 @@ def test_markdown_table_highlights_ranks_and_escapes_pipes(sweep):
     assert lines[-1] == '- Protocol: skip_frames 0, average clip.'
 
 
-def test_latex_table_formats_ranks_and_special_characters(sweep):
+def test_latex_table_highlights_best_values_and_escapes_special_characters(sweep):
     text = format_latex(table_of(sweep, metrics=['lpips']))
     assert text.startswith('% Means ')
     assert '\\begin{tabular}{lcc}\n\\hline\nCase & runs & LPIPS$\\downarrow$ \\\\\n\\hline\n' in text
@@ -137,7 +137,7 @@ def test_metrics_follow_requested_order_and_unknown_metrics_are_rejected(sweep):
         table_of(sweep, metrics=['lpip'])
 
 
-def test_notes_explain_intervals_for_single_seed_or_clip(tmp_path):
+def test_table_notes_warn_about_single_seed_or_clip(tmp_path):
     sweep = make_sweep(tmp_path / 'a', ['x', 'y'], seeds=[0, 1, 2])
     for seed in range(3):
         for case in ('x', 'y'):
@@ -206,7 +206,7 @@ def test_at_equal_option_interpolates_results_to_match_reference_metric(tmp_path
     )
 
 
-def test_at_equal_option_rejects_unknown_metric_or_sweep_without_numbered_cases(sweep):
+def test_at_equal_option_requires_known_metric_and_hyperparameter_series(sweep):
     with pytest.raises(InvalidValueError, match='--at-equal: .*no series .*Ours'):
         table_of(sweep, at_equal='lpips')
     with pytest.raises(InvalidValueError, match='--at-equal: ssim .*psnr, lpips'):
