@@ -49,7 +49,7 @@ class ColorJitter:
         """Build a ``ColorJitter`` from a mapping of options. ``name`` is the option name to use in error messages."""
         known = [field.name for field in fields(cls)]
         if not isinstance(options, Mapping) or not options.keys() <= set(known):
-            raise InvalidValueError(f'{name} must be a section with any of the keys {", ".join(known)}, got {options}.')
+            raise InvalidValueError(f'{name} must be a section with only the keys {", ".join(known)}, got {options}.')
         check_arguments(cls, options, name)
         return cls(**options)
 

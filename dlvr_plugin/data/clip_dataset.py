@@ -28,7 +28,7 @@ from dlvr_plugin.data.realistic import RealisticDegradation
 
 @register_in(DATASET_REGISTRY)
 class ClipDataset(Dataset):
-    """Training dataset of random clip crops that works with any training model.
+    """Training dataset that returns random crops of video clips and is compatible with all model types.
 
     Each sample contains ``lq`` (T, 3, h, w) and ``gt`` (T, 3, H, W), both RGB in [0, 1], and a ``key``. Every frame
     is the start of one sample. If too few frames remain in the clip, a random start frame is used instead.
@@ -146,8 +146,8 @@ class ClipDataset(Dataset):
         if len(clip.frames) < needed:
             raise DataError(
                 f'Clip {clip.name} in {self.gt_store.root} has {len(clip.frames)} frames, but num_frame '
-                f'{self.num_frame} at interval {interval} needs {needed}. Add the clip to exclude_clips, or reduce '
-                'num_frame or interval_list.'
+                f'{self.num_frame} with a frame interval of {interval} requires at least {needed}. Add the clip to '
+                'exclude_clips, or reduce num_frame or interval_list.'
             )
 
     def __len__(self) -> int:
@@ -201,7 +201,7 @@ class ClipDataset(Dataset):
     def _degrade(
         self, images: Mapping[int, np.ndarray], windows: list[list[int]], corners: list[tuple[int, int]]
     ) -> Tensor:
-        """Generate the low-quality crops (T, 3, h, w) from a mapping of frame indices to full ground-truth images."""
+        """Generate low-quality crops (T, 3, h, w) by degrading the ground-truth images, which are keyed by index."""
         if isinstance(self.degradation, RealisticDegradation):
             clip = [images[frame] for (frame,) in windows]
             return degrade_clip_crop(self.degradation, clip, corners, self.gt_size)

@@ -1,4 +1,4 @@
-"""Validation and test sets of custom clips, with any name, length, size and file format.
+"""A validation and test dataset for custom clips with arbitrary names, lengths, resolutions and file formats.
 
 Shapes: T is the number of frames in a clip or window, H and W are the ground-truth size, and h and w are the
 low-quality size.
@@ -73,7 +73,7 @@ class RecentFrames:
             image = next(self._video, None)
             if image is None:
                 raise DataError(
-                    f'{self.reader.where(self._clip, self._position)} cannot be decoded: the video ends too early.'
+                    f'{self.reader.where(self._clip, self._position)} cannot be decoded: unexpected end of video.'
                 )
             self._keep(self._position, image)
             self._position += 1
@@ -147,7 +147,7 @@ class ClipTestOptions:
                 f'{where}.num_frame must be odd, or {WHOLE_CLIPS} for whole clips, got {options.num_frame}.'
             )
         if options.dataroot_gt is None and options.dataroot_lq is None:
-            raise InvalidValueError(f'{where} has no data path. Set dataroot_lq, dataroot_gt or both.')
+            raise InvalidValueError(f'{where} must specify at least one of dataroot_lq and dataroot_gt.')
         if options.dataroot_lq is not None and options.degradation:
             raise InvalidValueError(
                 f'{where}.degradation cannot be combined with dataroot_lq, which already provides the low-quality '
@@ -216,7 +216,7 @@ class ClipTestDataset(Dataset):
 
     @property
     def _source(self) -> RecentFrames:
-        """The reader for the low-quality frames, or the ground-truth reader if they are generated on the fly."""
+        """The input frame reader: the LQ reader, or the GT reader if LQ frames are generated on the fly."""
         source = self._lq or self._gt
         assert source is not None  # checked by the options
         return source
@@ -260,9 +260,9 @@ class ClipTestDataset(Dataset):
             reached = {index for frame in range(length) for index in self._window(frame, length)}
             if min(reached) < 0 or max(reached) >= length:
                 raise DataError(
-                    f'{self.name}: clip {clip} in {self._source.reader.root} has {length} frames, too few for '
-                    f'num_frame {self.num_frame} with padding {self.options.padding}. Set padding: replicate, or '
-                    'add the clip to exclude_clips.'
+                    f'{self.name}: clip {clip} in {self._source.reader.root} has {length} frames, which is too short '
+                    f'for num_frame {self.num_frame} with the padding mode {self.options.padding}. '
+                    'Set padding: replicate, or add the clip to exclude_clips.'
                 )
         return length
 

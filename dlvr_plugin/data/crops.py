@@ -47,7 +47,7 @@ def crop_frames(images: list[np.ndarray], top: int, left: int, height: int, widt
 def degrade_crop(
     degradation: Degradation, images: list[np.ndarray], windows: Tensor, corner: Corner, gt_size: int
 ) -> Tensor:
-    """Return the low-quality version of a crop by degrading only the image region that it depends on.
+    """Generate a low-quality crop by degrading only the required region of the ground-truth images.
 
     The result is the same as degrading the full uint8 BGR images (H, W, 3) and cropping afterward. Each row of
     ``windows`` (T, N) lists the images that form one low-quality frame. If the corner is not a multiple of the scale,

@@ -55,7 +55,7 @@ def gaussian_downsample(frames: Tensor, scale: int = 4, *, sigma: float = 1.5) -
 
 @functools.lru_cache
 def gaussian_kernel(sigma: float) -> tuple[Tensor, int]:
-    """Return a 1D Gaussian kernel truncated at 3 sigma, and the offset of its first tap from the center."""
+    """Return a 1D Gaussian kernel truncated at 3 sigma, and the offset of its first element from the center."""
     reach = int(3 * sigma)
     offsets = torch.arange(-reach, reach + 1, dtype=torch.float64)
     kernel = torch.exp(-(offsets**2) / (2 * sigma**2))
@@ -130,7 +130,7 @@ class Degradation:
 
     @property
     def margin(self) -> int:
-        """Context required around a crop, in low-quality pixels."""
+        """The border needed around a crop to degrade it without edge effects, in low-quality pixels."""
         return {'BI': BICUBIC_REACH, 'BD': math.ceil(int(3 * self.sigma) / self.scale), 'motion_blur': 0}[self.type]
 
     def window(self, index: int, num_frames: int) -> list[int]:

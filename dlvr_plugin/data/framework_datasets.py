@@ -80,7 +80,7 @@ def _decode_raw_records() -> None:
         if not isinstance(content, RawRecord):
             return original_imfrombytes(content, flag, float32)
         if flag == 'grayscale':
-            raise DataError(f'{content.source} is a raw color image and cannot be read as {flag}.')
+            raise DataError(f'{content.source} is a raw color image. Reading it as {flag} is not supported.')
         image = content.decode()
         return _to_float(image) if float32 else image
 

@@ -1,7 +1,7 @@
-"""Dataset construction, with up-front checks of the assumptions that BasicSR's datasets make.
+"""Builds datasets after checking that the data has the layout that BasicSR's dataset classes expect.
 
-BasicSR's datasets compute frame numbers and pair clips and frames by position. Without these checks, mismatched data
-would abort a run after hours or be evaluated against the wrong frame.
+BasicSR's datasets compute frame numbers instead of listing files, and pair LQ and GT frames by position. Without these
+checks, mismatched data could crash a run after hours, or outputs could be compared with the wrong ground-truth frames.
 """
 
 from collections.abc import Callable, Mapping
@@ -43,8 +43,8 @@ def _check_reds(options: Mapping[str, Any]) -> None:
     reach = (num_frame - 1) * step + 1 if kind == 'REDSDataset' else num_frame * step
     if reach > _REDS_LENGTH:
         raise InvalidValueError(
-            f'num_frame is too large: {num_frame} frames at interval {step} span {reach} frames, but {kind} uses '
-            f'clips of {_REDS_LENGTH} frames.'
+            f'num_frame is too large: {num_frame} frames with a frame interval of {step} span {reach} frames, but '
+            f'{kind} assumes a clip length of {_REDS_LENGTH} frames.'
         )
     for clip, (length, size) in read_meta_info(options['meta_info_file']).items():
         if length < _REDS_LENGTH:
@@ -96,8 +96,8 @@ def _check_test_clips(options: Mapping[str, Any]) -> None:
         length = len(gt_store.clips[clip].frames)
         if padding and num_frame % 2 and _pads_beyond(length, num_frame, padding):
             raise InvalidValueError(
-                f'num_frame is too large, got {num_frame}. Clip {clip} has only {length} frames, which is not enough '
-                f'for the padding mode {padding}. Reduce num_frame or set padding: replicate.'
+                f'num_frame is too large: clip {clip} has only {length} frames, which is too short for a window of '
+                f'{num_frame} frames with the padding mode {padding}. Reduce num_frame or set padding: replicate.'
             )
 
 
@@ -116,8 +116,9 @@ def _check_pair_names(options: Mapping[str, Any]) -> None:
     unpaired += [lq_root / name for name in lq_names - partners.keys()]
     if unpaired:
         raise DataError(
-            f'{len(unpaired)} file(s) have no match in the other folder: {", ".join(map(str, sorted(unpaired)[:10]))}'
-            f'{", ..." * (len(unpaired) > 10)}. Remove them, or set filename_tmpl if the LQ names have a suffix.'
+            f'Found {len(unpaired)} unpaired file(s) in the LQ and GT folders: '
+            f'{", ".join(map(str, sorted(unpaired)[:10]))}{", ..." * (len(unpaired) > 10)}. '
+            'Remove them, or set filename_tmpl if the LQ names have a suffix.'
         )
 
 

@@ -1,4 +1,4 @@
-"""Checks for BasicSR's single-image and paired-image datasets that try to load every sample."""
+"""Validates BasicSR's single-image and paired-image datasets by loading every sample."""
 
 import copy
 from collections.abc import Iterator, Mapping
@@ -21,7 +21,7 @@ def check_image_set(where: str, options: Mapping[str, Any], *, num_workers: int 
     try:
         dataset = build_checked_dataset(copy.deepcopy(dict(options)))
     except KeyError as error:
-        return 0, [Finding('error', where, f'the option {error} is missing')]
+        return 0, [Finding('error', where, f'the required option {error} is missing')]
     except (UserError, OSError, ValueError, AssertionError) as error:
         return 0, [Finding('error', where, str(error))]
     if len(dataset) == 0:

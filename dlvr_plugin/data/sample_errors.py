@@ -24,8 +24,8 @@ def read_sample(dataset: Any, index: int) -> Any:
         has_parts = error.args and all(isinstance(part, str) for part in error.args)
         text = shorten(' '.join((' '.join(error.args) if has_parts else str(error)).split()), _MAX_MESSAGE_LENGTH)
         raise DataError(
-            f'{name_sample(dataset, index)} cannot be used ({type(error).__name__}: {text.rstrip(".")}). Fix or remove '
-            'the sample. Run dlvr data check OPTION_FILE to list all unusable samples.'
+            f'{name_sample(dataset, index)} failed to load ({type(error).__name__}: {text.rstrip(".")}). Fix or remove '
+            'the sample. Run dlvr data check OPTION_FILE to list all invalid samples.'
         ) from error
 
 

@@ -1,4 +1,4 @@
-"""Safe loading, validation and completion of option files. No models or datasets are built here.
+"""Safe loading and validation of YAML option files. This package does not build models or datasets.
 
 ``yaml_reader`` parses files and ``--force_yml``. ``declare`` derives the schema of a section from the signature of a
 class. ``registered``, ``basicsr_models`` and ``basicsr_datasets`` add the options that BasicSR does not declare, and

@@ -17,8 +17,8 @@ def check_launcher(*, is_distributed: bool) -> None:
     """Raise InvalidValueError if torchrun started multiple processes but ``--launcher`` was not passed."""
     if not is_distributed and 'LOCAL_RANK' in os.environ and os.environ.get('WORLD_SIZE', '1') != '1':
         raise InvalidValueError(
-            f'A launcher started {os.environ["WORLD_SIZE"]} processes, but --launcher is missing. Add --launcher '
-            'pytorch after the option file.'
+            f'Detected a distributed launch with {os.environ["WORLD_SIZE"]} processes, but --launcher is not set. '
+            'Add --launcher pytorch after the option file.'
         )
 
 

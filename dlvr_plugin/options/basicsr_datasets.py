@@ -59,7 +59,7 @@ _TEST_BACKEND = _backend('io_backend_of_test_clips', memcached=_MEMCACHED)  # vi
 
 _GT = {'dataroot_gt': Option(TEXT, 'folder or LMDB with the ground-truth frames')}
 _LQ = {'dataroot_lq': Option(TEXT, 'folder or LMDB with the low-quality frames')}
-_META = {'meta_info_file': Option(TEXT, 'file that lists the clips')}
+_META = {'meta_info_file': Option(TEXT, 'text file that lists the clips to use')}
 _CROP = {
     'gt_size': Option(_COUNT, 'size of the ground-truth crop in pixels; must be a multiple of the scale'),
     'use_hflip': Option(bool, 'whether to apply random horizontal flips'),
@@ -107,7 +107,7 @@ def _sections(phase: str) -> dict[str, Section]:
     """Return the option schema of each BasicSR dataset class for training or validation."""
     pairs = {
         **_required({**_GT, **_LQ}),
-        'meta_info_file': Option(TEXT | None, 'file that lists the images; ~ uses all images'),
+        'meta_info_file': Option(TEXT | None, 'text file that lists the images to use; ~ uses all images'),
         'io_backend': _IO_BACKEND,
         'filename_tmpl': Option(TEXT, 'file name template for low-quality images; {} is the ground-truth name'),
         **(_required(_CROP) if phase == 'train' else _CROP),

@@ -1,9 +1,9 @@
 """Option schemas for model classes, covering their networks and their ``train`` and ``val`` options.
 
-A plugin model or custom model inherits the options of its nearest base class that is described here. It can declare
-more ``train`` keys as fields of a ``TrainOptions`` dataclass, and more networks in ``network_letters``. A model that
-wraps another model has a ``host_models`` function, which returns the valid values of ``host_model`` and the reasons why
-other models are not supported. If none of the base classes is described here, any key is accepted.
+A plugin model or custom model inherits the options of its nearest base class that has a schema in this module. If no
+base class has a schema, any key is accepted. A model can declare additional ``train`` keys as fields of a
+``TrainOptions`` dataclass, and additional networks in ``network_letters``. A model that wraps another model defines a
+``host_models`` function, which returns the valid ``host_model`` values and the reason why each other model is rejected.
 """
 
 import dataclasses
@@ -47,7 +47,7 @@ class ModelOptions:
 
 @once_a_registry
 def models() -> dict[type[Any], ModelOptions]:
-    """Return the options that each of BasicSR's model classes uses."""
+    """Return the supported options for each of BasicSR's built-in model classes."""
     loss = losses()
     generator = {
         'ema_decay': Option(_DECAY, "decay of the generator's EMA weights; 0 disables EMA", default=0),

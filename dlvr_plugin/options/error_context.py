@@ -25,12 +25,12 @@ class Refuses(Protocol):
     """The options as plain Python values."""
 
     def refusal(self, section: tuple[str | int, ...], message: str) -> UserError | None:
-        """Return an error that points to the invalid section, or None if the location is unknown."""
+        """Return an error with the file location of the invalid option, or None if the location is unknown."""
 
 
 @contextmanager
 def naming_sections(given: Refuses, *key: str) -> Iterator[None]:
-    """Re-raise exceptions from the setup or first step of a run as option errors with a file name and line number.
+    """Re-raise exceptions from setup or the first training step with the related option file and line number.
 
     Bugs in the plugin, I/O errors, and errors that already have a location are re-raised unchanged. If the responsible
     section of the option file is known, pass its key path as ``key``.

@@ -60,7 +60,7 @@ class GivenOptions:
         return section, message
 
     def changes_since(self, state: Mapping[str, Any]) -> list[str] | None:
-        """Compare the options with those saved in a training state, and return a log line for each applied change.
+        """Compare the current options with the saved training state, and return a log line for each change.
 
         Return None if the training state does not contain any options.
         """

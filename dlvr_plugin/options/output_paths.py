@@ -1,4 +1,4 @@
-"""Resolves relative paths into the output folders, so that a training stage can load an earlier stage's outputs."""
+"""Resolves relative paths against the output root, so that a run can load the checkpoints of an earlier run."""
 
 import os
 from pathlib import Path

@@ -23,7 +23,7 @@ from dlvr_plugin.options.yaml_reader import Document, force, read_file
 def parse_options(
     root_path: str | Path, is_train: bool = True, argv: Sequence[str] | None = None
 ) -> tuple[dict[str, Any], argparse.Namespace]:
-    """Read, validate and complete the options of a run. This replaces BasicSR's ``parse_options``.
+    """Read and validate the options of a run, and add derived values. This replaces BasicSR's ``parse_options``.
 
     Nothing is written to disk, and no code is executed except the modules listed in ``imports`` and ``--import``. The
     output folders are located under ``root_path``.

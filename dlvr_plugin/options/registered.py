@@ -25,7 +25,7 @@ _REDUCTION = Literal['none', 'mean', 'sum']
 _GAN_TYPE = Literal['vanilla', 'lsgan', 'wgan', 'wgan_softplus', 'hinge']
 _LAYERS = Section({}, {r'(conv|relu|pool|bn)[\d_]+': Option(float, 'loss weight for this VGG layer')})
 _VGG = one_of(f'vgg{depth}{bn}' for bn in ('', '_bn') for depth in (11, 13, 16, 19))
-_CRITERION = Annotated[Literal['l1', 'fro'], Refused('l2', 'For l2, BasicSR uses a loss that is not in PyTorch.')]
+_CRITERION = Annotated[Literal['l1', 'fro'], Refused('l2', "BasicSR's l2 criterion uses a nonexistent PyTorch loss.")]
 _LOSS_TYPES: dict[str, dict[str, Any]] = {
     'L1Loss': {'reduction': _REDUCTION},
     'MSELoss': {'reduction': _REDUCTION},

@@ -94,13 +94,13 @@ def _top_level(name: str, model: ModelOptions, is_train: bool) -> Section:
         options,
         {} if model.is_known else {r'network_\w+': network},
         is_open=not model.is_known,
-        elsewhere=dict.fromkeys(others, f'{name} does not use it. Remove it, or choose a model_type that does.'),
+        elsewhere=dict.fromkeys(others, f'{name} does not use this option. Remove it or change model_type.'),
         unread=_unread(name, model, ['network_d', *_NO_LONGER_READ], options),
     )
 
 
 def _unread(name: str, model: ModelOptions, keys: Iterable[str], options: Iterable[str]) -> dict[str, str]:
-    """Return a mapping from each option that a BasicSR model ignores to the model's name, for use in warnings.
+    """Return ``{option: model name}`` for the options that a BasicSR model ignores, for use in warnings.
 
     The mapping is empty if the model is not one of BasicSR's built-in models.
     """
@@ -171,7 +171,7 @@ def _path(name: str, model: ModelOptions) -> Section:
 
 @once_a_registry
 def _keys_of_train() -> Mapping[str, bool]:
-    """Return a mapping from the ``train`` option names of all models to whether a built-in BasicSR model uses them."""
+    """Map every known ``train`` option name to True if a built-in BasicSR model uses it, and False otherwise."""
     found = {key: True for options in models().values() for key in options.train}
     for _, model in MODEL_REGISTRY:
         found |= {key: False for key in declared_of(model)[1] or {} if key not in found}
@@ -181,11 +181,11 @@ def _keys_of_train() -> Mapping[str, bool]:
 def _train(name: str, model: ModelOptions) -> Section:
     loop = section_of(RunOptions, skip=('keep_last',) if 't' in model.networks else ('keep_last', 'grad_clip_t'))
     elsewhere = {
-        key: f'{name} does not use it. Remove it, or choose a model_type that does.'
+        key: f'{name} does not use this option. Remove it or change model_type.'
         for key in _keys_of_train().keys() - model.train.keys()
     }
     if 'fix_flow' in model.train:
-        elsewhere['fix_iter'] = 'BasicSR renamed it to fix_flow.'
+        elsewhere['fix_iter'] = 'BasicSR renamed this option to fix_flow.'
     return Section(
         {**loop.options, **model.train},
         is_open=not model.is_known,

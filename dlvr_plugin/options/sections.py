@@ -87,7 +87,7 @@ class Section:
         return replace(self, options={**self.options, **options}, name='', **changes)
 
     def merged(self) -> 'Section':
-        """Return this schema unchanged, for compatibility with ``Variants.merged``."""
+        """Return ``self``. A plain section has no sub-schemas to merge, unlike ``Variants``."""
         return self
 
     def find_in(self, value: Mapping[Any, Any], name: Any) -> Option | None:
@@ -170,7 +170,7 @@ class Variants:
 
     @property
     def names(self) -> dict[str, str]:
-        """A mapping from class names, with or without the ``_basicsr`` suffix, to their keys in ``sections``."""
+        """A mapping from each accepted class name (the ``_basicsr`` suffix is optional) to its ``sections`` key."""
         return {each.removesuffix(_SUFFIX): each for each in self.sections} | {each: each for each in self.sections}
 
     def merged(self) -> Section:

@@ -150,7 +150,7 @@ def _own(registry: Any) -> list[tuple[str, Any]]:
 
 
 def _with_inner(title: str, options: Mapping[str, Option], prefix: str = '') -> Iterator[Table]:
-    """Yield the documentation table for a group of options, followed by the tables for its nested dataclass options."""
+    """Yield the reference table for a section of options, followed by the tables for its nested sections."""
     yield title, options
     for name, option in options.items():
         if isinstance(option.section, Section):

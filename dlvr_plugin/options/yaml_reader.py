@@ -201,7 +201,8 @@ class _Loader(yaml.SafeLoader):
                 continue
             name = self.build(name_node, ())
             if isinstance(name, bool) or not isinstance(name, (str, int)):
-                raise self.error(name_node, f'a key must be a string or an integer, got {_shorten(name)}. Quote it.')
+                message = f'a key must be a string or an integer, got {_shorten(name)}. Put the key in quotes.'
+                raise self.error(name_node, message)
             if name in own:
                 first = self.place(own[name][0])
                 message = f'duplicate key {name}, first defined at {first}. Remove one of them.'
@@ -216,13 +217,13 @@ class _Loader(yaml.SafeLoader):
         if tag in ('!!int', '!!float') and len(node.value) > _MOST_DIGITS:
             raise self.error(
                 node,
-                f'{shown} has {len(node.value)} characters, but a number may have at most {_MOST_DIGITS}. '
-                'If it is a string, put it in quotes.',
+                f'{shown} is too long for a number ({len(node.value)} characters, the limit is {_MOST_DIGITS}). '
+                'If the value is a string, put it in quotes.',
             )
         try:
             value = self.construct_object(node)
         except (ValueError, TypeError, KeyError, AttributeError, OverflowError, yaml.YAMLError) as error:
-            raise self.error(node, f'{shown} cannot be parsed as {tag}.') from error
+            raise self.error(node, f'{shown} is not a valid {tag} value.') from error
         if isinstance(value, float) and math.isinf(value) and 'inf' not in node.value.lower():
             raise self.error(node, f'{shown} is too large for a floating-point number.')
         return value

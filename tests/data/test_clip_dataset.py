@@ -97,7 +97,7 @@ def test_on_the_fly_degradation_matches_full_frame_degradation(clip_root, scale,
 
 
 @pytest.mark.parametrize('num_frame', [1, 3])
-def test_gt_frames_middle_returns_only_center_frame(clip_root, num_frame):
+def test_dataset_returns_only_center_gt_frame_when_gt_frames_is_middle(clip_root, num_frame):
     opt = options(clip_root, num_frame=num_frame)
     whole, middle = (draw(ClipDataset({**opt, 'gt_frames': kept}), 3, seed=1) for kept in ('all', 'middle'))
     assert torch.equal(middle['gt'], whole['gt'][num_frame // 2])
@@ -143,7 +143,7 @@ def test_clip_with_fewer_frames_than_listed_in_meta_file_is_rejected(clip_root):
         ClipDataset(options(clip_root, meta_info_file=str(clip_root / 'meta.txt')))
 
 
-def test_frame_numbering_gap_is_reported_but_constant_stride_is_accepted(tmp_path):
+def test_frame_numbers_may_be_evenly_spaced_but_gaps_are_rejected(tmp_path):
     make_clip(tmp_path / 'GT' / '000', 9, (64, 64))
     for index in (1, 3, 5, 7):
         (tmp_path / 'GT' / '000' / f'{index:08d}.png').unlink()

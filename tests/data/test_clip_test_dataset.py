@@ -176,7 +176,7 @@ def test_mismatched_lq_and_gt_clips_are_reported(clip_root, tmp_path):
     assert ClipTestDataset(options(clip_root, exclude_clips=['001'])).folders == ['000', '002']
 
 
-def test_corrupt_or_wrongly_sized_frames_are_reported(clip_root):
+def test_corrupt_frames_and_frame_size_mismatches_are_reported(clip_root):
     path = clip_root / 'X4/000/00000002.png'
     own = ClipTestDataset(options(clip_root))
     path.write_bytes(path.read_bytes()[:-50])

@@ -44,7 +44,7 @@ def test_invalid_dataroot_lq_lists_are_rejected(clip_root, versions):
         ClipDataset(options(clip_root, dataroot_lq=versions))
 
 
-def test_data_check_and_show_commands_use_all_lq_datasets(clip_root, versions, tmp_path, capsys):
+def test_data_check_and_data_show_support_multiple_lq_datasets(clip_root, versions, tmp_path, capsys):
     file = tmp_path / 'train.yml'
     dataset = {**options(clip_root, dataroot_lq=versions), 'num_worker_per_gpu': 0, 'batch_size_per_gpu': 1}
     dataset = {key: value for key, value in dataset.items() if key not in ('phase', 'scale')}

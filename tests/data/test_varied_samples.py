@@ -37,7 +37,7 @@ def place_of(crop, image):
 
 
 @pytest.mark.parametrize('degradation', ['BD', 'BI'])
-def test_moving_first_frame_shifts_crop_in_gt_pixel_steps(clip_root, degradation):
+def test_moving_first_frame_augmentation_shifts_crop_by_whole_gt_pixels(clip_root, degradation):
     made = options(clip_root, dataroot_lq=None, degradation=degradation, num_frame=5, moving_first_frame=1)
     dataset = ClipDataset(made)
     whole = read_frame(clip_root / 'GT/000/00000001.png')
@@ -58,7 +58,7 @@ def test_moving_first_frame_shifts_crop_in_gt_pixel_steps(clip_root, degradation
     assert max(max(map(abs, step)) for step in steps) == 4
 
 
-def test_moving_first_frame_shifts_stored_frames_by_whole_lq_pixels(clip_root):
+def test_moving_first_frame_augmentation_shifts_precomputed_lq_by_whole_pixels(clip_root):
     dataset = ClipDataset(options(clip_root, moving_first_frame=1, moving_first_frame_step=8))
     gt, lq = (read_frame(clip_root / root / '000/00000001.png') for root in ('GT', 'X4'))
     moved = set()

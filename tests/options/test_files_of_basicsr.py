@@ -150,7 +150,7 @@ def test_misspelled_renamed_and_missing_keys_are_rejected(changes, pattern):
         check_options(document, is_train=True)
 
 
-def test_scale_option_is_accepted_for_network_that_does_not_upscale(clip_root):
+def test_scale_option_is_accepted_for_toflow_with_pre_upscaled_input(clip_root):
     """TOFlow takes frames that are already upscaled, but BasicSR's option file still specifies the scale."""
     clips = {**video_test_set(clip_root, 7), 'dataroot_lq': str(clip_root / 'GT')}
     network = {'model_type': 'VideoBaseModel', 'network_g': {'type': 'TOFlow'}}

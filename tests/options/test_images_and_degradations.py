@@ -102,7 +102,7 @@ def test_data_check_reports_corrupt_and_unpaired_images(capsys):
     assert '0007 is missing' in output
 
 
-def test_folder_of_unrelated_images_used_as_clip_triggers_warning(host_log, capsys):
+def test_warns_when_clip_folder_contains_unrelated_images(host_log, capsys):
     Path('tiles/hr').mkdir(parents=True)
     for seed in range(8):
         cv2.imwrite(f'tiles/hr/{seed}.png', photograph((64, 64), seed))

@@ -56,7 +56,7 @@ def test_single_clip_with_small_frames_is_supported(here, host_log, capsys):
     assert 'gt_size' in out
 
 
-def test_generated_options_reflect_name_val_clips_and_scale_flags(here):
+def test_command_line_flags_are_applied_to_generated_options(here):
     make_clip(here / 'sharp' / '1', 7, (96, 208))
     make_clip(here / 'sharp' / '2', 7, (160, 208))
     make_clip(here / 'sharp' / 'a b', 7, (96, 96))
@@ -167,7 +167,7 @@ def test_finetune_requires_opt_flag_if_checkpoint_has_no_architecture_metadata(h
 
 
 @pytest.mark.slow
-def test_hours_flag_generates_valid_option_files_without_mocked_timing(here):
+def test_hours_flag_generates_valid_option_files_end_to_end(here):
     assert main(['options', 'new', 'mine', '--gt', 'GT', '--hours', '0.5']) == 0
     assert main(['options', 'check', 'mine/1_pretrain.yml']) == 0
 

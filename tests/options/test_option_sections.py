@@ -137,7 +137,7 @@ def test_descriptions_are_taken_from_docstrings():
     assert [options[name].doc for name in ('num_feat', 'scale')] == ['Channels', 'Factor']
 
 
-def test_fields_of_expands_kwargs_to_dataclass_fields():
+def test_kwargs_schema_is_derived_from_dataclass_fields():
     def loss(path: str, **options: Limited[dict, FieldsOf(Declared)]): ...
 
     own, section = section_of(Declared).options, section_of(loss)

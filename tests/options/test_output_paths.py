@@ -31,7 +31,7 @@ def options():
     }
 
 
-def test_output_paths_are_resolved_against_the_root(tmp_path, monkeypatch):
+def test_relative_paths_are_resolved_against_output_root(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     root = tmp_path / 'elsewhere'
     opt = options()
@@ -44,7 +44,7 @@ def test_output_paths_are_resolved_against_the_root(tmp_path, monkeypatch):
     assert any(note.startswith('path.pretrain_network_g: ') and str(root / NAME) in note for note in notes)
 
 
-def test_path_is_unchanged_if_the_file_exists_only_in_the_current_folder(tmp_path, monkeypatch):
+def test_relative_path_is_unchanged_if_file_exists_only_in_working_directory(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     touch(tmp_path / NAME)
     opt = options()
@@ -55,7 +55,7 @@ def test_path_is_unchanged_if_the_file_exists_only_in_the_current_folder(tmp_pat
     assert opt['path']['pretrain_network_g'] == str(tmp_path / 'elsewhere' / NAME)
 
 
-def test_paths_are_unchanged_if_the_root_is_the_current_folder(tmp_path, monkeypatch):
+def test_relative_paths_are_unchanged_if_output_root_is_working_directory(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     opt = options()
     assert resolve_output_paths(opt, tmp_path) == []

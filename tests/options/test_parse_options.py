@@ -171,7 +171,7 @@ def reds_options(tmp_path_factory):
 
 
 @pytest.mark.parametrize('key', REQUIRED_BY_THE_HOST)
-def test_omitting_a_required_key_also_fails_in_basicsr(reds_options, tmp_path, key):
+def test_keys_marked_as_required_are_also_required_by_basicsr(reds_options, tmp_path, key):
     opt = deepcopy(reds_options)
     host_run(deepcopy(opt))
     *sections, name = key.split('.')

@@ -28,7 +28,7 @@ def test_every_option_has_a_description():
     assert all(len(row) == 4 and len(row[3]) > 8 for row in rows)
 
 
-def test_reference_starts_with_discriminative_opt_and_has_no_empty_or_duplicate_tables():
+def test_option_reference_tables_are_ordered_nonempty_and_unique():
     sections = PAGE.read_text().split('\n### ')[1:]
     assert sections[0].startswith('`train.discriminative_opt`')
     assert all('| `' in section or 'same' in section.lower() for section in sections)

@@ -27,7 +27,7 @@ def test_values_are_parsed_in_file_order():
     assert type(value) is dict
 
 
-def test_keys_have_line_numbers():
+def test_yaml_reader_records_line_number_of_each_key():
     document = read('a: 1\n\nb:\n  c: 2\n  d:\n    - e: 3\n      f: 4\n')
     assert document.place(('a',)) == 'x.yml:1'
     assert document.place(('b', 'c')) == 'x.yml:4'
@@ -133,7 +133,7 @@ def test_unicode_spaces_inside_values_and_comments_are_allowed():
         read('# taille\xa0: 5\na: b: 1\n')
 
 
-def test_explicit_infinity_is_accepted():
+def test_yaml_infinity_literal_is_accepted():
     assert read('a: .inf\nb: -.INF\n').value == {'a': float('inf'), 'b': -float('inf')}
 
 
@@ -196,7 +196,7 @@ def test_missing_paths_and_special_files_are_rejected_without_blocking(tmp_path)
             read_file(tmp_path / name)
 
 
-def test_force_yml_sets_values_and_records_their_source():
+def test_force_yml_overrides_values_and_records_source_location():
     document = read('train:\n  total_iter: 5\n  optim_g: {lr: 1.0, betas: [1, 2]}\n')
     force(document, ['train:total_iter=1000', 'datasets:train:interval_list=[1,2]', 'train:optim_g={lr: 2}', 'x=~'])
     assert document.value == {

@@ -67,7 +67,7 @@ def prepare_store(
     """
     processing = processing or Processing(codec='raw' if target.suffix == '.lmdb' else 'png')
     if processing.codec == 'raw' and target.suffix != '.lmdb':
-        raise InvalidValueError(f'{target}: raw records require an LMDB. Use a target named NAME.lmdb.')
+        raise InvalidValueError(f'{target}: the raw codec requires LMDB output. Use an output path that ends in .lmdb.')
     check_not_input(target, [root])
     description = describe_store(root, target, processing, **selection)
     adopt_begun(target)
@@ -149,7 +149,7 @@ def _check_space(target: Path, source: ClipFrames | VideoFrames, num_done: int) 
 
 
 def _fill(writer: StoreWriter, source: ClipFrames | VideoFrames, num_workers: int) -> None:
-    """Write all source frames that are not yet in the dataset."""
+    """Process and write the source frames that are not yet in the output dataset."""
     loader = load_items(source, num_workers)
     with progress_bar(
         total=source.num_frames, initial=len(writer.records), desc=writer.target.name, unit='frame', smoothing=0.1
@@ -191,7 +191,7 @@ def make_demo_clips(root: Path, *, num_frames: int = 100, size: tuple[int, int] 
         FileExistsError: The folder already exists.
     """
     if size[0] % 4 or size[1] % 4:
-        raise InvalidValueError(f'size must have a height and width that are multiples of 4, got {size[0]}x{size[1]}.')
+        raise InvalidValueError(f'size must be a pair of multiples of 4, got {size[0]}x{size[1]}.')
     with atomic_folder(root) as partial:
         for name, (photograph, motion) in progress_bar(DEMO_CLIPS.items(), desc='Demo clips', unit='clip'):
             photo = cv2.cvtColor(load_photograph(photograph), cv2.COLOR_RGB2BGR)

@@ -35,7 +35,7 @@ Level = Literal['error', 'warning', 'note']
 
 @dataclass(frozen=True)
 class PatchAlignment:
-    """The alignment of a low-quality patch with its ground truth."""
+    """The estimated offset and similarity between a low-quality patch and its ground truth."""
 
     offset: tuple[int, int]  # shift (down, right) in ground-truth pixels, or (0, 0) if no shift is clearly better
     degradation: str  # 'BI' or 'BD', whichever downscaling matches the patch better
@@ -192,7 +192,8 @@ def _check_keys(report: StoreReport, store: ClipStore) -> None:
     with lmdb.open(str(store.root), readonly=True, lock=False) as env, env.begin() as transaction:
         keys = {key.decode(errors='replace') for key in transaction.cursor().iternext(values=False)}
     if unlisted := sorted(keys - known):
-        report.add('warning', f'{len(unlisted)} record(s) not listed in meta_info.txt', part=f'key {unlisted[0]}')
+        what = f'found {len(unlisted)} LMDB record(s) not listed in meta_info.txt'
+        report.add('warning', what, part=f'key {unlisted[0]}')
 
 
 @dataclass(frozen=True)

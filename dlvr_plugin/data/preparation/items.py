@@ -126,6 +126,6 @@ def estimate_bytes(
 
 
 def _png_compression(images: Iterable[np.ndarray]) -> float:
-    """Return the ratio of the PNG size to the raw size for the given images."""
+    """Return the ratio of the PNG-encoded size to the uncompressed size for the given images."""
     sizes = [(len(encode_frame(image, codec='png', key='', stamp='').content), image.nbytes) for image in images]
     return sum(encoded for encoded, _ in sizes) / sum(raw for _, raw in sizes)

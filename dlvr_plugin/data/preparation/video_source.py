@@ -26,7 +26,7 @@ from dlvr_plugin.video.reader import count_frames, read_frame_rate, read_video, 
 
 @dataclass(frozen=True)
 class SceneChoice:
-    """A selection of scenes from one video."""
+    """Specifies which scenes to extract from a video."""
 
     chosen: frozenset[int] = frozenset()  # indices of the scenes to use; empty selects all
     excluded: frozenset[int] = frozenset()  # indices of the scenes to skip
@@ -84,7 +84,8 @@ class VideoFrames(IterableDataset[list[Item]]):
         self.allow_cut = allow_cut
         if isinstance(processing.degradation, StoredCopy):
             raise InvalidValueError(
-                'Realistic degradations require whole clips. Convert the videos to a dataset first, then degrade it.'
+                'Realistic degradations require whole clips and cannot be applied directly to video files. '
+                'Convert the videos to a dataset first, then degrade that dataset.'
             )
         names = unique_names([video.stem for video in videos], in_ascii=in_ascii)
         self._videos = {f'{video.name} {file_stamp(video)}': (video, names[video.stem]) for video in videos}

@@ -40,8 +40,8 @@ class Chain:
             raise InvalidValueError(f'Frame height and width must be multiples of {self.scale}, got {height}x{width}.')
         if not 0 <= first <= self.num_frames - len(frames):
             raise InvalidValueError(
-                f'The degradation was sampled for {self.num_frames} frames, got frames {first} to '
-                f'{first + len(frames) - 1}.'
+                f'Frame indices {first} to {first + len(frames) - 1} are out of range for a degradation that was '
+                f'sampled for {self.num_frames} frames.'
             )
         place = Place(first=first, size=(height // self.scale, width // self.scale))
         for stage in self.stages:

@@ -30,11 +30,11 @@ class Draw:
         return self.rng.random() < probability
 
     def number(self, limits: Limits) -> float:
-        """Sample a float uniformly between the limits."""
+        """Sample a float uniformly from the given range."""
         return limits[0] + (limits[1] - limits[0]) * self.rng.random()
 
     def whole(self, limits: tuple[int, int], *, step: int = 1) -> int:
-        """Sample an integer uniformly between the limits (inclusive), in increments of ``step``."""
+        """Sample an integer uniformly from the given inclusive range, in increments of ``step``."""
         low, high = limits
         return low + step * int(self.rng.random() * ((high - low) // step + 1))
 

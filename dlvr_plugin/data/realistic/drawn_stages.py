@@ -66,7 +66,7 @@ def _compression(options: OrderOptions | LastOptions, draw: Draw) -> Iterator[St
 
 
 def _happens(options: _Options | None, draw: Draw) -> TypeGuard[_Options]:
-    """Randomly decide whether to apply a degradation stage, using its probability. Return False if disabled."""
+    """Return True with the configured probability of a degradation stage, or False if the stage is disabled."""
     section: Any = options
     return section is not None and draw.chance(section.probability)
 

@@ -34,7 +34,7 @@ class Weights:
     """Relative sampling weights for a set of choices. Choices that are not specified have a weight of 0."""
 
     def as_mapping(self) -> Mapping[str, float]:
-        """Return the choices that have a nonzero weight."""
+        """Return a mapping from choice names to sampling weights, omitting choices with zero weight."""
         return {name: weight for name, weight in dataclasses.asdict(self).items() if weight}
 
     def __str__(self) -> str:
@@ -308,7 +308,7 @@ class OrderOptions:
 
 
 def _second_round() -> OrderOptions:
-    """Return the defaults for Real-ESRGAN's second round of degradations, except JPEG, which is in ``LastOptions``."""
+    """Return Real-ESRGAN's defaults for the second degradation round. Its JPEG step is set in ``LastOptions``."""
     directions = DirectionWeights(up=0.3, down=0.4, keep=0.3)
     return OrderOptions(
         blur=SECOND_BLUR,
@@ -320,7 +320,7 @@ def _second_round() -> OrderOptions:
 
 @dataclass(frozen=True, kw_only=True)
 class LastOptions:
-    """The final stages, which resize a clip to its output size. Set a stage to None to disable it.
+    """Options for the final resize, sinc filter and compression of a clip. Set a stage to None to disable it.
 
     Attributes:
         modes: Sampling weights of the interpolation modes for the final resize.

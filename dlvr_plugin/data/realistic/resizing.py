@@ -1,4 +1,4 @@
-"""Resizing methods of varying quality, as found in common software. Only the 'area' mode is antialiased."""
+"""Area, bilinear and bicubic resizing for realistic degradations. Only the 'area' mode is antialiased."""
 
 import cv2
 from torch import Tensor
@@ -14,7 +14,7 @@ _INTERPOLATION = {'area': cv2.INTER_AREA, 'bilinear': cv2.INTER_LINEAR, 'bicubic
 def resize(frames: Tensor, size: tuple[int, int], mode: ResizeMode) -> Tensor:
     """Resize float32 frames (T, C, H, W) to ``size`` (height, width).
 
-    'bilinear' and 'bicubic' (a = -0.75) use 2 and 4 taps per axis regardless of the factor. 'area' averages the input
+    'bilinear' and 'bicubic' (a = -0.75) use 2 and 4 pixels per axis at any scale factor. 'area' averages the input
     pixels that each output pixel covers, and is similar to 'bilinear' when upscaling.
 
     Source: Real-ESRGAN, section 3.1. RealBasicVSR also uses OpenCV's functions.

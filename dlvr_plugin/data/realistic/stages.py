@@ -60,7 +60,7 @@ class Sinc:
     cutoff: Strengths
 
     def __call__(self, frames: Tensor, place: Place) -> Tensor:
-        """Filter each frame with its own kernel."""
+        """Apply a separate sinc kernel to each frame."""
         return blur(frames, sinc_kernels(size=self.size, cutoff=_of_frames(self.cutoff, frames, place)))
 
 
@@ -73,7 +73,7 @@ class Resize:
     mode: ResizeMode
 
     def __call__(self, frames: Tensor, place: Place) -> Tensor:
-        """Resize all frames to the same scaled size."""
+        """Resize all frames by the sampled scale factor."""
         height, width = frames.shape[-2:]
         of = (height, width) if self.factor_of == 'frames' else place.size
         return resize(frames, scaled_size((height, width), self.factor, of), self.mode)

@@ -22,7 +22,7 @@ _MAX_PIXELS = 2**24  # per run: 200 MB as float32 RGB, and a chain holds a few s
 
 @dataclass(frozen=True, kw_only=True)
 class StoredCopy:
-    """A degraded copy of a dataset. The output is bit-exact for a given seed, copy index and clip."""
+    """Degrades clips for one offline copy of a dataset, deterministically for a given seed, copy index and clip."""
 
     degradation: RealisticDegradation  # the ranges from which each clip's degradation is sampled
     seed: int = 0

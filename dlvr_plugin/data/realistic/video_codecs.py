@@ -116,19 +116,19 @@ class VideoCompression:
         check_codec(self.codec, 'codec')
         if (self.quality is None) == (self.bits_per_pixel is None):
             raise InvalidValueError(
-                f'Video compression requires exactly one of quality and bits_per_pixel, got {self.quality} and '
-                f'{self.bits_per_pixel}.'
+                f'Video compression requires exactly one of quality and bits_per_pixel, got quality={self.quality} '
+                f'and bits_per_pixel={self.bits_per_pixel}.'
             )
         best, worst = quality_range(self.codec)
         if self.quality is not None and not best <= self.quality <= worst:
             raise InvalidValueError(f'quality must be between {best} and {worst} for {self.codec}, got {self.quality}.')
 
     def __call__(self, frames: Tensor) -> Tensor:
-        """Encode and decode RGB frames (T, 3, H, W). The input is clamped to [0, 1], the output quantized to 8 bits."""
+        """Compress and decompress RGB frames (T, 3, H, W), clamping to [0, 1] and quantizing the output to 8 bits."""
         height, width = frames.shape[-2:]
         images = self.decode(self.encode(frames))
         if len(images) != len(frames):
-            raise RuntimeError(f'{self}: encoded {len(frames)} frames but decoded {len(images)}.')
+            raise RuntimeError(f'Expected {len(frames)} decoded frames from {self}, got {len(images)}.')
         clip = torch.from_numpy(np.stack(images)[:, :height, :width])  # (T, H, W, 3)
         return clip.permute(0, 3, 1, 2).contiguous().float().div_(255)
 
@@ -192,7 +192,7 @@ def quality_range(codec: RealisticCodec) -> tuple[int, int]:
 
 
 def check_codec(codec: str, name: str) -> None:
-    """Check that PyAV's FFmpeg build can encode and decode a ``RealisticCodec``.
+    """Check that PyAV's FFmpeg build includes both an encoder and a decoder for the given codec.
 
     Raises:
         InvalidValueError: The codec is unknown or unavailable. ``name`` identifies the option in the message.

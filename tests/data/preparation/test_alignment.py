@@ -16,7 +16,7 @@ def downscale(image, kind='BI', scale=4):
 
 @pytest.mark.parametrize('kind', ['BI', 'BD'])
 @pytest.mark.parametrize('scale', [2, 3, 4])
-def test_aligned_frames_have_zero_offset_and_degradation_is_identified(kind, scale):
+def test_alignment_check_finds_zero_offset_and_identifies_downsampling_method(kind, scale):
     patches = align_frames(PHOTO, downscale(PHOTO, kind, scale), scale)
     assert len(patches) >= 3
     assert all((patch.offset, patch.degradation) == ((0, 0), kind) for patch in patches)
@@ -25,7 +25,7 @@ def test_aligned_frames_have_zero_offset_and_degradation_is_identified(kind, sca
 
 
 @pytest.mark.parametrize('shift', [(0, 1), (-2, 3), (4, 0), (0, -7)])
-def test_shift_is_measured_in_ground_truth_pixels(shift):
+def test_alignment_check_reports_shift_in_ground_truth_pixels(shift):
     moved = np.roll(PHOTO, (-shift[0], -shift[1]), (0, 1))
     patches = align_frames(PHOTO, downscale(moved), 4)
     assert {patch.offset for patch in patches} == {shift}
@@ -41,27 +41,27 @@ def test_noise_compression_and_interpolation_are_not_reported_as_misalignment():
         assert describe_misalignment(align_frames(PHOTO, image, 4)) is None
 
 
-def test_wrong_scale_is_detected():
+def test_alignment_check_detects_wrong_scale():
     zoomed = cv2.resize(PHOTO[6:378, 9:567], (576, 384), interpolation=cv2.INTER_CUBIC)
     assert 'shift varies' in describe_misalignment(align_frames(PHOTO, downscale(zoomed), 4))
     half_cropped = np.ascontiguousarray(downscale(PHOTO, 'BI', 2)[48:144, 72:216])
     assert 'different content' in describe_misalignment(align_frames(PHOTO, half_cropped, 4))
 
 
-def test_different_content_is_detected():
+def test_alignment_check_detects_mismatched_lq_and_gt_content():
     other = np.ascontiguousarray(load_photograph('astronaut')[:384, :512])
     other = cv2.resize(other, (576, 384))
     assert 'different content' in describe_misalignment(align_frames(PHOTO, downscale(other), 4))
 
 
-def test_blur_at_scale_one_is_not_reported_as_shift():
+def test_blur_without_downscaling_is_not_reported_as_misalignment():
     blurred = cv2.blur(PHOTO, (5, 1))
     patches = align_frames(PHOTO, blurred, 1)
     assert describe_misalignment(patches) is None
     assert {patch.offset for patch in align_frames(PHOTO, np.roll(PHOTO, 1, 0), 1)} == {(-1, 0)}
 
 
-def test_flat_and_tiny_frames_are_skipped():
+def test_alignment_check_skips_textureless_and_tiny_frames():
     flat = np.full((96, 96, 3), 120, np.uint8)
     assert align_frames(flat, flat[:24, :24].copy(), 4) == []
     assert align_frames(PHOTO[:48, :48].copy(), PHOTO[:12, :12].copy(), 4) == []

@@ -114,7 +114,7 @@ def test_force_does_not_overwrite_third_party_lmdb(clip_root):
     assert ClipStore(clip_root / 'GT.lmdb').clips['000'].size == (64, 80)
 
 
-def test_force_backs_up_frame_folder_from_older_version(clip_root):
+def test_force_overwrite_backs_up_legacy_frame_folder(clip_root):
     description = json.loads((clip_root / 'X4/.prepare.json').read_text())
     del description['stamped']
     (clip_root / 'X4/.prepare.json').write_text(json.dumps(description))
@@ -277,14 +277,14 @@ def test_clip_names_are_sanitized_but_keep_non_ascii_letters(tmp_path, host_log,
         prepare_store(tmp_path / 'GT', tmp_path / f'other_{target}')
 
 
-def test_unique_names_is_fast_for_many_clips():
+def test_clip_name_sanitization_is_fast_for_many_clips():
     names = [f'clip {number}' for number in range(20_000)]
     start = time.process_time()
     assert unique_names(names)['clip 19999'] == 'clip_19999'
     assert time.process_time() - start < 1
 
 
-def test_resuming_dataset_from_older_version_keeps_ascii_names(tmp_path):
+def test_resuming_legacy_dataset_preserves_ascii_clip_names(tmp_path):
     """Older versions restricted clip names to ASCII."""
     for name in ('café', 'fin'):
         make_clip(tmp_path / 'GT' / name, 2, (16, 16))

@@ -90,7 +90,7 @@ def test_missing_and_unlisted_keys_are_reported(store):
     findings = check_store(store).findings
     (error,), (warning,) = errors(findings), errors(findings, 'warning')
     assert re.search('clip 001, frame 4: .*001/00000004', error)
-    assert re.search('001/00000099: 1 .*meta_info.txt', warning)
+    assert re.search('001/00000099: found 1 .*meta_info.txt', warning)
     with pytest.raises(DataError, match='001/00000004.*GT.lmdb.*(missing|does not exist)'):
         read(training(store))
 
@@ -135,7 +135,7 @@ def test_meta_file_mismatches_are_reported(store, tmp_path):
         ClipDataset(lmdb_options(store.parent, meta_info_file=str(meta)))
 
 
-def test_missing_wrongly_sized_and_corrupt_frames_are_reported(clip_root):
+def test_missing_frames_corrupt_frames_and_size_mismatches_are_reported(clip_root):
     (clip_root / 'GT/000/00000003.png').unlink()
     cv2.imwrite(str(clip_root / 'GT/001/00000005.png'), np.zeros((60, 80, 3), np.uint8))
     (clip_root / 'GT/002/00000002.png').write_bytes(b'no image')

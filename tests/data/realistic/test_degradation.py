@@ -116,7 +116,7 @@ def test_degradation_rejects_invalid_frame_size_and_frame_indices():
     chain = Chain(scale=4, num_frames=5, stages=(ResizeToResult(mode='area'),))
     with pytest.raises(InvalidValueError, match='multiples of 4, got 98x128'):
         chain(torch.rand(5, 3, 98, 128))
-    with pytest.raises(InvalidValueError, match='5 frames.*3 to 7'):
+    with pytest.raises(InvalidValueError, match='3 to 7.*5 frames'):
         chain(torch.rand(5, 3, 96, 128), first=3)
-    with pytest.raises(InvalidValueError, match='5 frames.*-1 to 1'):
+    with pytest.raises(InvalidValueError, match='-1 to 1.*5 frames'):
         chain(torch.rand(3, 3, 96, 128), first=-1)

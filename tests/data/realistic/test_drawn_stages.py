@@ -100,7 +100,7 @@ def test_degradation_parameters_vary_slowly_within_a_clip():
     assert max(abs(a - b) for a, b in pairwise(noise.strength)) <= 0.1 + 1e-9
 
 
-def test_degradation_parameters_are_constant_when_change_rate_is_zero():
+def test_degradation_parameters_are_constant_across_frames_when_change_is_zero():
     stages = drawn(20, num_frames=9, change=0, preset='real_basicvsr')
     for stage in stages_of(stages, (Blur, Noise, Jpeg, Sinc)):
         for values in vars(stage).values():
@@ -126,7 +126,7 @@ def test_sampled_noise_follows_configured_probabilities_and_ranges():
     assert len({each.seed for each in stages}) == 1000
 
 
-def test_sampled_compression_uses_either_quality_or_bit_rate():
+def test_video_compression_uses_either_constant_quality_or_target_bit_rate():
     codecs = {'h264': 1, 'h265': 1, 'mpeg2': 1, 'mpeg4': 1, 'vp9': 1}
     options = {'codecs': codecs, 'by_bit_rate': 0.5, 'h264_crf': [18, 20], 'vp9_crf': [40, 41], 'gop': [3, 4]}
     compressions = [each.compression for each in only('video', options)]

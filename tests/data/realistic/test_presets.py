@@ -34,7 +34,7 @@ def noise_of(options: NoiseOptions) -> dict:
 
 
 @pytest.mark.parametrize('preset', ['real_esrgan', 'real_basicvsr'])
-def test_published_presets_match_real_esrgan_option_file(preset):
+def test_real_esrgan_and_realbasicvsr_presets_match_reference_config(preset):
     """The names and values come from Real-ESRGAN's train_realesrgan_x4plus. RealBasicVSR uses the same values."""
     options = PRESETS[preset]
     kernels = {

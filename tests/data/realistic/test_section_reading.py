@@ -32,7 +32,7 @@ def test_user_options_override_only_the_specified_preset_values():
     assert options.last == phone.last
 
 
-def test_sampling_weights_are_not_merged_and_ranges_are_converted_to_tuples():
+def test_user_sampling_weights_replace_preset_weights_and_ranges_become_tuples():
     options = read(first={'resize': {'modes': {'area': 2}, 'factor': [0.5, 1.2]}})
     assert options.first.resize.modes == ModeWeights(area=2)
     assert options.first.resize.factor == (0.5, 1.2)

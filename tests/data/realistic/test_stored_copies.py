@@ -44,7 +44,7 @@ def by_hand(images, rng, runs):
     return (made * 255).round().byte().permute(0, 2, 3, 1).numpy()[..., ::-1]
 
 
-def test_stored_frames_match_degradation_applied_in_memory(clip_root, monkeypatch):
+def test_offline_degradation_matches_in_memory_degradation(clip_root, monkeypatch):
     monkeypatch.setattr(stored_copies, '_LONGEST_RUN', 4)
     prepare_store(clip_root / 'GT', clip_root / 'lq', processing=processing(seed=3, copy=1))
     runs = [range(4), range(4, 7)]
@@ -111,7 +111,7 @@ def test_resume_regenerates_chunks_whose_source_frames_changed(clip_root, monkey
         assert np.array_equal(read_clip(clip_root / 'lq', name), read_clip(clip_root / 'other', name))
 
 
-def test_resume_does_not_rewrite_saved_frames_of_interrupted_chunk(clip_root, monkeypatch):
+def test_resume_skips_frames_already_written_before_interruption(clip_root, monkeypatch):
     put = store_writer.StoreWriter.put
 
     def fail_at_the_third(writer, frame):
