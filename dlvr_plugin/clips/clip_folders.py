@@ -33,7 +33,7 @@ def list_visible(folder: str | Path) -> list['os.DirEntry[str]']:
         with os.scandir(folder) as entries:
             return [entry for entry in entries if not entry.name.startswith('.')]
     except PermissionError as error:  # for example, lost+found at the root of a file system
-        _warn(f'Skipping {folder} because it cannot be listed: {error.strerror}.')
+        _warn(f'Skipping the unreadable folder {folder}: {error.strerror}.')
         return []
 
 
@@ -64,7 +64,7 @@ def list_videos(folder: Path) -> list[Path]:
 
 
 def check_one_kind(folder: Path) -> None:
-    """Raise DataError if a folder of video files also contains frame folders."""
+    """Raise DataError if a folder contains both video files and subfolders of frames."""
     frame_folders = sorted(name for name in list_folders(folder) if list_frames(folder / name))
     if frame_folders:
         raise DataError(
@@ -122,7 +122,8 @@ def find_clip_folders(root: Path, subfolder: str = '') -> dict[str, list[str]]:
             return clips
     if list_frames(root):
         raise FlatFolderError(
-            f'{root} contains frames directly, but one subfolder per clip is expected. Pass its parent folder instead.'
+            f'{root} contains frames at the top level, but each clip must be in its own subfolder. Pass the parent '
+            'folder instead.'
         )
     return {}
 

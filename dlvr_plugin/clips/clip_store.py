@@ -90,7 +90,10 @@ class ClipStore:
         check_name(self.root)
         self.clips = {clip.name: clip for clip in found}
         if not self.clips:
-            raise NoClipsError(f'{self.root} contains no clips: no subfolder has images ({", ".join(IMAGE_SUFFIXES)}).')
+            raise NoClipsError(
+                f'{self.root} contains no clips. Expected one subfolder of images ({", ".join(IMAGE_SUFFIXES)}) per '
+                'clip.'
+            )
 
     @property
     def has_single_images(self) -> bool:
@@ -177,14 +180,14 @@ class ClipStore:
             image = decode_image(content, self._source(clip, index), flag=flag)
         if clip.size is not None and image.shape[:2] != clip.size:
             raise DataError(
-                f'{self.where(clip, index)} is {image.shape[0]}x{image.shape[1]} pixels (h x w), but the frames of '
-                f'this clip are expected to be {clip.size[0]}x{clip.size[1]}.'
+                f'{self.where(clip, index)} is {image.shape[0]}x{image.shape[1]} pixels (h x w), but the frame size of '
+                f'this clip is {clip.size[0]}x{clip.size[1]}.'
             )
         return image
 
     @property
     def how_to_convert(self) -> str:
-        """An error message hint that shows the command for converting the dataset to 8-bit RGB."""
+        """A hint for error messages with the command that converts the dataset to 8-bit RGB."""
         root = self.root if self.root.name.strip('.') else self.root.resolve()  # . and .. have no usable name
         target = root.with_name(f'{root.stem}_rgb{root.suffix}')
         command = f'dlvr data prepare {format_command(self.root)} {format_command(target)} --lossy'
@@ -289,7 +292,7 @@ def read_records(root: str | Path) -> Iterator[Record]:
     """Parse the ``meta_info.txt`` of an LMDB dataset. Raise DataError if it is missing or has a malformed line."""
     path = Path(root) / 'meta_info.txt'
     if not path.exists():
-        raise DataError(f'{path} is missing, so {root} is not an LMDB dataset of clips or is incomplete.')
+        raise DataError(f'{path} is missing. Either {root} is not an LMDB clip dataset, or it is incomplete.')
     for number, line in read_list(path).items():
         match = _LMDB_META_LINE.fullmatch(line)
         if match is None or '/' not in match['key']:

@@ -59,7 +59,7 @@ def decode_image(content: bytes | memoryview, source: str, *, flag: DecodeFlag =
     if flag == 'unchanged' and image is not None and not _has_alpha(image) and _has_exif(content):
         image = _imdecode(content, source, cv2.IMREAD_ANYDEPTH | cv2.IMREAD_ANYCOLOR)
     if image is None:
-        raise DataError(f'{source} cannot be decoded: it is truncated or corrupt ({len(content)} bytes).')
+        raise DataError(f'{source} cannot be decoded: the image is truncated or corrupt ({len(content)} bytes).')
     return image
 
 
@@ -129,15 +129,17 @@ def _imdecode(content: bytes, source: str, flag: int) -> np.ndarray | None:
         width, height = struct.unpack('>II', content[16:24])
         if width * height > _MOST_PIXELS:
             raise DataError(
-                f'{source} is too large: its header declares {height}x{width} pixels (h x w), and the limit is '
-                f'{_MOST_PIXELS} pixels.'
+                f'{source} is too large: the image is {height}x{width} (h x w) according to its header, which exceeds '
+                f'the limit of {_MOST_PIXELS} pixels.'
             )
         if not _has_complete_chunks(content):  # OpenCV allocates the declared chunk length, up to 4 GB
             return None
     try:
         decoded: np.ndarray | None = cv2.imdecode(np.frombuffer(content, np.uint8), flag)
     except cv2.error as error:  # OpenCV's own size limits, or out of memory
-        raise DataError(f'{source} cannot be decoded: it is corrupt or too large ({error.err or error}).') from error
+        raise DataError(
+            f'{source} cannot be decoded: the image is corrupt or too large ({error.err or error}).'
+        ) from error
     return decoded
 
 
@@ -211,10 +213,10 @@ def image_bytes(path: Path, image: np.ndarray) -> bytes:
         is_done, content = cv2.imencode(path.suffix, image)
     except cv2.error as error:
         raise OSError(
-            f'{path} cannot be written: {path.suffix or "an empty extension"} is not a supported image format.'
+            f'Failed to write {path}: {path.suffix or "an empty extension"} is not a supported image format.'
         ) from error
     if not is_done:
-        raise OSError(f'{path} cannot be written: this format does not support an image of shape {image.shape}.')
+        raise OSError(f'Failed to write {path}: the file format does not support images of shape {image.shape}.')
     return content.tobytes()
 
 
@@ -227,7 +229,7 @@ def write_image(path: Path, image: np.ndarray) -> None:
     try:
         write_atomic(path, content, sync=False)
     except OSError as error:
-        raise OSError(f'{path} cannot be written: {error.strerror}.') from error
+        raise OSError(f'Failed to write {path}: {error.strerror}.') from error
 
 
 def draw_label(text: str, height: int = LABEL_HEIGHT) -> np.ndarray:

@@ -61,7 +61,7 @@ def find_lmdb_problem(root: str | Path) -> str | None:
 def find_cut(env: lmdb.Environment, file: Path) -> str | None:
     """Return an error message if the file of an open LMDB is truncated, or None otherwise."""
     needed, found = (env.info()['last_pgno'] + 1) * env.stat()['psize'], file.stat().st_size
-    return f'{file} is truncated: it has {found} bytes instead of {needed}.' if found < needed else None
+    return f'{file} is truncated: expected {needed} bytes, found {found}.' if found < needed else None
 
 
 class LmdbFile:
@@ -91,9 +91,9 @@ class LmdbFile:
                 with self._env.begin() as transaction:
                     found = transaction.get(key.encode())
             except lmdb.Error as error:
-                raise DataError(f'key {key} of {self.root} cannot be read: {error}.') from error
+                raise DataError(f'Failed to read key {key} from {self.root}: {error}.') from error
         if found is None:
-            raise DataError(f'key {key} of {self.root} is missing.')
+            raise DataError(f'Key {key} is missing from {self.root}.')
         return found
 
 
@@ -101,7 +101,7 @@ _open_files: WeakValueDictionary[tuple[str, int, int], LmdbFile] = WeakValueDict
 
 
 def open_lmdb(root: Path) -> LmdbFile:
-    """Open an LMDB, or return the existing reader, because LMDB allows only one open environment per process.
+    """Open an LMDB dataset, reusing its reader if it is already open, since LMDB allows only one per process.
 
     If the file has been replaced, a new reader is opened, and existing readers continue to use the old file.
 
@@ -225,12 +225,12 @@ def decode_raw(content: bytes | memoryview, source: str) -> np.ndarray:
     header = _decode_header(bytes(content[:length]))
     if header is None or header[0] != np.uint8 or len(header[1]) != 3 or header[1][2] != 3:
         found = 'a corrupt header' if header is None else f'{header[0]} {header[1]}'
-        raise DataError(f'{source} must be a raw frame of uint8 (h, w, 3), got {found}.')
+        raise DataError(f'{source} is not a valid raw frame: expected a uint8 array of shape (h, w, 3), got {found}.')
     height, width, channels = header[1]
     if len(content) - length != height * width * channels:
         raise DataError(
-            f'{source} is truncated or corrupt: its header declares uint8 {header[1]} ({height * width * channels} '
-            f'bytes), but it has {len(content) - length} bytes of data.'
+            f'{source} is truncated or corrupt: expected {height * width * channels} bytes for a uint8 array of shape '
+            f'{header[1]}, found {len(content) - length} bytes.'
         )
     return np.frombuffer(content, np.uint8, offset=length).reshape(height, width, channels)
 

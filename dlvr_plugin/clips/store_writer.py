@@ -93,7 +93,9 @@ class _LmdbSink:
         try:
             yield
         except lmdb.Error as error:
-            raise OSError(f'{self.folder} cannot be written: {error}. Run the same command again to resume.') from error
+            raise OSError(
+                f'Failed to write to {self.folder}: {error}. Run the same command again to resume.'
+            ) from error
 
     def has(self, record: Record) -> bool:
         with self.env.begin() as transaction:
@@ -195,7 +197,7 @@ class StoreWriter:
             changed = [key for key in {**previous, **description} if previous.get(key) != description.get(key)]
             raise DataError(
                 f'{target} was started with different settings ({", ".join(changed)}). Use the original settings to '
-                'resume, or --force to start over.'
+                'resume, or pass --force to start over.'
             )
         if previous != dict(description):
             self._clear()
@@ -271,8 +273,8 @@ class StoreWriter:
         first, size = self._clip_sizes.setdefault(clip, (frame.key, frame.size))
         if frame.size != size:
             raise DataError(
-                f'Frame {frame.key} is {frame.size} (h, w), but {first} is {size}. All frames in a clip must have the '
-                'same size.'
+                f'Frame {frame.key} has size {frame.size} (h, w), but {first} has size {size}. All frames in a clip '
+                'must have the same size.'
             )
         self._pending.append(frame)
         if sum(len(pending.content) for pending in self._pending) >= _COMMIT_BYTES:
@@ -375,13 +377,13 @@ def check_replaceable(target: Path) -> None:
         return  # frames of versions up to 0.3 have no stamp, so the whole folder is kept under another name
     if foreign := next(foreign_files(target, _files_of_dataset(target)), None):
         raise DataError(
-            f'{target} cannot be overwritten because {foreign} was added or edited after the dataset was created. '
+            f'Cannot overwrite {target} because {foreign} was added or edited after the dataset was created. '
             'Move that file out of the dataset, or choose a different output path.'
         )
 
 
 def _files_of_dataset(root: Path) -> Proof:
-    """Return a predicate that recognizes the files that ``StoreWriter`` wrote into a dataset."""
+    """Return a predicate that checks whether a file in a dataset was written by ``StoreWriter``."""
     names = (_DESCRIPTION, _JOURNAL, *(('data.mdb', 'lock.mdb', *_META_FILES) if root.suffix == '.lmdb' else ()))
     digests = read_json(root / _DESCRIPTION).get(_STAMPED) if (root / _DESCRIPTION).is_file() else None
 

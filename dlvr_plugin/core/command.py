@@ -24,7 +24,7 @@ _INSTALLED = ('site-packages', 'dist-packages')  # already on sys.path, after th
 def environment_for_commands(root: Path) -> dict[str, str]:
     """Return environment variables that make a subprocess import this package and write its results under ``root``.
 
-    The variables also keep a copy of the package in the current folder from taking precedence. This does not work on
+    The variables also prevent a copy of the package in the working directory from shadowing this one, except on
     Python 3.10, which does not support ``PYTHONSAFEPATH``.
     """
     paths = [str(AROUND_PACKAGE)] if AROUND_PACKAGE.name not in _INSTALLED else []

@@ -70,7 +70,7 @@ def make_folder(path: Path) -> list[Path]:
             if folder.parent != folder:
                 raise
             raise FileNotFoundError(
-                errno.ENOENT, f'Cannot create {path}, because its drive or network share is not available', str(folder)
+                errno.ENOENT, f'Cannot create {path} because the drive or network share is not available', str(folder)
             ) from error
         except FileExistsError as error:
             if not folder.is_dir():  # otherwise, another process has just created it

@@ -1,7 +1,7 @@
 """Exclusive folder locks that are released automatically when the owning process exits or is killed.
 
-It is a native file lock, so it also works across machines if the shared file system supports locking. Forked
-processes do not inherit it, so a worker that outlives a killed run does not block other runs.
+The locks are native file locks, so they also work across machines if the shared file system supports locking. Forked
+processes do not inherit them, so a worker that outlives a killed run does not block other runs.
 """
 
 import contextlib
@@ -138,13 +138,13 @@ class FolderLock:
             except FileNotFoundError as error:  # usually, the previous holder has just removed the folder
                 if time.monotonic() > deadline:
                     raise FileNotFoundError(
-                        f'{self.what} cannot be written, because {error.filename} cannot be created. Check that the '
-                        'drive is connected and that the path is not too long.'
+                        f'Cannot write to {self.what}: failed to create {error.filename}. Check that the drive is '
+                        'connected and that the path is not too long.'
                     ) from error
             except PermissionError as error:  # Windows also reports this while the previous holder deletes the file
                 if not IS_WINDOWS or time.monotonic() > deadline:
                     raise PermissionError(
-                        f'{self.what} cannot be written: no permission to create {error.filename}.'
+                        f'Cannot write to {self.what}: permission denied while creating {error.filename}.'
                     ) from error
 
     def _try(self, descriptor: int) -> bool:
@@ -155,7 +155,7 @@ class FolderLock:
             if error.errno not in _UNSUPPORTED:
                 raise OSError(error.errno, error.strerror, str(self.file)) from error
             get_root_logger().warning(
-                f'{self.what} cannot be locked ({error.strerror}). Make sure that no other process is using it.'
+                f'Failed to lock {self.what} ({error.strerror}). Make sure that no other process is using it.'
             )
         return True
 
@@ -176,7 +176,7 @@ def _write_holder(descriptor: int) -> None:
 
 
 def _holder(descriptor: int) -> str:
-    """Describe the process that holds a lock. The first byte is skipped, because Windows locks it against reading."""
+    """Read the owner's description from a lock file, skipping the first byte, which is unreadable on Windows."""
     line = _read(descriptor, start=1).decode(errors='replace').partition('\n')[0]
     match = re.search(r'\d+ on .*', ''.join(filter(str.isprintable, line)))
     return f'process {match[0]}' if match else 'another process'

@@ -124,10 +124,12 @@ def write_outputs(
         raise foreign_file_error(conflicts[0])
     for path in conflicts:
         rename(path, kept := free_name(path, '_kept'))
-        get_root_logger().warning(f'{path} was edited or created by another version, so it was renamed to {kept}.')
+        get_root_logger().warning(
+            f'Renamed {path} to {kept} because it was edited or was created by another version of this program.'
+        )
     for path, content in contents.items():
         if not path.parent.is_dir():
-            raise FileNotFoundError(f'{path} cannot be written: the folder {path.parent} does not exist. Create it.')
+            raise FileNotFoundError(f'Cannot write {path}: the folder {path.parent} does not exist. Create it first.')
         if listed and path.suffix.lower() not in STAMPED_SUFFIXES and not _is_listed(path, content):
             # Before the file is written, so that an interruption never leaves an unlisted output.
             append_line(path.with_name(MANIFEST), _entry(path, hashlib.sha256(content).hexdigest()))

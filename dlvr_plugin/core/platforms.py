@@ -1,4 +1,4 @@
-"""The differences between Linux, Windows and macOS in files, consoles, processes and memory.
+"""Cross-platform utilities for files, consoles, processes and memory on Linux, Windows and macOS.
 
 This module does not import PyTorch, so commands can use it before they parse their arguments.
 """
@@ -44,7 +44,7 @@ class FileInUseError(OSError):
 
 
 def retry_if_open(action: Callable[[], object], path: Path) -> None:
-    """Run an action that replaces, renames or deletes ``path``, and retry briefly if Windows reports it as open.
+    """Run a function that replaces, renames or deletes ``path``, retrying briefly if the file is in use on Windows.
 
     Raises:
         FileInUseError: If the file, or a file in the folder, is still open after a few seconds.
@@ -71,7 +71,7 @@ def rename(source: Path, target: Path) -> None:
 
 
 def relative_path(path: Path, start: Path) -> str:
-    """Return a path relative to a folder, with forward slashes. On another Windows drive, return it as absolute."""
+    """Return ``path`` relative to ``start`` with forward slashes, or the absolute path if their drives differ."""
     try:
         return Path(os.path.relpath(path.resolve(), start.resolve())).as_posix()
     except ValueError:
@@ -94,7 +94,7 @@ def set_up_console() -> None:
 
 
 def format_command(*words: object) -> str:
-    """Return a command line that the user can paste into a shell: cmd.exe or PowerShell on Windows, otherwise sh."""
+    """Join arguments into a command line, quoted for cmd.exe and PowerShell on Windows and for sh elsewhere."""
     if not IS_WINDOWS:
         return shlex.join(map(str, words))
     quoted = (subprocess.list2cmdline([str(word)]) for word in words)
@@ -106,20 +106,23 @@ def format_command(*words: object) -> str:
 
 
 def default_num_workers() -> int:
-    """Return the number of CPU cores, or at most four if each worker has to load its own copy of PyTorch."""
+    """Return the default number of workers: one per CPU core, capped at four if workers are spawned, not forked."""
     cores = os.cpu_count() or 1
     return cores if FORKS_WORKERS else min(cores, _MAX_SPAWNED_WORKERS)
 
 
 def start_in_new_group(command: Any, **options: Any) -> 'subprocess.Popen[bytes]':
-    """Start a process that does not receive this terminal's Ctrl-C. ``options`` are passed to ``subprocess.Popen``."""
+    """Start a subprocess in a new process group, so that it does not receive Ctrl-C from the terminal.
+
+    ``options`` are passed to ``subprocess.Popen``.
+    """
     if sys.platform == 'win32':
         return subprocess.Popen(command, creationflags=subprocess.CREATE_NEW_PROCESS_GROUP, **options)
     return subprocess.Popen(command, start_new_session=True, **options)
 
 
 def request_stop(process: 'subprocess.Popen[bytes]') -> None:
-    """Send a stop signal that it can handle to a process from ``start_in_new_group``."""
+    """Ask a process started by ``start_in_new_group`` to exit gracefully (SIGTERM, or Ctrl-Break on Windows)."""
     if sys.platform == 'win32':
         with contextlib.suppress(OSError):  # without a console, the process can only be killed
             process.send_signal(signal.CTRL_BREAK_EVENT)
@@ -139,9 +142,9 @@ def wait_for_exit(pid: int) -> None:
 
 @contextlib.contextmanager
 def ctrl_c_hidden_from_children() -> Iterator[None]:
-    """Block Ctrl-C in the processes that are started in this block, so that only their parent handles it.
+    """Block SIGINT in child processes started inside this context, so that only the parent handles Ctrl-C.
 
-    Windows has no signal masks. There, a worker ignores Ctrl-C only after it has started up.
+    This has no effect on Windows, which has no signal masks. Workers on Windows ignore Ctrl-C only after startup.
     """
     if sys.platform == 'win32':
         yield
@@ -154,7 +157,7 @@ def ctrl_c_hidden_from_children() -> Iterator[None]:
 
 
 def accept_sigterm_only_from_parent() -> None:
-    """On Linux, make this process ignore SIGTERM unless its parent sends it. Other systems hide the sender."""
+    """Ignore SIGTERM unless it comes from the parent process. This has an effect only on Linux."""
     if sys.platform == 'linux':
         parent = os.getppid()
 
@@ -176,7 +179,7 @@ def has_nvidia_driver() -> bool:
 
 
 def enable_mps_fallback() -> None:
-    """Run operators that Apple GPUs do not support on the CPU. PyTorch reads this setting when it is imported."""
+    """Enable the CPU fallback for operators that MPS does not support. Call this before importing PyTorch."""
     if sys.platform == 'darwin':
         os.environ.setdefault('PYTORCH_ENABLE_MPS_FALLBACK', '1')
 
@@ -185,14 +188,14 @@ def enable_mps_fallback() -> None:
 
 
 def available_memory() -> int:
-    """Return the bytes that this process can allocate without swapping, within the limit of its container or job."""
+    """Return the available memory in bytes, excluding swap and respecting container or job (cgroup) limits."""
     import psutil
 
     return min([int(psutil.virtual_memory().available), *cgroup_headroom()])
 
 
 def cgroup_headroom(root: Path = Path('/')) -> Iterator[int]:
-    """Yield the unused bytes under each memory limit of this process's Linux control groups and their ancestors."""
+    """Yield the remaining memory in bytes for each cgroup that limits this process, including parent cgroups."""
     try:
         lines = (root / 'proc/self/cgroup').read_text(encoding='utf-8').splitlines()
     except OSError:
@@ -224,11 +227,11 @@ def peak_memory() -> float | None:
 
 
 def measure_added_memory(action: Callable[[], object], in_use: Callable[[], int] | None = None) -> int:
-    """Run an action and return the most memory that it used at once, in bytes.
+    """Run a function and return its peak memory usage in bytes, relative to the usage before the call.
 
     Args:
         action: The function to run.
-        in_use: Returns the bytes currently in use. The default is the resident memory of this process.
+        in_use: A function that returns the current memory usage in bytes. Defaults to this process's resident memory.
     """
     import psutil
 

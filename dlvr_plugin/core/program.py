@@ -32,10 +32,10 @@ def let_threads_sleep() -> None:
 
 @contextmanager
 def garbage_collection_paused() -> Iterator[None]:
-    """Pause garbage collection during imports, which would otherwise trigger many useless collections.
+    """Pause garbage collection inside the context, to avoid the many unnecessary collections that imports trigger.
 
-    In this package's commands, the loaded objects are also frozen, so that later collections (including at exit) skip
-    them. In other programs, the collector is restored to its previous state.
+    When running as a ``dlvr`` command, ``gc.freeze`` is also called, so that later collections (including at exit) skip
+    the imported objects. When used as a library, the garbage collector is restored to its previous state.
     """
     was_enabled = gc.isenabled()
     gc.disable()

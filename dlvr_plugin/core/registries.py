@@ -72,7 +72,7 @@ def _find(name: str) -> Any:
 def _log_name_of_fork(name: str, definition: Any) -> None:
     # Avoid get_root_logger, because its first call decides whether the run gets a log file.
     logging.getLogger('basicsr').warning(
-        f'dlvr_plugin: {name} refers to the class in {definition.__module__}, not to the one in the plugin.'
+        f'dlvr_plugin: {name} from {definition.__module__} overrides the plugin class with the same name.'
     )
 
 

@@ -1,7 +1,7 @@
 """Utilities for reading input files safely, with file type and size checks and errors that include the path.
 
 Only regular files are accepted, because a FIFO can block forever and a device such as ``/dev/zero`` never ends. The
-checks use the open descriptor, because the path could be replaced between checking and opening.
+checks run on the open file descriptor, because the file could otherwise be replaced between checking and opening it.
 """
 
 import codecs
@@ -54,7 +54,7 @@ def open_regular(
         raise error(f'{path} is {_kind_of(status.st_mode)}, not a file.')
     with os.fdopen(descriptor, 'rb') as file:
         if most_bytes is not None and status.st_size > most_bytes:
-            raise error(f'{path} is too large: {status.st_size} bytes, but the limit is {most_bytes} bytes.')
+            raise error(f'{path} is too large: {status.st_size} bytes exceeds the limit of {most_bytes} bytes.')
         yield file
 
 

@@ -54,7 +54,7 @@ def remove_own(path: Path, proof: Proof = is_temporary, *, wait: bool = True) ->
 
 
 def foreign_files(path: Path, proof: Proof) -> Iterator[Path]:
-    """Yield the files and links that ``remove_own`` would preserve."""
+    """Yield the files and links under a path that were not created by this program and must not be deleted."""
     if _is_folder(path):
         for child in sorted(path.iterdir()):
             yield from foreign_files(child, proof)
@@ -63,7 +63,7 @@ def foreign_files(path: Path, proof: Proof) -> Iterator[Path]:
 
 
 def input_within(path: Path, inputs: Iterable[Path | None]) -> Path | None:
-    """Return the first input that is located at or under ``path`` after resolving symbolic links, or None."""
+    """Return the first of the input paths that equals or is inside ``path`` after resolving symlinks, or None."""
     if not path.exists():
         return None
     for each in inputs:

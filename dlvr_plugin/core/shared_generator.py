@@ -10,7 +10,7 @@ _shared: list[torch.Generator] = []
 
 @contextmanager
 def sharing(generator: torch.Generator) -> Iterator[None]:
-    """Set the generator that ``shared_generator`` returns for the duration of the context."""
+    """Make ``shared_generator()`` return the given random generator inside the context."""
     _shared.append(generator)
     try:
         yield

@@ -37,7 +37,7 @@ def name_device(device: torch.device) -> str:
 
 
 def unused_gpu_problem() -> str:
-    """Return the reason and the fix if PyTorch cannot use an installed NVIDIA GPU, or an empty string."""
+    """Return a message that explains why PyTorch cannot use an installed NVIDIA GPU, or '' if there is no problem."""
     if torch.cuda.is_available() or not has_nvidia_driver():
         return ''
     if torch.version.cuda:
@@ -59,7 +59,9 @@ def default_device() -> str:
 
 
 def choose_device(name: str | None, flag: str) -> str:
-    """Validate the device that a flag names. For None, return the default, and warn if a GPU cannot be used.
+    """Validate the device name passed to the command-line flag ``flag``, and return it.
+
+    If ``name`` is None, return the default device, and log a warning if PyTorch cannot use an installed NVIDIA GPU.
 
     Raises:
         InvalidValueError: If the name is not 'cpu', 'mps', 'cuda' or 'cuda:N', or the device is not available.
@@ -71,7 +73,7 @@ def choose_device(name: str | None, flag: str) -> str:
     if not (match := re.fullmatch(r'cpu|mps|cuda(?::([0-9]+))?', name)):
         raise InvalidValueError(f'{flag} must be cpu, cuda, cuda:N or mps, got {name!r}.')
     if name == 'mps' and not torch.backends.mps.is_available():
-        raise InvalidValueError(f'{flag} mps is not available, because it requires a Mac with an Apple GPU.')
+        raise InvalidValueError(f'{flag} mps is not available. MPS requires a Mac with an Apple GPU.')
     if name.startswith('cuda') and int(match[1] or 0) >= (count := torch.cuda.device_count()):
         raise InvalidValueError(
             f'{flag} {name} is not available: PyTorch found {count} GPU(s). {unused_gpu_problem()}'.strip()

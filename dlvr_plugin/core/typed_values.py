@@ -41,8 +41,10 @@ _LIST_TYPES = (list, tuple, Sequence)
 class MismatchError(Exception):
     """Raised when a value does not match its type annotation.
 
-    ``rest`` is the message without the leading "expected". ``place`` is the index path of the value in nested lists.
-    ``is_of_type`` is True if the type is correct and only the value is invalid.
+    Attributes:
+        rest: The error message without the leading "expected".
+        place: The position of the invalid value within nested lists.
+        is_of_type: True if the value has the correct type but violates a constraint.
     """
 
     def __init__(self, value: Any, annotation: Any, place: tuple[int, ...], *, is_of_type: bool) -> None:

@@ -54,7 +54,7 @@ def load_user_classes(names: Sequence[str] = ()) -> None:
         _load_entry_point(entry_point)
     for name in names:
         module = _load_file(Path(name).expanduser()) if _is_path(name) else _load_module(name)
-        logging.getLogger('basicsr').info(f'Module {name} is loaded from {getattr(module, "__file__", None)}.')
+        logging.getLogger('basicsr').info(f'Loaded module {name} from {getattr(module, "__file__", None)}.')
 
 
 def _is_path(name: str) -> bool:

@@ -49,7 +49,7 @@ def apply() -> list[Repair]:
 
 
 def apply_in_spawned_worker() -> None:
-    """Patch BasicSR in a worker that a patched process has spawned. Unlike a forked worker, it starts unpatched."""
+    """Apply the BasicSR patches in a spawned worker if its parent is patched. Only forked workers inherit patches."""
     if os.environ.get(_PATCHED) and '--multiprocessing-fork' in sys.orig_argv:
         apply()
 

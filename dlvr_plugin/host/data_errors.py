@@ -84,7 +84,7 @@ def _name_undecodable(
 
 
 @patches(
-    'the test datasets do not name a frame that is undecodable or has the wrong size',
+    'errors from the test datasets do not identify the frame that is corrupt or has the wrong size',
     (data_util, 'read_img_seq', '8ffb859667f313e4'),
     install=replace_everywhere,
 )
@@ -95,7 +95,7 @@ def _name_odd_frame(host_read: Function, path: Any, *args: Any, **kwargs: Any) -
     try:
         return host_read(path, *args, **kwargs)
     except cv2.error as error:
-        raise DataError(f'A frame in {Path(paths[0]).parent} cannot be decoded: {error.err or error}.') from error
+        raise DataError(f'Failed to decode a frame in {Path(paths[0]).parent}: {error.err or error}.') from error
     except (AttributeError, RuntimeError) as error:
         sizes = {}
         for name in paths:

@@ -43,8 +43,8 @@ def init_dist_pytorch(backend: str = 'nccl', **kwargs: Any) -> None:
         local_rank = int(os.environ['LOCAL_RANK'])
         if local_rank >= num_gpus:
             raise InvalidValueError(
-                f'Local rank {local_rank} has no GPU, because this node has only {num_gpus}. Set --nproc_per_node to '
-                f'at most {num_gpus}.'
+                f'Local rank {local_rank} has no GPU: found only {num_gpus} GPU(s) on this node. Set --nproc_per_node '
+                f'to at most {num_gpus}.'
             )
         torch.cuda.set_device(local_rank)
     dist.init_process_group(backend=backend, **kwargs)

@@ -1,4 +1,4 @@
-"""Lets BasicSR read and write images whose paths are not ASCII, which OpenCV cannot open on Windows."""
+"""Support for non-ASCII image paths in BasicSR. OpenCV cannot open such paths on Windows."""
 
 from pathlib import Path
 from typing import Any
@@ -10,7 +10,7 @@ from dlvr_plugin.core.basicsr_api import from_basicsr, is_missing
 
 
 class UnicodeOpenCV:
-    """A stand-in for the ``cv2`` module that opens files through Python."""
+    """A drop-in replacement for the ``cv2`` module that uses Python file I/O to support non-ASCII paths."""
 
     def __getattr__(self, name: str) -> Any:
         return getattr(cv2, name)
@@ -34,7 +34,7 @@ class UnicodeOpenCV:
 
 
 def install() -> None:
-    """Replace ``cv2`` in the BasicSR modules that read test frames and write results."""
+    """Replace ``cv2`` with ``UnicodeOpenCV`` in the BasicSR modules that read test frames and write results."""
     for name in ('data.data_util', 'utils.img_util'):
         if not is_missing(module := from_basicsr(name)) and getattr(module, 'cv2', None) is cv2:
             module.cv2 = UnicodeOpenCV()

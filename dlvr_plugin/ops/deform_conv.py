@@ -63,7 +63,7 @@ def modulated_deform_conv(
     num_groups = offset.shape[1] // (2 * math.prod(weight.shape[2:]))
     if num_groups and x.shape[1] % num_groups:
         raise InvalidValueError(
-            f'deformable_groups must divide the {x.shape[1]} channels of the aligned features, got {num_groups}.'
+            f'deformable_groups must be a divisor of the number of feature channels ({x.shape[1]}), got {num_groups}.'
         )
     geometry = _pair(stride), _pair(padding), _pair(dilation)
     if sampled is None:

@@ -66,7 +66,7 @@ def estimate_flow(frames: Tensor, previous: Tensor) -> Tensor:
 
 
 def _refine(pair: Tensor, flow: Tensor) -> Tensor:
-    """Return the least-squares flow for each window, with the frames linearized around the given flow."""
+    """Refine a flow estimate with one Lucas-Kanade step, which solves a least-squares problem per local window."""
     frame, warped = pair[:, :1], warp(pair[:, 1:], flow)
     both = F.pad(frame + warped, (1, 1, 1, 1), mode='replicate')
     dx, dy = (both[:, :, 1:-1, 2:] - both[:, :, 1:-1, :-2]) / 4, (both[:, :, 2:, 1:-1] - both[:, :, :-2, 1:-1]) / 4

@@ -44,7 +44,7 @@ class Muon(Optimizer):
 
 
 def _orthogonalize(matrix: Tensor) -> Tensor:
-    """Move all singular values close to 1 using Newton-Schulz iterations."""
+    """Approximately orthogonalize a matrix with Newton-Schulz iterations, which push its singular values toward 1."""
     if matrix.shape[0] > matrix.shape[1]:
         return _orthogonalize(matrix.T).T
     matrix = matrix / (matrix.norm() + 1e-12)

@@ -59,7 +59,7 @@ def write_checkpoint(path: Path, content: Mapping[str, Any]) -> str:
         write_atomic(path, data)
     except OSError as error:
         raise OSError(
-            f'{path} cannot be written: {error.strerror}. Earlier checkpoints are intact. Fix the problem, then resume '
+            f'Failed to write {path}: {error.strerror}. Earlier checkpoints are intact. Fix the problem, then resume '
             'with --auto_resume.'
         ) from error
     return hashlib.sha256(data).hexdigest()
@@ -114,7 +114,7 @@ def read_hashed_checkpoint(path: str | Path, *, expected: str | None = None) -> 
         digest = hash_open(file)
         if expected is not None and not digest.startswith(expected):
             raise CheckpointError(
-                f'SHA-256 mismatch: {path} has {digest}, expected {expected}{"..." * (len(expected) < 64)}.'
+                f'SHA-256 mismatch for {path}: got {digest}, expected {expected}{"..." * (len(expected) < 64)}.'
             )
         return _read_open(file, path), digest
 
@@ -385,7 +385,9 @@ def _check_compression(members: list[zipfile.ZipInfo], size: int, path: Path) ->
             )
     unpacked, limit = sum(member.file_size for member in members), max(_ALWAYS_UNPACKED, _MAX_COMPRESSION_RATIO * size)
     if unpacked > limit:
-        raise CheckpointError(f'{path} would unpack to {unpacked} bytes, above the limit of {limit}. {advice}')
+        raise CheckpointError(
+            f'{path} is too large to unpack: {unpacked} bytes exceeds the limit of {limit} bytes. {advice}'
+        )
 
 
 def _repacked(archive: zipfile.ZipFile, path: Path) -> BinaryIO:

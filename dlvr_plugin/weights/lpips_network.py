@@ -45,7 +45,7 @@ _LINEAR_DIGESTS = {
 
 
 class LpipsNetwork(NamedTuple):
-    """An LPIPS network and the origin of its weights."""
+    """An LPIPS network together with a description of where its weights were loaded from."""
 
     model: lpips.LPIPS  # in evaluation mode, with frozen weights
     origin: str  # human-readable source of the backbone weights

@@ -56,21 +56,21 @@ def read_published(url: str) -> Mapping[str, Tensor]:
                 torch.hub.download_url_to_file(url, str(path), hash_prefix=digest)
         except (URLError, OSError, RuntimeError) as error:
             raise DataError(
-                f'The weights {path.name} cannot be downloaded ({error}). Download {url} on a machine with internet '
-                f'access and copy the file to {path.parent}.'
+                f'Failed to download {path.name} ({error}). Download {url} on a machine with internet access and copy '
+                f'the file to {path.parent}.'
             ) from error
     try:
         content, _ = read_hashed_checkpoint(path, expected=digest)
     except CheckpointError as error:
         raise CheckpointError(
-            f'{error} The file is corrupt or is not the published {path.name}. Delete it so that it is downloaded '
-            f'again from {url}.'
+            f'{error} The cached file is corrupt or does not match the official {path.name}. Delete it to download '
+            f'a new copy from {url}.'
         ) from error
     return weights_in(content, path, None)
 
 
 class NamedWeights(NamedTuple):
-    """A state dict and its origin."""
+    """A state dict together with a description of where it was loaded from."""
 
     weights: Mapping[str, Tensor]  # keyed by the names in the published file
     origin: str  # human-readable source of the weights

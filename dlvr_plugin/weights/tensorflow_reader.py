@@ -133,7 +133,7 @@ def _read_block(table: bytes, offset: int, size: int) -> Iterator[tuple[bytes, b
     if masked_crc32c(content + bytes([compression])) != checksum:
         raise _FormatError(f'checksum mismatch in the block at byte {offset}')
     if compression:
-        raise _FormatError(f'the block at byte {offset} is compressed, but TensorFlow never compresses blocks')
+        raise _FormatError(f'the block at byte {offset} is compressed, which is not supported')
     (num_restarts,) = _UINT32.unpack(_slice(content, size - _UINT32.size, _UINT32.size))
     end = size - _UINT32.size * (num_restarts + 1)
     if end < 0:
@@ -144,7 +144,7 @@ def _read_block(table: bytes, offset: int, size: int) -> Iterator[tuple[bytes, b
         length, position = _varint(content, position)
         value_size, position = _varint(content, position)
         if shared > len(key) or position + length + value_size > end:
-            raise _FormatError(f'a name or a value in the block at byte {offset} is longer than the block')
+            raise _FormatError(f'a key or value extends past the end of the block at byte {offset}')
         key = key[:shared] + content[position : position + length]
         position += length + value_size
         yield key, content[position - value_size : position]
@@ -223,7 +223,7 @@ def _read_variable(file: BinaryIO, name: str, entry: _Entry) -> Tensor:
     dtype = np.dtype(_TYPES[entry.dtype])
     if len(entry.shape) > _MAX_DIMENSIONS or math.prod(entry.shape) * dtype.itemsize != entry.size:
         raise _FormatError(
-            f'the variable {name} has {entry.size} bytes, which does not match its shape '
+            f'the size of the variable {name} ({entry.size} bytes) does not match its shape '
             f'{entry.shape[:_MAX_DIMENSIONS]}'
         )
     file.seek(entry.offset)

@@ -65,7 +65,7 @@ def remove_state(opt: dict[str, Any], iteration: int) -> None:
 
 
 def advise_new_run(file: Path, iteration: int) -> str:
-    """Return an error message hint on how to start a new run from the saved weights if resuming is not possible."""
+    """Return a hint that explains how to start a new run from the saved weights, for errors that prevent resuming."""
     weights = file.resolve().parent.with_name('models') / f'net_g_{iteration}.pth'
     return (
         'start a new run from the compatible weights: choose a new name, omit --auto_resume and path.resume_state, '
@@ -85,12 +85,13 @@ def read_complete_state(path: Path, models: Path) -> dict[str, Any]:
     for name, digest in state.get('networks', {}).items():  # states written by plain BasicSR do not list networks
         network = models / name
         if not network.is_file():
-            raise CheckpointError(f'{network}, saved with {path.name}, is missing.')
+            raise CheckpointError(f'{network} is missing, but the training state {path.name} requires it.')
         with open_regular(network, error=CheckpointError) as file:
             found = hash_open(file)
         if found != digest:
             raise CheckpointError(
-                f'{network} differs from the file saved with {path.name}. It is corrupt or belongs to a different run.'
+                f'{network} does not match the hash recorded in {path.name}. The checkpoint is corrupt or belongs to a '
+                'different run.'
             )
     return state
 
@@ -134,7 +135,8 @@ def load_resume_state(
     for key, value in opt['path'].items():
         if key.startswith('pretrain_network_') and value and not Path(value).is_file():
             raise CheckpointError(
-                f'path.{key}: {value}, saved at iteration {state["iter"]}, is missing. Resume from a different state.'
+                f'path.{key}: the checkpoint {value} for iteration {state["iter"]} is missing. Resume from a different '
+                'training state.'
             )
     return state
 
@@ -177,8 +179,9 @@ def _newest_complete(opt: dict[str, Any]) -> dict[str, Any] | None:
         return {**state, 'left_out': left_out}
     if paths:
         raise CheckpointError(
-            f'--auto_resume: none of the {len(paths)} states in {paths[0].parent} is complete. {left_out[0]} To start '
-            'from scratch, run without --auto_resume. The existing folder will be renamed and kept.'
+            f'--auto_resume: no complete training state found in {paths[0].parent} ({len(paths)} checked). '
+            f'{left_out[0]} To start from scratch, run without --auto_resume. The existing folder will be renamed, not '
+            'deleted.'
         )
     return None
 

@@ -87,7 +87,7 @@ def test_lmdb_clip_hashes_depend_only_on_content(frames, tmp_path, codec):
 
 
 @pytest.mark.parametrize('name', ['a/0.png', 'x.mp4'])
-def test_fifo_in_place_of_frame_or_video_is_rejected(tmp_path, name):
+def test_named_pipe_is_rejected_as_frame_or_video(tmp_path, name):
     path = tmp_path / 'in' / name
     path.parent.mkdir(parents=True)
     os.mkfifo(path)
@@ -102,7 +102,7 @@ def test_fifo_in_place_of_frame_or_video_is_rejected(tmp_path, name):
             read()
 
 
-def test_fifo_in_place_of_lmdb_file_is_rejected(tmp_path):
+def test_named_pipe_is_rejected_as_lmdb_file(tmp_path):
     (tmp_path / 'meta_info.txt').write_text('a/0.png (8,8,3) 1\n')
     os.mkfifo(tmp_path / 'data.mdb')
     with pytest.raises(DataError, match='data.mdb is a FIFO, not a file'):

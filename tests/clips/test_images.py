@@ -30,7 +30,7 @@ def test_image_write_and_decode_round_trip(tmp_path):
     ('name', 'reason'), [('a.unknown', '.*format'), ('a', '.*format'), ('nowhere/a.png', 'No such file')]
 )
 def test_writing_to_invalid_path_raises_and_leaves_no_file(tmp_path, name, reason):
-    with pytest.raises(OSError, match=f'{name} cannot be written: {reason}'):
+    with pytest.raises(OSError, match=f'{name}: {reason}'):
         write_image(tmp_path / name, image())
     assert list(tmp_path.iterdir()) == []
 
@@ -89,7 +89,7 @@ def test_read_size_rejects_invalid_or_missing_file(tmp_path):
             read_size(tmp_path / name)
 
 
-def test_unchanged_flag_preserves_bit_depth_and_channels():
+def test_decoding_with_unchanged_flag_preserves_bit_depth_and_channels():
     image = coarse_image()
     for kind, shape in ((image.astype(np.uint16) * 257, (80, 48, 3)), (image[..., 0], (80, 48))):
         png = with_exif(cv2.imencode('.png', kind)[1].tobytes(), 6)

@@ -40,7 +40,7 @@ class Options:
         {'inner': Declared()},
     ],
 )
-def test_valid_values_are_accepted(values):
+def test_valid_field_values_pass_validation(values):
     check_fields(Options(**values))
 
 

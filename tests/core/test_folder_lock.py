@@ -100,7 +100,7 @@ def test_forked_child_does_not_release_parent_lock(tmp_path):
             pass
 
 
-def test_lock_is_exclusive_while_its_file_and_folder_are_recreated(tmp_path, monkeypatch):
+def test_lock_stays_exclusive_when_lock_file_is_concurrently_recreated(tmp_path, monkeypatch):
     """Each process reads a counter, waits and increments it, so two concurrent holders would lose an increment."""
     monkeypatch.setattr(folder_lock, '_GRACE_SECONDS', 0.001)
     count = tmp_path / 'count'

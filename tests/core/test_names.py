@@ -26,14 +26,14 @@ from dlvr_plugin.core.names import LONGEST_NAME, why_not_a_folder
         ('€' * 74, '222 bytes'),
     ],
 )
-def test_unsafe_or_overlong_names_are_rejected(name, reason):
+def test_unsafe_or_overlong_folder_names_are_rejected(name, reason):
     assert re.search(reason, why_not_a_folder(name))
 
 
 @pytest.mark.parametrize(
     'name', ['a', 'x4 SR, REDS (2)', 'train_EDVR.v2', 'ünï-cødé', 'a..b', 'a' * LONGEST_NAME, '€' * 73]
 )
-def test_valid_names_are_accepted(name, tmp_path):
+def test_valid_folder_names_are_accepted(name, tmp_path):
     assert not why_not_a_folder(name)
     for longest in (f'.debug_{name}_archived_20260101_120000_2', f'train_debug_{name}_20260101_120000.log'):
         (tmp_path / longest).mkdir()

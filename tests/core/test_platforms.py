@@ -25,13 +25,13 @@ def sharing_violation():
     return error
 
 
-def test_rename_is_retried_while_a_scanner_has_the_file_open(tmp_path):
+def test_file_operation_is_retried_after_sharing_violation(tmp_path):
     action = Mock(side_effect=[sharing_violation(), sharing_violation(), None])
     platforms.retry_if_open(action, tmp_path / 'out.mp4')
     assert action.call_count == 3
 
 
-def test_file_that_stays_open_is_named_and_both_versions_are_preserved(tmp_path, monkeypatch):
+def test_rename_onto_open_file_raises_and_preserves_both_files(tmp_path, monkeypatch):
     monkeypatch.setattr(platforms, '_OPEN_FILE_SECONDS', 0.05)
     new, old = tmp_path / 'new.mp4', tmp_path / 'out.mp4'
     new.write_bytes(b'new')
@@ -43,7 +43,7 @@ def test_file_that_stays_open_is_named_and_both_versions_are_preserved(tmp_path,
     assert (new.read_bytes(), old.read_bytes()) == (b'new', b'old')
 
 
-def test_other_errors_are_not_retried(tmp_path):
+def test_permission_error_without_sharing_violation_is_not_retried(tmp_path):
     action = Mock(side_effect=PermissionError(13, 'Permission denied'))
     with pytest.raises(PermissionError):
         platforms.retry_if_open(action, tmp_path)
@@ -80,7 +80,7 @@ def test_commands_are_quoted_for_the_native_shell(monkeypatch, is_windows, expec
     assert platforms.format_command('dlvr', r'data\a.lmdb', 'my clips', 'R&D') == expected
 
 
-def test_reading_a_small_file_does_not_allocate_its_size_limit(tmp_path):
+def test_reading_small_file_does_not_allocate_maximum_size_buffer(tmp_path):
     (tmp_path / 'small').write_bytes(b'12345')
     tracemalloc.start()
     try:
@@ -90,14 +90,14 @@ def test_reading_a_small_file_does_not_allocate_its_size_limit(tmp_path):
         tracemalloc.stop()
 
 
-def test_opencv_stand_in_round_trips_non_ascii_paths(tmp_path):
+def test_unicode_opencv_reads_and_writes_non_ascii_paths(tmp_path):
     image, path = np.arange(48, dtype=np.uint8).reshape(4, 4, 3), str(tmp_path / 'Jürgen 日本.png')
     assert UnicodeOpenCV().imread(path) is None
     assert UnicodeOpenCV().imwrite(path, image)
     np.testing.assert_array_equal(UnicodeOpenCV().imread(path), image)
 
 
-def test_spawned_workers_are_capped_and_skipped_for_small_jobs(monkeypatch):
+def test_spawned_worker_count_is_capped_and_is_zero_for_small_datasets(monkeypatch):
     monkeypatch.setattr(os, 'cpu_count', lambda: 32)
     for module in (platforms, workers):
         monkeypatch.setattr(module, 'FORKS_WORKERS', False)
@@ -105,7 +105,7 @@ def test_spawned_workers_are_capped_and_skipped_for_small_jobs(monkeypatch):
     assert [workers.load_items(range(length), 2).num_workers for length in (5, 500)] == [0, 2]
 
 
-def test_wait_for_exit_leaves_the_exit_code_to_the_owner():
+def test_wait_for_exit_does_not_reap_child_process():
     process = platforms.start_in_new_group([sys.executable, '-c', 'raise SystemExit(3)'], stdin=subprocess.DEVNULL)
     platforms.wait_for_exit(process.pid)
     assert process.wait(10) == 3
@@ -138,7 +138,7 @@ def test_wait_for_exit_leaves_the_exit_code_to_the_owner():
         ('0::/\n', {}, []),
     ],
 )
-def test_cgroup_limits_are_found(tmp_path, groups, files, expected):
+def test_cgroup_headroom_returns_remaining_memory_per_limit(tmp_path, groups, files, expected):
     (tmp_path / 'proc/self').mkdir(parents=True)
     (tmp_path / 'proc/self/cgroup').write_text(groups)
     for group, contents in files.items():
@@ -154,7 +154,7 @@ def test_available_memory_is_capped_by_cgroups(monkeypatch):
     assert platforms.available_memory() == 700
 
 
-def test_sampled_peak_includes_memory_that_is_freed_again():
+def test_peak_memory_measurement_includes_temporary_allocations():
     used = [100]
     reads = Mock(side_effect=lambda: used[0])
 
@@ -175,7 +175,7 @@ def no_cuda(monkeypatch):
 
 
 @pytest.mark.usefixtures('no_cuda')
-def test_cpu_only_pytorch_with_an_nvidia_card_is_reported_with_the_fix(monkeypatch, host_log):
+def test_cpu_only_pytorch_with_nvidia_gpu_suggests_reinstalling(monkeypatch, host_log):
     monkeypatch.setattr(platforms.shutil, 'which', lambda name: name if name == 'nvidia-smi' else None)
     monkeypatch.setattr(torch.version, 'cuda', None)
     assert system.choose_device(None, '--devices') == 'cpu'
@@ -186,7 +186,7 @@ def test_cpu_only_pytorch_with_an_nvidia_card_is_reported_with_the_fix(monkeypat
 
 
 @pytest.mark.usefixtures('no_cuda')
-def test_mps_is_the_default_if_available_and_rejected_otherwise(monkeypatch):
+def test_mps_is_default_device_if_available_and_rejected_if_unavailable(monkeypatch):
     with pytest.raises(InvalidValueError, match='--device mps'):
         system.choose_device('mps', '--device')
     monkeypatch.setattr(torch.backends.mps, 'is_available', lambda: True)

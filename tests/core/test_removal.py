@@ -28,7 +28,7 @@ def pdf_bytes():
     return content.getvalue()
 
 
-def test_remove_own_is_the_only_function_that_deletes_files():
+def test_all_file_deletion_goes_through_removal_module():
     found = set()
     for path in (REPOSITORY / 'dlvr_plugin').rglob('*.py'):
         for node in ast.walk(ast.parse(path.read_text('utf-8'))):
@@ -39,7 +39,7 @@ def test_remove_own_is_the_only_function_that_deletes_files():
     assert found == {'removal.py'}
 
 
-def test_remove_own_deletes_temporary_files_without_following_links(tmp_path):
+def test_temporary_files_are_deleted_without_following_symlinks(tmp_path):
     (tmp_path / 'mine').mkdir()
     (tmp_path / 'mine/notes.txt').write_text('mine')
     (tmp_path / '.work.partial/deep').mkdir(parents=True)

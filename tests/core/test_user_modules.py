@@ -48,7 +48,7 @@ def test_package_is_loaded_by_path_and_by_name(own_classes):  # noqa: F811
         ('./my-net.py', 'my-net is not a valid module name'),
     ],
 )
-def test_missing_or_misnamed_module_is_reported_concisely(own_classes, monkeypatch, name, message):  # noqa: F811
+def test_missing_module_or_invalid_name_raises_short_error(own_classes, monkeypatch, name, message):  # noqa: F811
     monkeypatch.chdir(own_classes.parent)
     for file in ('json.py', 'my-net.py'):
         (own_classes.parent / file).write_text('')

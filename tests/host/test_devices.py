@@ -17,7 +17,7 @@ def test_launcher_without_torchrun_reports_the_missing_variables(monkeypatch):
 
 
 @pytest.mark.skipif(torch.cuda.is_available(), reason='requires more processes than GPUs')
-def test_more_processes_than_gpus_are_rejected(monkeypatch):
+def test_distributed_init_fails_with_more_processes_than_gpus(monkeypatch):
     for name, value in {'RANK': '5', 'LOCAL_RANK': '1', 'WORLD_SIZE': '6', 'MASTER_ADDR': 'localhost'}.items():
         monkeypatch.setenv(name, value)
     monkeypatch.setattr(torch.cuda, 'device_count', lambda: 1)

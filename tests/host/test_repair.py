@@ -22,7 +22,7 @@ print(*(repair.place for repair in dlvr_plugin.host.apply()))
 """
 
 
-def test_import_applies_no_patches_and_all_patches_match_basicsr_1_4_2():
+def test_patches_match_basicsr_1_4_2_and_are_not_applied_on_import():
     command = [sys.executable, '-W', 'error::RuntimeWarning', '-c', CODE]
     done = subprocess.run(command, capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
@@ -63,5 +63,5 @@ def test_modified_function_causes_a_warning_and_is_not_patched():
     assert Framework().of_another_version() == 'other'
 
 
-def test_functions_without_source_have_no_hash():
+def test_source_hash_is_empty_if_source_code_is_unavailable():
     assert hash_source(len) == ''

@@ -91,7 +91,7 @@ def test_deform_conv_matches_torchvision(case, dtype, tolerance):
 
 
 @pytest.mark.parametrize('scale', [0.1, 5.0, 30.0, 1e30], ids=['inside', 'border', 'outside', 'far outside'])
-def test_small_and_large_offsets_match_torchvision(scale):
+def test_deform_conv_matches_torchvision_for_small_and_large_offsets(scale):
     tensors = make_tensors((10, 12), padding=1)
     with torch.no_grad():
         tensors['offset'].copy_(torch.rand_like(tensors['offset']).add_(0.01).mul_(scale))

@@ -216,7 +216,7 @@ def write_archive(path, data, num_members, *, shared, compression):
 
 @pytest.mark.parametrize(
     ('shared', 'compression', 'message'),
-    [(True, zlib.DEFLATED, 'above the limit'), (False, zlib.DEFLATED, 'above the limit'), (True, 0, 'overlaps')],
+    [(True, zlib.DEFLATED, 'too large'), (False, zlib.DEFLATED, 'too large'), (True, 0, 'overlaps')],
 )
 def test_zip_bomb_is_rejected_quickly(tmp_path, shared, compression, message):
     data = bytes(2**26 if compression else 2**18)
