@@ -30,7 +30,7 @@ class DiscriminativeSpaceLoss(nn.Module):
             super-resolution on photographs.
         param_key: Key of the weights in the checkpoint, or None if the file is a plain state dict.
         random_shift: Number of rows and columns to crop from T's input, at a random offset per call; 0 disables
-            cropping, and 16 samples all phases of T's strides equally often.
+            cropping, and 16 covers every alignment with T's strided convolutions uniformly.
         network_t: Constructor arguments of T, including ``type``, if the checkpoint is not a default ``LossNetT``.
         matching: Loss weights, layers, delta, radius and relation distance, see ``FeatureMatching``.
 
@@ -73,7 +73,7 @@ class DiscriminativeSpaceLoss(nn.Module):
     def forward(self, output: Tensor, gt: Tensor) -> tuple[Tensor, None]:
         """Compute the weighted sum of the content and relation losses.
 
-        Single frames and clips with fewer than ``2 * radius + 1`` frames get only the content loss.
+        For single frames and for clips with fewer than ``2 * radius + 1`` frames, only the content loss is computed.
 
         Args:
             output: Restored frames (B, C, H, W) or clips (B, T, C, H, W), in [0, 1]. A loss network for RGB also
@@ -97,7 +97,7 @@ class DiscriminativeSpaceLoss(nn.Module):
     def _log_no_window_once(self, num_frame: int) -> None:
         if not self.said_no_window:
             get_logger().info(
-                f'DiscriminativeSpaceLoss: the relation loss is disabled, because the model passes {num_frame} '
-                f'frame(s) at a time and the temporal window requires {2 * self.matching.radius + 1}.'
+                f'DiscriminativeSpaceLoss: the relation loss is disabled, because it requires at least '
+                f'{2 * self.matching.radius + 1} frames per sample, but the model provides {num_frame}.'
             )
             self.said_no_window = True

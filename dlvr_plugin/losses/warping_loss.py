@@ -19,8 +19,9 @@ _OCCLUSION = 50  # decay rate of a pixel's weight with its squared warping error
 class WarpingLoss(nn.Module):
     """Temporal consistency loss based on optical flow, for use as ``perceptual_opt``.
 
-    The loss penalizes changes in the restoration error along the motion of the ground truth. Incorrect detail is not
-    penalized as long as it moves with the scene. Motion is tracked up to about 20 pixels per frame.
+    The restoration error of the previous frame is warped with the ground-truth optical flow and compared with the error
+    of the current frame. Incorrect detail is therefore not penalized as long as it moves with the scene. The flow
+    estimator handles motion of up to about 20 pixels per frame.
 
     Args:
         loss_weight: Weight of the loss.

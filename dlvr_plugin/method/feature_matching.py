@@ -147,7 +147,7 @@ class FeatureMatching:
                 where N is ``radius``.
             gt_features: Features of the T ground-truth frames, one tensor (B, T, C, h, w) per layer.
             edge_frames: If True, use all T frames, which requires K = T. Frames near either end of the clip are paired
-                with the neighbors that exist. If False, only the T - 2N frames with a full window get a gradient.
+                with the available neighbors. If False, only the T - 2N frames with a full window receive gradients.
 
         Returns:
             The content loss and the relation loss. The relation loss is None if ``radius`` is 0.

@@ -58,8 +58,8 @@ def huber_loss(
         return F.huber_loss(pred, target, reduction=reduction, delta=delta)
     if weight.dim() != pred.dim() or weight.shape[1] not in (1, pred.shape[1]):
         raise InvalidValueError(
-            f'weight must have as many dimensions as pred {tuple(pred.shape)}, and either 1 channel or the same '
-            f'number of channels, got {tuple(weight.shape)}.'
+            f'weight must have the same number of dimensions as pred, and either 1 channel or as many channels as '
+            f'pred. Got weight of shape {tuple(weight.shape)} and pred of shape {tuple(pred.shape)}.'
         )
     loss = huber(pred, target, delta) * weight
     if reduction == 'none':

@@ -58,15 +58,16 @@ class LearnedPerceptualLoss(nn.Module):
         loss_weight: Weight of the loss. A weight of 1 pairs well with an L1 loss of weight 1.
         start: Initial weights of T: 'random', or 'bundled' for a network with twice as many channels, pretrained on
             photographs. The bundled network produces more texture on clean input, but adds noise on compressed input.
-        layers: Layers of T whose features are matched, from 1 to 4.
+        layers: Indices of the layers of T whose features are matched, each between 1 and 4.
         lr: Learning rate of T.
         grid_weight: Weight of the penalty on grid artifacts, or 0 to disable it.
-        grid_period: Period of the penalized grid in pixels. Set it to the scale factor if that is 3 or greater than 4.
+        grid_period: Period of the penalized grid artifacts in pixels. For scale factors other than 1, 2 and 4, set it
+            to the scale factor.
         relation_weight: Weight of the relation loss relative to the content loss. It applies only to clips.
-        radius: Number of neighbors on each side of a frame in a clip.
-        random_shift: Number of rows and columns to crop at a random offset. It is reduced for frames that are too
-            small.
-        value_range: Input values that represent black and white.
+        radius: Number of neighboring frames on each side that the relation loss uses.
+        random_shift: Number of rows and columns to crop from the input at a random offset. The value is reduced
+            automatically for small frames.
+        value_range: Range of the input values, as ``(black, white)``.
 
     Raises:
         InvalidValueError: If an argument is out of range.
@@ -94,7 +95,7 @@ class LearnedPerceptualLoss(nn.Module):
         check_arguments(LearnedPerceptualLoss, locals())
         super().__init__()
         if start not in ('random', 'bundled'):
-            raise InvalidValueError(f'start must be random or bundled, got {start!r}.')
+            raise InvalidValueError(f"start must be 'random' or 'bundled', got {start!r}.")
         if len(value_range) != 2 or not -math.inf < value_range[0] < value_range[1] < math.inf:
             raise InvalidValueError(
                 f'value_range must be two finite numbers (black, white) with black < white, got {value_range!r}.'
@@ -216,5 +217,6 @@ def _check_shapes(output: Tensor, target: Tensor) -> None:
         raise InvalidValueError(f'Expected images (B, C, H, W) or clips (B, T, C, H, W) with C = 1 or 3, got {shape}.')
     if min(shape[-2:]) < MIN_SIZE:
         raise InvalidValueError(
-            f'LearnedPerceptualLoss requires at least {MIN_SIZE}x{MIN_SIZE} pixels, got {shape}. Use larger crops.'
+            f'LearnedPerceptualLoss requires frames of at least {MIN_SIZE}x{MIN_SIZE} pixels, got input of shape '
+            f'{shape}. Use larger crops.'
         )

@@ -23,7 +23,7 @@ Channels = Annotated[int, CHANNELS]
 
 
 class JointPass(NamedTuple):
-    """The features and logits from one pass of the loss network, used to update both it and the generator.
+    """Features and logits from one forward pass of the loss network, shared by the generator and loss network updates.
 
     Attributes:
         gt_features: Features of the ground truth, one tensor (B, T, C_j, h_j, w_j) per layer.
@@ -173,13 +173,13 @@ class LossNetT(nn.Module):
     def _check(self, clip: Tensor) -> None:
         if clip.dim() != 5:
             raise InvalidValueError(
-                f'LossNetT expects clips (B, T, C, H, W), got {clip.dim()} dimensions: {tuple(clip.shape)}.'
+                f'LossNetT expects 5D input (B, T, C, H, W), got {clip.dim()} dimensions (shape {tuple(clip.shape)}).'
             )
         channels, height, width = clip.shape[2:]
         if channels != self.num_in_ch:
             raise InvalidValueError(
-                f'LossNetT expects frames with {self.num_in_ch} channels, got {channels}: {tuple(clip.shape)}. Set '
-                f'network_t.num_in_ch to {channels}.'
+                f'LossNetT expects input with {self.num_in_ch} channels, got {channels} (shape {tuple(clip.shape)}). '
+                f'Set network_t.num_in_ch to {channels}.'
             )
         smallest = 2**self.num_layers
         if min(height, width) < smallest:
@@ -264,15 +264,16 @@ class LossNetT(nn.Module):
         num_fake = num_gt if fake == 'generated' else num_gt - 2 * radius  # generated frames that are in a sequence
         if radius < 0 or num_gt < 2 * radius + 1 or num_gen not in (num_gt, num_fake):
             raise InvalidValueError(
-                f'Incompatible frame counts: radius {radius} requires at least {2 * radius + 1} ground-truth frames, '
-                f'and {num_gt} ground-truth frames require {num_gt - 2 * radius} (mixed only) or {num_gt} generated '
-                f'frames, got {num_gen} generated frames (fake: {fake}).'
+                f'Expected at least {2 * radius + 1} ground-truth frames (radius {radius}) and one generated frame per '
+                f'ground-truth frame ({num_gt - 2 * radius} generated frames are also accepted with fake: mixed), but '
+                f'got {num_gen} generated frames (fake: {fake}) and {num_gt} ground-truth frames.'
             )
         if bn_statistics == 'per_sequence':
             if num_gen > num_fake:
                 raise InvalidValueError(
-                    f'bn_statistics: per_sequence requires every generated frame to be part of a sequence, but '
-                    f'{num_gen - num_fake} of the {num_gen} generated frames are not. Use bn_statistics: joint.'
+                    f'bn_statistics: per_sequence requires a full temporal window around every generated frame, but '
+                    f'{num_gen - num_fake} of the {num_gen} generated frames are too close to the ends of the clip. '
+                    'Use bn_statistics: joint instead.'
                 )
             real = self.extract(windows(ground_truth, radius))
             faked = self.extract(fake_windows(ground_truth, generated, radius))

@@ -12,8 +12,8 @@ from dlvr_plugin.core.shared_generator import shared_generator
 def shift_at_random(clips: Sequence[Tensor], largest: int, generator: torch.Generator | None = None) -> list[Tensor]:
     """Crop all clips at the same random offset to prevent grid artifacts.
 
-    The loss network's strided convolutions always start at the first pixel. Each pixel phase of the generator's output
-    therefore gets gradients of a different magnitude, which causes grid artifacts. A random offset evens this out.
+    The loss network's strided convolutions always start at the first pixel, so the gradient magnitude at an output
+    pixel depends on its position relative to the stride. This causes grid artifacts. A random offset removes the bias.
 
     During training, all batches and processes use the same offset within an iteration. The crop of a sample therefore
     does not depend on how the iteration is split into batches.

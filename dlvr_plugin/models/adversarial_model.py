@@ -28,8 +28,8 @@ class AdversarialOptions(LossNetworkOptions):
             ESRGAN's relativistic average loss.
         radius: Temporal radius N; the discriminator T classifies sequences of 2N + 1 frames.
         update_interval: Number of generator iterations per update of T.
-        update_threshold: Skip updates of T while its margin between real and fake, in mean log-probability, is at
-            least this value (TecoGAN-PyTorch uses 0.4); None disables the threshold.
+        update_threshold: Skip the discriminator update if the mean log-probability of "real" is higher on real than on
+            fake sequences by at least this margin (TecoGAN-PyTorch uses 0.4); None disables the threshold.
     """
 
     section: ClassVar[str] = 'adversarial_opt'
@@ -68,9 +68,9 @@ class AdversarialModel(LossNetworkModel):
     other losses. As in BasicSR's GAN models, G is updated first, using T's weights from the previous iteration. T is
     then updated on the same output. Neither update depends on the other's result, so one pass of T serves both.
 
-    The adversarial gradient reaches every frame that G restores in its training step and that T sees. For a
-    sliding-window generator, this is the center frame, and the neighbors are detached even with ``fake: generated``.
-    For a recurrent generator with ``fake: generated``, it is the whole clip.
+    Adversarial gradients flow into every frame that G restores in its training step and that is passed to T. For a
+    sliding-window generator, only the center frame receives gradients, and its neighbors are detached even with
+    ``fake: generated``. For a recurrent generator with ``fake: generated``, the whole clip receives gradients.
 
     Source: Section 4.1 ("Our T w/ Adv+VGG" of Table 4) and Figure 6 of the paper.
     """

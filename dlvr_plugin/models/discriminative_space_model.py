@@ -25,8 +25,8 @@ class DiscriminativeSpaceOptions(LossNetworkOptions):
 
     Attributes:
         matching: Weights, layers, delta, radius and relation distance of the generator's losses.
-        edge_frames: Whether a recurrent generator also gets the content and relation losses on the first and last N
-            frames of a clip, using the neighbors that exist; the paper uses false.
+        edge_frames: Whether to also apply the content and relation losses to the first and last N frames of a clip,
+            using the available neighbors (recurrent generators only; disabled in the paper).
 
     Raises:
         InvalidValueError: If a value is out of range, or ``edge_frames`` is combined with ``radius: 0`` or
@@ -43,7 +43,7 @@ class DiscriminativeSpaceOptions(LossNetworkOptions):
         super().__post_init__()
         key = f'train.{self.section}.edge_frames'
         if self.edge_frames and self.radius == 0:
-            raise InvalidValueError(f'{key} must be false with radius: 0, because no frames are skipped in that case.')
+            raise InvalidValueError(f'{key} must be false with radius: 0, where the loss already covers every frame.')
         if self.edge_frames and self.bn_statistics == 'per_sequence':
             raise InvalidValueError(
                 f'{key} must be false with bn_statistics: per_sequence, which requires a full temporal window '

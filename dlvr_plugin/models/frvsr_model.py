@@ -29,8 +29,8 @@ class FRVSROptions:
 
     Attributes:
         warp_opt: Pixel loss between each low-quality frame and the previous frame warped by the estimated flow.
-        pingpong_opt: Pixel loss between the two restorations of each frame in a clip that plays forward and then
-            backward, which requires ``palindrome: true`` in the dataset.
+        pingpong_opt: Pixel loss between the forward and backward outputs for each frame of a ping-pong clip (played
+            forward, then in reverse); requires ``palindrome: true`` in the dataset options.
     """
 
     warp_opt: Annotated[Mapping[str, Any], Built('loss')] | None = None

@@ -65,7 +65,7 @@ def explain(net: nn.Module, *, lq: Tensor, gt: Tensor, num_frame: int, generator
         An error message, or None if no mismatch is found: either the output has the same shape as ``gt``, or the
         generator fails on every input layout.
     """
-    name, got = type(net).__name__, f'Its input has shape {tuple(lq.shape)}, because generator_type is {generator_type}'
+    name, got = type(net).__name__, f'The input shape is {tuple(lq.shape)}, because generator_type is {generator_type}'
     net.eval()
     try:
         output, failure = _try(net, lq)
@@ -75,7 +75,7 @@ def explain(net: nn.Module, *, lq: Tensor, gt: Tensor, num_frame: int, generator
     finally:
         net.train()
     if failure:
-        problem = f'network_g ({name}) fails on its input with "{failure}". {got}.'
+        problem = f'network_g ({name}) fails in the forward pass with "{failure}". {got}.'
     else:
         problem = f'network_g ({name}) returns {describe(output)}, but gt has shape {tuple(gt.shape)}. {got}.'
     if fitting not in (None, generator_type):

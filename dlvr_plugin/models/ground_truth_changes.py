@@ -79,7 +79,7 @@ def follow(window: Window, gt: Tensor, lq: Tensor) -> Window:
     if frames is not None and _is_same_memory(frames, restored):
         if window.gt._version != window.version:
             raise InvalidValueError(
-                'modifies gt in place, which also changes the frames that the loss network sees. Clone gt first.'
+                "modifies gt in place, which also changes the loss network's input. Clone gt before modifying it."
             )
         return window
     try:
@@ -88,9 +88,9 @@ def follow(window: Window, gt: Tensor, lq: Tensor) -> Window:
         return _follow_samples(window, frames, lq)
     except _UnfollowedError as problem:
         raise InvalidValueError(
-            f'passes gt {tuple(gt.shape)} to its losses, which does not match the gt {tuple(window.gt.shape)} from the '
-            f'dataset: {problem}. The loss network only supports host models that flip, rotate, reverse or crop '
-            'frames. Apply the transform in the dataset instead.'
+            f'passes gt {tuple(gt.shape)} to its losses, but the dataset returned gt {tuple(window.gt.shape)}, and '
+            f'the transform between them could not be identified: {problem}. Only flips, rotations, temporal reversal '
+            'and crops are supported in the host model. Apply other transforms in the dataset instead.'
         ) from None
 
 
@@ -145,13 +145,13 @@ def _changed(window: Window, change: Change) -> tuple[Tensor, list[Tensor]]:
     """Apply a transform to the ground-truth window and to the low-quality inputs of the neighboring frames."""
     scale = window.gt.shape[-1] // window.lq.shape[-1]
     if window.lq_neighbours and any(value % scale for value in change.crop or ()):
-        raise _UnfollowedError(f'the crop {change.crop} is not aligned to the pixels of lq')
+        raise _UnfollowedError(f'the crop {change.crop} is not aligned with the lq pixel grid')
     neighbours = [change.apply(each, in_time=False, scale=scale) for each in window.lq_neighbours]
     return change.apply(window.gt_window, in_time=window.is_clip), neighbours
 
 
 def _find_change(window: Window, frames: Tensor, lq: Tensor) -> Change | None:
-    """Return the transform that maps the window's original ground truth to ``frames``, or None if none matches.
+    """Find the augmentation that turns the dataset's ground truth into ``frames``. Return None if there is no match.
 
     Raises:
         _UnfollowedError: If several transforms match but produce different windows.
@@ -187,7 +187,7 @@ def _changes(expected: Tensor, frames: Tensor) -> Iterator[Change]:
 
 
 def _orders(num_frame: int, num_taken: int) -> list[tuple[int, ...] | None]:
-    """Return the candidate frame selections and orders that a host model may have applied to a clip."""
+    """List the frame index sequences that temporal augmentation (reversal, mirroring or trimming) could produce."""
     forwards = tuple(range(num_frame))
     if num_taken == num_frame:
         return [None, forwards[::-1]] if num_frame > 1 else [None]

@@ -17,7 +17,7 @@ PATIENCE = 3
 
 @runtime_checkable
 class PicksOutput(Protocol):
-    """A host model whose generator returns other outputs in addition to the restored frames."""
+    """Protocol for BasicSR models whose generator returns auxiliary outputs along with the restored frames."""
 
     def pick_output(self, output: Any) -> Tensor:
         """Return the restored frames from the generator's output."""
@@ -33,7 +33,7 @@ class BeginsLater(Protocol):
 
 @runtime_checkable
 class HasDiscriminator(Protocol):
-    """A BasicSR GAN model, which skips the generator's losses in some iterations."""
+    """Protocol for BasicSR GAN models, which update only the discriminator in some iterations."""
 
     net_d_iters: int
     """The number of iterations per generator update."""
@@ -89,6 +89,6 @@ class PerceptualCalls:
             f'host_model: {self.host} did not call its perceptual loss in generator iterations '
             f'{", ".join(map(str, sorted(self._missed)))}, so the loss network is neither trained nor used. '
             f'Set host_model: {PLAIN_HOSTS[self.generator_type]}, or call self.cri_perceptual(output, gt) in '
-            f'{self.host}.optimize_parameters. If the model starts calling it later, set its first_perceptual_iter '
-            'attribute.'
+            f'{self.host}.optimize_parameters. If the model enables the loss later in training, set its '
+            'first_perceptual_iter attribute.'
         )

@@ -34,11 +34,11 @@ _UNSUPPORTED_HOSTS: tuple[tuple[type[Any], str], ...] = (
 
 
 def host_models() -> tuple[dict[str, type[Any]], dict[str, str]]:
-    """Return the registered models that can and cannot be used as ``host_model``.
+    """Split the registered BasicSR models into supported and unsupported values of the ``host_model`` option.
 
     Returns:
         Two dicts keyed by model name. The first contains the supported classes, which train one generator with a
-        perceptual loss. The second contains the reason why each other ``SRModel`` subclass is not supported.
+        perceptual loss. The second maps each remaining ``SRModel`` subclass to the reason it is not supported.
     """
     hosts, unsupported = {}, {}
     for name, model in sorted(MODEL_REGISTRY):

@@ -253,7 +253,7 @@ class LossNetworkModel(HostModel):
         )
 
     def _train_only_t(self) -> None:
-        """Compute T's gradients on the generator's output without updating the generator."""
+        """Run a pretraining step for the loss network: compute its gradients, and leave the generator unchanged."""
         self._follow_ground_truth(self.gt)
         self.output = self._restore_without_graph(self.lq)
         frames = self._frames_of(self.output, self.window.restored.shape)
@@ -385,7 +385,7 @@ class LossNetworkModel(HostModel):
             super().validation(dataloader, current_iter, tb_logger, save_img)
 
     def current_losses(self) -> list[Tensor]:
-        """Return this iteration's generator and classification losses from the loss network, for divergence checks."""
+        """Return the current feature or adversarial losses and the loss network's own loss, for NaN and inf checks."""
         return [*self.generator_losses.values(), *(loss.total for loss in self.sequence_losses)]
 
     def reduce_loss_dict(self, loss_dict: dict[str, Tensor]) -> dict[str, Tensor]:

@@ -35,8 +35,8 @@ class LossNetworkOptions:
             'generated' also uses generated neighbors, so a sliding-window generator needs 2N more frames in num_frame.
         bn_statistics: Batch norm statistics in T: 'joint' computes them over real and fake sequences together, and
             'per_sequence' computes them separately.
-        random_shift: Number of rows and columns to crop from T's input, at a random offset per iteration; the paper
-            uses 0, and 16 samples all phases of T's strides equally often.
+        random_shift: Number of rows and columns to crop from T's input, at a random offset per iteration; 0 disables
+            cropping, as in the paper, and 16 covers every alignment with T's strided convolutions uniformly.
         init_t_iters: Number of initial iterations that train only T, copied from ``train.init_t_iters``.
 
     Raises:
@@ -91,7 +91,7 @@ class LossNetworkOptions:
 
     @classmethod
     def read_section(cls, given: dict[str, Any], opt: Mapping[str, Any]) -> dict[str, Any]:
-        """Return the field values from this class's ``train`` subsection.
+        """Parse this class's subsection of the ``train`` options into constructor arguments.
 
         Args:
             given: The contents of the subsection.

@@ -73,8 +73,8 @@ def take_window(
     num_frame = gt.shape[1]
     if num_frame < 2 * radius + 1:
         raise InvalidValueError(
-            f"datasets.train.num_frame must be at least {2 * radius + 1} to fill the loss network's window with "
-            f'train.{section}.radius: {radius}, got {num_frame}.'
+            f'datasets.train.num_frame must be at least {2 * radius + 1} when train.{section}.radius is {radius}, got '
+            f'{num_frame}. The loss network requires 2 * radius + 1 frames.'
         )
     if generator_type == 'recurrent':
         return Window(gt, lq, gt, [], has_neighbours=True, version=gt._version)

@@ -70,7 +70,7 @@ class OperatorWatch:
 
     @contextmanager
     def naming(self) -> Iterator[None]:
-        """Wrap a training step and turn PyTorch's nondeterminism error into one that names the network.
+        """Wrap a training step, and re-raise PyTorch's nondeterministic operator error with the network's name added.
 
         Raises:
             InvalidValueError: If an operator in the step has no deterministic implementation.
@@ -84,7 +84,8 @@ class OperatorWatch:
             where = self._part or 'a loss or other code outside the networks'
             cpu = ', train on the CPU (num_gpu: 0), where most operators are deterministic,' if self._is_on_gpu else ''
             raise InvalidValueError(
-                f'deterministic: true is set, but PyTorch has no deterministic implementation of {found[1]}, called in '
-                f'{where}. Use a different network or loss{cpu} or remove the deterministic option. Without it, the '
-                'sample order, augmentation and seeds stay the same, and runs differ only in floating-point rounding.'
+                f'deterministic: true is set, but {found[1]} (called in {where}) has no deterministic implementation '
+                f'in PyTorch. Use a different network or loss{cpu} or remove the deterministic option. The sample '
+                'order, augmentation and seeds are reproducible even without this option, so runs will differ only in '
+                'floating-point rounding.'
             ) from error

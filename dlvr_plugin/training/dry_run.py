@@ -18,7 +18,7 @@ from dlvr_plugin.training.setup import Training, prepare
 
 
 def try_run(document: Document, root: Path, *, is_train: bool | None = None) -> None:
-    """Build and check a training or test run in this process, without writing any files.
+    """Perform a dry run: build and check a training or test run in the current process without writing any files.
 
     Args:
         document: The parsed option file.
@@ -54,7 +54,7 @@ def measure_step(document: Document, root: Path) -> float:
 
 @contextmanager
 def _prepared_training(document: Document, root: Path) -> Iterator[Training]:
-    """Yield a training run that has passed its trial step but has not written any files."""
+    """Set up training, run one trial step, and yield the ``Training`` object. No files are written."""
     training = prepare(*_complete(document, root, is_train=True))
     try:
         yield training

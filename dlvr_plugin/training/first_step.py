@@ -90,7 +90,7 @@ def _recording_losses(model: BaseModel, results: dict[str, Any]) -> Iterator[Non
 
 
 def _explain_results(results: Mapping[str, Any]) -> str | None:
-    """Return an error message if a loss returned a value that BasicSR's training step cannot use, or else None."""
+    """Check the values that the losses returned. Return an error message if BasicSR cannot use one, otherwise None."""
     for name, result in results.items():
         if isinstance(result, ScalarLoss):  # valid as both pixel_opt and perceptual_opt
             continue
@@ -111,18 +111,19 @@ def _explain_results(results: Mapping[str, Any]) -> str | None:
 
 
 def _explain_error(model: BaseModel, error: str) -> str | None:
-    """Return a message that names the option to change for a known PyTorch error, or None for other errors."""
+    """Translate a known PyTorch error into a message that suggests which option to change, or return None."""
     if 'Expected more than 1 value per channel' in error:
         return (
-            'datasets.train.batch_size_per_gpu must be at least 2, because a batch norm layer gets only one value per '
-            'sample. To save memory, reduce gt_size instead.'
+            'datasets.train.batch_size_per_gpu must be at least 2, because a batch norm layer needs more than one '
+            'value per channel. To save memory, reduce gt_size instead.'
         )
     lq = vars(model).get('lq')
     if not (torch.is_tensor(lq) and lq.dim() == 5 and 'conv2d' in error):
         return None
     return (
-        f'datasets.train must return single frames, got {lq.shape[1]} per sample, because network_g appears to be a '
-        'single-image network. Set host_model: SRModel, or set model_type: SRModel and datasets.train.num_frame: 1.'
+        f'datasets.train must return single frames, because network_g appears to be a single-image network, but each '
+        f'sample has {lq.shape[1]} frames. Set host_model: SRModel, or set model_type: SRModel and '
+        'datasets.train.num_frame: 1.'
     )
 
 

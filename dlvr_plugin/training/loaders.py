@@ -1,6 +1,6 @@
 """Data loaders with a reproducible sample order and augmentation.
 
-Both are independent of the number of workers, the number of processes, the random state of the process, and the
+The order and augmentation do not depend on the number of workers or processes, on the global random state, or on the
 iteration from which the run was resumed.
 """
 
@@ -39,8 +39,8 @@ def check_epoch(num_samples: int) -> None:
     """
     if num_samples > _MAX_SAMPLES:
         raise InvalidValueError(
-            f'datasets.train.dataset_enlarge_ratio is too large: it gives {num_samples} samples per epoch, and the '
-            f'limit is {_MAX_SAMPLES}. Reduce it. Training runs for as many epochs as total_iter requires.'
+            f'datasets.train.dataset_enlarge_ratio is too large: {num_samples} samples per epoch exceeds the limit of '
+            f'{_MAX_SAMPLES}. Use a smaller ratio. This does not shorten training, which always runs until total_iter.'
         )
 
 
@@ -99,7 +99,7 @@ class DataOrder:
         return (current_iter - 1) // self.iters_per_epoch
 
     def places(self, epoch: int) -> np.ndarray:
-        """Return the indices into the enlarged dataset that this process reads in an epoch, in order.
+        """Return this process's sample indices for an epoch, into the dataset repeated ``enlarge_ratio`` times.
 
         The global permutation is split into batches, which are assigned to the processes round-robin.
         """
@@ -114,7 +114,7 @@ class DataOrder:
 
     @property
     def division(self) -> dict[str, int]:
-        """The number of processes, accumulation steps and batch size, as stored in a training state."""
+        """The world size, number of gradient accumulation steps and batch size, as saved in a training state."""
         return {'world_size': self.world_size, 'accum_iter': self.accum_iter, 'batch_size': self.batch_size}
 
 

@@ -35,6 +35,6 @@ def check_same_start(start_iter: int, folder: str) -> None:
     if len(set(starts)) > 1:
         found = ', '.join(f'rank {starts.index(start)} from iteration {start}' for start in dict.fromkeys(starts))
         raise CheckpointError(
-            f'The processes would resume from different iterations: {found}. Put {folder} on a shared file system, '
-            'or copy it from the rank 0 node to the other nodes.'
+            f'All processes must resume from the same iteration, but their checkpoints differ: {found}. Put {folder} '
+            'on a shared file system, or copy it from the rank 0 node to the other nodes.'
         )

@@ -124,9 +124,9 @@ class Progress:
                 f'{self._samples_per_iter / speed:.1f} samples/s'
             )
         if (peak := peak_memory()) is not None:
-            lines.append(f'Peak memory of this process: {peak:.0f} MiB')
+            lines.append(f'Peak process memory: {peak:.0f} MiB')
         if model.device.type == 'cuda':
-            lines.append(f'Peak memory on the GPU: {torch.cuda.max_memory_allocated() / 2**20:.0f} MiB')
+            lines.append(f'Peak GPU memory: {torch.cuda.max_memory_allocated() / 2**20:.0f} MiB')
         for set_name, metrics in getattr(model, 'best_metric_results', {}).items():
             for name, best in metrics.items():
                 lines.append(f'Best {name} on {set_name}: {best["val"]:.4f} at iteration {best["iter"]}')

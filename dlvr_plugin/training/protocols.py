@@ -52,7 +52,7 @@ class GivenOptions(Refuses, Protocol):
     """
 
     def changes_since(self, state: Mapping[str, Any]) -> list[str] | None:
-        """Return one log line per option that changes on resume, or None if the state does not record its options."""
+        """List the options that differ from a training state, or return None if it does not record its options."""
 
     def check_resumable(self, state: Mapping[str, Any], file: Path) -> None:
         """Raise a ``UserError`` if these options are incompatible with the training state loaded from ``file``."""

@@ -1,7 +1,7 @@
-"""Resuming a run: learning rate schedules, random state and changed options.
+"""Utilities for resuming training: replaying learning rate schedules, checking seeds and applying changed options.
 
-BasicSR's schedulers multiply the previous iteration's learning rate, and warm-up overwrites it, so the current rate
-depends on the whole history. Most iterations leave it unchanged, however, and are skipped when a schedule is replayed.
+BasicSR's schedulers compute each learning rate from the previous value, and warm-up overwrites it, so a schedule must
+be replayed from the start. To speed this up, iterations that do not change the learning rate are skipped.
 
 Every random number is derived from the seed, the number of rollbacks, and the iteration, sample or batch. No random
 generator state needs to be saved, regardless of the number of processes.
@@ -36,8 +36,8 @@ _HEADERS = re.compile(rb'\A(# GENERATE TIME: .*\n# CMD:\n# .*\n\n)*')
 def advance_schedules(model: Any, current_iter: int, warmup_iter: int) -> None:
     """Fast-forward the learning rate schedulers of a newly built model to an iteration.
 
-    The result is the same as calling ``update_learning_rate`` for every iteration from 1. If the model overrides that
-    method without also defining ``schedule_iters``, it is in fact called for every iteration.
+    This is equivalent to calling ``update_learning_rate`` once per iteration, but faster. If the model overrides that
+    method without also defining ``schedule_iters``, this function falls back to calling it once per iteration.
 
     Args:
         model: A BasicSR model whose schedulers have not been stepped yet.
@@ -96,8 +96,8 @@ def with_new_options(model: Any, state: Mapping[str, Any], *, warmup_iter: int, 
     """
     if len(state['optimizers']) != len(model.optimizers):
         raise CheckpointError(
-            f'The training state from iteration {state["iter"]} has {len(state["optimizers"])} optimizers, but the '
-            f'model has {len(model.optimizers)}. Resume with the model_type that the state was saved with.'
+            f'Expected {len(model.optimizers)} optimizers in the training state from iteration {state["iter"]}, found '
+            f'{len(state["optimizers"])}. Resume with the same model_type as the original run.'
         )
     for optimizer, saved in zip(model.optimizers, state['optimizers'], strict=True):
         kinds = [bool(groups['param_groups'][0].get('amsgrad')) for groups in (saved, optimizer.state_dict())]
@@ -138,8 +138,8 @@ def _rebuild_saved_optimizers(model: Any, state: Mapping[str, Any]) -> list[Opti
         vars(model).update(attributes)
     if any(map(_param_groups_differ, found, state['optimizers'])):
         raise CheckpointError(
-            f'The training state from iteration {state["iter"]} has different parameter groups and does not record the '
-            'options that created them. Resume with the original values of train.dcn_lr_mul and train.flow_lr_mul.'
+            f'The optimizer parameter groups do not match the training state from iteration {state["iter"]}, which '
+            'does not record its options. Resume with the original values of train.dcn_lr_mul and train.flow_lr_mul.'
         )
     return found
 
@@ -234,8 +234,8 @@ def _find_problem(state: Mapping[str, Any]) -> str | None:
 def keep_option_file(content: bytes, target: Path, last_iter: int) -> None:
     """Copy an option file to the experiment folder, with a header that records the time and the command.
 
-    If an existing copy has the same content, another header is added to it. If it differs, it is first renamed after
-    the last iteration that used it, for example to ``NAME_until_1200.yml``.
+    If a copy with the same content already exists, a new header is added to it. A copy with different content is kept
+    as a backup, named after the last iteration that used it, for example ``NAME_until_1200.yml``.
 
     Args:
         content: Contents of the option file, which may already have headers.

@@ -115,7 +115,7 @@ class Training:
         with naming_sections(given):
             self.model: Any = build_model(opt)  # a BasicSR model, which may also implement ``protocols``
             if not networks_of(self.model, 'g'):
-                raise InvalidValueError(f'model_type: {opt["model_type"]} has no network net_g to train.')
+                raise InvalidValueError(f'model_type: {opt["model_type"]} does not define a generator (net_g).')
             if state:
                 self._resume(state)
             self.precision = Precision(
@@ -157,8 +157,8 @@ class Training:
         changes = self.given.changes_since(state)
         if changes is None:
             logger.info(
-                'The training state does not record its options, so changes cannot be detected. The current options '
-                f'of {self.opt["name"]} apply from iteration {state["iter"] + 1}.'
+                'Cannot check for changed options, because the training state does not record them. Using the current '
+                f'options of {self.opt["name"]} from iteration {state["iter"] + 1} onward.'
             )
         for change in changes or ():
             logger.info(change)

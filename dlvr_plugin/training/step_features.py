@@ -28,7 +28,7 @@ _BASICSR_GET_OPTIMIZER = getattr(BaseModel, 'get_optimizer', None)
 
 
 def get_optimizer(self: BaseModel, optim_type: str, params: Iterable[Any], lr: float, **kwargs: Any) -> Optimizer:
-    """Build an optimizer, using its fused implementation if there is one and the options do not disable it.
+    """Build an optimizer. The fused implementation is used if available, unless the options disable it.
 
     Raises:
         InvalidValueError: If neither the plugin nor the installed BasicSR supports the optimizer type.
@@ -64,7 +64,7 @@ _LOSS_PATCHES: dict[Any, str] = {reduce_loss_dict: 'b14c18fe64b64077', get_curre
 
 
 def add_optimizers() -> None:
-    """Let BasicSR's models build the plugin's optimizers in addition to their own."""
+    """Patch BasicSR's models to support the plugin's optimizer types in addition to the built-in types."""
     BaseModel.get_optimizer = get_optimizer
 
 

@@ -55,7 +55,7 @@ def test_lpips_network_is_frozen_and_dropout_is_disabled(weights):
     assert torch.equal(loss(output, gt)[0], loss(output, gt)[0])
 
 
-def test_custom_weights_log_a_warning(weights, host_log):
+def test_warning_is_logged_for_custom_backbone_weights(weights, host_log):
     make(weights)
     assert any('LPIPSLoss' in message and str(weights) in message for message in host_log)
 

@@ -59,7 +59,7 @@ def test_training_step_matches_two_pass_reference_with_torch_adam():
 @pytest.mark.parametrize(
     'shape', [(1, 3, 17, 17), (2, 1, 20, 45), (1, 1, 3, 33, 33), (1, 2, 1, 32, 32), (1, 4, 3, 34, 17)]
 )
-def test_images_and_clips_return_scalar_loss_with_gradient_for_every_frame(shape):
+def test_loss_is_scalar_and_backpropagates_to_every_frame(shape):
     output, target = pair(*shape)
     loss = LearnedPerceptualLoss(grid_weight=0)(output, target)
     loss.backward()
@@ -78,13 +78,13 @@ def test_relation_loss_applies_only_to_clips():
 
 
 @pytest.mark.parametrize('shape', [(3, 32, 32), (1, 4, 32, 32), (1, 3, 16, 32), (0, 3, 32, 32)])
-def test_unsupported_shape_is_reported_in_error(shape):
+def test_error_message_includes_unsupported_input_shape(shape):
     with pytest.raises(InvalidValueError, match=str(shape)[1:-1]):
         LearnedPerceptualLoss()(torch.rand(shape), torch.rand(shape))
 
 
 @pytest.mark.parametrize('options', [{'start': 'vgg'}, {'layers': [5]}, {'value_range': (1, 0)}, {'lr': -1.0}])
-def test_invalid_argument_is_reported_in_error(options):
+def test_error_message_includes_invalid_argument_name(options):
     with pytest.raises(InvalidValueError, match=next(iter(options))):
         LearnedPerceptualLoss(**options)
 
@@ -173,7 +173,7 @@ class Model(nn.Module):
         return self.criterion(self.net(source), target)
 
 
-def test_caller_optimizer_does_not_update_loss_network():
+def test_external_optimizer_does_not_update_loss_network():
     model = Model()
     assert [name for name, _ in model.named_parameters()] == ['net.weight', 'net.bias']
     model.requires_grad_(False).net.requires_grad_()

@@ -78,11 +78,11 @@ def test_loss_network_matches_conv3d_reference(num_frame, training):
         torch.testing.assert_close(ours_p.grad, theirs_p.grad, atol=1e-5, rtol=1e-4)
 
 
-def test_default_parameter_count():
+def test_default_loss_network_has_expected_parameter_count():
     assert sum(parameter.numel() for parameter in LossNetT().parameters()) == 5_099_073
 
 
-def test_windows_and_fake_windows_select_expected_frames():
+def test_real_and_fake_sequences_contain_expected_frames():
     clip = torch.arange(5.0).view(1, 5, 1)
     generated = torch.tensor([[[10.0], [20.0], [30.0]]])
     assert windows(clip, 1).squeeze(-1).tolist() == [[0, 1, 2], [1, 2, 3], [2, 3, 4]]
@@ -102,7 +102,7 @@ def test_forward_logits_match_classifying_each_window_separately(all_generated):
     torch.testing.assert_close(joint.fake_logits, net.classify(fake))
 
 
-def test_generated_edge_frames_have_features_and_affect_batch_statistics():
+def test_first_and_last_generated_frames_are_included_in_features_and_batch_norm():
     net = LossNetT()
     gt, gen = torch.rand(2, 4, 3, 64, 64), torch.rand(2, 4, 3, 64, 64)
     joint = net(gt, gen, fake='mixed')
@@ -116,7 +116,7 @@ def test_generated_edge_frames_have_features_and_affect_batch_statistics():
         net(gt, gen, fake='mixed', bn_statistics='per_sequence')
 
 
-def test_per_sequence_statistics_match_separate_passes():
+def test_per_sequence_batch_norm_matches_separate_forward_passes():
     net = LossNetT()
     gt, gen = torch.rand(2, 3, 3, 64, 64), torch.rand(2, 1, 3, 64, 64)
     apart = net(gt, gen, bn_statistics='per_sequence')
@@ -128,7 +128,7 @@ def test_per_sequence_statistics_match_separate_passes():
     assert not torch.allclose(joint.real_logits, apart.real_logits, atol=1e-4)
 
 
-def test_bn_statistics_modes_agree_with_frozen_batch_norm():
+def test_joint_and_per_sequence_modes_match_when_batch_norm_is_frozen():
     net = LossNetT(norm='frozen').train()
     gt, gen = torch.rand(1, 5, 3, 64, 64), torch.rand(1, 3, 3, 64, 64)
     joint, apart = net(gt, gen), net(gt, gen, bn_statistics='per_sequence')
@@ -150,7 +150,7 @@ def test_invalid_clips_are_rejected(clip, message):
         LossNetT().extract(clip)
 
 
-def test_classifier_rejects_too_small_features():
+def test_classifier_rejects_feature_maps_smaller_than_2x2():
     net = LossNetT()
     with pytest.raises(ValueError, match='2x2.*got 1x1'):
         net.classify(net.extract(torch.rand(2, 3, 3, 16, 16))[-1])

@@ -4,7 +4,7 @@ import torch
 from dlvr_plugin.losses import shift_at_random
 
 
-def test_zero_shift_returns_input_and_consumes_no_random_numbers():
+def test_zero_shift_leaves_input_and_rng_state_unchanged():
     clip = torch.rand(2, 3, 3, 8, 9)
     state = torch.random.get_rng_state()
     (same,) = shift_at_random([clip], 0)
@@ -12,7 +12,7 @@ def test_zero_shift_returns_input_and_consumes_no_random_numbers():
     assert torch.equal(torch.random.get_rng_state(), state)
 
 
-def test_clips_share_one_uniformly_sampled_offset():
+def test_all_clips_are_cropped_at_same_uniformly_sampled_offset():
     rows, columns = torch.meshgrid(torch.arange(7.0), torch.arange(9.0), indexing='ij')
     clip = torch.stack((rows, columns)).expand(2, 3, 2, 7, 9)
     torch.manual_seed(0)

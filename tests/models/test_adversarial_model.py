@@ -154,7 +154,7 @@ def test_joint_step_matches_standard_gan_step(host_model, bn_statistics, fake, g
 @pytest.mark.parametrize('host_model', ['EDVRModel', 'VideoRecurrentModel', 'SRModel'])
 @pytest.mark.parametrize('loss_weight', [0.0, 2.0])
 @pytest.mark.parametrize('is_adversarial', [True, False])
-def test_zero_loss_network_weight_matches_plain_host_model(host_model, loss_weight, is_adversarial):
+def test_training_matches_plain_basicsr_model_when_learned_loss_weight_is_zero(host_model, loss_weight, is_adversarial):
     """The results are bit-exact. With a perceptual weight of 0, they match a run with only a pixel loss."""
     pixel_opt, perceptual_opt = {'type': 'HuberLoss'}, {'type': 'TinyPerceptualLoss', 'loss_weight': loss_weight}
     losses = {'pixel_opt': pixel_opt, 'perceptual_opt': perceptual_opt, 'ema_decay': 0.9}
@@ -244,7 +244,7 @@ def test_discriminator_is_pretrained_then_updated_every_third_iteration():
 
 
 @pytest.mark.parametrize('gan_type', ['vanilla', 'relativistic'])
-def test_discriminator_update_is_skipped_above_threshold(gan_type):
+def test_discriminator_update_is_skipped_when_margin_exceeds_threshold(gan_type):
     torch.manual_seed(0)
     model = build_model(options(update_threshold=1e3, gan_type=gan_type, train={'init_t_iters': 1}))
     logits = []

@@ -119,7 +119,7 @@ def test_random_shift_crops_loss_network_input_but_not_pixel_loss(host_model, fa
     assert model.log_dict['l_g_pix'] == pytest.approx(float(huber(model.output.detach(), model.gt)))
 
 
-def test_init_phase_trains_only_loss_network():
+def test_only_loss_network_is_updated_during_its_pretraining():
     opt = model_options()
     opt['train']['init_t_iters'] = 2
     model = build_model(opt)
@@ -153,7 +153,7 @@ def test_training_works_for_every_generator_type(host_model, fake, bn_statistics
     assert not any(torch.equal(value, before[name]) for name, value in model.net_g.state_dict().items())
 
 
-def test_feed_data_selects_input_and_window_for_each_generator_type():
+def test_feed_data_selects_lq_and_gt_frames_for_each_generator_type():
     data = sample(num_frame=5)
     for host_model, lq_shape, gt_shape, num_window in (
         ('SRModel', (2, 3, 16, 16), (2, 3, 32, 32), 3),
@@ -185,7 +185,7 @@ def test_generated_neighbors_are_restored_from_shifted_input_windows():
     ('is_adversarial', 'losses', 'note'),
     [(False, ['l_g_pix', 'l_g_content'], 'relation loss'), (True, ['l_g_pix', 'l_g_gan'], 'single frames')],
 )
-def test_single_images_disable_temporal_window_and_log_once(host_log, is_adversarial, losses, note):
+def test_temporal_window_is_disabled_for_single_images_with_one_log_message(host_log, is_adversarial, losses, note):
     opt = model_options('SRModel')
     model = build_model(as_adversarial(opt) if is_adversarial else opt)
     for iteration in (1, 2):
@@ -208,7 +208,7 @@ def test_loss_weights_scale_generator_gradient():
     torch.testing.assert_close(3 * gradients[0], gradients[1])
 
 
-def test_generator_schedule_starts_after_init_phase():
+def test_generator_lr_schedule_starts_after_loss_network_pretraining():
     opt = model_options()
     opt['train'].update(init_t_iters=3, scheduler={'type': 'MultiStepLR', 'milestones': [2], 'gamma': 0.1})
     opt['train']['scheduler_t'] = {'type': 'MultiStepLR', 'milestones': [1], 'gamma': 0.5}
@@ -242,7 +242,7 @@ def test_tsa_iter_excludes_loss_network_pretraining_iterations():
     assert moved == [False, False, False, True, True]
 
 
-def test_test_mode_does_not_build_loss_network():
+def test_loss_network_is_not_built_for_inference():
     opt = model_options()
     opt['is_train'] = False
     del opt['network_t']

@@ -99,7 +99,7 @@ class WrittenOut:
 @pytest.mark.parametrize('random_shift', [0, 8])
 @pytest.mark.parametrize('fake', ['mixed', 'generated'])
 @pytest.mark.parametrize('radius', [1, 2])
-def test_edge_frames_match_reference_implementation(radius, fake, random_shift):
+def test_losses_with_edge_frames_match_reference_implementation(radius, fake, random_shift):
     opt = edge_options(radius=radius, fake=fake, random_shift=random_shift)
     opt['train']['init_t_iters'] = 1
     model = build_model(opt)
@@ -124,7 +124,7 @@ def test_edge_frames_match_reference_implementation(radius, fake, random_shift):
 
 @pytest.mark.parametrize('edge_frames', [False, True])
 @pytest.mark.parametrize('fake', ['mixed', 'generated'])
-def test_edge_frames_get_gradient_only_if_enabled(fake, edge_frames):
+def test_first_and_last_frames_receive_gradients_only_with_edge_frames(fake, edge_frames):
     opt = edge_options(radius=2, fake=fake)
     opt['train']['discriminative_opt']['edge_frames'] = edge_frames
     model = build_model(opt)
@@ -147,7 +147,7 @@ def test_edge_frames_get_gradient_only_if_enabled(fake, edge_frames):
         ('VideoRecurrentModel', {'radius': 0}, 'radius: 0'),
     ],
 )
-def test_edge_frames_with_incompatible_options_is_rejected(host_model, options, message):
+def test_edge_frames_option_is_rejected_with_incompatible_settings(host_model, options, message):
     with pytest.raises(ValueError, match=f'train.discriminative_opt.edge_frames.*{message}'):
         build_model(model_options(host_model, edge_frames=True, **options))
     model = build_model(model_options(host_model, edge_frames=False, **options))

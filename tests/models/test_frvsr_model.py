@@ -110,7 +110,7 @@ def test_warp_loss_rejects_generator_without_flow():
         build_model(frvsr_options(network={'type': 'STFAN', 'num_feat': 4}, warp_opt=HUBER))
 
 
-def test_extra_losses_require_pixel_loss():
+def test_warp_and_pingpong_losses_require_pixel_loss():
     opt = frvsr_options(over_space=True, warp_opt=HUBER)
     opt['train']['pixel_opt'] = None
     model = build_model(opt)

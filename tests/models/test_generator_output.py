@@ -43,7 +43,7 @@ def test_restored_frames_are_selected_from_multiple_outputs(host_model, network_
     assert several.get_current_log() == single.get_current_log()
 
 
-def test_output_with_merged_batch_and_time_dims_works_during_init_phase():
+def test_loss_network_pretraining_accepts_merged_batch_and_time_dims():
     models = [
         build('VideoRecurrentModel', network_g=name, train={'init_t_iters': 2})
         for name in ('FlatRecurrentNet', 'TinyRecurrentNet')

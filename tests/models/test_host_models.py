@@ -78,7 +78,7 @@ def test_host_model_that_never_calls_perceptual_loss_is_rejected(init_t_iters):
         model.optimize_parameters(init_t_iters + 3)
 
 
-def test_unused_perceptual_loss_check_ignores_discriminator_only_iterations():
+def test_perceptual_loss_call_is_not_required_in_discriminator_only_iterations():
     model = build('SRGANModel', train={'net_d_iters': 2, 'net_d_init_iters': 3})
     model.cri_perceptual = None  # simulate a host model that dropped the loss
     for iteration in range(1, 8):

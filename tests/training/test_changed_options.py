@@ -115,7 +115,7 @@ def test_optimizer_state_follows_parameters_when_groups_change(opt, run, tmp_pat
 
 
 @pytest.mark.slow
-def test_increasing_tsa_iter_refreezes_layers(opt, run, tmp_path):
+def test_increasing_tsa_iter_on_resume_freezes_layers_again(opt, run, tmp_path):
     """Only the fusion module is trained until the new ``tsa_iter``, even though the old options unfroze the rest."""
     opt['network_g']['with_tsa'] = True
     opt['train']['tsa_iter'] = 2
@@ -128,7 +128,7 @@ def test_increasing_tsa_iter_refreezes_layers(opt, run, tmp_path):
     assert all('fusion' in name for name in moved)
 
 
-def test_unchanged_options_log_no_changes(opt, run):
+def test_no_changes_are_logged_when_resuming_with_same_options(opt, run):
     run(opt)
     opt['logger']['print_freq'] = 3
     log = run(opt, '--auto_resume')
@@ -175,7 +175,7 @@ REJECTED = {
 
 
 @pytest.mark.parametrize('difference', REJECTED)
-def test_incompatible_change_is_rejected_without_modifying_files(opt, run, tmp_path, difference):
+def test_resuming_with_incompatible_options_fails_without_modifying_files(opt, run, tmp_path, difference):
     opt['train'].update(total_iter=1, init_t_iters=0)
     after = deepcopy(opt)
     REJECTED[difference](opt, after)

@@ -36,7 +36,7 @@ def test_nccl_group_is_destroyed_only_if_all_processes_exit(monkeypatch, backend
 
 
 @pytest.mark.slow
-def test_resuming_without_shared_disk_is_rejected(clip_root, tmp_path):
+def test_multi_node_resume_fails_without_shared_file_system(clip_root, tmp_path):
     opt, roots = tiny_options(clip_root), str(tmp_path / 'machine{rank}')
     assert [finish(each) for each in start_together(opt, tmp_path, number=2, DLVR_ROOT=roots)] == [0, 0]
     opt['train']['total_iter'] = 4
@@ -48,7 +48,7 @@ def test_resuming_without_shared_disk_is_rejected(clip_root, tmp_path):
 
 
 @pytest.mark.slow
-def test_sigusr1_to_launcher_saves_checkpoint(clip_root, tmp_path):
+def test_checkpoint_is_saved_when_launcher_receives_sigusr1(clip_root, tmp_path):
     path = write_options(tiny_options(clip_root, total_iter=500), tmp_path / 'tiny.yml')
     environment = {**os.environ, 'PYTHON': sys.executable, 'DLVR_ROOT': str(tmp_path)}
     with (tmp_path / 'run.log').open('w') as log:

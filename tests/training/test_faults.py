@@ -200,7 +200,7 @@ def test_full_disk_leaves_earlier_checkpoints_intact(opt, tmp_path, undisturbed)
     assert_resumes_exactly(opt, root, undisturbed)
 
 
-def test_corrupt_checkpoint_falls_back_to_previous_state(opt, tmp_path):
+def test_resume_falls_back_to_previous_checkpoint_if_latest_is_corrupt(opt, tmp_path):
     """The run resumes from the previous state with its randomly generated seed, and logs a warning."""
     root = tmp_path / 'root'
     del opt['manual_seed']

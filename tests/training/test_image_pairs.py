@@ -121,7 +121,7 @@ def test_resuming_with_different_memory_format_preserves_optimizer_state(opt, fi
     torch.testing.assert_close(*weights, rtol=0, atol=1e-5, check_stride=False)
 
 
-def test_perceptual_loss_in_pixel_opt_suggests_perceptual_opt(opt, host_log):
+def test_error_suggests_moving_perceptual_loss_out_of_pixel_opt(opt, host_log):
     opt['train']['pixel_opt'] = {'type': 'DiscriminativeSpaceLoss'}
     assert train(opt) == 1
     assert 'perceptual_opt' in host_log[-1]
@@ -139,7 +139,7 @@ def test_batch_norm_error_with_one_sample_mentions_batch_size(opt, monkeypatch, 
     assert 'batch_size_per_gpu' in host_log[-1]
 
 
-def test_test_command_fails_on_non_finite_output(opt, host_log):
+def test_dlvr_test_fails_if_model_output_is_not_finite(opt, host_log):
     weights = SRVGGNetCompact(num_feat=4, num_conv=1).state_dict()
     torch.save({'params': {name: 1e30 * value for name, value in weights.items()}}, 'huge.pth')
     section = {

@@ -54,7 +54,7 @@ def test_only_rank_zero_logs(host_log):
     assert host_log == []
 
 
-def test_tensorboard_tags_group_losses():
+def test_losses_are_grouped_under_common_tensorboard_prefix():
     writer = Writer()
     log(writer=writer)
     assert [(tag, iteration) for tag, _, iteration in writer.scalars] == [

@@ -135,7 +135,7 @@ def keys_of(section, path=()):
             yield from keys_of(value, (*path, name))
 
 
-def test_fuzzed_options_are_rejected_cleanly_or_train(clip_root, tmp_path, monkeypatch, host_log):
+def test_fuzzed_options_never_cause_unexpected_errors(clip_root, tmp_path, monkeypatch, host_log):
     """Random options are set to values of a different type or size, which must never cause an unexpected error."""
     draw = random.Random(0)
     outcomes = []

@@ -41,7 +41,7 @@ def test_valid_training_states_are_accepted():
     check_random_state({name: COMPLETE[name] for name in ('iter', 'seed', 'rollbacks')}, FILE, manual_seed=None)
 
 
-def test_basicsr_state_requires_manual_seed():
+def test_resuming_from_basicsr_training_state_requires_manual_seed():
     check_random_state(BASICSR_STATE, FILE, manual_seed=0)
     with pytest.raises(CheckpointError, match='seed is missing.*manual_seed'):
         check_random_state(BASICSR_STATE, FILE, manual_seed=None)

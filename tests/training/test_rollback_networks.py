@@ -11,7 +11,7 @@ from dlvr_plugin.weights.checkpoint import read_weights
 from tests.helpers import tiny_options, write_options
 
 
-def test_rollback_loads_networks_that_were_ignored_on_resume(clip_root, tmp_path, monkeypatch):
+def test_rollback_restores_networks_listed_in_ignore_resume_networks(clip_root, tmp_path, monkeypatch):
     root = tmp_path / 'root'
     monkeypatch.setenv('DLVR_ROOT', str(root))
     opt = tiny_options(clip_root, total_iter=2)

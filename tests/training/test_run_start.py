@@ -76,7 +76,7 @@ def tree(root):
     }
 
 
-def test_only_one_of_two_simultaneous_starts_succeeds(opt, tmp_path):
+def test_only_one_of_two_concurrent_runs_with_same_name_starts(opt, tmp_path):
     """An earlier finished run is archived, and the successful run gives the same result as a run started alone."""
     total_iter = 5 * TOTAL  # long enough for the two runs to overlap, even on a busy machine
     opt['train']['total_iter'] = total_iter
@@ -134,7 +134,7 @@ def test_failed_start_leaves_files_unchanged(opt, tmp_path):
 
 
 @pytest.mark.parametrize('number', [signal.SIGINT, signal.SIGTERM])
-def test_signal_during_first_batch_saves_checkpoint(opt, tmp_path, number):
+def test_checkpoint_is_saved_if_signal_arrives_during_first_batch(opt, tmp_path, number):
     root = tmp_path / 'root'
     (tmp_path / 'slow.py').write_text(FAILING)
     opt['imports'] = [str(tmp_path / 'slow.py')]
@@ -164,7 +164,7 @@ def test_restart_before_first_checkpoint_reuses_experiment_folder(opt, tmp_path)
     assert logged.count('X: dlvr_plugin') == 3  # starts within a second share a file
 
 
-def test_copied_option_file_can_resume_or_restart_run(opt, tmp_path, root):
+def test_run_can_be_resumed_or_restarted_from_its_saved_option_file(opt, tmp_path, root):
     assert train_command.main(['-opt', str(write_options(opt, tmp_path / 'X.yml'))]) == 0
     copy = root / 'experiments/X/X.yml'
     text = copy.read_text()
@@ -180,7 +180,7 @@ def test_copied_option_file_can_resume_or_restart_run(opt, tmp_path, root):
     assert logged.index('X: dlvr_plugin') < logged.index('Network [') < logged.index('iter:       1, lr')
 
 
-def test_locked_run_is_rejected_in_all_processes(opt, root):
+def test_all_ranks_exit_with_error_if_experiment_folder_is_locked(opt, root):
     with FolderLock(lock_beside(root / 'experiments/X'), 'X'):
         assert [finish(process) for process in start_together(opt, root, number=2)] == [1, 1]
         assert tree(root).keys() == {'experiments', 'experiments/.X.lock'}
@@ -189,7 +189,7 @@ def test_locked_run_is_rejected_in_all_processes(opt, root):
     assert 'Traceback' not in log
 
 
-def test_test_command_archives_old_results_only_if_setup_succeeds(opt, tmp_path, root, host_log):
+def test_dlvr_test_archives_old_results_only_if_setup_succeeds(opt, tmp_path, root, host_log):
     assert train_command.main(['-opt', str(write_options(opt, tmp_path / 'X.yml'))]) == 0
     clip_root = Path(opt['datasets']['train']['dataroot_gt']).parent
     options = {

@@ -81,7 +81,7 @@ def values_of_clips(clips: Clips, scale: int, *, step: int = _STEP, smallest: in
     name, gt, lq = clips.name, clips.gt, clips.stored_lq(scale)
     if not re.fullmatch(r'\w[\w.-]*', name):
         raise InvalidValueError(
-            f'The name {name!r} is not a valid folder name. Use only letters, digits, dots, - and _.'
+            f'{name!r} is not a valid experiment name. Use only letters, digits, periods, hyphens and underscores.'
         )
     store = ClipStore(gt)
     if lq is None:
@@ -96,7 +96,7 @@ def values_of_clips(clips: Clips, scale: int, *, step: int = _STEP, smallest: in
     shortest = statistics.median_low(sides.values()) if store.has_single_images else min(sides.values())
     crop = min(shortest, max(_LARGEST_CROP, smallest)) // step * step
     if crop < smallest:
-        raise DataError(f'Frames must be at least {smallest} pixels high and wide, got {shortest}.')
+        raise DataError(f'Frame height and width must be at least {smallest} pixels, got {shortest}.')
     too_small = [key for key, side in sides.items() if side < crop]
     chosen = _choose(store, clips.val_clips, sides)
     held_out = chosen if len(store.clips) > len({*chosen, *too_small}) else []
@@ -124,7 +124,7 @@ def values_of_clips(clips: Clips, scale: int, *, step: int = _STEP, smallest: in
 
 
 def store_validation(clips: Clips, scale: int) -> None:
-    """Save a fixed validation set next to the option files if the degradation is random, for comparable metrics."""
+    """If the degradation is random, save a pre-degraded validation set, so that metrics are comparable across runs."""
     if not _stores_validation(clips):
         return
     gt, lq = _validation_roots(clips)
@@ -158,12 +158,12 @@ def _check_degradation(kind: AnyDegradationType, scale: int, store: ClipStore) -
     else:
         return
     raise InvalidValueError(
-        f'The degradation {kind} cannot be used: {problem}. Choose a different --degradation, or pass --lq.'
+        f'Cannot use the {kind} degradation: {problem}. Choose a different --degradation, or pass --lq.'
     )
 
 
 def quoted_path(path: Path | None) -> str:
-    """Return a path as a YAML scalar, in single quotes if possible, so that users can paste Windows paths over it."""
+    """Format a path as a YAML string, preferring single quotes, in which Windows backslashes need no escaping."""
     if path is None:
         return '~'
     text = path.as_posix()
@@ -180,7 +180,9 @@ def _choose(store: ClipStore, val_clips: Sequence[str], sides: Mapping[str, int]
     if unknown:
         known = list(store.clips)
         shown = f'{", ".join(known[:20])}{" ..." * (len(known) > 20)}'
-        raise DataError(f'{store.root} has no clip {unknown[0]}. Available clips: {shown}.{nearest(unknown[0], known)}')
+        raise DataError(
+            f'{store.root} does not contain clip {unknown[0]}. Available clips: {shown}.{nearest(unknown[0], known)}'
+        )
     if val_clips or not store.has_single_images:
         return list(val_clips) or list(store.clips)[-1:]
     least = min(statistics.median_low(sides.values()), _LARGEST_CROP)

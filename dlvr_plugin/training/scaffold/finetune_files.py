@@ -64,8 +64,8 @@ def make_finetuning(
     has_images = ClipStore(clips.gt).has_single_images
     if has_images and spec.takes != 'frame':
         raise InvalidValueError(
-            f'{clips.gt} contains single images, but {weights} is a video network. Use clips, or a single-image '
-            'network. If the images are the frames of one clip, pass the parent folder.'
+            f'{clips.gt} contains single images, but {weights} is a checkpoint of a video network. Use video clips or '
+            'a single-image network. If the images are the frames of one clip, pass their parent folder.'
         )
     length, scale = length or Length(), spec.scale or 1
     step = math.lcm(16, scale * spec.multiple)

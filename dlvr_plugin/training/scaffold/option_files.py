@@ -174,7 +174,7 @@ def check_new(texts: Mapping[Path, str]) -> None:
     """Raise FileExistsError if any of the output paths already exists."""
     for path in texts:
         if os.path.lexists(path):
-            raise FileExistsError(f'{path} already exists. Choose another folder.')
+            raise FileExistsError(f'{path} already exists. Choose a different output folder.')
 
 
 def write_texts(texts: Mapping[Path, str]) -> list[Path]:
