@@ -89,7 +89,7 @@ def _convert_tecogan_tensorflow(path: Path) -> Converted:
 
 
 def _is_generator_weight(name: str) -> bool:
-    """Return True if a TecoGAN variable is a generator weight, as opposed to discriminator or optimizer state."""
+    """Return True if a TecoGAN checkpoint variable is a generator weight, not discriminator or optimizer state."""
     return name.startswith(('generator/', 'fnet/')) and name.endswith(('/weights', '/biases'))
 
 
@@ -242,7 +242,7 @@ def _read_keras_rrn(path: Path) -> dict[str, Tensor]:
 
 
 def _convert_rrdbnet(path: Path) -> Converted:
-    """Rename RRDBNet weights to the names of the first ESRGAN release, which spandrel also uses."""
+    """Load an RRDBNet checkpoint and convert its keys to the original ESRGAN naming scheme, which spandrel uses."""
     net = SpandrelNet(path=str(path))
     if net.network_spec.arch != 'ESRGAN':
         raise CheckpointError(f'{path} contains a {net.network_spec.arch} network, not an ESRGAN network.')
@@ -263,8 +263,8 @@ def _convert_esrgan(path: Path) -> Converted:
     wanted = _expected_state(network)
     if [each.shape for each in old.values()] != [each.shape for each in wanted.values()]:
         raise CheckpointError(
-            f'{path} contains an ESRGAN variant that RRDBNet does not support (for example, a different scale). Use '
-            'the file without converting it: pass it to --model, or set it as the path of a SpandrelNet.'
+            f'{path} contains an ESRGAN architecture that RRDBNet does not support (for example, a different scale). '
+            'Use the checkpoint without conversion, either with --model or as the path option of SpandrelNet.'
         )
     return Converted(network, dict(zip(wanted, old.values(), strict=True)))  # the layers are in the same order
 

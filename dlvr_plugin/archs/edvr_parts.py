@@ -2,9 +2,13 @@
 
 The frames of all windows are aligned in one batch, whereas BasicSR loops over the frame positions.
 
-B number of windows                             C feature channels
-T frames per window                             h, w size of the low-quality frames
-N number of frames, B * T for full windows      H, W output size
+Shape legend:
+    B: batch size (number of windows)
+    T: frames per window
+    N: total number of frames (B * T for full windows)
+    C: feature channels
+    h, w: height and width of the low-quality frames
+    H, W: height and width of the output
 
 The feature pyramid has three levels: (N, C, h, w), (N, C, h / 2, w / 2) and (N, C, h / 4, w / 4).
 """

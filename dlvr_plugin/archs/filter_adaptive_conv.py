@@ -45,8 +45,8 @@ def filter_adaptive_conv(features: Tensor, kernels: Tensor, kernel_size: int = 5
     expected = (batch, channels * kernel_size**2, *size)
     if tuple(kernels.shape) != expected:
         raise InvalidValueError(
-            f'For features of shape {tuple(features.shape)} and a {kernel_size}x{kernel_size} filter, kernels must '
-            f'have shape {expected}, got {tuple(kernels.shape)}.'
+            f'Expected kernels of shape {expected}, got {tuple(kernels.shape)} (feature shape: '
+            f'{tuple(features.shape)}, kernel size: {kernel_size}x{kernel_size}).'
         )
     radius = kernel_size // 2
     padded = F.pad(features, (radius,) * 4, mode='replicate')
@@ -100,7 +100,7 @@ class _FilterAdaptiveConv(torch.autograd.Function):
 
 
 def _shifts(padded: Tensor, kernel_size: int) -> Iterator[Tensor]:
-    """Yield a shifted view (N, h, w) of the padded features for each kernel position, in row-major order."""
+    """Yield a shifted view (N, h, w) of the padded feature maps for each kernel position, in row-major order."""
     height, width = (side - kernel_size + 1 for side in padded.shape[-2:])
     for down in range(kernel_size):
         for right in range(kernel_size):

@@ -65,8 +65,8 @@ def check_state(network: str, state: Mapping[str, Tensor], shapes: Mapping[str, 
     for name, shape in shapes.items():
         if tuple(state[name].shape) != tuple(shape):
             raise InvalidValueError(
-                f'{network}: state.{name} has shape {tuple(state[name].shape)}, but this frame requires '
-                f'{tuple(shape)}. A state is only valid for one clip. Pass state=None to start a new clip.'
+                f'{network}: expected state.{name} to have shape {tuple(shape)}, got {tuple(state[name].shape)}. The '
+                'recurrent state cannot be reused across clips. Pass state=None to start a new clip.'
             )
 
 

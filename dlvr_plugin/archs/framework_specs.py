@@ -10,7 +10,7 @@ Arguments = Mapping[str, Any]
 
 
 def _window_of_swinir(arguments: Arguments) -> int:
-    """Return SwinIR's effective window size, which is ``img_size`` if that is smaller than ``window_size``."""
+    """Return SwinIR's effective attention window size: the smaller of ``window_size`` and ``img_size``."""
     size = arguments['img_size']
     return min(arguments['window_size'], *(size if isinstance(size, (list, tuple)) else (size,)))
 

@@ -198,7 +198,8 @@ class FRNet(nn.Module):
         check_arguments(FRNet, locals())
         if tf_semantics and degradation != 'BD':
             raise InvalidValueError(
-                f"degradation must be 'BD' when tf_semantics is set, as in the original TecoGAN, got {degradation!r}."
+                f"degradation must be 'BD' when tf_semantics is enabled, got {degradation!r}. The original TecoGAN "
+                "only supports 'BD'."
             )
         super().__init__()
         self.num_in_ch = num_in_ch

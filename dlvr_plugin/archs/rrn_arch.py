@@ -44,7 +44,7 @@ class _ResidualBlock(nn.Module):
 class RRN(nn.Module):
     """Recurrent residual network (RRN) for video super-resolution.
 
-    This variant does not feed the previous restored frame back into the network. It has 474,288 parameters in the
+    This version does not feed the previous restored frame back into the network. It has 474,288 parameters in the
     default configuration and supports any frame size.
 
     Args:

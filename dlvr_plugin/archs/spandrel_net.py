@@ -41,7 +41,7 @@ class SpandrelNet(nn.Module):
     The architecture is detected from the weights. The original parameter names are preserved, so any tool that loads
     the original checkpoint can also load a fine-tuned version.
 
-    A one-channel network restores the luma of RGB frames. Their chroma is upscaled with bicubic interpolation.
+    Single-channel networks are applied to the luma of RGB frames, and the chroma is upscaled bicubically.
 
     Args:
         path: Checkpoint (.pth or .safetensors) that defines the architecture and the initial weights.
@@ -131,19 +131,19 @@ def _find(weights: Mapping[str, Tensor], path: Path) -> Any:
     except Exception as error:  # a file that only resembles a known architecture can raise any exception
         first = ', '.join(f'{name} {tuple(value.shape)}' for name, value in list(weights.items())[:3])
         raise CheckpointError(
-            f'{path} does not specify its network architecture, and spandrel does not recognize its weights: '
-            f'{first or "no tensors found"}. Pass --opt FILE.yml with the option file used for training, or with a '
+            f'{path} does not specify its network architecture, and spandrel failed to detect it from the weights '
+            f'({first or "no tensors found"}). Pass --opt FILE.yml with the option file used for training, or with a '
             f'file that contains only network_g, for example:\n{_EXAMPLE}'
         ) from error
-    name, takes = found.architecture.name, ''
+    name, problem = found.architecture.name, ''
     if not isinstance(found, spandrel.ImageModelDescriptor):
-        takes = 'a mask in addition to the image'
+        problem = 'requires a mask in addition to the image'
     elif (found.input_channels, found.output_channels) not in ((3, 3), (1, 1)):
-        takes = f'{found.input_channels} channel(s) and returns {found.output_channels}, not RGB or grayscale'
+        problem = f'maps {found.input_channels} channel(s) to {found.output_channels} (expected RGB or grayscale)'
     elif found.size_requirements.square:
-        takes = 'only square images'
-    if takes:
-        raise CheckpointError(f'{path} cannot be used to restore frames: its {name} network takes {takes}.')
+        problem = 'only accepts square images'
+    if problem:
+        raise CheckpointError(f'{path} is not supported for video restoration: the {name} network {problem}.')
     return found
 
 
@@ -159,6 +159,7 @@ def _spec_of(found: Any) -> NetworkSpec:
 def _spec_in(path: Path, changed: int) -> NetworkSpec:
     """Load a checkpoint and return the ``NetworkSpec`` of its network.
 
-    The result is cached. ``changed`` is the file's modification time, so that a modified file is loaded again.
+    The result is cached. ``changed`` is the file's modification time. It is part of the cache key, so a
+    modified file is reloaded.
     """
     return _spec_of(_find(_read(path), path))

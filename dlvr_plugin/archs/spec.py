@@ -35,7 +35,8 @@ class WindowParts(NamedTuple):
         extract: Function that takes the network and frames (N, C, h, w), and returns their feature tensors (N, ...).
         restore: Function that takes the network, the feature tensors (B * T, ...) and the windows (B, T, C, h, w), and
             returns the network output (B, C, H, W).
-        source: Hash of the ``forward`` that the two stages reproduce, if the network is defined in another package.
+        source: Hash of the original ``forward`` method that the two stages reimplement. Only set for networks that
+            are defined in another package.
     """
 
     extract: Callable[[Any, Tensor], tuple[Tensor, ...]]
@@ -93,7 +94,7 @@ class ArchSpec:
 
     def __post_init__(self) -> None:
         if self.takes != 'clip' and self.gives == 'clip':
-            raise InvalidValueError(f"ArchSpec: gives must be 'frame' with takes={self.takes!r}, got {self.gives!r}.")
+            raise InvalidValueError(f"ArchSpec: takes={self.takes!r} requires gives='frame', got {self.gives!r}.")
         if (self.takes == 'window') != (self.num_frame is not None):
             raise InvalidValueError(
                 f"ArchSpec: num_frame must be set if and only if takes='window', got num_frame={self.num_frame!r} "
@@ -217,9 +218,9 @@ class NetworkSpec:
             choices = dict.fromkeys((below * scale, self.padded(side + 1) * scale))
             raise InvalidValueError(
                 f'datasets.train.gt_size must be a multiple of {self.multiple * scale} and at least '
-                f'{self.padded(1) * scale}, got {side * scale} (an input size of {side}). {self.arch} requires an '
-                f'input height and width of at least {self.smallest} and divisible by {self.multiple}. Use '
-                f'{" or ".join(map(str, choices))}.'
+                f'{self.padded(1) * scale}, got {side * scale} (low-quality crop size {side}). The input height and '
+                f'width of {self.arch} must be at least {self.smallest} and divisible by {self.multiple}. Set gt_size '
+                f'to {" or ".join(map(str, choices))}.'
             )
 
 
@@ -286,7 +287,8 @@ def spec_of(network: Mapping[str, Any] | None) -> NetworkSpec | None:
 def find_num_frame(network: Mapping[str, Any] | None) -> int | None:
     """Return the number of input frames of a sliding-window network.
 
-    The number is read from the architecture's ``ArchSpec``, or from the ``num_frame`` argument if there is none.
+    The number is read from the architecture's ``ArchSpec``. Architectures without an ``ArchSpec`` fall back to their
+    ``num_frame`` argument.
 
     Returns:
         The number of frames, or None if the network is not known to be a sliding-window network.

@@ -171,8 +171,8 @@ class SteadyNet(nn.Module):
 def _clamp_history(detail: Tensor, edges: Tensor) -> Tensor:
     """Clamp the detail carried over from the previous frame to the local contrast of the current frame.
 
-    This prevents optical flow errors from causing ghosting in smooth areas. The result has the same shape as ``detail``
-    (B, C, h, w). ``edges`` (B, 1 or 2, h, w) contains the current frame's edges in the same color planes.
+    This prevents optical flow errors from causing ghosting in smooth areas. The output has the same shape as ``detail``
+    (B, C, h, w). ``edges`` (B, 1 or 2, h, w) contains the current frame's edges in the same color channels.
     """
     limit = _MAX_DETAIL * F.max_pool2d(edges.abs().amax(1, keepdim=True), 3, 1, 1)
     return detail.minimum(limit).maximum(-limit)

@@ -173,7 +173,7 @@ class STFAN(nn.Module):
     def _features(self, frames: Tensor, last_features: Tensor) -> Tensor:
         """Compute the decoder input (B, 8 * f, h, w) from three concatenated frames (B, 3 * C, H, W).
 
-        These are the current input frame, the previous input frame and the previous restored frame.
+        The frames are the current input, the previous input and the previous output.
 
         The first half of the channels holds the deblurred features of the current frame. The second half holds the
         features of the previous frame, aligned to the current frame.

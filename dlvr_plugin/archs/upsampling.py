@@ -15,7 +15,7 @@ class TopLeftBicubic(nn.Module):
 
     Args:
         factor: Scale factor s.
-        is_saved: Whether to include the filter taps, ``kernels`` (s, 4), in the state dict, as TecoGAN-PyTorch does.
+        is_saved: Whether to include the filter weights, ``kernels`` (s, 4), in the state dict, as TecoGAN-PyTorch does.
 
     Source: Keys, Cubic convolution interpolation for digital image processing, with a = -0.75; ``resize_bicubic`` of
         TensorFlow 1.
@@ -39,7 +39,7 @@ class TopLeftBicubic(nn.Module):
 
 
 def _cubic_taps(factor: int) -> Tensor:
-    """Return the weights (s, 4) of pixels i - 1 to i + 2 for each of the s sampling positions i + k / s."""
+    """Return the bicubic weights (s, 4) of input pixels i - 1 to i + 2 for each of the s subpixel offsets k / s."""
     phase = torch.arange(factor, dtype=torch.float64)[:, None] / factor
     distance = (phase - torch.arange(-1, 3)).abs()
     near = (_CUBIC + 2) * distance**3 - (_CUBIC + 3) * distance**2 + 1

@@ -24,7 +24,7 @@ def enlarge_clips(source: ClipReader, target: Path, *, scale: int = 4, clips: Se
 
     Raises:
         DataError: If a frame cannot be read.
-        OSError: If a frame cannot be written, or its path is occupied by a file that this tool did not create.
+        OSError: If a frame cannot be written, or would overwrite a file that this tool did not create.
         InvalidValueError: If the target folder contains the source.
     """
     check_not_input(target, [source.root])
@@ -52,7 +52,7 @@ def find_scale(source: ClipReader, larger: ClipReader) -> int:
     scale = scale_between(low, high)
     if scale is None:
         raise DataError(
-            f'Clip {clip}: the frame size {high[1]}x{high[0]} in {larger.root} is not an integer multiple of the frame '
-            f'size {low[1]}x{low[0]} in {source.root}.'
+            f'Clip {clip}: expected the frame size in {larger.root} to be an integer multiple of the frame size in '
+            f'{source.root}, got {high[1]}x{high[0]} and {low[1]}x{low[0]}.'
         )
     return scale

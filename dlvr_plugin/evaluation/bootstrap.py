@@ -35,7 +35,7 @@ def _mean(values: np.ndarray) -> float:
 def bootstrap_intervals(values: Sequence[Sequence[float]], average: Average) -> Interval:
     """Return 95% confidence intervals of the mean, using the percentile bootstrap.
 
-    Infinite values are excluded, as they are from the mean.
+    Infinite values are excluded, as in ``mean_over_clips``.
 
     Returns:
         Two intervals. 'frames' resamples the frames within each clip and estimates the uncertainty for these specific

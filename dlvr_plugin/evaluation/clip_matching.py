@@ -21,9 +21,10 @@ class Reference:
 
     @classmethod
     def choose(cls, gt: ClipReader | None, lq: ClipReader | None, results: Mapping[str, ClipReader]) -> 'Reference':
-        """Select the reference clips: the ground truth, the low-quality input or the first method's output.
+        """Select the reference clips that the outputs of all methods are matched against.
 
-        The first available source in this order is used.
+        The ground truth is used if available. Otherwise, this falls back to the low-quality input, and then to the
+        output of the first method.
         """
         if gt:
             return cls(gt, 'ground truth')
@@ -35,7 +36,8 @@ class Reference:
     def frame_names(self, clip: str) -> list[str] | None:
         """Return the frame names of a clip, or None if the clip is a video file.
 
-        The names have no file extension. If the reference is a method's output, their common suffix is also removed.
+        The names have no file extension. If the reference is a method's output, any suffix shared by all frame names
+        is also removed.
         """
         names = self.clips.frame_names(clip)
         if names is None or not self.is_result or len(names) < 2:
@@ -58,7 +60,7 @@ def match_clips(
     ``match`` is 'order', only the frame counts are compared.
 
     Raises:
-        DataError: If a clip or frame is missing or unexpected. The message names it.
+        DataError: If a clip or frame is missing or unexpected. The error message includes its name.
     """
     known, root = reference.clips.names, reference.clips.root
     wanted = list(clips) if clips else known
@@ -70,8 +72,8 @@ def match_clips(
         missing = [clip for clip in wanted if clip not in result.names]
         if missing:
             raise DataError(
-                f'{method}: clip {missing[0]} is missing from {result.root}, which contains {", ".join(result.names)}. '
-                'Use --clips to select the clips to evaluate.'
+                f'{method}: clip {missing[0]} is missing from {result.root}. Available clips: '
+                f'{", ".join(result.names)}. Use --clips to select the clips to evaluate.'
             )
         extra = [clip for clip in result.names if clip not in known]
         if extra and not clips:
@@ -92,7 +94,7 @@ def _match_frames(method: str, reference: Reference, result: ClipReader, clip: s
     if expected_names is None or names is None or match == 'order':
         expected, found = reference.clips.num_frames(clip), result.num_frames(clip)
         if found != expected:
-            raise DataError(f'{place} has {found} frames, but its {noun} has {expected}.')
+            raise DataError(f'{place} has {found} frames, but the {noun} has {expected} frames.')
         return
     suffix = common_suffix(expected_names, names)
     plain = [name.removesuffix(suffix) for name in names]
@@ -106,15 +108,15 @@ def _match_frames(method: str, reference: Reference, result: ClipReader, clip: s
             hint = ''
             if len(names) == len(expected_names):
                 hint = (
-                    f' Both have {len(names)} frames. To pair them in order ({names[0]} with {expected_names[0]}, and '
-                    'so on), pass --match order.'
+                    f' Both clips have {len(names)} frames. To pair the frames by position ({names[0]} with '
+                    f'{expected_names[0]}, and so on), pass --match order.'
                 )
             raise DataError(
-                f'{place} {problem} {", ".join(unmatched[:_SHOWN])}{more}. Its {noun} is '
+                f'{place} {problem} {", ".join(unmatched[:_SHOWN])}{more}. The clip was compared with the {noun} at '
                 f'{reference.clips.root}/{clip}.{hint}'
             )
     if plain != expected_names:
-        raise DataError(f'{place} has duplicate frame names, or its frames are ordered differently from its {noun}.')
+        raise DataError(f'{place} has duplicate frame names or a different frame order than the {noun}.')
 
 
 def _shared_suffix(names: Sequence[str]) -> str:

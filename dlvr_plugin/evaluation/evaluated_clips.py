@@ -31,8 +31,8 @@ class EvaluatedClips:
             self.clips = ClipReader(root, allow_cut_videos=True)  # the hashes verify that the content is the same
         except DataError as error:
             raise DataError(
-                f'The frames of {name} can no longer be read from {root}: {error} Move the frames back to that '
-                'location, or run dlvr evaluate again.'
+                f'Failed to read the evaluated frames of {name} from {root}: {error} Move the frames back to this '
+                'path, or run dlvr evaluate again.'
             ) from error
         self.clips.name_like(list(evaluation['clips']))
 
@@ -46,8 +46,8 @@ class EvaluatedClips:
         num_found = self.clips.num_frames(clip) if clip in self.clips.names else 0
         if num_found != len(frames):
             raise DataError(
-                f'{self.name}: clip {clip} in {self.clips.root} has {num_found} frames, but had {len(frames)} when it '
-                'was evaluated. Restore the original frames, or run dlvr evaluate again.'
+                f'{self.name}: clip {clip} in {self.clips.root} has {num_found} frames, but the evaluation recorded '
+                f'{len(frames)} frames. Put the original frames back, or run dlvr evaluate again.'
             )
         recorded, listed = self._measured[clip]['sha256'], self.clips.hash_list()
         found = listed if listed and recorded.keys() == listed.keys() else self.clips.hash_files(clip)
@@ -59,7 +59,7 @@ class EvaluatedClips:
                 )
 
     def warn_of_mere_list(self, clips: Sequence[str]) -> None:
-        """Warn if an LMDB dataset cannot be checked for changes because the evaluation only hashed its frame list."""
+        """Warn if an LMDB dataset cannot be checked for modifications because no frame checksums were recorded."""
         listed = self.clips.hash_list()
         is_list_only = listed and any(self._measured[clip]['sha256'].keys() == listed.keys() for clip in clips)
         if is_list_only and not self.clips.list_has_checksums():
@@ -89,8 +89,8 @@ class EvaluatedClips:
             found = tuple(self.scale * side for side in image.shape[:2])
             if self.name == INPUT and found != size:
                 raise DataError(
-                    f'Input frame {self.clips.where(clip, index)} has size {image.shape[:2]} (h, w), or {found} after '
-                    f'{self.scale}x upscaling, but the results have size {size}.'
+                    f'Size mismatch: input frame {self.clips.where(clip, index)} has size {image.shape[:2]} (h, w), '
+                    f'which is {found} after {self.scale}x upscaling, but the restored frames have size {size}.'
                 )
             yield enlarge_image(image, self.scale)
 

@@ -47,8 +47,8 @@ class MetricEntry(TypedDict):
 class ClipEntry(TypedDict):
     """Metadata of an evaluated clip.
 
-    ``size`` is (height, width), and ``frames`` lists the frame names in temporal order. ``frame_rate`` is None if the
-    files do not specify it. ``sha256`` maps each ground-truth file to its digest, if there is ground truth.
+    ``size`` is (height, width), and ``frames`` lists the frame names in temporal order. ``frame_rate`` is None if
+    the frame rate is unknown. ``sha256`` maps each ground-truth file to its digest, if there is ground truth.
     """
 
     size: Annotated[list[Count], Len(2, 2)]
@@ -159,17 +159,19 @@ def read_evaluation(folder: str | Path) -> Evaluation:
     if path.is_dir() or not path.exists():
         path /= FILE_NAME
     if not path.exists():
-        raise DataError(f'{path} does not exist: {folder} is not an output folder of dlvr evaluate --out.')
+        raise DataError(f'{path} does not exist. Check that {folder} was created by dlvr evaluate --out.')
     try:
         content = read_json(path)
     except DataError as error:
         raise DataError(f'{error} Run dlvr evaluate again.') from error
     if not isinstance(content, dict) or content.get('format') != FORMAT:
-        raise DataError(f'{path} is not an evaluation file in format version {FORMAT}. Run dlvr evaluate again.')
+        raise DataError(
+            f'{path} is not a supported evaluation file (expected format version {FORMAT}). Run dlvr evaluate again.'
+        )
     try:
         check_evaluation(content)
     except DataError as error:
-        raise DataError(f'{path} is corrupt or was edited: {error}. Run dlvr evaluate again.') from error
+        raise DataError(f'{path} is corrupt or has been modified: {error}. Run dlvr evaluate again.') from error
     return cast(Evaluation, content)
 
 
@@ -177,7 +179,7 @@ def check_evaluation(content: Any) -> None:
     """Check that parsed JSON content is a valid evaluation.
 
     Raises:
-        DataError: If a value is invalid. The message gives its key path.
+        DataError: If a value is invalid. The error message includes the key path of the value.
     """
     read_content(content, Evaluation)
     for problem in _find_contradictions(content):

@@ -116,15 +116,15 @@ class EvaluationRun:
         kept = range(skipped, num_frames - skipped)
         if len(kept) < 1 + any(spec.looks_at != 'frame' for spec in self.specs.values()):
             raise DataError(
-                f'Clip {clip} in {self.reference.clips.root} has {num_frames} frames, which is too few to skip '
-                f'{skipped} frames at each end. Reduce --skip-frames or exclude the clip.'
+                f'Clip {clip} in {self.reference.clips.root} is too short ({num_frames} frames) to skip {skipped} '
+                'frames at each end. Reduce --skip-frames or exclude the clip.'
             )
         return kept
 
     def _check_sizes(self, clip: str) -> list[int]:
-        """Check that the first frame of a clip has the same size for all methods and the ground truth.
+        """Check that all methods and the ground truth have the same frame size for a clip, and return it as (h, w).
 
-        This catches most size mismatches before any metric is computed. Return the frame size (h, w).
+        Only the first frame is checked, which catches most size mismatches before any metric is computed.
         """
         reference = Reference.choose(self.gt, None, self.results)
         height, width = _size_of(reference.clips, clip)
@@ -132,8 +132,8 @@ class EvaluationRun:
             size = _size_of(result, clip)
             if size != (height, width):
                 raise DataError(
-                    f'{method}: {result.where(clip, 0)} is {size[0]}x{size[1]} pixels (h x w), but its '
-                    f'{reference.noun} is {height}x{width}.'
+                    f'{method}: frame size mismatch. {result.where(clip, 0)} is {size[0]}x{size[1]} (height x width), '
+                    f'but the {reference.noun} is {height}x{width}.'
                 )
         return [height, width]
 
@@ -323,15 +323,15 @@ def _find_scale(lq: ClipReader, sizes: Mapping[str, Sequence[int]]) -> int:
         scale = scale_between(small, tuple(size))
         if scale is None:
             raise DataError(
-                f'Input frame {lq.where(clip, 0)} is {small[0]}x{small[1]} pixels (h x w), but the results are '
-                f'{size[0]}x{size[1]}. The scale factor must be an integer and the same for height and width.'
+                f'Input frame {lq.where(clip, 0)} is {small[0]}x{small[1]} (height x width), but the restored frames '
+                f'are {size[0]}x{size[1]}. Expected the same integer scale factor for height and width.'
             )
         scales[clip] = scale
     first = next(iter(scales))
     for clip, scale in scales.items():
         if scale != scales[first]:
             raise DataError(
-                f'The scale factor from the input {lq.root} to the results is {scale} for clip {clip} but '
-                f'{scales[first]} for clip {first}. Use --clips to select clips with the same scale factor.'
+                f'Inconsistent scale factors between the input {lq.root} and the restored frames: {scale} for clip '
+                f'{clip}, {scales[first]} for clip {first}. Use --clips to select clips with the same scale factor.'
             )
     return scales[first]

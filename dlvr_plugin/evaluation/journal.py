@@ -48,7 +48,7 @@ class Journal:
             try:
                 append_line(self.path, json.dumps(dict(values)))
             except OSError as error:
-                raise OSError(f'{self.path} cannot be written: {error.strerror}.') from error
+                raise OSError(f'Failed to write the metric cache {self.path}: {error.strerror}.') from error
 
 
 def _are_values(found: Any) -> bool:
@@ -76,7 +76,7 @@ def versions_of_metric(spec: MetricSpec) -> dict[str, str | int]:
 
 
 def versions_of_packages(packages: Iterable[str]) -> dict[str, str]:
-    """Return the installed version of each package, or 'unknown' if it is not installed under that name."""
+    """Return the installed version of each package, or 'unknown' for packages that are not found."""
     versions = {}
     for package in packages:
         try:

@@ -80,8 +80,8 @@ def measure_frame(
     """Return the value of each metric for one frame.
 
     Temporal metrics are omitted if there is no previous frame. Whole-clip metrics are computed by ``measure_clip``.
-    ``nan`` selects whether a NaN value raises an error or is returned. ``named`` takes a metric name and returns the
-    prefix for error messages.
+    ``nan`` controls whether NaN values raise an error or are returned. ``named`` is a callback that maps a metric name
+    to the prefix of its error messages.
 
     Raises:
         DataError: If a metric cannot be computed, or its value is NaN and ``nan`` is 'error'.
@@ -131,12 +131,12 @@ def measure_clip(
 def _check_truth(measurement: Measurement, truth: object, named: Named) -> None:
     if truth is None and measurement.spec.needs_ground_truth:
         name = measurement.name
-        raise DataError(f'{named(name)}: {name} requires ground truth, but the dataset has none.')
+        raise DataError(f'{named(name)}: {name} requires ground truth, but the dataset does not provide it.')
 
 
 def _apply_nan_policy(value: float, name: str, nan: NanPolicy, named: Named) -> float:
     if math.isnan(value) and nan == 'error':
-        raise DataError(f'{named(name)}: the value is NaN.')
+        raise DataError(f'{named(name)}: the metric returned NaN.')
     return value
 
 
@@ -187,7 +187,7 @@ def measure_methods(
 
 
 def _check_fit(image: np.ndarray, truth: Frame | None, size: tuple[int, ...], named: str) -> None:
-    """Check that an image matches its ground truth or, without ground truth, the size of the clip's first frame."""
+    """Check that an image has the same shape as its ground truth, or as the first frame if ``truth`` is None."""
     if truth is None:
         if image.shape[:2] != size:
             raise DataError(f'{named} has size {image.shape[:2]} (h, w), but the first frame has size {size}.')

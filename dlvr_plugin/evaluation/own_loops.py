@@ -55,15 +55,15 @@ def keeps_own_loop(model: Any, dataset: Any) -> bool:
     if takes_clips or not isinstance(model, from_basicsr('models.sr_model', 'SRModel')):
         if needs:
             raise InvalidValueError(
-                f'{", ".join(needs)}: not supported, because {_name(model)} has a custom validation loop. Remove the '
-                'option and evaluate the saved frames with dlvr evaluate.'
+                f'{", ".join(needs)}: not supported because {_name(model)} has a custom validation loop. Remove the '
+                'listed options and run dlvr evaluate on the saved frames instead.'
             )
         return True
     return not needs and not getattr(dataset, 'data_info', None)
 
 
 class _OneSample:
-    """A data loader that yields one batch."""
+    """A minimal data loader that yields a single batch."""
 
     def __init__(self, dataset: Any, batch: dict[str, Any]) -> None:
         self.dataset, self._batch = dataset, batch
@@ -98,9 +98,9 @@ def restore_with_own_loop(model: Any, dataset: Any, batch: dict[str, Any]) -> di
         del model.get_current_visuals
     if len(found) != 1 or 'result' not in found[0]:
         raise InvalidValueError(
-            f'The model {_name(model)} has a custom validation loop that does not return its result through '
-            'get_current_visuals. Clip datasets, temporal metrics and val.skip_frames are not supported with it. Use '
-            'PairedImageDataset with per-frame metrics, or override test() instead of the loop.'
+            f'{_name(model)} has a custom validation loop that does not return its output through get_current_visuals, '
+            'so clip datasets, temporal metrics and val.skip_frames are not supported. Use PairedImageDataset with '
+            'per-frame metrics, or override test() instead of the validation loop.'
         )
     return {**{name: batch[name] for name in ('lq', 'gt') if name in batch}, **found[0]}
 

@@ -33,7 +33,7 @@ class Part:
 
     @property
     def read_from(self) -> int:
-        """The index of the first frame to read, which precedes the chunk if a temporal metric needs that frame."""
+        """The index of the first frame to read. Temporal metrics may also need the frame before the evaluated range."""
         wanted = {metric for metrics in self.metrics.values() for metric in metrics}
         is_temporal = any(METRICS[metric].looks_at == 'previous' for metric in wanted)
         return max(self.start - is_temporal, self.first)

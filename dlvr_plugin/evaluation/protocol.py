@@ -79,7 +79,7 @@ class Protocol:
         return {name: getattr(self, key) for name, key in spec.settings.items()}
 
     def specify(self, spec: 'MetricSpec') -> 'MetricSpec':
-        """Return a copy of a ``MetricSpec`` without the requirements that do not apply under this protocol.
+        """Return a copy of a ``MetricSpec`` with only the requirements that apply under this protocol.
 
         For example, the warping error only requires RAFT weights if the protocol selects RAFT.
         """

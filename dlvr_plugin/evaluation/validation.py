@@ -80,7 +80,7 @@ def validate(
 def try_validation(model: BaseModel, dataloader: DataLoader) -> None:
     """Restore and evaluate one frame of a dataset as a dry run of ``validate``, without logging or saving anything.
 
-    Whole-clip datasets are shortened to their first few frames. Whole-clip metrics and models that keep their own
+    Whole-clip datasets are shortened to their first few frames. Whole-clip metrics and models that use a custom
     validation loop are not checked.
 
     Raises:
@@ -96,7 +96,7 @@ def _training_unchanged(model: BaseModel) -> Iterator[None]:
     """Context manager that prevents validation from changing the training state.
 
     On exit, it restores the random number generator states and the train/eval modes of the model and its networks.
-    Inside the context, ``net_g`` is unwrapped from DDP, which would otherwise wait for processes with fewer samples.
+    Inside the context, ``net_g`` is unwrapped from DDP, which would hang if the processes had different sample counts.
     """
     is_train, model.is_train = model.is_train, False
     wrapped, model.net_g = model.net_g, model.get_bare_model(model.net_g)

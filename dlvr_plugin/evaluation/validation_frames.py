@@ -89,8 +89,9 @@ def restore_frames(
 ) -> Iterator[RestoredFrame]:
     """Restore dataset samples in temporal order with any BasicSR image or video model.
 
-    If ``with_previous`` is set, the preceding frame is also restored whenever it was not the last sample processed.
-    If ``run`` is given, it replaces the model's ``feed_data``, ``test`` and ``get_current_visuals``.
+    If ``with_previous`` is set, each frame's predecessor is also restored, unless it has just been processed.
+    If the ``run`` callback is given, it is called instead of the model's ``feed_data``, ``test`` and
+    ``get_current_visuals`` methods.
     """
     samples, last = list_frames(dataset), None
     with cached_windows(model, spec_of(model.opt.get('network_g'))):

@@ -31,7 +31,7 @@ def find_spec(options: Mapping[str, Any]) -> MetricSpec:
 
 
 def specify(options: Mapping[str, Any]) -> MetricSpec:
-    """Return the ``MetricSpec`` of a metric in ``val.metrics``, omitting requirements that its options disable."""
+    """Return the ``MetricSpec`` of a metric in ``val.metrics``, with only the requirements that its options need."""
     spec = find_spec(options)
     return spec.under(_settings(spec, _arguments(options))) if spec.needs_less else spec
 
@@ -102,8 +102,8 @@ def check_clip_lengths(lengths: Mapping[str, int], set_name: str, options: Mappi
     for clip, length in lengths.items():
         if clip and specs and length < needed:
             raise DataError(
-                f'Clip {clip} in {set_name} has {length} frames, but val.metrics requires at least {needed} with '
-                f'val.skip_frames {skipped}. Reduce val.skip_frames or exclude the clip.'
+                f'Clip {clip} in {set_name} is too short: got {length} frames, but at least {needed} are required for '
+                f'val.metrics with val.skip_frames {skipped}. Reduce val.skip_frames or exclude the clip.'
             )
 
 

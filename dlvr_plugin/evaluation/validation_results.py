@@ -154,7 +154,8 @@ def _keep_best(
         best = read_json(record)
         if not isinstance(best, dict) or not isinstance(best.get('value'), (int, float)):
             raise DataError(
-                f'{record} is corrupt: it must contain the metric and its value. Delete it to reset the best result.'
+                f'{record} is corrupt: expected a metric name and a numeric value. Delete the file to reset '
+                'best-checkpoint tracking.'
             )
         is_comparable = best.get('metric') == wanted and math.isfinite(best['value'])  # as in _update_best
         if is_comparable and (best['value'] >= value if higher else best['value'] <= value):

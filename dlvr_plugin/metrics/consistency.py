@@ -20,7 +20,7 @@ def consistency(img: np.ndarray, lq: np.ndarray) -> float:
     """Compute the PSNR between a bicubically downscaled restored image and its low-quality input.
 
     The image is downscaled with MATLAB-style bicubic interpolation and rounded to 8 bits, exactly as in the BI
-    degradation. The ground truth of a BI frame therefore scores infinity. All pixels and all RGB channels are included.
+    degradation. For BI inputs, the ground truth has infinite PSNR. All pixels and all RGB channels are included.
 
     Args:
         img: Restored image (H, W, 3), BGR, uint8.
@@ -50,7 +50,7 @@ def consistency(img: np.ndarray, lq: np.ndarray) -> float:
 
 
 def scale_between(small: tuple[int, ...], large: tuple[int, ...]) -> int | None:
-    """Return the integer scale factor between two sizes (h, w), or None if there is no such factor.
+    """Return the integer scale factor between two sizes (h, w), or None if the ratio is not a single integer.
 
     >>> scale_between((12, 16), (48, 64)), scale_between((12, 16), (48, 65)), scale_between((12, 16), (24, 64))
     (4, None, None)

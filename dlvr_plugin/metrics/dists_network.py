@@ -43,7 +43,7 @@ Maps = list[Tensor]
 class DistsNetwork(nn.Module):
     """The DISTS backbone (VGG16 with L2 pooling) and the per-channel weights of the distance.
 
-    Shape legend: h_k, w_k size of the feature maps of stage k, C_k their channels (3 to 512, 1475 in total).
+    Shape legend: the feature maps of stage k have size (h_k, w_k) and C_k channels (3 to 512, 1475 in total).
 
     Attributes:
         alpha: Texture weights (1475,), concatenated over all stages.
@@ -71,7 +71,7 @@ class DistsNetwork(nn.Module):
         self.register_buffer('beta', torch.zeros(sum(_CHANNELS)), persistent=False)
 
     def weigh(self, alpha: Tensor, beta: Tensor) -> None:
-        """Set the texture and structure weights, normalizing them to a total of 1."""
+        """Set the DISTS texture and structure weights, normalized so that they sum to 1."""
         total = alpha.sum() + beta.sum()
         self.alpha, self.beta = alpha.flatten() / total, beta.flatten() / total
 

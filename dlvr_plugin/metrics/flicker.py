@@ -23,7 +23,7 @@ def flicker(previous_img: np.ndarray, img: np.ndarray, **options: Any) -> float:
     Args:
         previous_img: Restored frame t-1, (h, w, 3), BGR, uint8.
         img: Restored frame t.
-        **options: Any option of ``warping_error`` except ``frames``. See that function for the exceptions.
+        **options: Any option of ``warping_error`` except ``frames``. See its docstring for possible errors.
 
     Returns:
         The mean squared error after motion compensation, for pixel values in [0, 1], times 1000. Lower is better.

@@ -68,7 +68,9 @@ def check_size(image: np.ndarray, smallest: int, label: str) -> None:
         InvalidValueError: If the image is too small.
     """
     if min(image.shape[:2]) < smallest:
-        raise InvalidValueError(f'{label} needs at least {smallest}x{smallest} pixels, got {image.shape[:2]} (h, w).')
+        raise InvalidValueError(
+            f'{label} requires images of at least {smallest}x{smallest} pixels, got {image.shape[:2]} (h, w).'
+        )
 
 
 def crop_slices(size: tuple[int, ...], crop: Crop, crop_border: int) -> tuple[slice, slice]:
@@ -89,7 +91,7 @@ def crop_slices(size: tuple[int, ...], crop: Crop, crop_border: int) -> tuple[sl
             kept = (side - 16) // 32 * 32
         if kept <= 0:
             raise InvalidValueError(
-                f'Frames of {size[0]}x{size[1]} pixels are too small for crop {crop!r} with crop_border {crop_border}.'
+                f'Frame size {size[0]}x{size[1]} is too small for crop={crop!r} with crop_border {crop_border}.'
             )
         start = (side - kept) // 2
         slices.append(slice(start, start + kept))

@@ -50,7 +50,7 @@ calculate_grid = for_framework(grid, 'calculate_grid')
 
 
 def _grid_percentage(image: np.ndarray, crop_border: int) -> float:
-    """Return the percentage of an image's energy that lies at the grid frequencies."""
+    """Return the percentage of an image's spectral energy at the frequencies of grid (checkerboard) artifacts."""
     power = _power(image, crop_border)
     axes = [np.roll(power, step, axis) for axis in (0, 1) for step in (-_APART, _APART)]
     around = np.exp(np.mean(np.log(np.stack(axes) + np.finfo(np.float64).tiny), axis=0))
@@ -84,7 +84,7 @@ def _power(image: np.ndarray, crop_border: int) -> np.ndarray:
 
 @functools.cache
 def _hann() -> np.ndarray:
-    """Return the 2D Hann window (64, 64), whose spectrum is zero two or more bins from the center."""
+    """Return a 2D Hann window (64, 64), which limits spectral leakage to the adjacent frequency bins."""
     phases = 2 * np.pi * np.arange(_WINDOW) / _WINDOW
     line = ((1 - np.cos(phases)) / 2).astype(np.float32)
     return np.outer(line, line)
@@ -102,7 +102,7 @@ register(
     MetricSpec(
         name='grid',
         label='grid',
-        summary='energy of grid (checkerboard) artifacts in excess of the ground truth',
+        summary='strength of grid (checkerboard) artifacts relative to the ground truth',
         direction='lower',
         decimals=3,
         unit='%',

@@ -1,4 +1,4 @@
-"""The LPIPS network. It records where its weights came from and allows per-frame features to be reused."""
+"""LPIPS network wrapper that tracks the source of its weights and exposes per-frame features for reuse."""
 
 from pathlib import Path
 
@@ -31,7 +31,7 @@ class LpipsDistance:
         DataError: If the weights cannot be downloaded.
         CheckpointError: If the weights are missing or corrupt, or the cached file does not match the published weights.
 
-    Source: Zhang et al., The unreasonable effectiveness of deep features as a perceptual metric; the package lpips.
+    Source: Zhang et al., The unreasonable effectiveness of deep features as a perceptual metric; the lpips package.
     """
 
     def __init__(

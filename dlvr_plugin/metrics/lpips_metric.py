@@ -44,7 +44,7 @@ def lpips(
         DataError: If the weights cannot be downloaded.
         CheckpointError: If the weights are missing or corrupt.
 
-    Source: Zhang et al., The unreasonable effectiveness of deep features as a perceptual metric; the package lpips.
+    Source: Zhang et al., The unreasonable effectiveness of deep features as a perceptual metric; the lpips package.
     """
     check_images(img, img2)
     distance: LpipsDistance = LPIPS_WEIGHTS.load(net=net, weights=weights, random_weights=random_weights)

@@ -104,7 +104,7 @@ def _crop(img: np.ndarray, img2: np.ndarray, crop_border: int, at_least: int = 1
     check_images(img, img2)
     height, width = img.shape[:2]
     if min(height, width) - 2 * crop_border < at_least:
-        raise InvalidValueError(f'Images of {height}x{width} pixels are too small for crop_border {crop_border}.')
+        raise InvalidValueError(f'Image size {height}x{width} is too small for crop_border {crop_border}.')
     inside = (slice(crop_border, height - crop_border), slice(crop_border, width - crop_border))
     return img[inside], img2[inside]
 

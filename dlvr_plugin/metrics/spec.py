@@ -27,7 +27,7 @@ IMAGE_ARGUMENTS = ('img', 'img2', 'previous_img', 'previous_img2')
 
 
 class NoValueError(InvalidValueError):
-    """Raised if a metric is undefined for a frame. The protocol treats this like a NaN value."""
+    """Raised if a metric is undefined for a frame. Evaluation handles this error like a NaN value."""
 
 
 @dataclass(frozen=True)
@@ -98,14 +98,14 @@ class MetricSpec:
     needs_less: Callable[[Mapping[str, Any]], dict[str, Any]] | None = None
 
     def under(self, settings: Mapping[str, Any]) -> 'MetricSpec':
-        """Return a copy of this ``MetricSpec`` without the requirements that do not apply to the given settings.
+        """Return a copy of this ``MetricSpec`` with only the requirements that apply to the given settings.
 
         For example, the warping error only requires RAFT weights if RAFT is the selected flow estimator.
         """
         return replace(self, **self.needs_less(settings)) if self.needs_less else self
 
     def effective(self, settings: Mapping[str, Any]) -> dict[str, Any]:
-        """Return the settings that affect the result, omitting ``crop_border`` if no border is cropped."""
+        """Return the settings that affect the metric's value. ``crop_border`` is omitted if it is unused."""
         crops_border = settings.get('crop', 'border') == 'border'
         return {name: value for name, value in settings.items() if name != 'crop_border' or crops_border}
 
@@ -122,8 +122,8 @@ def for_framework(
     Args:
         function: The metric function.
         name: Name to register. Defaults to the function's name.
-        options_of: Function that receives the ``**options`` of ``function`` and whose signature declares them.
-        fixed: Options of ``options_of`` that ``function`` sets itself.
+        options_of: Function to which ``function`` forwards its ``**options``. Its signature defines the valid options.
+        fixed: Names of the ``options_of`` arguments that ``function`` hard-codes and that users cannot set.
     """
     taken = inspect.signature(function).parameters
     images = [taken[each] for each in IMAGE_ARGUMENTS if each in taken]

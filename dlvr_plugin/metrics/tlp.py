@@ -24,7 +24,7 @@ def tlp(
         img: Restored frame t.
         previous_img2: Ground-truth frame t-1.
         img2: Ground-truth frame t.
-        **options: Any option of ``lpips``. See that function for the exceptions.
+        **options: Any option of ``lpips``. See its docstring for possible errors.
 
     Returns:
         The absolute difference between the two LPIPS distances. Lower is better.

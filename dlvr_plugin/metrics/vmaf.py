@@ -56,7 +56,7 @@ def vmaf(restored: Iterable[np.ndarray], ground_truth: Iterable[np.ndarray], *, 
             command, cwd=folder, capture_output=True, encoding='utf-8', errors='replace', check=False
         )
         if result.returncode or not log.is_file():
-            raise DataError(f'{ffmpeg} could not compute VMAF: {result.stderr.strip()[-500:]}')
+            raise DataError(f'Failed to compute VMAF with {ffmpeg}: {result.stderr.strip()[-500:]}')
         return [float(frame['metrics']['vmaf']) for frame in json.loads(log.read_text())['frames']]
 
 

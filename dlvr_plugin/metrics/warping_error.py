@@ -65,8 +65,8 @@ def warping_error(
         DataError: If the weights cannot be downloaded.
         CheckpointError: If the weights are corrupt or belong to a different network.
 
-    Source: Lai et al., Learning blind video temporal consistency (2018). They use the flow of the unprocessed video
-        and both conditions of ``visible_pixels``.
+    Source: Lai et al., Learning blind video temporal consistency (2018). The paper uses the flow of the
+        unprocessed video and the equivalent of ``mask='ruder'``.
     """
     check_images(previous_img, img)
     estimate: Estimator = dis_flow
@@ -95,7 +95,7 @@ def error_along(
     crop: Crop = 'none',
     crop_border: int = 8,
 ) -> float:
-    """Return 1000 times the mean squared error between a frame and the next frame warped back with a given flow.
+    """Return the mean squared error between a frame and the backward-warped next frame, multiplied by 1000.
 
     The images are uint8 arrays (h, w, 3) and are scaled to [0, 1]. ``flow`` (h, w, 2) holds the x and y displacements
     in pixels from the first image to the second. The mean covers the pixels of the first image that are marked in
@@ -212,7 +212,7 @@ register(
     MetricSpec(
         name='warping_error',
         label='E_warp x1e3',
-        summary='motion-compensated MSE between consecutive frames, for pixels in [0, 1], times 1000',
+        summary='motion-compensated MSE between consecutive frames (pixel range [0, 1]), multiplied by 1000',
         direction='lower',
         decimals=3,
         unit='1e-3, pixels in [0, 1]',

@@ -50,7 +50,7 @@ class WeightsSpec:
         device: str | None = None,
         **settings: Any,
     ) -> Any:
-        """Load and cache the metric's network. Log a warning once if it does not use the published weights.
+        """Load and cache the metric's network. Warn once if the weights differ from the published weights.
 
         Args:
             weights: Path to the weights. None loads the published weights, downloading them if they are not cached.
@@ -91,7 +91,7 @@ class WeightsSpec:
 def load_network(
     spec: WeightsSpec, weights: str | None, random_weights: bool, device: str | None, settings: tuple[Any, ...]
 ) -> MetricNetwork:
-    """Build and cache a metric network. This implements ``WeightsSpec.load``."""
+    """Build and cache a metric network. See ``WeightsSpec.load`` for the arguments."""
     check_one_source(spec.label, weights, random_weights)
     if device is None:
         # Use an explicit index, because validation computes metrics in threads, which default to the first GPU.

@@ -57,7 +57,7 @@ def train(forward):
     return torch.cat([parameter.detach().flatten() for parameter in net.parameters()])
 
 
-def test_short_training_run_gives_the_same_weights_as_basicsr(monkeypatch):
+def test_weights_match_basicsr_edvr_after_short_training_run(monkeypatch):
     weights = train(edvr_parts.forward)
     monkeypatch.setattr(deform_conv, 'SAMPLED_ON', frozenset())
     assert (weights - train(host_forward)).norm() / weights.norm() < 1e-4

@@ -48,7 +48,7 @@ def test_filter_is_applied_as_correlation_with_replicate_padding():
 
 
 @pytest.mark.parametrize('index', [0, 1])
-def test_gradient_is_correct_if_only_one_input_requires_it(index):
+def test_gradient_is_correct_when_only_one_input_requires_grad(index):
     tensors = make_tensors(1, 2, 6, 5)
     (_, *expected) = run(unfolded, *tensors)
     inputs = [each if number == index else each.detach() for number, each in enumerate(tensors)]
@@ -58,7 +58,7 @@ def test_gradient_is_correct_if_only_one_input_requires_it(index):
 
 
 @pytest.mark.parametrize('dtype', [torch.bfloat16, torch.float16])
-def test_half_precision_is_close_to_float32(dtype):
+def test_half_precision_output_and_gradients_are_close_to_float32(dtype):
     tensors = make_tensors(1, 4, 8, 9)
     halves = [each.detach().to(dtype).requires_grad_() for each in tensors]
     expected = run(unfolded, *(each.detach().float().requires_grad_() for each in halves))

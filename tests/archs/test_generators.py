@@ -65,7 +65,7 @@ def restore_by_steps(net, spec, clip):
 @pytest.mark.parametrize('with_gradients', [True, False])
 @pytest.mark.parametrize('size', [(16, 24), (13, 19), (9, 30)], ids=str)
 @pytest.mark.parametrize('name', RECURRENT)
-def test_whole_clip_matches_stepwise_inference(name, size, with_gradients):
+def test_whole_clip_forward_matches_frame_by_frame_inference(name, size, with_gradients):
     net, spec, _ = build(name)
     clip = 0.8 * torch.rand(2, 1, 3, *size) + 0.2 * torch.rand(2, 12, 3, *size)  # SteadyNet forgets unrelated frames
     with torch.set_grad_enabled(with_gradients):
@@ -103,7 +103,7 @@ def test_gradients_match_finite_differences(name):
 
 
 @torch.no_grad()
-def test_burn_in_is_equivalent_to_prepending_frames_in_training_only():
+def test_burn_in_prepends_warmup_frames_only_in_training_mode():
     net, clips = build('SteadyNet', burn_in=5).net, torch.rand(2, 1, 3, 9, 9) + 0.1 * torch.rand(2, 3, 3, 9, 9)
     clips = 0.3 * clips  # low contrast, so that evaluation mode does not drop any history
     expected = net(clips[:1]), net(clips[:, [1, 0, 1, 2, 1, 0, 1, 2]])[1:, 5:]

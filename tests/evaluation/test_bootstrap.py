@@ -7,7 +7,7 @@ from scipy import stats
 from dlvr_plugin.evaluation.bootstrap import bootstrap_intervals, mean_over_clips
 
 
-def test_mean_is_taken_over_clips_or_frames():
+def test_mean_supports_per_clip_and_per_frame_averaging():
     values = [[1.0, 2.0, 3.0], [10.0]]
     assert mean_over_clips(values, 'clip') == 6  # (2 + 10) / 2
     assert mean_over_clips(values, 'frame') == 4  # 16 / 4

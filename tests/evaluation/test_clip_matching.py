@@ -29,7 +29,7 @@ def clips_of(root, *names):
         (('0', '1'), ('0x4', '1x4')),
     ],
 )
-def test_frames_are_matched_regardless_of_suffix(tmp_path, first, second):
+def test_frame_matching_ignores_common_filename_suffix(tmp_path, first, second):
     results = {'first': clips_of(tmp_path / '1', *first), 'second': clips_of(tmp_path / '2', *second)}
     reference = Reference.choose(None, None, results)
     assert match_clips(reference, results) == ['a']
@@ -37,7 +37,7 @@ def test_frames_are_matched_regardless_of_suffix(tmp_path, first, second):
 
 
 @pytest.mark.parametrize('names', [('a', 'b'), ('a',)])
-def test_clips_are_matched_regardless_of_suffix(tmp_path, names):
+def test_clip_matching_ignores_common_name_suffix(tmp_path, names):
     for name in names:
         make_clip(tmp_path / 'gt' / name, 2, (16, 16))
         make_clip(tmp_path / 'result' / f'{name}_x4', 2, (16, 16))
@@ -61,7 +61,7 @@ def test_frame_mismatch_between_methods_is_reported(tmp_path, first, second, mes
         match_clips(Reference.choose(None, None, results), results)
 
 
-def test_reference_prefers_ground_truth_then_input_then_first_method(tmp_path):
+def test_reference_clips_fall_back_from_ground_truth_to_input_to_first_method(tmp_path):
     gt, lq, result = (clips_of(tmp_path / name, '0_x', '1_x') for name in ('gt', 'lq', 'result'))
     assert Reference.choose(gt, lq, {'m': result}).clips is gt
     assert Reference.choose(None, lq, {'m': result}).clips is lq

@@ -45,7 +45,7 @@ def psnr_of(folders, results, gt='gt', journal='journal.jsonl'):
 
 @pytest.mark.parametrize('codec', ['png', 'raw'])
 @pytest.mark.parametrize('side', ['results', 'ground truth'])
-def test_replaced_lmdb_is_reevaluated_in_the_same_process(folders, codec, side):
+def test_replacing_an_lmdb_invalidates_cached_metrics_within_one_process(folders, codec, side):
     store, processing = folders / 'r.lmdb', Processing(codec=codec)
     names = {'results': 'r.lmdb'} if side == 'results' else {'results': 'fine', 'gt': 'r.lmdb'}
     first, second = ('bad', 'fine') if side == 'results' else ('bad', 'gt')
@@ -115,7 +115,7 @@ def test_report_rejects_frames_modified_after_evaluation(folders):
         write_report(folders, folders / 'report')
 
 
-def test_exif_rotation_is_applied_as_in_data_preparation(folders):
+def test_evaluation_and_data_preparation_apply_the_same_exif_rotation(folders):
     exif = Image.Exif()
     exif[0x0112] = 6  # orientation: rotate 90 degrees clockwise
     (folders / 'turned' / 'a').mkdir(parents=True)

@@ -121,7 +121,7 @@ def test_missing_required_keys_are_rejected(evaluated):
 
 
 @pytest.mark.parametrize('content', ['[' * 100_000, '{"format": 1' + '9' * 20_000 + '}', '\xff', ''])
-def test_corrupt_file_is_rejected_quickly(tmp_path, content):
+def test_corrupt_metrics_json_is_rejected_quickly(tmp_path, content):
     (tmp_path / 'metrics.json').write_bytes(content.encode('latin-1'))
     start = time.process_time()
     with pytest.raises(DataError, match='metrics.json is corrupt.*dlvr evaluate'):

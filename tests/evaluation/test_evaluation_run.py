@@ -53,7 +53,7 @@ def read_frames(root, clip):
     return [cv2.imread(str(path)) for path in sorted((root / clip).iterdir())]
 
 
-def test_means_match_basicsr_and_the_metric_functions(folders):
+def test_mean_scores_match_basicsr_and_direct_metric_calls(folders):
     found = evaluate(folders, num_workers=2)
     for method in ('weak', 'strong'):
         means = {'psnr': [], 'ssim': [], 'tof': []}
@@ -121,7 +121,7 @@ def test_metrics_match_with_and_without_an_explicit_device(folders):
 
 
 @pytest.mark.parametrize('device', [None, torch.device('cpu')])
-def test_lossless_video_scores_the_same_as_its_frames(folders, device):
+def test_lossless_video_and_image_sequence_have_identical_scores(folders, device):
     (folders / 'videos').mkdir()
     write_video(folders / 'videos' / 'a.avi', read_frames(folders / 'weak', 'a'), rate=30, codec='FFV1')  # lossless
     found = evaluate(folders, methods=('weak', 'videos'), clips=['a'], device=device, num_workers=2)

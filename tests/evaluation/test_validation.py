@@ -246,7 +246,7 @@ def test_validation_does_not_affect_training(tmp_path):
         assert torch.equal(plain, validated)
 
 
-def test_submodules_in_eval_mode_stay_in_eval_mode(tmp_path):
+def test_validation_preserves_eval_mode_of_submodules(tmp_path):
     model = make_model(tmp_path)
     model.net_g.conv.eval()
     validate(model, make_test_set(tmp_path), 1, None)
@@ -315,7 +315,7 @@ class Images(Dataset):
         return item
 
 
-def test_single_image_dataset_is_validated(tmp_path, host_log):
+def test_validation_supports_single_image_datasets(tmp_path, host_log):
     model, writer = make_model(tmp_path, 'SRModel', metrics={'psnr': METRICS['psnr']}), Writer()
     validate(model, DataLoader(Images()), 7, writer, True)
     pictures = [tmp_path / f'pictures/picture_{index}/picture_{index}_7.png' for index in range(3)]
@@ -328,7 +328,7 @@ def test_single_image_dataset_is_validated(tmp_path, host_log):
     assert any(f'# psnr: {np.mean(values):.4f}' in message for message in host_log)
 
 
-def test_metrics_that_cannot_be_computed_are_reported(tmp_path):
+def test_validation_raises_data_error_if_a_metric_cannot_be_computed(tmp_path):
     with pytest.raises(DataError, match='val.metrics.tof .*clips.*single images'):
         validate(make_model(tmp_path, 'SRModel'), DataLoader(Images()), 1, None)
     model = make_model(tmp_path, 'SRModel', metrics={'psnr': METRICS['psnr']})
@@ -350,7 +350,7 @@ def test_corrupt_or_wrong_size_test_frame_is_reported(tmp_path):
         validate(model, loader, 1, None)
 
 
-def test_bug_in_a_metric_is_not_reported_as_a_data_error(tmp_path, monkeypatch):
+def test_unexpected_metric_exception_is_not_wrapped_in_data_error(tmp_path, monkeypatch):
     monkeypatch.setitem(METRIC_REGISTRY._obj_map, 'calculate_niqe', lambda img, crop_border: len(3))
     with pytest.raises(TypeError, match='has no len') as caught:
         validate(

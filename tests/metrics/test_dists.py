@@ -83,7 +83,7 @@ def test_download_error_explains_how_to_get_the_dists_weights(weights, monkeypat
     assert 'DISTS_weights-f5e65c96.pth' in DISTS_WEIGHTS.check()
 
 
-def test_learned_weights_must_match_the_published_hash(offline, weights, monkeypatch):
+def test_dists_weights_with_wrong_hash_are_rejected(offline, weights, monkeypatch):
     path = dists_network._file_of_package()
     if path is None:
         pytest.skip('DISTS-pytorch is not installed')

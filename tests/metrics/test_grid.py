@@ -35,7 +35,7 @@ def pattern(name):
 
 @pytest.mark.parametrize('name', ['stripes of 4', 'rows of 16', 'checkerboard', 'any pattern of 16'])
 @pytest.mark.parametrize('strength', [2, 5])
-def test_score_matches_the_energy_fraction_of_a_known_pattern(name, strength):
+def test_grid_score_matches_the_energy_fraction_of_a_known_pattern(name, strength):
     truth, added = smooth_noise(), strength * pattern(name)
     percent = 100 * energy(added) / (energy(truth) + energy(added))
     assert grid(as_image(truth + added), as_image(truth)) == pytest.approx(percent, rel=0.2, abs=0.3)
@@ -52,13 +52,13 @@ def test_grid_score_is_near_zero_for_noise_blur_and_stripes_of_other_periods():
     assert grid(as_image(np.full((80, 80), 9.0)), as_image(np.full((80, 80), 7.0))) == 0
 
 
-def test_score_is_invariant_to_shifts_of_the_pattern():
+def test_grid_score_is_shift_invariant():
     truth, added = smooth_noise(), 3 * pattern('any pattern of 16')
     values = [grid(as_image(truth + np.roll(added, shift, (0, 1))), as_image(truth)) for shift in (0, 3, 11)]
     assert max(values) - min(values) < 0.1 * max(values)
 
 
-def test_frame_smaller_than_one_window_raises_no_value_error():
+def test_grid_score_is_undefined_for_frames_smaller_than_the_fft_window():
     image = as_image(smooth_noise(79, 200))
     with pytest.raises(NoValueError, match='63x184'):
         grid(image, image)

@@ -132,7 +132,7 @@ def test_pickled_code_in_the_cache_is_never_executed(cache, tmp_path):
 
 @pytest.mark.parametrize(('net', 'file'), [('alex', 'alexnet_features.pth'), ('squeeze', 'squeezenet_features.pth')])
 @pytest.mark.skipif(not PUBLISHED.is_dir(), reason='the published weights in ../shared are not available')
-def test_published_weights_are_recognized_by_their_values(net, file, tmp_path):
+def test_published_lpips_weights_are_identified_by_tensor_values(net, file, tmp_path):
     weights = torch.load(PUBLISHED / file)
     assert LpipsDistance(net, weights=PUBLISHED / file).is_published
     next(iter(weights.values())).view(-1)[0] += 1e-6

@@ -18,7 +18,7 @@ from tests.helpers import REPOSITORY
 
 
 @pytest.mark.parametrize('name', list(METRICS))
-def test_metric_spec_is_consistent_with_protocol_and_function(name):
+def test_metric_spec_matches_protocol_fields_and_function_signature(name):
     spec = METRICS[name]
     assert spec.name == name
     assert set(spec.settings.values()) <= set(Protocol.__dataclass_fields__)

@@ -14,7 +14,7 @@ def test_flow_recovers_a_translation():
     np.testing.assert_allclose(np.median(flow, axis=(0, 1)), (2, 1), atol=0.02)
 
 
-def test_deprecated_tracker_and_solver_return_the_same_flow(moving):
+def test_deprecated_flow_classes_match_farneback_flow(moving):
     with pytest.warns(FutureWarning):
         from dlvr_plugin.metrics.optical_flow import FlowSolver, FlowTracker, expand_frame
     greys = [cv2.cvtColor(frame, cv2.COLOR_BGR2GRAY) for frame in moving(1, 0)]

@@ -29,7 +29,7 @@ def to_batch(image):
 @pytest.mark.parametrize('name', list(pairs()))
 @pytest.mark.parametrize('crop_border', [0, 8])
 @pytest.mark.parametrize('color_space', ['rgb', 'y'])
-def test_array_and_tensor_versions_match_basicsr(name, crop_border, color_space):
+def test_numpy_and_torch_psnr_and_ssim_match_basicsr(name, crop_border, color_space):
     img, img2 = pairs()[name]
     options = {'crop_border': crop_border, 'color_space': color_space}
     for ours, batched, reference in (

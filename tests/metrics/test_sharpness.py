@@ -37,6 +37,6 @@ def test_too_small_or_grayscale_image_is_rejected():
         sharpness(np.zeros((40, 40), np.uint8))
 
 
-def test_ground_truth_passed_by_basicsr_is_ignored(texture):
+def test_sharpness_ignores_ground_truth_argument_from_basicsr(texture):
     images = {'img': texture, 'img2': np.zeros_like(texture)}
     assert calculate_metric(images, {'type': 'calculate_sharpness', 'better': 'higher'}) == sharpness(texture)

@@ -89,7 +89,7 @@ def test_warping_error_matches_reference_implementation(moving, ruder):
     assert warping_error(previous, current, frames='result') == pytest.approx(without_gt, rel=1e-6)
 
 
-def test_frame_without_visible_pixels_raises_no_value_error(moving):
+def test_warping_error_is_undefined_for_fully_occluded_frames(moving):
     previous, current = moving(0, 0, 2)
     visible = visible_pixels(constant_flow(200, 0), constant_flow(-200, 0))
     assert not visible.any()
