@@ -52,6 +52,12 @@ def reject_loop_options(opt: Mapping[str, Any], script_source: str) -> None:
     """
     if not opt['is_train']:
         return
+    total, init_iters = (int(opt['train'].get(key) or 0) for key in ('total_iter', 'init_t_iters'))
+    if init_iters > total:
+        raise InvalidValueError(
+            f'train.init_t_iters is {init_iters}, but must not exceed total_iter ({total}), or the generator would '
+            'never be trained. Lower init_t_iters or raise total_iter.'
+        )
     found = [
         (section, key)
         for (section, key), neutral in _LOOP_OPTIONS.items()

@@ -40,7 +40,7 @@ def run(args: argparse.Namespace) -> int:
     state = hook_state(folder)
     meaning = {
         'registered': 'Programs that import BasicSR now load the plugin. Undo this with dlvr register --remove.',
-        'outdated': 'The hook is from another version. Run dlvr register to update it.',
+        'outdated': 'The import hook is from another version of the plugin. Run dlvr register to update it.',
         'not registered': "Run dlvr register, or add import dlvr_plugin at the top of BasicSR's scripts.",
     }[state]
     sys.stdout.write(f'dlvr_plugin is {state} in {folder}. {meaning}\n')

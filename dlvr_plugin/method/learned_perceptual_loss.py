@@ -203,6 +203,9 @@ class LearnedPerceptualLoss(nn.Module):
         error_msgs: list[str],
     ) -> None:
         own = {key.removeprefix(prefix): value for key, value in state_dict.items() if key.startswith(prefix)}
+        if 'exp_avg' in own and own['exp_avg'].shape != self.learner.exp_avg.shape:
+            error_msgs.append('The saved LearnedPerceptualLoss was created with a different value of start.')
+            return
         result = self.learner.load_state_dict(own, strict=False)
         missing_keys.extend(prefix + key for key in result.missing_keys)
         unexpected_keys.extend(prefix + key for key in result.unexpected_keys)

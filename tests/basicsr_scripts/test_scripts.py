@@ -266,3 +266,8 @@ def test_train_command_accepts_hyphenated_local_rank_flag(clip_root, tmp_path, m
     assert (
         main(['train', '-opt', str(write_options(tiny_options(clip_root), tmp_path / 'a.yml')), '--local-rank=0']) == 0
     )
+
+
+def test_run_that_would_end_before_training_the_generator_is_rejected(clip_root, pipeline):
+    with pytest.raises(InvalidValueError, match=r'init_t_iters is 150.*total_iter \(2\)'):
+        pipeline(tiny_options(clip_root, init_t_iters=150, total_iter=2))

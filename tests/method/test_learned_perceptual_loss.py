@@ -260,3 +260,8 @@ def test_loss_runs_with_only_torch_installed():
     )
     done = subprocess.run([sys.executable, '-c', code], cwd=REPOSITORY, capture_output=True, text=True, timeout=100)
     assert done.stdout == '1\n', done.stderr
+
+
+def test_loading_a_state_with_a_different_start_names_the_argument():
+    with pytest.raises(RuntimeError, match='value of start'):
+        LearnedPerceptualLoss(start='bundled').load_state_dict(LearnedPerceptualLoss().state_dict())
