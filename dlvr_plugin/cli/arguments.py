@@ -48,7 +48,7 @@ def check_smooth(args: argparse.Namespace) -> None:
 
 
 def check_least(args: argparse.Namespace, least: int, *names: str) -> None:
-    """Raise InvalidValueError if any of the named arguments is set to a value below ``least``."""
+    """Raise InvalidValueError if any argument listed in ``names`` is less than the minimum value ``least``."""
     for name in names:
         value = getattr(args, name)
         if value is not None and value < least:
@@ -56,9 +56,12 @@ def check_least(args: argparse.Namespace, least: int, *names: str) -> None:
 
 
 def reject_unused(args: argparse.Namespace, names: str, reason: str) -> None:
-    """Raise InvalidValueError if a flag that has no effect was set to a non-default value.
+    """Raise InvalidValueError if the user passed a non-default value for a flag that would be ignored.
 
-    ``names`` is a space-separated list of the arguments to check. ``reason`` explains why they have no effect.
+    Args:
+        args: Parsed command-line arguments.
+        names: Space-separated names of the arguments to check.
+        reason: Explanation of why the flags would be ignored, used in the error message.
     """
     for name in names.split():
         if getattr(args, name) != args.parser.get_default(name):
@@ -66,9 +69,12 @@ def reject_unused(args: argparse.Namespace, names: str, reason: str) -> None:
 
 
 def options_of(args: argparse.Namespace, kind: Callable[..., _Options], **others: Any) -> _Options:
-    """Create an options object of type ``kind`` from the parsed arguments that match its parameter names.
+    """Instantiate an options class from the parsed command-line arguments.
 
-    Keyword arguments in ``others`` override the parsed values.
+    Args:
+        args: Parsed arguments. Each constructor parameter is read from the attribute with the same name.
+        kind: Options class to instantiate.
+        **others: Constructor arguments that take precedence over ``args``.
     """
     names = inspect.signature(kind).parameters.keys() - others.keys()
     return kind(**{name: getattr(args, name) for name in names}, **others)

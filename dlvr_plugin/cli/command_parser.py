@@ -9,7 +9,7 @@ from dlvr_plugin.core.names import nearest
 
 
 class RecordValues(argparse.Action):
-    """An argparse action that stores a flag's last value and records all of its values in ``args.given[name]``."""
+    """Like the argparse ``store`` action, but also records every occurrence of the flag in ``args.given[dest]``."""
 
     def __call__(self, parser: Any, namespace: argparse.Namespace, values: Any, option_string: Any = None) -> None:
         """Store the flag's value and append it to the list of values passed for this flag."""
@@ -37,7 +37,7 @@ class CommandParser(argparse.ArgumentParser):
         return args
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
-        """Parse the arguments as usual, and store them for use in error messages."""
+        """Save the raw arguments so that ``error`` can suggest corrections, then parse them."""
         self._words = list(args)
         return super().parse_known_args(args, namespace)
 

@@ -80,8 +80,8 @@ def add_parser(commands: Any) -> None:
         '--missing',
         choices=get_args(MissingPolicy),
         default='error',
-        help="whether to raise an error or skip a metric if the metric's pretrained weights or external program are "
-        'missing (default: error)',
+        help='how to handle metrics whose pretrained weights or external program are not available: raise an error '
+        'or skip the metric (default: error)',
     )
     parser.add_argument(
         '--out', type=Path, metavar='DIR', help='output folder for metrics.json, metrics.csv, table.md and table.tex'
@@ -108,7 +108,7 @@ def add_parser(commands: Any) -> None:
 
 
 def _with_metrics(format_help: Callable[[], str]) -> str:
-    """Return the help text followed by a table of all metrics. The metrics are imported lazily to speed up startup."""
+    """Append a table of available metrics to the help text. Metrics are imported lazily to keep startup fast."""
     from dlvr_plugin.registration import register
 
     register()
@@ -120,9 +120,9 @@ def _with_metrics(format_help: Callable[[], str]) -> str:
 
 
 def _add_protocol(group: Any) -> None:
-    """Add a command-line flag for each field of the evaluation ``Protocol``.
+    """Add a command-line flag for each evaluation setting in the ``Protocol`` dataclass.
 
-    The flag's type, default and help text come from the field's annotation, default value and documentation.
+    Types and defaults are taken from the dataclass fields, and help texts are extracted from the class docstring.
     """
     for field in fields(Protocol):
         annotation = get_type_hints(Protocol)[field.name]
@@ -204,7 +204,7 @@ def run(args: argparse.Namespace) -> None:
 def _make_bicubic(
     args: argparse.Namespace, larger: 'ClipReader', lq: 'ClipReader | None', results: 'Mapping[str, ClipReader]'
 ) -> 'dict[str, ClipReader]':
-    """Write the bicubic baseline to the output folder and return its clips, keyed by method name."""
+    """Upscale the input clips with bicubic interpolation, save them, and return ``{baseline name: clip reader}``."""
     from dlvr_plugin.clips.clip_reader import ClipReader
     from dlvr_plugin.core.outputs import check_not_input
     from dlvr_plugin.evaluation.bicubic import enlarge_clips, find_scale
@@ -236,10 +236,13 @@ def _load_network(args: argparse.Namespace, protocol: Protocol, device: str, spe
 def _find_missing(
     specs: 'Sequence[MetricSpec]', load: 'Callable[[MetricSpec], MetricNetwork]', policy: MissingPolicy
 ) -> dict[str, str]:
-    """Return the metrics whose weights or external program are missing, with the reason for each.
+    """Find the metrics that cannot be computed because pretrained weights or an external program are missing.
+
+    Returns:
+        A dict that maps the name of each unavailable metric to the reason.
 
     Raises:
-        DataError: If a metric is unavailable and the policy is 'error', or if all metrics are unavailable.
+        DataError: If a metric is unavailable and ``policy`` is ``'error'``, or if all metrics are unavailable.
     """
     missing: dict[str, str] = {}
     for spec in specs:

@@ -135,9 +135,9 @@ def _is_export(path: Path) -> bool:
 
 
 def _check_sizes(weights: 'Mapping[str, Tensor]', path: Path) -> None:
-    """Raise CheckpointError if a tensor is a very large expanded view of a small storage.
+    """Raise CheckpointError if a tensor is much larger than its underlying storage, e.g. after ``Tensor.expand``.
 
-    Making such a tensor contiguous for export could run out of memory.
+    Exporting requires contiguous tensors, and materializing such a view could exhaust memory.
     """
     for name, value in weights.items():
         needed, stored = value.numel() * value.element_size(), value.untyped_storage().nbytes()

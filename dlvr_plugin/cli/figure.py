@@ -23,8 +23,8 @@ def add_parser(commands: Any) -> None:
         kind.add_argument(
             '--out',
             type=Path,
-            help='output file (.png or .pdf); omit the extension to write both formats (default: both formats, in the '
-            'current folder)',
+            help='output file (.png or .pdf); omit the extension to write both formats (default: write both to the '
+            'working directory)',
         )
         kind.add_argument(
             '--dpi', type=int, default=300, metavar='N', help='resolution in dots per inch (default: 300)'

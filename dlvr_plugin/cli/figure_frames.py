@@ -25,9 +25,10 @@ from dlvr_plugin.report.frame_figures import Box, Line, draw_crops, draw_flow_ma
 
 
 class _ClipSet:
-    """All versions of one clip: the input, each method's result and the ground truth, in that order.
+    """Reads the same clip from multiple sources for side-by-side comparison.
 
-    The input and the ground truth are included only if available. All versions must have the same size and length.
+    The sources are ordered as follows: the low-quality input (optional), the output of each restoration method, and
+    the ground truth (optional). They must have the same frame count and, after upscaling the input, the same size.
     """
 
     def __init__(self, args: argparse.Namespace, evaluation: Evaluation | None) -> None:
@@ -62,7 +63,7 @@ class _ClipSet:
         self.size: tuple[int, int] = next(reference.read_frames(self.clip, 0, 1)).shape[:2]
 
     def read(self, name: str, start: int = 0, stop: int | None = None) -> Iterator[np.ndarray]:
-        """Yield the frames of one version of the clip: a method's result, the ground truth or the upscaled input."""
+        """Yield the clip's frames from the source ``name``. Low-quality input frames are upscaled to match."""
         source, scale = self.sources[name], self.input_scales.get(name, 1)
         for index, frame in enumerate(source.read_frames(self.clip, start, stop), start):
             size = tuple(scale * side for side in frame.shape[:2])
@@ -75,11 +76,11 @@ class _ClipSet:
             yield enlarge_image(frame, scale)
 
     def read_frame(self, name: str, index: int) -> np.ndarray:
-        """Return a single frame from one version of the clip."""
+        """Return frame ``index`` of the clip from the source ``name``."""
         return next(self.read(name, index, index + 1))
 
     def describe(self, what: str) -> str:
-        """Return the caption of the reference frame, including the method name if there is no ground truth."""
+        """Return a caption with the clip name and ``what``. Without ground truth, also name the model shown."""
         return f'{self.clip}, {what}' + ('' if self.last == GROUND_TRUTH else f' of {self.last}')
 
     def check_frame(self, index: int, first: int = 0) -> None:
@@ -98,7 +99,7 @@ class _ClipSet:
 
 
 def _find_roots(args: argparse.Namespace, evaluation: Evaluation | None) -> dict[str, Path]:
-    """Return a mapping from method name to result folder, including the input and ground truth if available."""
+    """Map each figure label to the path of its clips: restored outputs, plus input and ground truth if available."""
     roots, gt_root = parse_results(args.results) if args.results else {}, args.gt
     if evaluation:
         roots = roots or {name: Path(method['root']) for name, method in evaluation['methods'].items()}
@@ -154,9 +155,10 @@ def _exceeds(box: Box, size: tuple[int, int]) -> bool:
 
 
 def _noted_metrics(evaluation: Evaluation) -> list[str]:
-    """Return the metrics to print below the crops: the first distortion metric and the first perceptual metric.
+    """Select the metrics to display below each crop in a comparison figure.
 
-    Distortion cannot be computed without ground truth. In that case, the first two metrics of the evaluation are used.
+    Returns the first distortion metric (such as PSNR) and the first perceptual metric (such as LPIPS) found in the
+    evaluation results. If the evaluation has no ground truth, returns its first two metrics instead.
     """
     if 'gt_root' not in evaluation:
         return list(evaluation['metrics'])[:2]

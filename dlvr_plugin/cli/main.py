@@ -54,10 +54,14 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 
 def parse(argv: Sequence[str] | None = None) -> argparse.Namespace:
-    """Parse the ``dlvr`` command line. ``argv`` defaults to ``sys.argv[1:]``.
+    """Parse the ``dlvr`` command line.
 
-    In the result, ``module`` is the name of the module whose ``run`` function implements the command, and ``words``
-    contains the raw arguments after the command name.
+    Args:
+        argv: Command-line arguments. Defaults to ``sys.argv[1:]``.
+
+    Returns:
+        The parsed arguments, with two extra attributes. ``module`` is the name of the module that implements the
+        subcommand, and ``words`` is the list of raw arguments that follow the subcommand name.
     """
     words = sys.argv[1:] if argv is None else list(argv)
     args = build_parser().parse_command(words)

@@ -74,7 +74,7 @@ def run(args: argparse.Namespace) -> None:
 def write_page(source: 'Path | Evaluation', out: Path, args: argparse.Namespace, *, title: str | None = None) -> None:
     """Write the HTML report for an evaluation, and log its path and size.
 
-    ``title`` is used only if ``--title`` was not passed.
+    The ``--title`` flag takes precedence over the ``title`` argument.
     """
     from dlvr_plugin.report.report_page import ReportOptions, write_report
 

@@ -24,7 +24,7 @@ def read_request(args: argparse.Namespace) -> RestoreRequest:
     """Build a ``RestoreRequest`` from the parsed command-line arguments.
 
     Raises:
-        InvalidValueError: A value is out of range, or flags contradict each other.
+        InvalidValueError: If a value is out of range or conflicting flags are passed.
     """
     options, devices, share = read_options(args), read_devices(args.devices), read_share(args.share)
     frame_rate = read_frame_rate(args.fps)
@@ -134,7 +134,7 @@ def read_frame_rate(text: str) -> Fraction:
 
 
 def check_arguments(args: argparse.Namespace) -> None:
-    """Raise InvalidValueError for flags that contradict each other or depend on a missing flag."""
+    """Raise InvalidValueError if flags conflict, or if a flag is used without another flag that it requires."""
     for name in ('model', 'blend', 'opt'):
         if len(values := dict.fromkeys(args.given.get(name, ()))) > 1:
             raise InvalidValueError(
@@ -165,7 +165,7 @@ def check_effects(
 
 
 def _takes_frame_rate(job: VideoRestoration, frame_rate: Fraction, args: argparse.Namespace) -> bool:
-    """Return True if ``--fps`` affects this job or matches the frame rate of its input video."""
+    """Return True if ``--fps`` is valid for a job, i.e. it has an effect or equals the input video's frame rate."""
     if job.source.info is not None:
         return abs((job.source.info.frame_rate or 0) - frame_rate) < Fraction(1, 100)
     has_times = any(each is not None and each.seconds is not None for each in (job.options.start, job.options.end))
@@ -173,7 +173,7 @@ def _takes_frame_rate(job: VideoRestoration, frame_rate: Fraction, args: argpars
 
 
 def _unused(jobs: Sequence[VideoRestoration], spec: NetworkSpec | None) -> Iterator[tuple[str, str]]:
-    """Yield ``(names, reason)`` pairs for the command-line arguments that have no effect on any of the jobs."""
+    """Yield the flags that all restoration jobs would ignore, as ``(space-separated names, reason)`` tuples."""
     if all(job.source.info is None for job in jobs):
         yield 'deinterlace tonemap allow_cut_videos', 'no input is a video file'
     if all(job.targets.video is None for job in jobs):

@@ -96,7 +96,7 @@ def test_esrgan_parameter_names_round_trip(tmp_path, scale):
     torch.testing.assert_close(load_generator(again).net.state_dict(), net.state_dict(), rtol=0, atol=0)
 
 
-def test_error_for_unconvertible_esrgan_model_suggests_spandrel(tmp_path, host_log):
+def test_unsupported_esrgan_model_error_suggests_spandrel(tmp_path, host_log):
     torch.save(ESRGAN(num_filters=8, num_blocks=1, scale=8).state_dict(), tmp_path / 'x8.pth')
     assert main(['convert', 'ESRGAN', str(tmp_path / 'x8.pth'), str(tmp_path / 'new.pth')]) == 1
     assert 'SpandrelNet' in host_log[-1]

@@ -29,7 +29,7 @@ def errors(host_log):
     return host_log
 
 
-def test_prepare_builds_paired_datasets_from_existing_gt_and_lq_frames(clip_root, errors):
+def test_prepare_builds_paired_gt_and_lq_datasets(clip_root, errors):
     arguments = ('--lq-source', clip_root / 'X4', '--lq-target', clip_root / 'lq.lmdb')
     assert prepare(clip_root / 'GT', clip_root / 'gt.lmdb', *arguments) == 0
     assert ClipStore(clip_root / 'gt.lmdb').clips['001'].size == (64, 80)
@@ -105,7 +105,7 @@ def test_missing_or_empty_source_is_reported(tmp_path, errors):
     assert 'nowhere does not exist' in errors[-1]
 
 
-def test_data_check_fix_flag_lists_usable_clips_without_modifying_dataset(clip_root, capsys):
+def test_check_fix_lists_usable_clips_without_modifying_dataset(clip_root, capsys):
     (clip_root / 'GT/001/00000002.png').write_bytes(b'no image')
     before = {path: path.read_bytes() for path in clip_root.glob('*/*/*')}
     assert check(clip_root / 'GT', '--lq', clip_root / 'X4', '--fix', clip_root / 'usable.txt') == 1
@@ -140,7 +140,7 @@ def test_data_check_and_show_commands_accept_option_files(clip_root, capsys, err
     assert re.search('7 frames.*ClipDataset.* 9', capsys.readouterr().out)
 
 
-def test_data_commands_parse_option_files_consistently_with_train_command(clip_root, monkeypatch, capsys, errors):
+def test_data_commands_validate_only_dataset_options(clip_root, monkeypatch, capsys, errors):
     """``~`` is expanded and invalid dataset options are rejected, but errors in other sections are ignored."""
     monkeypatch.setenv('HOME', str(clip_root))
     opt = tiny_options(clip_root)

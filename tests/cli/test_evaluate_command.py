@@ -91,7 +91,7 @@ def test_command_line_flags_configure_the_evaluation_protocol(folders):
     assert list(content['clips']) == ['b']
 
 
-def test_one_based_frame_names_require_matching_by_order(folders, host_log):
+def test_match_by_order_handles_one_based_frame_numbers(folders, host_log):
     for clip in ('a', 'b'):
         for index, path in reversed(list(enumerate(sorted((folders / 'strong' / clip).iterdir()), start=1))):
             path.rename(path.with_name(f'{index}.png'))
@@ -108,7 +108,7 @@ def test_help_lists_every_metric(capsys):
     assert all(f'\n  {name} ' in printed for name in METRICS)
 
 
-def test_metrics_computed_with_random_weights_are_labeled(folders, capsys, host_log):
+def test_evaluate_labels_metrics_that_use_random_weights(folders, capsys, host_log):
     arguments = ['--metrics', 'lpips', '--lpips-random-weights', '--out', folders / 'out']
     assert evaluate(folders, *arguments, methods=('strong',)) == 0
     assert 'LPIPS (random weights)↓' in capsys.readouterr().out
@@ -126,7 +126,7 @@ def no_weights(tmp_path, monkeypatch):
 
 
 @pytest.mark.usefixtures('no_weights')
-def test_metrics_with_missing_weights_are_skipped_on_request(folders, capsys, host_log):
+def test_skip_policy_omits_metrics_with_missing_weights(folders, capsys, host_log):
     arguments = ['--metrics', 'lpips', 'psnr', 'tlp', '--missing', 'leave-out', '--out', folders / 'out']
     assert evaluate(folders, *arguments, methods=('strong',)) == 0
     content = json.loads((folders / 'out' / 'metrics.json').read_text())
@@ -152,7 +152,7 @@ def test_metrics_with_missing_weights_are_skipped_on_request(folders, capsys, ho
         (['--device', 'tpu'], "--device.*got 'tpu'"),
     ],
 )
-def test_invalid_evaluation_settings_fail_before_output_folder_is_created(folders, arguments, message, host_log):
+def test_invalid_settings_do_not_create_output_folder(folders, arguments, message, host_log):
     assert evaluate(folders, '--out', folders / 'new' / 'out', *arguments, methods=('strong',)) == 1
     assert any(re.search(message, each) for each in host_log)
     assert not (folders / 'new').exists()
@@ -188,7 +188,7 @@ def test_video_with_too_few_frames_is_reported(folders, host_log):
     assert any(re.search('videos: clip b .*7 frames.*ground truth.* 8', message) for message in host_log)
 
 
-def test_results_are_reevaluated_after_their_lmdb_is_rebuilt(folders, host_log):
+def test_rebuilding_lmdb_invalidates_cached_metrics(folders, host_log):
     def prepare(source):
         arguments = [str(folders / source), str(folders / 'r.lmdb'), '--codec', 'png', '--force', '--jobs', '1']
         assert main(['data', 'prepare', *arguments]) == 0

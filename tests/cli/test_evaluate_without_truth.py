@@ -46,7 +46,7 @@ def read(folder):
     return [cv2.imread(str(path)) for path in sorted(folder.iterdir())]
 
 
-def test_no_reference_values_match_the_metric_functions(folders, capsys):
+def test_no_reference_scores_match_direct_computation(folders, capsys):
     assert evaluate(folders, '--metrics', *METRICS, '--jobs', '2') == 0
     content = json.loads((folders / 'out/metrics.json').read_text())
     assert 'gt_root' not in content
@@ -86,7 +86,7 @@ def test_all_no_reference_metrics_are_computed_by_default(tmp_path, capsys):
     assert list(read_evaluation(tmp_path / 'out')['metrics']) == ['flicker', 'niqe', 'sharpness', 'consistency']
 
 
-def test_passing_input_does_not_change_full_reference_results(folders, capsys):
+def test_input_flag_does_not_affect_full_reference_metrics(folders, capsys):
     results = [f'{method}={folders / method}' for method in ('soft', 'sharp')]
     words = ['evaluate', '--jobs', '1', '--gt', str(folders / 'truth'), '--results', *results]
     assert main([*words, '--out', str(folders / 'plain')]) == 0
@@ -105,7 +105,7 @@ def test_passing_input_does_not_change_full_reference_results(folders, capsys):
     assert names == ['soft', 'sharp', 'Input (bicubic)', 'GT']
 
 
-def test_cached_values_are_reused_until_the_input_changes(folders, monkeypatch):
+def test_changing_input_invalidates_cached_metrics(folders, monkeypatch):
     assert evaluate(folders, '--metrics', *METRICS) == 0
     first = (folders / 'out/metrics.json').read_text()
     with monkeypatch.context() as patch:
@@ -176,7 +176,7 @@ def test_consistency_metric_requires_input_clips(folders, host_log):
     assert 'flicker, niqe, sharpness.' in host_log[-1]
 
 
-def test_warping_error_equals_flicker_when_flow_is_estimated_from_restored_frames(folders):
+def test_warping_error_equals_flicker_when_using_output_flow(folders):
     metrics = ('flicker', 'warping_error')
     assert evaluate(folders, '--metrics', *metrics, '--warping-frames', 'result', lq=None) == 0
     for method in read_evaluation(folders / 'out')['methods'].values():
@@ -313,7 +313,7 @@ def test_user_study_works_without_ground_truth(folders):
         (('input', 'clips'), {}, 'input.clips: expected a, b'),
     ],
 )
-def test_invalid_edits_to_metrics_json_are_reported(folders, host_log, keys, value, message):
+def test_malformed_metrics_json_is_reported(folders, host_log, keys, value, message):
     assert evaluate(folders, '--metrics', 'sharpness') == 0
     content = json.loads((folders / 'out/metrics.json').read_text())
     (content[keys[0]] if len(keys) > 1 else content)[keys[-1]] = value

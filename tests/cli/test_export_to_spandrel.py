@@ -51,7 +51,7 @@ def test_spandrel_output_matches_the_exported_network(tmp_path, name):
 
 
 @pytest.mark.parametrize('name', UNKNOWN)
-def test_spandrel_rejects_the_architectures_documented_as_unsupported(tmp_path, name):
+def test_spandrel_rejects_unsupported_architectures(tmp_path, name):
     _, target = export(tmp_path, UNKNOWN[name])
     with pytest.raises(spandrel.UnsupportedModelError):
         spandrel.ModelLoader().load_from_file(target)

@@ -78,7 +78,7 @@ def test_crops_figure_is_saved_as_png_and_pdf(clips, sources, host_log):
     assert (image == (255, 0, 0)).all(axis=-1).mean() > 0.03  # the crops of the solid blue method
 
 
-def test_figures_use_default_file_names_when_output_is_not_specified(clips, sources, monkeypatch):
+def test_figure_uses_default_output_file_names(clips, sources, monkeypatch):
     monkeypatch.chdir(clips)
     draw('profile', *sources, '--column', 79, '--range', 10, 64)
     draw('flow', *sources, '--frame', 1, '--max-length', 2)
@@ -139,7 +139,7 @@ def test_mismatched_or_missing_clips_are_rejected(clips, sources):
         draw('profile', '--gt', clips / 'GT', '--clip', 'walk', '--row', 0)
 
 
-def test_curves_are_plotted_and_invalid_arguments_are_rejected(tmp_path):
+def test_curves_command_saves_plot_and_validates_arguments(tmp_path):
     for name in ('one', 'two'):
         with SummaryWriter(str(tmp_path / name)) as writer:
             for step in range(5):

@@ -77,7 +77,7 @@ def test_help_and_usage_errors_do_not_import_slow_packages(command, words, code,
         (['-c', 'import dlvr_plugin'], None),
     ],
 )
-def test_only_plugin_commands_set_the_passive_openmp_wait_policy(monkeypatch, words, policy):
+def test_openmp_wait_policy_is_set_only_for_dlvr_commands(monkeypatch, words, policy):
     monkeypatch.setattr(sys, 'orig_argv', ['python', *words])
     monkeypatch.setenv('OMP_WAIT_POLICY', '')  # makes monkeypatch restore the variable after the test
     monkeypatch.delenv('OMP_WAIT_POLICY')
@@ -112,7 +112,7 @@ def test_train_and_test_commands_forward_flags_to_their_entry_points(name, tmp_p
 
 @pytest.mark.parametrize('name', ['train', 'test'])
 @pytest.mark.parametrize('as_module', [False, True], ids=['dlvr', 'python -m'])
-def test_training_only_flags_are_accepted_by_test_command_but_hidden_from_its_help(name, as_module, capsys, host_log):
+def test_test_command_accepts_but_hides_training_flags(name, as_module, capsys, host_log):
     run = importlib.import_module(f'dlvr_plugin.{name}').main if as_module else lambda words: main([name, *words])
     with pytest.raises(SystemExit):
         run(['--help'])

@@ -27,7 +27,7 @@ def recorded(root):
 
 
 @pytest.mark.parametrize('suffix', ['.lmdb', ''])
-def test_degraded_datasets_are_numbered_only_when_multiple_copies_are_requested(clip_root, host_log, suffix):
+def test_lq_dataset_names_are_numbered_only_for_multiple_copies(clip_root, host_log, suffix):
     arguments = (clip_root / 'GT', clip_root / f'gt{suffix}', *REALISTIC, '--preset', 'phone')
     assert prepare(*arguments) == 0
     assert prepare(*arguments, '--copies', 3) == 0
@@ -42,7 +42,7 @@ def test_degraded_datasets_are_numbered_only_when_multiple_copies_are_requested(
                  '--jobs', '1']) == 0  # fmt: skip
 
 
-def test_increasing_copy_count_preserves_existing_degraded_datasets(clip_root, host_log):
+def test_increasing_copies_keeps_existing_lq_datasets(clip_root, host_log):
     arguments = (clip_root / 'GT', clip_root / 'gt.lmdb', *REALISTIC, '--lq-target', clip_root / 'bad.lmdb')
     assert prepare(*arguments, '--copies', 2) == 0
     before = (clip_root / 'bad_1.lmdb/data.mdb').stat().st_mtime_ns

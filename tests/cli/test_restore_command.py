@@ -117,7 +117,7 @@ def test_video_scenes_are_restored_independently(tmp_path, name):
     assert leftovers(tmp_path) == []
 
 
-def test_frames_keep_their_icc_profile_and_video_is_converted_to_srgb(tmp_path):
+def test_icc_profile_is_kept_for_frames_and_converted_to_srgb_for_video(tmp_path):
     model, red = write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact'), np.zeros((32, 48, 3), np.uint8)
     red[..., 0] = 200
     for index in range(2):
@@ -303,7 +303,7 @@ def start():
 
 
 @pytest.mark.slow
-def test_output_is_identical_after_job_is_killed_and_resumed_ten_times(tmp_path, start):
+def test_repeated_kill_and_resume_gives_identical_output(tmp_path, start):
     model, source = write_model(tmp_path / 'net_g.pth', 'FRNet'), write_video(tmp_path / 'in.mp4', (25, 15))
     whole, killed, log = tmp_path / 'whole.mp4', tmp_path / 'killed.mp4', tmp_path / 'log.txt'
     words = ['restore', source, '--model', model, '--segment', '5', '--write', 'both', '-o']
@@ -370,7 +370,7 @@ def test_ctrl_c_saves_progress_and_explains_how_to_resume(tmp_path, start, devic
     assert_same_video(tmp_path / 'whole.mkv', out)
 
 
-def test_checkpoint_without_metadata_is_loaded_using_its_training_option_file(tmp_path, host_log):
+def test_checkpoint_without_metadata_falls_back_to_training_options(tmp_path, host_log):
     source, model = write_frames(tmp_path / 'in', moving_images(2)), tmp_path / 'run/models/net_g_1.pth'
     model.parent.mkdir(parents=True)
     torch.save({'params': tiny_generator('FRNet').net.state_dict()}, model)
@@ -382,7 +382,7 @@ def test_checkpoint_without_metadata_is_loaded_using_its_training_option_file(tm
     assert len(list((tmp_path / 'out').iterdir())) == 2
 
 
-def test_job_with_third_party_weights_resumes_from_another_directory(tmp_path, monkeypatch, host_log):
+def test_third_party_model_resumes_after_working_directory_changes(tmp_path, monkeypatch, host_log):
     source, model = write_frames(tmp_path / 'in', moving_images(2)), tmp_path / 'models/shared.pth'
     model.parent.mkdir()
     torch.save(SPAN(num_in_ch=3, num_out_ch=3, feature_channels=16, upscale=2).state_dict(), model)

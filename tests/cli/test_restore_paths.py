@@ -60,7 +60,7 @@ def test_unsupported_output_is_rejected(restore, host_log, out):
     assert not Path(out).exists()
 
 
-def test_existing_output_error_does_not_suggest_force_for_unrelated_file(restore, host_log):
+def test_error_does_not_suggest_force_for_non_dlvr_file(restore, host_log):
     Path('Videos/holiday_x4.mp4').write_bytes(Path('Videos/holiday.mp4').read_bytes())
     assert restore('Videos/holiday.mp4') == 1
     assert 'holiday_x4.mp4' in host_log[-1]
@@ -74,7 +74,7 @@ def test_force_removes_stale_frames_from_previous_output(restore):
     assert sorted(path.name for path in Path('out').iterdir()) == ['f0.png', 'notes.txt']
 
 
-def test_symlink_at_work_folder_path_is_not_followed(restore):
+def test_restore_does_not_follow_symlinked_progress_folder(restore):
     Path('.out.mp4.restoring').symlink_to('Videos')
     before = files()
     assert restore('Videos/holiday.mp4 -o out.mp4 --force') == 1

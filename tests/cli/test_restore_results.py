@@ -53,7 +53,7 @@ def test_deinterlace_detects_field_order_without_interlacing_metadata(tmp_path, 
     assert any(f'({order})' in line for line in host_log)
 
 
-def test_field_order_affects_output_and_resuming_with_changed_deinterlace_flag_fails(restore, host_log):
+def test_deinterlace_respects_field_order_and_cannot_change_on_resume(restore, host_log):
     write_capture(Path('tape.mp4'), 'tff')
     assert restore('tape.mp4 -o plain') == 0
     assert any('--deinterlace' in line for line in host_log)
@@ -94,7 +94,7 @@ def test_scene_cut_is_detected_in_monochrome_video(tint):
 
 @torch.no_grad()
 @pytest.mark.parametrize('name', ['phone', 'photographs'])
-def test_subtitle_change_leaves_no_ghosting_from_previous_text(name):
+def test_subtitle_change_does_not_cause_ghosting(name):
     net = load_generator(find_model(name)).net
 
     def frame(text):
@@ -122,7 +122,7 @@ def test_outscale_rounds_output_size_to_fit_chroma_subsampling(restore, words, s
     assert (info.size, info.pixel_format) == (size, pixel_format)
 
 
-def test_resuming_job_from_older_version_preserves_odd_frame_dimensions(restore, monkeypatch, host_log):
+def test_resuming_legacy_job_preserves_odd_frame_size(restore, monkeypatch, host_log):
     words = 'film.mp4 -o out.mp4 --outscale 1.5 --segment 1'
     with monkeypatch.context() as patch:
         patch.setattr(job, 'size_multiples', lambda *_: (1, 1))
@@ -157,7 +157,7 @@ def test_ffv1_codec_defaults_to_mkv_container(restore, source, result):
 
 
 @pytest.mark.parametrize('metadata', ['max-cll=4000,400', 'master-display=G(1,1)B(1,1)R(1,1)WP(1,1)L(40000000,1)'])
-def test_tonemap_preserves_highlights_up_to_peak_luminance_in_metadata(tmp_path, metadata):
+def test_tonemap_uses_peak_luminance_metadata_to_preserve_highlights(tmp_path, metadata):
     codes = np.array([0.76, 0.83, 0.9])  # PQ of about 1080, 2050 and 3900 cd/m2
     steps = np.broadcast_to(np.repeat(np.round(255 * codes), 32).astype(np.uint8)[:, None], (2, 32, 96, 3))
     parameters = f'log-level=error:lossless=1:transfer=smpte2084:colorprim=bt2020:{metadata}'
@@ -195,7 +195,7 @@ def test_flag_that_has_no_effect_is_rejected(restore, host_log, words, flag):
 
 
 @pytest.mark.parametrize('words', ['film.mp4 --fps 25 --chunk 30 --bits 8', 'film.mp4 frames --fps 50 --write video'])
-def test_flag_that_applies_to_at_least_one_input_is_accepted(restore, words):
+def test_flag_is_accepted_if_any_input_uses_it(restore, words):
     assert restore(words) == 0
 
 

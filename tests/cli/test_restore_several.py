@@ -76,7 +76,7 @@ def test_failing_input_does_not_stop_the_other_inputs(album, host_log):
     assert any('0.mp4' in line for line in host_log)
 
 
-def test_restored_outputs_can_be_restored_again_with_different_options(album, host_log):
+def test_restore_accepts_its_own_output_as_input(album, host_log):
     folder, words = album
     one, two = (str(folder.parent / name) for name in ('one', 'two'))
     assert main([*words, '-o', one, '--outscale', '1']) == 0

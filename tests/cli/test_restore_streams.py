@@ -30,7 +30,7 @@ def kinds_in(path):
         return [stream.codec_context.name for stream in container.streams if stream.type != 'data']  # skips chapters
 
 
-def test_audio_is_copied_or_transcoded_to_suit_the_container(films, capsys, host_log):
+def test_audio_is_copied_or_transcoded_depending_on_container(films, capsys, host_log):
     source, words = films
     for given, name, kinds in (
         ([], 'in_restored.mkv', ['h264', 'flac']),
@@ -49,7 +49,7 @@ def test_audio_is_copied_or_transcoded_to_suit_the_container(films, capsys, host
 
 
 @pytest.mark.parametrize('first_folder', ['films', 'here', 'there'])
-def test_job_resumes_with_new_output_path_after_segment_concatenation_fails(
+def test_restore_resumes_with_new_output_path_after_concat_failure(
     films, tmp_path, monkeypatch, host_log, first_folder
 ):
     _, words = films
@@ -79,7 +79,7 @@ def test_progress_saved_with_different_options_is_not_reused(films, tmp_path, mo
     assert (tmp_path / '.a.mkv.restoring/plan.json').exists()
 
 
-def test_progress_folder_has_no_open_files_when_it_is_removed(tmp_path, monkeypatch):
+def test_files_are_closed_before_progress_folder_is_removed(tmp_path, monkeypatch):
     """On NFS, a folder cannot be removed while one of its files is open."""
     model, source = (
         write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact'),

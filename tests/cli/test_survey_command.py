@@ -63,7 +63,7 @@ def test_invalid_make_arguments_are_rejected(evaluation, tmp_path, host_log, wor
     assert not (tmp_path / 'study').exists()
 
 
-def test_survey_commands_reject_folder_that_contains_no_study(tmp_path, host_log):
+def test_survey_commands_reject_invalid_study_folder(tmp_path, host_log):
     for command in (['table', str(tmp_path)], ['serve', str(tmp_path)], ['collect', str(tmp_path), 'x']):
         assert main(['survey', *command]) == 1
         assert re.search(r'study\.json .*dlvr survey make', '\n'.join(host_log))

@@ -105,7 +105,7 @@ def test_curves_skips_tradeoff_plot_if_evaluation_settings_differ(tmp_path, monk
     assert main(['sweep', 'curves', 'made', '--x', 'psnr']) == 1
 
 
-def test_sweep_report_shows_each_configuration_as_a_method(sweep, evaluation_folder, tmp_path):  # noqa: F811
+def test_sweep_report_includes_all_configurations(sweep, evaluation_folder, tmp_path):  # noqa: F811
     evaluation = read_evaluation(evaluation_folder)
     for number, case in enumerate(sweep.cases):
         methods = {case.name: evaluation['methods'][METHODS[number]]}

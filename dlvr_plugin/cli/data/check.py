@@ -23,7 +23,7 @@ def add_parser(commands: Any) -> None:
     """Register the ``dlvr data check`` subcommand."""
     parser = commands.add_parser(
         'check',
-        help='check an LMDB, a folder of clips, or the datasets of an option file',
+        help='check an LMDB, a folder of clips, or the datasets listed in an option file',
         description='Check every frame of an LMDB or a folder of clips. Exits with code 1 if any errors are found.',
     )
     parser.add_argument(

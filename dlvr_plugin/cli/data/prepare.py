@@ -117,7 +117,8 @@ def add_parser(commands: Any) -> None:
     lq.add_argument(
         '--lq-target',
         type=Path,
-        help='output path for the low-quality frames (default with --degradation: TARGET plus a suffix such as _BIx4)',
+        help='output path for the low-quality frames (with --degradation, defaults to TARGET with a suffix such as '
+        '_BIx4)',
     )
     lq.add_argument(
         '--scale',
@@ -301,9 +302,9 @@ def _has_single_images(args: argparse.Namespace) -> bool:
 
 
 def _realistic_jobs(args: argparse.Namespace) -> list[_Job]:
-    """Return one dataset preparation job for each randomly degraded copy of the ground truth.
+    """Return the jobs that generate low-quality datasets for ``--degradation realistic``, one job per dataset.
 
-    These jobs read the prepared ground-truth dataset, so it must be written first.
+    The jobs use the prepared ground-truth dataset as input, so they must run after it has been written.
     """
     from dlvr_plugin.data.realistic.stored_copies import StoredCopy
 

@@ -15,7 +15,7 @@ from dlvr_plugin.options.datasets_of_files import read_datasets
 
 
 class SetChecks:
-    """Collects the problems found in several datasets. A path shared by multiple datasets is checked only once."""
+    """Validates multiple datasets and accumulates the errors and warnings. Each path is checked only once."""
 
     def __init__(self, num_workers: int) -> None:
         self.num_workers = num_workers
@@ -24,14 +24,14 @@ class SetChecks:
         self.image_sets: dict[str, int] = {}  # number of samples, by section
 
     def check_once(self, root: Path) -> StoreReport:
-        """Check the dataset at a path and return the report. Reports are cached, so each path is checked only once."""
+        """Return the validation report for the dataset at ``root``, computing and caching it on first use."""
         if root not in self.reports:
             self.reports[root] = check_store(root, num_workers=self.num_workers)
             self.findings += self.reports[root].findings
         return self.reports[root]
 
     def check_set(self, gt_root: Path, lq_roots: Sequence[Path], scale: int | None, meta_info: Path | None) -> None:
-        """Check a ground-truth dataset and each of its low-quality versions."""
+        """Validate a ground-truth dataset and its paired low-quality datasets."""
         gt_store = self.check_once(gt_root).store
         lq_stores = [self.check_once(root).store for root in lq_roots]
         if meta_info is None and (gt_root / 'meta_info_clips.txt').is_file():
@@ -46,7 +46,7 @@ class SetChecks:
                 self.findings += check_pairs(gt_store, lq_store, scale)
 
     def check_options(self, path: Path, imports: Sequence[str] = ()) -> None:
-        """Check all datasets in an option file."""
+        """Validate all datasets listed in an option file."""
         for phase, scale, dataset in read_datasets(path, imports):
             roots = {key: list_roots(dataset.get(key)) for key in ('dataroot_gt', 'dataroot_lq')}
             missing = [(key, root) for key, each in roots.items() for root in each if not root.exists()]
@@ -67,7 +67,7 @@ class SetChecks:
             self.findings += check_use(phase, dataset, self.check_once(gt_roots[0]).store)
 
     def _check_test_set(self, phase: str, scale: int, dataset: dict[str, Any], roots: list[Path]) -> None:
-        """Check that a ``ClipTestDataset`` can be built, and check all of its frames except those in video files."""
+        """Validate a ``ClipTestDataset`` configuration and its frames. Frames in video files are not checked."""
         try:
             ClipTestDataset({**dataset, 'scale': scale})
         except UserError as error:

@@ -32,7 +32,7 @@ def add_parser(commands: Any) -> None:
     parser.add_argument(
         '--lq', type=input_path, help='low-quality clips paired with SOURCE (default: generated on the fly)'
     )
-    parser.add_argument('--out', type=Path, help='output PNG file (default: NAME_samples.png in the current folder)')
+    parser.add_argument('--out', type=Path, help='output PNG file (default: NAME_samples.png in the working directory)')
     parser.add_argument('--samples', type=int, default=4, metavar='N', help='number of samples to show (default: 4)')
     parser.add_argument('--seed', type=int, default=0, help='random seed (default: 0)')
     parser.add_argument('--num-frame', type=int, default=5, metavar='N', help='frames per sample (default: 5)')
@@ -85,7 +85,10 @@ def run(args: argparse.Namespace) -> None:
 
 
 def _build_from_file(path: Path, imports: Sequence[str]) -> Any:
-    """Build the training dataset defined in an option file, with raw LMDB support enabled for BasicSR datasets."""
+    """Build the training dataset defined in an option file.
+
+    BasicSR is patched first so that its built-in datasets can read LMDBs that store raw frames.
+    """
     from basicsr.data import build_dataset
 
     from dlvr_plugin import host

@@ -68,10 +68,10 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _dry_run_errors(document: 'Document', root: Path) -> list['OptionsError']:
-    """Do a dry run of an option file and return the errors.
+    """Validate an option file with a dry run and return the errors.
 
-    Pretrained weights may be missing because an earlier training stage has not run yet. If missing weights are the
-    only problem, the dry run is repeated without loading them, so that any other errors are also reported.
+    Pretrained weights may not exist yet if they are produced by an earlier training stage. If that is the only error,
+    the dry run is repeated without the weights so that it does not mask other errors.
     """
     from dlvr_plugin.options.problems import OptionsError
     from dlvr_plugin.training.dry_run import try_run

@@ -144,7 +144,7 @@ def _check_flags(args: argparse.Namespace) -> None:
 
 
 def _log_data(clips: 'Clips', scale: int) -> None:
-    """Log how the training inputs will be obtained, and warn about likely mistakes in the dataset."""
+    """Log the source of the low-quality training frames, and warn about common dataset problems."""
     from dlvr_plugin.clips.clip_store import ClipStore
     from dlvr_plugin.clips.unrelated_frames import describe_unrelated
 
@@ -163,7 +163,7 @@ def _log_data(clips: 'Clips', scale: int) -> None:
 
 
 def _finetune(args: argparse.Namespace, clips: 'Clips') -> tuple[dict[Path, str], int]:
-    """Return the option files for fine-tuning, and the scale of the network."""
+    """Generate option files for fine-tuning. Return a ``{path: content}`` dict and the model's scale factor."""
     from dlvr_plugin.core.project_root import project_root
     from dlvr_plugin.inference.loading import load_model
     from dlvr_plugin.training.scaffold.finetune_files import make_finetuning

@@ -1,4 +1,4 @@
-"""``dlvr options schema``: export the JSON Schema of option files for use in editors."""
+"""``dlvr options schema``: export a JSON Schema for option files (for editor support)."""
 
 import argparse
 import sys

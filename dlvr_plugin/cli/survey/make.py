@@ -154,9 +154,9 @@ def run(args: argparse.Namespace) -> None:
 
 
 def describe_numbers(study: 'Study', half_width: float) -> list[str]:
-    """Return a summary of how many answers the user study will collect and how many are required.
+    """Summarize the planned and required sample sizes of a user study as lines of text.
 
-    The required number is the sample size needed to reach the target confidence interval width.
+    The required sample size is the number of answers needed for a confidence interval of +/- ``half_width``.
     """
     from dlvr_plugin.survey.preference import answers_needed, widest_half
 

@@ -27,7 +27,7 @@ def find_sweep(text: str) -> Sweep:
 
 
 def check_case(sweep: Sweep, name: str, argument: str) -> str:
-    """Return ``name`` if it is one of the sweep's configurations (cases). Otherwise, raise InvalidValueError."""
+    """Return ``name`` unchanged, or raise InvalidValueError if the sweep has no configuration with that name."""
     names = [case.name for case in sweep.cases]
     if name not in names:
         raise InvalidValueError(

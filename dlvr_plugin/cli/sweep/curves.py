@@ -81,9 +81,10 @@ def _draw_losses(args: argparse.Namespace, sweep: 'Sweep', cases: 'list[Case]') 
 
 
 def _draw_checkpoints(args: argparse.Namespace, sweep: 'Sweep', cases: 'list[Case]') -> 'dict[str, Figure]':
-    """Plot the perception-distortion tradeoff of the evaluated checkpoints.
+    """Plot the perception-distortion tradeoff for the evaluated checkpoints of a sweep.
 
-    Return a dict that maps the file name to the figure, or an empty dict if the required metrics are unavailable.
+    Returns:
+        A ``{file name: figure}`` dict, which is empty if the required metrics are unavailable.
     """
     from dlvr_plugin.report.curve_figures import draw_tradeoff
     from dlvr_plugin.report.tradeoff import second_metrics

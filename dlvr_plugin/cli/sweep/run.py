@@ -130,7 +130,10 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _choose(plan: 'Plan', names: Sequence[str] | None) -> 'list[tuple[Case, Run]]':
-    """Return the runs of the selected configurations (all if None) and their prerequisites, in dependency order."""
+    """Return the training runs selected by ``--only`` and the runs they depend on, in dependency order.
+
+    If ``names`` is None, all runs in the sweep are returned.
+    """
     runs = list(plan.sweep.runs())
     if names is None:
         return runs
