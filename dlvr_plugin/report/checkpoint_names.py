@@ -1,6 +1,6 @@
-"""Parsing of method names of the form ``NAME@ITER``.
+"""Utilities for parsing checkpoint labels of the form ``NAME@ITER``.
 
-The number after the ``@`` is the iteration of a training checkpoint, or the value of a hyperparameter in a sweep.
+``NAME`` is the name of a training run. ``ITER`` is the training iteration or, in a sweep, a hyperparameter value.
 """
 
 import re
@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 
 class Checkpoint(NamedTuple):
-    """A parsed method name: the run name and the iteration that follows the ``@``."""
+    """The run name and training iteration parsed from a ``NAME@ITER`` label."""
 
     run: str
     iteration: float | None  # can be fractional if a sweep names its configurations after loss weights

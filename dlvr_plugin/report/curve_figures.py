@@ -32,10 +32,15 @@ _MAX_SMALL_PLOT = 8  # maximum number of data points in a single-column figure
 
 
 def draw_curves(runs: Mapping[str, Mapping[str, Series]], tags: Sequence[str], *, smoothing: float = 0.9) -> Figure:
-    """Plot training curves with one panel per tag, showing raw values as faint lines and smoothed values as bold lines.
+    """Plot raw and smoothed training curves, with one subplot per TensorBoard tag.
 
-    For a run with several seeds, the bold line is the mean of the smoothed curves, and a shaded band shows their range.
-    Runs that did not log a tag are omitted from its panel. ``smoothing`` is the decay of the moving average.
+    Raw values are drawn as faint lines and smoothed values as bold lines. For runs with multiple seeds, the bold line
+    is the mean across seeds and a shaded band shows the min-max range.
+
+    Args:
+        runs: The logged scalars, keyed by run name and then by tag.
+        tags: The tags to plot. Runs that did not log a tag are omitted from that subplot.
+        smoothing: Decay factor of the exponential moving average.
 
     Raises:
         ValueError: If ``smoothing`` is not in [0, 1).
@@ -108,9 +113,10 @@ def is_wide(values: np.ndarray) -> bool:
 
 
 def draw_tradeoff(points: Mapping[str, tuple[float, float]], x: MetricEntry, y: MetricEntry) -> Figure:
-    """Plot one metric against another for each method, typically a perceptual metric against a distortion metric.
+    """Plot metric ``y`` against metric ``x`` (e.g., LPIPS against PSNR), with one point per evaluated method.
 
-    All values must be finite. Methods named NAME@ITER are checkpoints of one run and are connected in order of ITER.
+    All values must be finite. Points labeled ``NAME@ITER`` are treated as checkpoints of the training run ``NAME`` and
+    are connected by a line in iteration order.
     """
     runs: dict[str, list[tuple[Checkpoint, tuple[float, float]]]] = defaultdict(list)
     for name, point in points.items():
@@ -188,7 +194,7 @@ def _place_labels(
     lines: Sequence[np.ndarray],
     corner: _Extent,
 ) -> None:
-    """Place each (text, color, point) label next to its data point, minimizing overlap with other plot elements."""
+    """Draw a label next to each data point, minimizing overlap with other plot elements."""
     to_pixels = axes.transData.transform
     unit = axes.get_figure(root=True).dpi / 72  # type: ignore[union-attr]
     taken: list[_Extent] = [corner]
@@ -230,10 +236,16 @@ def _around(place: np.ndarray, half: float) -> _Extent:
 def choose_offset(
     point: np.ndarray, size: tuple[float, float], taken: np.ndarray, bounds: np.ndarray
 ) -> tuple[float, float]:
-    """Return the offset from a data point to the center of its label that minimizes overlap with other elements.
+    """Choose the label position that overlaps least with other plot elements.
 
-    ``taken`` is an (n, 4) array of bounding boxes to avoid, in (left, bottom, right, top) order. ``bounds`` is the
-    bounding box that the label should stay within. Ties are resolved in favor of the first candidate position.
+    Args:
+        point: Coordinates of the data point to label.
+        size: Width and height of the label.
+        taken: Bounding boxes to avoid, as an (n, 4) array in (left, bottom, right, top) format.
+        bounds: Bounding box that the label should stay within.
+
+    Returns:
+        The (x, y) offset from the data point to the label center. In case of a tie, the first candidate is used.
     """
     best, least = (0.0, 0.0), math.inf
     for gap in _GAPS:
@@ -249,6 +261,6 @@ def choose_offset(
 
 
 def _overlap(extent: np.ndarray, others: np.ndarray) -> np.ndarray:
-    """Return the (n,) intersection areas between one box (4,) and other boxes (n, 4)."""
+    """Compute the intersection area of a bounding box with each box in the (n, 4) array ``others``."""
     sides = np.minimum(extent[2:], others[:, 2:]) - np.maximum(extent[:2], others[:, :2])
     return np.maximum(sides, 0).prod(axis=1)

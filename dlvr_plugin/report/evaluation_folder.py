@@ -11,9 +11,10 @@ _FORMATS = {'metrics.csv': format_csv, 'table.md': format_markdown, 'table.tex':
 
 
 def check_folder(folder: Path) -> None:
-    """Check that an evaluation can be written to ``folder`` without overwriting user files.
+    """Check that evaluation results can be written to ``folder`` without overwriting user files.
 
-    Raise FileExistsError if an existing output file was not created by dlvr or has been edited since.
+    Raises:
+        FileExistsError: If an existing output file was not created by dlvr or has been modified.
     """
     if not _unlisted_files(folder):
         for name in _FORMATS:
@@ -40,10 +41,14 @@ def _contents(folder: Path, evaluation: Evaluation) -> dict[Path, bytes]:
 
 
 def _unlisted_files(folder: Path) -> dict[Path, bytes]:
-    """Return the expected contents of each output file in an evaluation folder that has no manifest.
+    """Regenerate the output files of a legacy evaluation folder in memory from its ``metrics.json``.
 
-    Older versions, such as 0.3, did not write a manifest. Their files are recognized by regenerating the contents from
-    ``metrics.json``. Return an empty dict if the folder has a manifest or does not contain a valid evaluation.
+    Older versions, such as 0.3, did not write a manifest listing their output files. Comparing the regenerated contents
+    with the files on disk shows which files are unmodified and safe to overwrite.
+
+    Returns:
+        A dict mapping each path to its expected contents. Empty if the folder has a manifest or if ``metrics.json``
+        is missing or invalid.
     """
     if has_manifest(folder) or not (folder / FILE_NAME).is_file():
         return {}

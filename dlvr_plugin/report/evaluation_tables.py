@@ -67,9 +67,11 @@ def _means(evaluation: Evaluation) -> dict[str, Mapping[str, float]]:
 
 
 def _all_means(evaluation: Evaluation) -> list[tuple[str, Mapping[str, Mapping[str, float]]]]:
-    """Return the mean scores of all methods as (title, scores) tuples: one per clip, then one averaged over all clips.
+    """Collect the mean scores for the per-clip tables and the overall table.
 
-    If there is only one clip, only the overall means are returned.
+    Returns:
+        A list of ``(title, scores)`` tuples, where ``scores`` is keyed by method and then by metric. The overall table
+        comes last. Per-clip tables are omitted if there is only one clip.
     """
     tables: list[tuple[str, Mapping[str, Mapping[str, float]]]] = []
     if len(evaluation['clips']) > 1:
@@ -79,7 +81,7 @@ def _all_means(evaluation: Evaluation) -> list[tuple[str, Mapping[str, Mapping[s
 
 
 def _format_means(evaluation: Evaluation, style: Style, title: str, means: Mapping[str, Mapping[str, float]]) -> str:
-    """Return a table with one row per method. With several methods, the best and second-best values are marked."""
+    """Format mean scores as a table with one row per method, highlighting the best and second-best values."""
     columns = [
         mark_ranks({method: mean[name] for method, mean in means.items()}, metric, style)
         for name, metric in evaluation['metrics'].items()
@@ -89,7 +91,7 @@ def _format_means(evaluation: Evaluation, style: Style, title: str, means: Mappi
 
 
 def _format_intervals(evaluation: Evaluation) -> list[str]:
-    """Return the lines of a table that lists the bootstrap confidence intervals of the means."""
+    """Format the bootstrap confidence intervals of the mean scores as a table, returned as a list of lines."""
     rows, num_clips = [], len(evaluation['clips'])
     for method, entry in evaluation['methods'].items():
         for drawn in ('frames', 'clips'):

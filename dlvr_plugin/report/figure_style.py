@@ -90,7 +90,7 @@ def draw_edge(axes: Axes, color: str, width: float) -> None:
 
 
 def add_text(figure: Figure, x: float, y: float, text: str, **properties: Any) -> Text:
-    """Add text at (x, y), in inches from the upper left corner. By default, it is centered below that position."""
+    """Add text at (x, y), measured in inches from the top-left corner. The default alignment is top center."""
     width, height = figure.get_size_inches()
     return figure.text(x / width, 1 - y / height, text, **{'ha': 'center', 'va': 'top', **properties})
 
@@ -125,7 +125,9 @@ def _measure(text: Text) -> float:
 
 
 def check_suffix(path: Path) -> list[Path]:
-    """Return the paths to save a figure to. If ``path`` has no extension, return both a PNG and a PDF path.
+    """Validate the file extension of a figure and return a list of output paths.
+
+    If ``path`` has no extension, the list contains both a PNG and a PDF path.
 
     Raises:
         InvalidValueError: If the extension is not supported.
@@ -141,11 +143,16 @@ def check_suffix(path: Path) -> list[Path]:
 
 
 def save_figure(figure: Figure, path: Path, dpi: int = 300, *, keep_aside: bool = False) -> list[Path]:
-    """Save a figure as PNG or PDF, or in both formats if the path has no extension, and return the written paths.
+    """Save a figure as PNG or PDF. The output is byte-for-byte reproducible.
 
-    The output is byte-for-byte reproducible. ``dpi`` also applies to images embedded in a PDF.
+    Args:
+        figure: The figure to save.
+        path: Output path. If it has no extension, both formats are written.
+        dpi: Resolution of the PNG file and of any images embedded in the PDF file.
+        keep_aside: If True, rename a conflicting file instead of raising an error (see ``write_outputs``).
 
-    If ``keep_aside`` is True, a conflicting file is renamed instead of raising an error (see ``write_outputs``).
+    Returns:
+        The paths of the saved files.
 
     Raises:
         InvalidValueError: If the extension is not supported.

@@ -1,7 +1,7 @@
 """Figures that compare frames: side-by-side crops, temporal profiles and optical flow maps.
 
-All images are uint8 BGR arrays of shape (h, w, 3). In a mapping from names to images, the methods come first and the
-ground truth, if present, comes last.
+All images are uint8 BGR arrays of shape (h, w, 3). Dicts of images are keyed by method name. If the ground truth is
+included, it must be the last item.
 """
 
 import math
@@ -115,7 +115,7 @@ class _CropGrid:
 
     @classmethod
     def fit(cls, num_methods: int, panels: Sequence[_Panel], frame_aspect: float, label_height: float) -> '_CropGrid':
-        """Compute the figure layout, choosing the row count that best matches the reference frame's target width."""
+        """Compute the layout, choosing the number of rows that brings the reference frame closest to its ideal size."""
         grids = []
         for num_lines in range(1, num_methods + 1):
             num_columns = math.ceil(num_methods / num_lines)
@@ -152,11 +152,16 @@ def draw_crops(
     profile_row: int = 0,
     zoom: Zoom = 'nearest',
 ) -> Figure:
-    """Draw a full reference frame with the crop regions outlined, next to the corresponding crops from each method.
+    """Draw a figure that compares zoomed-in crops from each method, next to a full frame showing the crop locations.
 
-    The reference is the last image in ``frames``, which is the ground truth if available. The caption appears below the
-    reference, and the notes appear below the method names. ``profiles`` contains full-width temporal profiles of shape
-    (T, w, 3), which are cropped to the horizontal extent of each box.
+    Args:
+        frames: One frame per method. The last frame (the ground truth, if available) is also shown in full.
+        boxes: The regions to crop.
+        caption: Text displayed below the full frame.
+        notes: Text displayed below each method's name.
+        profiles: One full-width temporal profile of shape (T, w, 3) per method, to be cropped to each box's columns.
+        profile_row: The pixel row from which the temporal profiles were sampled.
+        zoom: Interpolation mode for the crops.
 
     Raises:
         InvalidValueError: If the boxes do not fit in one figure.
@@ -267,10 +272,15 @@ def flow_difference(flow: np.ndarray, reference: np.ndarray) -> np.ndarray:
 def draw_flow_maps(
     pairs: Mapping[str, tuple[np.ndarray, np.ndarray]], *, caption: str, max_length: float | None = None
 ) -> Figure:
-    """Draw one row per method with its frame, its optical flow, the ground-truth flow and the flow error.
+    """Visualize the optical flow of each method and compare it with the ground-truth flow.
 
-    Each pair is (previous frame, current frame). A magnitude of ``max_length`` pixels maps to full saturation. The
-    default is the 99th percentile of the ground-truth magnitudes.
+    Each row shows one method's output frame, its flow, the ground-truth flow and the endpoint error.
+
+    Args:
+        pairs: A (previous frame, current frame) tuple per method, with the ground truth last.
+        caption: The figure caption.
+        max_length: Flow magnitude, in pixels, that maps to full saturation. Defaults to the 99th percentile of the
+            ground-truth flow magnitudes.
 
     Raises:
         InvalidValueError: If ``max_length`` is not positive.

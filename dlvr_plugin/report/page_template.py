@@ -37,9 +37,10 @@ def collect_data(
     frame_rate: float,
     pairs: Sequence[Pair],
 ) -> dict[str, Any]:
-    """Return the data used by the JavaScript code of the HTML report.
+    """Build the JSON-serializable data to embed in the HTML report.
 
-    The input and the ground truth are listed after the evaluated methods and have no metric values.
+    The ``methods`` lists contain the evaluated methods, followed by the input and ground-truth videos. The metric
+    values of the input and ground truth are set to None.
     """
     methods = list(evaluation['methods'].values())
     results = [*methods, *[None] * (len(names) - len(methods))]
@@ -96,7 +97,7 @@ def fill_template(name: str, parts: Mapping[str, str], folder: Path = _PARTS) ->
 
 
 def read_parts(names: Iterable[str], folder: Path = _PARTS) -> str:
-    """Read the named asset files from ``folder`` and concatenate them. Defaults to the HTML report's assets."""
+    """Read and concatenate asset files from ``folder``, which defaults to the HTML report's asset directory."""
     return '\n'.join((folder / name).read_text(encoding='utf-8') for name in names)
 
 

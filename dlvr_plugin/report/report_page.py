@@ -148,7 +148,7 @@ def _check_folder(out: Path) -> None:
 
 
 def _frames_of_report(out: Path) -> Proof:
-    """Return a predicate that checks whether a file is a frame image from the existing report in ``out``."""
+    """Return a predicate that tests whether a path is a frame image saved by a previous report in ``out``."""
     files = list(foreign_files(out / _FRAMES, lambda _: False))
     own = {path for path in files if is_own_output(path) or (path.name == MANIFEST and is_plain_file(path))}
     if not own and _is_report(out / _PAGE):  # versions up to 0.3 recorded their frames only in the page

@@ -18,10 +18,12 @@ class Table(NamedTuple):
 
 
 class Style(NamedTuple):
-    """Formatting rules for one table output format, such as Markdown or LaTeX.
+    """Formatting rules for a table format, such as Markdown or LaTeX.
 
-    ``marks`` contains the format strings that highlight the best and second-best values. ``heading`` returns the column
-    header for a metric, and ``render`` converts the headers and rows to text.
+    Attributes:
+        marks: Format strings used to highlight the best and second-best values.
+        heading: Function that returns the column header for a metric.
+        render: Function that renders the headers and rows as a string.
     """
 
     marks: tuple[str, str]
@@ -35,7 +37,7 @@ def format_value(value: float, decimals: int) -> str:
 
 
 def describe_infinite(evaluation: Evaluation) -> list[str]:
-    """Return a note for each metric with infinite values, listing how many frames were excluded from each mean."""
+    """Return one note per metric that has infinite values, stating how many frames were excluded from the means."""
     lines = []
     for name, metric in evaluation['metrics'].items():
         counts = []
@@ -55,9 +57,9 @@ def describe_infinite(evaluation: Evaluation) -> list[str]:
 
 
 def mark_ranks(values: Mapping[str, float], metric: MetricEntry, style: Style) -> dict[str, str]:
-    """Format the values of one metric, marking the best and second best if there is more than one value.
+    """Format each method's score for a metric, highlighting the best and second-best scores.
 
-    Values are ranked after rounding, so values that are displayed identically share a rank.
+    Scores are ranked after rounding, so scores that look identical are tied. A single score is not highlighted.
     """
     shown = {name: format_value(value, metric['decimals']) for name, value in values.items()}
     numbers = {text: float(text.replace('∞', 'inf')) for text in shown.values()}

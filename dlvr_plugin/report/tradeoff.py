@@ -21,7 +21,7 @@ _ASPECTS: dict[Aspect, str] = {
 
 
 def second_metrics() -> list[str]:
-    """Return the names of the perceptual and motion metrics to plot against distortion, in order of preference."""
+    """Return the candidate metrics for the tradeoff plot: perceptual metrics first, then motion metrics."""
     return [name for aspect in ('perception', 'motion') for name in METRICS if METRICS[name].aspect == aspect]
 
 
@@ -51,9 +51,9 @@ def parse_pair(text: str, evaluation: Evaluation) -> Pair:
 
 
 def list_findings(evaluation: Evaluation, pairs: Iterable[Pair]) -> list[str]:
-    """Return the summary lines shown at the top of a report.
+    """Build the summary shown at the top of the HTML report, as a list of sentences.
 
-    The summary compares each method with its reference, and notes any excluded frames and skipped metrics.
+    The summary has one comparison per method pair, followed by notes on any excluded frames and skipped metrics.
     """
     findings = [describe_tradeoff(evaluation, pair) for pair in pairs] + describe_infinite(evaluation)
     if missing := evaluation['protocol'].get('not_measured'):
@@ -62,13 +62,13 @@ def list_findings(evaluation: Evaluation, pairs: Iterable[Pair]) -> list[str]:
 
 
 def describe_tradeoff(evaluation: Evaluation, pair: Pair) -> str:
-    """Return a sentence that lists the metrics on which a method is better or worse than its reference.
+    """Summarize in one sentence how a method compares with its baseline on each metric.
 
-    Metrics are listed in the requested order and grouped by category, such as perceptual quality or pixel fidelity. A
-    category is reported as 'mixed' if some of its metrics improve and others get worse.
+    Metrics keep their evaluation order and are grouped by category, such as perceptual quality or pixel fidelity. Each
+    category is reported as 'better', 'worse' or, if its metrics disagree, 'mixed'.
 
-    A metric is omitted if both methods have the same mean after rounding. Built-in lower-is-better metrics are also
-    omitted if both means are zero or negative, because neither method then shows the measured artifact.
+    Metrics whose means are equal after rounding are omitted. Built-in lower-is-better metrics are also omitted if both
+    means are zero or negative, which indicates that neither method produces the artifact being measured.
     """
     better: dict[str, list[str]] = {}
     worse: dict[str, list[str]] = {}

@@ -48,10 +48,10 @@ def read_scalars(folder: Path) -> dict[str, Series]:
 
 
 def _keep_latest(steps: list[int], values: list[float]) -> Series:
-    """Remove stale values from a logged series, such as those superseded after training resumed from a checkpoint.
+    """Drop logged values that were superseded when training resumed from an earlier checkpoint.
 
-    ``steps`` and ``values`` must be in the order in which they were logged. A value is stale if a value that was logged
-    later has the same or a lower step number.
+    A value is dropped if any later entry has the same or a lower step. ``steps`` and ``values`` must therefore be in
+    logging order.
     """
     kept: list[tuple[int, float]] = []
     for step, value in zip(reversed(steps), reversed(values), strict=True):
@@ -62,11 +62,15 @@ def _keep_latest(steps: list[int], values: list[float]) -> Series:
 
 
 def find_tags(tags: list[str], wanted: list[str] | None) -> list[str]:
-    """Select the TensorBoard tags in ``wanted``, matching either the full tag or the part after the last slash.
+    """Select the TensorBoard tags to plot.
 
-    The tags are returned in the requested order.
+    Args:
+        tags: All available tags.
+        wanted: Tags to select, each given in full or as the part after the last slash. If None, all loss tags are
+            selected, followed by all accuracy tags.
 
-    If ``wanted`` is None, return all losses followed by all accuracies.
+    Returns:
+        The full names of the matching tags, in the requested order.
 
     Raises:
         InvalidValueError: If a requested tag does not exist, or if ``wanted`` is None and no losses or accuracies

@@ -101,14 +101,16 @@ class AnswerStore:
             self._add_consent(participant, language)
 
     def add(self, participant: str, answer: Answer) -> Outcome:
-        """Store an answer and flush it to disk. Only the participant's next unanswered question is accepted."""
+        """Store an answer and flush it to disk. Out-of-order answers are rejected."""
         with self._transaction():
             return self._add(participant, answer)
 
     def add_all(self, participant: str, language: str, answers: Sequence[Answer]) -> dict[Outcome, int]:
-        """Store a participant's answers in a single transaction, which is rolled back if any answer is rejected.
+        """Store a participant's answers in a single transaction, rolling back if any answer is rejected.
 
-        Return the number of new ('stored'), duplicate ('known') and rejected ('refused') answers.
+        Returns:
+            A dict with the number of new, duplicate and rejected answers under the keys ``stored``, ``known`` and
+            ``refused``, respectively.
         """
         outcomes: dict[Outcome, int] = {'stored': 0, 'known': 0, 'refused': 0}
         with self._transaction() as connection:

@@ -1,4 +1,4 @@
-"""Create a user study from an evaluation: the images, ``study.json``, and each participant's page and link."""
+"""Generation of a user study from evaluation results, including its images, web pages and participant links."""
 
 import secrets
 from collections.abc import Iterator, Sequence
@@ -68,7 +68,9 @@ class StudyOptions:
 
 
 def make_study(source: Path, out: Path, options: StudyOptions) -> Study:
-    """Create a user study from an evaluation: ``study.json``, the links, an empty answer database and the website.
+    """Create a user study from the evaluation results in ``source``.
+
+    Writes ``study.json``, the participant links, an empty answer database and the study website to ``out``.
 
     Raises:
         FileExistsError: If the output folder already exists.
@@ -126,9 +128,9 @@ def _parse_pairs(texts: Sequence[str], evaluation: Evaluation) -> list[Pair]:
 def _list_comparisons(
     evaluation: Evaluation, clips: Sequence[str], pairs: Sequence[Pair], options: StudyOptions, requests: Requests
 ) -> Iterator[Comparison]:
-    """Yield all comparisons of the study: regular trials, attention checks and practice trials.
+    """Yield the pairwise comparisons for a user study: regular trials, attention checks and practice trials.
 
-    The images or clips that the comparisons need are added to ``requests``, without duplicates.
+    As a side effect, each image or clip that needs to be generated is added to ``requests`` if not already present.
     """
     modes = _MODES[options.mode]
     # The original in a bicubic check is the ground truth if available, and otherwise the first method's result.

@@ -18,11 +18,16 @@ _SHARED_STYLES = ('base.css', 'viewer.css')
 
 
 def build_page(study: Study, participant: Participant, *, signing_key: str | None = None) -> str:
-    """Return the HTML page for a participant.
+    """Render a participant's HTML page for a user study.
 
-    The page does not reveal method names, clip names or attention checks, because image names are anonymized and all
-    questions look alike. If a hexadecimal ``signing_key`` is given, the page stores the answers in the browser and
-    exports them as a signed file. Otherwise, it submits the answers to the study server.
+    To keep the study blind, the page contains no method or clip names, and attention checks are indistinguishable from
+    regular questions.
+
+    Args:
+        study: The study definition.
+        participant: The participant to render the page for.
+        signing_key: Hex-encoded key for static hosting. If given, answers are stored in the browser and exported as a
+            signed file. If None, answers are submitted to the study server.
     """
     # The data is escaped so that it cannot close its element. The CSP hashes allow only the page's own script to run.
     script = '\n' + read_parts(_SHARED_SCRIPTS) + read_parts(_SCRIPTS, _PARTS)

@@ -26,10 +26,14 @@ def shipped_languages() -> list[str]:
 
 
 def read_texts(wanted: Sequence[str]) -> dict[str, dict[str, str]]:
-    """Load the page text, and return it as ``{language: {key: text}}``.
+    """Load the translations for the user study page.
 
-    Each item of ``wanted`` is a bundled language code or the path of a YAML file that maps keys to strings and includes
-    a ``language`` key. A file for a bundled language only needs to contain the keys that it overrides.
+    Args:
+        wanted: Codes of bundled languages or paths to YAML translation files. Each file must map keys to strings and
+            include a ``language`` key. Files that customize a bundled language only need the keys they override.
+
+    Returns:
+        A nested dict of the form ``{language: {key: text}}``.
 
     Raises:
         DataError: If a file cannot be read, is missing a key, or contains an unknown key.

@@ -44,9 +44,9 @@ def draw_turns(
 
 
 def _draw_sides(indices: Sequence[int], rng: np.random.Generator) -> list[Turn]:
-    """Create a ``Turn`` for each comparison index, swapping images A and B in a randomly chosen half of them.
+    """Randomly assign the two images of each comparison to positions A and B, returning one ``Turn`` per comparison.
 
-    If the number of comparisons is odd, the number of swaps is randomly rounded up or down.
+    The assignment is counterbalanced: half of the comparisons are swapped, rounded up or down at random for odd counts.
     """
     swapped = (np.arange(len(indices)) + rng.integers(2)) % 2 == 1
     return [Turn(index, bool(side)) for index, side in zip(indices, rng.permutation(swapped), strict=True)]

@@ -78,10 +78,10 @@ class Agreement(NamedTuple):
 
 
 def agreement(counts: Sequence[Sequence[int]]) -> Agreement | None:
-    """Compute inter-rater agreement from the number of participants who chose each answer to each question.
+    """Compute the observed inter-rater agreement and Fleiss' kappa.
 
-    Questions with fewer than two answers are skipped, and None is returned if no questions remain. All other questions
-    have equal weight, regardless of their number of answers.
+    ``counts[i][j]`` is the number of participants who chose option j for question i. Questions with fewer than two
+    answers are skipped, and the remaining questions are weighted equally. Returns None if all questions are skipped.
 
     Source: Fleiss, Measuring nominal scale agreement among many raters, 1971.
     """

@@ -28,10 +28,14 @@ _MEDIA_TYPES = {'.png': 'image/png', '.webp': 'image/webp'}
 
 
 class SurveyServer:
-    """Request handlers for a user study, exposed as an ASGI application in ``app``.
+    """Web server for a user study. The ASGI application is available as the ``app`` attribute.
 
-    The server enforces three rate limits. ``answers`` limits API calls per participant, and ``pictures`` limits image
-    requests per client address. ``failures`` limits 404 responses per client address to deter token guessing.
+    Args:
+        folder: The study folder.
+        store: The database in which answers are saved.
+        answers: Rate limit for API calls, per participant.
+        pictures: Rate limit for image requests, per client address.
+        failures: Rate limit for 404 responses, per client address. Deters guessing of participant tokens.
     """
 
     def __init__(

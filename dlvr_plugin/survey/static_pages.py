@@ -1,4 +1,4 @@
-"""Static hosting of a user study: write one page per participant, and merge the signed answer files they return."""
+"""Static hosting for user studies: generate one page per participant and import their signed answer files."""
 
 import hmac
 from collections.abc import Iterable, Mapping
@@ -31,7 +31,11 @@ def write_pages(study: Study, site: Path) -> None:
 class Collected(NamedTuple):
     """The result of importing an answer file.
 
-    Contains the number of new and duplicate answers, or the reason why the file was rejected.
+    Attributes:
+        file: Path to the answer file.
+        num_stored: Number of newly stored answers.
+        num_known: Number of answers that were already in the database.
+        refused: The reason the file was rejected, or an empty string if it was accepted.
     """
 
     file: Path

@@ -28,7 +28,7 @@ _FIXED_MTIME = 946684800  # 2000-01-01; real timestamps would reveal each file's
 
 
 class Request(NamedTuple):
-    """Description of an image or clip to generate for the user study, including its source method and frames."""
+    """Specifies which method, clip and frames to use when generating an image or video for a user study."""
 
     source: str  # name of a method, ``GOOD`` or ``BICUBIC``
     clip: str

@@ -69,10 +69,11 @@ class Comparison:
 
 
 class Turn(NamedTuple):
-    """A question shown to a participant.
+    """A single question shown to a user study participant.
 
-    ``comparison`` is an index into the study's comparisons. If ``swapped`` is True, the second image or clip of the
-    comparison is shown as A (on the left).
+    Attributes:
+        comparison: Index into ``Study.comparisons``.
+        swapped: If True, the comparison's second image or clip is shown as option A (on the left).
     """
 
     comparison: int

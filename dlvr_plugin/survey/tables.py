@@ -1,4 +1,7 @@
-"""User study results as terminal text, CSV, and Markdown and LaTeX tables modeled on the paper's Tables 3 and 8."""
+"""Formatting of user study results as plain text, CSV, Markdown and LaTeX.
+
+The Markdown and LaTeX tables follow the layout of Tables 3 and 8 in the paper.
+"""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence

@@ -44,22 +44,25 @@ class Group:
     excluded: Counter[Reason] = field(default_factory=Counter)
 
     def count(self, clip: str | None = None) -> tuple[int, int]:
-        """Return the number of votes for the first method and the total number of votes, for one clip or all clips."""
+        """Return ``(votes for the first method, total votes)`` for ``clip``, or for all clips if ``clip`` is None."""
         counted = [vote.prefers_first for name, vote in self.votes if clip in (None, name)]
         return sum(counted), len(counted)
 
     def questions(self) -> list[tuple[int, int]]:
-        """Return a (votes for the first method, votes for the second method) tuple for each comparison."""
+        """Return the vote counts of the two methods as one ``(first, second)`` tuple per comparison."""
         counts: dict[int, Counter[bool]] = {}
         for _, vote in self.votes:
             counts.setdefault(vote.comparison, Counter())[vote.prefers_first] += 1
         return [(count[True], count[False]) for count in counts.values()]
 
     def interval_of_participants(self) -> Interval | None:
-        """Return a bootstrap confidence interval for the preference rate, or None with fewer than two participants.
+        """Compute a participant-level bootstrap confidence interval for the preference rate.
 
-        The exact interval assumes independent answers, but answers from the same participant may be correlated.
-        This method therefore resamples whole participants, using the percentile bootstrap (2000 resamples, seed 0).
+        Unlike the Clopper-Pearson interval, this accounts for correlation between answers from the same participant.
+        It uses the percentile bootstrap with 2000 resamples and seed 0.
+
+        Returns:
+            The confidence interval, or None if there are fewer than two participants.
         """
         totals: dict[str, list[int]] = {}
         for _, vote in self.votes:
@@ -138,9 +141,11 @@ def _prefers_first(answer: StoredAnswer, turn: Turn) -> bool:
 def _fails(study: Study, answer: StoredAnswer, comparison: Comparison, turn: Turn) -> bool:
     """Return True if an answer fails an attention check.
 
-    There are two kinds of check. If an image is paired with a downscaled and bicubic-upscaled copy, the participant
-    must choose the original. If two identical images are shown, the participant must answer 'no difference'. The second
-    check only applies if the study offers that answer.
+    There are two types of attention checks:
+
+    - ``bicubic``: An image is shown with a copy degraded by downscaling and bicubic upscaling. The participant must
+      choose the original.
+    - ``same``: Two identical images are shown. The participant must answer 'no difference', if the study allows it.
     """
     if comparison.kind == 'bicubic':
         return answer.choice == 'none' or not _prefers_first(answer, turn)

@@ -17,7 +17,7 @@ def find(sheet, colour):
     return np.argwhere((sheet == colour).all(axis=-1))
 
 
-def test_low_quality_frames_are_upscaled_and_placed_above_ground_truth():
+def test_contact_sheet_shows_upscaled_lq_above_gt():
     sheet = draw_contact_sheet([sample()])
     red = find(sheet, (0, 0, 255))
     assert len(red) == 4 * 4
@@ -29,7 +29,7 @@ def test_low_quality_frames_are_upscaled_and_placed_above_ground_truth():
     assert red[:, 1].min() == left + 3 * 4  # both rows are horizontally aligned
 
 
-def test_samples_are_stacked_and_single_gt_frame_is_centered():
+def test_contact_sheet_stacks_samples_and_centers_single_gt_frame():
     one, two = draw_contact_sheet([sample()]), draw_contact_sheet([sample(), sample(num_gt=1)])
     assert two.shape == (2 * one.shape[0], one.shape[1], 3)
     assert len(find(two, BROWN)) == 2 * 16 * 24

@@ -26,27 +26,27 @@ def make_evaluation(means):
     }
 
 
-def test_ranking_respects_whether_higher_or_lower_is_better():
+def test_ranking_respects_metric_direction():
     text = format_markdown(make_evaluation({'x': (30, 0.5), 'y': (31, 0.2), 'z': (29, 0.1)}))
     assert '| x | <u>30.00</u> | 0.500 |' in text
     assert '| y | **31.00** | <u>0.200</u> |' in text
     assert '| z | 29.00 | **0.100** |' in text
 
 
-def test_values_equal_after_rounding_share_a_rank():
+def test_ranking_treats_equal_rounded_values_as_ties():
     text = format_markdown(make_evaluation({'x': (30.001, 1), 'y': (30.004, 2), 'z': (29, 3)}))
     assert '| x | **30.00** |' in text
     assert '| y | **30.00** |' in text
     assert '| z | <u>29.00</u> |' in text
 
 
-def test_single_method_is_not_ranked_and_inf_is_shown_as_infinity_symbol():
+def test_tables_handle_single_method_and_infinite_values():
     evaluation = make_evaluation({'x': (math.inf, 0)})
     assert '| x | ∞ | 0.000 |' in format_markdown(evaluation)
     assert r'x & $\infty$ & 0.000 \\' in format_latex(evaluation)
 
 
-def test_table_notes_when_there_are_too_few_clips_for_confidence_intervals():
+def test_table_warns_about_too_few_clips_for_confidence_intervals():
     evaluation = make_evaluation({'x': (30, 1), 'y': (31, 1)})
     assert 'at least 3 clips' in format_terminal(evaluation)
     evaluation['clips'] = dict.fromkeys('abc', evaluation['clips']['a'])
@@ -68,5 +68,5 @@ def test_ansi_codes_do_not_affect_column_width():
     assert '\033[1m31.00\033[0m' in format_terminal(make_evaluation({'x': (30, 1), 'y': (31, 1)}))
 
 
-def test_csv_quotes_names_that_look_like_formulas_but_not_negative_numbers():
+def test_csv_escapes_formulas_but_not_negative_numbers():
     assert format_csv_rows([['=cmd()', '-clip', -0.25, None, 'a,b']]) == '\'=cmd(),\'-clip,-0.25,,"a,b"\n'

@@ -70,7 +70,7 @@ def test_nearest_zoom_does_not_blend_pixels(tmp_path):
     assert {tuple(color) for color in crop.reshape(-1, 3).tolist()} == {RED, BLUE}
 
 
-def test_temporal_profile_is_only_drawn_for_crops_that_contain_the_sampled_row():
+def test_draw_crops_omits_temporal_profile_if_scanline_is_outside_crop():
     image, profile = plain(RED), np.zeros((12, 64, 3), np.uint8)
     profile[:, 20:60] = GREEN
     boxes = [Box(10, 20, 20, 40), Box(32, 0, 10, 20)]
@@ -110,7 +110,7 @@ def test_temporal_profile_stacks_one_scanline_per_frame():
     assert np.array_equal(column, np.stack([frame[:, 9] for frame in frames]))
 
 
-def test_temporal_profile_is_plotted_with_time_increasing_downward(tmp_path):
+def test_temporal_profile_time_axis_points_down(tmp_path):
     profile = np.concatenate([plain(RED, (5, 40)), plain(BLUE, (5, 40))])
     line = Line('column', 9, 0, 40)
     figure = draw_profiles(plain(GREEN), line, {'a': profile, 'GT': profile[::-1]}, caption='clip')
@@ -165,7 +165,7 @@ def test_saved_figures_are_complete_and_reproducible(tmp_path):
         save_figure(figure, tmp_path / 'missing' / 'figure.png')
 
 
-def test_long_labels_reduce_font_size_before_truncating():
+def test_fit_texts_shrinks_long_labels_before_truncating():
     figure = new_figure(1)
     short, long, longest = (add_text(figure, 1, 0, text) for text in ('abc', 'a name of a method', 'words ' * 30))
     assert fit_texts([short, long, longest], 0.8) <= 0.8

@@ -46,7 +46,7 @@ def choose_mode(page, mode):
     page.locator(f'#modes label:has([value="{mode}"])').click()
 
 
-def test_mouse_and_keyboard_toggle_between_methods_a_and_b(page):
+def test_viewer_toggles_methods_with_mouse_and_keyboard(page):
     assert pixel(page) == colour_of(0, 0, 0)
     page.locator('#stage').click()
     assert pixel(page) == colour_of(1, 0, 0)

@@ -49,7 +49,7 @@ def test_infinite_and_missing_values_are_preserved(evaluation_folder, tmp_path):
     assert data['methods'][2]['mean'] is None
 
 
-def test_requested_method_pair_is_summarized_and_selected_by_default(evaluation_folder, tmp_path):
+def test_report_summarizes_and_preselects_requested_method_pair(evaluation_folder, tmp_path):
     options = ReportOptions(pairs=[f'{METHODS[0]}:{METHODS[1]}'])
     page = write_report(evaluation_folder, tmp_path / 'out', options).page
     finding = re.search('<p class="finding">(.*?)</p>', page.read_text())[1]
@@ -108,7 +108,7 @@ def test_clips_option_limits_report_to_selected_clips(evaluation_folder, tmp_pat
         write_report(evaluation_folder, tmp_path / 'out', ReportOptions(clips=['nope']))
 
 
-def test_existing_report_is_replaced_but_other_files_are_preserved(evaluation_folder, tmp_path):
+def test_overwriting_report_preserves_unrelated_files(evaluation_folder, tmp_path):
     page = write_report(evaluation_folder, tmp_path / 'out', ReportOptions(title='One')).page
     (tmp_path / 'out' / 'notes.txt').write_text('mine')
     write_report(evaluation_folder, tmp_path / 'out', ReportOptions(title='Two'))
@@ -120,7 +120,7 @@ def test_existing_report_is_replaced_but_other_files_are_preserved(evaluation_fo
         write_report(evaluation_folder, evaluation_folder / 'metrics.json')
 
 
-def test_folder_locked_by_another_process_is_left_untouched(evaluation_folder, tmp_path):
+def test_write_report_does_not_modify_locked_folder(evaluation_folder, tmp_path):
     out = tmp_path / 'out'
     with FolderLock(lock_inside(out), out):
         with pytest.raises(InUseError, match=rf'out is in use.* {os.getpid()} .*--out'):
@@ -171,7 +171,7 @@ def test_concurrent_writers_leave_one_complete_report(evaluation_folder, tmp_pat
     assert codes <= {0, 3}
 
 
-def test_long_clip_names_are_shortened_to_unique_file_names():
+def test_truncated_file_names_remain_unique():
     slugs = report_page._slug_all(['a' * 250, 'a' * 251])
     assert len(set(slugs)) == 2
     assert all(len(slug) < 120 for slug in slugs)
@@ -184,7 +184,7 @@ def test_interrupted_report_is_rewritten_from_scratch(evaluation_folder, tmp_pat
     assert not (tmp_path / 'out' / 'frames' / 'old').exists()
 
 
-def test_missing_frames_are_reported(evaluation_folder, tmp_path):
+def test_report_fails_if_frames_are_missing(evaluation_folder, tmp_path):
     root = tmp_path / 'clips' / '0'
     (root / CLIPS[1] / '00000003.png').unlink()
     with pytest.raises(DataError, match=r'Alpha.*a clip.* 5 frames.* 6\b'):
@@ -198,7 +198,7 @@ def test_missing_frames_are_reported(evaluation_folder, tmp_path):
     assert not (tmp_path / 'out' / 'index.html').exists()
 
 
-def test_frames_modified_after_evaluation_are_reported(evaluation_folder, tmp_path):
+def test_report_fails_if_frames_changed_after_evaluation(evaluation_folder, tmp_path):
     changed = tmp_path / 'clips' / 'gt' / CLIPS[0] / '00000002.png'
     shutil.copy(tmp_path / 'clips' / '0' / CLIPS[0] / '00000002.png', changed)
     with pytest.raises(DataError, match=r'GT.*00000002\.png.*has changed'):
@@ -207,7 +207,7 @@ def test_frames_modified_after_evaluation_are_reported(evaluation_folder, tmp_pa
 
 
 @pytest.mark.skipif(os.geteuid() == 0, reason='root ignores file permissions')
-def test_unwritable_output_folder_is_reported(evaluation_folder, tmp_path):
+def test_report_fails_if_output_folder_is_not_writable(evaluation_folder, tmp_path):
     (tmp_path / 'out').mkdir(mode=0o500)
     with pytest.raises(PermissionError, match=re.escape(str(tmp_path / 'out'))):
         write_report(evaluation_folder, tmp_path / 'out')

@@ -25,14 +25,14 @@ EVALUATION = make(
 )
 
 
-def test_summary_lists_improvements_first_with_percentages_for_unitless_metrics():
+def test_summary_lists_improvements_before_regressions():
     assert describe_tradeoff(EVALUATION, Pair('new', 'old')) == (
         'new vs. old: better in perceptual quality (LPIPS 0.400 → 0.300, -25.0%), '
         'worse in pixel fidelity (PSNR 21.29 → 20.47 dB; SSIM 0.6000 → 0.5700, -5.0%).'
     )
 
 
-def test_metric_category_is_reported_as_mixed_when_its_metrics_disagree():
+def test_category_is_mixed_when_metrics_disagree():
     other = make({'psnr': PSNR, 'ssim': SSIM}, old={'psnr': 27.4, 'ssim': 0.8574}, new={'psnr': 27.59, 'ssim': 0.8565})
     summary = describe_tradeoff(other, Pair('new', 'old'))
     assert 'mixed' in summary
@@ -41,7 +41,7 @@ def test_metric_category_is_reported_as_mixed_when_its_metrics_disagree():
     assert '(PSNR 27.40 → 27.59 dB; SSIM 0.8574 → 0.8565, -0.1%)' in summary
 
 
-def test_metrics_equal_after_rounding_are_omitted():
+def test_summary_omits_unchanged_metrics():
     assert 'tOF' not in describe_tradeoff(EVALUATION, Pair('new', 'old'))
     equal = copy.deepcopy(EVALUATION)
     equal['methods']['new'] = equal['methods']['old']
@@ -49,14 +49,14 @@ def test_metrics_equal_after_rounding_are_omitted():
 
 
 @pytest.mark.parametrize(('old', 'new', 'is_listed'), [(-1.4, -0.9, False), (-1.4, 0.1, True), (2.0, -0.1, True)])
-def test_grid_artifact_metric_is_listed_only_if_either_method_has_artifacts(old, new, is_listed):
+def test_summary_omits_grid_metric_when_no_artifacts_are_present(old, new, is_listed):
     found = describe_tradeoff(make({'grid': GRID}, old={'grid': old}, new={'grid': new}), Pair('new', 'old'))
     assert ('grid' in found) is is_listed
     assert 'Custom' in describe_tradeoff(make({'own': OWN}, old={'own': old}, new={'own': new}), Pair('new', 'old'))
 
 
 @pytest.mark.parametrize(('old', 'new'), [(math.inf, 30.0), (-1.0, 2.0), (0.0, 2.0)])
-def test_percentage_is_omitted_for_infinite_or_non_positive_reference(old, new):
+def test_summary_omits_percentage_when_baseline_is_inf_or_non_positive(old, new):
     found = describe_tradeoff(make({'own': OWN}, old={'own': old}, new={'own': new}), Pair('new', 'old'))
     assert '%' not in found
     assert 'Custom' in found

@@ -26,7 +26,7 @@ def picture(folder, name):
     return cv2.imread(str(folder / 'site/frames' / name))
 
 
-def test_trial_images_match_restored_frames_of_each_method(tmp_path):
+def test_trial_images_match_method_outputs(tmp_path):
     folder, study = write_study(tmp_path, pairs=[PAIR, f'{METHODS[1]}:{METHODS[2]}'], mode='both')
     trials = [each for each in study.comparisons if each.kind == 'trial']
     assert len(trials) == 2 * 2 * 2 * 2  # pairs, modes, clips, frames
@@ -53,7 +53,7 @@ def test_attention_checks_use_bicubic_and_identical_images(tmp_path):
         assert np.array_equal(picture(folder, one), picture(folder, other))
 
 
-def test_bicubic_attention_check_images_are_cropped_to_multiple_of_scale(tmp_path):
+def test_attention_check_image_size_is_divisible_by_scale(tmp_path):
     write_evaluation(tmp_path, size=(50, 67))
     _, study = write_study(tmp_path)
     [check] = [each for each in study.comparisons if each.kind == 'bicubic']
@@ -156,7 +156,7 @@ def test_existing_study_is_not_overwritten(tmp_path):
     assert (folder / 'study.json').read_bytes() == before
 
 
-def test_frames_modified_after_evaluation_are_rejected(tmp_path):
+def test_make_study_fails_if_frames_changed_after_evaluation(tmp_path):
     write_evaluation(tmp_path)
     cv2.imwrite(str(tmp_path / 'clips/1/secretcity/00000002.png'), np.zeros((*SIZE, 3), np.uint8))
     with pytest.raises(DataError, match=r'0002\.png.* secretcity .*changed'):

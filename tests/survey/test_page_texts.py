@@ -11,7 +11,7 @@ def test_bundled_languages_define_all_keys():
     assert all(texts['de'][name] != text for name, text in texts['en'].items() if name != 'progress' and len(text) > 12)
 
 
-def test_custom_translation_falls_back_to_bundled_text_for_missing_keys(tmp_path):
+def test_missing_translation_keys_fall_back_to_defaults(tmp_path):
     path = tmp_path / 'mine.yml'
     path.write_text('language: en\nquestion: Which one is sharper?\n')
     texts = read_texts(['en', str(path)])['en']

@@ -23,7 +23,7 @@ LATE_STORAGE = """if (isSecureContext) {
 
 
 @pytest.mark.parametrize('way', ['http', 'file'])
-def test_answers_exported_from_static_study_page_can_be_imported(copy_study, visit, tmp_path, way):
+def test_static_page_answers_export_import_round_trip(copy_study, visit, tmp_path, way):
     folder = copy_study('browser')
     store = AnswerStore(folder)
     server = None

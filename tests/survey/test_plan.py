@@ -14,7 +14,7 @@ def test_trial_order_is_deterministic_for_given_seed():
     assert len(set(plans[0])) == len(plans[0])  # each participant gets a different order
 
 
-def test_participants_see_all_comparisons_with_balanced_left_right_placement():
+def test_each_participant_sees_all_comparisons_counterbalanced():
     study = plain_study(PAIRS, CLIPS, checks=2)
     for participant in study.participants:
         shown = [turn.comparison for turn in participant.turns]

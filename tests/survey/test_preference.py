@@ -62,7 +62,7 @@ def test_observed_agreement_is_fraction_of_matching_answer_pairs():
     assert agreement([(4, 0), (3, 0)]) == (1.0, None)
 
 
-def test_bradley_terry_score_difference_equals_log_odds_for_two_methods():
+def test_bradley_terry_matches_log_odds_for_two_methods():
     first, second = bradley_terry(np.array([[0, 70], [30, 0]]))
     assert first.score - second.score == pytest.approx(math.log(7 / 3), abs=1e-6)
     # The variance of a logit is 1 / (n p (1 - p)), and each score is half of the difference.

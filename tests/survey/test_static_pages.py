@@ -36,7 +36,7 @@ def test_conflicting_answers_from_same_participant_are_rejected(store, tmp_path)
     assert {each.choice for each in store.read()} == {'a'}
 
 
-def test_importing_complete_file_after_partial_file_adds_remaining_answers(store, tmp_path):
+def test_reimporting_answer_file_adds_new_answers(store, tmp_path):
     token = store.study.participants[0].token
     first = [body_of(store.study, token, 0)]
     collect_files(store, [write_file(store, tmp_path / 'half.json', answers=first)])

@@ -47,14 +47,14 @@ def test_excluded_answers_are_counted_by_reason():
     assert (tally.num_started, tally.num_finished, tally.num_failed) == (30, 30, 1)
 
 
-def test_participant_is_not_excluded_if_failed_attention_checks_are_within_limit():
+def test_participant_is_kept_at_max_failed_checks():
     study = plain_study(PAIRS, CLIPS, rules=Rules(max_failed_checks=1))
     answers = simulate(study, lambda _: 1.0, seed=0)
     answers = change(study, answers, 'bicubic', 4, choice=lambda turn: 'a' if turn.swapped else 'b')
     assert count_answers(study, answers).num_failed == 0
 
 
-def test_no_difference_answers_are_counted_separately_from_votes_and_exclusions():
+def test_no_difference_answers_are_counted_separately():
     study = plain_study(PAIRS, CLIPS, allow_no_difference=True)
     answers = simulate(study, lambda _: 1.0, seed=0)
     answers = change(study, answers, 'trial', 2, choice=lambda _: 'none')
@@ -67,7 +67,7 @@ def test_no_difference_answers_are_counted_separately_from_votes_and_exclusions(
     assert count_answers(study, seen).same == (0, 5)
 
 
-def test_side_by_side_mode_does_not_require_minimum_toggle_count():
+def test_min_switches_is_ignored_in_side_by_side_mode():
     study = plain_study(PAIRS, CLIPS)
     study = replace(study, comparisons=tuple(replace(each, mode='side') for each in study.comparisons))
     tally = count_answers(study, simulate(study, lambda _: 1.0, seed=0, switches=0))
@@ -75,14 +75,14 @@ def test_side_by_side_mode_does_not_require_minimum_toggle_count():
     assert tally.groups[0].mode == 'side'
 
 
-def test_answers_from_unfinished_participants_are_counted():
+def test_tally_includes_incomplete_sessions():
     study = plain_study(PAIRS, CLIPS, checks=0)
     answers = [each for each in simulate(study, lambda _: 1.0, seed=0) if each.turn < 5]
     tally = count_answers(study, answers)
     assert (tally.num_started, tally.num_finished, tally.groups[0].count()) == (30, 0, (150, 150))
 
 
-def test_bootstrap_interval_is_wider_than_exact_interval_when_participants_disagree():
+def test_bootstrap_interval_widens_when_participants_disagree():
     study = plain_study(PAIRS, CLIPS, participants=40, checks=0)
     answers = simulate(study, lambda _: 0.5, seed=0)
     first = {each.token for each in study.participants[:20]}
@@ -98,7 +98,7 @@ def test_bootstrap_interval_is_wider_than_exact_interval_when_participants_disag
     assert bootstrap.high - bootstrap.low > 3 * (exact.high - exact.low)
 
 
-def test_win_matrix_is_built_per_connected_group_of_methods():
+def test_count_wins_returns_one_matrix_per_connected_component():
     pairs = (('A', 'B'), ('C', 'D'), ('B', 'E'))
     study = plain_study(pairs, ('walk',), participants=10, checks=0)
     tally = count_answers(study, simulate(study, lambda each: float(each.pair != 2), seed=0))
