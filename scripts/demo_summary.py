@@ -27,7 +27,7 @@ def first_and_last(run: str) -> dict[str, tuple[float, float]]:
 
 
 def main(pair: str) -> int:
-    """Print the demo summary, including a comparison of the two methods named in ``pair``."""
+    """Print the demo summary, including a comparison of the two evaluated models named in ``pair``."""
     lines = ['', '== Done. Output files', '']
     for label, path in (
         ('demo datasets', 'datasets/demo'),

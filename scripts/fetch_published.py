@@ -1,7 +1,7 @@
 """Download the pretrained generator weights used in options/published and verify their SHA-256 hash.
 
-The hash is computed from the tensors, so a copy in another file format or with other layer names also passes. No code
-from the downloaded files is executed.
+The hash covers the tensors rather than the file, so the same weights are also accepted in a different file format or
+with alternative layer names. Loading the weights never executes code from the downloaded files.
 """
 
 import argparse
@@ -76,7 +76,7 @@ def download(urls: list[str], folder: Path) -> Path:
 
 
 def read_checked(published: Published, path: Path, remedy: str) -> dict[str, Tensor]:
-    """Read weights and verify their hash. On a mismatch, raise a CheckpointError whose message ends with ``remedy``."""
+    """Load weights and verify their hash. If it differs, raise CheckpointError with ``remedy`` as the suggested fix."""
     weights = published.read(path)
     if (found := digest(weights)) != published.sha256:
         raise CheckpointError(
@@ -86,10 +86,12 @@ def read_checked(published: Published, path: Path, remedy: str) -> dict[str, Ten
 
 
 def fetch(published: Published, target: Path, file: Path | None = None) -> None:
-    """Save the published weights to ``target``. An existing target is verified and never overwritten.
+    """Download the published weights, or load them from ``file``, and save them to ``target``.
+
+    If ``target`` already exists, it is verified instead of being overwritten.
 
     Raises:
-        CheckpointError: If the target, ``file`` or the download does not contain the published weights.
+        CheckpointError: If the weights in ``target``, ``file`` or the downloaded file do not have the expected hash.
         DataError: If the download fails.
     """
     if target.exists():

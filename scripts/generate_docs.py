@@ -35,7 +35,7 @@ def escape(text: str) -> str:
 
 
 def commands_of(parser: argparse.ArgumentParser) -> Iterator[tuple[str, argparse.ArgumentParser]]:
-    """Yield the summary and the parser of every command that has no subcommands."""
+    """Recursively yield the help summary and argument parser of each leaf command in the CLI."""
     for action in parser._actions:
         if isinstance(action, argparse._SubParsersAction):
             for choice in action._choices_actions:
@@ -84,7 +84,7 @@ def format_cli() -> str:
 
 
 def format_docstring(definition: Any) -> Iterator[str]:
-    """Yield a Google-style docstring as Markdown paragraphs."""
+    """Convert a Google-style docstring to Markdown, yielding one paragraph at a time."""
     for paragraph in re.split(r'\n\n(?! )', inspect.getdoc(definition) or ''):
         title, _, body = paragraph.partition('\n')
         if re.fullmatch(r'(Args|Attributes|Raises|Returns|Yields):', title):

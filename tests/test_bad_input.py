@@ -49,7 +49,7 @@ def run(clip_root, tmp_path, monkeypatch, host_log):
     ],
     ids=['later step', 'later step, in a worker', 'first step', 'first step, in a worker'],
 )
-def test_bad_frame_aborts_training_and_error_includes_file_name(run, clip_root, clips, damage, workers):
+def test_bad_frame_aborts_training_and_reports_filename(run, clip_root, clips, damage, workers):
     for clip in clips:
         path = clip_root / 'GT' / clip / '00000003.png'
         if damage == 'truncated':

@@ -17,7 +17,7 @@ def published(tmp_path):
     return Published([(tmp_path / 'theirs.pth').as_uri()], read_imdn, sha256)
 
 
-def test_weights_are_downloaded_once_or_loaded_from_local_file(published, tmp_path):
+def test_fetch_caches_download_and_accepts_local_file(published, tmp_path):
     fetch(published, tmp_path / 'new/a.pth')
     (tmp_path / 'theirs.pth').unlink()
     fetch(published, tmp_path / 'new/a.pth')

@@ -40,7 +40,7 @@ def test_run_name_matches_the_file_name(name):
 @pytest.mark.parametrize(
     'name', [name for name in TRAIN_FILES if 'DiscriminativeSpace' in name and 'small' not in name]
 )
-def test_discriminative_space_files_use_the_paper_settings(name):
+def test_discriminative_space_configs_match_paper_settings(name):
     opt = read_options(OPTIONS / name)
     train = opt['train']
     assert (train['init_t_iters'], train['total_iter']) == (100_000, 100_000 + 30_000)

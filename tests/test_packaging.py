@@ -55,7 +55,7 @@ def set_up(checkout):
     return calls.read_text().splitlines() if calls.is_file() else []
 
 
-def test_environment_is_reinstalled_only_if_package_metadata_changes(checkout):
+def test_venv_reinstalls_only_when_package_metadata_changes(checkout):
     installed = [
         '-m pip install --quiet --upgrade pip wheel',
         'scripts/install_basicsr.py',

@@ -30,7 +30,7 @@ sys.addaudithook(guard)
 """
 
 
-def test_telemetry_variable_set_by_the_user_is_preserved(monkeypatch):
+def test_disable_telemetry_preserves_existing_env_vars(monkeypatch):
     monkeypatch.setenv(VARIABLES[0], '0')
     monkeypatch.delenv(VARIABLES[1])
     disable_telemetry()

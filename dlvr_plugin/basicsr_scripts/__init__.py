@@ -1,7 +1,7 @@
 """Support for running the plugin's option files with BasicSR's unmodified ``train.py`` and ``test.py``.
 
-The scripts still use BasicSR's training loop. ``install`` hooks into ``parse_options``, so programs that only import
-BasicSR are not affected. When a script calls that function, ``script_run`` applies the patches that the run needs.
+The scripts keep using BasicSR's training loop. The patches in ``script_run`` are only applied when a script calls
+``parse_options``, so programs that merely import BasicSR are not affected.
 """
 
 import functools

@@ -46,17 +46,18 @@ def types_in(section: Mapping[str, Any]) -> Iterator[str]:
 
 
 def reject_loop_options(opt: Mapping[str, Any], script_source: str) -> None:
-    """Raise InvalidValueError for options that BasicSR's training loop would ignore.
+    """Raise InvalidValueError if the config sets an option that only ``dlvr train`` supports.
 
-    An option is allowed if its name appears in the source of the script or the model, because a fork may implement it.
+    BasicSR's training loop would silently ignore such options. A fork may implement some of them, so an option is
+    accepted if its name appears in the source code of the training script or the model class.
     """
     if not opt['is_train']:
         return
     total, init_iters = (int(opt['train'].get(key) or 0) for key in ('total_iter', 'init_t_iters'))
     if init_iters > total:
         raise InvalidValueError(
-            f'train.init_t_iters is {init_iters}, but must not exceed total_iter ({total}), or the generator would '
-            'never be trained. Lower init_t_iters or raise total_iter.'
+            f'train.init_t_iters is {init_iters}, which exceeds total_iter ({total}), so the generator would never '
+            'be trained. Decrease init_t_iters or increase total_iter.'
         )
     found = [
         (section, key)

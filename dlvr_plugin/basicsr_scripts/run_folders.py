@@ -40,11 +40,13 @@ def accepting_lists_of_roots() -> Iterator[None]:
 
 
 def choose_root(script_root: str | Path) -> Path:
-    """Return the folder that contains ``experiments``, ``results`` and ``tb_logger``.
+    """Return the root directory for the ``experiments``, ``results`` and ``tb_logger`` folders.
 
-    BasicSR's scripts default to the parent folder of the ``basicsr`` package. ``DLVR_ROOT`` overrides this default. If
-    it is unset and BasicSR is installed in site-packages, the current folder is used. A custom root that the calling
-    program passed is returned unchanged.
+    If the caller passed a custom root, it is returned unchanged. Otherwise, the order of precedence is:
+
+    1. The ``DLVR_ROOT`` environment variable, if set.
+    2. The working directory, if BasicSR is installed in site-packages.
+    3. BasicSR's default, which is the parent directory of the ``basicsr`` package.
     """
     root = Path(script_root)
     is_installed = root.name in ('site-packages', 'dist-packages')

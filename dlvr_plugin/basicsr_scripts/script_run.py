@@ -1,7 +1,7 @@
 """Runtime patches for BasicSR's training and test scripts.
 
-Command-line arguments and output folders are handled for every run. The data loaders and the model are only patched if
-the option file uses the plugin.
+Patches for argument parsing and output paths are always applied. The data loaders and the model are only patched if the
+option file uses the plugin.
 """
 
 import sys
@@ -40,7 +40,7 @@ _ADAPTED = ('build_dataloader', 'build_model', 'init_wandb_logger')
 
 
 def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: FrameType) -> Any:
-    """Parse the options with the script's own parser, and prepare the run.
+    """Parse the options with BasicSR's parser and apply the plugin's patches to the calling script.
 
     Args:
         parse: A wrapper around BasicSR's ``parse_options`` that takes the root folder.
@@ -48,7 +48,7 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
         pipeline: The stack frame of the function that called ``parse_options``.
 
     Returns:
-        The result of ``parse``: the options and the arguments, or only the options in older BasicSR versions.
+        The return value of ``parse``, which is ``(opt, args)``, or just ``opt`` in older BasicSR versions.
 
     Raises:
         InvalidValueError: If a distributed launch is missing ``--launcher``, or an option requires ``dlvr train``.
@@ -97,7 +97,8 @@ class _ScriptRun:
 
     Args:
         opt: The parsed options.
-        is_stock_loop: Whether the script runs BasicSR's unmodified training loop. If not, the sampler is not replaced.
+        is_stock_loop: Whether the script uses BasicSR's unmodified training loop. The data sampler is only replaced
+            if this is True.
     """
 
     def __init__(self, opt: dict[str, Any], *, is_stock_loop: bool) -> None:
@@ -142,9 +143,9 @@ class _ScriptRun:
 
 
 class _Adapter(partial[Any]):
-    """A ``functools.partial`` subclass for wrapping a BasicSR function.
+    """A ``functools.partial`` subclass that identifies a BasicSR function as patched by the plugin.
 
-    It binds the original function to a ``_ScriptRun`` method, so that the original can be restored later.
+    The original function is stored in ``args[0]``, which allows ``restore_functions`` to undo the patch.
     """
 
 

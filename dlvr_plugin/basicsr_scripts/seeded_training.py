@@ -12,7 +12,7 @@ from dlvr_plugin.training.processes import gather
 
 
 class SeededTraining(Sampler[Place]):
-    """A sampler that yields samples in the same order as ``dlvr train``, split into epochs for BasicSR's loop.
+    """A sampler that reproduces the data order of ``dlvr train`` in BasicSR's epoch-based training loop.
 
     Args:
         opt: The parsed options.
@@ -20,7 +20,7 @@ class SeededTraining(Sampler[Place]):
         epoch_sampler: BasicSR's original sampler, which provides the current epoch.
 
     Attributes:
-        dataset: The training set, seeded per sample.
+        dataset: A wrapper around the training set that seeds the random number generators for each sample.
     """
 
     def __init__(self, opt: Mapping[str, Any], dataset: Any, epoch_sampler: Any) -> None:

@@ -1,4 +1,4 @@
-"""Expansion of a sweep file into configurations (cases) and runs, tracking where each option was defined."""
+"""Utilities for expanding a sweep file into configurations (cases) and individual training runs."""
 
 import itertools
 import re
@@ -23,7 +23,7 @@ Changes = tuple[KeyPath, KeyPath]
 
 @dataclass(frozen=True)
 class PlannedRun:
-    """A sweep run with its training and test options, including their source locations for use in error messages."""
+    """A sweep run and its training and test options. Each option keeps its file and line for error reporting."""
 
     run: Run
     case: str  # case name
@@ -132,7 +132,7 @@ class _Planner:
         return slug
 
     def _base(self, path: str, key: KeyPath) -> Document:
-        """Read and cache a base option file. Error messages point to the location of ``key`` in the sweep file."""
+        """Load and cache a base option file. If loading fails, report the error at ``key`` in the sweep file."""
         if path not in self._bases:
             try:
                 self._bases[path] = read_file(path)

@@ -1,7 +1,7 @@
 """Validation of all options and input files of a sweep before the first run starts.
 
-Checkpoints from prerequisite runs, such as pretraining, do not exist at this point. They are validated by checking that
-the prerequisite run is configured to save them.
+Checkpoints that an earlier stage (such as pretraining) will produce do not exist yet. For these files, validation
+checks that the earlier stage is configured to save them.
 """
 
 import copy
@@ -92,9 +92,14 @@ def _awaited_files(opt: Any, options: ChangedOptions) -> Iterator[tuple[KeyPath,
 
 
 def _why_not_saved(path: Path, maker: PlannedRun) -> str:
-    """Return an error message if the prerequisite run ``maker`` will not save a checkpoint at ``path``.
+    """Check whether a prerequisite run, such as pretraining, will produce a given checkpoint.
 
-    Return an empty string if the run is configured to save the checkpoint.
+    Args:
+        path: Checkpoint path that a later run needs to load.
+        maker: The run that is expected to save the checkpoint.
+
+    Returns:
+        The reason why the checkpoint will be missing, or an empty string if it will be available.
     """
     opt = maker.run.options
     match = _NETWORK.fullmatch('/'.join(path.parts[-2:]))
@@ -122,7 +127,7 @@ def _why_not_saved(path: Path, maker: PlannedRun) -> str:
 
 
 def test_set(document: Document) -> dict[str, Any]:
-    """Return the options of the only test dataset, after checking that its ground truth is readable."""
+    """Return the test dataset options, checking that there is exactly one dataset and its ground truth is readable."""
     sets = document.value['datasets']
     if len(sets) != 1:
         raise OptionsError(
@@ -172,7 +177,7 @@ def check_metrics(plan: Plan) -> None:
 def load_network(
     spec: MetricSpec, measure: Measure, protocol: Protocol, device: str = 'cpu'
 ) -> dict[str, MetricNetwork]:
-    """Load the network that a metric requires and return it as ``{name: network}``, or ``{}`` if none is required."""
+    """Load a metric's pretrained network and return ``{name: network}``, or ``{}`` if the metric does not use one."""
     weights = spec.weights
     if weights is None:
         return {}

@@ -1,4 +1,4 @@
-"""Submission of sweep runs as SLURM jobs, or as equivalent local jobs, using submitit."""
+"""Support for submitting sweep runs as SLURM or local jobs with submitit."""
 
 import contextlib
 import importlib
@@ -33,7 +33,7 @@ _MAX_GRACE_SECONDS = 3600  # longest time to wait for the cluster to kill the jo
 
 
 def _import_submitit() -> ModuleType:
-    """Import submitit with its logging setup disabled, because that setup would close all existing log handlers."""
+    """Import submitit without running its logging setup, which would close all existing log handlers."""
     with _variables({'SUBMITIT_LOG_LEVEL': 'NOCONFIG'}):
         return importlib.import_module('submitit')
 
@@ -55,7 +55,10 @@ def _variables(values: Mapping[str, str]) -> Iterator[None]:
 class ClusterRun:
     """A cluster job that trains and evaluates a single sweep run, and resumes after being requeued.
 
-    ``environment`` contains additional environment variables for the training and evaluation subprocesses.
+    Args:
+        folder: Path to the sweep folder.
+        name: Name of the run to execute.
+        environment: Extra environment variables for the training and evaluation subprocesses.
     """
 
     def __init__(self, folder: str, name: str, environment: Mapping[str, str] | None = None) -> None:
@@ -112,9 +115,12 @@ class ClusterJobs:
             self._parameters.setdefault('slurm_signal_delay_s', min(_SECONDS_TO_SAVE, 30 * minutes))
 
     def starter(self, sweep: Sweep, share: Share) -> StartRun:
-        """Return a function that submits a sweep run as a job.
+        """Return a function that submits a sweep run as a cluster job.
 
-        For local jobs, the ``share`` callback returns the environment variables that assign CPU cores and GPUs.
+        Args:
+            sweep: The sweep that the runs belong to.
+            share: Callback that maps a worker index to environment variables that limit the worker's CPU threads and
+                GPUs. Only used for local jobs.
 
         Raises:
             InvalidValueError: If the cluster is not available or does not support a parameter.

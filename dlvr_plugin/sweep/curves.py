@@ -1,4 +1,4 @@
-"""Data for the loss curves and the perception-distortion plot of a sweep."""
+"""Utilities for loading the data shown in a sweep's loss curves and perception-distortion plot."""
 
 import functools
 import math
@@ -17,13 +17,17 @@ _TOTALS = ('l_g', 'l_d', 'l_t')  # loss prefixes of the generator, the host mode
 
 
 def read_curves(sweep: Sweep, cases: Sequence[Case], *, totals: bool = False) -> dict[str, dict[str, Series]]:
-    """Read the TensorBoard scalars of each sweep configuration (case), keeping the iterations logged by all its runs.
+    """Load the loss curves of a sweep from its TensorBoard logs.
 
-    If ``totals`` is True, return the total loss of each network (``l_g``, ``l_d`` and ``l_t``) instead of the
-    individual terms. The logged terms are already weighted, so each total is the objective that was minimized.
+    Args:
+        sweep: The sweep to read.
+        cases: The sweep configurations to include. Configurations without logs are skipped with a warning.
+        totals: If True, return the total loss of each network (``l_g``, ``l_d`` and ``l_t``) instead of the individual
+            terms. The logged terms are already weighted, so each total equals the training objective.
 
     Returns:
-        Series indexed by case and then by tag, with one row per run. Cases without logs are skipped with a warning.
+        A nested dict ``{case: {tag: series}}``. Each series has one row per run and only includes the iterations that
+        all runs have logged.
 
     Raises:
         DataError: If no run has logged any scalars.
@@ -85,9 +89,9 @@ def read_checkpoints(sweep: Sweep, cases: Sequence[Case]) -> dict[str, list[Eval
     """Load the evaluation results for each checkpoint of the given sweep configurations (cases).
 
     Returns:
-        One evaluation per run, keyed by ``CASE@ITERATION``. Only iterations shared by all evaluated runs of a case are
-        included. A case without numbered checkpoints contributes its final evaluations, keyed by the case name. The
-        dict is empty if nothing has been evaluated.
+        A dict that maps ``CASE@ITERATION`` to a list with one result per run. An iteration is only included if it is
+        available for every evaluated run of the case. If a case has no such iterations, its final results are stored
+        under the case name instead. The dict is empty if nothing has been evaluated.
 
     Raises:
         DataError: If an evaluation is invalid, or if two evaluations used different settings.

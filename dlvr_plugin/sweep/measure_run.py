@@ -37,10 +37,13 @@ _JOURNAL = '.measured.jsonl'
 def measure_run(sweep: Sweep, name: str, restore: Callable[[Path], object]) -> None:
     """Run inference on the test set and compute metrics for each checkpoint that has not been evaluated yet.
 
-    ``restore`` is a callback that runs inference for a given test option file, like ``dlvr test``.
+    Args:
+        sweep: The sweep that contains the run.
+        name: Name of the run to evaluate.
+        restore: Callback that takes the path of a test option file and runs inference, like ``dlvr test``.
 
     Raises:
-        InvalidValueError: If the sweep does not contain a run with this name that can be evaluated.
+        InvalidValueError: If the run does not exist or has no evaluation step.
         InUseError: If another process is evaluating the same run.
         UserError: If the frames, the weights or the protocol are invalid.
         OSError: If an output folder is not writable.

@@ -1,4 +1,4 @@
-"""Option overrides with dotted or nested keys, tracking the source location of each override."""
+"""Utilities for applying option overrides from a sweep file while tracking the file and line of each value."""
 
 import copy
 import re
@@ -16,14 +16,14 @@ class ChangedOptions:
     """A copy of the base options with sweep overrides applied.
 
     Args:
-        base: Parsed base options. They are not modified.
-        name: Name of the resulting options in error messages.
-        folders: Experiment folder of each prerequisite run, substituted for ``{NAME}`` in values.
-        seed: Value substituted for ``{seed}``, unless a prerequisite run has that name.
+        base: The parsed base option file. It is copied, not modified.
+        name: Display name to use in error messages.
+        folders: Mapping from prerequisite run names to experiment folders, used to expand ``{NAME}`` placeholders.
+        seed: Value of the ``{seed}`` placeholder. A prerequisite run named "seed" takes precedence.
 
     Attributes:
-        document: The resulting options. The location of each key points to the file that set it last.
-        awaited: Pairs of an option key and the name of the prerequisite run that its value refers to.
+        document: The merged options, including the file and line where each key was last set.
+        awaited: A ``(key, run_name)`` pair for each option that refers to the output of a prerequisite run.
     """
 
     def __init__(self, base: Document, name: str, folders: Mapping[str, str], seed: int | None = None) -> None:
@@ -52,10 +52,15 @@ class ChangedOptions:
             section.pop(key[-1], None)
 
     def apply(self, changes: Mapping[Any, Any] | None, source: Document, where: KeyPath, into: KeyPath = ()) -> None:
-        """Merge overrides with nested or dotted keys into the options at the key path ``into``.
+        """Recursively merge overrides into the options.
 
-        ``where`` is the key path of the overrides in the sweep file. Nested mappings are merged recursively, except
-        that a mapping with a different ``type`` replaces the existing mapping.
+        If an override changes the ``type`` of a nested mapping, the whole mapping is replaced instead of merged.
+
+        Args:
+            changes: Overrides with nested or dotted keys.
+            source: The parsed sweep file, used for error reporting.
+            where: Key path of ``changes`` in the sweep file.
+            into: Key path of the options to merge into. Defaults to the top level.
         """
         for name, value in (changes or {}).items():
             at, key = (*where, name), (*into, *str(name).split('.'))

@@ -77,7 +77,7 @@ def read_results(sweep: Sweep) -> SweepResults:
 
 
 def read_measured(file: Path) -> Evaluation:
-    """Read the evaluation of a run."""
+    """Load a run's evaluation results from its metrics file."""
     try:
         return read_evaluation(file)
     except DataError as error:
@@ -85,11 +85,13 @@ def read_measured(file: Path) -> Evaluation:
 
 
 def check_alike(sweep: Sweep, evaluations: Mapping[str, Evaluation], *, versions: bool = False) -> None:
-    """Check that each evaluation contains a single method and that all use the same clips and settings.
+    """Check that the evaluation results of different runs are comparable.
+
+    Each result must cover exactly one model, and all results must use the same clips, metrics and settings.
 
     Raises:
-        DataError: If they are not comparable, or if ``versions`` is True and the package versions differ. The message
-            names the runs.
+        DataError: If the results are not comparable, or if ``versions`` is True and they were computed with different
+            package versions.
     """
     first_run, first = next(iter(evaluations.items()))
     for run, evaluation in evaluations.items():
@@ -148,16 +150,19 @@ def _difference(expected: Mapping[str, Any], found: Mapping[str, Any]) -> str:
 
 
 def result_of(evaluation: Evaluation) -> MethodEntry:
-    """Return the metrics of the only method in a sweep run's evaluation."""
+    """Return the metric values from a sweep run's evaluation results, which always cover exactly one model."""
     return next(iter(evaluation['methods'].values()))
 
 
 def choose_metrics(
     results: SweepResults, wanted: Sequence[str] | None, *, argument: str = '--metrics'
 ) -> dict[str, MetricEntry]:
-    """Return the requested metrics in order, or all metrics if ``wanted`` is None.
+    """Select metrics from the sweep results by name.
 
-    ``argument`` is the command-line flag to mention in the error message if a metric was not computed.
+    Args:
+        results: The evaluation results of the sweep.
+        wanted: Metric names in the desired order, or None to select all metrics.
+        argument: Command-line flag to show in the error message if a requested metric was not computed.
     """
     for name in wanted or ():
         if name not in results.metrics:

@@ -1,4 +1,4 @@
-"""Reuse of finished training runs from other sweeps that have identical options."""
+"""Utilities for reusing finished runs from other sweeps instead of retraining with identical options."""
 
 import json
 import shutil
@@ -16,10 +16,11 @@ from dlvr_plugin.sweep.sweep_folder import Run, Sweep
 def find_reusable(sweep: Sweep, others: Iterable[Sweep]) -> Iterator[tuple[Run, Sweep, Run]]:
     """Find pending runs that can be skipped because another sweep has already completed an identical run.
 
-    Yields ``(run, other_sweep, other_run)`` tuples.
+    Two runs are identical if they have the same options, ignoring run names, and their dependencies (such as
+    pretraining runs) are also identical.
 
-    Two runs match if their options are identical except for the names of the runs and of their prerequisite runs. The
-    prerequisite runs must also match, recursively.
+    Yields:
+        ``(run, other_sweep, other_run)`` tuples, where ``other_run`` is the finished run to reuse.
     """
     finished = {recipe: (other, run) for other in others for run, recipe in _recipes(other) if is_trained(other, run)}
     for run, recipe in _recipes(sweep):
@@ -48,7 +49,7 @@ def _copy(source: Path, target: Path) -> None:
 
 
 def _recipes(sweep: Sweep) -> list[tuple[Run, str]]:
-    """Return each training run of a sweep with a hash that covers its options and its dependencies' options."""
+    """Return a ``(run, hash)`` pair for each training run. The hash covers the run's options and dependencies."""
     digests: dict[str, str] = {}
     runs = [run for _, run in sweep.runs() if run.trains]
     for run in runs:

@@ -36,9 +36,11 @@ def read_progress(log: Path) -> Progress | None:
 
 
 def last_error(log: Path) -> str:
-    """Return the last error message in a log. If the error lists several problems, only the first is included.
+    """Extract the most recent error message from a log file.
 
-    If the log contains no error, return its last line. If the log is empty or missing, return an empty string.
+    Returns:
+        The error message, truncated to its first item if it lists several problems. Falls back to the last line of
+        the log if no error is found, or to an empty string if the log is empty or missing.
     """
     lines = [line.strip() for line in _end_of(log).splitlines() if line.strip()]
     errors = [number for number, line in enumerate(lines) if 'Error: ' in line]

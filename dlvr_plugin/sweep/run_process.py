@@ -21,9 +21,11 @@ _LOCK_POLL_SECONDS = 2.0  # polling interval for a lock held by another process
 class RunProcess:
     """Executes the remaining training and evaluation steps of a run.
 
-    If another process is already executing a step, this class waits for it to finish. This happens when a sweep is
-    killed, because its subprocesses keep running. ``step`` is the current or next command. It is None before the first
-    command and after the last.
+    Subprocesses keep running if a sweep is killed, so a step may still be in progress when the sweep is restarted.
+    In that case, this class waits for the step to finish instead of starting it again.
+
+    Attributes:
+        step: The step that is running or about to run. None if the run has not started or is complete.
     """
 
     def __init__(self, sweep: Sweep, case: Case, run: Run, environment: Mapping[str, str] | None = None) -> None:
@@ -40,7 +42,7 @@ class RunProcess:
         self._lock_checked_at, self._is_stopped = 0.0, False
 
     def poll(self) -> int | None:
-        """Check the current command, and start the next command if it has finished.
+        """Check whether the current subprocess has finished and, if so, start the next step.
 
         Returns:
             None while work remains, 0 when the run is complete, or the exit code of the command that failed.
@@ -88,9 +90,9 @@ class RunProcess:
         return f'{self.step.action}{" in another process" if self.waits_for_lock else ""}'
 
     def stop(self) -> None:
-        """Ask the current command to stop.
+        """Request a graceful shutdown of the current subprocess without waiting for it.
 
-        Training saves its state before exiting, so call ``poll`` to find out when the command has stopped.
+        The subprocess may need time to save its training state. Call ``poll`` to check whether it has exited.
         """
         self._is_stopped = True
         if self._child is not None:

@@ -52,7 +52,7 @@ def is_trained(sweep: Sweep, run: Run) -> bool:
 
 
 def checkpoints_to_measure(sweep: Sweep, run: Run) -> list[int | None]:
-    """Return the iterations of the checkpoints to evaluate. The first entry, None, denotes the final checkpoint."""
+    """Return the iterations of the checkpoints to evaluate, starting with None for the final checkpoint."""
     if run.test is None:
         return []
     if not sweep.measure.all_checkpoints:
@@ -63,11 +63,16 @@ def checkpoints_to_measure(sweep: Sweep, run: Run) -> list[int | None]:
 
 
 def has_stage(sweep: Sweep, case: Case, run: Run, iteration: int | None, stage: Stage) -> bool:
-    """Return True if a checkpoint has up-to-date output for the given evaluation stage.
+    """Return True if the evaluation of a checkpoint has reached ``stage`` with the current settings.
 
-    The stages are 'restoring' (inference has started), 'restored' (inference has finished) and 'measured' (metrics have
-    been computed). The output is up to date if it exists and was produced with the current settings. ``iteration`` is
-    None for the final checkpoint.
+    A stage does not count as reached if its output files have been deleted.
+
+    Args:
+        sweep: The sweep that contains the run.
+        case: The sweep configuration that the run belongs to.
+        run: The run that is being evaluated.
+        iteration: Checkpoint iteration, or None for the final checkpoint.
+        stage: One of 'restoring' (inference started), 'restored' (inference finished) or 'measured' (metrics computed).
     """
     result = {'measured': sweep.metrics_file(run, iteration), 'restored': results_folder(sweep, run, iteration)}
     exists = stage not in result or result[stage].exists()
@@ -83,7 +88,7 @@ def mark_stage(sweep: Sweep, case: Case, run: Run, iteration: int | None, stage:
 
 
 def test_options(sweep: Sweep, run: Run, iteration: int | None) -> dict[str, Any]:
-    """Return the test options for a checkpoint of a run."""
+    """Return the test options for evaluating a run's checkpoint at the given iteration."""
     assert run.test is not None
     options = dict(run.test)
     if iteration is not None:
@@ -99,7 +104,7 @@ def results_folder(sweep: Sweep, run: Run, iteration: int | None) -> Path:
 
 
 def write_option_file(path: Path, options: Any) -> None:
-    """Write an option file, unless it already has the same content."""
+    """Write options to a YAML file, skipping the write if the file is already up to date."""
     text = yaml.safe_dump(dict(options), sort_keys=False, allow_unicode=True).encode()
     if not path.is_file() or path.read_bytes() != text:
         path.parent.mkdir(parents=True, exist_ok=True)

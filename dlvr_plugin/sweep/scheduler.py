@@ -24,7 +24,7 @@ class RunHandle(Protocol):
         """Return the exit code of the run, or None if it is still running."""
 
     def stop(self) -> None:
-        """Ask the run to save its state and exit. Use ``poll`` to detect the exit."""
+        """Request a graceful shutdown that saves the training state. Call ``poll`` to check for completion."""
 
     def activity(self) -> str:
         """Return a short description of the run's current activity."""

@@ -31,9 +31,12 @@ def find_gpus(text: str | None) -> list[str]:
 
 
 def slot_environment(slot: int, num_slots: int, gpus: Sequence[str]) -> dict[str, str]:
-    """Return the environment variables that set the GPU and CPU thread count for one of several parallel runs.
+    """Return the environment variables that assign a GPU and a CPU thread count to a parallel worker.
 
-    ``slot`` is the zero-based worker index, and ``num_slots`` is the number of workers.
+    Args:
+        slot: Zero-based worker index.
+        num_slots: Total number of workers.
+        gpus: GPU device IDs, which are assigned to workers round-robin.
     """
     environment = {'CUDA_VISIBLE_DEVICES': gpus[slot % len(gpus)]} if gpus else {}
     if num_slots > 1 and 'OMP_NUM_THREADS' not in os.environ:

@@ -113,7 +113,7 @@ def _has_interval(scores: Scores) -> bool:
 
 
 def _all_of(scores: Scores) -> tuple[np.ndarray, np.ndarray]:
-    """Return bootstrap counts of all ones, which represent the original seeds and clips without resampling."""
+    """Return all-ones sample counts, so that each seed and clip is used exactly once (no resampling)."""
     num_seeds, num_clips = scores.values.shape
     return np.ones((1, num_seeds)), np.ones((1, num_clips))
 

@@ -55,17 +55,17 @@ def summarise(
 def compare_series(
     results: SweepResults, equal: str, metrics: Iterable[str], reference: str
 ) -> dict[str, dict[str, Estimate]]:
-    """Compare hyperparameter series with the reference configuration while holding the metric ``equal`` fixed.
+    """Compare hyperparameter series with the baseline at a matched metric value, such as LPIPS at equal PSNR.
 
-    A series consists of two or more configurations named ``NAME@NUMBER``, such as the same loss with different weights.
-    Each series is interpolated to match the reference's value of ``equal``, for example to compare LPIPS at equal PSNR.
-    The series that contains the reference is skipped.
+    A series is a group of two or more sweep configurations named ``NAME@NUMBER``, such as one loss trained with several
+    loss weights. Each series is interpolated to the point where the metric ``equal`` matches the baseline configuration
+    ``reference``. If the baseline belongs to a series, that series is skipped.
 
     Returns:
-        Differences from the reference, indexed by series and then by metric.
+        A nested dict ``{series: {metric: difference}}`` of differences from the baseline.
 
     Raises:
-        InvalidValueError: If no series has an evaluated seed in common with the reference.
+        InvalidValueError: If no series has been evaluated with any of the same seeds as the baseline.
     """
     series: dict[str, list[CaseResults]] = {}
     for name, case in results.cases.items():
@@ -94,10 +94,11 @@ def compare_series(
 
 
 def _paired_evaluations(results: SweepResults, cases: Sequence[CaseResults]) -> list[tuple[Evaluation, ...]]:
-    """Pair the evaluations of the given configurations by seed, and return one tuple per seed.
+    """Group evaluation results by seed for a paired comparison of sweep configurations.
 
-    Seeds that have not been evaluated for every configuration are skipped. Seeds that share the same runs are only
-    included once.
+    Returns:
+        One tuple per seed, containing one result per configuration. A seed is skipped if any of its results are
+        missing, or if it uses exactly the same runs as an earlier seed.
     """
     found = {}
     for seed in results.sweep.seeds:

@@ -82,7 +82,7 @@ def _section() -> Section:
 
 
 def _named(each: Option, doc: str) -> Option:
-    """Return the schema for a mapping with user-defined keys, whose values are all validated against ``each``."""
+    """Return a schema for a mapping with arbitrary keys, where every value must match the schema ``each``."""
     return section(Section({}, {_ANY_NAME: each}), doc, or_nothing=True)
 
 

@@ -1,6 +1,7 @@
-"""The layout of a sweep folder (``sweeps/NAME``) and the cases and runs recorded in it.
+"""Directory layout and metadata for a sweep stored in ``sweeps/NAME``.
 
-``sweep.json`` records the planned runs. The progress of each run is determined from the run's own output folders.
+``sweep.json`` lists the sweep's configurations and runs. It does not track progress, which is inferred from each run's
+output files.
 """
 
 from collections.abc import Iterator, Mapping
@@ -103,7 +104,7 @@ class Sweep:
         return self.folder / 'options' / 'test' / f'{name}.yml'
 
     def log_file(self, run: Run) -> Path:
-        """Return the path of the log file that collects the output of a run's commands."""
+        """Return the path of the log file that captures a run's training and evaluation output."""
         return self.folder / 'logs' / f'{run.name}.log'
 
     def experiment_folder(self, run: Run) -> Path:

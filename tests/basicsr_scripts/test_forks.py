@@ -85,7 +85,7 @@ def test_loss_works_in_basicsr_fork(fork, tmp_path, python, family):
 
 
 @pytest.mark.slow
-def test_cli_works_with_minimal_fork_and_reports_missing_classes(fork, tmp_path, python):
+def test_cli_reports_missing_classes_in_minimal_basicsr_fork(fork, tmp_path, python):
     for family in FAMILIES:
         delete(fork, family)
     (fork / 'archs/arch_util.py').unlink()
@@ -99,7 +99,7 @@ def test_cli_works_with_minimal_fork_and_reports_missing_classes(fork, tmp_path,
 
 @pytest.mark.slow
 @pytest.mark.parametrize('is_inside', [True, False], ids=['registered first', 'registered later'])
-def test_fork_class_takes_precedence_over_plugin_class_with_the_same_name(fork, python, is_inside):
+def test_fork_class_takes_precedence_on_name_conflict(fork, python, is_inside):
     (fork / 'losses/own_loss.py' if is_inside else fork.parent / 'own_loss.py').write_text(OWN_LPIPS)
     code = f'import basicsr{"" if is_inside else ", own_loss"}; from basicsr.utils.registry import LOSS_REGISTRY as R; '
     output = python('-c', code + "print(R.get('LPIPSLoss'), R.get('HuberLoss'))", path=[fork.parent])
@@ -130,7 +130,7 @@ def test_losses_can_be_imported_in_fork_without_registries(old_fork, python):
     assert 'registries' in python('-m', 'dlvr_plugin.cli', 'options', 'table', path=[old_fork.parent], code=1)
 
 
-def test_color_functions_of_basicsr_1_3_are_importable():
+def test_color_utils_are_importable_with_basicsr_1_3():
     from basicsr.utils import color_util, matlab_functions
 
     assert matlab_functions.rgb2ycbcr is color_util.rgb2ycbcr

@@ -31,7 +31,7 @@ def start(tmp_path):
     return run
 
 
-def test_basicsr_script_trains_validates_and_resumes_after_importing_plugin(clip_root, tmp_path, start):
+def test_basicsr_train_script_works_with_explicit_plugin_import(clip_root, tmp_path, start):
     """The script uses the plugin's model on a CPU, without calling ``host.apply()``."""
     opt = tiny_options(clip_root)
     opt['train']['ema_decay'] = 0.9

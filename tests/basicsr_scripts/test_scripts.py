@@ -183,7 +183,7 @@ def test_frames_are_saved_without_ground_truth_or_metrics(make_test_options, tmp
         ('divergence', {'policy': 'rollback'}),
     ],
 )
-def test_dlvr_only_options_are_rejected_before_anything_is_written(clip_root, tmp_path, pipeline, key, value):
+def test_basicsr_script_rejects_unsupported_options_early(clip_root, tmp_path, pipeline, key, value):
     opt = tiny_options(clip_root)
     opt['train'][key] = value
     with pytest.raises(InvalidValueError, match=rf'train\.{key}.*dlvr train'):
@@ -268,6 +268,6 @@ def test_train_command_accepts_hyphenated_local_rank_flag(clip_root, tmp_path, m
     )
 
 
-def test_run_that_would_end_before_training_the_generator_is_rejected(clip_root, pipeline):
+def test_init_t_iters_cannot_exceed_total_iter(clip_root, pipeline):
     with pytest.raises(InvalidValueError, match=r'init_t_iters is 150.*total_iter \(2\)'):
         pipeline(tiny_options(clip_root, init_t_iters=150, total_iter=2))

@@ -18,7 +18,7 @@ def offers(module, name):
         return False
 
 
-def test_public_names_of_earlier_versions_are_importable():
+def test_legacy_public_api_is_still_importable():
     """Check the public names of 0.1.0 (except command, patch and check internals) and the names documented in 0.2.0."""
     gone = []
     with warnings.catch_warnings():
@@ -69,7 +69,7 @@ def test_deprecated_module_warns_and_reexports_moved_names(old, monkeypatch):
         assert names <= set(vars(module))
 
 
-def test_deprecated_module_does_not_shadow_function_with_the_same_name(monkeypatch):
+def test_deprecated_module_does_not_shadow_function(monkeypatch):
     monkeypatch.delitem(sys.modules, 'dlvr_plugin.losses.sequence_loss', raising=False)
     with pytest.warns(FutureWarning):
         from dlvr_plugin.losses.sequence_loss import sequence_loss

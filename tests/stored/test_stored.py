@@ -47,7 +47,7 @@ def test_old_training_state_can_be_resumed(release):
     assert {float(each['step']) for each in resumed['optimizers'][0]['state'].values()} == {2.0}  # 1 old + 1 new G step
 
 
-def test_datasets_from_older_release_can_be_completed_and_read(release, host_log):
+def test_data_prepare_resumes_legacy_datasets(release, host_log):
     for name in ('half.lmdb', 'half', 'whole.lmdb'):
         assert main(['data', 'prepare', 'gt', name, '--jobs', '1']) == 0
         store = ClipStore(Path(name))
@@ -68,7 +68,7 @@ def test_old_evaluation_results_can_be_loaded_and_reproduced(release):
         assert after[method]['mean'] == pytest.approx(found['mean'], abs=1e-5)  # tOF version 3 rounds differently
 
 
-def test_old_checkpoint_loads_and_interrupted_restoration_resumes(release):
+def test_legacy_checkpoint_loads_and_restore_job_resumes(release):
     first_frame = Path('.restored.restoring/frames') / CLIP[0]
     if release != '0.1.0':  # 0.1.0 had no restore command
         cv2.imwrite(str(first_frame), np.zeros((64, 96, 3), np.uint8))
@@ -87,7 +87,7 @@ def test_finished_sweep_from_older_release_is_not_rerun(release, capsys):
 
 
 @pytest.mark.parametrize('release', ['0.2.0'], indirect=True)
-def test_sweep_from_older_release_still_evaluates_non_ema_weights(release):
+def test_legacy_sweep_evaluates_non_ema_weights(release):
     """New sweeps evaluate the EMA weights. Switching an old sweep over would mix both kinds of results in its table."""
     new = make_plan(read_sweep_file(Path('sweep.yml'), []), Path.cwd()).sweep
     sweep = join_recorded(new)
@@ -102,7 +102,7 @@ def test_sweep_from_older_release_still_evaluates_non_ema_weights(release):
 
 
 @pytest.mark.parametrize('release', ['0.2.0'], indirect=True)
-def test_old_user_study_can_be_read_and_continued(release, capsys):
+def test_legacy_user_study_can_be_resumed(release, capsys):
     for answered in (1, 2):
         assert main(['survey', 'table', 'study']) == 0
         assert re.search(rf'\b2 participants\D+{answered}\b', capsys.readouterr().out)

@@ -59,7 +59,7 @@ def test_sbatch_error_is_reported(tmp_path, monkeypatch):
     ('parameters', 'seconds'),
     [(['timeout_min=600'], 300), (['timeout_min=4'], 120), (['timeout_min=600', 'signal_delay_s=20'], 20)],
 )
-def test_slurm_timeout_signal_is_sent_early_enough_to_save_checkpoint(tmp_path, monkeypatch, parameters, seconds):
+def test_slurm_timeout_signal_leaves_time_to_checkpoint(tmp_path, monkeypatch, parameters, seconds):
     sent = tmp_path / 'sent'
     stand_in_for_slurm(tmp_path, monkeypatch, f'/bin/cat "$1" > {sent}\necho Submitted batch job 7')
     sweep = small_sweep(tmp_path)

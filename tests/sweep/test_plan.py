@@ -53,7 +53,7 @@ def test_run_depends_on_pretraining_run_with_same_seed(clip_root):
 
 
 @pytest.mark.parametrize(('before', 'folder'), [('pretrain', '7'), ('seed', 'experiments/tiny_seed_seed7')])
-def test_seed_placeholder_is_expanded_unless_shadowed_by_run_name(clip_root, before, folder):
+def test_seed_placeholder_expands_unless_a_run_is_named_seed(clip_root, before, folder):
     changes = {'before': {before: {'base': str(clip_root / 'pretrain.yml')}}, 'cases': {'Ours': {}}, 'seeds': [3, 7]}
     sweep = plan_of(clip_root, options={'path.pretrain_network_g': '{seed}/g.pth'}, **changes).sweep
     assert sweep.cases[0].runs[7].options['path']['pretrain_network_g'] == f'{folder}/g.pth'
@@ -169,7 +169,7 @@ def test_case_can_be_removed_from_sweep_and_added_back(clip_root):
     assert 'tiny_Ours_seed0' not in [run.name for run in again.retired]
 
 
-def test_unrelated_experiment_with_same_name_is_rejected(clip_root):
+def test_name_conflict_with_existing_experiment_raises_error(clip_root):
     mark_started(clip_root)
     with pytest.raises(InvalidValueError, match='tiny_Ours_seed0 already exists'):
         join_recorded(plan_of(clip_root).sweep)

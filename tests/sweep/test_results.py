@@ -43,7 +43,7 @@ def test_sweep_without_results_raises_error(tmp_path):
         ({'psnr': [25.0], 'lpips': [0.2]}, {}, 'ground truth.*first .*clip1'),
     ],
 )
-def test_runs_with_different_evaluation_settings_are_rejected(sweep, values, changes, message):
+def test_mismatched_evaluation_settings_raise_error(sweep, values, changes, message):
     add_measured(sweep, 'y', 1, values, **changes)
     with pytest.raises(DataError, match=f'made_case0_seed0 and made_case1_seed1 .*{message}'):
         read_results(sweep)
@@ -61,7 +61,7 @@ def test_runs_with_different_evaluation_settings_are_rejected(sweep, values, cha
         (lambda content: content['clips']['clip1'].update(frame_rate=25.0), None),  # may come from the outputs
     ],
 )
-def test_edited_metrics_file_is_rejected_unless_only_frame_rate_differs(sweep, change, message):
+def test_read_results_rejects_invalid_metrics_but_ignores_frame_rate(sweep, change, message):
     path = add_measured(sweep, 'y', 0, VALUES)
     content = json.loads(path.read_text())
     change(content)
@@ -87,7 +87,7 @@ def test_combine_rejects_seed_without_results(sweep):
         combine(read_results(sweep), 1)
 
 
-def test_package_version_mismatch_is_reported_and_rejected_by_combine(sweep):
+def test_combine_rejects_mismatched_package_versions(sweep):
     add_measured(sweep, 'y', 0, VALUES, versions={'numpy': '2.1'})
     results = read_results(sweep)
     evaluations = [each for case in results.cases.values() for each in case.evaluations.values()]
@@ -96,7 +96,7 @@ def test_package_version_mismatch_is_reported_and_rejected_by_combine(sweep):
         combine(results, 0)
 
 
-def test_combine_rejects_case_name_reserved_for_ground_truth(tmp_path):
+def test_combine_rejects_reserved_case_name(tmp_path):
     sweep = make_sweep(tmp_path, ['GT'])
     add_measured(sweep, 'GT', 0, VALUES)
     with pytest.raises(DataError, match='GT .*ground truth'):

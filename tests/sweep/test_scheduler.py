@@ -48,7 +48,7 @@ def sweep(tmp_path):
     return sweep
 
 
-def test_prerequisites_run_first_and_all_workers_are_used(sweep):
+def test_scheduler_respects_dependencies_and_uses_all_workers(sweep):
     scheduler, started = schedule(sweep, {})
     assert {status.state for status in scheduler.run()} == {'finished'}
     assert started[0] == ('s_pre_shared', 0)
@@ -56,7 +56,7 @@ def test_prerequisites_run_first_and_all_workers_are_used(sweep):
     assert started[3][0] == 's_Ours_seed7'
 
 
-def test_only_dependent_runs_are_skipped_after_failure(sweep):
+def test_failed_run_only_blocks_its_dependents(sweep):
     scheduler, started = schedule(sweep, {'s_Ours_seed0': 3})
     states = {status.run.name: (status.state, status.exit_code) for status in scheduler.run()}
     assert states['s_Ours_seed0'] == ('failed', 3)

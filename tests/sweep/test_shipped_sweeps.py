@@ -78,7 +78,7 @@ def test_bundled_sweep_cases_set_expected_training_options(plan_of, file, case, 
 
 
 @pytest.mark.parametrize('file', ['figure6', 'figure6_small'])
-def test_sweeps_for_paper_figure_6_save_at_least_five_checkpoints(plan_of, file):
+def test_figure6_sweeps_save_at_least_five_checkpoints(plan_of, file):
     """Every checkpoint must be kept for evaluation, and there must be enough of them to plot a curve."""
     for case in plan_of(REPOSITORY / f'options/sweep/{file}.yml').sweep.cases:
         options = case.runs[0].options

@@ -60,7 +60,7 @@ def test_confidence_interval_of_difference_uses_paired_bootstrap():
     assert high - low > 5
 
 
-def test_confidence_interval_is_none_for_too_few_or_infinite_values():
+def test_interval_is_none_if_scores_are_too_few_or_infinite():
     assert estimate_mean(equal_weights([[1, 2]])) == (1.5, None)
     assert estimate_mean(equal_weights([[1], [2]])) == (1.5, None)
     assert estimate_mean(equal_weights([[1, math.inf, 2]])) == (math.inf, None)
@@ -88,7 +88,7 @@ def test_interval_coverage_matches_documented_rates():
     assert 0.68 < _coverage(2, 4, 400, rng) < 0.86
 
 
-def test_estimate_at_equal_interpolates_linearly_between_configurations():
+def test_estimate_at_equal_uses_linear_interpolation():
     # The member means are (1, 10), (3, 14) and (5, 20). Interpolation gives 12 at 2, and 18.5 at 4.5.
     members = [
         (equal_weights([[5, 5]]), equal_weights([[20, 20]])),
@@ -106,7 +106,7 @@ def test_estimate_at_equal_interpolates_linearly_between_configurations():
     assert math.isnan(estimate_at_equal(equal, equal[0]).value)
 
 
-def test_confidence_interval_of_interpolated_difference_matches_naive_bootstrap():
+def test_interpolated_interval_matches_naive_bootstrap():
     rng = np.random.default_rng(6)
     hard = rng.normal(size=(1, 5))  # clip difficulty, shared by all cases
     levels = [number + hard + 0.1 * rng.normal(size=(4, 5)) for number in range(3)]

@@ -137,7 +137,7 @@ def undisturbed(clips, tmp_path_factory):
     return root
 
 
-def test_all_cases_and_seeds_are_evaluated_only_once(undisturbed):
+def test_sweep_evaluates_each_run_exactly_once(undisturbed):
     sweep = read_sweep(undisturbed / 'sweeps' / NAME)
     values = values_in(undisturbed)
     measured = [run.name for case, run in sweep.runs() if run.test is not None]
@@ -184,7 +184,7 @@ def test_repeatedly_killed_sweep_matches_uninterrupted_sweep(clips, undisturbed,
     assert values == {name: expected[name] for name in values}
 
 
-def test_reused_runs_give_identical_results_without_training(clips, undisturbed, tmp_path):
+def test_reusing_runs_skips_training_and_preserves_results(clips, undisturbed, tmp_path):
     root = root_for(clips, tmp_path / 'root')
     flags = ('--only', 'Pretrained', 'Ours', '--reuse', str(undisturbed / 'sweeps' / NAME))
     assert finish(start(root, *flags)) == 0, (root / 'out.txt').read_text()
@@ -224,7 +224,7 @@ def test_preempted_job_is_requeued_and_gives_identical_results(undisturbed, tmp_
     assert values_in(root) == values_in(undisturbed)
 
 
-def test_failed_run_is_reported_with_its_log_and_error(undisturbed, tmp_path):
+def test_sweep_reports_error_and_log_path_for_failed_run(undisturbed, tmp_path):
     root = tmp_path / 'root'
     shutil.copytree(undisturbed, root)
     name = 'tiny_Layer-1_seed0'

@@ -129,7 +129,7 @@ def test_per_clip_option_adds_table_for_each_clip(sweep):
     assert '\nmean of 3 clips  runs ' in text
 
 
-def test_metrics_follow_requested_order_and_unknown_metrics_are_rejected(sweep):
+def test_table_preserves_metric_order_and_rejects_unknown_metrics(sweep):
     assert format_terminal(table_of(sweep, metrics=['lpips', 'psnr']), styled=False).splitlines()[0].split() == [
         'Case', 'runs', 'LPIPS↓', 'PSNR↑'
     ]  # fmt: skip
@@ -175,7 +175,7 @@ def test_infinite_values_are_shown(tmp_path):
     assert 'x & 1 & \\textbf{$\\infty$} \\\\' in format_latex(table_of(sweep))
 
 
-def test_at_equal_option_interpolates_results_to_match_reference_metric(tmp_path):
+def test_at_equal_flag_compares_results_at_matched_metric_value(tmp_path):
     sweep = make_sweep(tmp_path, ['Ours@1', 'Ours@3', 'Adv@1', 'Adv@0.3', 'late@1', 'late@2', 'other'])
     for case, psnr, lpips in (
         ('Ours@1', 27, 0.25),
@@ -206,7 +206,7 @@ def test_at_equal_option_interpolates_results_to_match_reference_metric(tmp_path
     )
 
 
-def test_at_equal_option_requires_known_metric_and_hyperparameter_series(sweep):
+def test_at_equal_flag_rejects_unknown_metric_or_missing_series(sweep):
     with pytest.raises(InvalidValueError, match='--at-equal: .*no series .*Ours'):
         table_of(sweep, at_equal='lpips')
     with pytest.raises(InvalidValueError, match='--at-equal: ssim .*psnr, lpips'):
