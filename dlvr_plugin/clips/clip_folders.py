@@ -83,7 +83,7 @@ def by_number(name: str) -> list[tuple[int, str]]:
 
 
 def common_suffix(known: Iterable[str], names: Sequence[str]) -> str:
-    """Return the common suffix that distinguishes ``names`` from the ``known`` names, or an empty string if none.
+    """Return the suffix that was appended to the ``known`` names to form ``names``, or '' if there is no such suffix.
 
     >>> common_suffix(['00000000', '00000001'], ['00000000x4', '00000001x4'])
     'x4'
@@ -97,10 +97,10 @@ def common_suffix(known: Iterable[str], names: Sequence[str]) -> str:
 
 
 def find_clip_folders(root: Path, subfolder: str = '') -> dict[str, list[str]]:
-    """Return the frame file names of every clip under a root, keyed by the clip's relative folder path.
+    """Find the clips under ``root`` and return a mapping from each clip's relative path to its frame file names.
 
-    A clip is a folder that contains images, either directly or in ``subfolder``. If the root has no such folders, the
-    next level is searched, which finds clips such as ``00001/0001``.
+    A clip is a folder that contains images, either directly or in ``subfolder``. If no clips are found at the top
+    level, the search continues in the subfolders to support nested layouts such as ``00001/0001``.
 
     Raises:
         DataError: The nested folders are ambiguous (for example, sharp and blurry versions of one clip), the root
@@ -143,10 +143,11 @@ def find_images(root: Path) -> dict[str, str]:
 
 
 def _check_nested_folders(root: Path, folders: list[str]) -> None:
-    """Raise DataError if it is ambiguous whether nested folders are separate clips or versions of the same clip.
+    """Raise DataError if a nested folder layout is ambiguous.
 
-    A two-level layout is accepted if all folder names are numeric, as in Vimeo90K, or if no subfolder name (such as
-    ``sharp`` or ``blur``) appears in every parent folder.
+    Nested folders can be either separate clips or versions of one clip, such as ``sharp`` and ``blur``. A two-level
+    layout is treated as separate clips if all folder names are numeric (as in Vimeo90K) or if the parent folders have
+    no subfolder name in common.
     """
     if '/' not in folders[0]:
         return

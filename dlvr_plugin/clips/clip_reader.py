@@ -69,7 +69,7 @@ class ClipReader:
                 self._store.clips = {name.removesuffix(suffix): clip for name, clip in self._store.clips.items()}
 
     def name_images_like(self, known: Sequence[str]) -> None:
-        """Strip a common suffix from the names of single images. Multi-frame clips and videos keep their names."""
+        """Strip a common suffix from image names to match the ``known`` names. Only affects single-image datasets."""
         if self._store:
             self._store.name_images_like(known)
 
@@ -128,8 +128,8 @@ class ClipReader:
     def hash_list(self) -> dict[str, str] | None:
         """Return the SHA-256 of an LMDB dataset's ``meta_info.txt``, or None if the clips are not in an LMDB.
 
-        Older versions stored only this hash in their evaluation results. It reflects the image content only for raw
-        (uncompressed) frames, because ``meta_info.txt`` includes their checksums.
+        This is needed to check evaluation results from older versions, which stored only this hash. It detects pixel
+        changes only in raw (uncompressed) datasets, whose ``meta_info.txt`` lists a checksum for each frame.
         """
         if not self._store or not self._store.is_lmdb:
             return None

@@ -163,9 +163,13 @@ class ClipStore:
     ) -> np.ndarray:
         """Decode a frame from the bytes returned by ``read_bytes``. See ``read`` for the return value and exceptions.
 
-        A ``flag`` other than 'color' is passed to ``decode_image``. If the conversion to 8-bit RGB is lossy,
-        ``on_loss`` is called with the reason. If no callback is given, a lossy conversion raises an error when
-        ``strict`` is True and is silently accepted when it is False.
+        Args:
+            content: The encoded frame.
+            clip: The clip that contains the frame.
+            index: The index of the frame in the clip.
+            flag: The color mode. See ``decode_image`` for the choices.
+            strict: Raise DataError if the conversion to 8-bit RGB is lossy. Ignored if ``on_loss`` is given.
+            on_loss: A callback that receives the reason if the conversion to 8-bit RGB is lossy.
         """
 
         def reject(loss: str) -> None:
@@ -187,14 +191,14 @@ class ClipStore:
 
     @property
     def how_to_convert(self) -> str:
-        """A hint for error messages with the command that converts the dataset to 8-bit RGB."""
+        """An error message hint that shows the command for converting the dataset to 8-bit RGB."""
         root = self.root if self.root.name.strip('.') else self.root.resolve()  # . and .. have no usable name
         target = root.with_name(f'{root.stem}_rgb{root.suffix}')
         command = f'dlvr data prepare {format_command(self.root)} {format_command(target)} --lossy'
         return f'Convert it to 8-bit RGB first: {command}'
 
     def check_frames(self, clips: Iterable[Clip]) -> None:
-        """Check the image headers before a run to make sure that the frames can be read as 8-bit RGB without loss.
+        """Check the image headers to verify that the frames can be losslessly converted to 8-bit RGB.
 
         At most 10,000 evenly spaced frames are checked. Up to 50 frames with an alpha channel are decoded to check that
         they are opaque. The remaining frames are checked when they are read.
@@ -329,7 +333,7 @@ def format_meta_line(name: str, num_frames: int, size: tuple[int, ...]) -> str:
 
 
 def missing_frames(clip: Clip) -> list[str]:
-    """Return the names of the frames that are missing from a numbered clip. Any constant frame step is allowed."""
+    """Return the names of missing frames, based on gaps in a clip's numbering. The step does not have to be 1."""
     names = [clip.frame_name(index) for index in range(len(clip.frames))]
     if len(names) < 2 or not all(name.isdecimal() for name in names):
         return []

@@ -41,7 +41,7 @@ _LENGTH_END = len(_MAGIC) + 2  # the magic string is followed by the length of t
 def find_lmdb_problem(root: str | Path) -> str | None:
     """Return a message that explains why an LMDB cannot be read, or None if it is readable.
 
-    A truncated file must not be read at all, because accessing a page beyond its end crashes the process.
+    Call this before reading any records, because reading past the end of a truncated LMDB crashes the process.
     """
     file = Path(root) / 'data.mdb'
     if not file.exists():
@@ -101,9 +101,10 @@ _open_files: WeakValueDictionary[tuple[str, int, int], LmdbFile] = WeakValueDict
 
 
 def open_lmdb(root: Path) -> LmdbFile:
-    """Open an LMDB dataset, reusing its reader if it is already open, since LMDB allows only one per process.
+    """Return a cached reader for an LMDB dataset, opening the dataset if necessary.
 
-    If the file has been replaced, a new reader is opened, and existing readers continue to use the old file.
+    Readers are shared because an LMDB can be opened only once per process. If the file has been replaced on disk, a new
+    reader is opened, and existing readers continue to use the old file.
 
     Raises:
         DataError: The LMDB is missing, corrupt or truncated.

@@ -149,19 +149,20 @@ class _FolderSink:
 
 
 class StoreWriter:
-    """Writes a dataset, or resumes an unfinished one.
+    """Writes frames to a new dataset, or resumes writing a dataset after an interruption.
+
+    Each source file is identified by a "stamp", a string that changes whenever the file changes.
 
     Args:
-        target: ``NAME.lmdb`` for an LMDB dataset, or any other name for a folder of clip folders.
-        description: The JSON-serializable source and preparation settings, which are saved with the dataset.
-        force: Overwrite a finished target, and restart an unfinished dataset that has different settings.
+        target: The output path. An LMDB is written if it ends in ``.lmdb``, and one folder per clip otherwise.
+        description: JSON-serializable metadata (the source and the preparation settings) to save with the dataset.
+        force: Overwrite an existing dataset, or restart an incomplete one that was created with different settings.
 
     Attributes:
-        records: Maps the key of each written frame to its record and its source stamp, which is a string that
-            identifies the source file and its version.
-        ended: Maps the stamp of each fully processed multi-frame source to the number of frames that were skipped
-            because their scenes are too short.
-        warnings: Maps the stamp of each incomplete source to a warning, which is saved in the dataset's metadata.
+        records: The ``(record, stamp)`` pair of each frame written so far, keyed by frame key.
+        ended: The number of frames dropped from scenes that are too short, keyed by stamp. Contains only multi-frame
+            sources that have been fully processed.
+        warnings: Warnings about incomplete source files, keyed by stamp. They are saved in the dataset's metadata.
 
     Raises:
         FileExistsError: The target already exists and ``force`` is False.
@@ -256,14 +257,14 @@ class StoreWriter:
                 self.records[record.key] = (record, stamp)
 
     def keep(self, is_current: Callable[[str, str], bool]) -> None:
-        """Discard previously written frames that are out of date, according to ``is_current(key, stamp)``."""
+        """Discard previously written frames for which ``is_current(key, stamp)`` returns False."""
         self.records = {key: entry for key, entry in self.records.items() if is_current(key, entry[1])}
         self.ended = {stamp: number for stamp, number in self.ended.items() if is_current('', stamp)}
         self.warnings = {stamp: warning for stamp, warning in self.warnings.items() if stamp in self.ended}
         self._clip_sizes = {record.clip: (key, record.size) for key, (record, _) in self.records.items()}
 
     def put(self, frame: EncodedFrame) -> None:
-        """Add a frame to the write buffer, which is written to disk when it is full or on ``flush``.
+        """Add a frame to the write buffer. The buffer is flushed to disk automatically when it is full.
 
         Raises:
             DataError: The frame differs in size from the other frames in its clip.
@@ -281,7 +282,7 @@ class StoreWriter:
             self.flush()
 
     def flush(self) -> None:
-        """Write the buffered frames to disk and record them in the journal."""
+        """Write the buffered frames to disk and record them in the journal file that is used for resuming."""
         if not self._pending:
             return
         self._sink.put(self._pending)
@@ -313,7 +314,7 @@ class StoreWriter:
             os.fsync(self._journal.fileno())
 
     def close(self) -> None:
-        """Flush buffered frames and release the lock. An unfinished dataset is kept for resuming unless it is empty."""
+        """Flush buffered frames and release the lock. A non-empty partial dataset is kept so that it can be resumed."""
         try:
             if not self._journal.closed:
                 self.flush()
@@ -325,7 +326,7 @@ class StoreWriter:
             self._lock.release()
 
     def finish(self, keys: Sequence[str]) -> None:
-        """Remove all frames that are not in ``keys``, write the meta info files, and move the dataset into place.
+        """Finalize the dataset: drop frames not in ``keys``, write the meta info files, and move it to its final path.
 
         Raises:
             DataError: A frame is missing.
@@ -348,7 +349,7 @@ class StoreWriter:
         self._replace_target()
 
     def _replace_target(self) -> None:
-        """Move the new dataset into place. The old one is deleted, or renamed if it contains unrecognized files."""
+        """Move the new dataset to its final path. An existing dataset is deleted, or renamed if it has user files."""
         old = free_name(self.target, '_kept')
         if self.target.exists():
             rename(self.target, old)
@@ -365,7 +366,7 @@ class StoreWriter:
 
 
 def check_replaceable(target: Path) -> None:
-    """Raise DataError if overwriting a path would delete anything other than an unmodified, generated dataset."""
+    """Raise DataError if a path exists and is anything other than an unmodified dataset written by this package."""
     if not os.path.lexists(target):
         return
     if target.is_symlink() or not is_plain_file(target / _DESCRIPTION):
@@ -414,7 +415,7 @@ def has_ascii_names(root: Path) -> bool:
 
 
 def read_warnings(root: Path) -> list[str]:
-    """Return the warnings about incomplete source files saved with a dataset, or an empty list if there are none."""
+    """Return the warnings about incomplete source files that are stored in a dataset's metadata."""
     path = root / _DESCRIPTION
     return list(read_json(path).get(_WARNINGS, ())) if path.is_file() else []
 

@@ -22,10 +22,10 @@ _INSTALLED = ('site-packages', 'dist-packages')  # already on sys.path, after th
 
 
 def environment_for_commands(root: Path) -> dict[str, str]:
-    """Return environment variables that make a subprocess import this package and write its results under ``root``.
+    """Return the environment variables for running one of this package's commands in a subprocess.
 
-    The variables also prevent a copy of the package in the working directory from shadowing this one, except on
-    Python 3.10, which does not support ``PYTHONSAFEPATH``.
+    The subprocess writes its results under ``root`` and imports the same copy of the package as this process. On
+    Python 3.10, which lacks ``PYTHONSAFEPATH``, a copy in the working directory still takes precedence.
     """
     paths = [str(AROUND_PACKAGE)] if AROUND_PACKAGE.name not in _INSTALLED else []
     if before := os.environ.get('PYTHONPATH'):

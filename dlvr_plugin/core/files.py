@@ -25,7 +25,7 @@ def partial_path(target: Path) -> Path:
 
 
 def what_is_wrong_with(path: Path, *, wanted: str) -> str:
-    """Return an error message fragment stating that a path does not exist or has the wrong file type.
+    """Return the end of an error message about an invalid path: either "does not exist" or "is not <wanted>".
 
     >>> what_is_wrong_with(Path('nowhere'), wanted='a folder')
     'does not exist.'
@@ -89,7 +89,7 @@ def remove_made(folders: Sequence[Path]) -> None:
 
 @contextmanager
 def naming(path: Path) -> Iterator[None]:
-    """Re-raise any OSError with its file name set to ``path``, so that the message shows the real output path.
+    """Catch any OSError raised inside the context and re-raise it with ``path`` as its file name.
 
     >>> with naming(Path('table.md')):
     ...     raise OSError(28, 'No space left on device')
@@ -173,7 +173,7 @@ def atomic_folder(target: Path) -> Iterator[Path]:
 
 
 def make_partial_folder(target: Path) -> Path:
-    """Create an empty temporary folder for writing ``target``. A symlink in its place is removed, not followed."""
+    """Create an empty temporary folder for writing ``target`` atomically. Existing symlinks are never followed."""
     partial = partial_path(target)
     remove_own(partial)
     partial.mkdir(parents=True)

@@ -39,7 +39,7 @@ if hasattr(os, 'register_at_fork'):
 
 
 def lock_beside(target: Path) -> Path:
-    """Return the path of a lock file next to a folder, for folders that can be renamed or replaced.
+    """Return a lock file path next to a folder. Use this if the folder may be renamed or replaced while locked.
 
     >>> lock_beside(Path('experiments/my_run')).as_posix()
     'experiments/.my_run.lock'
@@ -48,7 +48,7 @@ def lock_beside(target: Path) -> Path:
 
 
 def lock_inside(folder: Path) -> Path:
-    """Return the path of a lock file inside a folder, for folders that are never moved.
+    """Return a lock file path inside a folder. Use this only if the folder is never moved.
 
     >>> lock_inside(Path('results/comparison')).as_posix()
     'results/comparison/.lock'
@@ -176,7 +176,7 @@ def _write_holder(descriptor: int) -> None:
 
 
 def _holder(descriptor: int) -> str:
-    """Read the owner's description from a lock file, skipping the first byte, which is unreadable on Windows."""
+    """Identify the process that holds a lock. The file's first byte is skipped because Windows cannot read it."""
     line = _read(descriptor, start=1).decode(errors='replace').partition('\n')[0]
     match = re.search(r'\d+ on .*', ''.join(filter(str.isprintable, line)))
     return f'process {match[0]}' if match else 'another process'

@@ -21,7 +21,7 @@ from dlvr_plugin.core.version import __version__
 def log_start(opt: Mapping[str, Any]) -> None:
     """Log the run name and the library versions, and start buffering messages for the log file.
 
-    Networks and datasets are built before the run folder exists. ``set_up_log`` writes the buffered messages later.
+    Buffering is needed because networks and datasets are built before the log file exists. See ``set_up_log``.
     """
     logger = _without_file()
     if get_dist_info()[0] == 0:
@@ -53,9 +53,9 @@ def muted() -> Iterator[None]:
 def set_up_log(file: Path) -> logging.Logger:
     """Attach a log file to BasicSR's logger on rank 0, and write the messages buffered since ``log_start``.
 
-    BasicSR attaches a file only on the first call of ``get_root_logger``, so an early warning would leave the run
-    without a log file. Network listings and DEBUG messages go only to the file. The log file of an earlier run in the
-    same process is closed.
+    The handler is added explicitly because BasicSR's ``get_root_logger`` only adds one on its first call, which may
+    already have happened. Network structures and DEBUG messages are written to the file but not to the console. Any
+    log file left open by a previous run in this process is closed.
     """
     handlers = get_root_logger().handlers
     buffered = [record for handler in handlers if isinstance(handler, _BufferHandler) for record in handler.buffer]

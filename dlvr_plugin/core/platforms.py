@@ -274,8 +274,8 @@ def _reset_peak_memory() -> bool:
 def keep_freed_memory() -> None:
     """Configure the glibc allocator to reuse freed memory. This has no effect with other C libraries.
 
-    By default, the memory of large tensors is returned to the operating system and faulted in again for every training
-    step and restored frame. This still happens for tensors larger than 32 MiB.
+    By default, glibc returns the memory of large tensors to the operating system, which causes page faults in every
+    training step and for every frame during inference. Tensors larger than 32 MiB are not affected by this setting.
     """
     mallopt = getattr(ctypes.CDLL(None), 'mallopt', None) if sys.platform == 'linux' else None
     if mallopt is not None:

@@ -20,11 +20,11 @@ def is_dlvr_command() -> bool:
 
 
 def let_threads_sleep() -> None:
-    """Make idle OpenMP threads sleep instead of spinning, if this process is one of the package's commands.
+    """Set ``OMP_WAIT_POLICY=PASSIVE`` so that idle OpenMP threads sleep instead of busy-waiting.
 
-    On a busy machine, spinning threads take CPU time from the thread they are waiting for, which makes a training step
-    many times slower. This function must be called before PyTorch is imported. It does not override the user's
-    ``OMP_WAIT_POLICY`` and does not affect programs that only import the package.
+    On a heavily loaded machine, busy-waiting threads starve the working threads and slow down training many times over.
+    Call this function before importing PyTorch. It has no effect if the variable is already set or if the package is
+    used as a library.
     """
     if _is_own_command():
         os.environ.setdefault('OMP_WAIT_POLICY', 'PASSIVE')
@@ -32,10 +32,10 @@ def let_threads_sleep() -> None:
 
 @contextmanager
 def garbage_collection_paused() -> Iterator[None]:
-    """Pause garbage collection inside the context, to avoid the many unnecessary collections that imports trigger.
+    """Disable garbage collection inside the context to speed up imports.
 
-    When running as a ``dlvr`` command, ``gc.freeze`` is also called, so that later collections (including at exit) skip
-    the imported objects. When used as a library, the garbage collector is restored to its previous state.
+    The previous state is restored on exit. In ``dlvr`` commands, ``gc.freeze`` is also called so that later collections
+    (including the one at interpreter shutdown) skip the imported objects.
     """
     was_enabled = gc.isenabled()
     gc.disable()

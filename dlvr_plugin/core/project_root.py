@@ -9,8 +9,8 @@ AROUND_PACKAGE = Path(__file__).resolve().parents[2]
 def project_root() -> Path:
     """Return the root folder for experiments and results.
 
-    This is ``DLVR_ROOT`` if that environment variable is set. Otherwise, it is the source checkout that contains the
-    package, or the current folder if the package is not in a checkout.
+    The ``DLVR_ROOT`` environment variable takes precedence. If it is not set, the repository root is used when running
+    from a source checkout, and the working directory is used otherwise.
     """
     if os.environ.get('DLVR_ROOT'):
         return Path(os.environ['DLVR_ROOT']).resolve()

@@ -38,10 +38,10 @@ _KINDS = (
 def open_regular(
     path: str | Path, *, most_bytes: int | None = None, error: type[UserError] = DataError
 ) -> Iterator[BinaryIO]:
-    """Open a regular file for reading, without blocking if the path is a special file. Links are followed.
+    """Open a regular file for reading. Symlinks are followed, and special files are rejected without blocking.
 
     Raises:
-        UserError: The path is missing, not a regular file, too large or unreadable. The class is given by ``error``.
+        UserError: The path is missing, not a regular file, too large or unreadable. ``error`` selects the subclass.
     """
     try:
         # Without O_NONBLOCK, opening a FIFO blocks until there is a writer. The flag has no effect on regular files.

@@ -19,8 +19,8 @@ _JUNCTION = 0xA0000003  # IO_REPARSE_TAG_MOUNT_POINT
 def is_temporary(path: Path) -> bool:
     """Return True if a path or any of its parent folders is named ``.NAME.partial`` or ``.NAME.restoring``.
 
-    These names are reserved for temporary files. Symbolic links in the parent folders are resolved first, so files that
-    are only reached through a link with a reserved name are not considered temporary.
+    These names are reserved for temporary files. Symlinks in the parent path are resolved first, so a symlink with a
+    reserved name does not make the files in its target folder temporary.
 
     >>> is_temporary(Path('.clips.partial/a/0.png')), is_temporary(Path('clips/a/0.png'))
     (True, False)
@@ -29,12 +29,12 @@ def is_temporary(path: Path) -> bool:
 
 
 def remove_own(path: Path, proof: Proof = is_temporary, *, wait: bool = True) -> None:
-    """Recursively delete the files at ``path`` that the predicate ``proof`` identifies as created by this program.
+    """Recursively delete generated files, preserving all other files and the folders that contain them.
 
-    All other files are preserved, together with the folders that contain them. Links are never followed. A missing
-    path is ignored.
-
-    With ``wait``, a file that another program has open on Windows is retried for a few seconds.
+    Args:
+        path: The file or folder to delete. A missing path is ignored, and symlinks are never followed.
+        proof: A predicate that returns True if a file was created by this package and can be deleted.
+        wait: On Windows, retry for a few seconds if the file is open in another program.
 
     Raises:
         OSError: A file cannot be deleted.
@@ -63,7 +63,7 @@ def foreign_files(path: Path, proof: Proof) -> Iterator[Path]:
 
 
 def input_within(path: Path, inputs: Iterable[Path | None]) -> Path | None:
-    """Return the first of the input paths that equals or is inside ``path`` after resolving symlinks, or None."""
+    """Return the first path in ``inputs`` that is ``path`` or is located under it, or None. Symlinks are resolved."""
     if not path.exists():
         return None
     for each in inputs:

@@ -51,10 +51,10 @@ class RunFolder:
         self._lock.release()
 
     def take(self, *, resumes: bool) -> None:
-        """Set up the run folder. A resumed run reuses it, and a new run archives the existing folder first.
+        """Create the run's output folder, or reuse it when resuming.
 
-        A folder without checkpoints or images, for example from a run that ended before its first checkpoint, is reused
-        with its logs. If the setup fails, all changes are rolled back.
+        A new run archives any existing folder first, unless that folder contains no checkpoints or images. In that
+        case, the folder is reused and its logs are kept. If the setup fails, all changes are rolled back.
         """
         self._in_first_process(lambda: self._take(resumes))
 
@@ -68,7 +68,7 @@ class RunFolder:
                 path.mkdir(parents=True, exist_ok=True)
 
     def _in_first_process(self, action: Callable[[], object]) -> None:
-        """Run an action on rank 0. If it fails, raise its error on all ranks."""
+        """Call ``action`` on rank 0 only. If it raises an exception, re-raise the exception on all ranks."""
         outcome: list[Exception | None] = [None]
         if self._rank == 0:
             try:
@@ -82,7 +82,7 @@ class RunFolder:
 
 
 def _contains_results(folder: Path) -> bool:
-    """Return True if any subfolder of a run folder contains a completely written file."""
+    """Return True if any subfolder of a run's output folder contains a file other than a temporary file."""
     subfolders = [path for path in folder.iterdir() if path.is_dir()]
     files = (
         path for subfolder in subfolders for path in subfolder.rglob('*') if path.is_symlink() or not path.is_dir()

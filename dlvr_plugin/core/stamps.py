@@ -53,7 +53,7 @@ def _stamp_of(content: bytes) -> bytes:
 
 
 def _substitution(text: bytes, suffix: str) -> tuple[bytes, bytes]:
-    """Return byte strings (old, new) such that replacing old with new embeds ``text`` in a file of the given format."""
+    """Return the (old, new) byte strings for a replacement that embeds ``text`` as a comment in a file."""
     if suffix == '.png':
         return b'', png_chunk(b'tEXt', b'Generator\0' + text)
     if suffix == '.pdf':  # after the cross-reference table, so that no offset changes

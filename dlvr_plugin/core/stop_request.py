@@ -12,9 +12,10 @@ from dlvr_plugin.core.workers import STOP_SIGNALS
 
 
 class StopRequest:
-    """A context manager that records the first stop signal instead of exiting. A second Ctrl-C exits immediately.
+    """A context manager that defers stop signals so that the caller can exit cleanly. A second Ctrl-C exits at once.
 
-    ``what_follows`` describes the remaining work in the message that is logged when a signal arrives.
+    Args:
+        what_follows: A description of the work to finish before exiting. It is logged when a signal is received.
     """
 
     def __init__(self, what_follows: str = 'finishing this iteration and saving a checkpoint') -> None:

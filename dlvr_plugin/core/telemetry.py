@@ -1,4 +1,4 @@
-"""Disables telemetry in third-party dependencies."""
+"""A helper for disabling telemetry in third-party dependencies."""
 
 import os
 

@@ -62,10 +62,10 @@ class Repair:
 def patches(
     defect: str, *places: tuple[Any, str, str], install: Callable[[Function, Function], None] | None = None
 ) -> Callable[[Function], tuple[Repair, ...]]:
-    """Return a decorator that creates a ``Repair`` patch from a wrapper function for each of the given targets.
+    """Return a decorator that turns a wrapper function into one ``Repair`` patch per target function.
 
-    The wrapper receives the original function as its first argument. Each item of ``places`` is a tuple of the owning
-    module or class, the function name, and the expected hash of the function's source code.
+    The wrapper receives the original function as its first argument. Each target in ``places`` is a tuple
+    ``(module or class, function name, expected source hash)``.
     """
 
     def repairs_by(function: Function) -> tuple[Repair, ...]:

@@ -14,10 +14,13 @@ VideoRecurrentModel = from_basicsr('models.video_recurrent_model', 'VideoRecurre
 
 
 def _keep_frozen(last_iter: str, is_frozen: Callable[[str], bool]) -> Callable[[Callable[..., Any]], Any]:
-    """Return a decorator for ``optimize_parameters`` that freezes parameters again after training is resumed.
+    """Return a decorator for ``optimize_parameters`` that keeps parameters frozen after training is resumed.
 
-    BasicSR freezes them only in iteration 1. ``is_frozen`` selects the parameters by name, and ``last_iter`` is the
-    name of the model attribute that stores the iteration at which they are unfrozen.
+    BasicSR only freezes parameters in iteration 1, so a resumed run would otherwise start training them too early.
+
+    Args:
+        last_iter: The name of the model attribute that stores the iteration at which the parameters are unfrozen.
+        is_frozen: A predicate that takes a parameter name and returns True if the parameter should be frozen.
     """
 
     def build(host_optimize_parameters: Callable[..., Any]) -> Callable[..., Any]:

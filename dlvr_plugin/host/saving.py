@@ -29,9 +29,9 @@ def save_network(
     current_iter: int | str,
     param_key: str | list[str] = 'params',
 ) -> None:
-    """Save networks atomically in BasicSR's format, together with a description of their architecture.
+    """Save networks atomically in BasicSR's checkpoint format, along with their architecture metadata.
 
-    The hash of the file is recorded in the model's ``saved_networks``, so that the training state can refer to it.
+    The file's hash is stored in ``self.saved_networks`` so that it can be included in the training state.
     """
     nets = net if isinstance(net, list) else [net]
     keys = param_key if isinstance(param_key, list) else [param_key]
@@ -74,13 +74,13 @@ def save_training_state(self: BaseModel, epoch: int, current_iter: int) -> None:
 def load_network(
     self: BaseModel, net: nn.Module, load_path: str | Path, strict: bool = True, param_key: str | None = 'params'
 ) -> None:
-    """Load the weights of a network as BasicSR does, but report a mismatch with a short error message.
+    """Load network weights like BasicSR's ``load_network``, but with a concise error message if they do not match.
 
-    Testing uses the EMA weights, as validation does, unless ``path.param_key_g`` is set. If the file has no EMA
-    weights, the EMA network is initialized with the same weights as the generator.
+    At test time, the EMA weights are loaded (as in validation) unless ``path.param_key_g`` is set. If the checkpoint
+    has no EMA weights, the EMA network is initialized from the generator weights.
 
     Raises:
-        CheckpointError: The file cannot be read, does not have the key, or contains a different network.
+        CheckpointError: The file cannot be read, is missing ``param_key``, or contains a different network.
     """
     letter = next((name[4] for name, each in vars(self).items() if each is net), '*')  # 'g' for net_g and net_g_ema
     net, content, paths = self.get_bare_model(net), read_checkpoint(load_path), self.opt['path']

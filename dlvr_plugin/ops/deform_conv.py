@@ -168,7 +168,7 @@ def _convolve(x: Tensor, offset: Tensor, mask: Tensor, weight: Tensor, geometry:
 
 
 def _chunks(geometry: _Geometry, *tensors: Tensor) -> Iterator[tuple[Tensor, ...]]:
-    """Split the tensors along the batch dimension into chunks that fit the memory budget.
+    """Split tensors into chunks along the batch dimension to limit peak memory usage.
 
     The size of each tensor's first dimension must be a multiple of the batch size.
     """

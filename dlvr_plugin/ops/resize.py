@@ -69,14 +69,14 @@ def enlarge_image(image: np.ndarray, scale: int) -> np.ndarray:
 def round_to_eight_bits(frames: Tensor) -> Tensor:
     """Clamp frames to [0, 1] and round them to multiples of 1/255.
 
-    The kernel weights are simple fractions, so values often fall exactly halfway between two levels. Rounding to a
-    finer grid first keeps floating-point errors from breaking these ties, so a crop matches the full frame.
+    Resized values often fall exactly halfway between two 8-bit levels. They are first rounded to a finer grid so that
+    floating-point error cannot change the rounding direction. This gives identical results for crops and full frames.
     """
     return frames.clamp(0, 1).mul_(255 * 4096).round_().div_(4096).round_().div_(255)
 
 
 def check_sides(frames: Tensor, scale: int, minimum: int) -> None:
-    """Raise an error unless the frame height and width are multiples of ``scale`` and at least ``minimum``."""
+    """Raise InvalidValueError unless the height and width are divisible by ``scale`` and at least ``minimum``."""
     height, width = frames.shape[-2:]
     if height % scale or width % scale or min(height, width) < minimum:
         raise InvalidValueError(
@@ -86,10 +86,14 @@ def check_sides(frames: Tensor, scale: int, minimum: int) -> None:
 
 
 def decimate(frames: Tensor, kernel: Tensor, *, first: int, scale: int, repeat_border: bool) -> Tensor:
-    """Filter the rows and columns of frames (..., H, W) with a kernel (K,) and keep every ``scale``-th pixel.
+    """Downsample frames by applying a separable filter and keeping every ``scale``-th pixel.
 
-    For the first output pixel, the kernel starts at input index ``first`` (0 or negative). Borders are padded by
-    reflection, which repeats the border pixel if ``repeat_border`` is True.
+    Args:
+        frames: Frames (..., H, W).
+        kernel: The 1D filter kernel (K,), applied along both axes.
+        first: The input index (0 or negative) at which the kernel starts for the first output pixel.
+        scale: The downsampling factor.
+        repeat_border: Whether the reflection padding repeats the border pixel.
     """
     height, width = frames.shape[-2:]
     planes = frames.reshape(-1, height, width)
@@ -106,11 +110,11 @@ def decimate(frames: Tensor, kernel: Tensor, *, first: int, scale: int, repeat_b
 
 @dataclass(frozen=True)
 class _Decimation:
-    """Filters a matrix along its first axis and keeps every ``scale``-th row. See ``decimate``.
+    """A strided 1D filter that downsamples a matrix along its first axis. See ``decimate``.
 
-    This is a multiplication by a banded weight matrix (length / scale, length). Away from the borders, the band shifts
-    by ``scale`` per row, so all groups of output rows share one small matrix and are computed in one batched product.
-    Only the rows at both ends, where the band is mirrored, are computed separately.
+    The filter is equivalent to multiplying by a banded matrix of shape (length / scale, length). Interior rows of that
+    matrix are shifted copies of each other, so groups of output rows are computed with one small shared matrix in a
+    single batched product. Border rows, which include the reflection padding, are computed separately.
     """
 
     kernel: tuple[float, ...]

@@ -1,8 +1,8 @@
 """Atomic checkpoint saving, safe loading without code execution, and checkpoint metadata.
 
-A network checkpoint is a dictionary with a state dict under ``params`` (and optionally ``params_ema``) and a
-description of the network under ``description``. A safetensors file contains a single state dict and stores the
-description as JSON in its metadata.
+A network checkpoint is a dictionary with a state dict under ``params`` (and optionally ``params_ema``) and architecture
+metadata under ``description``. A safetensors file contains a single state dict and stores the architecture metadata as
+JSON in its header.
 """
 
 import errno
@@ -69,12 +69,12 @@ def read_checkpoint(path: str | Path) -> dict[str, Any]:
     """Load a checkpoint (.pth, .state or .safetensors) onto the CPU without executing any code from it.
 
     Returns:
-        The checkpoint contents. For a safetensors file, the weights are under ``params``, and the description is
-        included if present.
+        The checkpoint contents. For a safetensors file, the weights are returned under ``params`` and any architecture
+        metadata under ``description``.
 
     Raises:
-        CheckpointError: The file is missing, unreadable, truncated or not a regular file, exceeds the unpacked size
-            limit, or contains objects other than tensors and plain values.
+        CheckpointError: The file is missing, unreadable, truncated, not a regular file or too large when uncompressed,
+            or it contains objects other than tensors and plain values.
     """
     path = Path(path)
     if path.suffix.lower() == _SAFETENSORS:
@@ -102,9 +102,9 @@ def is_own_weight_file(path: Path) -> bool:
 
 
 def read_hashed_checkpoint(path: str | Path, *, expected: str | None = None) -> tuple[dict[str, Any], str]:
-    """Load a checkpoint (.pth) and compute its SHA-256 hex digest from the same open file.
+    """Load a checkpoint (.pth) and return its contents and SHA-256 hex digest. The file is opened only once.
 
-    ``expected`` is the full 64-digit digest or a prefix of it. The file is not deserialized if the digest differs.
+    If ``expected`` (a full digest or a prefix) is given, the hash is verified before the file is deserialized.
 
     Raises:
         CheckpointError: The digest differs, or the file cannot be loaded (see ``read_checkpoint``).
@@ -190,7 +190,7 @@ def key_to_restore_with(content: Mapping[str, Any], path: str | Path) -> str | N
 
 
 def weights_in(content: Mapping[str, Any], path: str | Path, param_key: str | None = 'params') -> dict[str, Tensor]:
-    """Extract a state dict from the result of ``read_checkpoint``, following the rules of ``read_weights``.
+    """Extract the state dict stored under ``param_key`` from a loaded checkpoint. See ``read_weights`` for details.
 
     Raises:
         CheckpointError: The key is missing, or its value is not a mapping from names to plain tensors.
@@ -303,9 +303,10 @@ def load_weights(net: nn.Module, path: str | Path, *, param_key: str | None = 'p
 
 
 def describe_network(opt: Mapping[str, Any], label: str) -> dict[str, Any] | None:
-    """Return the checkpoint metadata for ``net_g``, ``net_t`` or ``net_d``, or None if the options do not define it.
+    """Build the architecture metadata to save with a network, or return None if the options do not define the network.
 
-    The metadata contains only plain values: ``network`` (its option section), ``scale``, ``run`` and ``version``.
+    ``label`` is ``net_g``, ``net_t`` or ``net_d``. The result is a dict of plain values with the keys ``network`` (the
+    network's options), ``scale``, ``run`` and ``version``.
     """
     network = opt.get(label.replace('net_', 'network_'))
     if not isinstance(network, Mapping):
@@ -319,12 +320,12 @@ def describe_network(opt: Mapping[str, Any], label: str) -> dict[str, Any] | Non
 
 
 def description_in(content: Mapping[str, Any], path: str | Path) -> dict[str, Any] | None:
-    """Extract the description created by ``describe_network`` from the result of ``read_checkpoint``.
+    """Return the architecture metadata of a loaded checkpoint (see ``describe_network``).
 
-    Return None for checkpoints without a description, such as files written by BasicSR or by older versions.
+    Return None if the checkpoint has no metadata, for example if it was saved by BasicSR or by an older version.
 
     Raises:
-        CheckpointError: The description has an unsupported format.
+        CheckpointError: The metadata has an unsupported format.
     """
     found = content.get(DESCRIPTION)
     is_valid = found is None or (isinstance(found, dict) and isinstance(found.get('network'), dict))
@@ -342,8 +343,8 @@ def description_in(content: Mapping[str, Any], path: str | Path) -> dict[str, An
 def check_archive(file: BinaryIO, path: Path) -> BinaryIO:
     """Validate the zip archive of a checkpoint and return a file that ``torch.load`` can read.
 
-    PyTorch verifies neither the checksums nor the uncompressed size, so a small file could exhaust the available
-    memory. A recompressed archive is accepted if it expands to at most 64 MiB or 20 times its compressed size.
+    PyTorch verifies neither checksums nor uncompressed sizes, so a small archive could expand to fill all available
+    memory. A compressed archive is accepted if it expands to at most 64 MiB or 20 times its compressed size.
 
     Raises:
         CheckpointError: The archive has encrypted, overlapping or too many entries, or exceeds the size limit.

@@ -85,14 +85,14 @@ def read_file_or_published(
     argument: str,
     is_known: Callable[[Mapping[str, Tensor]], bool] = lambda weights: False,
 ) -> NamedWeights:
-    """Load weights from a file, or load the published weights if no file is given.
+    """Load weights from a local file, or fall back to the official pretrained weights.
 
     Args:
-        path: Path to the weights file. If None, ``read_published`` is used.
-        url: URL of the published weights.
+        path: Path to the weights file. If None, the official weights are loaded from the cache or downloaded.
+        url: URL of the official weights.
         label: Network name to show in error messages.
-        argument: Command-line flag for passing a weights file, to suggest in error messages.
-        is_known: See ``read_file``.
+        argument: Command-line flag that error messages suggest for passing a weights file.
+        is_known: Predicate that recognizes the official weights from a state dict if the file hash differs.
 
     Raises:
         DataError: The weights cannot be downloaded.
@@ -112,9 +112,9 @@ def read_file_or_published(
 def read_file(
     path: str | Path, url: str, is_known: Callable[[Mapping[str, Tensor]], bool] = lambda weights: False
 ) -> NamedWeights:
-    """Load weights from a file and check whether they are the weights published at ``url``.
+    """Load weights from a local file and check whether they match the official weights at ``url``.
 
-    A file with a different hash also counts as published if ``is_known`` returns True for its state dict.
+    The weights match if the file has the expected hash or if ``is_known`` returns True for the state dict.
     """
     content, digest = read_hashed_checkpoint(path)
     weights = weights_in(content, Path(path), None)
@@ -130,7 +130,11 @@ def load_weights(
 ) -> None:
     """Load weights into a network, ignoring any extra tensors.
 
-    ``label`` is the network name for error messages. ``name_of`` maps a parameter name to its name in the file.
+    Args:
+        network: Network to load the weights into.
+        found: Weights to load.
+        label: Network name to show in error messages.
+        name_of: Function that maps a parameter name to the corresponding key in the weights file.
 
     Raises:
         CheckpointError: A tensor is missing or has the wrong shape.

@@ -104,7 +104,7 @@ def _read_index(index: bytes, path: Path) -> Iterator[tuple[str, _Entry]]:
 
 
 def _read_table(table: bytes) -> Iterator[tuple[bytes, bytes]]:
-    """Yield the key-value pairs of a table in key order."""
+    """Yield the key-value pairs of a LevelDB-style table in key order."""
     footer = _slice(table, len(table) - _FOOTER_SIZE, _FOOTER_SIZE)
     if _UINT64.unpack_from(footer, _FOOTER_SIZE - _UINT64.size)[0] != _MAGIC:
         raise _FormatError('the footer has the wrong magic number')
@@ -120,14 +120,14 @@ def _read_table(table: bytes) -> Iterator[tuple[bytes, bytes]]:
 
 
 def _handle(data: bytes, position: int) -> tuple[tuple[int, int], int]:
-    """Parse a block handle and return the block's (offset, size) and the position after the handle."""
+    """Parse a LevelDB block handle and return the block's (offset, size) and the next read position."""
     offset, position = _varint(data, position)
     size, position = _varint(data, position)
     return (offset, size), position
 
 
 def _read_block(table: bytes, offset: int, size: int) -> Iterator[tuple[bytes, bytes]]:
-    """Yield the key-value pairs of a block. Each stored key omits the prefix it shares with the previous key."""
+    """Yield the key-value pairs of a LevelDB table block, expanding its prefix-compressed keys."""
     content = _slice(table, offset, size)
     compression, checksum = _TRAILER.unpack(_slice(table, offset + size, _TRAILER.size))
     if masked_crc32c(content + bytes([compression])) != checksum:
@@ -168,7 +168,7 @@ def _shape(message: int | bytes) -> tuple[int, ...]:
 
 
 def _number(fields: Mapping[int, int | bytes], field: int) -> int:
-    """Return a numeric field. A missing field is 0, because protocol buffers omit zeros."""
+    """Return the value of a numeric protobuf field. A missing field defaults to 0."""
     number = fields.get(field, 0)
     if not isinstance(number, int):
         raise _FormatError(f'protobuf field {field} is not a number')

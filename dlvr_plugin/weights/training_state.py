@@ -20,9 +20,9 @@ def states_in(folder: Path) -> list[Path]:
 
 
 def remove_old_states(opt: dict[str, Any], keep_last: int) -> None:
-    """Delete all but the newest ``keep_last`` training states, then all network checkpoints older than those states.
+    """Keep the newest ``keep_last`` training states, and delete all older states and network checkpoints.
 
-    This also deletes orphaned network checkpoints from a run that was killed before it could save the state.
+    This includes orphaned network checkpoints, which remain if a run is killed before its training state is saved.
     """
     states = states_in(Path(opt['path']['training_states']))
     for path in states[keep_last:]:
@@ -49,7 +49,7 @@ def best_metrics_of(model: Any) -> dict[str, dict[str, dict[str, Any]]]:
 
 
 def add_validation(opt: dict[str, Any], model: Any, iteration: int) -> None:
-    """Update a saved training state to record the best metrics and that validation has run for this iteration."""
+    """Mark a saved training state as validated and update its best metric values."""
     path = Path(opt['path']['training_states']) / f'{iteration}.state'
     found = {'best_metric_results': best_metrics_of(model), 'validated': iteration}
     write_checkpoint(path, {**read_checkpoint(path), **found})
@@ -99,11 +99,12 @@ def read_complete_state(path: Path, models: Path) -> dict[str, Any]:
 def load_resume_state(
     opt: dict[str, Any], check: Callable[[dict[str, Any], Path], None] | None = None
 ) -> dict[str, Any] | None:
-    """Load the training state for resuming onto the CPU, and update the checkpoint paths in the options.
+    """Load the training state to resume from onto the CPU.
 
-    With ``auto_resume``, the newest complete state of this experiment is used, and its ``left_out`` entry lists log
-    messages about newer, incomplete states. Otherwise, or if the experiment has no state yet, ``path.resume_state`` is
-    used, which may belong to a different experiment. As in BasicSR, the network paths in ``opt['path']`` are updated.
+    If ``auto_resume`` is set, the experiment's latest complete state is loaded. Log messages about any newer states
+    that were skipped as incomplete are returned under the key ``left_out``. If ``auto_resume`` is not set or no state
+    exists yet, ``path.resume_state`` is loaded, which may belong to a different experiment. As in BasicSR, the network
+    paths in ``opt['path']`` are updated to point to the matching checkpoints.
 
     Args:
         opt: Parsed options.

@@ -21,7 +21,7 @@ def frames(tmp_path):
 
 
 @pytest.mark.parametrize(('root', 'rate'), [('frames', None), ('a.lmdb', None), ('a.avi', 30)])
-def test_frames_are_read_from_folders_lmdb_and_videos(frames, tmp_path, root, rate):
+def test_reader_supports_folders_lmdb_and_videos(frames, tmp_path, root, rate):
     make_lmdb(tmp_path / 'frames', tmp_path / 'a.lmdb')
     write_video(tmp_path / 'a.avi', frames, rate=30)
     clips = ClipReader(tmp_path / root)

@@ -16,7 +16,7 @@ def image(height=6, width=10):
     return np.random.randint(0, 256, (height, width, 3)).astype(np.uint8)
 
 
-def test_image_write_and_decode_round_trip(tmp_path):
+def test_image_round_trip(tmp_path):
     write_image(tmp_path / 'a.png', image := np.arange(90, dtype=np.uint8).reshape(5, 6, 3))
     assert np.array_equal(cv2.imread(str(tmp_path / 'a.png')), image)
     content = (tmp_path / 'a.png').read_bytes()
@@ -74,7 +74,7 @@ def test_exif_orientation_is_applied_for_every_decode_flag(tmp_path, kind, orien
     assert read_size(tmp_path / 'x') == expected.shape[:2]
 
 
-def test_read_size_uses_exif_orientation_stored_after_image_data(tmp_path, monkeypatch):
+def test_read_size_respects_trailing_exif_orientation(tmp_path, monkeypatch):
     content = with_exif(encoded(RGB), 6)
     chunk = content[33 : content.index(b'IDAT') - 4]
     (tmp_path / 'x.png').write_bytes(late := content.replace(chunk, b'')[:-12] + chunk + content[-12:])
@@ -89,7 +89,7 @@ def test_read_size_rejects_invalid_or_missing_file(tmp_path):
             read_size(tmp_path / name)
 
 
-def test_decoding_with_unchanged_flag_preserves_bit_depth_and_channels():
+def test_unchanged_flag_preserves_bit_depth_and_channels():
     image = coarse_image()
     for kind, shape in ((image.astype(np.uint16) * 257, (80, 48, 3)), (image[..., 0], (80, 48))):
         png = with_exif(cv2.imencode('.png', kind)[1].tobytes(), 6)
@@ -143,7 +143,7 @@ LOSSY = {
 
 
 @pytest.mark.parametrize(('content', 'num_bits', 'is_clear'), LOSSY.values(), ids=LOSSY)
-def test_lossy_conversion_is_reported_and_detected_from_header(content, num_bits, is_clear):
+def test_lossy_rgb_conversion_is_detected(content, num_bits, is_clear):
     losses = []
     assert decode_frame(content, 'a frame', on_loss=losses.append).dtype == np.uint8
     (loss,) = losses

@@ -28,7 +28,7 @@ def many_records(tmp_path):
     return root
 
 
-def test_memory_mapped_records_match_lmdb_library_output(many_records):
+def test_mmap_reader_matches_lmdb_library(many_records):
     records = RecordMap(many_records / 'data.mdb')
     num_found = 0
     with lmdb.open(str(many_records), readonly=True, lock=False) as env, env.begin() as transaction:

@@ -52,7 +52,7 @@ def test_basicsr_imfrombytes_decodes_raw_records():
         imfrombytes(record, flag='grayscale')
 
 
-def test_basicsr_reds_dataset_returns_same_samples_for_raw_and_png(tmp_path):
+def test_reds_samples_match_between_raw_and_png_lmdb(tmp_path):
     make_clip(tmp_path / 'gt/001', 100, (48, 64))  # REDSDataset requires 100 frames per clip
     make_lq(tmp_path / 'gt', tmp_path / 'lq')
     samples = []

@@ -35,7 +35,7 @@ def raising(error):
     return action
 
 
-def test_dead_data_loader_worker_is_reported_with_advice(host_log):
+def test_killed_worker_error_mentions_num_worker_option(host_log):
     error = RuntimeError('DataLoader worker (pid 7) is killed by signal: Killed. ')
     assert exit_code_of(raising(error)) == 1
     assert 'DataLoader worker (pid 7)' in host_log[-1]
@@ -67,7 +67,7 @@ def test_unexpected_error_prints_traceback_to_console_and_log(kind, tmp_path, ca
         assert 'shapes do not fit' in text
 
 
-def test_errors_are_printed_if_logger_was_created_with_stderr_redirected(monkeypatch, capsys):
+def test_errors_are_printed_after_stderr_redirect_ends(monkeypatch, capsys):
     """BasicSR's logger binds to stderr on first use, which can happen while a class is built with stderr muted."""
     monkeypatch.setattr(basicsr_logger, 'initialized_logger', {})
     monkeypatch.setattr(logging.getLogger('basicsr'), 'handlers', [])
@@ -118,7 +118,7 @@ def test_subprocess_environment_sets_project_root(tmp_path, monkeypatch):
     assert project_root() == tmp_path
 
 
-def test_missing_path_hint_suggests_existing_path_under_project_root(tmp_path, monkeypatch):
+def test_missing_path_error_suggests_match_in_project_root(tmp_path, monkeypatch):
     (tmp_path / 'root/experiments').mkdir(parents=True)
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path / 'root'))
     monkeypatch.chdir(tmp_path)

@@ -64,7 +64,7 @@ def test_valid_field_values_pass_validation(values):
         ({'inner': 'text'}, InvalidTypeError, "train.inner must be a section or ~, got 'text'"),
     ],
 )
-def test_invalid_value_is_reported_with_its_field_name(values, kind, message):
+def test_validation_error_includes_field_name(values, kind, message):
     with pytest.raises(kind, match=message):
         check_fields(Options(**values), 'train')
 

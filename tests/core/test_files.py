@@ -48,7 +48,7 @@ def test_atomic_folder_appears_only_when_complete(tmp_path):
 
 
 @pytest.mark.parametrize('make_link', ['symlink_to', 'hardlink_to'])
-def test_atomic_write_does_not_follow_link_at_temporary_path(tmp_path, make_link):
+def test_atomic_write_does_not_follow_temp_symlink(tmp_path, make_link):
     precious, target = tmp_path / 'precious', tmp_path / 'a.txt'
     precious.write_bytes(b'precious')
     getattr(partial_path(target), make_link)(precious)
@@ -59,7 +59,7 @@ def test_atomic_write_does_not_follow_link_at_temporary_path(tmp_path, make_link
     assert sorted(path.name for path in tmp_path.iterdir()) == ['a.txt', 'precious']
 
 
-def test_atomic_folder_does_not_follow_link_at_temporary_path(tmp_path):
+def test_atomic_folder_does_not_follow_temp_symlink(tmp_path):
     (tmp_path / 'precious').mkdir()
     (tmp_path / 'precious/file').touch()
     partial_path(tmp_path / 'clips').symlink_to(tmp_path / 'precious')

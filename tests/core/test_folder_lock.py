@@ -49,7 +49,7 @@ def hold(file):
     return process
 
 
-def test_lock_reports_its_holder_and_is_released_when_holder_is_killed(tmp_path):
+def test_lock_is_held_until_owner_is_killed(tmp_path):
     file = lock_inside(tmp_path / 'out')
     process = hold(file)
     try:
@@ -100,7 +100,7 @@ def test_forked_child_does_not_release_parent_lock(tmp_path):
             pass
 
 
-def test_lock_stays_exclusive_when_lock_file_is_concurrently_recreated(tmp_path, monkeypatch):
+def test_lock_is_exclusive_under_contention(tmp_path, monkeypatch):
     """Each process reads a counter, waits and increments it, so two concurrent holders would lose an increment."""
     monkeypatch.setattr(folder_lock, '_GRACE_SECONDS', 0.001)
     count = tmp_path / 'count'
@@ -141,7 +141,7 @@ def test_file_system_without_locking_logs_warning(tmp_path, monkeypatch, host_lo
     assert any(str(tmp_path / 'run') in message and os.strerror(number) in message for message in host_log)
 
 
-def test_link_at_lock_file_path_is_not_followed(tmp_path):
+def test_lock_does_not_follow_symlink(tmp_path):
     (tmp_path / 'precious').write_text('precious')
     lock_beside(tmp_path / 'run').symlink_to(tmp_path / 'precious')
     with pytest.raises(OSError, match=r'\.run\.lock'), FolderLock(lock_beside(tmp_path / 'run'), 'run'):

@@ -54,7 +54,7 @@ def test_new_run_stops_logging_to_previous_file(tmp_path, screen):
     assert 'run one' not in (tmp_path / 'two.log').read_text()
 
 
-def test_log_file_includes_messages_logged_before_it_was_created(tmp_path, screen):
+def test_log_file_includes_buffered_startup_messages(tmp_path, screen):
     log_start({'name': 'failed', 'scale': 4})  # a run that failed before it had a log file
     log_start({'name': 'my_run', 'scale': 2, 'notes': ['a note']})
     get_root_logger().debug('details')

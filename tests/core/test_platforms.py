@@ -31,7 +31,7 @@ def test_file_operation_is_retried_after_sharing_violation(tmp_path):
     assert action.call_count == 3
 
 
-def test_rename_onto_open_file_raises_and_preserves_both_files(tmp_path, monkeypatch):
+def test_rename_fails_safely_if_target_is_open(tmp_path, monkeypatch):
     monkeypatch.setattr(platforms, '_OPEN_FILE_SECONDS', 0.05)
     new, old = tmp_path / 'new.mp4', tmp_path / 'out.mp4'
     new.write_bytes(b'new')
@@ -43,14 +43,14 @@ def test_rename_onto_open_file_raises_and_preserves_both_files(tmp_path, monkeyp
     assert (new.read_bytes(), old.read_bytes()) == (b'new', b'old')
 
 
-def test_permission_error_without_sharing_violation_is_not_retried(tmp_path):
+def test_ordinary_permission_error_is_not_retried(tmp_path):
     action = Mock(side_effect=PermissionError(13, 'Permission denied'))
     with pytest.raises(PermissionError):
         platforms.retry_if_open(action, tmp_path)
     assert action.call_count == 1
 
 
-def test_relative_path_uses_forward_slashes_and_is_absolute_across_drives(tmp_path, monkeypatch):
+def test_relative_path_handles_separators_and_drives(tmp_path, monkeypatch):
     assert platforms.relative_path(tmp_path / 'a/b', tmp_path / 'c') == '../a/b'
     monkeypatch.setattr(os.path, 'relpath', Mock(side_effect=ValueError("path is on mount 'C:'")))
     assert platforms.relative_path(tmp_path / 'a', tmp_path) == (tmp_path / 'a').resolve().as_posix()
@@ -80,7 +80,7 @@ def test_commands_are_quoted_for_the_native_shell(monkeypatch, is_windows, expec
     assert platforms.format_command('dlvr', r'data\a.lmdb', 'my clips', 'R&D') == expected
 
 
-def test_reading_small_file_does_not_allocate_maximum_size_buffer(tmp_path):
+def test_reading_small_file_uses_little_memory(tmp_path):
     (tmp_path / 'small').write_bytes(b'12345')
     tracemalloc.start()
     try:
@@ -97,7 +97,7 @@ def test_unicode_opencv_reads_and_writes_non_ascii_paths(tmp_path):
     np.testing.assert_array_equal(UnicodeOpenCV().imread(path), image)
 
 
-def test_spawned_worker_count_is_capped_and_is_zero_for_small_datasets(monkeypatch):
+def test_worker_count_is_limited_with_spawn_start_method(monkeypatch):
     monkeypatch.setattr(os, 'cpu_count', lambda: 32)
     for module in (platforms, workers):
         monkeypatch.setattr(module, 'FORKS_WORKERS', False)
@@ -175,7 +175,7 @@ def no_cuda(monkeypatch):
 
 
 @pytest.mark.usefixtures('no_cuda')
-def test_cpu_only_pytorch_with_nvidia_gpu_suggests_reinstalling(monkeypatch, host_log):
+def test_unused_gpu_warning_suggests_reinstalling_pytorch(monkeypatch, host_log):
     monkeypatch.setattr(platforms.shutil, 'which', lambda name: name if name == 'nvidia-smi' else None)
     monkeypatch.setattr(torch.version, 'cuda', None)
     assert system.choose_device(None, '--devices') == 'cpu'
@@ -186,7 +186,7 @@ def test_cpu_only_pytorch_with_nvidia_gpu_suggests_reinstalling(monkeypatch, hos
 
 
 @pytest.mark.usefixtures('no_cuda')
-def test_mps_is_default_device_if_available_and_rejected_if_unavailable(monkeypatch):
+def test_mps_is_selected_only_if_available(monkeypatch):
     with pytest.raises(InvalidValueError, match='--device mps'):
         system.choose_device('mps', '--device')
     monkeypatch.setattr(torch.backends.mps, 'is_available', lambda: True)

@@ -7,7 +7,7 @@ from dlvr_plugin.core.progress_bar import progress_bar
 
 
 @pytest.mark.parametrize(('seconds', 'expected'), [(0, ['0%', '33%', '67%', '100%']), (60, [])])
-def test_redirected_progress_is_printed_as_throttled_lines(monkeypatch, capfd, seconds, expected):
+def test_progress_output_is_throttled_when_redirected(monkeypatch, capfd, seconds, expected):
     monkeypatch.setattr(module, '_SECONDS', seconds)
     assert list(progress_bar(range(3), desc='Restoring')) == [0, 1, 2]
     sys.stderr.flush()

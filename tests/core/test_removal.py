@@ -81,7 +81,7 @@ def test_files_with_embedded_checksum_remain_readable():
     assert pdf[int(pdf.split()[-2]) :].startswith(b'xref')
 
 
-def test_write_outputs_overwrites_generated_files_unless_edited(tmp_path):
+def test_write_outputs_overwrites_only_unmodified_outputs(tmp_path):
     table, other = tmp_path / 'table.tex', tmp_path / 'table.md'
     for content in (b'first', b'second'):
         write_outputs({other: content, table: content})
@@ -93,7 +93,7 @@ def test_write_outputs_overwrites_generated_files_unless_edited(tmp_path):
     assert ((tmp_path / 'table_kept.tex').read_bytes(), table.read_bytes()) == (b'edited', b'third')
 
 
-def test_folder_lock_preserves_a_lock_file_of_another_program(tmp_path):
+def test_folder_lock_preserves_third_party_lock_file(tmp_path):
     lock_inside(tmp_path).write_text('pid=12')
     with FolderLock(lock_inside(tmp_path), tmp_path):
         pass

@@ -86,7 +86,7 @@ def test_failed_rename_is_rolled_back(finished, monkeypatch, failure):
     assert tree(finished) == before
 
 
-def test_failure_to_create_tensorboard_folder_leaves_run_folder_unchanged(finished):
+def test_tensorboard_folder_error_leaves_run_folder_unchanged(finished):
     (finished / 'tb_logger/X/events').unlink()
     (finished / 'tb_logger/X').rmdir()
     (finished / 'tb_logger').rmdir()
@@ -97,7 +97,7 @@ def test_failure_to_create_tensorboard_folder_leaves_run_folder_unchanged(finish
     assert tree(finished) == before
 
 
-def test_run_folder_with_only_a_symlinked_checkpoint_is_archived(tmp_path):
+def test_folder_with_symlinked_checkpoint_is_archived(tmp_path):
     take(tmp_path)
     (tmp_path / 'experiments/X/models/net_g_latest.pth').symlink_to(tmp_path, target_is_directory=True)
     assert not take(tmp_path).goes_on

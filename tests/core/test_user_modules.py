@@ -29,7 +29,7 @@ def test_import_by_name_requires_module_on_search_path(own_classes, monkeypatch)
     assert 'MyNet' in ARCH_REGISTRY
 
 
-def test_package_is_loaded_by_path_and_by_name(own_classes):  # noqa: F811
+def test_package_can_be_imported_by_path_or_name(own_classes):  # noqa: F811
     package = own_classes.parent / 'my_package'
     package.mkdir()
     (package / '__init__.py').write_text('from my_package import inner\n')
@@ -48,7 +48,7 @@ def test_package_is_loaded_by_path_and_by_name(own_classes):  # noqa: F811
         ('./my-net.py', 'my-net is not a valid module name'),
     ],
 )
-def test_missing_module_or_invalid_name_raises_short_error(own_classes, monkeypatch, name, message):  # noqa: F811
+def test_missing_or_invalid_module_raises_concise_error(own_classes, monkeypatch, name, message):  # noqa: F811
     monkeypatch.chdir(own_classes.parent)
     for file in ('json.py', 'my-net.py'):
         (own_classes.parent / file).write_text('')

@@ -9,7 +9,7 @@ from tests.helpers import as_host_model, make_test_set
 from tests.models.conftest import model_options
 
 
-def test_launcher_without_torchrun_reports_the_missing_variables(monkeypatch):
+def test_launcher_reports_missing_torchrun_env_vars(monkeypatch):
     for name in ('RANK', 'LOCAL_RANK', 'WORLD_SIZE', 'MASTER_ADDR'):
         monkeypatch.delenv(name, raising=False)
     with pytest.raises(ValueError, match='RANK, LOCAL_RANK, WORLD_SIZE, MASTER_ADDR.*dist_train.sh'):

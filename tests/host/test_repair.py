@@ -22,7 +22,7 @@ print(*(repair.place for repair in dlvr_plugin.host.apply()))
 """
 
 
-def test_patches_match_basicsr_1_4_2_and_are_not_applied_on_import():
+def test_all_patches_apply_to_basicsr_1_4_2():
     command = [sys.executable, '-W', 'error::RuntimeWarning', '-c', CODE]
     done = subprocess.run(command, capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
@@ -56,7 +56,7 @@ def test_function_is_patched_if_its_source_hash_matches():
     assert Framework().broken() == 'no longer broken'
 
 
-def test_modified_function_causes_a_warning_and_is_not_patched():
+def test_patch_warns_and_skips_modified_function():
     repair = repair_of('of_another_version', hash_source(Framework.broken))
     with pytest.warns(RuntimeWarning, match='Framework.of_another_version .*BasicSR 1.4.2.*is broken'):
         assert not repair.apply()

@@ -86,7 +86,7 @@ def test_vgg_loads_cached_weights(tmp_path, monkeypatch):
     assert torch.equal(net.vgg_net.conv1_2.weight, weights['features.2.weight'])
 
 
-def test_vgg_loads_weights_without_classifier_and_warns(tmp_path, monkeypatch, host_log):
+def test_vgg_loads_unofficial_local_weights_with_warning(tmp_path, monkeypatch, host_log):
     monkeypatch.chdir(tmp_path)
     own = tmp_path / vgg_arch.VGG_PRETRAIN_PATH
     own.parent.mkdir(parents=True)

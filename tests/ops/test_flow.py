@@ -21,6 +21,6 @@ def test_estimate_flow_recovers_translation(motion):
 
 
 @pytest.mark.parametrize('size', [(1, 1), (2, 7), (33, 20)])
-def test_flat_frames_have_zero_flow_despite_brightness_change(size):
+def test_flow_is_zero_for_uniform_frames(size):
     flow = estimate_flow(torch.ones(2, 3, *size), torch.zeros(2, 3, *size))
     torch.testing.assert_close(flow, torch.zeros(2, 2, *size))

@@ -79,7 +79,7 @@ def test_failed_write_preserves_previous_file(tmp_path, monkeypatch):
     assert [each.name for each in tmp_path.iterdir()] == ['net.pth']
 
 
-def test_saved_network_can_be_loaded_and_mismatches_are_reported(model, tmp_path):
+def test_network_round_trip_and_mismatch_errors(model, tmp_path):
     net, other = nn.Linear(2, 3), nn.Linear(2, 3)
     model.save_network([net, other], 'net_g', -1, param_key=['params', 'params_ema'])
     loaded = nn.Linear(2, 3)
@@ -131,7 +131,7 @@ def test_training_state_records_networks_and_best_metrics(model, tmp_path):
     assert fresh.best_metric_results == model.best_metric_results
 
 
-def test_load_weights_accepts_supported_formats_and_rejects_bad_files(tmp_path, host_log):
+def test_load_weights_accepts_only_valid_checkpoints(tmp_path, host_log):
     net, other, path = nn.Linear(2, 3), nn.Linear(2, 3), tmp_path / 'net_t.pth'
     torch.save({'params': {f'module.{name}': value for name, value in net.state_dict().items()}}, path)
     load_weights(other, path)
@@ -251,7 +251,7 @@ def test_checkpoint_with_wrong_hash_is_rejected(tmp_path):
         read_hashed_checkpoint(path, expected='0123')
 
 
-def test_checkpoint_stores_network_description(model, tmp_path):
+def test_checkpoint_stores_architecture_metadata(model, tmp_path):
     model.opt.update(name='mine', scale=4, network_g={'type': 'EDVR', 'num_feat': 8, 'layers': (1, 2)})
     model.save_network(nn.Linear(2, 3), 'net_g', 5)
     path = tmp_path / 'models/net_g_5.pth'

@@ -71,7 +71,7 @@ def test_file_truncated_at_any_offset_is_rejected(tmp_path):
         path.write_bytes(content)
 
 
-def test_random_index_data_is_rejected_despite_valid_checksums(tmp_path):
+def test_fuzzed_index_raises_checkpoint_error(tmp_path):
     """Random messages and blocks always raise a CheckpointError that names the file."""
     rng = random.Random(0)
     index = tmp_path / 'model.index'

@@ -93,7 +93,7 @@ def test_missing_or_invalid_resume_state_is_rejected(tmp_path):
         load_resume_state(opt)
 
 
-def test_resume_is_rejected_if_it_would_overwrite_checkpoints(tmp_path):
+def test_resume_does_not_overwrite_existing_checkpoints(tmp_path):
     own, another = tmp_path / 'own', tmp_path / 'another'
     for folder in (own, another):
         folder.mkdir()
@@ -132,7 +132,7 @@ def test_old_orphaned_network_checkpoints_are_removed(tmp_path):
     assert left == {*others, *newer, *kept}
 
 
-def test_resume_keeps_param_key_for_networks_in_ignore_resume_networks(tmp_path):
+def test_resume_keeps_param_key_of_ignored_networks(tmp_path):
     write_state(tmp_path, 20)
     opt = options(tmp_path, param_key_g='params_ema', param_key_t='params_ema')
     opt['path'].update(ignore_resume_networks=['network_g'], pretrain_network_g=str(tmp_path / 'net_g_20.pth'))
