@@ -101,7 +101,10 @@ def discriminator_lead(real_logits: Tensor, fake_logits: Tensor, gan_type: GanTy
 
 
 def _effective_logits(real_logits: Tensor, fake_logits: Tensor, gan_type: GanType) -> tuple[Tensor, Tensor]:
-    """Return the logits to pass to the sigmoid. The relativistic loss subtracts the mean logit of the other class."""
+    """Return the logits that the cross-entropy is computed on.
+
+    For the relativistic loss, the mean logit of the opposite class is subtracted from each logit.
+    """
     if gan_type == 'vanilla':
         return real_logits, fake_logits
     return real_logits - fake_logits.mean(), fake_logits - real_logits.mean()

@@ -67,9 +67,10 @@ class AmplitudeLoss(nn.Module):
 
 
 def _amplitudes(frames: Tensor) -> Tensor:
-    """Return the patch amplitudes (..., rows, columns, 32, 17) of frames (..., C, H, W).
+    """Compute the Fourier amplitude spectrum of each 32x32 patch.
 
-    The amplitudes are normalized so that white noise has the same mean square as in the pixel domain.
+    The input has shape (..., C, H, W) and the output has shape (..., rows, columns, 32, 17). The spectrum is normalized
+    so that white noise has the same mean power in the frequency and pixel domains.
     """
     gray = frames.float().mean(-3)  # the FFT does not support bfloat16
     patches = gray.unfold(-2, _PATCH, _PATCH // 2).unfold(-2, _PATCH, _PATCH // 2)

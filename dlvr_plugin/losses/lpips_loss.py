@@ -54,7 +54,7 @@ class LPIPSLoss(nn.Module):
         self.loss_weight, self.model, self.random_shift = loss_weight, network.model, random_shift
 
     def train(self, mode: bool = True) -> 'LPIPSLoss':
-        """Keep the network in evaluation mode, because it contains dropout layers."""
+        """Set the training mode, but keep the LPIPS network in evaluation mode so that dropout stays disabled."""
         return super().train(False)
 
     def forward(self, output: Tensor, gt: Tensor) -> tuple[Tensor, None]:

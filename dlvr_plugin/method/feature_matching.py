@@ -42,10 +42,10 @@ def relation_matching(
     delta: float = 0.01,
     relation_distance: RelationDistance = 'elementwise',
 ) -> Tensor:
-    """Return the relation loss, which compares how generated and ground-truth frames differ from a neighboring frame.
+    """Compute the relation loss between generated and ground-truth features.
 
-    The relation between a frame at time t and the ground-truth frame at time t + n is the Huber distance between their
-    features. The loss is the Huber distance between the generated and the ground-truth relation.
+    A frame's relation is the Huber distance between its features at time t and the ground-truth features at time t + n.
+    The loss is the Huber distance between the relations of the generated and ground-truth frames.
 
     Args:
         generated: Features of the generated frames from one layer, (..., C, h, w).

@@ -51,7 +51,7 @@ class _KnownGradient(torch.autograd.Function):
 
 
 def with_gradient(output: Tensor, loss: Tensor, gradient: Tensor) -> Tensor:
-    """Return a loss whose backward pass propagates a precomputed gradient through ``output``.
+    """Attach a precomputed gradient to a detached loss, so that ``backward()`` propagates it through ``output``.
 
     Args:
         output: Network output of any shape.

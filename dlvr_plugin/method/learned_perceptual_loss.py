@@ -35,9 +35,10 @@ RANDOM_T_CHANNELS = (32, 64, 128, 256)
 
 
 class ScalarLoss(Tensor):
-    """A scalar tensor that also unpacks as ``loss, None``, the pair that BasicSR expects from a perceptual loss.
+    """A scalar loss tensor that can also be unpacked as ``(loss, None)``.
 
-    As with ``nn.Parameter``, every operation on it returns a plain tensor.
+    BasicSR expects a perceptual loss to return a ``(perceptual, style)`` tuple. As with ``nn.Parameter``, operations on
+    this subclass return plain tensors.
     """
 
     __torch_function__ = torch._C._disabled_torch_function_impl  # type: ignore[assignment]
@@ -146,7 +147,7 @@ class LearnedPerceptualLoss(nn.Module):
         return self.scale * loss
 
     def _as_unit_clip(self, frames: Tensor) -> Tensor:
-        """Return frames as an RGB clip (B, T, 3, H, W) of float32 values in [0, 1]."""
+        """Convert images or clips to float32 RGB clips of shape (B, T, 3, H, W), rescaled to [0, 1]."""
         black, white = self.value_range
         clip = frames.float() if frames.dim() == 5 else frames.float().unsqueeze(1)
         return ((clip - black) / (white - black)).expand(-1, -1, 3, -1, -1)

@@ -58,9 +58,10 @@ class SpatialBlock(nn.Module):
         self.norm = nn.SyncBatchNorm(num_out_ch) if norm == 'sync' else nn.BatchNorm3d(num_out_ch)
 
     def forward(self, *clips: Tensor) -> Tensor:
-        """Map clips (B, T_i, C_in, H, W) to jointly normalized features (B, sum(T_i), C_out, H/2, W/2).
+        """Apply the block to several clips, computing batch norm statistics over all of them.
 
-        The clips are passed separately so that input gradients are only computed for clips that require them.
+        Each clip has shape (B, T_i, C_in, H, W), and the output has shape (B, sum(T_i), C_out, H/2, W/2). Passing the
+        clips separately avoids computing input gradients for clips that do not require them.
         """
         parts = [self._convolve(clip) for clip in clips]
         features = torch.cat(parts, dim=1) if len(parts) > 1 else parts[0]
@@ -205,7 +206,10 @@ class LossNetT(nn.Module):
         return self._logits(self._taps(deepest))
 
     def _taps(self, deepest: Tensor) -> Tensor:
-        """Apply each temporal kernel slice of the classifier's first convolution, giving (B, T, 3, C, h, w)."""
+        """Compute the partial outputs of the classifier's first 3D convolution.
+
+        Each frame is convolved with the kernel's three temporal slices. The result has shape (B, T, 3, C, h, w).
+        """
         if min(deepest.shape[-2:]) < 2:
             raise InvalidValueError(
                 f"LossNetT's classifier requires feature maps of at least 2x2, got "
@@ -216,7 +220,10 @@ class LossNetT(nn.Module):
         return cast(TemporalConv, conv).taps(activation(deepest))
 
     def _logits(self, taps: Tensor) -> Tensor:
-        """Sum the partial convolution outputs (B, T, 3, C, h, w) from ``_taps`` and return logits (B, 1, T, h, w)."""
+        """Finish the classifier's forward pass from the partial outputs of its first convolution.
+
+        The input has shape (B, T, 3, C, h, w), and the returned logits have shape (B, 1, T, h, w).
+        """
         _, conv, activation, last = self.classifier
         features = activation(cast(TemporalConv, conv).add_up(taps))
         return last(features.transpose(1, 2))  # (B, T, C, h, w) -> (B, C, T, h, w)
@@ -300,9 +307,16 @@ def windows(clip: Tensor, radius: int) -> Tensor:
 
 
 def fake_windows(ground_truth: Tensor, generated: Tensor, radius: int) -> Tensor:
-    """Build the fake windows (B*S, 2N+1, ...) from ground-truth frames (B, T, ...) and generated frames (B, K, ...).
+    """Build the frame sequences that the classifier should label as fake.
 
-    If K = T, all frames in a window are generated. If K = T - 2N, only the center frame is generated.
+    Args:
+        ground_truth: Ground-truth frames of shape (B, T, ...).
+        generated: Generated frames of shape (B, K, ...). If K = T, each sequence contains only generated frames. If K =
+            T - 2N, each sequence has a generated center frame and ground-truth neighbors.
+        radius: Temporal radius N.
+
+    Returns:
+        Sequences of shape (B*S, 2N+1, ...), where S = T - 2N.
     """
     if generated.shape[1] == ground_truth.shape[1]:
         return windows(generated, radius)

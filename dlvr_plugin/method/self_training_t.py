@@ -42,14 +42,14 @@ class SelfTrainingT(nn.Module):
         self.is_synchronized = False
 
     def synchronize(self) -> None:
-        """Broadcast the weights and optimizer state from rank 0 to all processes. Later calls have no effect."""
+        """Broadcast the weights and optimizer state from rank 0 to all processes on the first call only."""
         if not self.is_synchronized and _world_size() > 1:
             for tensor in self.state_dict().values():
                 dist.broadcast(tensor, 0)
             self.is_synchronized = True
 
     def learn(self, loss: Tensor) -> None:
-        """Average the gradients across processes and take one Adam step, unless the gradients are not finite."""
+        """Average the gradients across processes and take an Adam step. Skip the step if they are not finite."""
         parameters: list[Tensor] = list(self.net_t.parameters())
         gradients = [each.contiguous() for each in torch.autograd.grad(loss, parameters)]
         if _world_size() > 1:

@@ -31,10 +31,14 @@ class TemporalConv(nn.Conv3d):
         return self.add_up(self.taps(clip.transpose(1, 2))).transpose(1, 2)
 
     def taps(self, frames: Tensor) -> Tensor:
-        """Convolve frames (B, T, C_in, h, w) with each of the kernel's three temporal slices.
+        """Apply each of the 3D kernel's three temporal slices to every frame as a 2D convolution.
 
-        The result (B, T, 3, C_out, h', w') contains each frame's contribution to the output at the next, the current
-        and the previous time step.
+        Args:
+            frames: Input of shape (B, T, C_in, h, w).
+
+        Returns:
+            Partial outputs of shape (B, T, 3, C_out, h', w'). Dimension 2 indexes a frame's contributions to the next,
+            current and previous time steps.
         """
         weight = self.weight.transpose(1, 2).transpose(0, 1).flatten(0, 1)  # (C_out, C_in, 3, k, k) -> (3*C_out, ...)
         taps = _convolve(frames.flatten(0, 1), weight, stride=self.stride[1], padding=cast(int, self.padding[1]))
@@ -49,7 +53,10 @@ class TemporalConv(nn.Conv3d):
 
 
 def _convolve(frames: Tensor, weight: Tensor, *, stride: int, padding: int) -> Tensor:
-    """Convolve small feature maps (N, C, h, w). On the CPU, use one matrix multiplication, which is twice as fast."""
+    """Apply a 2D convolution to small feature maps of shape (N, C, h, w).
+
+    On the CPU, this uses ``unfold`` and a single matrix multiplication, which is twice as fast as ``conv2d``.
+    """
     if frames.is_cuda:
         return F.conv2d(frames, weight, stride=stride, padding=padding)
     size = weight.shape[-1]

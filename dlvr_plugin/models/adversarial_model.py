@@ -95,8 +95,8 @@ class AdversarialModel(LossNetworkModel):
     def is_t_trained_by(self, joint: JointPass) -> bool:
         """Return True if the discriminator should be updated in this iteration.
 
-        It is always updated during its pretraining phase. After that, ``update_interval`` and ``update_threshold``
-        determine when it is updated.
+        During pretraining, the discriminator is updated in every iteration. Afterward, updates are controlled by the
+        ``update_interval`` and ``update_threshold`` options.
         """
         options, is_behind = self.options, True
         if options.update_threshold is not None:
@@ -109,9 +109,10 @@ class AdversarialModel(LossNetworkModel):
         return self.generator_iter < 1 or (is_due and is_behind)
 
     def frames_for_t(self, frames: Tensor) -> Tensor:
-        """Select the restored frames that receive the adversarial gradient.
+        """Select the restored frames that the adversarial loss is applied to.
 
-        A recurrent generator with ``fake: generated`` uses the whole clip. Other cases use the base class's selection.
+        All frames are selected for a recurrent generator with ``fake: generated``. All other configurations defer to
+        the base class.
         """
         if self.options.fake == 'generated' and self.generator_type == 'recurrent':
             return frames
@@ -120,6 +121,7 @@ class AdversarialModel(LossNetworkModel):
     def values_of_t(self) -> dict[str, Tensor]:
         """Return the discriminator's losses and accuracies for logging.
 
-        If ``update_threshold`` is set, the margin between real and fake sequences is included as ``t_lead``.
+        If ``update_threshold`` is set, the result also includes ``t_lead``, the difference between the discriminator's
+        mean log-probabilities for real and fake sequences.
         """
         return super().values_of_t() | ({} if self.lead is None else {'t_lead': self.lead})

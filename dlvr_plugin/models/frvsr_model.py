@@ -83,7 +83,11 @@ class FRVSRModel(VideoRecurrentModel):  # type: ignore[misc, valid-type]
 
     @contextmanager
     def _capturing_flow(self) -> Iterator[None]:
-        """Temporarily hook the generator to store its optical flow in ``lr_flow`` and return only the frames."""
+        """Context manager that captures the generator's optical flow for the warping loss.
+
+        Forward hooks save the flow to ``self.lr_flow`` and remove it from the output, so BasicSR only receives the
+        restored frames.
+        """
         self.lr_flow = None
         if self.cri_warp is None:
             yield
@@ -135,7 +139,7 @@ class FRVSRModel(VideoRecurrentModel):  # type: ignore[misc, valid-type]
 
 
 class _WithOwnLosses(nn.Module):
-    """A pixel loss plus additional losses that are computed from the same output."""
+    """Wraps a pixel loss and adds the warping and ping-pong losses to its result."""
 
     def __init__(self, pixel_loss: nn.Module, own_losses: Any) -> None:
         super().__init__()

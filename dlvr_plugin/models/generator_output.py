@@ -52,7 +52,7 @@ def describe(output: Any) -> str:
 
 @torch.no_grad()
 def explain(net: nn.Module, *, lq: Tensor, gt: Tensor, num_frame: int, generator_type: GeneratorType) -> str | None:
-    """Diagnose a shape mismatch between a generator and the BasicSR model that trains it, by running the generator.
+    """Run the generator to diagnose why it is incompatible with the BasicSR model that trains it.
 
     Args:
         net: The generator, in training mode.
@@ -92,7 +92,11 @@ def explain(net: nn.Module, *, lq: Tensor, gt: Tensor, num_frame: int, generator
 
 
 def _try(net: nn.Module, lq: Tensor) -> tuple[Any, str]:
-    """Run a network and return ``(output, '')``, or ``(None, message)`` with a shortened message if it raises."""
+    """Run a forward pass and catch any exception.
+
+    Returns:
+        ``(output, '')`` on success, or ``(None, message)`` with a truncated error message on failure.
+    """
     try:
         return net(lq), ''
     except Exception as error:  # any exception means that the network does not accept this input
@@ -101,7 +105,10 @@ def _try(net: nn.Module, lq: Tensor) -> tuple[Any, str]:
 
 
 def _fitting_type(net: nn.Module, lq: Tensor, gt: Tensor, num_frame: int) -> GeneratorType | None:
-    """Infer the generator type by running the network on a frame and on a clip."""
+    """Infer whether a network is single-image, sliding-window or recurrent by running it on a frame and a clip.
+
+    Return None if no input layout produces output with the expected shape.
+    """
     frame = lq if lq.dim() == 4 else lq[:, lq.shape[1] // 2]
     clip = lq if lq.dim() == 5 else lq.unsqueeze(1).expand(-1, num_frame, -1, -1, -1).contiguous()
     batch, length, size = len(lq), clip.shape[1], gt.shape[-3:]

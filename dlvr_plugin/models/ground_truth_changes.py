@@ -19,7 +19,7 @@ _MAX_CROPS = 16  # crop positions to compare in full; more candidates occur only
 
 
 class Change(NamedTuple):
-    """A geometric or temporal transform that preserves pixel values. Its steps are applied in the order listed.
+    """A combination of frame selection, transpose, flip and crop, applied in that order.
 
     Attributes:
         frames: Indices of the selected frames in their new order, or None to keep all frames.
@@ -54,16 +54,16 @@ class Change(NamedTuple):
 
 
 class _UnfollowedError(Exception):
-    """Raised when the host model's transform cannot be identified. The message gives the reason."""
+    """Raised when the augmentation that a BasicSR model applied to the ground truth cannot be identified."""
 
 
 def follow(window: Window, gt: Tensor, lq: Tensor) -> Window:
-    """Detect how the BasicSR model augmented the ground truth, and apply the same transform to the temporal window.
+    """Detect how the BasicSR model augmented the ground truth, and apply the same augmentation to ``window``.
 
-    Rotations, flips, crops, and temporal reversal, mirroring and trimming are detected by exact comparison, first for
-    the whole batch and then per sample. Several transforms can produce the same ground truth, for example on black
-    frames. In that case, transforms that also reproduce ``lq`` take precedence, and remaining ties go to the identity.
-    If the ground truth is unchanged, which is the common case, the comparison is skipped.
+    Supported augmentations are rotations, flips, crops, and temporal reversal, mirroring and trimming. Candidates are
+    tested by exact comparison, first on the whole batch and then per sample. If several candidates match (for example,
+    on black frames), candidates that also reproduce ``lq`` are preferred, followed by the identity. The search is
+    skipped in the common case that the ground truth is unchanged.
 
     Args:
         window: The temporal window from the dataset, before augmentation.
@@ -109,7 +109,10 @@ def _is_same_memory(one: Tensor, other: Tensor) -> bool:
 
 
 def _follow_samples(window: Window, frames: Tensor, lq: Tensor) -> Window:
-    """Detect and apply a single transform for the whole batch, falling back to one transform per sample."""
+    """Detect the augmentation that produced ``frames`` and apply it to ``window``.
+
+    If no single transform matches the whole batch, each sample is matched separately.
+    """
     samples: Iterable[int | slice] = (slice(None),)
     change = _find_change(window, frames, lq)
     if change is None and len(frames) > 1:
@@ -151,7 +154,10 @@ def _changed(window: Window, change: Change) -> tuple[Tensor, list[Tensor]]:
 
 
 def _find_change(window: Window, frames: Tensor, lq: Tensor) -> Change | None:
-    """Find the augmentation that turns the dataset's ground truth into ``frames``. Return None if there is no match.
+    """Find the transform that maps the dataset's ground truth to the augmented ``frames``.
+
+    Returns:
+        The matching transform, or None if no transform matches.
 
     Raises:
         _UnfollowedError: If several transforms match but produce different windows.
@@ -172,7 +178,7 @@ def _find_change(window: Window, frames: Tensor, lq: Tensor) -> Change | None:
 
 
 def _changes(expected: Tensor, frames: Tensor) -> Iterator[Change]:
-    """Yield every transform that maps the clips ``expected`` (B, S, C, H, W) to ``frames``."""
+    """Yield all supported transforms that map ``expected`` to ``frames``. Both are batches of clips."""
     for order in _orders(expected.shape[1], frames.shape[1]):
         for transposed in (False, True):
             for flipped in _FLIPS:
@@ -187,7 +193,7 @@ def _changes(expected: Tensor, frames: Tensor) -> Iterator[Change]:
 
 
 def _orders(num_frame: int, num_taken: int) -> list[tuple[int, ...] | None]:
-    """List the frame index sequences that temporal augmentation (reversal, mirroring or trimming) could produce."""
+    """Return all frame orders that could result from reversing, mirroring or trimming a clip."""
     forwards = tuple(range(num_frame))
     if num_taken == num_frame:
         return [None, forwards[::-1]] if num_frame > 1 else [None]
@@ -198,7 +204,7 @@ def _orders(num_frame: int, num_taken: int) -> list[tuple[int, ...] | None]:
 
 
 def _places(clip: Tensor, part: Tensor) -> list[tuple[int, int]]:
-    """Return every (top, left) offset at which the crop ``part`` matches ``clip`` in all samples of the batch."""
+    """Return all (top, left) offsets at which cropping ``clip`` gives exactly ``part`` for the whole batch."""
     height, width = part.shape[-2:]
     places = _likely_places(clip[:, :1], part[:, :1])
     if len(places) > _MAX_CROPS:  # the first frame is flat; the others may not be
@@ -209,7 +215,7 @@ def _places(clip: Tensor, part: Tensor) -> list[tuple[int, int]]:
 
 
 def _likely_places(clip: Tensor, part: Tensor) -> list[tuple[int, int]]:
-    """Return candidate offsets of the crop ``part`` within ``clip``, comparing only a few pixels for speed."""
+    """Find candidate (top, left) offsets of the crop ``part`` in ``clip`` by comparing only a few pixels."""
     height, width = part.shape[-2:]
     rows, columns = clip.shape[-2] - height + 1, clip.shape[-1] - width + 1
     fits = torch.ones(rows, columns, dtype=torch.bool, device=clip.device)
@@ -227,14 +233,14 @@ def _as_clip(lq: Tensor) -> Tensor:
 
 
 def _input_clip(window: Window, lq: Tensor) -> Tensor:
-    """Return the generator input before the host model's transform, as (B, T, C, h, w)."""
+    """Return the low-quality input before augmentation, with shape (B, T, C, h, w)."""
     clip = _as_clip(window.lq)
     middle = clip.shape[1] // 2
     return clip[:, middle : middle + 1] if lq.dim() == 4 else clip
 
 
 def _turns_into(window: Window, change: Change, lq: Tensor) -> bool:
-    """Return True if a transform maps the original low-quality input to the input that the generator receives."""
+    """Return True if applying ``change`` to the original low-quality frames reproduces ``lq``."""
     clip, scale = _input_clip(window, lq), window.gt.shape[-1] // window.lq.shape[-1]
     if any(value % scale for value in change.crop or ()):
         return False

@@ -43,7 +43,7 @@ class HasDiscriminator(Protocol):
 
 
 class PerceptualCalls:
-    """Detects a host model that never calls its perceptual loss.
+    """Checks that the wrapped BasicSR model calls its perceptual loss during training.
 
     Args:
         host: Class name of the host model.
@@ -59,11 +59,11 @@ class PerceptualCalls:
         self._missed: frozenset[int] = frozenset()
 
     def check(self, model: Any, current_iter: int) -> None:
-        """Record a finished iteration, and raise an error if the perceptual loss has still not been called.
+        """Check after each iteration that the model has called its perceptual loss at least once.
 
-        The model should call the loss every ``net_d_iters`` iterations, once ``first_perceptual_iter`` is reached and
-        ``net_d_init_iters`` has passed. The check is skipped if training resumes after the first ``PATIENCE`` expected
-        calls, because a model may disable the loss later in training.
+        A call is expected every ``net_d_iters`` iterations, starting at ``first_perceptual_iter`` or after
+        ``net_d_init_iters``, whichever is later. Runs that resume after the first ``PATIENCE`` expected calls are not
+        checked, because a model may disable the loss later in training.
 
         Args:
             model: The host model.

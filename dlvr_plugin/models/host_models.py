@@ -67,10 +67,10 @@ def find_host_model(opt: Mapping[str, Any]) -> type[Any]:
 
 
 def find_generator_type(opt: Mapping[str, Any], host_model: type[Any]) -> GeneratorType:
-    """Return the generator type: image (frame to frame), sliding window (clip to frame) or recurrent (clip to clip).
+    """Determine whether the generator is a single-image, sliding-window or recurrent network.
 
-    The type is read from the architecture's ``ArchSpec`` if it has one. Otherwise, the ``generator_type`` option is
-    used. If that is not set either, the type is inferred from the host model class.
+    The architecture's ``ArchSpec`` takes precedence, followed by the ``generator_type`` option. If neither is
+    available, the type is inferred from the class of the BasicSR model.
 
     Raises:
         InvalidValueError: If ``generator_type`` is unknown, or conflicts with the ``ArchSpec`` or the host model.

@@ -138,7 +138,7 @@ class LossNetworkModel(HostModel):
 
     @contextmanager
     def _replaced(self, **attributes: Any) -> Iterator[None]:
-        """Temporarily override attributes while calling a method of the host model."""
+        """Context manager that temporarily overrides attributes of this model."""
         originals = {name: getattr(self, name) for name in attributes}
         self.__dict__.update(attributes)
         try:
@@ -155,7 +155,10 @@ class LossNetworkModel(HostModel):
                     super().update_learning_rate(count, warmup_iter)
 
     def schedule_iters(self, current_iter: int) -> list[int]:
-        """Return the iteration count of each scheduler. Generator schedulers exclude the first ``init_t_iters``."""
+        """Return the iteration number for each learning rate scheduler.
+
+        The generator's schedulers start counting after the ``init_t_iters`` iterations that pretrain the loss network.
+        """
         generator_iter = current_iter - self.options.init_t_iters
         return [generator_iter] * (len(self.schedulers) - 1) + [current_iter]
 
@@ -189,7 +192,7 @@ class LossNetworkModel(HostModel):
         super().feed_data(data)
 
     def _store_window(self, data: dict[str, Any]) -> None:
-        """Store the ground-truth window for T, and reduce ``data`` to the frames that the host model needs."""
+        """Save the ground-truth frames for the loss network, and trim ``data`` to the frames used by the generator."""
         options = self.options
         self.sample_window = self.window = take_window(
             data['lq'],
@@ -232,7 +235,10 @@ class LossNetworkModel(HostModel):
 
     @contextmanager
     def _failures_explained(self) -> Iterator[None]:
-        """Raise a descriptive error if the generator is incompatible with the host model. Re-raise other errors."""
+        """Context manager that reports generator incompatibilities as a descriptive ``InvalidValueError``.
+
+        Unrelated exceptions are propagated unchanged.
+        """
         try:
             yield
         except UserError:
@@ -253,7 +259,7 @@ class LossNetworkModel(HostModel):
         )
 
     def _train_only_t(self) -> None:
-        """Run a pretraining step for the loss network: compute its gradients, and leave the generator unchanged."""
+        """Compute the loss network's gradients for one pretraining step, without training the generator."""
         self._follow_ground_truth(self.gt)
         self.output = self._restore_without_graph(self.lq)
         frames = self._frames_of(self.output, self.window.restored.shape)
@@ -285,7 +291,7 @@ class LossNetworkModel(HostModel):
         return loss if perceptual is None else loss + perceptual, style
 
     def losses_of_g(self, joint: JointPass) -> dict[str, Tensor]:
-        """Compute the generator's weighted losses from the loss network's outputs, keyed by their log names."""
+        """Compute the generator's weighted losses from the loss network's outputs, and return them keyed by name."""
         raise NotImplementedError
 
     def loss_of_t(self, joint: JointPass) -> SequenceLoss:
@@ -303,7 +309,7 @@ class LossNetworkModel(HostModel):
             self.generator_losses[name] = value.detach() if before is None else before + value.detach()
 
     def _add_gradients_of_t(self, joint: JointPass) -> None:
-        """Backpropagate the loss network's loss, which frees its graph before the generator's backward pass."""
+        """Compute the loss network's gradients. This frees its graph before the generator's backward pass."""
         loss = self.loss_of_t(joint)
         if self.is_t_trained_by(joint):
             loss.total.backward(inputs=list(self.net_t.parameters()))
@@ -311,7 +317,7 @@ class LossNetworkModel(HostModel):
         self.sequence_losses.append(SequenceLoss(*(value.detach() for value in loss)))
 
     def _follow_ground_truth(self, gt: Tensor) -> None:
-        """Apply the host model's ground-truth augmentation to the frames that the loss network receives."""
+        """Augment the loss network's input in the same way that the BasicSR model augmented ``gt``."""
         host, num_needed = self.perceptual_calls.host, 2 * self.radius + 1
         try:
             self.window = follow(self.sample_window, gt, self.lq)
@@ -326,7 +332,9 @@ class LossNetworkModel(HostModel):
     def _run_t(self, restored: Tensor, frames: Tensor) -> JointPass:
         """Run the loss network on the ground-truth and generated frames.
 
-        ``frames`` is the generator's full output, and ``restored`` is the subset of frames that receives gradients.
+        Args:
+            restored: The generated frames that receive gradients.
+            frames: All frames in the generator's output.
         """
         radius, generated = self.radius, [restored]
         if self.options.fake == 'generated' and self.generator_type == 'recurrent':
@@ -361,9 +369,10 @@ class LossNetworkModel(HostModel):
         )
 
     def frames_for_t(self, frames: Tensor) -> Tensor:
-        """Select the restored frames (B, S, C, H, W) that have ``radius`` neighbors on both sides.
+        """Select the restored frames that receive gradients from the loss network.
 
-        Only these frames receive gradients from the loss network.
+        For recurrent generators, the first and last ``radius`` frames of each clip (B, S, C, H, W) are dropped, because
+        they do not have a full temporal window.
         """
         if self.generator_type != 'recurrent':
             return frames
@@ -385,7 +394,7 @@ class LossNetworkModel(HostModel):
             super().validation(dataloader, current_iter, tb_logger, save_img)
 
     def current_losses(self) -> list[Tensor]:
-        """Return the current feature or adversarial losses and the loss network's own loss, for NaN and inf checks."""
+        """Return the current generator and loss network losses, so that they can be checked for NaN and inf."""
         return [*self.generator_losses.values(), *(loss.total for loss in self.sequence_losses)]
 
     def reduce_loss_dict(self, loss_dict: dict[str, Tensor]) -> dict[str, Tensor]:

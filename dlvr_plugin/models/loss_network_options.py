@@ -112,7 +112,9 @@ class LossNetworkOptions:
 
 
 def check_norm(norm: str | None, *, on_gpu: bool, where: str = 'network_t') -> None:
-    """Check that synchronized batch norm is only used on a GPU. The error message is prefixed with ``where``.
+    """Check that synchronized batch norm is not used on a CPU.
+
+    Error messages are prefixed with the option path given in ``where``.
 
     Raises:
         InvalidValueError: If ``norm`` is 'sync' and the model runs on a CPU.

@@ -20,7 +20,7 @@ _CUBLAS_DETERMINISTIC = (':4096:8', ':16:8')
 
 @contextmanager
 def chosen_algorithms(*, deterministic: bool) -> Iterator[None]:
-    """Temporarily select PyTorch's deterministic algorithms, or let cuDNN benchmark and pick the fastest.
+    """Context manager that enables either deterministic algorithms or cuDNN benchmark mode.
 
     Args:
         deterministic: Whether to allow only deterministic algorithms. PyTorch then raises a ``RuntimeError`` for any
@@ -42,7 +42,7 @@ def chosen_algorithms(*, deterministic: bool) -> Iterator[None]:
 
 
 class OperatorWatch:
-    """Tracks the running network, so that errors can report where a nondeterministic operator was called.
+    """Tracks which network is running, so that nondeterministic operator errors can name the network.
 
     Args:
         model: A BasicSR model with ``net_g``.
@@ -70,7 +70,7 @@ class OperatorWatch:
 
     @contextmanager
     def naming(self) -> Iterator[None]:
-        """Wrap a training step, and re-raise PyTorch's nondeterministic operator error with the network's name added.
+        """Context manager that adds the running network's name to PyTorch's nondeterministic operator errors.
 
         Raises:
             InvalidValueError: If an operator in the step has no deterministic implementation.

@@ -37,9 +37,10 @@ def try_run(document: Document, root: Path, *, is_train: bool | None = None) -> 
 
 
 def measure_step(document: Document, root: Path) -> float:
-    """Return the time per training iteration in seconds: the slower of the training step and data loading.
+    """Measure the duration of one training iteration in seconds.
 
-    See ``try_run`` for the arguments and exceptions.
+    Data loading overlaps with computation, so the result is the larger of the step time and the loading time. See
+    ``try_run`` for the arguments and exceptions.
     """
     workers = document.value['datasets']['train']['num_worker_per_gpu']
     with muted(), _prepared_training(document, root) as training:
@@ -54,7 +55,7 @@ def measure_step(document: Document, root: Path) -> float:
 
 @contextmanager
 def _prepared_training(document: Document, root: Path) -> Iterator[Training]:
-    """Set up training, run one trial step, and yield the ``Training`` object. No files are written."""
+    """Yield a ``Training`` instance that has completed a trial step, without writing any files."""
     training = prepare(*_complete(document, root, is_train=True))
     try:
         yield training

@@ -76,7 +76,7 @@ def _check_input(model: BaseModel) -> None:
 
 @contextmanager
 def _recording_losses(model: BaseModel, results: dict[str, Any]) -> Iterator[None]:
-    """Record the output of each of the model's losses in ``results``, keyed by option name."""
+    """Context manager that stores each loss module's output in ``results``, keyed by its option name."""
     handles = [
         criterion.register_forward_hook(lambda _, __, result, name=name: results.update({name: result}))
         for attribute, name in _LOSSES.items()
@@ -90,7 +90,7 @@ def _recording_losses(model: BaseModel, results: dict[str, Any]) -> Iterator[Non
 
 
 def _explain_results(results: Mapping[str, Any]) -> str | None:
-    """Check the values that the losses returned. Return an error message if BasicSR cannot use one, otherwise None."""
+    """Return an error message if any loss returned a value that BasicSR does not accept, or None if all are valid."""
     for name, result in results.items():
         if isinstance(result, ScalarLoss):  # valid as both pixel_opt and perceptual_opt
             continue
@@ -141,7 +141,10 @@ def _explain_shapes(model: BaseModel) -> str | None:
 
 @contextmanager
 def _state_restored(model: BaseModel, scalers: Iterable[GradScaler]) -> Iterator[None]:
-    """Restore the model's attributes, weights, optimizers and random state on exit. Backups are stored on the CPU."""
+    """Context manager that restores the model's attributes, weights, optimizers and RNG state on exit.
+
+    The saved copies are kept on the CPU to conserve GPU memory.
+    """
     parts = [value for value in vars(model).values() if hasattr(value, '__dict__')]
     networks = [value for value in parts if isinstance(value, nn.Module)]
     networks += [loss.learner for loss in learned_losses_of(model).values()]

@@ -99,9 +99,10 @@ class DataOrder:
         return (current_iter - 1) // self.iters_per_epoch
 
     def places(self, epoch: int) -> np.ndarray:
-        """Return this process's sample indices for an epoch, into the dataset repeated ``enlarge_ratio`` times.
+        """Return the shuffled sample indices for this process in the given epoch.
 
-        The global permutation is split into batches, which are assigned to the processes round-robin.
+        The indices range over the dataset repeated ``enlarge_ratio`` times. All processes compute the same permutation,
+        split it into batches, and take batches in round-robin order.
         """
         generator = torch.Generator().manual_seed(mix_seeds(self.seed, self.variant, epoch))
         places = torch.randperm(self.num_samples * self.enlarge_ratio, generator=generator).numpy()
@@ -114,15 +115,17 @@ class DataOrder:
 
     @property
     def division(self) -> dict[str, int]:
-        """The world size, number of gradient accumulation steps and batch size, as saved in a training state."""
+        """The world size, gradient accumulation steps and batch size, as a dict for saving in checkpoints."""
         return {'world_size': self.world_size, 'accum_iter': self.accum_iter, 'batch_size': self.batch_size}
 
 
 def random_numbers_of(order: DataOrder, current_iter: int, index: int) -> AbstractContextManager[None]:
-    """Seed the random generators from the iteration and the global batch index, regardless of the world size.
+    """Seed the random number generators for one batch.
+
+    The seed depends on the iteration and the global batch index, but not on the number of processes.
 
     Returns:
-        A context manager in which ``shared_generator`` yields the same numbers for all batches of the iteration.
+        A context manager that makes ``shared_generator`` produce the same sequence for every batch in the iteration.
     """
     numbers = order.seed, order.variant, current_iter
     seed_everything(*numbers, order.batch_in_iteration(index), _ITERATION)
@@ -181,7 +184,7 @@ class SeededDataset(Dataset):
 
 
 def build_val_loaders(opt: Mapping[str, Any], given: GivenOptions) -> dict[str, DataLoader]:
-    """Build the validation loaders, keyed by phase, in the order in which the options list them."""
+    """Build a data loader for each validation dataset, keyed by phase name in option file order."""
     loaders = {}
     for phase, dataset in opt['datasets'].items():
         if phase.split('_')[0] == 'val':
@@ -234,9 +237,10 @@ def build_train_loader(
 
 
 def without_racing_thread(options: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return the training dataset options, with ``prefetch_mode: cpu`` disabled if there are no workers.
+    """Return the training dataset options, disabling CPU prefetching if the loader has no worker processes.
 
-    Without workers, the prefetch thread would load samples itself and reseed the global random generators mid-step.
+    In that case, the prefetch thread would load samples in the main process and reseed the global random number
+    generators in the middle of a training step.
     """
     is_racing = options.get('prefetch_mode') == 'cpu' and not options.get('num_worker_per_gpu')
     return {**options, 'prefetch_mode': None} if is_racing else options
@@ -253,7 +257,7 @@ def prefetch(
 
 
 def describe_loader_error(error: Exception) -> str:
-    """Return the message of a data loader's error, without the traceback that a worker process adds to it."""
+    """Extract the error message from a data loader exception, removing the worker's traceback."""
     name = type(error).__name__
     text = str(error).rsplit(f'{name}: ', 1)[-1].strip()
     if isinstance(error, UserError):

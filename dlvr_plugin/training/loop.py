@@ -81,7 +81,7 @@ class TrainingLoop:
     """The main training loop, which handles optimization, logging, validation, checkpointing and stop requests.
 
     Args:
-        training: The prepared run.
+        training: The model, data loaders and progress counters.
         tb_logger: The TensorBoard writer, or None.
         stop_request: Signals when to stop early.
     """
@@ -97,7 +97,11 @@ class TrainingLoop:
         self.phase = ''
 
     def run(self) -> dict[str, Any] | None:
-        """Run the training loop. Return None on completion, or the state to roll back to if training diverges."""
+        """Run the training loop.
+
+        Returns:
+            None if training completes, or the training state to roll back to if it diverges.
+        """
         try:
             with self.progress, closing(self.training.batches) as batches:
                 while self.position.current_iter < self.training.total_iter:
@@ -113,10 +117,10 @@ class TrainingLoop:
         return None
 
     def _state_to_roll_back_to(self, error: DivergenceError) -> dict[str, Any]:
-        """Return the most recent saved training state, so that a diverged run can retry with a different data order.
+        """Load the latest training state after a divergence, so that training can retry with a different data order.
 
         Raises:
-            DivergenceError: If the divergence policy is 'stop', the rollback limit is reached, or there is no state.
+            DivergenceError: If the divergence policy is 'stop', the rollback limit is reached, or no checkpoint exists.
         """
         where = f'Training diverged at iteration {self.position.current_iter} (samples {self.sample_names}): {error}.'
         advice = (
@@ -166,7 +170,9 @@ class TrainingLoop:
         self.progress.end_iteration()
 
     def _read_batches(self, batches: Iterator[dict[str, Any]]) -> list[dict[str, Any]]:
-        """Load all batches for the next iteration up front, so that the run can still be saved if loading fails.
+        """Load all batches for the next iteration.
+
+        Loading them before the first training step ensures that a checkpoint can still be saved if loading fails.
 
         Raises:
             DataError: If the loader fails in any process. The completed iterations are saved first.
@@ -263,7 +269,7 @@ class TrainingLoop:
                 remove_old_states(self.opt, self.training.options.keep_last)
 
     def _flush_log(self) -> None:
-        """Flush TensorBoard events to disk, because a resumed run does not log earlier iterations again."""
+        """Flush TensorBoard events to disk, so that they are not lost if training is interrupted."""
         if self.tb_logger is not None:
             self.tb_logger.flush()
 

@@ -32,10 +32,10 @@ class _ScaleGradient(torch.autograd.Function):
 
 
 def _match_optimizer_layout(model: BaseModel) -> None:
-    """Convert the resumed optimizer moments to the memory format of their weights.
+    """Convert optimizer state loaded from a checkpoint to the memory format of the corresponding parameters.
 
-    Fused optimizers pair elements by their position in memory. If the formats differ, they raise an error on CUDA and
-    silently update the wrong elements on the CPU.
+    Fused optimizers assume that a parameter and its state have the same memory layout. A mismatch raises an error on
+    CUDA and silently produces incorrect updates on the CPU.
     """
     for optimizer in getattr(model, 'optimizers', ()):
         for weight, state in optimizer.state.items():

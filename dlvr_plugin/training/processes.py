@@ -27,9 +27,10 @@ def any_process(condition: bool, device: torch.device) -> bool:
 
 
 def check_same_start(start_iter: int, folder: str) -> None:
-    """Raise CheckpointError unless all processes start from the same iteration.
+    """Raise CheckpointError if the processes would resume from different iterations.
 
-    DDP copies the weights from rank 0, but not the iteration or the optimizer state, so the networks would diverge.
+    DDP broadcasts the weights from rank 0, but not the iteration counter or the optimizer state, so the replicas would
+    go out of sync.
     """
     starts = gather(start_iter)
     if len(set(starts)) > 1:

@@ -15,10 +15,10 @@ LETTERS = ('g', 't', 'd')
 
 @runtime_checkable
 class HasOwnLosses(Protocol):
-    """A model with losses that are not computed by one of BasicSR's ``cri_*`` attributes."""
+    """Protocol for models that compute losses outside of BasicSR's ``cri_*`` loss modules."""
 
     def current_losses(self) -> list[Tensor]:
-        """Return the current batch's losses. The optimizer step is not taken if any of them is not finite."""
+        """Return the losses for the current batch. The optimizer step is skipped if any loss is NaN or infinite."""
 
 
 @runtime_checkable
@@ -34,7 +34,7 @@ class CountsIterations(Protocol):
     """Protocol for models that delay some of their learning rate schedulers and report each scheduler's progress."""
 
     def schedule_iters(self, current_iter: int) -> list[int]:
-        """Return the 1-based iteration count of each scheduler. A count below 1 means that it has not started yet."""
+        """Return the 1-based iteration number for each scheduler. Values below 1 mean the scheduler has not started."""
 
 
 @runtime_checkable
@@ -52,7 +52,7 @@ class GivenOptions(Refuses, Protocol):
     """
 
     def changes_since(self, state: Mapping[str, Any]) -> list[str] | None:
-        """List the options that differ from a training state, or return None if it does not record its options."""
+        """List the options that changed since ``state`` was saved, or return None if it contains no options."""
 
     def check_resumable(self, state: Mapping[str, Any], file: Path) -> None:
         """Raise a ``UserError`` if these options are incompatible with the training state loaded from ``file``."""

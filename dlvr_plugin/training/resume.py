@@ -67,7 +67,7 @@ def _advance(schedule: LRScheduler, current_iter: int, warmup_iter: int) -> None
 
 
 def _iterations_to_replay(schedule: Any, current_iter: int, warmup_iter: int) -> set[int]:
-    """Return the iterations that determine the learning rate at ``current_iter``, including that iteration."""
+    """Return the iterations that must be replayed to reproduce the learning rate at ``current_iter``."""
     if type(schedule) is CosineAnnealingRestartLR:
         changes: Iterable[int] = ()
     elif type(schedule) is MultiStepRestartLR:
@@ -80,10 +80,10 @@ def _iterations_to_replay(schedule: Any, current_iter: int, warmup_iter: int) ->
 
 
 def with_new_options(model: Any, state: Mapping[str, Any], *, warmup_iter: int, total_iter: int) -> dict[str, Any]:
-    """Return a copy of a training state that uses the model's current options instead of the saved options.
+    """Return a copy of a training state, updated to reflect the model's current options.
 
-    The per-parameter optimizer state is preserved, and the optimizer hyperparameters come from the current options.
-    Learning rates and schedulers are set as if the run had used these options from the start.
+    Per-parameter optimizer state is preserved, while optimizer hyperparameters are taken from the current options.
+    Learning rates and schedulers are set as if these options had been used from the start of training.
 
     Args:
         model: A newly built BasicSR model. Its schedulers are advanced to the state's iteration.
@@ -124,7 +124,7 @@ def _param_groups_differ(optimizer: Optimizer, saved: Mapping[str, Any]) -> bool
 
 
 def _rebuild_saved_optimizers(model: Any, state: Mapping[str, Any]) -> list[Optimizer]:
-    """Build optimizers for the model with the same parameter groups as in the training state."""
+    """Rebuild the model's optimizers with the parameter groups that were used when the checkpoint was saved."""
     attributes, logger = dict(vars(model)), get_root_logger()
     try:
         logger.disabled = True  # messages about these temporary optimizers would be misleading
@@ -145,7 +145,10 @@ def _rebuild_saved_optimizers(model: Any, state: Mapping[str, Any]) -> list[Opti
 
 
 def _remap_state(saved: Mapping[str, Any], before: Optimizer, after: Optimizer) -> dict[str, Any]:
-    """Remap a state dict saved by the optimizer ``before`` to the parameter order and hyperparameters of ``after``."""
+    """Convert an optimizer state dict for use with a differently configured optimizer.
+
+    The state was saved by ``before``. The result has the parameter order and hyperparameters of ``after``.
+    """
     indices = {id(weight): index for index, weight in enumerate(_weights_of(after))}
     order = [indices[id(weight)] for weight in _weights_of(before)]
     return {
@@ -159,7 +162,7 @@ def _weights_of(optimizer: Optimizer) -> list[Any]:
 
 
 def check_random_state(state: Mapping[str, Any], file: Path, *, manual_seed: int | None) -> None:
-    """Check that a training state contains the entries needed to reproduce the run's random numbers.
+    """Check that a training state contains the seed and counters needed to resume reproducibly.
 
     Args:
         state: The training state.
@@ -184,7 +187,9 @@ def check_random_state(state: Mapping[str, Any], file: Path, *, manual_seed: int
 
 
 def compare_divisions(before: Mapping[str, int] | None, after: Mapping[str, int]) -> str:
-    """Describe any change in world size, accumulation steps or batch size on resume. Return '' if there is none.
+    """Describe how the world size, gradient accumulation steps or batch size changed on resume.
+
+    Return an empty string if nothing changed.
 
     Args:
         before: The ``DataOrder.division`` stored in the training state, or None if unknown.
@@ -232,10 +237,10 @@ def _find_problem(state: Mapping[str, Any]) -> str | None:
 
 
 def keep_option_file(content: bytes, target: Path, last_iter: int) -> None:
-    """Copy an option file to the experiment folder, with a header that records the time and the command.
+    """Copy an option file to the experiment folder, adding a header with the current time and command line.
 
-    If a copy with the same content already exists, a new header is added to it. A copy with different content is kept
-    as a backup, named after the last iteration that used it, for example ``NAME_until_1200.yml``.
+    If an identical copy already exists, only a new header is added. If the existing copy differs, it is first backed up
+    under a name that includes the last iteration it was used for, such as ``NAME_until_1200.yml``.
 
     Args:
         content: Contents of the option file, which may already have headers.

@@ -57,7 +57,10 @@ class Position:
 
 
 def prepare(opt: dict[str, Any], given: GivenOptions) -> 'Training':
-    """Set up training and run a trial step without writing files. See ``loop.train`` for arguments and exceptions."""
+    """Set up training and run a trial step, without writing any files.
+
+    See ``loop.train`` for the arguments and exceptions.
+    """
     state = load_state(opt, given)
     with naming_sections(given, 'val'):
         load_metrics(opt.get('val'))  # load them before training, because their weights may have to be downloaded
@@ -67,7 +70,11 @@ def prepare(opt: dict[str, Any], given: GivenOptions) -> 'Training':
 
 
 def load_state(opt: dict[str, Any], given: GivenOptions) -> dict[str, Any] | None:
-    """Return the state to resume from, or None. Raise a UserError if its seed or options are incompatible."""
+    """Load the training state to resume from, or return None for a new run.
+
+    Raises:
+        UserError: If the saved seed or options are incompatible with the current options.
+    """
 
     def check(state: dict[str, Any], file: Path) -> None:
         check_random_state(state, file, manual_seed=given.values.get('manual_seed'))
@@ -137,7 +144,7 @@ class Training:
             self.first_batch, self.batches = prefetch(loader, opt)  # ``batches`` also yields the first one
 
     def _run_state(self) -> dict[str, Any]:
-        """Return the extra fields that are saved in a training state along with the optimizers and schedulers."""
+        """Return the plugin-specific fields to save in a training state."""
         return {
             'options': self.given.values,
             'seed': self.position.seed,
@@ -171,7 +178,7 @@ class Training:
         self.model.resume_training(state)
 
     def try_out(self) -> None:
-        """Run a trial training step and inference on one frame per validation set, without side effects."""
+        """Run a trial training step and validate on one frame from each validation set, without side effects."""
         if self.first_batch is None:  # the run is finished
             return
         with naming_sections(self.given), self.naming_operators():

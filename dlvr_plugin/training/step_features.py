@@ -44,7 +44,7 @@ def get_optimizer(self: BaseModel, optim_type: str, params: Iterable[Any], lr: f
 
 
 def reduce_loss_dict(self: BaseModel, loss_dict: Mapping[str, Tensor]) -> dict[str, Tensor]:
-    """Detach the losses and leave them on their device until ``get_current_log`` averages and reads them."""
+    """Detach the losses, deferring the reduction and device synchronization until ``get_current_log`` is called."""
     return OrderedDict((name, value.detach().mean()) for name, value in loss_dict.items())
 
 

@@ -34,7 +34,9 @@ class BalanceMonitor:
         self._accuracies: list[tuple[float, float]] = []
 
     def advice(self, current_iter: int, log: dict[str, Any]) -> str | None:
-        """Record an iteration's accuracies. Every ``patience`` iterations, return a warning if they show a problem.
+        """Record the loss network's accuracies, and periodically check them for signs of unhealthy training.
+
+        The check runs every ``patience`` iterations and returns a warning message if it finds a problem.
 
         Args:
             current_iter: The iteration that the values belong to.
@@ -71,11 +73,11 @@ class BalanceMonitor:
 
 
 class GuardedUpdates:
-    """Wraps a model's optimizers to add gradient accumulation, divergence checks and clipping.
+    """Wraps a model's optimizers to add gradient accumulation, divergence checks and gradient clipping.
 
-    The model's training step is unchanged. Each optimizer steps once per iteration, using the mean gradient of the
-    batches that called its ``step``. If no batch called it, or there are no gradients, the optimizer does not step, and
-    its weights and state are unchanged.
+    The model's training step needs no changes. Each optimizer steps at most once per iteration, with gradients averaged
+    over the batches in which ``step`` was called. The update is skipped if ``step`` was never called or no parameter
+    has a gradient.
 
     Args:
         model: A BasicSR model. See ``protocols`` for how its optimizers and losses are found.
@@ -129,7 +131,11 @@ class GuardedUpdates:
 
     @contextmanager
     def batch(self, index: int) -> Iterator[None]:
-        """Wrap the model's training step for one batch. ``index`` is the batch's 0-based position in the iteration."""
+        """Context manager for the training step on one gradient accumulation batch.
+
+        Args:
+            index: Zero-based index of the batch within the iteration.
+        """
         self._batch = index
         if index == 0:
             self.grad_norms, self.offset = {}, None
@@ -152,7 +158,7 @@ class GuardedUpdates:
 
     @contextmanager
     def only_batch(self) -> Iterator[None]:
-        """Wrap the model's training step for a single-batch iteration, ignoring ``accum_iter``."""
+        """Context manager for a single training step with gradient accumulation disabled."""
         accum_iter, self.accum_iter = self.accum_iter, 1
         try:
             with self.batch(0):
@@ -166,7 +172,7 @@ class GuardedUpdates:
         return self._batch == self.accum_iter - 1
 
     def _guard(self, optimizer: Optimizer, letter: str, max_norm: float | None) -> None:
-        """Add checks to an optimizer's ``step``, and make its ``zero_grad`` run only once per iteration."""
+        """Patch an optimizer so that ``step`` checks for divergence and ``zero_grad`` runs once per iteration."""
         plain_step, plain_zero_grad = optimizer.step, optimizer.zero_grad
         scaler = self.scalers.get(letter)
 
@@ -202,7 +208,10 @@ class GuardedUpdates:
         vars(optimizer).update(step=step, zero_grad=zero_grad)
 
     def _exchange_gradients(self, letter: str) -> None:
-        """Average gradients across processes. DDP does this automatically only in an iteration's last batch."""
+        """Average gradients across processes manually, for optimizers that did not step on the last batch.
+
+        During gradient accumulation, DDP only synchronizes gradients on the last batch of an iteration.
+        """
         if not dist.is_initialized():
             return
         for gradient in _gradients(_with_gradient(optimizers_of(self.model)[letter])):
@@ -223,7 +232,11 @@ class GuardedUpdates:
             nn.utils.clip_grads_with_norm_(parameters, max_norm, norm)
 
     def _check(self, letter: str, norm: Tensor, scaler: GradScaler | None) -> None:
-        """Raise DivergenceError in all processes if any process has a non-finite loss or gradient, or large offsets."""
+        """Raise DivergenceError on all ranks if training has diverged on any rank.
+
+        Training has diverged if a loss or gradient is not finite, or if deformable convolution offsets exceed the
+        limit.
+        """
         losses = torch.stack([*self._losses, *self._losses_of_model(), norm.new_zeros(())])
         problems = [~losses.isfinite().all(), ~norm.isfinite()]
         if letter == 'g' and self._dcns:

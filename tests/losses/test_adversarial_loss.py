@@ -65,7 +65,7 @@ def test_discriminator_accuracies_match_expected_values(gan_type, acc_real, acc_
     assert (float(loss.acc_real), float(loss.acc_fake)) == (acc_real, acc_fake)
 
 
-def test_real_fake_log_probability_margin_matches_expected_values(real, fake):
+def test_discriminator_margin_matches_expected_values(real, fake):
     assert float(discriminator_lead(real, real, 'vanilla')) == 0
     one, other = torch.tensor([2.0, 0.0]), torch.tensor([-1.0])
     expected = (-math.log1p(math.exp(-2)) - math.log(2)) / 2 + math.log1p(math.exp(1))

@@ -24,7 +24,7 @@ def test_amplitude_loss_matches_numpy_reference(shape):
     assert loss(*torch.from_numpy(pair)).item() == pytest.approx(expected, rel=1e-5)
 
 
-def test_shifted_stripes_are_penalized_less_than_blur():
+def test_amplitude_loss_penalizes_blur_more_than_shift():
     gt = torch.sin(torch.arange(64) * torch.pi / 4).expand(1, 3, 64, 64)
     moved, blurred = gt.roll(2, -1), torch.zeros_like(gt)
     loss, pixels = AmplitudeLoss(amplitude_weight=2), AmplitudeLoss(amplitude_weight=0)

@@ -40,7 +40,7 @@ def test_loss_network_is_frozen(trained_t):
         assert torch.equal(value, loss.net_t.state_dict()[name]), name
 
 
-def test_relation_loss_is_skipped_for_single_frames_with_one_log_message(trained_t, host_log):
+def test_single_frames_skip_relation_loss_and_log_once(trained_t, host_log):
     net, path = trained_t
     loss = build_loss({'type': 'DiscriminativeSpaceLoss', 'path': str(path)})
     output, gt = torch.rand(2, 3, 64, 64), torch.rand(2, 3, 64, 64)

@@ -21,7 +21,7 @@ def test_brightness_flicker_in_static_scene_is_penalized():
     assert style is None
 
 
-def test_incorrect_detail_is_penalized_only_if_it_does_not_follow_motion():
+def test_warping_loss_ignores_errors_that_move_with_scene():
     gt, detail = pan(PHOTO, 4), 0.1 * PHOTO.flip(1)
     following, standing = (WarpingLoss()(gt + pan(detail, speed), gt)[0] for speed in (4, 0))
     assert following < 0.05 * standing

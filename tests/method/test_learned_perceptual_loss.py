@@ -34,7 +34,7 @@ def state_of(module):
     return copy.deepcopy(dict(module.state_dict()))
 
 
-def test_training_step_matches_two_pass_reference_with_torch_adam():
+def test_training_step_matches_reference_implementation():
     criterion = LearnedPerceptualLoss(loss_weight=2.0, layers=[2, 4], lr=1e-3, grid_weight=0, random_shift=0)
     net_t = copy.deepcopy(criterion.learner.net_t)
     optimizer = torch.optim.Adam(net_t.parameters(), 1e-3, betas=(0.9, 0.99), fused=True)
@@ -128,7 +128,7 @@ def train(*, dtype=None, scaler=None, parts=1, wrap=lambda net: net, move=lambda
     ],
     ids=['bf16', 'fp16 with GradScaler', 'channels_last', 'compile'],
 )
-def test_gradient_with_amp_channels_last_or_compile_matches_float32(options):
+def test_amp_channels_last_and_compile_preserve_gradients(options):
     (expected, _), (found, state) = train(), train(**options)
     assert (found - expected).norm() < 0.05 * expected.norm()
     assert state['steps'] == 1
@@ -211,7 +211,7 @@ def test_non_finite_batch_does_not_update_loss_network(value):
 
 
 @pytest.mark.parametrize(('black', 'white'), [(0, 255), (-1, 1)])
-def test_out_of_range_input_warns_once_unless_value_range_is_set(black, white):
+def test_out_of_range_input_warns_once(black, white):
     output, target = pair()
     scaled = [black + each * (white - black) for each in (output, target)]
     criterion = LearnedPerceptualLoss().eval()
@@ -262,6 +262,6 @@ def test_loss_runs_with_only_torch_installed():
     assert done.stdout == '1\n', done.stderr
 
 
-def test_loading_a_state_with_a_different_start_names_the_argument():
+def test_load_state_dict_rejects_mismatched_start_argument():
     with pytest.raises(RuntimeError, match='value of start'):
         LearnedPerceptualLoss(start='bundled').load_state_dict(LearnedPerceptualLoss().state_dict())

@@ -92,7 +92,7 @@ def test_real_and_fake_sequences_contain_expected_frames():
 
 
 @pytest.mark.parametrize('all_generated', [False, True])
-def test_forward_logits_match_classifying_each_window_separately(all_generated):
+def test_forward_matches_per_window_classification(all_generated):
     net = LossNetT()
     gt, gen = torch.rand(2, 3, 3, 64, 64), torch.rand(2, 3 if all_generated else 1, 3, 64, 64)
     joint = net(gt, gen)
@@ -102,7 +102,7 @@ def test_forward_logits_match_classifying_each_window_separately(all_generated):
     torch.testing.assert_close(joint.fake_logits, net.classify(fake))
 
 
-def test_first_and_last_generated_frames_are_included_in_features_and_batch_norm():
+def test_boundary_frames_contribute_to_features_and_batch_norm():
     net = LossNetT()
     gt, gen = torch.rand(2, 4, 3, 64, 64), torch.rand(2, 4, 3, 64, 64)
     joint = net(gt, gen, fake='mixed')
@@ -128,7 +128,7 @@ def test_per_sequence_batch_norm_matches_separate_forward_passes():
     assert not torch.allclose(joint.real_logits, apart.real_logits, atol=1e-4)
 
 
-def test_joint_and_per_sequence_modes_match_when_batch_norm_is_frozen():
+def test_bn_statistics_has_no_effect_with_frozen_batch_norm():
     net = LossNetT(norm='frozen').train()
     gt, gen = torch.rand(1, 5, 3, 64, 64), torch.rand(1, 3, 3, 64, 64)
     joint, apart = net(gt, gen), net(gt, gen, bn_statistics='per_sequence')
@@ -165,7 +165,7 @@ def test_incompatible_frame_counts_are_rejected():
         LossNetT()(torch.rand(1, 3, 3, 64, 64), torch.rand(1, 3, 3, 64, 64), fake='new')
 
 
-def test_unknown_norm_and_sync_norm_on_cpu_are_rejected():
+def test_unsupported_norm_is_rejected():
     with pytest.raises(ValueError, match='norm must be .*instance'):
         LossNetT(norm='instance')
     with pytest.raises(ValueError, match='sync.*GPU'):

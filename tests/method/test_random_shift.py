@@ -12,7 +12,7 @@ def test_zero_shift_leaves_input_and_rng_state_unchanged():
     assert torch.equal(torch.random.get_rng_state(), state)
 
 
-def test_all_clips_are_cropped_at_same_uniformly_sampled_offset():
+def test_crop_offset_is_uniform_and_shared_across_clips():
     rows, columns = torch.meshgrid(torch.arange(7.0), torch.arange(9.0), indexing='ij')
     clip = torch.stack((rows, columns)).expand(2, 3, 2, 7, 9)
     torch.manual_seed(0)

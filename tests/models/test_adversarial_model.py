@@ -154,7 +154,7 @@ def test_joint_step_matches_standard_gan_step(host_model, bn_statistics, fake, g
 @pytest.mark.parametrize('host_model', ['EDVRModel', 'VideoRecurrentModel', 'SRModel'])
 @pytest.mark.parametrize('loss_weight', [0.0, 2.0])
 @pytest.mark.parametrize('is_adversarial', [True, False])
-def test_training_matches_plain_basicsr_model_when_learned_loss_weight_is_zero(host_model, loss_weight, is_adversarial):
+def test_zero_loss_weight_matches_plain_basicsr_training(host_model, loss_weight, is_adversarial):
     """The results are bit-exact. With a perceptual weight of 0, they match a run with only a pixel loss."""
     pixel_opt, perceptual_opt = {'type': 'HuberLoss'}, {'type': 'TinyPerceptualLoss', 'loss_weight': loss_weight}
     losses = {'pixel_opt': pixel_opt, 'perceptual_opt': perceptual_opt, 'ema_decay': 0.9}
@@ -237,7 +237,7 @@ def updates_of(model, num_iters):
     return moved
 
 
-def test_discriminator_is_pretrained_then_updated_every_third_iteration():
+def test_discriminator_follows_update_interval_after_pretraining():
     model = build_model(options(update_interval=3, train={'init_t_iters': 2}))
     assert updates_of(model, 9) == [1, 2, 5, 8]
     assert 't_lead' not in model.get_current_log()
@@ -273,7 +273,7 @@ def _force_margin(net_t, margin):
     net_t.forward = forward
 
 
-def test_skipped_batches_are_excluded_from_accumulated_discriminator_gradient():
+def test_discriminator_accumulation_ignores_skipped_batches():
     """T's update averages only the batches that it is trained on."""
     torch.manual_seed(1)
     batches = [sample(), sample()]
@@ -293,7 +293,7 @@ def test_skipped_batches_are_excluded_from_accumulated_discriminator_gradient():
     assert not any(map(torch.equal, models[0].net_g.parameters(), models[1].net_g.parameters()))
 
 
-def test_gan_host_model_logs_both_adversarial_losses():
+def test_gan_model_logs_spatial_and_temporal_adversarial_losses():
     opt = as_adversarial(options_over('SRGANModel'))
     model = build_model(opt)
     model.feed_data(sample())

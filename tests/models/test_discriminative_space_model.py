@@ -89,7 +89,7 @@ def test_joint_step_matches_two_separate_passes(bn_statistics):
 
 @pytest.mark.parametrize('fake', ['mixed', 'generated'])
 @pytest.mark.parametrize('host_model', ['EDVRModel', 'VideoRecurrentModel'])
-def test_random_shift_crops_loss_network_input_but_not_pixel_loss(host_model, fake):
+def test_random_shift_affects_only_loss_network_input(host_model, fake):
     model = build_model(model_options(host_model, fake=fake, random_shift=8))
     seen = []
     model.net_t.register_forward_pre_hook(lambda net, clips: seen.append(clips))
@@ -119,7 +119,7 @@ def test_random_shift_crops_loss_network_input_but_not_pixel_loss(host_model, fa
     assert model.log_dict['l_g_pix'] == pytest.approx(float(huber(model.output.detach(), model.gt)))
 
 
-def test_only_loss_network_is_updated_during_its_pretraining():
+def test_pretraining_updates_only_loss_network():
     opt = model_options()
     opt['train']['init_t_iters'] = 2
     model = build_model(opt)
@@ -170,7 +170,7 @@ def test_feed_data_selects_lq_and_gt_frames_for_each_generator_type():
     assert torch.equal(model.gt, data['gt'][:, 2])
 
 
-def test_generated_neighbors_are_restored_from_shifted_input_windows():
+def test_neighbor_frames_are_generated_from_shifted_windows():
     model = build_model(model_options(fake='generated'))
     data = sample(num_frame=5)
     model.feed_data(data)
@@ -185,7 +185,7 @@ def test_generated_neighbors_are_restored_from_shifted_input_windows():
     ('is_adversarial', 'losses', 'note'),
     [(False, ['l_g_pix', 'l_g_content'], 'relation loss'), (True, ['l_g_pix', 'l_g_gan'], 'single frames')],
 )
-def test_temporal_window_is_disabled_for_single_images_with_one_log_message(host_log, is_adversarial, losses, note):
+def test_single_images_disable_temporal_window_and_log_once(host_log, is_adversarial, losses, note):
     opt = model_options('SRModel')
     model = build_model(as_adversarial(opt) if is_adversarial else opt)
     for iteration in (1, 2):

@@ -124,7 +124,7 @@ def test_losses_with_edge_frames_match_reference_implementation(radius, fake, ra
 
 @pytest.mark.parametrize('edge_frames', [False, True])
 @pytest.mark.parametrize('fake', ['mixed', 'generated'])
-def test_first_and_last_frames_receive_gradients_only_with_edge_frames(fake, edge_frames):
+def test_edge_frames_option_enables_gradients_for_boundary_frames(fake, edge_frames):
     opt = edge_options(radius=2, fake=fake)
     opt['train']['discriminative_opt']['edge_frames'] = edge_frames
     model = build_model(opt)

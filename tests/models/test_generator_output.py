@@ -43,7 +43,7 @@ def test_restored_frames_are_selected_from_multiple_outputs(host_model, network_
     assert several.get_current_log() == single.get_current_log()
 
 
-def test_loss_network_pretraining_accepts_merged_batch_and_time_dims():
+def test_pretraining_accepts_flattened_generator_output():
     models = [
         build('VideoRecurrentModel', network_g=name, train={'init_t_iters': 2})
         for name in ('FlatRecurrentNet', 'TinyRecurrentNet')
@@ -81,7 +81,7 @@ def test_incompatible_generator_is_rejected_before_any_update(
     assert all(map(torch.equal, before, weights(model)))
 
 
-def test_output_with_merged_batch_and_time_dims_is_rejected_if_unsupported():
+def test_unsupported_flattened_output_is_rejected():
     model = build('VideoRecurrentModel', network_g='FlatRecurrentNet')
     model.feed_data(sample())
     with pytest.raises(InvalidValueError, match=r'FlatRecurrentNet.*\(6, 3, 32, 32\).*gt .*\(2, 3, 3, 32, 32\)'):

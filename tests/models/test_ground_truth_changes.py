@@ -41,7 +41,7 @@ CHANGES = {  # each transform takes a clip, window or frame, and its scale relat
 
 @pytest.mark.parametrize('fake', ['mixed', 'generated'])
 @pytest.mark.parametrize('host_model', CHANGES)
-def test_host_side_augmentation_matches_dataset_augmentation(host_model, fake):
+def test_augmentation_in_model_matches_augmentation_in_dataset(host_model, fake):
     """In both training phases, the result is bit-exact with BasicSR's model on samples that are already augmented."""
     base, change = CHANGES[host_model]
     host_that_changes(host_model, base, lambda lq, gt: (change(lq, 1), change(gt, 2)))
@@ -82,7 +82,7 @@ def test_host_side_augmentation_matches_dataset_augmentation(host_model, fake):
         ('WritingInPlace', lambda gt: gt.mul_(2).sub_(1), '.*gt in place'),
     ],
 )
-def test_unsupported_transform_is_rejected_with_host_model_name(host_model, change, message, init_t_iters):
+def test_unsupported_transform_error_includes_model_name(host_model, change, message, init_t_iters):
     host_that_changes(host_model, SRModel, lambda lq, gt: (lq, change(gt)))
     model = build_model(options_over(host_model, train={'init_t_iters': init_t_iters, 'pixel_opt': None}))
     before = [p.clone() for p in (*model.net_g.parameters(), *model.net_t.parameters())]
@@ -115,7 +115,7 @@ def test_augmentation_is_inferred_from_lq_when_gt_is_black():
         follow(window, crop.clone(), noisy[..., 1:3, 0:2])
 
 
-def test_ground_truth_with_merged_batch_and_time_dims_is_supported():
+def test_flattened_ground_truth_is_supported():
     gt, lq = torch.rand(2, 5, 3, 8, 8), torch.rand(2, 5, 3, 4, 4)
     window = windows_of(gt, lq, generator_type='recurrent')
     assert follow(window, gt.view(-1, 3, 8, 8), lq) is window

@@ -54,7 +54,7 @@ def moved(model, iteration):
         ('SRGANModel', {'net_d_iters': 2, 'init_t_iters': 2}, [1, 2, 4, 6]),
     ],
 )
-def test_loss_network_is_not_updated_when_host_skips_perceptual_loss(host_model, train, learns):
+def test_skipping_perceptual_loss_skips_loss_network_update(host_model, train, learns):
     model = build(host_model, train=train)
     for iteration in range(1, 7):
         assert moved(model, iteration) == (iteration in learns), iteration
@@ -69,7 +69,7 @@ def test_loss_network_is_not_updated_when_host_skips_perceptual_loss(host_model,
 
 
 @pytest.mark.parametrize('init_t_iters', [0, 2])
-def test_host_model_that_never_calls_perceptual_loss_is_rejected(init_t_iters):
+def test_unused_perceptual_loss_raises_error(init_t_iters):
     model = build('NeverCalling', train={'init_t_iters': init_t_iters})
     for iteration in range(1, init_t_iters + 3):
         assert moved(model, iteration) == (iteration <= init_t_iters)
@@ -78,7 +78,7 @@ def test_host_model_that_never_calls_perceptual_loss_is_rejected(init_t_iters):
         model.optimize_parameters(init_t_iters + 3)
 
 
-def test_perceptual_loss_call_is_not_required_in_discriminator_only_iterations():
+def test_discriminator_only_steps_may_skip_perceptual_loss():
     model = build('SRGANModel', train={'net_d_iters': 2, 'net_d_init_iters': 3})
     model.cri_perceptual = None  # simulate a host model that dropped the loss
     for iteration in range(1, 8):
@@ -120,7 +120,7 @@ def test_gradients_accumulate_over_two_perceptual_loss_calls():
 
 
 @pytest.mark.parametrize('amp', [None, 'fp16'])
-def test_accumulation_averages_only_batches_that_call_perceptual_loss(amp):
+def test_accumulation_ignores_batches_without_perceptual_loss(amp):
     """The second of two batches is skipped, so the update matches a run with only the first batch."""
     torch.manual_seed(1)
     batches = [sample() for _ in range(3)]

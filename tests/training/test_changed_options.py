@@ -137,7 +137,7 @@ def test_no_changes_are_logged_when_resuming_with_same_options(opt, run):
 
 
 @pytest.mark.slow
-def test_state_without_saved_options_resumes_with_current_options(opt, run, tmp_path):
+def test_resume_uses_current_options_if_none_were_saved(opt, run, tmp_path):
     """A state from an older version resumes bit-exactly, or with a new learning rate if the option file sets one."""
     run(changed(opt, scheduler=STEPS, warmup_iter=3))
     whole = everything(tmp_path / 'root', 'tiny', TOTAL)
@@ -175,7 +175,7 @@ REJECTED = {
 
 
 @pytest.mark.parametrize('difference', REJECTED)
-def test_resuming_with_incompatible_options_fails_without_modifying_files(opt, run, tmp_path, difference):
+def test_incompatible_resume_leaves_files_unchanged(opt, run, tmp_path, difference):
     opt['train'].update(total_iter=1, init_t_iters=0)
     after = deepcopy(opt)
     REJECTED[difference](opt, after)

@@ -24,7 +24,7 @@ from tests.training.runs import TIMEOUT, finish, start_together, wait_for_text
         ('gloo', DataError('in this process only'), True),
     ],
 )
-def test_nccl_group_is_destroyed_only_if_all_processes_exit(monkeypatch, backend, error, is_destroyed):
+def test_nccl_group_is_destroyed_only_when_all_ranks_exit(monkeypatch, backend, error, is_destroyed):
     calls = []
     monkeypatch.setattr(dist, 'is_initialized', lambda: True)
     monkeypatch.setattr(dist, 'get_backend', lambda: backend)

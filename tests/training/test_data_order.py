@@ -80,7 +80,7 @@ def test_sample_order_is_independent_of_world_size_and_accumulation(world_size, 
 
 
 @pytest.mark.parametrize('change', [{'seed': 6}, {'variant': 1}])
-def test_sample_order_and_augmentation_depend_on_seed_and_rollback_count(change):
+def test_seed_and_rollback_change_order_and_augmentation(change):
     one, other = load(order_of()), load(order_of(**change))
     assert [indices for indices, _ in one] != [indices for indices, _ in other]
     assert not torch.equal(one[0][1], other[0][1])

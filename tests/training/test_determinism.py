@@ -132,7 +132,7 @@ class _Model:
         return net
 
 
-def test_nondeterministic_op_outside_networks_is_reported_and_other_errors_propagate():
+def test_only_nondeterministic_op_errors_are_wrapped():
     model = _Model()
     watch = OperatorWatch(model)
     with chosen_algorithms(deterministic=True):

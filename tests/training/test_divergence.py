@@ -167,7 +167,7 @@ def test_gradients_are_clipped(run):
         ((0.8, 0.7), None),
     ],
 )
-def test_warning_is_issued_for_degenerate_loss_network_accuracy(accuracies, advice):
+def test_degenerate_loss_network_accuracy_triggers_warning(accuracies, advice):
     monitor = BalanceMonitor(patience=100)
     logs = dict(zip(('t_acc_real', 't_acc_fake'), accuracies, strict=True))
     early = [monitor.advice(iteration, logs) for iteration in range(10, 101, 10)]

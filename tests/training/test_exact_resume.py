@@ -116,7 +116,7 @@ def test_resume_is_bit_exact(clip_root, tmp_path, monkeypatch, host_log, case):
     compare(opt, (1, 4, 7) if case in (validated, degraded, adversarial) else (4,), tmp_path, monkeypatch)
 
 
-def test_interrupted_validation_is_rerun_on_resume_without_losing_progress(clip_root, tmp_path, monkeypatch, host_log):
+def test_resume_reruns_interrupted_validation(clip_root, tmp_path, monkeypatch, host_log):
     """A signal interrupts the first validation. The last validation fails, and succeeds once the clip is fixed."""
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
     opt = tiny_options(clip_root, total_iter=4)
@@ -171,7 +171,7 @@ def test_recurrent_model_with_frozen_flow_resumes_exactly(tmp_path, monkeypatch,
     compare(opt, (2,), tmp_path, monkeypatch, total=5)
 
 
-def test_samples_are_seeded_on_main_thread_when_num_workers_is_zero(clip_root, tmp_path, monkeypatch):
+def test_samples_are_seeded_when_num_workers_is_zero(clip_root, tmp_path, monkeypatch):
     """Threads share the random generators, so a prefetching thread without workers would race with the step."""
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
     threads, seed_cpu = set(), loaders.seed_cpu

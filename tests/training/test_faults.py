@@ -215,7 +215,7 @@ def test_resume_falls_back_to_previous_checkpoint_if_latest_is_corrupt(opt, tmp_
     assert f'Resuming training from iteration {TOTAL - 2}' in log.read_text()
 
 
-def test_killed_worker_is_reported_and_run_resumes_exactly(opt, tmp_path, undisturbed):
+def test_resume_is_exact_after_worker_crash(opt, tmp_path, undisturbed):
     root = tmp_path / 'root'
     process = start(opt, root)
     wait_for_iteration(root, 2)

@@ -67,7 +67,7 @@ def name_at(position):
 
 
 @pytest.mark.parametrize(('fault', 'workers'), [*((fault, 0) for fault in FAULTS), ('one pixel too wide', 1)])
-def test_invalid_image_pair_is_reported_and_run_resumes_exactly(opt, tmp_path, host_log, fault, workers):
+def test_resume_is_exact_after_invalid_image_pair_error(opt, tmp_path, host_log, fault, workers):
     opt['train']['accum_iter'] = 2
     opt['datasets']['train']['num_worker_per_gpu'] = workers
     assert train({**opt, 'name': 'intact'}) == 0
@@ -83,7 +83,7 @@ def test_invalid_image_pair_is_reported_and_run_resumes_exactly(opt, tmp_path, h
 
 
 @pytest.mark.slow
-def test_checkpoint_is_saved_when_another_rank_loads_invalid_image_pair(opt, tmp_path):
+def test_data_error_on_other_rank_saves_checkpoint(opt, tmp_path):
     FAULTS['corrupt'](name_at(7))
     assert [finish(process) for process in start_together(opt, tmp_path, number=2)] == [1, 1]
     assert Path('experiments/pairs/training_states/3.state').exists()
@@ -121,13 +121,13 @@ def test_resuming_with_different_memory_format_preserves_optimizer_state(opt, fi
     torch.testing.assert_close(*weights, rtol=0, atol=1e-5, check_stride=False)
 
 
-def test_error_suggests_moving_perceptual_loss_out_of_pixel_opt(opt, host_log):
+def test_perceptual_loss_in_pixel_opt_raises_helpful_error(opt, host_log):
     opt['train']['pixel_opt'] = {'type': 'DiscriminativeSpaceLoss'}
     assert train(opt) == 1
     assert 'perceptual_opt' in host_log[-1]
 
 
-def test_batch_norm_error_with_one_sample_mentions_batch_size(opt, monkeypatch, host_log):
+def test_batch_norm_error_suggests_larger_batch_size(opt, monkeypatch, host_log):
     class Attending(SRVGGNetCompact):
         def forward(self, x):  # like the channel attention of DAT
             pooled = x.mean((2, 3), keepdim=True)

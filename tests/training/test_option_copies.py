@@ -20,7 +20,7 @@ def test_changed_option_files_are_archived(tmp_path, monkeypatch):
     assert target.read_bytes().split(b'\n')[2] == b'# dlvr train -opt a b.yml'
 
 
-def test_header_is_added_to_unchanged_option_file_on_each_restart(tmp_path, monkeypatch):
+def test_restart_adds_header_to_saved_option_file(tmp_path, monkeypatch):
     """Headers are ignored when comparing contents, and a copy to a new path starts with a single header."""
     target, other = tmp_path / 'a.yml', tmp_path / 'b.yml'
     text = b'# my own remark\n\nname: \xff\n'

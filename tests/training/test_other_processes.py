@@ -111,7 +111,7 @@ def assert_same_run(one, other):
 
 @pytest.mark.slow
 @pytest.mark.parametrize('case', CASES)
-def test_one_and_two_processes_produce_same_weights(opt, tmp_path, case):
+def test_distributed_training_matches_single_process(opt, tmp_path, case):
     """This holds both from scratch and when resuming with a different number of processes."""
     CASES[case](opt)
     whole, samples = {}, {}
@@ -139,7 +139,7 @@ def test_one_and_two_processes_produce_same_weights(opt, tmp_path, case):
 
 
 @pytest.mark.slow
-def test_gradient_accumulation_matches_multiple_processes(opt, tmp_path):
+def test_gradient_accumulation_matches_distributed_training(opt, tmp_path):
     """T computes batch norm statistics over the same batches, so only its running statistics differ."""
     mixed_losses(opt)
     opt['network_t']['norm'] = 'batch'

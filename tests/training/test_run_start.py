@@ -76,7 +76,7 @@ def tree(root):
     }
 
 
-def test_only_one_of_two_concurrent_runs_with_same_name_starts(opt, tmp_path):
+def test_concurrent_run_with_same_name_is_rejected(opt, tmp_path):
     """An earlier finished run is archived, and the successful run gives the same result as a run started alone."""
     total_iter = 5 * TOTAL  # long enough for the two runs to overlap, even on a busy machine
     opt['train']['total_iter'] = total_iter
@@ -164,7 +164,7 @@ def test_restart_before_first_checkpoint_reuses_experiment_folder(opt, tmp_path)
     assert logged.count('X: dlvr_plugin') == 3  # starts within a second share a file
 
 
-def test_run_can_be_resumed_or_restarted_from_its_saved_option_file(opt, tmp_path, root):
+def test_saved_option_file_supports_resume_and_restart(opt, tmp_path, root):
     assert train_command.main(['-opt', str(write_options(opt, tmp_path / 'X.yml'))]) == 0
     copy = root / 'experiments/X/X.yml'
     text = copy.read_text()

@@ -42,7 +42,7 @@ def random_schedule(rng):
 
 
 @pytest.mark.parametrize('seed', range(40))
-def test_advance_schedules_matches_stepping_every_iteration(seed):
+def test_scheduler_fast_forward_matches_manual_stepping(seed):
     """Learning rates and scheduler states are bit-exact with and without warm-up, and stay so in later steps."""
     rng = random.Random(seed)
     schedule, options = random_schedule(rng)

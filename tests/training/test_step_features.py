@@ -33,7 +33,7 @@ def test_optimizers_are_fused_and_match_unfused_results(model, name):
         model.get_optimizer('SGD', [parameter], 1e-2)
 
 
-def test_losses_are_detached_and_only_converted_to_floats_when_logged(model):
+def test_losses_are_converted_to_floats_lazily(model):
     loss = torch.tensor([1.0, 2.0], requires_grad=True)
     model.log_dict = model.reduce_loss_dict({'l_pix': loss.sum(), 'l_percep': loss * 2})
     assert not any(value.requires_grad for value in model.log_dict.values())

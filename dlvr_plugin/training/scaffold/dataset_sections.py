@@ -124,7 +124,7 @@ def values_of_clips(clips: Clips, scale: int, *, step: int = _STEP, smallest: in
 
 
 def store_validation(clips: Clips, scale: int) -> None:
-    """If the degradation is random, save a pre-degraded validation set, so that metrics are comparable across runs."""
+    """Save a fixed validation set if the degradation is random, so that metrics are comparable across runs."""
     if not _stores_validation(clips):
         return
     gt, lq = _validation_roots(clips)
@@ -163,7 +163,7 @@ def _check_degradation(kind: AnyDegradationType, scale: int, store: ClipStore) -
 
 
 def quoted_path(path: Path | None) -> str:
-    """Format a path as a YAML string, preferring single quotes, in which Windows backslashes need no escaping."""
+    """Quote a path for YAML. Single quotes are preferred, so that Windows backslashes do not need escaping."""
     if path is None:
         return '~'
     text = path.as_posix()

@@ -97,7 +97,7 @@ def make_finetuning(
 
 
 def _values_of(spec: NetworkSpec) -> dict[str, str]:
-    """Return the template values for a network: its host model, and its frame counts for training and testing."""
+    """Return the template variables that depend on the network: the BasicSR model type and the frame counts."""
     model, frames, test_frames = 'VideoBaseModel', spec.num_frame, spec.num_frame
     if spec.takes == 'frame':
         model, frames, test_frames = 'SRModel', _FRAMES_OF_IMAGES, 1

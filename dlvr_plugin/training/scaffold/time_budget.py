@@ -41,8 +41,8 @@ Texts = Callable[[Size], Mapping[Path, str]]
 def fit_hours(make_texts: Texts, hours: float, root: Path) -> Size:
     """Choose the network size, batch size and iteration count so that training fits in the time budget.
 
-    The largest generator that can be trained for enough iterations on this machine is chosen. Any remaining time goes
-    first to a larger batch size, as far as memory allows, and then to more iterations.
+    This picks the largest generator that this machine can train for enough iterations. Any remaining time is used to
+    increase the batch size, up to the memory limit, and then the number of iterations.
 
     Args:
         make_texts: Function that generates the option files for a ``Size``. The first two files are benchmarked.
@@ -78,9 +78,10 @@ def fit_hours(make_texts: Texts, hours: float, root: Path) -> Size:
 
 
 def _measured(make_texts: Texts, size: Size, hours: float, root: Path) -> Size | None:
-    """Benchmark a configuration and return it with an iteration count that fits the time budget.
+    """Benchmark a training configuration and compute how many iterations fit in the time budget.
 
-    Return None if the benchmark runs out of memory.
+    Returns:
+        A copy of ``size`` with the iteration count set, or None if the benchmark runs out of memory.
     """
     seconds = []
     for path, text in list(make_texts(size).items())[:2]:
@@ -101,9 +102,9 @@ def _measured(make_texts: Texts, size: Size, hours: float, root: Path) -> Size |
 
 
 def fit_length(make_texts: Callable[[Length], Mapping[Path, str]], hours: float, root: Path) -> Length:
-    """Choose the number of fine-tuning iterations that fits in the time budget.
+    """Choose the number of fine-tuning iterations that fit in the time budget.
 
-    The first half of the iterations trains only the loss network.
+    Only the loss network is trained during the first half of these iterations.
 
     Args:
         make_texts: Function that generates the option files for a ``Length``. The first file is benchmarked.
@@ -119,7 +120,7 @@ def fit_length(make_texts: Callable[[Length], Mapping[Path, str]], hours: float,
 
 
 def _measure(path: Path, text: str, root: Path) -> float:
-    """Return the seconds per training step for an option file, without loading its weights or validation set."""
+    """Measure the training step time in seconds for an option file, skipping pretrained weights and validation."""
     document = read_text(text, str(path))
     del document.value['val'], document.value['datasets']['val']
     document.value['path'] = {}
