@@ -1,7 +1,8 @@
-"""Keeps the old import paths of moved modules, functions and classes working, with a deprecation warning.
+"""Deprecated aliases for modules, functions and classes that have moved.
 
-Importing this module installs an import hook, which is the first thing that ``import dlvr_plugin`` does. Add an entry
-here for everything that is moved or renamed. Names omit the ``dlvr_plugin`` prefix.
+Importing this module installs an import hook that resolves old import paths and emits a deprecation warning. ``import
+dlvr_plugin`` does this first. Add an entry here whenever something is moved or renamed, omitting the ``dlvr_plugin``
+prefix.
 """
 
 import importlib
@@ -280,7 +281,7 @@ class _PackageThatKeepsFunctions(ModuleType):
 
 
 class _MovedModule(Loader):
-    """Populates a module at an old import path with the contents of the modules that replaced it."""
+    """A loader that creates a deprecated module by re-exporting the contents of its replacement modules."""
 
     def exec_module(self, module: ModuleType) -> None:
         old = module.__name__.removeprefix(_PACKAGE)

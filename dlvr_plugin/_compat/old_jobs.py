@@ -18,20 +18,21 @@ _FRAME_TOLERANCE = 2  # the frame count in a video's header may be off by this m
 
 
 def earlier_model_file(name: str) -> Path | None:
-    """Return the checkpoint that a bundled model's name referred to in version 0.2, or None if it is unchanged."""
+    """Return the checkpoint that version 0.2 bundled under ``name``, or None if that model was not replaced."""
     return find_model(EARLIER_MODELS[name]) if name in EARLIER_MODELS else None
 
 
 @cache
 def load_earlier(file: Path) -> LoadedModel:
-    """Load the checkpoint returned by ``earlier_model_file``. The model is cached and shared by all jobs."""
+    """Load a bundled checkpoint from an earlier release. The result is cached and shared across jobs."""
     return load_model(file)
 
 
 def model_for(job: VideoRestoration, model: LoadedModel, earlier: Path | None) -> LoadedModel:
-    """Return the model to use for a job, which is the older bundled model if the job was started with it.
+    """Select the model for a restoration job.
 
-    Switching models on resume would change the appearance of the video partway through.
+    If the job was started with ``earlier``, a checkpoint bundled with a previous release, it resumes with that
+    checkpoint so that the video does not change appearance partway through. Otherwise, ``model`` is returned.
     """
     if earlier is None:
         return model
@@ -59,9 +60,9 @@ def read_as_planned(source: FrameSource, plan: Plan) -> bool:
 
 
 def looks_restored(path: Path, job: VideoRestoration, model: LoadedModel) -> bool:
-    """Return True if a file has the frame count and frame size expected of the job's output.
+    """Guess whether ``path`` is the output of ``job`` by comparing frame counts and frame sizes.
 
-    This heuristic recognizes the outputs of older versions, which did not embed a provenance tag.
+    This is a fallback for files written by older versions, which did not tag their outputs.
     """
     spec = model.generator.spec
     factor = job.options.outscale or (spec.scale if spec is not None else None) or 1

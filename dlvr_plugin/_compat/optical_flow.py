@@ -1,4 +1,4 @@
-"""The stateful API of ``metrics.optical_flow`` up to version 0.3, reimplemented with OpenCV's optical flow."""
+"""Backward-compatible ``metrics.optical_flow`` API from version 0.3 and earlier, implemented with OpenCV."""
 
 import numpy as np
 

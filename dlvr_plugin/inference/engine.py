@@ -91,9 +91,9 @@ class Engine:
             self._parts = WindowParts(extract=torch.compile(parts.extract), restore=torch.compile(parts.restore))
 
     def configured(self, *, tile: int, tile_overlap: int, runtime: Runtime = 'torch') -> 'Engine':
-        """Return a copy of this engine with different tile settings. The copy shares the same network.
+        """Return a shallow copy of the engine with new tile settings. The network is shared, not copied.
 
-        If this engine runs on PyTorch, ``runtime`` selects the inference backend of the copy.
+        ``runtime`` sets the copy's inference backend. It is ignored unless the original engine uses PyTorch.
         """
         engine = copy.copy(self)
         engine.options = replace(self.options, tile=tile, tile_overlap=tile_overlap)

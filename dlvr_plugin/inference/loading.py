@@ -52,11 +52,14 @@ def check_kind(path: Path) -> None:
 
 
 def section_of(weights: Mapping[str, Tensor]) -> dict[str, Any] | None:
-    """Infer the ``network_g`` options from a state dict of an RGB ``RRDBNet`` or ``SRVGGNetCompact``.
+    """Infer the ``network_g`` options from the state dict of an RGB ``RRDBNet`` or ``SRVGGNetCompact``.
 
-    Return None unless the parameter names and shapes match exactly, in any order. All other architectures, including
-    modified versions of these two, are detected by spandrel. BasicSR's classes are preferred for exact matches because
-    generated option files, exports and interrupted jobs refer to them.
+    These two architectures are built with BasicSR's classes because generated option files, exports and interrupted
+    jobs refer to those classes. Any other architecture, including a modified version of either one, is left for
+    spandrel to detect.
+
+    Returns:
+        The options, or None if the parameter names and shapes do not match exactly. Parameter order is ignored.
     """
     try:
         section = _rrdbnet(weights) if 'conv_first.weight' in weights else _compact(weights)

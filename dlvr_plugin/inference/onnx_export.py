@@ -34,9 +34,9 @@ _OWN_DOMAINS = ('', 'ai.onnx')
 
 
 class StateLayout(NamedTuple):
-    """The shape of a hidden state tensor relative to the input frame.
+    """The shape of a hidden state tensor as a function of the input size.
 
-    For an input height or width n, the corresponding dimension of the tensor is ``ceil(n * times / divisor)``.
+    Each spatial dimension is ``ceil(n * times / divisor)``, where ``n`` is the input height or width.
     """
 
     channels: int
@@ -82,7 +82,7 @@ class OnnxStep(nn.Module):
         return height, width
 
     def other_size(self) -> Size:
-        """Return a second frame size, for checking that the graph does not depend on the traced size."""
+        """Return a frame size different from the one used for tracing, to verify that dynamic shapes work."""
         height, width = (self.spec.padded(side + more) for side, more in zip(self.traced_at(), (23, 7), strict=True))
         return height, width
 
@@ -189,10 +189,13 @@ def build_graph(step: OnnxStep, size: Size | None) -> bytes:
 
 
 def find_layouts(step: OnnxStep, sizes: Sequence[Size]) -> dict[str, StateLayout]:
-    """Infer the layout of each hidden state tensor from several frame sizes, and return them by input name.
+    """Infer how the shape of each hidden state tensor scales with the input size.
+
+    Returns:
+        A mapping from ONNX input names to ``StateLayout``.
 
     Raises:
-        CheckpointError: The size of a state tensor is not a multiple or a fraction of the frame size.
+        CheckpointError: The size of a hidden state tensor is not proportional to the input size.
     """
     layouts = {}
     states = [step.zero_state(size) for size in sizes]
@@ -216,7 +219,7 @@ def find_layouts(step: OnnxStep, sizes: Sequence[Size]) -> dict[str, StateLayout
 
 
 def metadata_of(step: OnnxStep, loaded: LoadedGenerator, layouts: dict[str, StateLayout]) -> dict[str, str]:
-    """Return the ONNX metadata: the checkpoint's description and the graph's calling convention."""
+    """Build the metadata to embed in an ONNX file: the checkpoint metadata and the model's input requirements."""
     description, spec = loaded.description, step.spec
     facts = {key: str(value) for key, value in description.items() if key != 'network'}
     facts.update(

@@ -11,10 +11,10 @@ from dlvr_plugin.options.yaml_reader import read_file
 
 
 def load_named_classes(flags: Sequence[str], file: Path | None) -> list[str]:
-    """Import the custom modules listed in ``--import`` and an option file's ``imports``, and return their names.
+    """Import the user modules given by ``--import`` and by an option file's ``imports`` key, and return their names.
 
-    Only pass a ``file`` that the user specified explicitly. An option file that was discovered automatically next to a
-    checkpoint must not be allowed to execute code.
+    Importing executes code, so ``file`` must be an option file that the user passed explicitly, never one that was
+    discovered automatically next to a checkpoint.
     """
     if file is None:
         load_user_classes(flags)
@@ -26,10 +26,10 @@ def load_named_classes(flags: Sequence[str], file: Path | None) -> list[str]:
 
 
 def find_network(model: Path, file: Path | None, *, is_described: bool) -> dict[str, object] | None:
-    """Return the ``network_g`` section for a checkpoint from an option file, or None if there is none.
+    """Read a checkpoint's ``network_g`` options from an option file. Return None if they are not found.
 
-    If ``file`` is None and the checkpoint has no metadata, look for a .yml file with the same name as the checkpoint,
-    then for the option file of its training run.
+    If ``file`` is None and the checkpoint has no metadata, the option file is located automatically. A .yml file with
+    the same name as the checkpoint is tried first, followed by the option file used for training.
     """
     found = file or (None if is_described else _option_file_of(model))
     if found is None:

@@ -12,10 +12,15 @@ from dlvr_plugin.core.errors import DataError
 
 
 def fit_frames(frames: Tensor, spec: NetworkSpec, *, where: str) -> Tensor:
-    """Adapt frames (B, C, h, w) or (B, T, C, h, w) to a network's input shape. Errors are prefixed with ``where``.
+    """Reshape and pad frames to match the input shape that a network expects.
 
-    A single-image network gets the center frame of a window. If the network does not accept the height or width, the
-    frames are reflection-padded at the bottom and right. Existing pixels are never changed.
+    For single-image networks, only the center frame of a temporal window is kept. Unsupported heights and widths are
+    reflection-padded at the bottom and right, leaving the original pixels unchanged.
+
+    Args:
+        frames: A tensor of shape (B, C, h, w) or (B, T, C, h, w).
+        spec: The network's input requirements.
+        where: The name of the input, used as a prefix in error messages.
 
     Raises:
         DataError: The clip is too short for the network, or the window has the wrong length.

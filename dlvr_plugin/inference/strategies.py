@@ -24,16 +24,16 @@ class ScenePart(NamedTuple):
     stop: int
 
     def widened(self, before: int, after: int) -> range:
-        """Extend the frame range by ``before`` frames at the start and ``after`` at the end, staying in the scene."""
+        """Return this range padded by ``before`` and ``after`` frames, clamped to the scene boundaries."""
         return range(max(self.scene_start, self.start - before), min(self.scene_stop, self.stop + after))
 
 
 class SceneRestorer:
-    """Base class for inference strategies, which run a network over the frames of a scene.
+    """Base class for inference strategies, which define how a network is applied to the frames of a scene.
 
-    A scene can be processed as several frame ranges (``ScenePart``). The output does not depend on how it is split,
-    provided that each range begins at an index returned by ``starts``. If ``has_state`` is True, the ranges must also
-    be restored in order or resumed from a saved hidden state.
+    A scene may be split into several frame ranges (``ScenePart``) without affecting the output, as long as each range
+    begins at an index returned by ``starts``. Stateful strategies (``has_state``) also require the ranges to be
+    processed in order, or resumed from a saved hidden state.
     """
 
     has_state = False
@@ -177,11 +177,11 @@ class StepByStep(SceneRestorer):
 
 
 class OverlappingChunks(SceneRestorer):
-    """Restores a scene in chunks, with context frames on each side whose outputs are discarded.
+    """Restores a scene in fixed-length chunks, each padded with context frames on both sides.
 
-    Frames beyond the overlap cannot influence a chunk, although they would with bidirectional propagation over the
-    whole clip. ``difference_of_chunks`` measures the resulting error. A scene that is no longer than one chunk plus the
-    overlap is restored in a single pass.
+    The outputs for the context frames are discarded. This approximates whole-clip inference, because information cannot
+    propagate from beyond the context frames. Use ``difference_of_chunks`` to measure the approximation error. Scenes no
+    longer than one chunk plus the overlap are restored in a single pass.
 
     Args:
         run: Maps a clip (1, T, C, h, w) to the restored clip (1, T, C, H, W).

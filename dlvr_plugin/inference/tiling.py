@@ -63,10 +63,10 @@ def tiles_of(size: tuple[int, int], side: int, overlap: int, alignment: int = AL
 
 
 def weights_of(tile: Tile, size: tuple[int, int], overlap: int, scale: int) -> Tensor:
-    """Return the unnormalized blending weights (H, W) for a restored tile.
+    """Return the unnormalized weight mask (H, W) used to blend a restored tile with its neighbors.
 
-    On each side that overlaps another tile, the weights fade from 1 to 0. The fade is located about ``overlap`` input
-    pixels from the tile edge, so the outermost pixels have zero weight.
+    The weights ramp down from 1 to 0 toward each edge shared with another tile. The ramp lies about ``overlap`` input
+    pixels inside the edge, so the outermost pixels do not contribute to the output.
     """
     (height, width), (top, bottom, left, right) = size, tile
     rows = _ramp(bottom - top, top > 0, bottom < height, overlap, scale)

@@ -70,10 +70,13 @@ def _restore(engine: Engine, images: list[np.ndarray]) -> torch.Tensor:
 
 
 def measure_overlap(engine: Engine, images: list[np.ndarray]) -> tuple[int, float]:
-    """Return the smallest tile overlap that leaves no visible seam, and the maximum error at that overlap.
+    """Find the smallest tile overlap that produces no visible seams.
 
-    The center of the frames is restored with different amounts of context. The overlap cannot be derived from the
-    layers, because learned offsets have no fixed receptive field. The error is in gray levels out of 255.
+    A center crop is restored with increasing amounts of surrounding context and compared with a reference. The overlap
+    has to be measured empirically, because networks with learned offsets have no fixed receptive field.
+
+    Returns:
+        The overlap in pixels, and the maximum error at that overlap on a 0-255 scale.
     """
     height, width = images[0].shape[:2]
     reach = _LARGEST_OVERLAP + _CENTER // 2
@@ -97,7 +100,7 @@ def measure_overlap(engine: Engine, images: list[np.ndarray]) -> tuple[int, floa
 
 
 def _middle(side: int, overlap: int) -> tuple[int, int]:
-    """Return the start and end of the center crop along one axis, extended by the overlap and clipped to the frame."""
+    """Return the bounds of a center crop along one axis, padded by ``overlap`` and clamped to the frame."""
     begin = max(side // 2 - _CENTER // 2 - overlap, 0) // ALIGNMENT * ALIGNMENT
     return begin, min(side // 2 + _CENTER // 2 + overlap, side)
 
@@ -126,9 +129,10 @@ def _side_that_fits(engine: Engine, source: FrameSource, scan: Scan) -> int:
 
 
 def _largest_part(engine: Engine, scan: Scan) -> ScenePart:
-    """Return the frame range to use for measuring peak memory.
+    """Select a worst-case frame range for profiling peak memory usage.
 
-    Whole-clip networks use the largest chunk. All other networks use the first three frames of the longest scene.
+    The range comes from the longest scene: its largest chunk for whole-clip networks, or its first three frames for all
+    other networks.
     """
     begin, end = max(pairwise(scan.scenes), key=lambda scene: scene[1] - scene[0])
     if engine.way != 'chunks':
@@ -191,10 +195,12 @@ def measure_seconds(engine: Engine, source: FrameSource, plan: Scan) -> float:
 
 
 def measure_chunks(engine: Engine, source: FrameSource, scan: Scan) -> float | None:
-    """Log and return the maximum difference between chunked and whole-clip inference, in gray levels out of 255.
+    """Measure and log the error that chunked inference introduces compared with whole-clip inference.
 
-    It is measured on a center crop of the first frames of the longest scene. Return None if every scene fits in one
-    chunk.
+    The measurement uses a center crop of the first frames of the longest scene.
+
+    Returns:
+        The maximum difference on a 0-255 scale, or None if every scene fits in a single chunk.
     """
     options = engine.options
     begin, end = max(zip(scan.scenes[:-1], scan.scenes[1:], strict=True), key=lambda scene: scene[1] - scene[0])

@@ -1,4 +1,4 @@
-"""Runs ``dlvr restore``: loads the model, finds the inputs, and restores each input that is not already done."""
+"""Entry point of ``dlvr restore``: loads the model, finds the inputs, and restores those that are unfinished."""
 
 import errno
 import sys
@@ -98,10 +98,10 @@ def restore(request: RestoreRequest) -> int:
 
 @contextmanager
 def _loaded(request: RestoreRequest) -> Iterator[tuple[LoadedModel, RestoreOptions]]:
-    """Load the requested model, and yield it with its restoration options.
+    """Load the requested model, and yield ``(model, options)``.
 
-    With ``--blend``, ``--strength`` is the interpolation weight between the two checkpoints. The yielded options then
-    have a strength of 1, so that ``--strength`` is not applied a second time to the output frames.
+    With ``--blend``, the weights of two checkpoints are interpolated using ``--strength``. In that case, ``strength``
+    is reset to 1 in the yielded options to avoid applying it again to the output frames.
     """
     options = request.options
     model = load_model(find_model(request.model), option_file=request.option_file, imports=request.imports)
@@ -159,7 +159,7 @@ def _run_job(job: VideoRestoration, model: LoadedModel, earlier: Path | None, re
 
 @contextmanager
 def _explaining_failures(job: VideoRestoration, request: RestoreRequest) -> Iterator[None]:
-    """Re-raise non-finite output, out-of-memory and permission errors with a hint about which flags to try."""
+    """Add troubleshooting hints to errors caused by non-finite outputs, insufficient memory or file permissions."""
     try:
         with _suggesting_another_folder():
             yield
@@ -197,13 +197,13 @@ def _suggesting_another_folder() -> Iterator[None]:
 
 
 def without_results(jobs: Sequence[VideoRestoration], model: LoadedModel) -> list[VideoRestoration]:
-    """Exclude inputs that are themselves restored outputs, such as ``holiday_x4.mp4`` next to ``holiday.mp4``.
+    """Filter out jobs whose input is a previously restored file, such as ``holiday_x4.mp4`` next to ``holiday.mp4``.
 
-    If every input is an output that was produced with different options, the user is assumed to want a second
-    restoration pass, and the inputs are kept.
+    As an exception, if all inputs were previously restored with different options, they are kept on the assumption that
+    the user wants a second restoration pass.
 
     Raises:
-        DataError: All inputs were excluded.
+        DataError: No jobs remain after filtering.
     """
     owners = {target.resolve(): job for job in jobs for target in job.targets if target is not None}
     marks = [read_mark(job.source.path) for job in jobs]
@@ -232,11 +232,14 @@ def without_finished(
     on_problem: Callable[[DataError], None],
     earlier: Path | None = None,
 ) -> list[VideoRestoration]:
-    """Return the jobs that still need to run, and report the jobs whose outputs are already complete.
+    """Filter out jobs that are already complete or would overwrite another file, and return the remaining jobs.
 
-    A job whose output would overwrite another file is also excluded, and its error is passed to ``on_problem``.
-    ``earlier`` is the path of the previous release of the selected bundled model. Outputs produced with that
-    checkpoint also count as complete, unless ``job.replaces`` is True.
+    Args:
+        jobs: The jobs to filter. A message is printed for each completed job.
+        model: The model used for restoration.
+        on_problem: Called with the error for each job that would overwrite another file.
+        earlier: The checkpoint from a previous release of the selected bundled model. Its outputs also count as
+            complete, unless ``job.replaces`` is True.
     """
     inputs, left, taken = {job.source.path.resolve() for job in jobs}, [], dict[Path, Path]()
     for job in jobs:

@@ -44,10 +44,10 @@ class _Folder(NamedTuple):
 
 
 def look_into(folder: Path) -> Contents:
-    """Find the videos and frame folders to restore in a folder and its subfolders.
+    """Recursively search a folder for videos and image sequences to restore.
 
-    Images are treated as video frames if their folder contains no videos, or if at least 24 of them are numbered
-    consecutively.
+    A folder of images is treated as an image sequence if it contains no videos, or if it contains at least 24
+    consecutively numbered images.
     """
     top, *below = _walk(folder)
     has_videos = any(each.videos for each in (top, *below))
@@ -181,9 +181,10 @@ def find_sources(
 
 
 def _expand(words: Sequence[str]) -> list[Path]:
-    """Expand glob patterns into paths.
+    """Expand glob patterns into a list of paths.
 
-    If there are multiple matches and they are not all images, only videos and folders are kept.
+    A single match, or a set of matches that are all images, is returned as is. Otherwise, everything except videos and
+    folders is filtered out.
     """
     paths: list[Path] = []
     for word in words:
@@ -241,7 +242,7 @@ def _sources_in(
 
 
 def _named_below(folder: Path, make: Callable[[], FrameSource]) -> FrameSource:
-    """Create a source, and prefix its name with its subfolder so that output names do not collide."""
+    """Create a frame source, prefixing its name with its subfolder path to keep output names unique."""
     source = make()
     if source.path != folder:
         source.name = '_'.join([*source.path.relative_to(folder).parent.parts, source.name])

@@ -72,10 +72,10 @@ def parameters_of(job: VideoRestoration, model: LoadedModel) -> dict[str, Any]:
 def result_size(
     given: tuple[int, ...], engine: Engine, options: RestoreOptions, encoded: FrameSource | None = None
 ) -> tuple[int, int]:
-    """Return the output size (H, W) for a given input size.
+    """Compute the output size (H, W) from the input size.
 
-    When writing a video, pass the frame source as ``encoded``. If ``outscale`` requires resizing, the size is then
-    rounded to a multiple that is compatible with the video's chroma subsampling.
+    For video output, pass the frame source as ``encoded``. Frames that are resized to match ``outscale`` are then
+    rounded to dimensions that the video's chroma subsampling supports.
     """
     height, width = given
     if options.outscale in (None, engine.scale):

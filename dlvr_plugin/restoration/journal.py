@@ -47,7 +47,7 @@ _VALUES_NOT_SHOWN = ('model', 'network', 'input', 'video', 'start', 'end')  # ha
 
 @dataclass(frozen=True)
 class Plan(Scan):
-    """The layout of a restoration job: how the video is split into segments and tiles. It is deterministic."""
+    """A deterministic partition of a restoration job's video into temporal segments and spatial tiles."""
 
     parameters: Mapping[str, Any]  # the result of ``parameters_of``
     segments: list[Segment]  # the units in which frames are restored and saved
@@ -84,10 +84,11 @@ def read_state(path: Path) -> SavedState:
 
 
 class RestoreJournal:
-    """The saved progress of a job, stored in the folder ``.RESULT.restoring`` next to the output.
+    """Tracks the progress of a restoration job on disk, so that the job can be resumed.
 
-    If the output is in a different folder than the source, a symlink next to the source points to this folder. The
-    progress can then be found even if the output path changes.
+    Progress is stored in a hidden directory, ``.RESULT.restoring``, next to the output. If the input is in a different
+    directory, a symlink is also created next to the input, so that the job can be resumed even if the output path
+    changes.
     """
 
     def __init__(self, result: Path, source: Path | None = None) -> None:
@@ -171,18 +172,18 @@ class RestoreJournal:
             return None
 
     def begin_finishing(self) -> None:
-        """Record that the outputs are complete and are about to be moved to their final paths.
+        """Record that all outputs have been written and only need to be moved to their final paths.
 
-        If the job is resumed after this point, a missing temporary file is assumed to have been moved already.
+        When resuming from this stage, any missing temporary file is assumed to have been moved already.
         """
         (self.folder / _FINISHING).touch()
 
     def is_finishing(self) -> bool:
-        """Return True if the outputs are being moved into place, or if the job was interrupted during that step."""
+        """Return True if the job has reached its last stage, in which the outputs are moved to their final paths."""
         return (self.folder / _FINISHING).exists()
 
     def remove(self) -> None:
-        """Delete the saved progress and its symlink."""
+        """Delete the job's progress directory and the symlink that points to it."""
         remove_own(self.folder, self._is_work_file)
         if self._link is not None:
             remove_own(self._link, _is_link)
@@ -199,9 +200,10 @@ class RestoreJournal:
 
 
 def differing(known: Mapping[str, Any], wanted: Mapping[str, Any]) -> list[str]:
-    """Return the names of the parameters that differ between a saved job (``known``) and a new job (``wanted``).
+    """Compare the parameters of a saved job (``known``) and a new job (``wanted``), and return the keys that differ.
 
-    Output paths are only checked for being set or unset, so that a job can be resumed with a different output path.
+    Changing an output path does not count as a difference, but adding or removing an output does. This allows a job to
+    be resumed with a new output path.
     """
     return [
         name
@@ -215,9 +217,9 @@ def differing(known: Mapping[str, Any], wanted: Mapping[str, Any]) -> list[str]:
 
 
 def take_over(journal: RestoreJournal, source: Path, parameters: Mapping[str, Any]) -> None:
-    """Move the progress of a matching interrupted job into ``journal``, to resume it under a new output path.
+    """Reuse the saved progress of an interrupted job that had a different output path.
 
-    The interrupted job must have the same parameters and must not be in use by another process.
+    The progress is moved into ``journal`` only if the job parameters match and no other process is using it.
     """
     for found, known in find_work(journal, source):
         place = follow_link(found)
@@ -231,9 +233,11 @@ def take_over(journal: RestoreJournal, source: Path, parameters: Mapping[str, An
 
 
 def find_work(journal: RestoreJournal, source: Path) -> Iterator[tuple[Path, Mapping[str, Any]]]:
-    """Yield the progress folder and the parameters of each unfinished job found next to the input or the output.
+    """Search the input and output directories for unfinished jobs.
 
-    The yielded path may be a symlink to the progress folder.
+    Yields:
+        A ``(path, parameters)`` tuple per job. ``path`` is the directory that stores the job's progress, or a symlink
+        to that directory.
     """
     for folder in dict.fromkeys((source.absolute().parent, journal.folder.absolute().parent)):
         for found in sorted(folder.glob(f'.*{ENDING}')):
@@ -259,7 +263,7 @@ def _is_link(path: Path) -> bool:
 
 
 def follow_link(path: Path) -> Path:
-    """Resolve a path yielded by ``find_work`` to the actual progress folder, following the link if there is one."""
+    """Return the directory that contains a job's saved progress, resolving symlinks and Windows link files."""
     if path.is_file():
         with suppress(DataError, ValueError):
             return (path.parent / read_text(path, most_bytes=2**16)).resolve()
@@ -271,7 +275,7 @@ def _journal_in(folder: Path) -> RestoreJournal:
 
 
 def _is_idle(folder: Path) -> bool:
-    """Return True if no process holds a lock on a progress folder."""
+    """Return True if a job's progress directory is not locked by any process."""
     for path in (*folder.glob('*.lock'), lock_beside(folder)):
         if path.exists():
             try:
@@ -283,9 +287,9 @@ def _is_idle(folder: Path) -> bool:
 
 
 def _move(folder: Path, new: Path) -> None:
-    """Move a progress folder, possibly to another file system.
+    """Move a job's saved progress to another directory, which may be on a different file system.
 
-    ``plan.json`` is moved last, so that an interrupted move can be resumed.
+    ``plan.json`` is moved last, so that the operation can be safely retried after an interruption.
     """
     files = [path for path in folder.rglob('*') if path.is_file() and path.suffix != '.lock']
     for path in sorted(files, key=lambda path: path.name == PLAN):

@@ -1,4 +1,4 @@
-"""Writes restored frames as video segments or PNG files, and moves the result into place when it is complete."""
+"""Writes restored frames as video segments or PNG files, and assembles them into the final output."""
 
 import errno
 from collections.abc import Collection, Iterable, Sequence
@@ -111,12 +111,10 @@ class VideoSegments:
 
 
 def choose_container(source: FrameSource, base: Path, *, options: VideoOptions, without: Collection[Kind] = ()) -> Path:
-    """Choose an output container, and return ``base`` with the corresponding file extension appended.
+    """Select a container format for the output video, and return ``base`` with the matching extension.
 
-    The first container that can store all source streams unchanged is preferred.
-
-    If there is no such container, choose the one that requires the fewest changes. Data streams, such as camera
-    telemetry, are never a reason to switch from the source's container.
+    The first container that supports all source streams is selected. If none does, the one that drops or re-encodes the
+    fewest streams is used. Data streams, such as camera telemetry, are ignored in this comparison.
 
     Raises:
         InvalidValueError: No container supports the video codec.
@@ -157,7 +155,7 @@ def _encoding(info: VideoInfo, size: tuple[int, int], options: VideoOptions) -> 
 
 
 def _info_of_frames(source: FrameSource) -> VideoInfo:
-    """Return the stream properties for a video made from images: standard BT.709 color and the source's time base."""
+    """Build a ``VideoInfo`` for an image sequence, using BT.709 color and the sequence's time base."""
     return VideoInfo(
         path=source.path,
         size=(0, 0),
@@ -195,7 +193,7 @@ class Targets(NamedTuple):
 
 
 class Results:
-    """Writes restored frames of size (H, W). As a context manager, it discards an incomplete segment on exit."""
+    """A context manager that writes restored frames of size (H, W) and discards any incomplete segment on exit."""
 
     def __init__(
         self,
@@ -263,10 +261,10 @@ class Results:
             self._video.abort()
 
     def finish(self, *, replaces: bool) -> None:
-        """Concatenate the segments, move the outputs into place, and delete the saved progress.
+        """Concatenate the segments, move the outputs to their final paths, and delete the saved progress.
 
         Raises:
-            FileExistsError: An earlier output exists and ``replaces`` is False.
+            FileExistsError: An output from a previous run exists and ``replaces`` is False.
         """
         joined, frames = None, self._frames
         if self.source.is_picture:
@@ -303,9 +301,9 @@ class Results:
 
 
 def _move_into_place(here: Path, target: Path) -> None:
-    """Move a finished output to its final path.
+    """Move a finished file or frame folder to its final path.
 
-    If the target folder already exists, frames are moved one by one so that other files in the folder are preserved.
+    If the destination folder already exists, the frames are moved individually to preserve its other contents.
     """
     if not (here.is_dir() and target.is_dir()):
         rename(here, target)

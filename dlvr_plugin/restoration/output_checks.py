@@ -19,10 +19,10 @@ def is_result(path: Path) -> bool:
 
 
 def earlier_frames(folder: Path, source: FrameSource) -> list[Path]:
-    """Return the frames in a folder that were written by an earlier ``dlvr restore`` run.
+    """List the frames that a previous ``dlvr restore`` run wrote to a folder.
 
-    Frames are recognized by the provenance tag that all frames of a video share. Images that were restored
-    individually each have a different tag, so they are excluded.
+    All frames restored from one video carry the same metadata tag, which is used to identify them. Standalone restored
+    images have unique tags and are not included.
     """
     marks = {path: read_mark(path) for path in sorted(folder.glob('*.png')) if is_plain_file(path)}
     counts = Counter(marks.values())
@@ -32,17 +32,18 @@ def earlier_frames(folder: Path, source: FrameSource) -> list[Path]:
 def check_targets(
     targets: Iterable[Path | None], journal: RestoreJournal, source: FrameSource, *, replaces: bool
 ) -> None:
-    """Check that the outputs of a job can be written without overwriting an input or an unrelated file.
+    """Check that writing a job's outputs will not overwrite an input or an unrelated file.
 
     Args:
-        targets: The video and the frame folder (or the image), each of which can be None.
-        journal: The saved progress of the job.
-        source: The input.
-        replaces: Allow replacing earlier results.
+        targets: The output video path and the output frame folder (or image) path. Either can be None.
+        journal: The job's saved progress.
+        source: The input frame source.
+        replaces: Whether outputs from a previous run may be overwritten.
 
     Raises:
-        DataError: A result would replace the input or be inside it.
-        FileExistsError: An unrelated file exists at a path, or an earlier result does and ``replaces`` is False.
+        DataError: An output path is the same as the input path or is located inside it.
+        FileExistsError: An output path is occupied by an unrelated file, or by a previous output while ``replaces`` is
+            False.
     """
     if journal.folder.is_symlink():
         raise foreign_file_error(journal.folder)

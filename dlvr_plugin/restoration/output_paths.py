@@ -18,15 +18,15 @@ _OTHER_FILES = ('.avif', '.heic', '.jxl', '.exr', '.dpx', '.pdf', '.zip', '.lmdb
 
 @dataclass(frozen=True, kw_only=True)
 class OutputPaths:
-    """The arguments that determine output paths.
+    """Derives output paths from the command-line arguments of ``dlvr restore``.
 
     Attributes:
         out: The value of ``-o``, or None to write next to the input.
-        write: The value of ``--write``, or None to infer it.
+        write: The value of ``--write``, or None to infer the output type.
         force: The value of ``--force``.
-        ending: Appended to the input's name in default names, such as ``_x4``.
-        is_one: The command names a single input, not a folder or pattern that could match more.
-        name_video: Appends a suitable container suffix to a path.
+        ending: The suffix added to the input name to form the default output name, such as ``_x4``.
+        is_one: Whether the user passed a single input, as opposed to a folder of inputs or a glob pattern.
+        name_video: A function that appends a suitable video file extension to a path.
     """
 
     out: Path | None
@@ -40,7 +40,7 @@ class OutputPaths:
         """Return the output paths for an input.
 
         Raises:
-            InvalidValueError: ``-o`` names an unsupported format, or contradicts the input or ``--write``.
+            InvalidValueError: ``-o`` has an unsupported extension, or conflicts with the input type or ``--write``.
         """
         out = self.out
         if out == Path('-'):

@@ -36,10 +36,14 @@ _MIN_OPENVINO_PIXELS = 10**6  # total pixels above which OpenVINO's speedup outw
 
 
 def restore_video(job: VideoRestoration, model: LoadedModel, *, devices: Sequence[str], share: tuple[int, int]) -> str:
-    """Restore a video or resume an interrupted job, using one process per device, and return a summary message.
+    """Restore a video, resuming from saved progress if available, and return a summary message.
 
-    ``share`` is ``(index, count)``. It splits the job across ``count`` separate commands, and ``index`` is the
-    zero-based index of this command.
+    Args:
+        job: The input, output paths and restoration options.
+        model: The model used for restoration.
+        devices: The devices to run on, with one process per device.
+        share: A tuple ``(index, count)`` for splitting the job across ``count`` separate invocations. ``index`` is the
+            zero-based index of this invocation.
 
     Raises:
         UserError: The input, the model or an option is invalid.
@@ -174,9 +178,9 @@ def _finish(job: VideoRestoration, plan: Plan, journal: RestoreJournal, results:
 
 
 def _plan(job: VideoRestoration, model: LoadedModel, engine: Engine, journal: RestoreJournal) -> Plan:
-    """Load the segment and tile layout (``Plan``) of an interrupted job, or compute it for a new job.
+    """Return the job's split into segments and tiles, loading it from disk if the job is being resumed.
 
-    A lock ensures that only one process computes it.
+    For a new job, the split is computed under a lock so that concurrent processes do not repeat the work.
     """
     parameters = parameters_of(job, model)
     while True:
@@ -195,7 +199,7 @@ def _plan(job: VideoRestoration, model: LoadedModel, engine: Engine, journal: Re
 
 
 def _known_plan(job: VideoRestoration, journal: RestoreJournal, parameters: dict[str, Any]) -> Plan | None:
-    """Load the ``Plan`` of an interrupted job. Return None for a new job, or if ``--force`` restarts the job."""
+    """Load an interrupted job's segment and tile layout. Return None if the job is new or restarted by ``--force``."""
     if not journal.exists():
         return None
     try:

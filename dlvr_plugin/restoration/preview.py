@@ -86,13 +86,13 @@ def write_preview(
     count: int,
     on_frame: Callable[[Sequence[PreviewFrame]], object] = lambda _: None,
 ) -> list[PreviewFrame]:
-    """Restore evenly spaced frames of a video, and write before/after images next to the output path.
+    """Restore a few evenly spaced frames, and save before/after comparisons next to the output path.
 
-    If a frame is slow to restore, a center crop of the first frame is written first, within seconds. After each frame,
-    ``on_frame`` is called with the frames that are finished so far.
+    If inference is slow, a quick comparison of a small center crop is saved first, for feedback within seconds.
+    ``on_frame`` is called after each frame with the list of previews completed so far.
 
     Raises:
-        FileExistsError: The folder ``NAME_preview`` contains files that are not part of a preview.
+        FileExistsError: The preview folder (``NAME_preview``) contains unrelated files.
     """
     folder = targets.first.with_name(
         f'{targets.first.stem if targets.video or source.is_picture else targets.first.name}_preview'
@@ -190,9 +190,10 @@ def is_preview(folder: Path) -> bool:
 
 
 def _check_folder(folder: Path, source: FrameSource) -> Proof:
-    """Check that the preview folder contains no unrelated files.
+    """Raise FileExistsError if the preview folder contains unrelated files.
 
-    Return a predicate that identifies the files of an earlier preview, which are safe to delete.
+    Returns:
+        A predicate that is True for files left by a previous preview, which are safe to delete.
     """
     page = folder / PAGE
     # Versions up to 0.3 did not stamp the images, but they wrote the page after them.
@@ -211,7 +212,7 @@ def _check_folder(folder: Path, source: FrameSource) -> Proof:
 
 
 def _part(source: FrameSource, options: RestoreOptions) -> tuple[int, int]:
-    """Return the approximate range of frames to restore, based on the frame count that the source reports."""
+    """Convert ``--start`` and ``--end`` to approximate frame indices, using the source's reported frame count."""
     rate = 1 / source.time_base if source.info is None else source.info.frame_rate or Fraction(0)
 
     def number(position: Position | None, default: int) -> int:
@@ -228,9 +229,12 @@ def _part(source: FrameSource, options: RestoreOptions) -> tuple[int, int]:
 
 
 def _read_around(source: FrameSource, place: float, part: tuple[int, int]) -> _Shown:
-    """Read a preview frame and its neighboring frames.
+    """Read a frame to preview, along with its temporal neighbors.
 
-    ``place`` is the frame's relative position within the frame range ``part``, from 0 (start) to 1 (end).
+    Args:
+        source: The input frame source.
+        place: The relative position of the frame in the range, from 0 (start) to 1 (end).
+        part: The frame range, as ``(start, stop)`` indices.
     """
     begin, end = part
     wanted = begin + round(place * (end - begin))

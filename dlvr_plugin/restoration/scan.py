@@ -115,9 +115,10 @@ def scan_video(
     begun: PartOfScan | None = None,
     on_part: Callable[[PartOfScan], object] = lambda part: None,
 ) -> Scan:
-    """Find the scenes and timestamps of the frames from ``start`` up to, but not including, ``end``.
+    """Scan a video for scene cuts and frame timestamps between ``start`` (inclusive) and ``end`` (exclusive).
 
-    Progress is passed to ``on_part`` periodically. To resume an interrupted scan, pass that progress as ``begun``.
+    The ``on_part`` callback periodically receives a snapshot of the scan state. Pass a snapshot as ``begun`` to resume
+    an interrupted scan.
 
     Raises:
         DataError: A frame cannot be read.
@@ -181,7 +182,7 @@ class _Scanner:
             self.num_frames = resumed.num_frames - self.num_again
 
     def wanted(self, frames: Iterator[TimedImage]) -> Iterator[np.ndarray]:
-        """Yield the images between the start and end positions."""
+        """Yield the frames between the requested start and end positions."""
         for frame in frames:
             self._first = frame.pts if self._first is None else self._first
             number, seconds = self.num_frames, (frame.pts - self._first) * self._clock

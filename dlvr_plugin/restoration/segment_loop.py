@@ -195,7 +195,8 @@ def _restore(
 class _Writer:
     """Writes restored frames in a background thread.
 
-    An encoder cannot resume a partial segment, so the frames of a slow segment are also saved individually.
+    When inference is slow, each frame is also cached as an image, because a partially encoded video segment cannot be
+    resumed after an interruption.
     """
 
     def __init__(self, results: Results, kept: KeptFrames, on_frame: Callable[[int], None]) -> None:
@@ -240,15 +241,18 @@ class _Writer:
 
 
 def with_smaller_tiles(plan: Plan, journal: RestoreJournal, *, overlap: int | None) -> Plan | None:
-    """Halve the tile area of a job, then save and return the updated ``Plan``.
+    """Halve a job's tile area to reduce memory usage, and save the new tile settings.
 
-    Return None if the tiles are already at the minimum size. The saved hidden states of a recurrent network are only
-    valid for the old tiles, so the hidden state is reset at the first unfinished segment, as it is after a scene cut.
+    The saved hidden states of a recurrent network depend on the tile size, so the state is reset at the first
+    unfinished segment, as if there were a scene cut.
 
     Args:
         plan: The job's current segment and tile layout.
-        journal: The saved progress of the job.
+        journal: The job's saved progress.
         overlap: The tile overlap specified by the user, or None to choose it automatically.
+
+    Returns:
+        The updated layout, or None if the tiles are already at the minimum size.
     """
     if overlap is None:
         overlap = plan.tile_overlap if plan.tile else _DEFAULT_OVERLAP

@@ -46,9 +46,9 @@ class FrameSource:
     is_picture = False  # whether the source is a single image
 
     def read(self, start: int | None = None, *, nearby: bool = False) -> Iterator[TimedImage]:
-        """Yield frames from the timestamp ``start``, or from the first frame if it is None.
+        """Yield frames starting at timestamp ``start``, or at the beginning if ``start`` is None.
 
-        With ``nearby``, reading may start at a nearby frame that is faster to seek to.
+        If ``nearby`` is True, seeking may be approximate in exchange for speed.
 
         Raises:
             DataError: A frame is missing, is corrupt, or differs in size from the first frame.

@@ -31,16 +31,14 @@ def made_ahead(items: Iterator[_Item], size: int) -> Iterator[Iterator[_Item]]:
 
 @contextmanager
 def done_behind(size: int) -> Iterator[Callable[..., None]]:
-    """Run queued function calls sequentially in a background thread, and wait for them to finish on exit.
+    """Provide a task queue that runs functions sequentially in a background thread.
 
-    At most ``size`` calls can be queued at a time.
-
-    On exit, wait for all calls. If the caller raises an exception, the queued calls still run, so that finished work
-    is saved. After Ctrl-C, they are canceled.
+    The queue holds at most ``size`` tasks, and the context manager waits for them on exit. Pending tasks still run if
+    the ``with`` block raises an exception, so that finished work is saved, but they are canceled on Ctrl-C.
 
     Yields:
-        A function that queues a callable with its arguments. An error in a queued call is re-raised by a later call
-        to this function, or on exit.
+        A function ``put(function, *args)`` that submits a task. If a task fails, its exception is re-raised by a later
+        ``put`` call or on exit.
     """
     pool, waiting = ThreadPoolExecutor(1), deque[Future[None]]()
 

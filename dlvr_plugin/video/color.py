@@ -197,10 +197,11 @@ class FrameEncoder:
 
 
 def find_chroma_location(frame: VideoFrame) -> str:
-    """Return FFmpeg's name for the chroma sample location of a frame, or 'center' if it is unspecified.
+    """Detect a frame's chroma sample location, and return its FFmpeg name ('center' if unspecified).
 
-    PyAV does not expose the location, but its reformatter respects it. This function therefore marks one chroma sample
-    and measures its position after upsampling. It overwrites the content of the frame.
+    PyAV does not expose this property, but applies it when converting pixel formats. The location is therefore inferred
+    by writing an impulse into a chroma plane and measuring its position after upsampling. The frame is modified in
+    place.
     """
     if not _is_plain_yuv(frame) or min(frame.width, frame.height) < _LEAST_SIDE:
         return 'center'

@@ -40,11 +40,12 @@ def join_segments(
     last_duration: int = 0,
     mark: str = '',
 ) -> KeptStreams:
-    """Join video segments into one file, and copy the other streams, the chapters and the metadata from the source.
+    """Concatenate video segments into one file, adding the source's other streams, chapters and metadata.
 
-    Packets are copied unchanged. Audio and text subtitles that the container does not support are re-encoded, and other
-    unsupported streams are dropped. The file is verified by reading it back and is then renamed into place. Audio
-    starts at the first packet inside ``cut`` and stays in sync with the frames. See ``Contents`` for other arguments.
+    Streams are copied without re-encoding where possible. If the container does not support a stream, audio and text
+    subtitles are re-encoded and other types are dropped. Audio starts at the first packet within ``cut`` and stays in
+    sync with the video. The file is read back for verification before it is moved to ``out``. See ``Contents`` for the
+    remaining arguments.
 
     Raises:
         DataError: A segment is empty, segments overlap, or the written file cannot be read back.
@@ -78,9 +79,10 @@ def check_container(
     size: tuple[int, int] | None = None,
     without: Collection[Kind] = (),
 ) -> KeptStreams:
-    """Check which streams the output container supports by writing and reading a small test file before restoration.
+    """Determine which streams the output container supports, before restoration starts.
 
-    The test file is a temporary file next to ``out``. ``size`` is the output size (H, W), by default the source size.
+    A short temporary video is written next to ``out`` and read back. ``size`` is the output frame size (H, W) and
+    defaults to the source frame size.
 
     Raises:
         InvalidValueError: The file extension is unknown, or the container does not support the restored video or its

@@ -70,10 +70,10 @@ def _listed_frames(stream: VideoStream) -> int:
 
 
 def _ends_early(path: Path, container: InputContainer, stream: VideoStream, announced: int, done: Progress) -> bool:
-    """Return True if the timestamps show that a video ends before its declared duration.
+    """Return True if the last decoded timestamp falls short of the duration in the file header.
 
-    Comparing frame counts would reject intact videos. Most containers declare only a duration, and the count derived
-    from it assumes a constant frame rate and no audio after the last frame.
+    Timestamps are more reliable than frame counts for detecting truncation. Most containers store only a duration, so
+    the expected frame count is wrong if the frame rate varies or the audio outlasts the video.
     """
     rate = announced_rate(stream)
     if not rate or done.is_torn:
@@ -91,9 +91,10 @@ def _ends_early(path: Path, container: InputContainer, stream: VideoStream, anno
 
 
 def _has_index(path: Path) -> bool:
-    """Return True if a single-part AVI file has an index after its video data.
+    """Return True if a single-part AVI file has an index chunk after its video data.
 
-    Such a file is not truncated, so any missing frames were dropped during capture.
+    The index is written last, so its presence means that any missing frames were dropped during capture rather than
+    lost to truncation.
     """
     with open_regular(path) as file:
         length = file.seek(0, SEEK_END)

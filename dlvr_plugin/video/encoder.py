@@ -160,10 +160,11 @@ def chroma_of_encoding(encoding: Encoding) -> int:
 
 
 class VideoWriter:
-    """Encodes frames of size (H, W) into a video segment, which is renamed into place when the writer is closed.
+    """Encodes frames of size (H, W) into a video segment.
 
-    The segment has the source's time base and color tags, including any assumed values. It starts with a keyframe, so
-    segments with the same source, size and encoding can be concatenated.
+    The segment is written to a temporary file and moved to its final path on ``close``. It inherits the source's time
+    base and color tags, including the defaults used for missing tags. Each segment starts with a keyframe, so segments
+    with the same source, size and encoding can be concatenated.
 
     Raises:
         InvalidValueError: The encoder does not support the frame size or pixel format.
@@ -196,10 +197,11 @@ class VideoWriter:
             ) from error
 
     def write(self, rgb: np.ndarray, pts: int, duration: int = 0, *, is_last: bool = False) -> None:
-        """Encode an RGB frame (h, w, 3) of type uint8, uint16, or float in [0, 1]. Times are in source ticks.
+        """Encode an RGB frame (h, w, 3) of type uint8, uint16, or float in [0, 1].
 
-        If the last frame of the video (``is_last``) has a long duration, it is encoded as a keyframe, so that it also
-        comes last in decoding order. MP4 can store a final duration only for that frame.
+        ``pts`` and ``duration`` are in units of the source's time base. Set ``is_last`` for the final frame of the
+        video. If that frame has an unusually long duration, it is encoded as a keyframe, because MP4 only preserves the
+        final duration if the frame is also last in decoding order.
 
         Raises:
             InvalidValueError: The frame has the wrong size, or its timestamp is not after the previous frame's.

@@ -69,7 +69,7 @@ class Contents:
 
 
 class Written(NamedTuple):
-    """The expected contents of a written file, for verification."""
+    """The properties that an output file is expected to have when it is read back for verification."""
 
     streams: Counter[str]  # the number of non-empty streams by type and name; attachments and covers count as 'extra'
     frames: int  # the number of video packets
@@ -154,18 +154,18 @@ def check_file(file: IO[bytes] | Path, written: Written) -> None:
 
 
 def _name(stream: Stream) -> str:
-    """Return a label for the stream type, used to match the streams that were written with the streams read back."""
+    """Return a stream type label for matching streams when an output file is verified."""
     if stream.type == 'attachment' or is_picture(stream):
         return 'extra'
     return f'{stream.type} {getattr(stream, "name", None)}' if stream.type == 'data' else stream.type
 
 
 def _begin(source: InputContainer, info: VideoInfo) -> Fraction:
-    """Return the source time, in seconds, that maps to time 0 in the output.
+    """Return the offset, in seconds, to subtract from source timestamps so that the output starts at zero.
 
-    This is 0 unless the source's timestamps start at an arbitrary offset. In that case, the time of the first frame is
-    used, because MP4 players skip audio that starts slightly earlier. If other streams start well before the video, the
-    source's start time is used instead, to preserve that lead-in.
+    The offset is 0 for sources that already start near zero. For other sources, it is the timestamp of the first video
+    frame, because MP4 players skip audio that starts slightly before the video. If another stream starts well before
+    the video, the container's start time is used instead, so that no content is lost.
     """
     begin, picture = Fraction(source.start_time or 0, av.time_base), info.start * info.time_base
     if not source.format.flags & _TS_DISCONT and begin < _LATE:
@@ -239,10 +239,10 @@ class _Times:
         return self._shown[0] - (self._early - index) * self._usual
 
     def duration(self, pts: int) -> int:
-        """Return the duration of the frame with the given timestamp.
+        """Return the duration of the frame with presentation timestamp ``pts``.
 
-        If the last packet in decoding order is not the last displayed frame, its duration extends to the end of the
-        video, because MP4 computes the total duration as a sum in decoding order.
+        MP4 computes the total duration by summing packet durations in decoding order. If frame reordering means that
+        the last decoded frame is not the last one displayed, its duration is extended to keep the total correct.
         """
         if pts == self._coded_last != self._shown[-1]:
             return max(1, self._shown[-1] + self._last - self._shown[0] - (self.dts(self.number - 1) - self.dts(0)))

@@ -52,11 +52,12 @@ def read_frames(
     field_order: FieldOrder | None = None,
     info: VideoInfo | None = None,
 ) -> Iterator[DecodedFrame]:
-    """Decode a video file to RGB frames with timestamps from ``start`` (inclusive) to ``end`` (exclusive), in ticks.
+    """Decode a video file into RGB frames.
 
-    ``num_bits`` is 8 or 16 bits per channel. By default, it is the smallest depth that preserves the source. Pass the
-    result of ``probe_video`` as ``info`` to avoid probing the file again. See ``probe_video`` and ``decode_video`` for
-    the other arguments.
+    ``start`` (inclusive) and ``end`` (exclusive) are timestamps in time base units. ``num_bits`` is the output bit
+    depth (8 or 16), and defaults to the smallest depth that preserves the source's precision. Pass a cached result of
+    ``probe_video`` as ``info`` to avoid probing the file again. See ``probe_video`` and ``decode_video`` for the
+    remaining arguments.
 
     Yields:
         The frames, with strictly increasing timestamps.
@@ -108,14 +109,14 @@ def upright(image: np.ndarray, info: VideoInfo) -> np.ndarray:
 
 
 class _View(NamedTuple):
-    """A downscaled frame (90, 160, 3) in two color spaces, as signed integers."""
+    """A downscaled frame (90, 160, 3) in HSV and YCrCb, stored as signed integers for scene cut detection."""
 
     hsv: np.ndarray
     ycrcb: np.ndarray
 
 
 def count_frames(path: Path) -> tuple[int, tuple[int, int]]:
-    """Return the declared frame count of a video file, which can be slightly off, and the frame size (h, w)."""
+    """Return a video's frame count as reported by its header, which may be inexact, and its frame size (h, w)."""
     info = probe_video(path)
     return info.num_frames, info.upright_size
 

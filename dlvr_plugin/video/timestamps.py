@@ -55,11 +55,10 @@ class _Place(NamedTuple):
 
 
 class _Clock:
-    """Removes discontinuities from packet timestamps.
+    """Removes discontinuities from packet timestamps in files made by concatenating recordings.
 
-    Discontinuities are defined as in ffmpeg (``ts_discontinuity_detect`` in fftools/ffmpeg_demux.c). Near the boundary
-    between two concatenated recordings, packets from both are interleaved, so each stream switches to the next
-    recording independently.
+    Detection follows ffmpeg's ``ts_discontinuity_detect`` (fftools/ffmpeg_demux.c). Each stream is tracked separately,
+    because packets from two consecutive recordings are interleaved near their boundary.
     """
 
     def __init__(self) -> None:
@@ -100,11 +99,11 @@ class _Clock:
 
 
 class GivenTimes:
-    """Provides the frame timestamps stored in the file, repairing any that are missing or non-increasing.
+    """Reads frame timestamps from the file, and repairs missing or non-increasing values.
 
     Args:
-        is_exact: Whether the file stores a timestamp for every frame, so that timestamps never depend on earlier ones.
-        last: The timestamp of the previous frame, or None at the start.
+        is_exact: Whether every frame has a stored timestamp, so that none has to be inferred from earlier frames.
+        last: The timestamp of the previous frame, or None at the start of the video.
     """
 
     def __init__(self, *, is_exact: bool = True, last: int | None = None) -> None:
@@ -126,10 +125,11 @@ class GivenTimes:
 
 
 class PacketTimes:
-    """Frame timestamps derived from packet timestamps, which are assigned to the frames in presentation order.
+    """Reconstructs frame timestamps for formats that store only decoding timestamps, such as AVI.
 
-    This is for files that store only decoding timestamps, such as AVI. The decoder labels each frame with the timestamp
-    of the most recent input packet. The decoder delay, in packets, is measured on the first frame.
+    Packet timestamps are assigned to the decoded frames in presentation order. The decoder tags each frame with the
+    timestamp of its most recent input packet, so the decoder delay (in packets) is measured on the first frame and
+    compensated for.
 
     Args:
         by_pts: Whether the packet timestamps are stored in PTS instead of DTS.

@@ -63,7 +63,7 @@ def lpips():
     return distance
 
 
-def test_bundled_models_have_the_expected_names_and_are_small():
+def test_bundled_model_names_and_file_sizes_are_as_expected():
     assert set(bundled_models()) == {'phone', 'photographs', 'phone_edsr', 'photographs_edsr'}
     assert find_model() == bundled_models()['phone']
     assert all(path.stat().st_size <= 2**20 for path in bundled_models().values())
@@ -151,7 +151,7 @@ def test_output_does_not_drift_on_a_long_static_scene(name):
     assert (frames[-1] - frames[50]).abs().mean() < 1 / 255
 
 
-def test_recurrent_model_produces_less_halo_than_single_image_model():
+def test_recurrent_model_has_fewer_halo_artifacts_than_single_image_model():
     ground = np.full((512, 768, 3), (40, 150, 160), np.uint8)
     drawn = [cv2.circle(ground.copy(), (200 + 22 * time, 256), 120, (230, 40, 30), -1) for time in range(10)]
     lows = [cv2.resize(frame, (48, 32), interpolation=cv2.INTER_AREA) for frame in drawn]

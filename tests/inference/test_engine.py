@@ -92,7 +92,7 @@ def test_scenes_are_restored_independently(name):
 
 
 @pytest.mark.parametrize('name', MOSTLY_FAST)
-def test_strength_interpolates_between_the_upscaled_input_and_the_output(name):
+def test_strength_blends_output_with_upscaled_input(name):
     images = moving_images(7, (33, 47))
     none, half, full = (
         restored(
@@ -158,7 +158,7 @@ def test_tiled_output_matches_untiled_output(name):
     assert (tiled.clamp(0, 1) - whole.clamp(0, 1)).abs().max() < 2 / 255
 
 
-def test_tile_too_small_for_its_overlap_is_rejected():
+def test_tiling_rejects_tile_size_too_small_for_overlap():
     engine = Engine(tiny_generator('FRNet'), EngineOptions(tile=64, tile_overlap=32))
     with pytest.raises(InvalidValueError, match='at least 80 pixels'):
         engine.restorer((200, 200))

@@ -90,7 +90,7 @@ def test_unsupported_formats_and_unknown_weights_are_rejected(tmp_path, name, we
         load_generator(tmp_path / name)
 
 
-def test_pretrained_submodule_files_are_not_required(tmp_path):
+def test_checkpoint_loads_without_pretrained_submodule_files(tmp_path):
     network = {'type': 'BasicVSR', 'num_feat': 4, 'num_block': 1}
     path = tmp_path / 'net_g_1.pth'
     nets = {'params': build_network(network).state_dict()}

@@ -114,7 +114,7 @@ def test_onnx_output_matches_pytorch(tmp_path, name):
     assert facts.get('initial_state') == ('zeros' if spec.step else None)
 
 
-def test_fixed_size_export_validates_and_applies_the_size(tmp_path, host_log):
+def test_static_shape_export_validates_and_uses_requested_size(tmp_path, host_log):
     net, code = export(tmp_path, COMPACT, '--size', '18x22')
     assert code == 0
     compile((tmp_path / 'net.vpy').read_text(), 'net.vpy', 'exec')  # a syntax check that needs no VapourSynth
@@ -214,7 +214,7 @@ def test_param_key_selects_the_exported_weights(tmp_path):
         assert_gives(tmp_path / 'net.onnx', net)
 
 
-def test_checkpoint_without_metadata_is_exported_with_an_option_file(tmp_path):
+def test_export_uses_option_file_when_checkpoint_has_no_metadata(tmp_path):
     net = save(tmp_path / 'net.pth', COMPACT)
     torch.save({'params': net.state_dict()}, tmp_path / 'net.pth')
     write_options({'network_g': COMPACT}, tmp_path / 'training.yml')

@@ -65,7 +65,7 @@ def test_engine_output_is_the_same_with_openvino_and_pytorch(name):
     torch.testing.assert_close(torch.cat(found), torch.cat(expected), rtol=0, atol=1e-4)
 
 
-def test_unsupported_network_falls_back_to_pytorch_unless_openvino_is_requested():
+def test_unsupported_network_falls_back_to_pytorch_only_in_auto_mode():
     EngineOptions(runtime='auto')
     Engine(tiny_generator('EDVR'), EngineOptions(runtime='auto'))
     with pytest.raises(UserError, match='EDVR.*--engine torch'):
@@ -80,7 +80,7 @@ def test_auto_runtime_uses_pytorch_if_openvino_would_be_slower(monkeypatch):
     assert made == ['RRN', 'SteadyNet']
 
 
-def test_process_survives_a_signal_after_another_thread_frees_the_network():
+def test_freeing_network_in_another_thread_does_not_break_signal_handling():
     code = """
 import signal, subprocess, threading
 from dlvr_plugin.inference import openvino_backend

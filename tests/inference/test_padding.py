@@ -19,7 +19,7 @@ def restore(model, lq, gt):
     return list(restore_frames(model, samples, [0], with_previous=False))
 
 
-def test_padding_may_be_larger_than_the_frame():
+def test_padding_can_exceed_frame_size():
     line = torch.arange(3.0).view(1, 1, 1, 3)
     padded = pad_frames(line, spec_of({'type': 'TOFlow'}))
     assert padded.shape == (1, 1, 16, 16)

@@ -21,7 +21,7 @@ def test_minimum_tile_overlap_is_chosen_for_small_receptive_field(size):
     assert difference < 0.01
 
 
-def test_chunked_inference_deviates_when_temporal_context_is_missing():
+def test_chunking_error_reflects_truncated_temporal_context():
     def running_sum(clip):  # each frame affects all later frames
         return clip.cumsum(dim=1)
 

@@ -25,7 +25,7 @@ FRAMES = [f'{index:02}.png' for index in range(30)]
         (['._a.mp4', '.old/a.mp4', '$RECYCLE.BIN/a.mp4', 'a.mp4'], ['a.mp4'], [], []),
     ],
 )
-def test_folder_contents_are_classified_as_videos_frames_or_skipped(tmp_path, files, videos, frames, left_out):
+def test_discovery_finds_videos_and_frame_folders_and_skips_other_files(tmp_path, files, videos, frames, left_out):
     for name in files:
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).touch()
@@ -38,7 +38,7 @@ def test_folder_contents_are_classified_as_videos_frames_or_skipped(tmp_path, fi
         assert sorted(paths) == sorted(tmp_path / name for name in expected)
 
 
-def test_sources_are_named_after_subfolders_and_missing_frames_are_logged(tmp_path, host_log):
+def test_discovery_prefixes_subfolder_names_and_logs_missing_frames(tmp_path, host_log):
     for name in ('a/f1.png', 'a/f2.png', 'a/f5.png', 'b/clip/f1.png', 'b/clip/f2.png'):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         cv2.imwrite(str(tmp_path / name), np.zeros((4, 4, 3), np.uint8))
@@ -50,7 +50,7 @@ def test_sources_are_named_after_subfolders_and_missing_frames_are_logged(tmp_pa
 
 
 @pytest.mark.parametrize('alpha', [255, 9])
-def test_alpha_channel_is_dropped_with_a_warning_only_if_transparent(tmp_path, host_log, alpha):
+def test_dropping_alpha_warns_only_for_transparent_images(tmp_path, host_log, alpha):
     image = np.random.default_rng(0).integers(0, 256, (16, 24, 4)).astype(np.uint8)
     image[..., 3] = alpha
     (tmp_path / 'clip').mkdir()

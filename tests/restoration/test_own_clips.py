@@ -37,9 +37,7 @@ def test_video_of_arbitrary_size_is_restored_and_evaluated(clip_root, tmp_path, 
 
 
 @pytest.mark.parametrize(('key', 'clips'), [('clips', ['001']), ('exclude_clips', ['001'])])
-def test_evaluate_command_suggested_in_the_log_runs_successfully(
-    clip_root, tmp_path, monkeypatch, host_log, key, clips
-):
+def test_suggested_evaluate_command_succeeds(clip_root, tmp_path, monkeypatch, host_log, key, clips):
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path / 'root'))
     opt = own_clips(clip_root, 'frame', name='own', num_gpu=0)
     opt['network_g'].update(num_feat=8, num_block=1)

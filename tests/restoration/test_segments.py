@@ -34,7 +34,7 @@ def test_segments_cover_all_frames(way):
                 assert each.stop - each.start <= 30
 
 
-def test_worker_assignment_is_balanced_and_keeps_dependent_segments_together():
+def test_sharding_balances_load_and_keeps_dependent_segments_together():
     segments = plan_segments([0, 90, 100, 220, 260], length=20, starts=lambda scene: scene, has_state=True)
     shares = [share_of(segments, number, 2) for number in range(2)]
     assert sorted(shares[0] + shares[1]) == segments

@@ -186,7 +186,7 @@ def test_frame_durations_match_variable_frame_rate_source(tmp_path, name):
     assert [frame.duration * frame.time_base for frame in frames] == [2, 6, 10, 2]
 
 
-def test_corrupt_frame_in_the_middle_is_detected(tmp_path):
+def test_decoder_detects_corrupt_frame_mid_stream(tmp_path):
     path = make_video(tmp_path / 'a.mp4', pictures(12), codec=('-c:v', 'libx264', '-g', '4', '-bf', '0'))
     whole = list(read_frames(path))
     content = bytearray(path.read_bytes())

@@ -148,7 +148,7 @@ def test_audio_subtitles_chapters_and_metadata_are_copied(tmp_path, suffix):
         assert after.streams.audio[1].language == 'fra'
 
 
-def test_default_encoding_quality_achieves_high_psnr(tmp_path):
+def test_default_encoding_achieves_high_psnr(tmp_path):
     source = make_video(tmp_path / 'a.mp4', pictures(8), pixel_format='yuv444p')
     for codec in ('x264', 'x265'):
         before = restore(source, tmp_path / 'out.mp4', codec=codec)
@@ -156,7 +156,7 @@ def test_default_encoding_quality_achieves_high_psnr(tmp_path):
         assert min(psnr) > 36
 
 
-def test_invalid_encoding_settings_frames_and_segments_are_rejected(tmp_path):
+def test_encoder_rejects_invalid_settings_and_inputs(tmp_path):
     source = make_video(tmp_path / 'a.mkv', pictures(2, (33, 17)), codec=('-c:v', 'ffv1'))
     info = probe_video(source)
     assert choose_encoding(info, size=info.size).pixel_format == 'yuv444p'

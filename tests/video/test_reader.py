@@ -93,7 +93,7 @@ def test_unknown_scenes_and_empty_selection_are_rejected(videos, tmp_path, choic
         prepare_store(videos, tmp_path / 'store.lmdb', min_frames=5, **choice)
 
 
-def test_low_disk_space_only_warns_when_preparing_a_subset_of_scenes(videos, tmp_path, host_log, monkeypatch):
+def test_preparing_scene_subset_warns_instead_of_failing_on_low_disk_space(videos, tmp_path, host_log, monkeypatch):
     full = type('Usage', (), {'free': 10})
     monkeypatch.setattr('dlvr_plugin.data.preparation.build.shutil.disk_usage', lambda path: full)
     with pytest.raises(OSError, match='disk space'):

@@ -213,7 +213,7 @@ def read_extra(path):
         ('cover', '.mov', None, 'cover stream 1 (png)'),
     ],
 )
-def test_attachments_and_cover_art_are_copied_or_reported_as_dropped(tmp_path, extra, suffix, kind, dropped):
+def test_muxer_copies_attachments_and_cover_art_when_supported(tmp_path, extra, suffix, kind, dropped):
     (source, content), out = film_with(extra, tmp_path), tmp_path / f'out{suffix}'
     restore(source, out, changes=(f'{dropped} is dropped',) if dropped else ())
     assert len(list(read_frames(out))) == 15

@@ -60,7 +60,7 @@ def test_truncated_video_error_includes_frame_counts(video):
     assert len(found) == 1
 
 
-def test_prepare_rejects_truncated_video_unless_allowed_and_records_warning(video, tmp_path, host_log):
+def test_prepare_requires_opt_in_for_truncated_video(video, tmp_path, host_log):
     path, num_left = video
     store = tmp_path / 'walk.lmdb'
     with pytest.raises(DataError, match='walk.avi .* 40 frames'):
@@ -78,7 +78,7 @@ def test_prepare_rejects_truncated_video_unless_allowed_and_records_warning(vide
     assert read_warnings(tmp_path / 'copy') == [warning]
 
 
-def test_evaluation_rejects_truncated_video_unless_allowed_and_records_warning(video, tmp_path):
+def test_evaluation_requires_opt_in_for_truncated_video(video, tmp_path):
     path, num_left = video
     (tmp_path / 'gt' / 'walk').mkdir(parents=True)
     for index, frame in enumerate(frames(num_left)):
@@ -112,7 +112,7 @@ def test_figure_command_warns_about_truncated_video(video, tmp_path, host_log):
     assert sum(f' {num_left} can be read' in line for line in host_log) == 2  # once per source
 
 
-def test_clip_test_dataset_rejects_truncated_video_unless_allowed(video, host_log):
+def test_clip_dataset_requires_opt_in_for_truncated_video(video, host_log):
     path, num_left = video
     options = {'name': 'walks', 'dataroot_gt': str(path.parent), 'scale': 1, 'degradation': 'motion_blur'}
     options['num_frame'] = 1
