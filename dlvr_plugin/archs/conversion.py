@@ -176,18 +176,20 @@ def _convert_edvr(path: Path) -> Converted:
 
 
 def _axis_size(weights: Weights, name: str, axis: int, *, default: int) -> int:
-    """Return the size of the named weight tensor along ``axis``, or ``default`` if the tensor or axis is missing.
+    """Return ``weights[name].shape[axis]``, or ``default`` if the tensor or axis does not exist.
 
-    A missing tensor is reported later, when the weights are checked against the network.
+    Missing tensors are not an error here, because the state dict is validated later.
     """
     tensor = weights.get(name)
     return tensor.shape[axis] if tensor is not None and tensor.dim() > axis and tensor.shape[axis] else default
 
 
 def _count(weights: Weights, pattern: str) -> int:
-    """Return the number of network blocks in a checkpoint, capped at the maximum supported number.
+    """Count the repeated blocks in a state dict, up to the maximum supported number of blocks.
 
-    Blocks are counted by the distinct indices that ``pattern`` captures from the parameter names.
+    Args:
+        weights: State dict to search.
+        pattern: Regular expression whose first group captures the block index in a parameter name.
     """
     count = len({match[1] for name in weights if (match := re.match(pattern, name))})
     return min(count, int(BLOCKS.maximum or count))

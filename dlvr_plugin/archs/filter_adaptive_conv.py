@@ -58,9 +58,10 @@ def filter_adaptive_conv(features: Tensor, kernels: Tensor, kernel_size: int = 5
 
 
 class _FilterAdaptiveConv(torch.autograd.Function):
-    """Autograd function for filter-adaptive convolution that loops over the kernel positions to save memory.
+    """Memory-efficient autograd function for filter-adaptive convolution.
 
-    The inputs are the padded features (B * C, h + k - 1, w + k - 1) and the per-pixel filters (B * C, k * k, h, w).
+    It processes one kernel position at a time instead of unfolding the input. It takes padded features of shape
+    (B * C, h + k - 1, w + k - 1) and per-pixel filters of shape (B * C, k * k, h, w).
     """
 
     @staticmethod

@@ -1,4 +1,4 @@
-"""Input and output shape specifications for the BasicSR 1.4.2 architectures, determined by running each network."""
+"""Input and output shapes supported by the BasicSR 1.4.2 architectures, verified by running each network."""
 
 from collections.abc import Mapping
 from typing import Any

@@ -138,7 +138,9 @@ class SRNet(nn.Module):
     def forward(self, frame: Tensor, warped: Tensor | None) -> Tensor:
         """Upscale a frame from (B, C, h, w) to (B, C, H, W).
 
-        ``warped`` is the previous output, warped to the current frame. If it is None, zeros are used instead.
+        Args:
+            frame: Current low-quality frame.
+            warped: Previous output, warped to align with the current frame. None is treated as all zeros.
         """
         if warped is None:
             folded = frame.new_zeros(len(frame), frame.shape[1] * self.upscale**2, *frame.shape[2:])

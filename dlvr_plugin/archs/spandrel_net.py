@@ -19,10 +19,13 @@ _SHARED = ('_parameters', '_buffers', '_modules', '_non_persistent_buffers_set')
 
 
 def _from_checkpoint(name: str) -> Callable[[Mapping[str, Any]], int]:
-    """Return a function that looks up a network property, such as ``scale``, in a checkpoint.
+    """Create a getter for a network property that depends on the checkpoint, such as the upscaling factor.
 
-    The function takes the constructor arguments of ``SpandrelNet``, loads the checkpoint at their ``path``, and returns
-    the ``NetworkSpec`` attribute ``name``.
+    Args:
+        name: Name of the ``NetworkSpec`` attribute to read.
+
+    Returns:
+        A function that takes the ``SpandrelNet`` constructor arguments and reads the property from the checkpoint.
     """
 
     def find(arguments: Mapping[str, Any]) -> int:
@@ -157,9 +160,10 @@ def _spec_of(found: Any) -> NetworkSpec:
 
 @functools.lru_cache(maxsize=16)
 def _spec_in(path: Path, changed: int) -> NetworkSpec:
-    """Load a checkpoint and return the ``NetworkSpec`` of its network.
+    """Load a checkpoint and return its network's input/output specification. The result is cached.
 
-    The result is cached. ``changed`` is the file's modification time. It is part of the cache key, so a
-    modified file is reloaded.
+    Args:
+        path: Path to the checkpoint.
+        changed: Modification time of the file. Only used to invalidate the cache when the file changes.
     """
     return _spec_of(_find(_read(path), path))

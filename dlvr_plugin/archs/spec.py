@@ -5,8 +5,8 @@ A custom architecture declares its spec as a class attribute::
     class MyNet(nn.Module):
         spec = ArchSpec(takes='window', gives='frame', scale='upscale', num_frame='num_frame', multiple=4)
 
-Use ``register_spec`` to attach a spec to a third-party class. Option checks, models and inference look specs up with
-``spec_of``. The inputs of an architecture without a spec are not checked.
+Use ``register_spec`` to attach a spec to a third-party class, and ``spec_of`` to look one up. Specs are used for config
+validation, training and inference. Input validation is skipped for architectures that have no spec.
 """
 
 import inspect
@@ -287,11 +287,11 @@ def spec_of(network: Mapping[str, Any] | None) -> NetworkSpec | None:
 def find_num_frame(network: Mapping[str, Any] | None) -> int | None:
     """Return the number of input frames of a sliding-window network.
 
-    The number is read from the architecture's ``ArchSpec``. Architectures without an ``ArchSpec`` fall back to their
-    ``num_frame`` argument.
+    The value comes from the architecture's ``ArchSpec`` if it has one, and from the ``num_frame`` constructor argument
+    otherwise.
 
     Returns:
-        The number of frames, or None if the network is not known to be a sliding-window network.
+        The window length, or None if it cannot be determined or the network does not use a sliding window.
     """
     spec = spec_of(network)
     if spec is not None:
@@ -316,9 +316,14 @@ def _arguments(arch: type[nn.Module], network: Mapping[str, Any]) -> dict[str, A
 
 
 def _resolve(number: Number | None, arguments: Mapping[str, Any]) -> int | None:
-    """Resolve an ``ArchSpec`` field (an integer, a constructor argument name or a function) to an integer.
+    """Evaluate an ``ArchSpec`` field for the given constructor arguments.
 
-    Return None if a required constructor argument is missing or is not an integer.
+    Args:
+        number: An integer, the name of a constructor argument, or a function of the constructor arguments.
+        arguments: Constructor arguments of the network.
+
+    Returns:
+        The integer value, or None if a required argument is missing or is not an integer.
     """
     if isinstance(number, str):
         number = arguments.get(number)

@@ -169,20 +169,27 @@ class SteadyNet(nn.Module):
 
 
 def _clamp_history(detail: Tensor, edges: Tensor) -> Tensor:
-    """Clamp the detail carried over from the previous frame to the local contrast of the current frame.
+    """Clamp the high-frequency detail propagated from the previous frame to prevent ghosting.
 
-    This prevents optical flow errors from causing ghosting in smooth areas. The output has the same shape as ``detail``
-    (B, C, h, w). ``edges`` (B, 1 or 2, h, w) contains the current frame's edges in the same color channels.
+    The limit is proportional to the local contrast of the current frame, which suppresses optical flow errors in
+    smooth regions.
+
+    Args:
+        detail: Detail from the previous frame (B, C, h, w).
+        edges: Edge map of the current frame (B, 1 or 2, h, w), in the same color channels as ``detail``.
+
+    Returns:
+        The clamped detail (B, C, h, w).
     """
     limit = _MAX_DETAIL * F.max_pool2d(edges.abs().amax(1, keepdim=True), 3, 1, 1)
     return detail.minimum(limit).maximum(-limit)
 
 
 def _trust_in_history(mismatch: Tensor) -> Tensor:
-    """Return a per-pixel weight (B, 1, h, w) in [0, 1] for the detail carried over from the previous frame.
+    """Compute a confidence map (B, 1, h, w) in [0, 1] for the detail propagated from the previous frame.
 
-    The weight drops to 0 where the content has changed, for example when a new subtitle appears. ``_clamp_history``
-    cannot handle this case, because the new text also has high contrast.
+    The confidence drops to 0 where the content changes, for example when a new subtitle appears. Contrast-based
+    clamping (``_clamp_history``) does not prevent ghosting there, because the new text also has high contrast.
     """
     local = F.avg_pool2d(mismatch.amax(1, keepdim=True), 3, 1, 1, count_include_pad=False)
     return ((_CHANGED - F.max_pool2d(local, 5, 1, 2)) / (_CHANGED - _UNCHANGED)).clamp(0, 1)

@@ -171,12 +171,15 @@ class STFAN(nn.Module):
         return restore_by_steps(self.step, clip.unbind(1))
 
     def _features(self, frames: Tensor, last_features: Tensor) -> Tensor:
-        """Compute the decoder input (B, 8 * f, h, w) from three concatenated frames (B, 3 * C, H, W).
+        """Compute the input features for the decoder.
 
-        The frames are the current input, the previous input and the previous output.
+        Args:
+            frames: Current input, previous input and previous output, concatenated to (B, 3 * C, H, W).
+            last_features: Decoder input from the previous step.
 
-        The first half of the channels holds the deblurred features of the current frame. The second half holds the
-        features of the previous frame, aligned to the current frame.
+        Returns:
+            The deblurred features of the current frame, concatenated with the aligned features of the previous frame.
+            The shape is (B, 8 * f, h, w).
         """
         encoded = self._encode('conv', frames[:, : self.num_in_ch])
         fused = self._encode('kconv', frames)

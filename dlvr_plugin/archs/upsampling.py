@@ -39,7 +39,7 @@ class TopLeftBicubic(nn.Module):
 
 
 def _cubic_taps(factor: int) -> Tensor:
-    """Return the bicubic weights (s, 4) of input pixels i - 1 to i + 2 for each of the s subpixel offsets k / s."""
+    """Return bicubic interpolation weights of shape (factor, 4), with one 4-tap filter per subpixel offset."""
     phase = torch.arange(factor, dtype=torch.float64)[:, None] / factor
     distance = (phase - torch.arange(-1, 3)).abs()
     near = (_CUBIC + 2) * distance**3 - (_CUBIC + 3) * distance**2 + 1

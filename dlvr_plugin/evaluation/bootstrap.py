@@ -17,10 +17,13 @@ _BLOCK = 2**17  # frames sampled per block; all resamples of a long clip would n
 
 
 def mean_over_clips(values: Sequence[Sequence[float]], average: Average) -> float:
-    """Compute the mean of per-frame metric values, given as one sequence per clip.
+    """Average per-frame metric values over a set of clips.
 
-    If ``average`` is 'clip', all clips have equal weight. If it is 'frame', all frames have equal weight. Infinite
-    values, such as the PSNR of a frame that equals the ground truth, are excluded unless all values are infinite.
+    Infinite values, such as the PSNR of identical frames, are ignored unless all values are infinite.
+
+    Args:
+        values: One sequence of per-frame values for each clip.
+        average: 'clip' weights all clips equally, and 'frame' weights all frames equally.
     """
     if average == 'frame':
         return _mean(np.concatenate([np.asarray(clip) for clip in values]))
@@ -38,10 +41,13 @@ def bootstrap_intervals(values: Sequence[Sequence[float]], average: Average) -> 
     Infinite values are excluded, as in ``mean_over_clips``.
 
     Returns:
-        Two intervals. 'frames' resamples the frames within each clip and estimates the uncertainty for these specific
-        clips. It tends to be too narrow, because neighboring frames are correlated. It is None if no clip has more
-        than one frame. 'clips' resamples the clips and estimates the uncertainty for similar clips in general. It is
-        None if there are fewer than ``MIN_CLIPS`` clips.
+        A dict with two intervals:
+
+        - 'frames' is computed by resampling the frames within each clip, and reflects the uncertainty on these
+          specific clips. It tends to be too narrow, because neighboring frames are correlated. None if no clip has
+          more than one frame.
+        - 'clips' is computed by resampling whole clips, and reflects the uncertainty on other, similar clips. None if
+          there are fewer than ``MIN_CLIPS`` clips.
 
     Source: Efron, Bootstrap methods: another look at the jackknife; 2000 resamples, seed 0.
     """
@@ -62,9 +68,9 @@ def bootstrap_intervals(values: Sequence[Sequence[float]], average: Average) -> 
 
 
 def _draw_means(frames: np.ndarray, rng: np.random.Generator) -> Iterator[np.ndarray]:
-    """Yield the means of bootstrap resamples of a clip's per-frame values, in batches to limit memory use.
+    """Resample a clip's per-frame values with replacement, and yield the mean of each bootstrap sample.
 
-    The batch size does not affect the random numbers that are drawn.
+    The means are yielded in batches to limit memory use. The results do not depend on the batch size.
     """
     at_once = max(_BLOCK // len(frames), 1)
     for start in range(0, DRAWS, at_once):

@@ -13,7 +13,7 @@ _SHOWN = 5  # maximum number of names listed in an error message
 
 @dataclass(frozen=True)
 class Reference:
-    """The reference clips, usually the ground truth, that each method's output clips and frames are matched against."""
+    """The clips, usually the ground truth, that define which clip and frame names the model outputs must have."""
 
     clips: ClipReader
     noun: str  # term for a reference clip in error messages: 'its NOUN has 8 frames'
@@ -21,10 +21,10 @@ class Reference:
 
     @classmethod
     def choose(cls, gt: ClipReader | None, lq: ClipReader | None, results: Mapping[str, ClipReader]) -> 'Reference':
-        """Select the reference clips that the outputs of all methods are matched against.
+        """Select the clips to use as the reference when matching clip and frame names.
 
-        The ground truth is used if available. Otherwise, this falls back to the low-quality input, and then to the
-        output of the first method.
+        In order of preference, the reference is the ground truth, the low-quality input, or the first set of restored
+        clips in ``results``.
         """
         if gt:
             return cls(gt, 'ground truth')
@@ -34,10 +34,9 @@ class Reference:
         return cls(clips, f'counterpart in {name}', is_result=True)
 
     def frame_names(self, clip: str) -> list[str] | None:
-        """Return the frame names of a clip, or None if the clip is a video file.
+        """Return a clip's frame names without file extensions, or None if the clip is a video file.
 
-        The names have no file extension. If the reference is a method's output, any suffix shared by all frame names
-        is also removed.
+        If the reference clips are model outputs, a suffix common to all frame names is also stripped.
         """
         names = self.clips.frame_names(clip)
         if names is None or not self.is_result or len(names) < 2:
@@ -53,11 +52,11 @@ def match_clips(
     *,
     match: Match = 'name',
 ) -> list[str]:
-    """Check that every method has the same clips and frames as the reference, and return the clip names.
+    """Check that each set of restored clips has the same clips and frames as the reference, and return the clip names.
 
-    Frames in folders are matched by name. A method may append a common suffix to all frame names, as the test command
-    does (``00000000_NAME.png``), and to all clip names (``holiday_x4.mp4``). If either clip is a video file or
-    ``match`` is 'order', only the frame counts are compared.
+    Image sequences are matched by file name, ignoring a suffix common to all frame names (``00000000_NAME.png``, as
+    written by the test command) or to all clip names (``holiday_x4.mp4``). For video files, or if ``match`` is 'order',
+    only the frame counts are compared.
 
     Raises:
         DataError: If a clip or frame is missing or unexpected. The error message includes its name.

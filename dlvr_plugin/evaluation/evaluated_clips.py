@@ -1,4 +1,4 @@
-"""Utilities for reading the frames of a finished evaluation and verifying that they have not been modified."""
+"""Utilities for reloading previously evaluated frames and verifying that they have not been modified."""
 
 from collections.abc import Iterator, Sequence
 from typing import Any
@@ -13,9 +13,9 @@ from dlvr_plugin.ops.resize import enlarge_image
 
 
 class EvaluatedClips:
-    """Reader for one set of clips in a finished evaluation: a method's output, the ground truth or the input.
+    """Reader for previously evaluated clips: a model's outputs, the ground truth or the low-quality inputs.
 
-    Use ``open_all`` to create a reader for every set of clips.
+    Use ``open_all`` to create all readers for an evaluation.
 
     Raises:
         DataError: If the frames can no longer be read.
@@ -37,7 +37,7 @@ class EvaluatedClips:
         self.clips.name_like(list(evaluation['clips']))
 
     def check(self, clip: str) -> None:
-        """Check that a clip is unchanged since the evaluation, so that the displayed frames match the metrics.
+        """Verify that a clip has not been modified since its metrics were computed.
 
         Raises:
             DataError: If the clip is missing or has changed.
@@ -79,7 +79,7 @@ class EvaluatedClips:
         return input_label(self.scale) if self.name == INPUT else self.name
 
     def read_shown(self, clip: str) -> Iterator[np.ndarray]:
-        """Yield a clip's frames for display, upscaled to the size of the results: (h, w, 3), BGR, uint8.
+        """Yield a clip's frames as BGR uint8 images (h, w, 3), upscaled to the output resolution for display.
 
         Raises:
             DataError: If a frame cannot be read, or an input frame has the wrong size.
@@ -96,7 +96,7 @@ class EvaluatedClips:
 
 
 def open_all(evaluation: Evaluation) -> list[EvaluatedClips]:
-    """Open the clips of all methods, followed by the low-quality input and the ground truth if they were recorded.
+    """Return a reader for each model's outputs, followed by readers for the inputs and ground truth, if available.
 
     Raises:
         DataError: If any frames can no longer be read.
@@ -106,7 +106,7 @@ def open_all(evaluation: Evaluation) -> list[EvaluatedClips]:
 
 
 def choose_clips(evaluation: Evaluation, wanted: Sequence[str] | None) -> list[str]:
-    """Return the requested clip names in the order of the evaluation. None selects all clips.
+    """Return the names in ``wanted`` in evaluation order, or all clip names if ``wanted`` is None.
 
     Raises:
         InvalidValueError: If a requested clip is not in the evaluation.

@@ -11,10 +11,13 @@ if TYPE_CHECKING:
 
 
 def read_content(content: Any, kind: Any, *, is_strict: bool = True) -> Any:
-    """Validate JSON content against the type ``kind`` and return the parsed value.
+    """Validate JSON data against a type and return the parsed value.
 
-    If neither ``is_strict`` nor the type itself requires strict validation, values are coerced, for example from
-    strings to numbers.
+    Args:
+        content: Decoded JSON data.
+        kind: Expected type.
+        is_strict: Whether to disable type coercion, such as from strings to numbers. Types that are declared as strict
+            are never coerced.
 
     Raises:
         DataError: If the content does not match the type.

@@ -32,10 +32,13 @@ Value = Annotated[float, Range(minimum=-math.inf)]
 
 
 class MetricEntry(TypedDict):
-    """Display metadata of a metric.
+    """Metadata for displaying a metric.
 
-    ``label`` is the name shown in tables, and ``decimals`` is the number of decimal places. ``direction`` specifies
-    whether higher or lower values are better. ``unit`` is empty for unitless metrics.
+    Attributes:
+        label: Name shown in tables.
+        direction: Whether higher or lower values are better.
+        decimals: Number of decimal places.
+        unit: Unit of the values, or an empty string if the metric is unitless.
     """
 
     label: str
@@ -45,10 +48,13 @@ class MetricEntry(TypedDict):
 
 
 class ClipEntry(TypedDict):
-    """Metadata of an evaluated clip.
+    """Metadata for an evaluated clip.
 
-    ``size`` is (height, width), and ``frames`` lists the frame names in temporal order. ``frame_rate`` is None if
-    the frame rate is unknown. ``sha256`` maps each ground-truth file to its digest, if there is ground truth.
+    Attributes:
+        size: Frame size as (height, width).
+        frames: Frame names in temporal order.
+        frame_rate: Frames per second, or None if unknown.
+        sha256: SHA-256 hash of each ground-truth file. Omitted if there is no ground truth.
     """
 
     size: Annotated[list[Count], Len(2, 2)]
@@ -58,10 +64,13 @@ class ClipEntry(TypedDict):
 
 
 class ClipResult(TypedDict):
-    """Results of one method on one clip.
+    """Metric values for a single restored clip.
 
-    ``mean`` has one value per metric, and ``frames`` has one value per metric and frame. A value is None if the
-    protocol skips the frame or the metric is undefined for it, such as a temporal metric on the first frame.
+    Attributes:
+        mean: Mean value of each metric.
+        frames: Per-frame values of each metric. A value is None if the frame was skipped or the metric is undefined,
+            as temporal metrics are for the first frame.
+        sha256: SHA-256 hash of each file in the clip.
     """
 
     mean: dict[str, Value]
@@ -70,14 +79,14 @@ class ClipResult(TypedDict):
 
 
 class Interval(TypedDict):
-    """Lower and upper bounds of the bootstrap confidence intervals of a mean, or None if there is too little data."""
+    """Frame-level and clip-level bootstrap confidence intervals. Each is None if there are too few samples."""
 
     frames: Annotated[list[Value], Len(2, 2)] | None
     clips: Annotated[list[Value], Len(2, 2)] | None
 
 
 class MethodEntry(TypedDict):
-    """Results of one method. ``mean`` contains the values shown in the results table."""
+    """Evaluation results for one restoration method, including the mean scores shown in the results table."""
 
     root: str
     mean: dict[str, Value]
@@ -100,9 +109,10 @@ class InputEntry(TypedDict):
 
 
 class Evaluation(TypedDict):
-    """The content of ``metrics.json``. Methods, metrics and clips are in the order in which they were requested.
+    """Schema of the ``metrics.json`` results file.
 
-    An evaluation without ground truth has no ``gt_root``, and its clips have no ``sha256``.
+    Restoration methods, metrics and clips are stored in the order requested by the user. The ``gt_root`` key and the
+    ground-truth hashes are omitted if no ground truth was used.
     """
 
     format: int
@@ -187,9 +197,9 @@ def check_evaluation(content: Any) -> None:
 
 
 def _find_contradictions(evaluation: Evaluation) -> Iterator[str]:
-    """Yield an error message for each inconsistency in the content of ``metrics.json``.
+    """Yield an error message for each internal inconsistency in a ``metrics.json`` file.
 
-    The results of every method must cover exactly the metrics, clips and frames that the file lists.
+    For example, each restoration method must have results for exactly the metrics, clips and frames listed in the file.
     """
     clips = evaluation['clips']
     for clip, entry in clips.items():
@@ -206,9 +216,10 @@ def _find_contradictions(evaluation: Evaluation) -> Iterator[str]:
 
 
 def _list_sections(evaluation: Evaluation) -> Iterator[tuple[str, Mapping[str, Any], Mapping[str, Any]]]:
-    """Yield ``(key_path, actual, expected)`` for each dict in ``metrics.json`` that is keyed by clip or metric name.
+    """Iterate over the dicts in ``metrics.json`` that are keyed by clip or metric name, so their keys can be validated.
 
-    In a valid file, ``actual`` has the same keys as ``expected``.
+    Yields:
+        Tuples of the dict's key path, the dict itself, and a mapping with the expected keys.
     """
     metrics, clips = evaluation['metrics'], evaluation['clips']
     if 'input' in evaluation:

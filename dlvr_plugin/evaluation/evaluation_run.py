@@ -122,9 +122,9 @@ class EvaluationRun:
         return kept
 
     def _check_sizes(self, clip: str) -> list[int]:
-        """Check that all methods and the ground truth have the same frame size for a clip, and return it as (h, w).
+        """Return a clip's frame size (h, w) after checking that the model outputs and ground truth all have that size.
 
-        Only the first frame is checked, which catches most size mismatches before any metric is computed.
+        Only the first frame is read. This is enough to catch most size mismatches before computing any metrics.
         """
         reference = Reference.choose(self.gt, None, self.results)
         height, width = _size_of(reference.clips, clip)

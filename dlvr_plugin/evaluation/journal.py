@@ -57,9 +57,13 @@ def _are_values(found: Any) -> bool:
 
 
 def value_key(method: str, metric: str, frames: range, *inputs: Any) -> str:
-    """Return the cache key for the values of one metric, for one method and a range of frames.
+    """Build the cache key for a metric computed on a range of frames.
 
-    ``inputs`` must include everything else that affects the values.
+    Args:
+        method: Name of the restoration method.
+        metric: Name of the metric.
+        frames: Frame indices.
+        *inputs: Any other data that the metric values depend on.
     """
     return f'{method} {metric} {digest_of([frames.start, frames.stop, *inputs])}'
 

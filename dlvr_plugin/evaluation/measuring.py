@@ -46,10 +46,13 @@ def measurements_of(
     networks: Mapping[str, MetricNetwork] | None = None,
     device: torch.device | None = None,
 ) -> dict[str, Measurement]:
-    """Return a ``Measurement`` for each metric name, configured according to the protocol.
+    """Configure metrics for an evaluation protocol, and return a ``Measurement`` for each metric name.
 
-    ``networks`` is keyed by ``WeightsSpec`` name. Metrics with GPU support run on ``device``, while networks run on
-    their own devices.
+    Args:
+        metrics: Metric names.
+        protocol: Evaluation protocol that provides the metric settings.
+        networks: Pretrained networks used by the metrics, keyed by ``WeightsSpec`` name. Each stays on its own device.
+        device: Device for the other metrics that support GPUs.
     """
     found = {}
     for name in metrics:
@@ -61,9 +64,9 @@ def measurements_of(
 
 
 def exact_convolutions() -> AbstractContextManager[None]:
-    """Return a context manager that disables TF32 convolutions, which would change the last digits of LPIPS.
+    """Return a context manager that disables TF32 in cuDNN convolutions, so that LPIPS is computed at full precision.
 
-    The setting applies to all threads, so only use it in the main thread.
+    This changes a process-wide setting, so it must only be used from the main thread.
     """
     return torch.backends.cudnn.flags(enabled=True, allow_tf32=False)
 
@@ -77,11 +80,16 @@ def measure_frame(
     nan: NanPolicy,
     named: Named,
 ) -> dict[str, float]:
-    """Return the value of each metric for one frame.
+    """Compute metrics for a single frame and return the values by metric name.
 
-    Temporal metrics are omitted if there is no previous frame. Whole-clip metrics are computed by ``measure_clip``.
-    ``nan`` controls whether NaN values raise an error or are returned. ``named`` is a callback that maps a metric name
-    to the prefix of its error messages.
+    Args:
+        measurements: Metrics to compute. Temporal metrics are skipped if there is no previous frame. Whole-clip metrics
+            are always skipped (see ``measure_clip``).
+        restored: Restored frame.
+        truth: Ground-truth frame, if available.
+        lq: Low-quality input frame, if available.
+        nan: Whether to raise an error on NaN values or return them.
+        named: Function that returns the error message prefix for a metric name.
 
     Raises:
         DataError: If a metric cannot be computed, or its value is NaN and ``nan`` is 'error'.
@@ -113,7 +121,7 @@ def measure_clip(
     nan: NanPolicy,
     named: Named,
 ) -> list[float]:
-    """Return the per-frame values of a whole-clip metric for a clip of images (h, w, 3), BGR, uint8.
+    """Compute a whole-clip metric, such as VMAF, on BGR uint8 images (h, w, 3) and return one value per frame.
 
     Raises:
         DataError: If the metric cannot be computed, or a value is NaN and ``nan`` is 'error'.
@@ -152,12 +160,14 @@ def measure_methods(
     num_before: int = 0,
     nan: NanPolicy = 'error',
 ) -> Iterator[tuple[int, dict[str, dict[str, float]]]]:
-    """Compute metrics on consecutive images (h, w, 3), BGR, uint8, for several methods, with optional ground truth.
+    """Compute per-frame metrics for several restored versions of the same clip.
 
-    The first ``num_before`` images only provide context for the temporal metrics and are not evaluated.
+    All frames are BGR uint8 images (h, w, 3). Ground truth is optional. The first ``num_before`` frames are not scored
+    and only serve as context for temporal metrics.
 
     Yields:
-        For each evaluated frame, its index (counted from ``first``) and the values by method and metric.
+        Tuples ``(index, values)``, where ``index`` is the frame index, offset by ``first``, and
+        ``values[method][metric]`` is the score.
 
     Raises:
         DataError: If ``measure_frame`` fails, or a restored frame differs in size from its ground truth or from the
@@ -187,7 +197,7 @@ def measure_methods(
 
 
 def _check_fit(image: np.ndarray, truth: Frame | None, size: tuple[int, ...], named: str) -> None:
-    """Check that an image has the same shape as its ground truth, or as the first frame if ``truth`` is None."""
+    """Check that an image matches the size of its ground truth or, without ground truth, the clip's first frame."""
     if truth is None:
         if image.shape[:2] != size:
             raise DataError(f'{named} has size {image.shape[:2]} (h, w), but the first frame has size {size}.')

@@ -1,8 +1,8 @@
 """Support for models with a custom validation loop, such as HAT, which pads and tiles its input.
 
-Custom loops do not compute temporal metrics, and they save the frames of different clips under the same file names. If
-the options require features that the custom loop lacks, the loop is only used to restore one sample at a time. The
-plugin then computes the metrics and saves the frames.
+Custom loops do not support temporal metrics, and frames from different clips overwrite each other when saved. If the
+config requires features that a custom loop lacks, the plugin calls the loop only for inference, one sample at a time,
+and handles metrics and image saving itself.
 """
 
 from collections.abc import Iterator
@@ -42,7 +42,7 @@ def keeps_own_loop(model: Any, dataset: Any) -> bool:
     """Return True if the model has a custom validation loop that can be used as is for this dataset and config.
 
     Raises:
-        InvalidValueError: If the custom loop does not support the options and cannot be run one sample at a time.
+        InvalidValueError: If the ``val`` options require features that are unavailable with the model's custom loop.
     """
     if has_stock_loop(type(model)):
         return False

@@ -39,16 +39,16 @@ class Part:
         return max(self.start - is_temporal, self.first)
 
     def metrics_that(self, applies: Callable[[str], bool]) -> dict[str, list[str]]:
-        """Return the metric names for which ``applies`` returns True, grouped by method.
+        """Filter the metric names of each restoration method with the predicate ``applies``.
 
-        Methods with no matching metrics are omitted.
+        Restoration methods with no remaining metrics are omitted from the result.
         """
         found = {method: [metric for metric in metrics if applies(metric)] for method, metrics in self.metrics.items()}
         return {method: metrics for method, metrics in found.items() if metrics}
 
     @property
     def num_values(self) -> int:
-        """The number of frames to evaluate, summed over all methods."""
+        """The number of frames in this chunk, multiplied by the number of restoration methods being compared."""
         return (self.stop - self.start) * len(self.metrics)
 
 
@@ -64,9 +64,9 @@ class MeasuredPart:
 
 
 class PartMeasures(Dataset[MeasuredPart]):
-    """A dataset whose items are the metric values for chunks of frames, so that workers can compute them in parallel.
+    """Dataset that computes the metrics for one chunk of frames per item, so DataLoader workers can run in parallel.
 
-    Metrics in ``device_metrics`` are skipped here and computed later by ``measure_on_device``.
+    The GPU metrics listed in ``device_metrics`` are deferred to ``measure_on_device``.
     """
 
     def __init__(
@@ -168,11 +168,16 @@ def measure_frames(
     values: PartValues,
     nan: NanPolicy,
 ) -> None:
-    """Compute metrics for a chunk of frames, and store the results in ``values``.
+    """Compute metrics for a chunk of frames and write the results to ``values`` in place.
 
-    All frame sequences must start at index ``part.read_from``.
-
-    ``references`` contains the ground-truth frames and the low-quality input frames. Either can be None.
+    Args:
+        measurements: Configured metrics by name.
+        part: Chunk to evaluate. All frame sequences must start at index ``part.read_from``.
+        metrics: Names of the metrics to compute for each restoration method.
+        references: Ground-truth frames and low-quality input frames. Either can be None.
+        restored: Output frames of each restoration method.
+        values: Per-frame results, indexed by restoration method, metric and position in the chunk.
+        nan: Whether to raise an error on NaN values or store them as None.
 
     Raises:
         DataError: If a frame is invalid or a value is NaN.

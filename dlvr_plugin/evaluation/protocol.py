@@ -79,9 +79,9 @@ class Protocol:
         return {name: getattr(self, key) for name, key in spec.settings.items()}
 
     def specify(self, spec: 'MetricSpec') -> 'MetricSpec':
-        """Return a copy of a ``MetricSpec`` with only the requirements that apply under this protocol.
+        """Return a metric's spec without the dependencies that are unnecessary under this evaluation protocol.
 
-        For example, the warping error only requires RAFT weights if the protocol selects RAFT.
+        For example, the warping error does not need RAFT weights unless RAFT is the selected flow estimator.
         """
         return spec.under(self.settings_of(spec))
 

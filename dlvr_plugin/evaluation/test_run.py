@@ -1,4 +1,4 @@
-"""The test pipeline, which runs a trained model on the test datasets of an option file and computes metrics."""
+"""The test pipeline, which runs a trained model on the datasets listed in an option file and computes metrics."""
 
 from pathlib import Path
 from typing import Any
@@ -48,9 +48,9 @@ def test(opt: dict[str, Any], given: Refuses) -> None:
 
 
 def prepare_test(opt: dict[str, Any], given: Refuses) -> tuple[Any, list[Any]]:
-    """Build the model and the data loaders, then run one frame of each dataset through the model and metrics.
+    """Build the model and data loaders for testing.
 
-    This dry run detects configuration errors before testing starts.
+    One frame from each dataset is restored and evaluated as a dry run, to catch configuration errors early.
 
     Raises:
         UserError: If the options or data cannot be used. The message names the option section.

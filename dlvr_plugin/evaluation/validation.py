@@ -51,11 +51,18 @@ def validate(
     save_img: bool = False,
     stop_request: StopRequest | None = None,
 ) -> None:
-    """Restore a dataset, compute metrics as ``dlvr evaluate`` does, log the results and save the best checkpoint.
+    """Run validation on a dataset, log the metrics and save the best checkpoint.
 
-    The ``val`` section can contain BasicSR's options and the fields of ``ValidationOptions``. ``current_iter`` is the
-    training iteration or the name of a test run. ``stop_request`` is checked after each frame, or after each clip for
-    whole-clip models.
+    Metrics are computed in the same way as in ``dlvr evaluate``. The ``val`` config section accepts BasicSR's options
+    and the fields of ``ValidationOptions``.
+
+    Args:
+        model: BasicSR model to validate.
+        dataloader: Data loader for the validation dataset.
+        current_iter: Current training iteration, or the run name during testing.
+        tb_logger: TensorBoard logger, or None.
+        save_img: Whether to save the restored frames.
+        stop_request: Stop flag that is polled after each frame, or after each clip for whole-clip models.
 
     Raises:
         DataError: If a frame cannot be read or a metric cannot be computed. The message names the frame or metric.
@@ -78,10 +85,10 @@ def validate(
 
 
 def try_validation(model: BaseModel, dataloader: DataLoader) -> None:
-    """Restore and evaluate one frame of a dataset as a dry run of ``validate``, without logging or saving anything.
+    """Run a validation sanity check on a single frame, without logging or saving anything.
 
-    Whole-clip datasets are shortened to their first few frames. Whole-clip metrics and models that use a custom
-    validation loop are not checked.
+    Datasets that return whole clips are truncated to a few frames. The check skips whole-clip metrics and models that
+    have a custom validation loop.
 
     Raises:
         DataError: If a frame cannot be read or a metric cannot be computed.
@@ -93,10 +100,10 @@ def try_validation(model: BaseModel, dataloader: DataLoader) -> None:
 
 @contextmanager
 def _training_unchanged(model: BaseModel) -> Iterator[None]:
-    """Context manager that prevents validation from changing the training state.
+    """Context manager that preserves the training state during validation.
 
-    On exit, it restores the random number generator states and the train/eval modes of the model and its networks.
-    Inside the context, ``net_g`` is unwrapped from DDP, which would hang if the processes had different sample counts.
+    The RNG states and the train/eval modes of the model and its networks are restored on exit. ``net_g`` is temporarily
+    unwrapped from DDP to avoid a deadlock when ranks process different numbers of samples.
     """
     is_train, model.is_train = model.is_train, False
     wrapped, model.net_g = model.net_g, model.get_bare_model(model.net_g)
@@ -182,7 +189,7 @@ class _Run:
         return values, images
 
     def measure_one(self) -> None:
-        """Restore and evaluate the first non-skipped frame as a dry run. Temporal metrics use the first two frames."""
+        """Evaluate the first non-skipped frame (or frame pair, for temporal metrics) as a sanity check."""
         skipped = self.options.skip_frames
         spec = spec_of(self.opt.get('network_g'))
         clips: Any = self.dataset

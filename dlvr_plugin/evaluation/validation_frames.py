@@ -87,11 +87,11 @@ def share_samples(samples: list[tuple[str, int, int]], rank: int, world_size: in
 def restore_frames(
     model: BaseModel, dataset: Dataset[Any], indices: list[int], *, with_previous: bool, run: RunSample | None = None
 ) -> Iterator[RestoredFrame]:
-    """Restore dataset samples in temporal order with any BasicSR image or video model.
+    """Run a BasicSR image or video model on dataset samples, and yield the restored frames in temporal order.
 
-    If ``with_previous`` is set, each frame's predecessor is also restored, unless it has just been processed.
-    If the ``run`` callback is given, it is called instead of the model's ``feed_data``, ``test`` and
-    ``get_current_visuals`` methods.
+    Set ``with_previous`` to also restore the frame before each sample, as temporal metrics require. That frame is not
+    restored again if it was just processed. Pass a ``run`` callback to replace the default inference step
+    (``feed_data``, ``test`` and ``get_current_visuals``).
     """
     samples, last = list_frames(dataset), None
     with cached_windows(model, spec_of(model.opt.get('network_g'))):

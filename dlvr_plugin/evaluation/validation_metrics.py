@@ -31,7 +31,7 @@ def find_spec(options: Mapping[str, Any]) -> MetricSpec:
 
 
 def specify(options: Mapping[str, Any]) -> MetricSpec:
-    """Return the ``MetricSpec`` of a metric in ``val.metrics``, with only the requirements that its options need."""
+    """Return the ``MetricSpec`` for an entry in ``val.metrics``, omitting dependencies that its options do not need."""
     spec = find_spec(options)
     return spec.under(_settings(spec, _arguments(options))) if spec.needs_less else spec
 

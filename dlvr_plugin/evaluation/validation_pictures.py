@@ -40,10 +40,10 @@ class ClipPictures:
             self.rows.setdefault(clip, {}).update(rows)
 
     def log(self, tb_logger: Any, step: Any) -> None:
-        """Write the side-by-side comparisons and the temporal profiles to TensorBoard.
+        """Write side-by-side comparisons and temporal profiles to TensorBoard.
 
-        They are logged under ``images`` and ``profiles``, respectively. In a temporal profile, the vertical axis is
-        time.
+        Comparisons are logged under the ``images`` tag, and temporal profiles under the ``profiles`` tag. A temporal
+        profile is a slice through the video with time on the vertical axis.
         """
         for clip, image in self.frames.items():
             tb_logger.add_image(f'images/{self.set_name}/{clip}', _to_rgb(image), step, dataformats='HWC')

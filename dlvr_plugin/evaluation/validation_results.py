@@ -34,10 +34,10 @@ def log_results(
     current_iter: int | str,
     tb_logger: Any,
 ) -> None:
-    """Log the mean metrics in BasicSR's format, followed by the protocol, and save the best checkpoint.
+    """Log the mean metric values and the evaluation settings, and save the best checkpoint.
 
-    This sets ``model.metric_results`` and, during training, ``model.best_metric_results``. ``current_iter`` is the
-    training iteration or the name of a test run.
+    The log uses BasicSR's format. The results are also stored in ``model.metric_results`` and, during training, in
+    ``model.best_metric_results``. ``current_iter`` is the training iteration, or the run name during testing.
     """
     if not measurements:
         return
@@ -122,9 +122,9 @@ def _format_means(
     by_clip: Mapping[str, Mapping[str, float]],
     best: Mapping[str, Mapping[str, Any]],
 ) -> str:
-    """Format the mean metric values in BasicSR's log format, which other tools parse.
+    """Format the mean metric values exactly as BasicSR does, so that existing log parsers keep working.
 
-    The best values so far are only included during training.
+    During training, the best value of each metric so far is also included.
     """
     text = f'Validation {set_name}\n'
     for name, mean in means.items():
@@ -139,9 +139,9 @@ def _format_means(
 def _keep_best(
     model: BaseModel, set_name: str, means: Mapping[str, float], wanted: str, current_iter: int | str
 ) -> None:
-    """Save the generator as the best checkpoint if the ``val.keep_best`` metric has improved.
+    """Save the generator as the best checkpoint if the metric selected by ``val.keep_best`` has improved.
 
-    The metric is compared with its best value so far, including earlier runs of the same experiment.
+    The best score persists across runs of the same experiment.
     """
     wanted_set, _, name = wanted.rpartition('/')
     first_set = next(each['name'] for phase, each in model.opt['datasets'].items() if phase.startswith('val'))

@@ -154,9 +154,9 @@ class DistsDistance:
 
     @torch.no_grad()
     def distance(self, maps: Maps, maps2: Maps) -> float:
-        """Return the DISTS distance between two images, given their feature maps from ``maps``.
+        """Compute the DISTS distance between two images from their precomputed feature maps.
 
-        Lower is better, and identical images score 0.
+        The distance is 0 for identical images. Lower is better.
         """
         return float(self.model.distance(maps, maps2))
 

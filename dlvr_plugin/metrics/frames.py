@@ -14,9 +14,11 @@ _Result = TypeVar('_Result')
 
 
 class Frame:
-    """An image (h, w, 3), BGR, uint8, in a sequence, with a cache for intermediate results.
+    """A video frame with a cache for intermediate results, such as optical flow, that are shared between metrics.
 
-    ``previous`` is the preceding frame. It is None for the first frame and after ``forget_previous``.
+    Attributes:
+        image: BGR uint8 image (h, w, 3).
+        previous: The preceding frame, or None if this is the first frame or ``forget_previous`` has been called.
     """
 
     def __init__(self, image: np.ndarray, previous: 'Frame | None' = None) -> None:
@@ -27,10 +29,13 @@ class Frame:
         self._lock = threading.RLock()
 
     def once(self, key: Hashable, compute: Callable[[], _Result], *, of_pair: bool = False) -> _Result:
-        """Return the result cached under ``key``, calling ``compute`` on first use.
+        """Return a cached result, computing it on first access.
 
-        Set ``of_pair`` for results that are computed from this frame and the previous frame, such as optical flow.
-        These results are discarded by ``forget_previous``.
+        Args:
+            key: Cache key.
+            compute: Function that computes the result.
+            of_pair: Whether the result also depends on the previous frame, as optical flow does. If True,
+                ``forget_previous`` removes it from the cache.
         """
         with self._lock:
             if key not in self._results:

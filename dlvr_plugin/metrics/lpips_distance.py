@@ -63,9 +63,9 @@ class LpipsDistance:
 
     @torch.no_grad()
     def distance(self, features: Features, features2: Features) -> float:
-        """Return the LPIPS distance between two images, given their feature maps from ``features``.
+        """Compute the LPIPS distance between two images from their precomputed feature maps.
 
-        Lower is better, and identical images score 0.
+        The distance is 0 for identical images. Lower is better.
         """
         layers = zip(self.model.lins, features, features2, strict=True)
         return sum(float(lin((first - second).square()).mean()) for lin, first, second in layers)

@@ -1,7 +1,7 @@
 """Metric definitions (``MetricSpec``) and the metric registry, used by the CLI, validation, tables and figures.
 
-Each metric is a module in this package with pure functions, a ``MetricSpec``, and a ``calculate_NAME`` function for
-option files and BasicSR's scripts. A single import in ``dlvr_plugin.metrics`` registers it.
+Each metric has its own module with pure functions, a ``MetricSpec``, and a ``calculate_NAME`` function for use in
+option files and BasicSR's scripts. To register a metric, import its module in ``dlvr_plugin.metrics``.
 """
 
 import functools
@@ -98,9 +98,9 @@ class MetricSpec:
     needs_less: Callable[[Mapping[str, Any]], dict[str, Any]] | None = None
 
     def under(self, settings: Mapping[str, Any]) -> 'MetricSpec':
-        """Return a copy of this ``MetricSpec`` with only the requirements that apply to the given settings.
+        """Return this spec without the dependencies that are unnecessary for the given metric settings.
 
-        For example, the warping error only requires RAFT weights if RAFT is the selected flow estimator.
+        For example, the warping error does not need RAFT weights unless RAFT is the selected flow estimator.
         """
         return replace(self, **self.needs_less(settings)) if self.needs_less else self
 
@@ -113,11 +113,11 @@ class MetricSpec:
 def for_framework(
     function: _Function, name: str = '', *, options_of: Callable[..., Any] | None = None, fixed: Collection[str] = ()
 ) -> _Function:
-    """Register a metric function with BasicSR for use in option files, and return the registered wrapper.
+    """Wrap a metric function and add it to BasicSR's metric registry, so that option files can refer to it.
 
-    The wrapper takes images in the order of ``IMAGE_ARGUMENTS``, with optional images last. BasicSR's validation loops
-    always pass the ``better`` option and the ground truth, so the wrapper drops ``better`` and any image that the
-    function does not accept.
+    BasicSR's validation loops always pass the ``better`` option and the ground truth. The returned wrapper discards
+    ``better`` and any image that ``function`` does not accept. Its image arguments are ordered as in
+    ``IMAGE_ARGUMENTS``, with optional images last.
 
     Args:
         function: The metric function.

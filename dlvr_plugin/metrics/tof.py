@@ -60,9 +60,14 @@ calculate_tof = for_framework(tof, 'calculate_tof')
 def flow_distance(
     flow: np.ndarray, flow2: np.ndarray, *, norm: FlowNorm = 'euclidean', crop: Crop = 'none', crop_border: int = 8
 ) -> float:
-    """Return the mean distance in pixels between two flows (h, w, 2), within the region given by ``crop_slices``.
+    """Compute the mean per-pixel distance between two optical flow fields, in pixels.
 
-    ``norm`` is 'euclidean', as in TecoGAN's script and the paper, or 'absolute' for the sum of absolute differences.
+    Args:
+        flow: First flow field (h, w, 2).
+        flow2: Second flow field (h, w, 2).
+        norm: 'euclidean' for the L2 norm, as in TecoGAN's script and the paper, or 'absolute' for the L1 norm.
+        crop: Region to evaluate. See ``crop_slices``.
+        crop_border: Number of pixels to crop from each edge if crop is 'border'.
 
     Raises:
         InvalidValueError: If the crop would be empty.

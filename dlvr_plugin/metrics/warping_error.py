@@ -95,11 +95,11 @@ def error_along(
     crop: Crop = 'none',
     crop_border: int = 8,
 ) -> float:
-    """Return the mean squared error between a frame and the backward-warped next frame, multiplied by 1000.
+    """Compute the warping error between two consecutive frames from a precomputed optical flow.
 
-    The images are uint8 arrays (h, w, 3) and are scaled to [0, 1]. ``flow`` (h, w, 2) holds the x and y displacements
-    in pixels from the first image to the second. The mean covers the pixels of the first image that are marked in
-    ``visible`` (h, w) and lie within the region given by ``crop_slices``.
+    The second frame is warped back to the first, and the mean squared error is multiplied by 1000. Both frames are
+    uint8 arrays (h, w, 3) and are normalized to [0, 1] first. ``flow`` (h, w, 2) contains the x and y displacements
+    from the first frame to the second, in pixels. Pixels outside the ``visible`` mask (h, w) or the crop are ignored.
 
     Raises:
         NoValueError: If the region contains no visible pixel.
@@ -169,9 +169,12 @@ def _measure(restored: Frame, truth: Frame | None, how: How) -> float:
 
 
 def measure_along(restored: Frame, followed: Frame, how: How) -> float:
-    """Compute the warping error of ``restored``, using the optical flow estimated from ``followed``.
+    """Compute the warping error between a restored frame and the previous restored frame.
 
-    ``followed`` is either the ground-truth frame or the restored frame itself.
+    Args:
+        restored: Restored frame.
+        followed: Frame used to estimate the optical flow: either the ground-truth frame or ``restored`` itself.
+        how: Metric settings and optional flow network.
     """
     settings = how.settings
     assert restored.previous is not None
@@ -181,9 +184,9 @@ def measure_along(restored: Frame, followed: Frame, how: How) -> float:
 
 
 def _motion_to(frame: Frame, estimate: Estimator, mask: WarpingMask) -> _Motion:
-    """Return the optical flow from the previous frame to this frame, and the mask of non-occluded pixels.
+    """Return the optical flow from the previous frame to ``frame``, and a mask of the non-occluded pixels.
 
-    The result is computed on first use and cached.
+    The result is cached on ``frame``.
     """
     before = frame.previous
     assert before is not None

@@ -25,9 +25,10 @@ class MetricNetwork(Protocol):
 
 @dataclass(frozen=True, kw_only=True)
 class WeightsSpec:
-    """Description of the pretrained weights that a metric requires.
+    """Specification of the pretrained weights required by a metric.
 
-    The metric's registered function accepts ``weights``, ``random_weights``, and the arguments listed in ``settings``.
+    A metric with pretrained weights accepts the options ``weights`` and ``random_weights``, plus any options listed in
+    ``settings``.
     """
 
     name: WeightedNetwork  # used in ``--NAME-weights``, ``--NAME-random-weights`` and the protocol key ``NAME_weights``

@@ -75,7 +75,7 @@ OTHER_VARIABLES = {
 
 
 @torch.no_grad()
-def test_converted_tecogan_tensorflow_checkpoint_reproduces_reference_output(tmp_path):
+def test_converted_tf_tecogan_matches_reference_output(tmp_path):
     """The fingerprint was computed from the published layer tables and the differences between the implementations."""
     net = with_formula_weights(FRNet(tf_semantics=True))
     index = tensorflow_writer.write(tmp_path / 'TecoGAN', {**as_tensorflow(net), **OTHER_VARIABLES})
@@ -87,7 +87,7 @@ def test_converted_tecogan_tensorflow_checkpoint_reproduces_reference_output(tmp
     assert_fingerprint(restored.lr_flow, (1, 2, 2, 16, 24), [1.041809, 0.783729, 2.224041, 0.247217, 0.678679])
 
 
-def test_tecogan_tensorflow_conversion_rejects_missing_extra_or_misshapen_weights(tmp_path):
+def test_tf_tecogan_conversion_rejects_mismatched_weights(tmp_path):
     net = FRNet(num_feat=4, num_block=16, tf_semantics=True)
     variables = as_tensorflow(net)
     index = tensorflow_writer.write(tmp_path / 'TecoGAN', variables)
@@ -157,7 +157,7 @@ def test_unrelated_checkpoint_is_rejected(original, content, message, tmp_path):
         convert(original, tmp_path / 'weights.pth')
 
 
-def test_shape_mismatch_error_names_the_tensor_and_both_shapes(tmp_path):
+def test_shape_mismatch_error_includes_tensor_name_and_shapes(tmp_path):
     state = FRNet(num_block=1).state_dict()
     state['srnet.resblocks.0.conv.0.weight'] = torch.zeros(64, 32, 3, 3)
     torch.save(state, tmp_path / 'weights.pth')

@@ -85,7 +85,7 @@ def test_top_left_upsampling_matches_align_corners_interpolation(mode, factor):
 
 
 @pytest.mark.parametrize(('sides', 'expected'), [((9, 8), [7, 6]), ((15, 8), [7, 6, 5, 4, 3, 2, 1, 0])])
-def test_flow_is_mirror_padded_if_size_is_not_divisible_by_8(monkeypatch, sides, expected):
+def test_flow_uses_reflection_padding_when_size_is_not_divisible_by_8(monkeypatch, sides, expected):
     """TecoGAN-PyTorch mirrors without the border pixel, while TecoGAN includes it."""
     down = torch.arange(8.0).view(1, 1, 8, 1).expand(1, 2, 8, 8)
     below = sides[0] - 8

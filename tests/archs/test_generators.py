@@ -133,7 +133,7 @@ def test_samples_in_a_batch_are_independent(name):
 
 @torch.no_grad()
 @pytest.mark.parametrize('name', [name for name in GENERATORS if name != 'SteadyNet'])  # SteadyNet is RGB-only
-def test_num_in_ch_sets_the_accepted_channel_count(name):
+def test_num_in_ch_sets_number_of_input_channels(name):
     net, spec, arch = build(name, num_in_ch=1)
     assert net(torch.rand(shape_of(spec, (9, 9), channels=1))).shape[-3] == 1
     with pytest.raises(InvalidValueError, match=f'{arch} .*got 3 .*num_in_ch'):

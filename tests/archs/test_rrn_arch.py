@@ -44,7 +44,7 @@ def test_published_weights_are_converted(tmp_path):
         previous = 255 * frame
 
 
-def test_folder_or_unrelated_checkpoint_is_rejected(tmp_path):
+def test_convert_rejects_directory_or_unrelated_checkpoint(tmp_path):
     torch.save({'conv_hidden.weight': torch.zeros(8, 8, 3, 3)}, tmp_path / 'other.pth')
     with pytest.raises(CheckpointError, match='is a folder'):
         convert('RRN', Path())

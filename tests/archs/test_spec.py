@@ -118,7 +118,7 @@ def custom_arch():
     ARCH_REGISTRY._obj_map.pop('OwnNet')
 
 
-def test_custom_arch_spec_is_resolved_from_arguments(custom_arch):
+def test_custom_arch_spec_uses_constructor_arguments(custom_arch):
     spec = spec_of({'type': 'OwnNet', 'factor': 3, 'radius': 2})
     assert (spec.arch, spec.scale, spec.num_frame, spec.multiple) == ('OwnNet', 3, 5, 1)
     assert spec_of({'type': 'OwnNet'}).scale is None  # the option check reports the missing argument

@@ -45,7 +45,7 @@ def test_state_dict_matches_estrnn_names_and_shapes():
 
 
 @torch.no_grad()
-def test_blending_weight_is_clamped_to_the_unit_interval():
+def test_blending_weight_is_clamped_between_0_and_1():
     dtb = STRCNN(num_feat=2, num_block=0).dtb
     torch.nn.init.zeros_(dtb.filter.weight)
     torch.nn.init.zeros_(dtb.filter.bias)

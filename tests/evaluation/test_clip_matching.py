@@ -55,13 +55,13 @@ def test_clip_matching_ignores_common_name_suffix(tmp_path, names):
         (('0_x',), ('0_y',), 'missing frames 0_x'),  # a suffix cannot be inferred from a single frame
     ],
 )
-def test_frame_mismatch_between_methods_is_reported(tmp_path, first, second, message):
+def test_mismatched_frames_between_model_outputs_raise_error(tmp_path, first, second, message):
     results = {'first': clips_of(tmp_path / '1', *first), 'second': clips_of(tmp_path / '2', *second)}
     with pytest.raises(DataError, match=message):
         match_clips(Reference.choose(None, None, results), results)
 
 
-def test_reference_clips_fall_back_from_ground_truth_to_input_to_first_method(tmp_path):
+def test_reference_falls_back_when_ground_truth_is_missing(tmp_path):
     gt, lq, result = (clips_of(tmp_path / name, '0_x', '1_x') for name in ('gt', 'lq', 'result'))
     assert Reference.choose(gt, lq, {'m': result}).clips is gt
     assert Reference.choose(None, lq, {'m': result}).clips is lq

@@ -45,7 +45,7 @@ def psnr_of(folders, results, gt='gt', journal='journal.jsonl'):
 
 @pytest.mark.parametrize('codec', ['png', 'raw'])
 @pytest.mark.parametrize('side', ['results', 'ground truth'])
-def test_replacing_an_lmdb_invalidates_cached_metrics_within_one_process(folders, codec, side):
+def test_replacing_lmdb_invalidates_metric_cache(folders, codec, side):
     store, processing = folders / 'r.lmdb', Processing(codec=codec)
     names = {'results': 'r.lmdb'} if side == 'results' else {'results': 'fine', 'gt': 'r.lmdb'}
     first, second = ('bad', 'fine') if side == 'results' else ('bad', 'gt')
@@ -59,7 +59,7 @@ def test_replacing_an_lmdb_invalidates_cached_metrics_within_one_process(folders
     assert truth > before + 3
 
 
-def test_replaced_frame_with_same_size_and_mtime_is_reevaluated(folders):
+def test_cache_detects_modified_frame_with_same_size_and_mtime(folders):
     bad, fine = (folders / name / 'a' / '00000003.png' for name in ('bad', 'fine'))
     before = psnr_of(folders, 'bad')
     state, content = bad.stat(), fine.read_bytes()
@@ -72,7 +72,7 @@ def test_replaced_frame_with_same_size_and_mtime_is_reevaluated(folders):
     assert psnr_of(folders, 'bad') == psnr_of(folders, 'bad', journal=None) > before
 
 
-def test_frame_that_changes_during_evaluation_is_not_cached(folders):
+def test_cache_skips_frames_modified_during_evaluation(folders):
     store = folders / 'bad'
     run = run_of(folders, 'bad', journal='journal.jsonl')
     measure = run._measure
@@ -115,7 +115,7 @@ def test_report_rejects_frames_modified_after_evaluation(folders):
         write_report(folders, folders / 'report')
 
 
-def test_evaluation_and_data_preparation_apply_the_same_exif_rotation(folders):
+def test_exif_rotation_is_consistent_between_evaluation_and_data_prep(folders):
     exif = Image.Exif()
     exif[0x0112] = 6  # orientation: rotate 90 degrees clockwise
     (folders / 'turned' / 'a').mkdir(parents=True)

@@ -68,7 +68,7 @@ def edit(content, generator):
 
 
 @pytest.mark.parametrize('seed', range(3))
-def test_report_on_fuzzed_metrics_json_succeeds_or_raises_data_error(evaluated, tmp_path, seed, capsys, host_log):
+def test_fuzzed_metrics_json_raises_only_data_error(evaluated, tmp_path, seed, capsys, host_log):
     generator = random.Random(seed)
     content = json.loads((evaluated / 'metrics.json').read_text())
     for number in range(8):
@@ -91,7 +91,7 @@ def test_report_on_fuzzed_metrics_json_succeeds_or_raises_data_error(evaluated, 
         (('clips', 'a', 'size'), [24, 0], 'clips.a.size.1: .* greater than or equal to 1, got 0'),
     ],
 )
-def test_error_names_the_key_path_of_an_invalid_value(evaluated, tmp_path, keys, value, message):
+def test_invalid_value_error_includes_key_path(evaluated, tmp_path, keys, value, message):
     content = json.loads((evaluated / 'metrics.json').read_text())
     section = content
     for key in keys[:-1]:
@@ -121,7 +121,7 @@ def test_missing_required_keys_are_rejected(evaluated):
 
 
 @pytest.mark.parametrize('content', ['[' * 100_000, '{"format": 1' + '9' * 20_000 + '}', '\xff', ''])
-def test_corrupt_metrics_json_is_rejected_quickly(tmp_path, content):
+def test_corrupt_metrics_json_fails_fast(tmp_path, content):
     (tmp_path / 'metrics.json').write_bytes(content.encode('latin-1'))
     start = time.process_time()
     with pytest.raises(DataError, match='metrics.json is corrupt.*dlvr evaluate'):
@@ -137,7 +137,7 @@ def test_missing_file_and_wrong_format_version_are_rejected(tmp_path):
         read_evaluation(tmp_path)
 
 
-def test_fifo_is_rejected_without_blocking(tmp_path, evaluated, host_log):
+def test_reading_metrics_json_does_not_block_on_named_pipe(tmp_path, evaluated, host_log):
     os.mkfifo(tmp_path / 'metrics.json')
     with pytest.raises(DataError, match='metrics.json is a FIFO'):
         read_evaluation(tmp_path)
@@ -156,7 +156,7 @@ def test_invalid_metric_cache_entries_are_ignored(evaluated, tmp_path):
     assert Journal(evaluated / '.measured.jsonl').find(next(iter(known))) is not None
 
 
-def test_cached_metric_values_with_wrong_length_are_recomputed(evaluated, tmp_path):
+def test_cache_entry_with_wrong_length_is_recomputed(evaluated, tmp_path):
     lines = (evaluated / '.measured.jsonl').read_text().splitlines()
     cut = [json.dumps({key: values[:-1] for key, values in json.loads(line).items()}) for line in lines if line]
     (tmp_path / '.measured.jsonl').write_text('\n'.join(cut))

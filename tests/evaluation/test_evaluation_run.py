@@ -111,7 +111,7 @@ def test_lpips_and_tlp_match_direct_computation(folders):
     assert found['protocol']['lpips_weights'] == 'random, seed 0: not LPIPS'
 
 
-def test_metrics_match_with_and_without_an_explicit_device(folders):
+def test_device_argument_does_not_change_scores(folders):
     lpips = LpipsDistance(random_weights=True)
     metrics = ('psnr', 'ssim_y', 'tof', 'lpips', 'tlp')
     plain = evaluate(folders, metrics=metrics, networks={'lpips': lpips})
@@ -219,7 +219,7 @@ def measured(monkeypatch):
     return found
 
 
-def test_version_or_setting_change_recomputes_only_the_affected_metrics(folders, measured, monkeypatch):
+def test_version_or_setting_change_invalidates_only_affected_metrics(folders, measured, monkeypatch):
     options = {'journal': folders / 'journal.jsonl', 'methods': ('weak',), 'clips': ['b']}
     evaluate(folders, **options)
     assert measured == [('b', 'weak', ('psnr', 'ssim', 'tof'))]
@@ -279,7 +279,7 @@ def test_nan_values_can_be_excluded(folders, monkeypatch, host_log):
     assert any(re.search('weak: psnr .*NaN.*1 of 3 .*clip b', message) for message in host_log)
 
 
-def test_frames_with_different_names_can_be_matched_by_order(folders):
+def test_match_by_order_ignores_frame_names(folders):
     for index, path in reversed(list(enumerate(sorted((folders / 'weak' / 'b').iterdir()), start=1))):
         path.rename(path.with_name(f'{index:08d}.png'))
     expected = r'weak: clip b .*missing frames 00000000\..*00000001 with 00000000.*--match order'
@@ -328,7 +328,7 @@ def test_size_mismatch_is_detected_before_evaluating(folders):
         evaluate(folders)
 
 
-def test_missing_and_extra_frames_and_clips_are_reported(folders):
+def test_missing_or_extra_frames_or_clips_raise_error(folders):
     (folders / 'weak' / 'b' / '00000005.png').unlink()
     with pytest.raises(DataError, match='weak: clip b .*missing frames 00000005'):
         evaluate(folders)

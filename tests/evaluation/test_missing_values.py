@@ -26,7 +26,7 @@ def test_nan_values_are_reported_and_excluded(tmp_path, host_log, monkeypatch):
     assert any('# niqe: 3.0000' in message for message in host_log)
 
 
-def test_nan_metric_raises_if_nan_policy_is_error(tmp_path, monkeypatch):
+def test_nan_value_raises_when_nan_policy_is_error(tmp_path, monkeypatch):
     monkeypatch.setitem(METRIC_REGISTRY._obj_map, 'calculate_niqe', lambda img: float('nan'))
     model = make_model(tmp_path, metrics={'niqe': {'type': 'calculate_niqe'}}, nan='error')
     with pytest.raises(DataError, match='val.metrics.niqe, Vid4, clip 000, frame 0.*NaN'):

@@ -200,7 +200,7 @@ def test_each_dataset_has_separate_tensorboard_tags(tmp_path):
     assert not (tmp_path / 'pictures').exists()  # frames are only saved with save_img
 
 
-def test_images_of_selected_clips_are_logged_to_tensorboard(tmp_path):
+def test_tensorboard_logs_images_for_selected_clips(tmp_path):
     model, writer = make_model(tmp_path, picture_clips=['001']), Writer()
     loader = make_test_set(tmp_path)
     validate(model, loader, 10, writer, True)
@@ -328,7 +328,7 @@ def test_validation_supports_single_image_datasets(tmp_path, host_log):
     assert any(f'# psnr: {np.mean(values):.4f}' in message for message in host_log)
 
 
-def test_validation_raises_data_error_if_a_metric_cannot_be_computed(tmp_path):
+def test_metric_failure_raises_data_error(tmp_path):
     with pytest.raises(DataError, match='val.metrics.tof .*clips.*single images'):
         validate(make_model(tmp_path, 'SRModel'), DataLoader(Images()), 1, None)
     model = make_model(tmp_path, 'SRModel', metrics={'psnr': METRICS['psnr']})
@@ -339,7 +339,7 @@ def test_validation_raises_data_error_if_a_metric_cannot_be_computed(tmp_path):
         validate(make_model(tmp_path, metrics=metrics), make_test_set(tmp_path), 1, None)
 
 
-def test_corrupt_or_wrong_size_test_frame_is_reported(tmp_path):
+def test_corrupt_or_mismatched_frame_raises_error(tmp_path):
     model, loader, path = make_model(tmp_path), make_test_set(tmp_path), tmp_path / 'LQ/001/00000003.png'
     small = cv2.imread(str(path))[:12]
     path.write_bytes(path.read_bytes()[:-100])
@@ -350,7 +350,7 @@ def test_corrupt_or_wrong_size_test_frame_is_reported(tmp_path):
         validate(model, loader, 1, None)
 
 
-def test_unexpected_metric_exception_is_not_wrapped_in_data_error(tmp_path, monkeypatch):
+def test_unexpected_metric_exception_propagates(tmp_path, monkeypatch):
     monkeypatch.setitem(METRIC_REGISTRY._obj_map, 'calculate_niqe', lambda img, crop_border: len(3))
     with pytest.raises(TypeError, match='has no len') as caught:
         validate(
@@ -362,13 +362,13 @@ def test_unexpected_metric_exception_is_not_wrapped_in_data_error(tmp_path, monk
     assert not isinstance(caught.value, UserError)
 
 
-def test_clip_too_short_for_skip_frames_is_rejected(tmp_path):
+def test_skip_frames_raises_when_clip_is_too_short(tmp_path):
     model = make_model(tmp_path, skip_frames=2)
     with pytest.raises(DataError, match='Clip 000 .*Vid4.* 5 frames.* 6 .*val.skip_frames 2'):
         validate(model, make_test_set(tmp_path), 1, None)
 
 
-def test_real_esrgan_is_validated_without_training_degradations(tmp_path):
+def test_real_esrgan_validation_skips_training_degradations(tmp_path):
     """Real-ESRGAN's loop only disables the degradations. A stub is used because the real model requires a GPU."""
 
     class RealEsrgan(SRModel):

@@ -16,7 +16,7 @@ from tests.evaluation.validated_models import make_options
         ({'type': 'calculate_tof', 'nrom': 'euclidean'}, 'val.metrics.x.nrom: unknown option.*Did you mean norm'),
     ],
 )
-def test_invalid_metric_options_are_rejected_before_the_run(tmp_path, metric, message):
+def test_invalid_metric_options_fail_at_startup(tmp_path, metric, message):
     opt = make_options(tmp_path, metrics={'x': metric}, val_freq=5, save_img=False)
     _, problems = find_problems(opt, is_train=True)
     (problem,) = (problem for problem in problems if problem.key[0] == 'val')

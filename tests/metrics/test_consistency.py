@@ -24,7 +24,7 @@ def test_consistency_matches_basicsr_imresize_and_psnr(texture, scale):
     assert consistency(noisy, lq) == pytest.approx(calculate_psnr(shrunk(noisy, scale), lq, 0), abs=0.01)
 
 
-def test_consistency_is_infinite_for_ground_truth_and_its_bicubic_downscale(texture):
+def test_lr_psnr_is_infinite_for_exact_bicubic_downscale(texture):
     lq = degrade_images([texture], Degradation(type='BI', scale=4))
     assert consistency(texture, lq) == math.inf
     lq[3, 5, 1] += 1  # one value of 36x44x3

@@ -39,7 +39,7 @@ def test_raft_rejects_weights_of_another_network(tmp_path):
         RaftFlow(weights=tmp_path / 'other.pth')
 
 
-def test_raft_with_random_weights_preserves_rng_state_and_rejects_small_frames(texture):
+def test_raft_preserves_rng_state_and_rejects_small_frames(texture):
     before = torch.random.get_rng_state()
     estimate = RaftFlow(random_weights=True)
     assert torch.equal(torch.random.get_rng_state(), before)

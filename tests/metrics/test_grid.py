@@ -35,13 +35,13 @@ def pattern(name):
 
 @pytest.mark.parametrize('name', ['stripes of 4', 'rows of 16', 'checkerboard', 'any pattern of 16'])
 @pytest.mark.parametrize('strength', [2, 5])
-def test_grid_score_matches_the_energy_fraction_of_a_known_pattern(name, strength):
+def test_grid_score_matches_expected_value_for_known_pattern(name, strength):
     truth, added = smooth_noise(), strength * pattern(name)
     percent = 100 * energy(added) / (energy(truth) + energy(added))
     assert grid(as_image(truth + added), as_image(truth)) == pytest.approx(percent, rel=0.2, abs=0.3)
 
 
-def test_grid_score_is_near_zero_for_noise_blur_and_stripes_of_other_periods():
+def test_grid_score_ignores_noise_blur_and_unrelated_stripes():
     truth, other = smooth_noise(), np.random.default_rng(2).standard_normal((200, 232))
     columns = np.arange(232)
     assert grid(as_image(truth), as_image(truth)) == 0
@@ -58,7 +58,7 @@ def test_grid_score_is_shift_invariant():
     assert max(values) - min(values) < 0.1 * max(values)
 
 
-def test_grid_score_is_undefined_for_frames_smaller_than_the_fft_window():
+def test_grid_score_is_undefined_for_small_frames():
     image = as_image(smooth_noise(79, 200))
     with pytest.raises(NoValueError, match='63x184'):
         grid(image, image)

@@ -58,7 +58,7 @@ def test_lpips_matches_the_lpips_package(net, weights, moving, monkeypatch):
     assert distance(img, img) == 0
 
 
-def test_custom_lpips_weights_are_not_reported_as_the_published_weights(weights):
+def test_lpips_distinguishes_custom_from_official_weights(weights):
     path = weights('alex')
     distance = LpipsDistance('alex', weights=path)
     assert not distance.is_published
@@ -117,7 +117,7 @@ def test_cached_weights_with_wrong_hash_are_rejected(cache, weights):
     assert not LpipsDistance(weights=cache).is_published  # an explicit path is accepted, but marked as unpublished
 
 
-def test_pickled_code_in_the_cache_is_never_executed(cache, tmp_path):
+def test_loading_cached_weights_does_not_execute_pickled_code(cache, tmp_path):
     marker = tmp_path / 'executed'
     with cache.open('wb') as file:
         pickle.dump(Payload(marker), file)
@@ -132,7 +132,7 @@ def test_pickled_code_in_the_cache_is_never_executed(cache, tmp_path):
 
 @pytest.mark.parametrize(('net', 'file'), [('alex', 'alexnet_features.pth'), ('squeeze', 'squeezenet_features.pth')])
 @pytest.mark.skipif(not PUBLISHED.is_dir(), reason='the published weights in ../shared are not available')
-def test_published_lpips_weights_are_identified_by_tensor_values(net, file, tmp_path):
+def test_official_lpips_weights_are_recognized_by_content(net, file, tmp_path):
     weights = torch.load(PUBLISHED / file)
     assert LpipsDistance(net, weights=PUBLISHED / file).is_published
     next(iter(weights.values())).view(-1)[0] += 1e-6

@@ -35,7 +35,7 @@ def test_metric_spec_matches_protocol_fields_and_function_signature(name):
             assert options == set(spec.settings)
 
 
-def test_metric_function_accepts_the_better_option_from_basicsr():
+def test_metric_accepts_basicsr_better_kwarg():
     images = {'img': np.zeros((16, 16, 3), np.uint8), 'img2': np.full((16, 16, 3), 255, np.uint8)}
     options = {'type': 'calculate_psnr_fast', 'crop_border': 0, 'better': 'higher'}
     assert calculate_metric(images, options) == 0
@@ -54,7 +54,7 @@ def test_duplicate_metric_names_are_rejected():
         check_metrics(['psnr', 'psnr'])
 
 
-def test_protocol_lists_crop_border_only_if_it_is_used():
+def test_protocol_omits_unused_crop_border():
     for protocol, names in (
         (Protocol(), ['skip_frames', 'average', 'tof_norm', 'tof_crop']),
         (Protocol(tof_crop='border'), ['skip_frames', 'average', 'crop_border', 'tof_norm', 'tof_crop']),
@@ -74,7 +74,7 @@ def test_download_error_suggests_the_weights_flag(weights, file):
 
 
 @pytest.mark.parametrize('function', [lpips, dists])
-def test_frames_too_small_for_the_backbone_are_rejected(function):
+def test_backbone_rejects_small_frames(function):
     image = np.zeros((31, 128, 3), np.uint8)
     with pytest.raises(InvalidValueError, match=r'32x32.*\(31, 128\)'):
         function(image, image, random_weights=True)

@@ -31,7 +31,7 @@ def test_border_and_tecogan_crops_select_the_expected_region():
         crop_slices((40, 80), 'tecogan', 0)
 
 
-def test_tof_equals_ground_truth_flow_magnitude_when_output_is_static(moving):
+def test_tof_of_static_output_equals_gt_flow_magnitude(moving):
     truth, still = moving(2, 0), moving(0, 0)
     assert tof(still[0], still[1], truth[0], truth[1], crop='border', crop_border=16) == pytest.approx(2, abs=0.1)
     assert tof(truth[0], truth[1], truth[0], truth[1]) == 0

@@ -49,14 +49,14 @@ def test_warping_error_is_zero_for_integer_translation(moving, dx, dy):
 
 
 @pytest.mark.parametrize('frames', ['gt', 'result'])
-def test_warping_error_with_dis_flow_is_near_zero_away_from_the_border(moving, frames):
+def test_dis_warping_error_is_near_zero_in_frame_interior(moving, frames):
     previous, current = moving(3, 1, 2)
     found = warping_error(previous, current, previous, current, frames=frames, crop='border', crop_border=16)
     assert 0 <= found < 0.05
     assert np.square(current / 255.0 - previous / 255.0).mean() * 1000 > 100 * found
 
 
-def test_warping_error_is_1000_times_the_normalized_mse():
+def test_warping_error_is_mse_scaled_by_1000():
     previous, current = np.full((20, 30, 3), 100, np.uint8), np.full((20, 30, 3), 151, np.uint8)
     everything = np.ones((20, 30), bool)
     assert error_along(previous, current, constant_flow(0, 0, (20, 30)), everything) == pytest.approx(40)
@@ -97,7 +97,7 @@ def test_warping_error_is_undefined_for_fully_occluded_frames(moving):
         error_along(previous, current, constant_flow(200, 0), visible)
 
 
-def test_missing_mismatched_or_small_frames_are_rejected(moving):
+def test_warping_error_rejects_invalid_frames(moving):
     previous, current = moving(1, 0, 2)
     with pytest.raises(InvalidValueError, match="frames='result'") as caught:
         warping_error(previous, current)
@@ -110,7 +110,7 @@ def test_missing_mismatched_or_small_frames_are_rejected(moving):
 
 
 @pytest.mark.parametrize('mask', ['consistency', 'ruder'])
-def test_flicker_equals_warping_error_using_flow_from_restored_frames(moving, mask):
+def test_flicker_equals_no_reference_warping_error(moving, mask):
     previous, current = moving(3, 2, 2)
     expected = warping_error(previous, current, frames='result', mask=mask)
     assert flicker(previous, current, mask=mask) == expected > 0
