@@ -97,9 +97,14 @@ def permute_channels(lq: Tensor, gt: Tensor) -> Frames:
 
 
 def draw_walk(num_steps: int, first: int, *, largest_step: int, last: int, unit: int = 1) -> list[int]:
-    """Return the ``num_steps + 1`` positions of a random walk that starts at ``first`` and stays within [0, last].
+    """Sample a bounded 1D random walk and return its ``num_steps + 1`` positions.
 
-    Steps are sampled uniformly from [-largest_step, largest_step]. All positions are multiples of ``unit``.
+    Args:
+        num_steps: Number of steps to take.
+        first: Starting position.
+        largest_step: Maximum step size. Steps are sampled uniformly from [-largest_step, largest_step].
+        last: Upper bound. Positions are clamped to [0, last].
+        unit: Grid spacing. All positions are multiples of this value.
     """
     reach, last = largest_step // unit, last // unit
     places = [first // unit]

@@ -190,9 +190,9 @@ class ClipDataset(Dataset):
         return {'lq': lq, 'gt': gt, 'key': f'{name}/{clip.frame_name(start)}'}
 
     def _windows(self, frames: list[int], num_frames: int) -> list[list[int]]:
-        """Return, for each low-quality frame, the indices of the ground-truth frames needed to generate it.
+        """Return the ground-truth frame indices needed to generate each low-quality frame.
 
-        The list is empty if the low-quality frames are read from disk.
+        Returns an empty list if the low-quality frames are loaded from disk instead of generated on the fly.
         """
         if isinstance(self.degradation, Degradation):
             return [self.degradation.window(frame, num_frames) for frame in frames]
@@ -201,7 +201,7 @@ class ClipDataset(Dataset):
     def _degrade(
         self, images: Mapping[int, np.ndarray], windows: list[list[int]], corners: list[tuple[int, int]]
     ) -> Tensor:
-        """Generate low-quality crops (T, 3, h, w) by degrading the ground-truth images, which are keyed by index."""
+        """Generate low-quality crops (T, 3, h, w) from a mapping of frame indices to ground-truth images."""
         if isinstance(self.degradation, RealisticDegradation):
             clip = [images[frame] for (frame,) in windows]
             return degrade_clip_crop(self.degradation, clip, corners, self.gt_size)
@@ -228,10 +228,15 @@ class ClipDataset(Dataset):
         return frames
 
     def _choose_corners(self, frames: list[int], last_row: int, last_column: int) -> list[tuple[int, int]]:
-        """Return the top-left corner of each frame's crop, in ground-truth pixels.
+        """Sample the top-left crop coordinates for each frame, in ground-truth pixels.
 
-        If the sample repeats a single frame, the crop follows a random walk. ``last_row`` and ``last_column`` are the
-        largest allowed corner coordinates, in low-quality pixels.
+        All frames normally share the same coordinates. If the sample consists of one repeated frame, the coordinates
+        follow a random walk to simulate camera motion.
+
+        Args:
+            frames: Frame indices of the sample.
+            last_row: Maximum top coordinate, in low-quality pixels.
+            last_column: Maximum left coordinate, in low-quality pixels.
         """
         top, left = random.randint(0, last_row) * self.scale, random.randint(0, last_column) * self.scale
         if len(frames) == 1 or len(set(frames)) > 1:

@@ -30,10 +30,10 @@ WHOLE_CLIPS = -1
 
 
 class RecentFrames:
-    """A frame reader for image folders, LMDBs and videos that caches the most recently read frames.
+    """A frame reader for image folders, LMDBs and videos that caches recently read frames.
 
-    As long as a window moves forward, each frame is read once and a video is decoded only once. Requesting an earlier
-    frame that is no longer cached decodes the video again from the start.
+    With sequential sliding-window access, each frame is read or decoded only once. Seeking back to a video frame that
+    has been evicted from the cache restarts decoding from the beginning of the video.
     """
 
     def __init__(self, reader: ClipReader, num_kept: int) -> None:
@@ -267,9 +267,9 @@ class ClipTestDataset(Dataset):
         return length
 
     def _first_missing(self, clip: str) -> str:
-        """Return an error hint that names the first frame that exists in only one of the LQ and GT clips.
+        """Return an error hint identifying the first frame that is missing from either the LQ or the GT clip.
 
-        Return an empty string if there is no such frame or the frames have no file names.
+        Returns an empty string if no frame is missing or if frame file names are unavailable.
         """
         names = [reader.frame_names(clip) for reader in self._readers]
         for reader, own, other in zip(self._readers, names, reversed(names), strict=True):

@@ -49,9 +49,15 @@ def degrade_crop(
 ) -> Tensor:
     """Generate a low-quality crop by degrading only the required region of the ground-truth images.
 
-    The result is the same as degrading the full uint8 BGR images (H, W, 3) and cropping afterward. Each row of
-    ``windows`` (T, N) lists the images that form one low-quality frame. If the corner is not a multiple of the scale,
-    the low-quality pixels fall between the pixels of the full low-quality frame.
+    This is equivalent to degrading the full images and then cropping them.
+
+    Args:
+        degradation: Degradation to apply.
+        images: Ground-truth images (H, W, 3), uint8 BGR.
+        windows: Indices (T, N) into ``images``. Each row selects the source images for one low-quality frame.
+        corner: Top-left corner of the crop, in ground-truth pixels. Coordinates that are not divisible by the scale
+            result in a subpixel shift in the low-quality crop.
+        gt_size: Crop size in ground-truth pixels.
 
     Returns:
         Frames (T, 3, h, w) in [0, 1], RGB.
@@ -72,10 +78,11 @@ def degrade_crop(
 def degrade_clip_crop(
     degradation: RealisticDegradation, images: list[np.ndarray], corners: list[Corner], gt_size: int
 ) -> Tensor:
-    """Apply a realistic degradation to the (gt_size, gt_size) crops of a clip, including a margin around them.
+    """Crop a clip to ``gt_size`` x ``gt_size`` pixels and apply a random realistic degradation.
 
-    The degradation is sampled with the ``random`` module. The margin is also split randomly between opposite sides, so
-    that codec block boundaries can fall anywhere in the crop.
+    The crops are degraded with a margin of surrounding pixels, which is removed afterward. The margin on each side is
+    randomized so that compression block boundaries do not always fall at the same position. All randomness comes from
+    Python's ``random`` module.
 
     Returns:
         Frames (T, 3, h, w) in [0, 1], RGB.

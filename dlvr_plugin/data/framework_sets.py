@@ -123,7 +123,7 @@ def _check_pair_names(options: Mapping[str, Any]) -> None:
 
 
 def _pads_beyond(length: int, num_frame: int, padding: Padding) -> bool:
-    """Return True if a clip is too short for the padding mode, so that padded frame indices would be out of range."""
+    """Return True if temporal padding would produce out-of-range frame indices because the clip is too short."""
     ends = {*range(min(length, num_frame)), *range(max(length - num_frame, 0), length)}
     reached = {index for end in ends for index in window_indices(end, length, num_frame, padding)}
     return bool(reached) and (min(reached) < 0 or max(reached) >= length)

@@ -30,9 +30,9 @@ def read_sample(dataset: Any, index: int) -> Any:
 
 
 def name_sample(dataset: Any, index: int) -> str:
-    """Describe a sample for error messages by its file paths or key, falling back to its index.
+    """Return a string that identifies a dataset sample in error messages.
 
-    Paths and keys are only available if the dataset stores them the same way as BasicSR's datasets.
+    Uses the sample's file paths or key if the dataset follows BasicSR's conventions, and the sample index otherwise.
     """
     for attribute in ('paths', 'keys'):
         entries = getattr(dataset, attribute, None)

@@ -66,16 +66,17 @@ def add_run_arguments(parser: argparse.ArgumentParser, *, is_train: bool = True)
 def input_path(text: str) -> Path:
     """Convert a command-line argument to a ``Path``.
 
-    Arguments that use this function as their argparse ``type`` are checked for existence by ``missing_input``.
+    Use as ``type=input_path`` in argparse to mark an argument as an input path. After parsing, ``missing_input``
+    checks that all marked paths exist.
     """
     return Path(text)
 
 
 def input_text(text: str) -> str:
-    """Return a command-line argument unchanged.
+    """Mark a command-line argument as an input path without converting it to a ``Path``.
 
-    Use this function as the argparse ``type`` of an input path, glob pattern or ``NAME=PATH`` pair, so that
-    ``missing_input`` checks that the path exists.
+    Use as ``type=input_text`` in argparse for arguments that accept a path, a glob pattern or a ``NAME=PATH`` pair.
+    After parsing, ``missing_input`` checks that the path exists.
     """
     return text
 

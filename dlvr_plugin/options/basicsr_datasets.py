@@ -167,9 +167,10 @@ def _sections(phase: str) -> dict[str, Section]:
 
 @once_a_registry
 def datasets(phase: str) -> Variants:
-    """Return the option schemas of all registered datasets for the phase 'train' or 'val'. Test sets use 'val'.
+    """Return the option schemas for all registered dataset classes.
 
-    For an unknown dataset class that declares no options, only the data loader options are validated.
+    Pass 'train' for training sets, and 'val' for validation and test sets. If a third-party dataset class does not
+    declare its options, only the data loader options are validated.
     """
     name = {'name': Option(FolderName, 'dataset name for logs and folders', is_required=True, on_resume=FREE)}
     common = {**_LOADER, **name}

@@ -1,9 +1,12 @@
 """Option schemas for model classes, covering their networks and their ``train`` and ``val`` options.
 
-A plugin model or custom model inherits the options of its nearest base class that has a schema in this module. If no
-base class has a schema, any key is accepted. A model can declare additional ``train`` keys as fields of a
-``TrainOptions`` dataclass, and additional networks in ``network_letters``. A model that wraps another model defines a
-``host_models`` function, which returns the valid ``host_model`` values and the reason why each other model is rejected.
+Plugin and custom models inherit the schema of their closest base class. If no base class has a schema, any key is
+accepted. A model class can extend its schema by defining the following attributes:
+
+- ``TrainOptions``: a dataclass with additional ``train`` options.
+- ``network_letters``: the suffixes of additional networks, such as 't' for ``network_t``.
+- ``host_models``: for wrapper models, a function that returns the supported ``host_model`` values and an error message
+  for each unsupported value.
 """
 
 import dataclasses
@@ -111,17 +114,22 @@ def options_of(name: str) -> ModelOptions:
 
 
 def _with_keys_of_fork(model: Any, known: ModelOptions) -> ModelOptions:
-    """Add the extra ``train`` options that a BasicSR fork reads in its model class, such as SAFMN's ``fft_opt``."""
+    """Extend a model's schema with ``train`` options added by a BasicSR fork, such as SAFMN's ``fft_opt``."""
     keys = re.findall(r"train_opt(?:\.get\(|\[)['\"](\w+)['\"]", source_of(model))
     added = {key: Option(doc='option added by the installed BasicSR fork') for key in keys if key not in known.train}
     return dataclasses.replace(known, train={**known.train, **added}) if added else known
 
 
 def declared_of(model: Any, base: type[Any] | None = None) -> tuple[tuple[str, ...], dict[str, Option] | None]:
-    """Return the network suffixes (such as 'g' for ``network_g``) and the ``train`` options declared by a model class.
+    """Collect the networks and training options that a model class declares.
 
-    The options are collected from the class and its base classes, up to but excluding ``base``. They are None if none
-    of these classes defines ``TrainOptions``.
+    Args:
+        model: Model class to inspect, including its base classes.
+        base: If given, training options declared by this class and its ancestors are excluded.
+
+    Returns:
+        A tuple of the network suffixes (such as 'g' for ``network_g``) and the ``train`` options. The second element
+        is None if no inspected class defines ``TrainOptions``.
     """
     lineage = list(getattr(model, '__mro__', ()))
     declared = [declared_by(each, 'TrainOptions') for each in lineage[: lineage.index(base) if base else None]]
@@ -130,9 +138,9 @@ def declared_of(model: Any, base: type[Any] | None = None) -> tuple[tuple[str, .
 
 
 def _nearest_described(model: Any) -> type[Any] | None:
-    """Return the closest base class of a model that has an option schema.
+    """Return the first class in a model's method resolution order that has an option schema, or None if not found.
 
-    Return None if there is no such class, or if a BasicSR class without a schema comes earlier in the MRO.
+    The search stops and returns None if it reaches a BasicSR class that has no schema.
     """
     for base in model.__mro__ if isinstance(model, type) else ():
         if base in models():

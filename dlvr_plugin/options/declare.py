@@ -44,9 +44,9 @@ def section_of(
     """Build an option schema from the signature and docstring of a class or function.
 
     Args:
-        function: The callable that receives the keys of the section, or a dataclass that declares them.
-        skip: Arguments that do not come from the option file.
-        types_of: Annotations or ``Option`` objects that override the declared types of some arguments.
+        function: Class, function or dataclass whose parameters define the options.
+        skip: Names of the parameters to exclude from the schema.
+        types_of: Mapping from parameter names to annotations or ``Option`` objects that override the declared types.
     """
     annotations, docs = _annotations(function), _docs(function)
     fields = dataclasses.fields(function) if dataclasses.is_dataclass(function) else ()
@@ -78,10 +78,10 @@ def section_of(
 
 
 def declared_by(owner: Any, attribute: str) -> type[Any] | None:
-    """Return the options dataclass that a class defines under the given attribute, or None if it has none.
+    """Return the options dataclass stored in a class attribute, or None if the class does not define one.
 
-    Inherited attributes are ignored. A subclass with additional options must declare all of them in its own dataclass,
-    which may extend the dataclass of its base class.
+    Inherited attributes are ignored. To add options, a subclass must define its own dataclass with the full set of
+    options, for example by inheriting from the parent's dataclass.
     """
     declared = vars(owner).get(attribute) if isinstance(owner, type) else None
     return declared if isinstance(declared, type) and dataclasses.is_dataclass(declared) else None
@@ -125,9 +125,9 @@ def _is_mapping(annotation: Any) -> bool:
 
 
 def _variants(kinds: Sequence[Any]) -> Variants:
-    """Build a schema for a union of dataclasses, in which the value of the ``type`` key selects the dataclass.
+    """Build a schema for a tagged union of dataclasses, using the ``type`` field as the discriminator.
 
-    Each dataclass lists its accepted values in the annotation of its ``type`` field.
+    The ``Literal`` annotation on each dataclass's ``type`` field lists the values that select that dataclass.
     """
     sections: dict[str, Section] = {}
     for kind in kinds:
@@ -147,9 +147,10 @@ def _annotations(function: Callable[..., Any]) -> Mapping[str, Any]:
 
 
 def _docs(function: Callable[..., Any]) -> dict[str, tuple[str, str]]:
-    """Parse the class and constructor docstrings, and return each argument's type and one-sentence description.
+    """Extract parameter documentation from docstrings as a mapping from names to ``(type, summary)`` tuples.
 
-    For a dataclass, the docstrings of its base classes are also searched, because they describe the inherited fields.
+    Both the class and ``__init__`` docstrings are parsed. For dataclasses, base class docstrings are included to cover
+    inherited fields.
     """
     found: dict[str, tuple[str, str]] = {}
     described: Sequence[Any] = (getattr(function, '__init__', None) if inspect.isclass(function) else None, function)

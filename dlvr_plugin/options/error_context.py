@@ -1,6 +1,6 @@
 """Traces an exception back to the section of the option file that caused it.
 
-The traceback is searched for a class that a section names as its ``type``. This also works for third-party classes.
+Classes in the traceback are matched against the ``type`` of each section, so third-party classes are also supported.
 """
 
 import sys
@@ -19,7 +19,7 @@ _LONGEST_MESSAGE = 300
 
 
 class Refuses(Protocol):
-    """Protocol for parsed options that can attribute an error message to a location in the option file."""
+    """Protocol for option containers that can add a file name and line number to an error message."""
 
     values: dict[str, Any]
     """The options as plain Python values."""
@@ -30,10 +30,13 @@ class Refuses(Protocol):
 
 @contextmanager
 def naming_sections(given: Refuses, *key: str) -> Iterator[None]:
-    """Re-raise exceptions from setup or the first training step with the related option file and line number.
+    """Context manager that adds the relevant option file location to errors raised during setup or the first step.
 
-    Bugs in the plugin, I/O errors, and errors that already have a location are re-raised unchanged. If the responsible
-    section of the option file is known, pass its key path as ``key``.
+    I/O errors, internal plugin errors and errors that already include a location are re-raised unchanged.
+
+    Args:
+        given: The user's parsed options.
+        *key: Key path of the section to report. If omitted, the section is inferred from the traceback.
     """
     try:
         yield
@@ -54,9 +57,12 @@ def naming_sections(given: Refuses, *key: str) -> Iterator[None]:
 
 
 def _find_section(error: Exception, options: Mapping[str, Any]) -> tuple[tuple[str, ...], type | None]:
-    """Find the section of the option file that caused an exception, and return its key path and class.
+    """Infer which section of the option file caused an exception.
 
-    The traceback is searched, outermost frame first, for a method of a class that is used as a ``type`` in the options.
+    Walks the traceback from the outermost frame until it finds a method whose class name matches a section's ``type``.
+
+    Returns:
+        A tuple of the section's key path and the matching class, or ``((), None)`` if there is no match.
     """
     sections: dict[tuple[str, ...], Any] = {
         (name,): section for name, section in options.items() if name.startswith('network_')

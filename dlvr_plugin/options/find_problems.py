@@ -21,8 +21,8 @@ def find_problems(
     """Validate options without reading any data or weights. Pass ``num_gpu=None`` to skip the GPU count check.
 
     Returns:
-        The converted options and the list of problems. Values are converted to the declared types (``!!float 5e3``
-        becomes an integer), and ``~`` in paths is expanded to the home folder.
+        A tuple of the normalized options and a list of validation errors. Values are cast to their declared types
+        (for example, ``!!float 5e3`` to an integer), and ``~`` in paths is expanded to the home directory.
     """
     checked, problems = check_types(opt, is_train=is_train)
     if not problems:
@@ -77,7 +77,7 @@ def _check_schedules(train: Mapping[str, Any]) -> Iterator[tuple[KeyPath, str]]:
 
 
 def _check_best(val: Mapping[str, Any], datasets: Mapping[str, Any]) -> Iterator[tuple[KeyPath, str]]:
-    """Yield a problem if ``val.keep_best`` refers to a metric or dataset that is not configured."""
+    """Yield a validation error if ``val.keep_best`` refers to a metric or dataset that is not configured."""
     if not (wanted := val.get('keep_best')):
         return
     set_name, _, name = wanted.rpartition('/')
@@ -98,7 +98,7 @@ def is_training(opt: dict[str, Any]) -> bool:
 
 
 def check_types(opt: dict[str, Any], *, is_train: bool) -> tuple[dict[str, Any], list[Problem]]:
-    """Find unknown keys, missing keys and values of the wrong type. Return the converted options and the problems."""
+    """Check for unknown keys, missing keys and type errors, and return the normalized options and the errors found."""
     found: list[Problem] = []
     checked = run_options(is_train).check(opt, (), found)
     _expand_home(checked)
@@ -113,9 +113,10 @@ def find_warnings(document: Document, *, is_train: bool) -> list[str]:
 
 
 def check_options(document: Document, *, is_train: bool, num_gpu: int | None = None) -> dict[str, Any]:
-    """Validate a parsed option file and return its options, converted to their declared types.
+    """Validate a parsed option file and return the options cast to their declared types.
 
-    Raise an OptionsError that lists all problems if the options are invalid.
+    Raises:
+        OptionsError: The options are invalid. The message lists all validation errors.
     """
     checked, problems = find_problems(document.value, is_train=is_train, num_gpu=num_gpu)
     refuse(document, problems)
@@ -123,7 +124,7 @@ def check_options(document: Document, *, is_train: bool, num_gpu: int | None = N
 
 
 def refuse(document: Document, problems: Sequence[Problem]) -> None:
-    """Raise an OptionsError that lists the problems by line number. Do nothing if there are no problems."""
+    """Raise an OptionsError listing the given validation errors in line order, if there are any."""
     if problems:
         ordered = sorted(problems, key=lambda problem: _line(document.place(problem.key)))
         raise OptionsError(format_report(document.name, _report(document, ordered)), ordered)

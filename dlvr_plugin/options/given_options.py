@@ -1,4 +1,4 @@
-"""The original options of a run, which are saved in training states and compared when the run is resumed.
+"""Saves the user's options with each training state, and checks for incompatible changes when training is resumed.
 
 Each option declares whether it may change on resume (see ``core.declarations.OnResume``). The comparison uses the same
 schema as validation, so it covers every declared option.
@@ -32,12 +32,15 @@ class GivenOptions:
         self.values: dict[str, Any] = plain(checked)
 
     def refusal(self, section: KeyPath, message: str) -> OptionsError | None:
-        """Return an OptionsError that points to the offending option, or None if it cannot be located.
+        """Build an OptionsError that includes the file name and line number of the invalid option.
 
         Args:
-            section: The section that caused the error, or an empty tuple if it is unknown.
-            message: The error message. If it starts with a key (absolute or relative to the section) or with the value
-                of an option, the error points to that option.
+            section: Key path of the section that caused the error, or an empty tuple if unknown.
+            message: Error message. If it starts with an option's key (absolute or relative to ``section``) or value,
+                the location of that option is reported instead of the location of the section.
+
+        Returns:
+            The error, or None if no location can be determined.
         """
         key, message = self._find_key(section, ' '.join(message.split()))
         if not key:
@@ -60,9 +63,9 @@ class GivenOptions:
         return section, message
 
     def changes_since(self, state: Mapping[str, Any]) -> list[str] | None:
-        """Compare the current options with the saved training state, and return a log line for each change.
+        """Return a log message for each option that has changed since a training state was saved.
 
-        Return None if the training state does not contain any options.
+        Returns None if the training state has no saved options.
         """
         before = _options_in(state)
         if before is None:
@@ -75,9 +78,10 @@ class GivenOptions:
         ]
 
     def check_resumable(self, state: Mapping[str, Any], file: Path) -> None:
-        """Raise an OptionsError if an option that cannot change on resume differs from the saved training state.
+        """Check that the current options are compatible with the training state being resumed.
 
-        The error message shows the old and new values.
+        Raises:
+            OptionsError: An option that must stay fixed has changed. The message shows the old and new values.
         """
         found = [
             each

@@ -10,9 +10,8 @@ _FOLDERS = ('experiments', 'results', 'tb_logger')
 def resolve_output_paths(opt: dict[Any, Any], root: Path) -> list[str]:
     """Resolve relative paths under ``experiments``, ``results`` and ``tb_logger`` against the output root, in place.
 
-    This lets a training stage refer to the outputs of an earlier stage, regardless of the output root and the current
-    folder. A path is left unchanged if the root is the current folder, or if the file exists only in the current
-    folder.
+    This allows a training stage to load the outputs of an earlier stage from any working directory. A path is left
+    unchanged if the output root is the working directory, or if the file exists only in the working directory.
 
     Returns:
         A log line for each path that was changed.

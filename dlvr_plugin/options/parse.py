@@ -29,9 +29,9 @@ def parse_options(
     output folders are located under ``root_path``.
 
     Returns:
-        The options, including the values that BasicSR derives, and the parsed arguments. If present, ``opt['notes']``
-        lists the resolved paths and ``opt['warnings']`` lists the keys that have no effect. ``args.given`` contains the
-        options without the derived values, as they are saved in training states.
+        A tuple ``(opt, args)`` of the options, including derived values, and the parsed command-line arguments. The
+        optional ``opt['notes']`` and ``opt['warnings']`` contain log messages about resolved paths and unused keys.
+        ``args.given`` contains only the user-specified options, which are saved in training states.
 
     Raises:
         OptionsError: The options are invalid. The message lists all problems.
@@ -56,11 +56,11 @@ def complete_options(
 ) -> tuple[dict[str, Any], GivenOptions]:
     """Validate a parsed option file and add the derived options, such as the output paths and the process rank.
 
-    Any custom classes that the file refers to must already be loaded. In debug mode, the run name gets the prefix
-    ``debug_``, and checkpoints and validation are more frequent.
+    Custom classes referenced by the file must already be loaded. Debug mode prefixes the run name with ``debug_`` and
+    increases the checkpoint and validation frequency.
 
     Returns:
-        The options including the derived values, and the options as the user specified them.
+        A tuple of the complete options and the original user-specified options.
 
     Raises:
         OptionsError: The options are invalid.
@@ -120,7 +120,7 @@ def _start_processes(opt: dict[str, Any], launcher: str) -> None:
 
 
 def _seed(opt: dict[str, Any]) -> None:
-    """Seed each process with the run's seed plus its rank. If no seed is set, sample one seed for all processes."""
+    """Seed each process with ``manual_seed + rank``. If ``manual_seed`` is unset, pick it randomly and broadcast it."""
     if opt.get('manual_seed') is None:
         sampled = [random.randint(1, 10000)]
         if opt['dist']:

@@ -12,9 +12,9 @@ _MOST_SHOWN = 20
 
 
 class OptionsError(UserError, ValueError):
-    """Raised for invalid options. The message lists one problem per line.
+    """Raised when an option file is invalid. The message lists one validation error per line.
 
-    ``problems`` identifies the offending keys. It is empty if the file cannot be parsed at all.
+    The ``problems`` attribute contains the individual errors and their keys. It is empty if parsing the file failed.
     """
 
     def __init__(self, message: str, problems: Sequence['Problem'] = ()) -> None:

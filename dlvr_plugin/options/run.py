@@ -100,9 +100,9 @@ def _top_level(name: str, model: ModelOptions, is_train: bool) -> Section:
 
 
 def _unread(name: str, model: ModelOptions, keys: Iterable[str], options: Iterable[str]) -> dict[str, str]:
-    """Return ``{option: model name}`` for the options that a BasicSR model ignores, for use in warnings.
+    """Map each option that a built-in BasicSR model ignores to the model's name, for use in unused-option warnings.
 
-    The mapping is empty if the model is not one of BasicSR's built-in models.
+    Returns an empty dict for all other models.
     """
     is_one = model.is_known and name in MODEL_REGISTRY and is_of_host(MODEL_REGISTRY.get(name))
     return dict.fromkeys(sorted(set(keys) - set(options)), name) if is_one else {}
@@ -110,9 +110,9 @@ def _unread(name: str, model: ModelOptions, keys: Iterable[str], options: Iterab
 
 @once_a_registry
 def _trained_networks() -> Variants:
-    """Return the network schemas, with all ``*_path`` options allowed to change when training is resumed.
+    """Return the network option schemas, allowing ``*_path`` options to change when training is resumed.
 
-    These paths no longer matter at that point, because the weights are loaded from the run's checkpoint.
+    Changing these paths is safe because a resumed run loads all weights from its own checkpoint.
     """
     sections = {}
     for name, found in networks().sections.items():
@@ -171,7 +171,7 @@ def _path(name: str, model: ModelOptions) -> Section:
 
 @once_a_registry
 def _keys_of_train() -> Mapping[str, bool]:
-    """Map every known ``train`` option name to True if a built-in BasicSR model uses it, and False otherwise."""
+    """Return a mapping from each known ``train`` option to whether any built-in BasicSR model uses that option."""
     found = {key: True for options in models().values() for key in options.train}
     for _, model in MODEL_REGISTRY:
         found |= {key: False for key in declared_of(model)[1] or {} if key not in found}

@@ -10,7 +10,7 @@ from dlvr_plugin.options.yaml_reader import Document
 def load_classes_of(document: Document, flags: Sequence[str] = ()) -> None:
     """Load custom classes from installed packages, from ``--import`` and from the ``imports`` option.
 
-    Modules passed with ``--import`` are added to the ``imports`` of the document.
+    Modules passed with ``--import`` are also added to the ``imports`` option.
 
     Raises:
         UserModuleError: A module passed on the command line cannot be loaded.

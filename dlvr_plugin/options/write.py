@@ -1,4 +1,4 @@
-"""Generates the JSON Schema of option files for editors, and the option reference for the documentation."""
+"""Generates a JSON Schema for option files (for editor support) and the Markdown option reference."""
 
 import json
 import re
@@ -35,7 +35,7 @@ Table = tuple[str, Mapping[str, Option]]  # title and rows
 
 
 def options_json_schema() -> JsonSchema:
-    """Return the JSON Schema (draft 2020-12) of option files. A file with a ``train`` section is a training file."""
+    """Return a JSON Schema (draft 2020-12) for option files. Files with a ``train`` section use the training schema."""
     definitions: JsonSchema = {}
 
     def define(name: str, build: Callable[[], JsonSchema]) -> JsonSchema:
@@ -55,7 +55,7 @@ def options_json_schema() -> JsonSchema:
 
 
 def format_json_schema() -> str:
-    """Return the text of the schema file, with one line per definition."""
+    """Serialize the JSON Schema to a string, with one definition per line."""
     schema = options_json_schema()
     definitions = schema.pop('$defs')
     lines = ',\n'.join(f'{json.dumps(name)}: {json.dumps(each)}' for name, each in definitions.items())
@@ -64,7 +64,7 @@ def format_json_schema() -> str:
 
 
 def format_reference() -> str:
-    """Return the option reference as Markdown. Options that several sections share are described once."""
+    """Return the option reference as Markdown. Options shared by multiple sections are documented only once."""
     parts = [_INTRODUCTION]
     written: dict[str, dict[str, str]] = {}  # the rows of each table, by title and key
     for heading, tables in _chapters().items():
@@ -103,9 +103,9 @@ def _starts_with(path: Path, text: str) -> bool:
 
 
 def _chapters() -> dict[str, list[Table]]:
-    """Return the tables of the option reference, grouped by chapter heading.
+    """Return the Markdown option reference's tables, grouped by heading.
 
-    The first chapter covers discriminative-space training.
+    The options for training with the learned discriminative-space loss are listed first.
     """
     top = run_options(True).sections['DiscriminativeSpaceModel'].merged().options
     archs, losses = dict(_own(ARCH_REGISTRY)), dict(_own(LOSS_REGISTRY))
@@ -184,7 +184,7 @@ def _format_row(name: str, option: Option) -> str:
 def _format_table(rows: Mapping[str, str], written: Mapping[str, Mapping[str, str]]) -> str:
     """Format options as a Markdown table.
 
-    If an earlier table already lists most of the rows, refer to that table instead of repeating them.
+    Rows are replaced with a cross-reference if most of them already appear in an earlier table.
     """
     shared = {title: [name for name in rows if other.get(name) == rows[name]] for title, other in written.items()}
     source = max(shared, key=lambda title: len(shared[title]), default='')

@@ -109,9 +109,9 @@ def read_text(text: str, name: str, *, with_lines: bool = True) -> Document:
 
 
 def _find_odd_space(text: str, mark: yaml.Mark) -> str:
-    """Return an error hint about a Unicode space character, such as a no-break space, that may have broken parsing.
+    """Return a hint for YAML syntax errors that may be caused by Unicode whitespace, such as a no-break space.
 
-    The hint refers to the last line that contains one, at or before the error. Return an empty string if there is none.
+    Searches backward from the line of the error, and returns an empty string if no such character is found.
     """
     lines = re.split('\r\n|[\r\n\x85\u2028\u2029]', text)[: mark.line + 1]
     for number, line in reversed(list(enumerate(lines, start=1))):

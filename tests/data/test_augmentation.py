@@ -37,7 +37,7 @@ def gray_of(clip):
     ],
 )
 @pytest.mark.parametrize('seed', range(3))
-def test_brightness_contrast_and_saturation_jitter_match_reference_formula(seed, change, place, center_of):
+def test_color_jitter_matches_reference_formula(seed, change, place, center_of):
     factor = 0.6 + 0.8 * drawn(seed)[place]
     for found, before in zip(jitter(seed, **{change: 0.4}), (frames(2, 2, 1), frames()), strict=True):
         center = center_of(before)

@@ -97,21 +97,21 @@ def test_on_the_fly_degradation_matches_full_frame_degradation(clip_root, scale,
 
 
 @pytest.mark.parametrize('num_frame', [1, 3])
-def test_dataset_returns_only_center_gt_frame_when_gt_frames_is_middle(clip_root, num_frame):
+def test_middle_mode_returns_only_center_gt_frame(clip_root, num_frame):
     opt = options(clip_root, num_frame=num_frame)
     whole, middle = (draw(ClipDataset({**opt, 'gt_frames': kept}), 3, seed=1) for kept in ('all', 'middle'))
     assert torch.equal(middle['gt'], whole['gt'][num_frame // 2])
     assert torch.equal(middle['lq'], whole['lq'] if num_frame > 1 else whole['lq'][0])  # a single image
 
 
-def test_start_frame_is_adjusted_so_that_strided_sample_fits_in_clip(clip_root):
+def test_strided_samples_stay_within_clip_bounds(clip_root):
     dataset = ClipDataset(options(clip_root, interval_list=[3], num_frame=3))
     for start in range(7):
         frames = dataset._choose_frames(dataset.clips['000'], start)
         assert frames == [0, 3, 6]
 
 
-def test_clips_may_differ_in_format_and_length(tmp_path):
+def test_dataset_supports_mixed_clip_formats_and_lengths(tmp_path):
     make_clip(tmp_path / 'GT' / 'a', 3, (64, 64), suffix='.jpg')
     make_clip(tmp_path / 'GT' / 'b', 9, (48, 80), suffix='.bmp')
     dataset = ClipDataset(options(tmp_path, dataroot_lq=None))
@@ -136,14 +136,14 @@ def test_clips_are_filtered_by_meta_file_and_exclude_clips(clip_root):
     assert list(dataset.clips) == ['000', '002']
 
 
-def test_clip_with_fewer_frames_than_listed_in_meta_file_is_rejected(clip_root):
+def test_dataset_rejects_clip_shorter_than_meta_file_entry(clip_root):
     make_meta_info(clip_root / 'GT', clip_root / 'meta.txt')
     (clip_root / 'GT' / '001' / '00000003.png').unlink()
     with pytest.raises(DataError, match='001 .* 6 frames.*meta.txt.* 7.*00000003'):
         ClipDataset(options(clip_root, meta_info_file=str(clip_root / 'meta.txt')))
 
 
-def test_frame_numbers_may_be_evenly_spaced_but_gaps_are_rejected(tmp_path):
+def test_dataset_accepts_strided_frame_numbers_but_rejects_gaps(tmp_path):
     make_clip(tmp_path / 'GT' / '000', 9, (64, 64))
     for index in (1, 3, 5, 7):
         (tmp_path / 'GT' / '000' / f'{index:08d}.png').unlink()
@@ -161,7 +161,7 @@ def test_unpadded_frame_numbers_are_sorted_numerically(tmp_path):
     assert [clip.frame_name(index) for index in range(12)] == [f'frame{index}' for index in range(12)]
 
 
-def test_lq_frame_names_may_have_suffix(clip_root):
+def test_dataset_supports_lq_filename_suffix(clip_root):
     expected = ClipDataset(options(clip_root))[3]['lq'].mean()
     for path in list(clip_root.glob('X4/*/*.png')):
         path.rename(path.with_name(f'{path.stem}x4.png'))

@@ -113,7 +113,7 @@ def test_lq_frames_are_generated_on_the_fly(clip_root, videos, scale, degradatio
     assert_same(read(from_videos), read(own))
 
 
-def test_clips_may_have_any_length_size_and_name(tmp_path):
+def test_dataset_supports_arbitrary_clip_lengths_sizes_and_names(tmp_path):
     for clip, length, size in (('long.take 1', 6, (66, 50)), ('short', 2, (48, 48))):
         make_clip(tmp_path / 'GT' / clip, length, size)
     own = ClipTestDataset(options(tmp_path, dataroot_lq=None, num_frame=5))
@@ -192,7 +192,7 @@ def test_corrupt_frames_and_frame_size_mismatches_are_reported(clip_root):
         ClipTestDataset(options(clip_root, dataroot_gt=str(small), dataroot_lq=None))[0]
 
 
-def test_16_bit_frames_are_rejected_when_dataset_is_created(clip_root):
+def test_dataset_init_rejects_16_bit_frames(clip_root):
     path = clip_root / 'GT/001/00000004.png'
     cv2.imwrite(str(path), cv2.imread(str(path), cv2.IMREAD_GRAYSCALE))
     assert read(ClipTestDataset(options(clip_root)))[1]['gt'].shape == (7, 3, 64, 80)

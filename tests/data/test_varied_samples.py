@@ -37,7 +37,7 @@ def place_of(crop, image):
 
 
 @pytest.mark.parametrize('degradation', ['BD', 'BI'])
-def test_moving_first_frame_augmentation_shifts_crop_by_whole_gt_pixels(clip_root, degradation):
+def test_synthetic_motion_shifts_crop_by_integer_gt_pixels(clip_root, degradation):
     made = options(clip_root, dataroot_lq=None, degradation=degradation, num_frame=5, moving_first_frame=1)
     dataset = ClipDataset(made)
     whole = read_frame(clip_root / 'GT/000/00000001.png')
@@ -58,7 +58,7 @@ def test_moving_first_frame_augmentation_shifts_crop_by_whole_gt_pixels(clip_roo
     assert max(max(map(abs, step)) for step in steps) == 4
 
 
-def test_moving_first_frame_augmentation_shifts_precomputed_lq_by_whole_pixels(clip_root):
+def test_synthetic_motion_shifts_precomputed_lq_by_integer_pixels(clip_root):
     dataset = ClipDataset(options(clip_root, moving_first_frame=1, moving_first_frame_step=8))
     gt, lq = (read_frame(clip_root / root / '000/00000001.png') for root in ('GT', 'X4'))
     moved = set()
@@ -70,7 +70,7 @@ def test_moving_first_frame_augmentation_shifts_precomputed_lq_by_whole_pixels(c
     assert moved == {-2, -1, 0, 1, 2}
 
 
-def test_moving_first_frame_is_applied_with_given_probability(clip_root):
+def test_synthetic_motion_augmentation_respects_probability(clip_root):
     dataset = ClipDataset(options(clip_root, moving_first_frame=0.3))
     random.seed(0)
     still = [len(set(dataset._choose_frames(dataset.clips['000'], 0))) == 1 for _ in range(1000)]
@@ -87,7 +87,7 @@ def test_color_augmentation_is_same_for_lq_and_gt(clip_root):
     assert len(means) == 10
 
 
-def test_moving_first_frame_is_rejected_with_motion_blur(clip_root):
+def test_synthetic_motion_is_incompatible_with_motion_blur(clip_root):
     with pytest.raises(InvalidValueError, match='clips.moving_first_frame.*motion_blur'):
         ClipDataset(options(clip_root, scale=1, dataroot_lq=None, moving_first_frame=0.3))
 

@@ -68,7 +68,7 @@ def test_only_full_reference_metrics_require_ground_truth(clip_root):
     assert re.search('val.metrics.warp.*mine', refusal(opt))
 
 
-def test_dataset_class_for_wrong_phase_is_rejected(clip_root):
+def test_train_and_test_dataset_classes_are_not_interchangeable(clip_root):
     opt = own_clips(clip_root, 'window', datasets__test__type='ClipDataset')
     assert refusal(opt).startswith('datasets.test.type: must be ClipTestDataset')
     opt = read_options(REPOSITORY / 'options/demo/1_pretrain.yml')

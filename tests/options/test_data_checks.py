@@ -19,7 +19,7 @@ from tests.options.checking import refusal
         ({}, {'dataset_enlarge_ratio': 10**18}, f'dataset_enlarge_ratio.*{21 * 10**18}'),
     ],
 )
-def test_batch_size_and_epoch_length_are_validated_against_dataset_size(clip_root, train, dataset, pattern):
+def test_dataset_size_limits_batch_size_and_epoch_length(clip_root, train, dataset, pattern):
     opt = tiny_options(clip_root)  # 21 samples
     opt['train'].update(train)
     opt['datasets']['train'].update(dataset)

@@ -115,7 +115,7 @@ def read(changes):
          ['train.optim_d', 'train.gan_opt', 'train.tsa_iter', 'network_d', 'path.pretrain_network_d']),
     ],
 )  # fmt: skip
-def test_valid_basicsr_files_are_accepted_with_warnings_for_unused_keys(changes, ignored):
+def test_basicsr_configs_load_with_unused_key_warnings(changes, ignored):
     document = read(changes)
     check_options(document, is_train='train' in document.value)
     warnings = find_warnings(document, is_train='train' in document.value)
@@ -150,7 +150,7 @@ def test_misspelled_renamed_and_missing_keys_are_rejected(changes, pattern):
         check_options(document, is_train=True)
 
 
-def test_scale_option_is_accepted_for_toflow_with_pre_upscaled_input(clip_root):
+def test_toflow_config_accepts_scale_option(clip_root):
     """TOFlow takes frames that are already upscaled, but BasicSR's option file still specifies the scale."""
     clips = {**video_test_set(clip_root, 7), 'dataroot_lq': str(clip_root / 'GT')}
     network = {'model_type': 'VideoBaseModel', 'network_g': {'type': 'TOFlow'}}

@@ -39,7 +39,7 @@ def test_identical_options_have_no_differences(opt):
     assert changes(opt, opt) == {}
 
 
-def test_changed_options_are_classified_as_allowed_or_rejected_on_resume(opt):
+def test_resume_distinguishes_allowed_and_forbidden_option_changes(opt):
     after = deepcopy(opt)
     after['train']['optim_g'].update(lr=2e-5, betas=[0.8, 0.99])
     after['train']['optim_t'].update(type='AdamW', amsgrad=True)
@@ -64,7 +64,7 @@ def test_changed_options_are_classified_as_allowed_or_rejected_on_resume(opt):
     }
 
 
-def test_setting_an_option_to_its_default_is_not_reported_as_a_change(opt):
+def test_option_diff_ignores_explicit_defaults(opt):
     after = deepcopy(opt)
     after['train'].update(
         accum_iter=1, amp=None, channels_last=False, grad_clip_t=None, divergence={'max_rollbacks': 3}
@@ -79,7 +79,7 @@ def test_setting_an_option_to_its_default_is_not_reported_as_a_change(opt):
     assert changes(after, opt) == {}
 
 
-def test_changing_a_section_type_reports_each_changed_key(opt):
+def test_option_diff_lists_changed_keys_when_type_changes(opt):
     after = deepcopy(opt)
     opt['train']['scheduler'] = {'type': 'MultiStepLR', 'milestones': [100, 150]}
     after['train']['scheduler'] = {'type': 'CosineAnnealingRestartLR', 'periods': [10**6], 'eta_min': 1e-7}
@@ -122,7 +122,7 @@ def test_changing_model_type_on_resume_is_rejected(opt):
         assert found >= {'model_type', 'host_model', 'network_t.type'}
 
 
-def test_resume_error_lists_the_rejected_change_and_the_fix(opt, tmp_path):
+def test_resume_error_shows_changed_option_and_suggests_fix(opt, tmp_path):
     state = {'iter': 1200, 'options': given(opt).values}
     file = tmp_path / 'experiments/a/training_states/1200.state'
     given(opt).check_resumable(state, file)

@@ -71,7 +71,7 @@ def run_all():
     ],
     ids=' '.join,
 )
-def test_training_on_still_images_uses_no_temporal_losses_or_metrics(flags):
+def test_image_training_skips_temporal_losses_and_metrics(flags):
     assert new('--gt', 'photos', *flags) == 0
     pretrain, finetune, test = run_all()
     assert finetune['train']['perceptual_opt']['type'] == 'LearnedPerceptualLoss'
@@ -81,7 +81,7 @@ def test_training_on_still_images_uses_no_temporal_losses_or_metrics(flags):
 
 
 @pytest.mark.parametrize('target', ['gt.lmdb', 'gt'])
-def test_prepare_check_and_train_commands_support_paired_image_folders(target, capsys):
+def test_cli_supports_paired_image_folders(target, capsys):
     lq = target.replace('gt', 'lq')
     assert main(['data', 'check', 'photos', '--lq', 'small', '--jobs', '1']) == 0
     assert '5 single images' in capsys.readouterr().out

@@ -116,9 +116,7 @@ def test_existing_files_are_not_overwritten(here, host_log):
         (10**4, 0.001, 64, 8, 600_000),
     ],
 )
-def test_hours_flag_selects_settings_within_time_budget(
-    here, monkeypatch, hours, seconds, num_feat, batch_size, iterations
-):
+def test_generated_config_fits_time_budget(here, monkeypatch, hours, seconds, num_feat, batch_size, iterations):
     def measure(document, root):
         size, batch = document.value['network_g']['num_feat'], document.value['datasets']['train']['batch_size_per_gpu']
         if batch > 8:
@@ -134,7 +132,7 @@ def test_hours_flag_selects_settings_within_time_budget(
     assert (opt['train']['total_iter'], second['train']['total_iter']) == (iterations, iterations // 2)
 
 
-def test_hours_flag_enables_bfloat16_on_supported_gpus(here, monkeypatch):
+def test_time_budget_config_enables_bfloat16_on_supported_gpus(here, monkeypatch):
     monkeypatch.setattr(time_budget, 'measure_step', lambda document, root: 0.1)
     monkeypatch.setattr(time_budget, '_has_bf16', lambda: True)
     assert main(['options', 'new', 'mine', '--gt', 'GT', '--hours', '1']) == 0
@@ -156,7 +154,7 @@ def test_finetune_flag_generates_option_files_for_pretrained_network(here, monke
     assert main(['options', 'check', 'mine/1_discriminative_space.yml']) == 0
 
 
-def test_finetune_requires_opt_flag_if_checkpoint_has_no_architecture_metadata(here, host_log):
+def test_finetune_requires_config_if_checkpoint_lacks_metadata(here, host_log):
     torch.save(tiny_generator('FRNet').net.state_dict(), here / 'published.pth')
     words = ['options', 'new', 'mine', '--gt', 'GT', '--finetune', 'published.pth']
     assert main(words) == 1
@@ -167,13 +165,13 @@ def test_finetune_requires_opt_flag_if_checkpoint_has_no_architecture_metadata(h
 
 
 @pytest.mark.slow
-def test_hours_flag_generates_valid_option_files_end_to_end(here):
+def test_time_budget_generates_valid_configs_end_to_end(here):
     assert main(['options', 'new', 'mine', '--gt', 'GT', '--hours', '0.5']) == 0
     assert main(['options', 'check', 'mine/1_pretrain.yml']) == 0
 
 
 @pytest.mark.slow
-def test_generated_pretrain_finetune_and_test_configs_run_end_to_end(here, host_log):
+def test_generated_configs_run_end_to_end(here, host_log):
     assert main(['options', 'new', 'mine', '--gt', 'GT']) == 0
     small = ['num_feat=8', 'deformable_groups=2', 'num_extract_block=1', 'num_reconstruct_block=1']
     flags = ['--force_yml', 'num_gpu=0', *(f'network_g:{each}' for each in small)]
@@ -195,7 +193,7 @@ def test_built_package_includes_the_templates(tmp_path):
 
 
 @pytest.mark.parametrize('has_hardware', [True, False])
-def test_hours_flag_uses_one_gpu_and_avoids_emulated_bfloat16(here, monkeypatch, has_hardware):
+def test_time_budget_config_uses_one_gpu_and_avoids_emulated_bfloat16(here, monkeypatch, has_hardware):
     measured = []
     monkeypatch.setattr(torch.cuda, 'is_available', lambda: True)
     monkeypatch.setattr(torch.cuda, 'get_device_name', lambda device: 'one of two')
@@ -209,7 +207,7 @@ def test_hours_flag_uses_one_gpu_and_avoids_emulated_bfloat16(here, monkeypatch,
 
 
 @pytest.mark.parametrize(('memory', 'chosen'), [(64 * 8, (64, 8)), (16 * 4, (16, 4)), (16, (16, 1)), (1, None)])
-def test_hours_flag_selects_largest_model_and_batch_that_fit_in_memory(here, monkeypatch, host_log, memory, chosen):
+def test_time_budget_config_limits_model_and_batch_size_to_memory(here, monkeypatch, host_log, memory, chosen):
     def measure(document, root):
         if document.value['network_g']['num_feat'] * document.value['datasets']['train']['batch_size_per_gpu'] > memory:
             raise torch.OutOfMemoryError('CUDA out of memory.')

@@ -60,7 +60,7 @@ def test_invalid_values_are_reported_with_their_key(file, changes, line):
     assert any(re.match(line, each) for each in found), found
 
 
-def test_init_t_iters_may_equal_total_iter():
+def test_validation_accepts_init_t_iters_equal_to_total_iter():
     opt = read(SPACE)
     opt['train']['init_t_iters'] = 130000
     assert lines(opt) == []
@@ -127,7 +127,7 @@ def test_unsupported_host_models_are_rejected_with_a_reason(name):
         find_host_model(opt)
 
 
-def test_option_schema_and_model_class_accept_the_same_host_model_values():
+def test_schema_and_model_agree_on_valid_host_model_values():
     hosts, refused = host_models()
     for name in ('AdversarialModel', 'DiscriminativeSpaceModel'):
         assert run_options(True).sections[name].sections.keys() == hosts.keys()

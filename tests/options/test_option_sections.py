@@ -126,7 +126,7 @@ class Declared:
         (Declared, 'sizes', [[2]], [[1], []]),
     ],
 )
-def test_types_are_derived_from_docstrings_annotations_and_dataclasses(declared, name, good, bad):
+def test_schema_infers_types_from_docstrings_and_annotations(declared, name, good, bad):
     option = section_of(declared).options[name]
     assert [value for value in [*good, *bad] if accepts(option, value)] == good
 
@@ -161,7 +161,7 @@ def problems_of(opt):
     return {'.'.join(map(str, each.key)) for each in find_problems(opt, is_train=True)[1]}
 
 
-def test_only_declared_options_of_third_party_classes_are_validated(monkeypatch):
+def test_third_party_classes_validate_only_declared_options(monkeypatch):
     class ThirdNet:
         def __init__(self, num_feat: int, **kwargs): ...
 

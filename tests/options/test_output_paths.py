@@ -44,7 +44,7 @@ def test_relative_paths_are_resolved_against_output_root(tmp_path, monkeypatch):
     assert any(note.startswith('path.pretrain_network_g: ') and str(root / NAME) in note for note in notes)
 
 
-def test_relative_path_is_unchanged_if_file_exists_only_in_working_directory(tmp_path, monkeypatch):
+def test_relative_path_falls_back_to_working_directory(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     touch(tmp_path / NAME)
     opt = options()
@@ -55,7 +55,7 @@ def test_relative_path_is_unchanged_if_file_exists_only_in_working_directory(tmp
     assert opt['path']['pretrain_network_g'] == str(tmp_path / 'elsewhere' / NAME)
 
 
-def test_relative_paths_are_unchanged_if_output_root_is_working_directory(tmp_path, monkeypatch):
+def test_paths_stay_relative_when_output_root_is_cwd(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     opt = options()
     assert resolve_output_paths(opt, tmp_path) == []
@@ -63,7 +63,7 @@ def test_relative_paths_are_unchanged_if_output_root_is_working_directory(tmp_pa
 
 
 @pytest.mark.parametrize('folder', ['work', 'root'])
-def test_second_stage_finds_first_stage_weights_under_dlvr_root(clip_root, tmp_path, monkeypatch, host_log, folder):
+def test_stage2_loads_stage1_weights_from_output_root(clip_root, tmp_path, monkeypatch, host_log, folder):
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path / 'root'))
     (tmp_path / folder).mkdir()
     monkeypatch.chdir(tmp_path / folder)

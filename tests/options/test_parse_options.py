@@ -62,7 +62,7 @@ def test_tilde_expands_to_the_home_folder(path, tmp_path, monkeypatch):
     assert opt['datasets']['train']['dataroot_gt'] == str(tmp_path / 'GT')
 
 
-def test_manual_seed_is_used_if_set_and_random_otherwise(path, tmp_path):
+def test_seed_is_random_unless_manual_seed_is_set(path, tmp_path):
     parse_options(str(tmp_path), argv=['-opt', str(path), '--force_yml', 'manual_seed=3'])
     sampled = random.random(), torch.rand(1)
     opt, _ = parse_options(str(tmp_path), argv=['-opt', str(path), '--force_yml', 'manual_seed=3'])
@@ -171,7 +171,7 @@ def reds_options(tmp_path_factory):
 
 
 @pytest.mark.parametrize('key', REQUIRED_BY_THE_HOST)
-def test_keys_marked_as_required_are_also_required_by_basicsr(reds_options, tmp_path, key):
+def test_required_keys_match_basicsr(reds_options, tmp_path, key):
     opt = deepcopy(reds_options)
     host_run(deepcopy(opt))
     *sections, name = key.split('.')

@@ -44,7 +44,7 @@ def test_training_works_with_custom_arch_loss_model_and_dataset(opt, own_classes
     assert weights['layers.0.weight'].shape == (4, 3, 3, 3)
 
 
-def test_single_image_arch_error_suggests_num_frame_1(opt, own_classes, tmp_path, monkeypatch, host_log):  # noqa: F811
+def test_single_image_model_error_suggests_setting_num_frame(opt, own_classes, tmp_path, monkeypatch, host_log):  # noqa: F811
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
     own_classes.write_text(own_classes.read_text().replace('clip[:, clip.shape[1] // 2]', 'clip'))
     path = write_options(opt, tmp_path / 'mine.yml')
@@ -147,7 +147,7 @@ class MyRealESRGAN(RealESRGANModel):
     assert MODEL_REGISTRY.get('MyGAN').network_letters == ('d',)
 
 
-def test_custom_model_is_accepted_as_host_model_option(clip_root, own_classes):  # noqa: F811
+def test_host_model_option_accepts_custom_model(clip_root, own_classes):  # noqa: F811
     load_user_classes([str(own_classes)])
     opt = tiny_options(clip_root)
     opt.update(host_model='MyModel', network_g={'type': 'MyNet'})

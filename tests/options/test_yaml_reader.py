@@ -99,7 +99,7 @@ def test_unsafe_tags_are_rejected(tmp_path, value):
         ('\n'.join(f'k{i}: 1' for i in range(20_000)), r'x\.yml:2500: .*5000 keys'),
     ],
 )
-def test_invalid_yaml_is_rejected_quickly_with_its_location(text, message):
+def test_invalid_yaml_fails_fast_and_reports_location(text, message):
     def check_rejected():
         with pytest.raises(OptionsError, match=message) as caught:
             read(text)
@@ -120,7 +120,7 @@ def test_invalid_yaml_is_rejected_quickly_with_its_location(text, message):
         ('a: 1\nb: [1,~2]\n', 'x.yml:2: '),
     ],
 )
-def test_unicode_spaces_used_as_whitespace_are_reported(text, place):
+def test_yaml_reader_reports_unicode_whitespace(text, place):
     for space, name in {'\xa0': r'U\+00A0 \(no-break space\)', '\u3000': r'U\+3000 \(ideographic space\)'}.items():
         with pytest.raises(OptionsError, match=f'{place}.*{name}'):
             read(text.replace('~', space))
@@ -184,7 +184,7 @@ def test_files_without_a_valid_mapping_are_rejected(tmp_path, content, message):
         read_file(path)
 
 
-def test_missing_paths_and_special_files_are_rejected_without_blocking(tmp_path):
+def test_read_file_rejects_missing_and_special_files_without_hanging(tmp_path):
     os.mkfifo(tmp_path / 'fifo.yml')
     for name, message in {
         'nowhere.yml': 'nowhere.yml does not exist.*current folder',

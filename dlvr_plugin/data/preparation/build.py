@@ -45,16 +45,16 @@ def prepare_store(
 ) -> None:
     """Build a dataset from clips or videos, either as an LMDB with meta files or as a folder of PNG frames.
 
-    The process can be killed at any time, and calling this function again with the same arguments resumes it. The
-    target path appears only once the dataset is complete.
+    An interrupted build can be resumed by calling this function again with the same arguments. The dataset is moved
+    to ``target`` only after it is complete.
 
     Args:
-        root: Source folder of clip folders, LMDB, folder of video files, or video file.
-        target: ``NAME.lmdb`` for an LMDB, or any other name for a folder of clip folders.
+        root: Input path: a folder with one subfolder per clip, an LMDB, a folder of videos or a single video file.
+        target: Output path. An LMDB is written if the path ends in ``.lmdb``, and a folder of clips otherwise.
         processing: Per-frame processing. By default, frames are stored unchanged, as 'raw' in an LMDB or as 'png' in a
             folder.
         num_workers: Number of worker processes. With 0, all work is done in the main process.
-        force: Overwrite a finished target, and discard a partial target that was started with different arguments.
+        force: Overwrite an existing dataset, and discard an incomplete build that used different arguments.
         allow_cut_videos: Accept truncated videos and record a warning in the dataset. See ``find_source``.
         lossy: Reduce 16-bit images to 8 bits and treat transparent pixels as opaque instead of raising an error.
         named_like: An existing dataset of the same clips. The new dataset uses the same clip naming scheme.
@@ -62,7 +62,7 @@ def prepare_store(
 
     Raises:
         FileExistsError: The target already exists.
-        DataError: The source is unusable, or the target was started with different arguments or is being written.
+        DataError: The source is invalid, an incomplete build used different arguments, or the target is in use.
         OSError: The target cannot be written, or there is not enough disk space.
     """
     processing = processing or Processing(codec='raw' if target.suffix == '.lmdb' else 'png')
@@ -100,9 +100,9 @@ def prepare_store(
 
 
 def _describe_skipped(writer: StoreWriter, min_frames: int) -> str:
-    """Return a message that reports the frames skipped because their scene is shorter than ``min_frames``.
+    """Return a message reporting how many frames were skipped because they belong to very short scenes.
 
-    Return an empty string if no frames were skipped.
+    Scenes with fewer than ``min_frames`` frames are skipped. Returns an empty string if no frames were skipped.
     """
     skipped = {stamp.rsplit(' ', 1)[0]: number for stamp, number in writer.ended.items() if number}
     if not skipped:
@@ -117,7 +117,8 @@ def _describe_skipped(writer: StoreWriter, min_frames: int) -> str:
 def describe_store(root: Path, target: Path, processing: Processing, **selection: Any) -> dict[str, Any]:
     """Return the settings used to build a dataset as a JSON-serializable dict.
 
-    The source path is relative to the dataset's parent folder, so that the two can be moved together.
+    The source path is stored relative to the dataset's parent folder, so it remains valid if the source and the
+    dataset are moved together.
     """
     chosen = {key: list(value) if isinstance(value, list | tuple) else value for key, value in selection.items()}
     source = relative_path(root, target.resolve().parent)
@@ -191,7 +192,7 @@ def make_demo_clips(root: Path, *, num_frames: int = 100, size: tuple[int, int] 
         FileExistsError: The folder already exists.
     """
     if size[0] % 4 or size[1] % 4:
-        raise InvalidValueError(f'size must be a pair of multiples of 4, got {size[0]}x{size[1]}.')
+        raise InvalidValueError(f'size must contain only multiples of 4, got {size[0]}x{size[1]}.')
     with atomic_folder(root) as partial:
         for name, (photograph, motion) in progress_bar(DEMO_CLIPS.items(), desc='Demo clips', unit='clip'):
             photo = cv2.cvtColor(load_photograph(photograph), cv2.COLOR_RGB2BGR)

@@ -30,14 +30,18 @@ from dlvr_plugin.data.preparation.video_source import SceneChoice, VideoFrames
 
 
 class ClipFrames(Dataset[list[Item]]):
-    """Reads and processes the frames of clip folders or an LMDB for dataset preparation.
+    """Loads and processes frames from image folders or an LMDB during dataset preparation.
 
-    ``lossy`` converts frames to 8-bit RGB even if information is lost. ``in_ascii`` restricts clip names to ASCII, as
-    older versions did.
+    Args:
+        store: Source dataset.
+        clips: Names of the clips to load.
+        processing: Processing to apply to each frame.
+        lossy: Whether to allow lossy conversion to 8-bit RGB.
+        in_ascii: Whether to restrict clip names to ASCII, for compatibility with older versions.
 
     Attributes:
-        num_bytes: Estimated size of the frames in the output dataset.
-        may_be_fewer: Whether the frame count and the size are only upper bounds.
+        num_bytes: Estimated output size in bytes.
+        may_be_fewer: Whether the estimated frame count and output size are upper bounds.
 
     Raises:
         DataError: A clip does not exist, two names collide, or a frame cannot be read.
@@ -153,7 +157,7 @@ def find_source(
     in_ascii: bool = False,
     seconds_per_minute: float | None = None,
 ) -> ClipFrames | VideoFrames:
-    """Detect whether a path is an LMDB, a folder of clips, a folder of videos or a video, and return its frame source.
+    """Return a frame reader for an LMDB, a folder of clips, a folder of videos or a single video file.
 
     Args:
         root: Source path.
@@ -164,8 +168,8 @@ def find_source(
         scene_threshold: Scene cut threshold for videos. See ``split_scenes``.
         min_frames: Minimum scene length for videos. See ``split_scenes``.
         allow_cut_videos: Accept truncated videos, which have fewer frames than their header specifies.
-        lossy: See ``ClipFrames``.
-        in_ascii: See ``ClipFrames``.
+        lossy: Allow lossy conversion of images to 8-bit RGB.
+        in_ascii: Restrict clip names to ASCII, for compatibility with older versions.
         seconds_per_minute: For videos, the length of the clip to extract from each minute. None uses all frames.
 
     Raises:
@@ -216,7 +220,7 @@ def _choose(names: Sequence[str], clips: Sequence[str], exclude_clips: Sequence[
 def _choose_scenes(
     videos: Sequence[Path], clips: Sequence[str], exclude_clips: Sequence[str], root: Path, *, are_split: bool
 ) -> dict[Path, SceneChoice]:
-    """Map the requested video and scene names to the videos to read and the scenes to extract from each."""
+    """Resolve the requested video and scene names into a mapping from video paths to selected scenes."""
     by_name = {safe_name(video.stem, in_ascii=True): video for video in videos}  # as older versions named them
     by_name |= {safe_name(video.stem): video for video in videos} | {video.stem: video for video in videos}
 

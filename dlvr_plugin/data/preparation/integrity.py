@@ -136,9 +136,13 @@ class StoreReport:
     digests: dict[str, list[int | None]] = field(default_factory=dict)  # checksum of each frame's pixels, by clip
 
     def add(self, level: Level, what: str, clip: str | None = None, *, part: str | None = None) -> None:
-        """Record an error, warning or note for the dataset or one of its clips.
+        """Add an error, warning or note to the report.
 
-        ``part`` optionally gives a more precise location, such as a frame.
+        Args:
+            level: Severity of the problem.
+            what: Description of the problem.
+            clip: Name of the affected clip, or None if the problem is not specific to a clip.
+            part: Additional location information, such as a frame name.
         """
         place = ', '.join(each for each in (f'clip {clip}' if clip else None, part) if each)
         self.findings.append(Finding(level, f'{self.root}: {place}' if place else str(self.root), what, clip))

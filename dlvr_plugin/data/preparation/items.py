@@ -20,10 +20,10 @@ SAMPLED_FRAMES = 5  # number of frames used to estimate the PNG compression rati
 
 
 def safe_name(name: str, *, in_ascii: bool = False) -> str:
-    """Sanitize a clip name for use in LMDB keys and meta files, which are split at spaces and dots.
+    """Sanitize a clip name for use in LMDB keys and meta files, where spaces and dots act as delimiters.
 
-    Letters and digits in any script are preserved, as are the slashes of nested clips. ``in_ascii`` reproduces older
-    versions, which preserved only ASCII letters and digits.
+    Unicode letters, digits and path separators are preserved. With ``in_ascii=True``, non-ASCII characters and path
+    separators are also replaced, for compatibility with older versions.
 
     >>> safe_name('my clip.v2'), safe_name('Поездка на море'), safe_name('00001/0002')
     ('my_clip_v2', 'Поездка_на_море', '00001/0002')
@@ -72,10 +72,13 @@ class Processing:
         return self.degradation.run_length(num_frames, size) if isinstance(self.degradation, StoredCopy) else 1
 
     def make(self, read: Callable[[int], np.ndarray], run: range, *, clip: str, num_frames: int) -> list[np.ndarray]:
-        """Process a chunk of up to ``run_length`` consecutive frames from a clip.
+        """Load and process a chunk of consecutive frames from a clip.
 
-        ``read`` returns the frame at a given index as a uint8 BGR image (h, w, 3). ``num_frames`` is the length of the
-        whole clip.
+        Args:
+            read: Function that takes a frame index and returns a uint8 BGR image (h, w, 3).
+            run: Frame indices to process. The chunk size must not exceed ``run_length``.
+            clip: Name of the clip.
+            num_frames: Total number of frames in the clip.
         """
         degradation = self.degradation
         if isinstance(degradation, StoredCopy):
@@ -90,9 +93,12 @@ class Processing:
         return degrade_images([image], Degradation(scale=self.downscale)) if self.downscale > 1 else image
 
     def num_bytes(self, num_frames: int, size: tuple[int, int], compression: float) -> int:
-        """Estimate how many bytes the given number of source frames will occupy in the dataset after processing.
+        """Estimate the storage size of the processed frames in bytes.
 
-        ``compression`` is the ratio of the PNG size to the uncompressed size.
+        Args:
+            num_frames: Number of frames.
+            size: Height and width of the source frames.
+            compression: Ratio of the PNG size to the uncompressed size.
         """
         height, width = (side // self.scale for side in size)
         frame = height * width * 3 * (compression if self.codec == 'png' else 1)

@@ -69,7 +69,7 @@ def sinc_kernels(*, size: int, cutoff: Sequence[float]) -> Tensor:
 def blur(frames: Tensor, kernels: Tensor) -> Tensor:
     """Convolve each frame with its own kernel, using reflection padding without repeating the border pixel.
 
-    Outer rings of a kernel whose total weight is below 1e-5 are skipped, which is much faster.
+    For speed, kernels are cropped to remove border elements whose total weight is below 1e-5.
 
     Args:
         frames: Frames (T, C, H, W), float32.

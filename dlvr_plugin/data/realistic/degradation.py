@@ -27,10 +27,14 @@ class Chain:
     stages: tuple[Stage, ...]
 
     def __call__(self, frames: Tensor, *, first: int = 0) -> Tensor:
-        """Degrade consecutive float32 RGB frames (T, 3, H, W) in [0, 1], starting at index ``first`` of the clip.
+        """Apply the degradation pipeline to consecutive frames of a clip.
 
-        The output is deterministic and quantized to multiples of 1/255. A frame's noise, kernels and quality settings
-        depend only on its index in the clip. Video codecs encode the frames of each call as a separate clip.
+        The output is deterministic and quantized to 8 bits. Noise, blur kernels and quality settings depend only on
+        the frame index. Video compression is applied independently in each call.
+
+        Args:
+            frames: RGB frames (T, 3, H, W), float32 in [0, 1].
+            first: Index of the first frame within the clip.
 
         Raises:
             InvalidValueError: H or W is not a multiple of the scale, or the frame indices are outside the clip.
@@ -79,11 +83,11 @@ class RealisticDegradation:
 
     @property
     def margin(self) -> int:
-        """The number of context pixels to include around a crop before degrading it, at the low-quality resolution.
+        """The margin to add around a crop before degrading it, in low-quality pixels.
 
-        Blur kernels rarely extend further than this, and reflection padding is used if they do. Eight pixels is also
-        the JPEG block size, so crops align with the JPEG block grid just like full frames. For comparison, Real-ESRGAN
-        degrades a 400-pixel region for a 256-pixel crop, and RealBasicVSR uses no margin.
+        An 8-pixel margin covers most blur kernels, and larger kernels fall back to reflection padding. It also matches
+        the JPEG block size, which keeps crops aligned with the JPEG block grid. For comparison, Real-ESRGAN degrades a
+        400-pixel region for a 256-pixel crop, and RealBasicVSR uses no margin.
         """
         return 8
 

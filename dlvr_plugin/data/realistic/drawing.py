@@ -55,9 +55,12 @@ class Draw:
         return self.rng.getrandbits(63)
 
     def walk(self, limits: Limits, *, step: float, start: float | None = None) -> tuple[float, ...]:
-        """Sample one parameter value per frame, using a random walk that stays within ``limits``.
+        """Sample a parameter value for each frame using a bounded random walk.
 
-        The value changes by at most ``step * change`` per frame. The initial value is random unless ``start`` is given.
+        Args:
+            limits: Minimum and maximum value.
+            step: Maximum difference between consecutive frames, before scaling by ``self.change``.
+            start: Value for the first frame. If None, it is sampled uniformly from ``limits``.
         """
         place = self.number(limits) if start is None else start
         reach = step * self.change

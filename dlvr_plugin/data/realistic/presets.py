@@ -50,19 +50,21 @@ def _recorded(
     blur: BlurOptions | None = None,
     resize: ResizeOptions | None = None,
 ) -> RealisticOptions:
-    """Build a preset whose second round of degradations is an optional blur or resize followed by video compression."""
+    """Build a two-round degradation preset whose second round applies optional blur, resizing and video compression."""
     second = OrderOptions(blur=blur, resize=resize, noise=None, jpeg=None, video=video)
     return RealisticOptions(preset=preset, first=first, second=second, last=LastOptions(sinc=None, jpeg=None))
 
 
 def _phone() -> RealisticOptions:
-    """Return the preset for phone footage: a small lens and sensor, denoising, and H.264 or H.265 compression.
+    """Return the degradation preset that simulates smartphone video.
 
-    Blur is mild, because the sensor resolution roughly matches the lens. One clip in three has directional blur from
-    camera shake. Sensor noise is mostly Poisson and independent per channel. Denoising leaves some noise and removes
-    detail, which is modeled as a subpixel blur after the noise. The CRF ranges surround x264's default of 23 and its
-    x265 equivalent, covering both original recordings and files compressed for sharing. One clip in four is encoded at
-    a higher resolution and downscaled afterward.
+    - Blur is mild, because the lens and the sensor have similar resolving power. A third of the clips get directional
+      blur to simulate camera shake.
+    - Sensor noise is mostly Poisson and independent per channel.
+    - In-camera denoising, which removes detail and some of the noise, is modeled as a subpixel blur after the noise.
+    - Clips are compressed with H.264 or H.265. The CRF ranges include x264's default of 23 and its x265 equivalent,
+      and cover both original recordings and videos compressed for sharing.
+    - A quarter of the clips are encoded at a higher resolution and then downscaled.
     """
     video = VideoOptions(
         codecs=CodecWeights(h264=0.6, h265=0.4),
@@ -97,13 +99,16 @@ def _phone() -> RealisticOptions:
 
 
 def _dvd() -> RealisticOptions:
-    """Return the preset for film and television on DVD: soft images, grain and MPEG-2 compression.
+    """Return the degradation preset that simulates movies and TV shows on DVD.
 
-    DVD-era transfers are softer than their resolution allows, so the blur is wider than for modern cameras. One clip in
-    three has halos from sharpening or steep filtering, modeled with a sinc filter. Grain is weak and mostly gray. Discs
-    use 3 to 8 Mbit/s for 720 x 576 at 25 fps or 720 x 480 at 30 fps (10.4 million pixels per second), which is 0.3 to
-    0.8 bits per pixel, or a constant quantizer of 2 to 10. As the format allows, key frames occur every 12 to 18
-    frames, with two B-frames. Interlacing is not simulated.
+    - Blur is stronger than for modern cameras, because DVD-era film transfers are soft for their resolution.
+    - A third of the clips get a sinc filter to simulate halos from sharpening or low-pass filtering.
+    - Film grain is weak and mostly monochrome.
+    - MPEG-2 compression uses a constant quantizer of 2 to 10, or 0.3 to 0.8 bits per pixel. This corresponds to 3 to
+      8 Mbit/s for 720 x 576 at 25 fps or 720 x 480 at 30 fps (10.4 million pixels per second).
+    - As on DVDs, the GOP size is 12 to 18 frames, with two consecutive B-frames.
+
+    Interlacing is not simulated.
     """
     video = VideoOptions(
         codecs=CodecWeights(mpeg2=1.0),
@@ -133,11 +138,12 @@ def _dvd() -> RealisticOptions:
 
 
 def _web() -> RealisticOptions:
-    """Return the preset for web videos, which are encoded once, then downscaled and re-encoded at a low bit rate.
+    """Return the degradation preset that simulates videos re-encoded by a streaming site.
 
-    The uploaded file has moderate quality and often a higher resolution. The site re-encodes it at a typical streaming
-    CRF, at which blocking and loss of detail are visible. It is usually stored at the playback size, and otherwise at
-    half to full size and upscaled by the player. Some clips have JPEG artifacts, as in slideshows and screenshots.
+    The first encoding simulates the upload, with moderate quality and often a higher resolution. The video is then
+    downscaled and re-encoded at a typical streaming CRF, which causes visible blocking and loss of detail. Most clips
+    are re-encoded at the playback resolution. The rest are re-encoded at 50% to 100% of that resolution and upscaled.
+    Some clips also get JPEG artifacts, as seen in slideshows and screenshots.
     """
     upload = VideoOptions(
         probability=0.9, codecs=CodecWeights(h264=1.0), by_bit_rate=0.0, h264_crf=(17, 26), gop=(30, 250)

@@ -22,7 +22,7 @@ _MAX_PIXELS = 2**24  # per run: 200 MB as float32 RGB, and a chain holds a few s
 
 @dataclass(frozen=True, kw_only=True)
 class StoredCopy:
-    """Degrades clips for one offline copy of a dataset, deterministically for a given seed, copy index and clip."""
+    """Applies seeded random degradations to clips to generate a reproducible low-quality copy of a dataset."""
 
     degradation: RealisticDegradation  # the ranges from which each clip's degradation is sampled
     seed: int = 0
@@ -34,11 +34,11 @@ class StoredCopy:
         return self.degradation.scale
 
     def run_length(self, num_frames: int, size: tuple[int, int]) -> int:
-        """Return the number of frames to degrade per chunk for a clip of the given length and frame size.
+        """Return the chunk size, in frames, for degrading a clip of the given length and resolution.
 
-        Larger frames use shorter chunks to limit memory use, and all chunks have about the same length. Noise and
-        degradation parameters depend on the frame index within the clip, so they are unaffected by chunk boundaries.
-        Video codecs start each chunk with a key frame.
+        Clips are split into chunks of roughly equal length, with shorter chunks at higher resolutions to limit memory
+        use. Chunking does not affect the noise or the degradation parameters, but video compression starts each chunk
+        with a key frame.
         """
         most = min(max(_MAX_PIXELS // (size[0] * size[1]), _SHORTEST_RUN), _LONGEST_RUN)
         return math.ceil(num_frames / math.ceil(num_frames / most))
@@ -48,9 +48,13 @@ class StoredCopy:
         return self.degradation.draw(random.Random(f'{self.seed} {self.copy} {clip}'), num_frames=num_frames)
 
     def __call__(self, images: Sequence[np.ndarray], *, clip: str, first: int, num_frames: int) -> list[np.ndarray]:
-        """Degrade consecutive uint8 BGR images (H, W, 3), starting at index ``first`` of the clip.
+        """Degrade a chunk of consecutive frames, after cropping the bottom and right edges to a multiple of the scale.
 
-        They are cropped at the bottom and right to multiples of the scale.
+        Args:
+            images: Frames (H, W, 3), uint8 BGR.
+            clip: Name of the clip.
+            first: Index of the first frame within the clip.
+            num_frames: Total number of frames in the clip.
         """
         with _one_thread():
             frames = to_frames(images, self.scale).flip(1)  # BGR -> RGB

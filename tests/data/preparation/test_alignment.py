@@ -16,7 +16,7 @@ def downscale(image, kind='BI', scale=4):
 
 @pytest.mark.parametrize('kind', ['BI', 'BD'])
 @pytest.mark.parametrize('scale', [2, 3, 4])
-def test_alignment_check_finds_zero_offset_and_identifies_downsampling_method(kind, scale):
+def test_alignment_check_detects_downsampling_method(kind, scale):
     patches = align_frames(PHOTO, downscale(PHOTO, kind, scale), scale)
     assert len(patches) >= 3
     assert all((patch.offset, patch.degradation) == ((0, 0), kind) for patch in patches)
@@ -32,7 +32,7 @@ def test_alignment_check_reports_shift_in_ground_truth_pixels(shift):
     assert f'by {shift}' in describe_misalignment(patches)
 
 
-def test_noise_compression_and_interpolation_are_not_reported_as_misalignment():
+def test_alignment_check_tolerates_noise_compression_and_interpolation():
     lq = downscale(PHOTO)
     noisy = np.clip(lq + np.random.normal(0, 15, lq.shape), 0, 255).astype(np.uint8)
     jpeg = cv2.imdecode(cv2.imencode('.jpg', lq, [cv2.IMWRITE_JPEG_QUALITY, 30])[1], cv2.IMREAD_COLOR)
@@ -54,7 +54,7 @@ def test_alignment_check_detects_mismatched_lq_and_gt_content():
     assert 'different content' in describe_misalignment(align_frames(PHOTO, downscale(other), 4))
 
 
-def test_blur_without_downscaling_is_not_reported_as_misalignment():
+def test_alignment_check_tolerates_blur_at_scale_1():
     blurred = cv2.blur(PHOTO, (5, 1))
     patches = align_frames(PHOTO, blurred, 1)
     assert describe_misalignment(patches) is None

@@ -114,7 +114,7 @@ def test_force_does_not_overwrite_third_party_lmdb(clip_root):
     assert ClipStore(clip_root / 'GT.lmdb').clips['000'].size == (64, 80)
 
 
-def test_force_overwrite_backs_up_legacy_frame_folder(clip_root):
+def test_force_backs_up_legacy_dataset_before_overwriting(clip_root):
     description = json.loads((clip_root / 'X4/.prepare.json').read_text())
     del description['stamped']
     (clip_root / 'X4/.prepare.json').write_text(json.dumps(description))
@@ -245,7 +245,7 @@ def test_insufficient_disk_space_is_reported_before_writing(clip_root, monkeypat
         make_lmdb(clip_root / 'GT', clip_root / 'GT.lmdb', 'png')
 
 
-def test_empty_unfinished_dataset_can_be_rebuilt_with_different_settings(clip_root):
+def test_empty_partial_build_can_restart_with_new_settings(clip_root):
     """Older versions left the settings file behind even if no frames had been written."""
     partial = store_writer.partial_path(clip_root / 'GT.lmdb')
     partial.mkdir()
@@ -264,7 +264,7 @@ def test_16_bit_frames_are_rejected_unless_lossy_is_set(clip_root):
 
 
 @pytest.mark.parametrize('target', ['GT.lmdb', 'GT_png'])
-def test_clip_names_are_sanitized_but_keep_non_ascii_letters(tmp_path, host_log, target):
+def test_clip_name_sanitization_preserves_unicode_letters(tmp_path, host_log, target):
     names = {'上海': '上海', 'Поездка на море': 'Поездка_на_море', 'हिन्दी': 'हिन्दी', 'my clip.v2': 'my_clip_v2'}
     for name in names:
         make_clip(tmp_path / 'GT' / name, 2, (16, 16))
@@ -310,7 +310,7 @@ def test_nested_clip_names_are_preserved(tmp_path):
         assert list(ClipStore(tmp_path / target).clips) == ['00001/0002']
 
 
-def test_subfolder_and_clip_selection_are_applied(tmp_path):
+def test_prepare_respects_subfolder_and_clip_filters(tmp_path):
     for clip in ('a', 'b', 'c'):
         make_clip(tmp_path / 'scenes' / clip / 'GT', 2, (16, 16), suffix='.jpg')
     prepare_store(tmp_path / 'scenes', tmp_path / 'GT', subfolder='GT', clips=['a', 'c'])
@@ -320,7 +320,7 @@ def test_subfolder_and_clip_selection_are_applied(tmp_path):
         prepare_store(tmp_path / 'scenes', tmp_path / 'other', subfolder='GT', exclude_clips=['d'])
 
 
-def test_source_with_both_videos_and_frame_folders_is_rejected(clip_root):
+def test_prepare_rejects_mixed_videos_and_frame_folders(clip_root):
     (clip_root / 'GT/film.mp4').touch()
     with pytest.raises(DataError, match=r'GT .*video.*000'):
         find_source(clip_root / 'GT', Processing())

@@ -135,7 +135,7 @@ def test_meta_file_mismatches_are_reported(store, tmp_path):
         ClipDataset(lmdb_options(store.parent, meta_info_file=str(meta)))
 
 
-def test_missing_frames_corrupt_frames_and_size_mismatches_are_reported(clip_root):
+def test_check_reports_missing_corrupt_and_wrong_size_frames(clip_root):
     (clip_root / 'GT/000/00000003.png').unlink()
     cv2.imwrite(str(clip_root / 'GT/001/00000005.png'), np.zeros((60, 80, 3), np.uint8))
     (clip_root / 'GT/002/00000002.png').write_bytes(b'no image')
@@ -154,7 +154,7 @@ def test_frozen_and_duplicate_frames_cause_warnings(clip_root):
     assert re.search('GT: clip 002: .*clip 001', duplicate)
 
 
-def test_16_bit_frames_are_reported_and_grayscale_is_accepted(clip_root):
+def test_check_flags_16_bit_frames_but_accepts_grayscale(clip_root):
     cv2.imwrite(str(clip_root / 'GT/000/00000003.png'), np.full((64, 80, 3), 500, np.uint16))
     cv2.imwrite(str(clip_root / 'GT/001/00000003.png'), np.zeros((64, 80), np.uint8))  # grayscale is not reported
     (found,) = errors(check_store(clip_root / 'GT').findings)
@@ -167,7 +167,7 @@ def pairs(gt_root, lq_root, scale=None):
     return errors(check_pairs(check_store(gt_root).store, check_store(lq_root).store, scale))
 
 
-def test_lq_gt_name_length_and_size_mismatches_are_reported(clip_root):
+def test_check_pairs_reports_name_length_and_size_mismatches(clip_root):
     shutil.rmtree(clip_root / 'X4/000')
     (clip_root / 'X4/001/00000006.png').unlink()
     for path in (clip_root / 'X4/002').iterdir():

@@ -38,7 +38,7 @@ def test_degraded_frames_stay_correlated_with_source(preset):
 
 @pytest.mark.parametrize('scale', [1, 2, 3, 4])
 @pytest.mark.parametrize(('num_frames', 'height', 'width'), [(1, 96, 72), (3, 96, 72), (2, 24, 12), (2, 48, 48)])
-def test_degradation_supports_all_scales_single_frames_and_tiny_frames(scale, num_frames, height, width):
+def test_degradation_handles_various_scales_and_input_sizes(scale, num_frames, height, width):
     frames, rng = clip(num_frames, 96, 96)[..., :height, :width], random.Random(0)
     for _ in range(3):
         lq = make(scale=scale, preset='real_basicvsr').draw(rng, num_frames=num_frames)(frames)

@@ -49,16 +49,16 @@ def test_degradation_order_is_fixed_except_for_final_resize():
 
 @pytest.mark.parametrize('probability', [0.0, 0.3, 1.0])
 @pytest.mark.parametrize('stage', ['blur', 'resize', 'noise', 'jpeg', 'video'])
-def test_degradation_stage_is_applied_with_configured_probability(stage, probability):
+def test_degradation_stage_respects_probability(stage, probability):
     assert len(only(stage, {'probability': probability})) / 600 == pytest.approx(probability, abs=0.07)
 
 
-def test_degradation_round_is_applied_with_configured_probability():
+def test_degradation_round_respects_probability():
     chains = drawn(400, second={'probability': 0.25})
     assert sum(len(stages_of([stages], Noise)) == 2 for stages in chains) / 400 == pytest.approx(0.25, abs=0.07)
 
 
-def test_sampled_kernels_follow_configured_probabilities_and_ranges():
+def test_kernel_sampling_matches_configured_distribution():
     stages = only('blur', {}, number=3000)
     shares = Counter(
         'sinc' if isinstance(each, Sinc) else (each.shape, each.beta[0] != 1, each.sigma_x != each.sigma_y)
@@ -100,7 +100,7 @@ def test_degradation_parameters_vary_slowly_within_a_clip():
     assert max(abs(a - b) for a, b in pairwise(noise.strength)) <= 0.1 + 1e-9
 
 
-def test_degradation_parameters_are_constant_across_frames_when_change_is_zero():
+def test_zero_change_rate_keeps_degradation_parameters_constant():
     stages = drawn(20, num_frames=9, change=0, preset='real_basicvsr')
     for stage in stages_of(stages, (Blur, Noise, Jpeg, Sinc)):
         for values in vars(stage).values():
@@ -117,7 +117,7 @@ def test_resize_factors_follow_upscale_and_downscale_probabilities():
     assert {each.mode for each in stages} == {'area', 'bilinear', 'bicubic'}
 
 
-def test_sampled_noise_follows_configured_probabilities_and_ranges():
+def test_noise_sampling_matches_configured_distribution():
     stages = only('noise', {'kinds': {'gaussian': 1, 'poisson': 3}, 'grey': 0.2}, number=1000)
     assert sum(each.kind == 'poisson' for each in stages) / 1000 == pytest.approx(0.75, abs=0.05)
     assert sum(each.is_grey for each in stages) / 1000 == pytest.approx(0.2, abs=0.05)
@@ -126,7 +126,7 @@ def test_sampled_noise_follows_configured_probabilities_and_ranges():
     assert len({each.seed for each in stages}) == 1000
 
 
-def test_video_compression_uses_either_constant_quality_or_target_bit_rate():
+def test_video_compression_uses_either_quality_or_bit_rate():
     codecs = {'h264': 1, 'h265': 1, 'mpeg2': 1, 'mpeg4': 1, 'vp9': 1}
     options = {'codecs': codecs, 'by_bit_rate': 0.5, 'h264_crf': [18, 20], 'vp9_crf': [40, 41], 'gop': [3, 4]}
     compressions = [each.compression for each in only('video', options)]

@@ -19,7 +19,7 @@ def test_gaussian_noise_has_zero_mean_and_requested_sigma(is_grey):
     assert stats.kstest(noise[0].flatten() / 12, 'norm').pvalue > 0.001
 
 
-def test_only_gray_noise_is_identical_across_channels():
+def test_noise_is_shared_across_channels_only_in_gray_mode():
     grey, color = gaussian(True), gaussian(False)
     assert torch.equal(grey[0], grey[1])
     assert torch.equal(grey[0], grey[2])
@@ -30,7 +30,7 @@ def test_only_gray_noise_is_identical_across_channels():
 
 
 @pytest.mark.parametrize('scale', [0.5, 2.0])
-def test_variance_of_poisson_noise_is_proportional_to_the_signal(scale):
+def test_poisson_noise_variance_scales_with_intensity(scale):
     signal = torch.tensor([0.02, 0.1, 0.4, 0.8]).view(1, 4, 1).expand(3, 4, 60000)
     noise = add_poisson_noise(signal, scale=scale, is_grey=False, generator=generator_of(1, 2)) - signal
     expected = scale**2 * signal[:, :, 0] / 256
@@ -38,7 +38,7 @@ def test_variance_of_poisson_noise_is_proportional_to_the_signal(scale):
     np.testing.assert_allclose(noise.mean(2), torch.zeros(3, 4), atol=4 * scale * (0.8 / 256 / 60000) ** 0.5)
 
 
-def test_gray_poisson_noise_variance_follows_luma():
+def test_gray_poisson_noise_variance_scales_with_luma():
     red = torch.zeros(3, 300, 300)
     red[0] = 0.9
     noise = add_poisson_noise(red, scale=1, is_grey=True, generator=generator_of(1, 2)) - red

@@ -21,7 +21,7 @@ def test_each_preset_can_be_loaded_by_name(preset):
     assert read(preset=preset) == PRESETS[preset]
 
 
-def test_user_options_override_only_the_specified_preset_values():
+def test_user_options_are_merged_with_preset():
     options = read(preset='phone', change=0.5, first={'noise': {'grey': 0}, 'resize': None}, second=None)
     phone = PRESETS['phone']
     assert options.change == 0.5
@@ -32,20 +32,20 @@ def test_user_options_override_only_the_specified_preset_values():
     assert options.last == phone.last
 
 
-def test_user_sampling_weights_replace_preset_weights_and_ranges_become_tuples():
+def test_user_sampling_weights_replace_preset_weights():
     options = read(first={'resize': {'modes': {'area': 2}, 'factor': [0.5, 1.2]}})
     assert options.first.resize.modes == ModeWeights(area=2)
     assert options.first.resize.factor == (0.5, 1.2)
     assert options.first.resize.directions == PRESETS['real_esrgan'].first.resize.directions
 
 
-def test_enabling_a_stage_missing_from_preset_uses_default_values():
+def test_stage_added_to_preset_uses_defaults():
     assert read(second={'jpeg': {'probability': 0.5}}).second.jpeg == JpegOptions(probability=0.5)
     assert read(first=None).first is None
     assert read(preset='dvd', first={'jpeg': {}}).first.jpeg == JpegOptions()
 
 
-def test_required_section_set_to_null_falls_back_to_preset():
+def test_null_required_section_falls_back_to_preset():
     assert read(preset='phone', last=None, first={'blur': {'kinds': None}}) == PRESETS['phone']
 
 

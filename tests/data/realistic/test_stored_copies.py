@@ -65,7 +65,7 @@ def test_output_is_independent_of_worker_count(clip_root, monkeypatch, codec):
     assert read_meta(clip_root / '0.lmdb') == read_meta(clip_root / '2.lmdb')
 
 
-def test_different_copy_indices_and_seeds_produce_different_frames(clip_root):
+def test_degraded_frames_vary_with_seed_and_copy_index(clip_root):
     made = {}
     for seed, copy in ((0, 0), (0, 1), (1, 0)):
         target = clip_root / f'{seed}_{copy}'
@@ -111,7 +111,7 @@ def test_resume_regenerates_chunks_whose_source_frames_changed(clip_root, monkey
         assert np.array_equal(read_clip(clip_root / 'lq', name), read_clip(clip_root / 'other', name))
 
 
-def test_resume_skips_frames_already_written_before_interruption(clip_root, monkeypatch):
+def test_resume_skips_already_written_frames(clip_root, monkeypatch):
     put = store_writer.StoreWriter.put
 
     def fail_at_the_third(writer, frame):

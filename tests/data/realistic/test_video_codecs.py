@@ -97,7 +97,7 @@ def test_compression_preserves_frame_order_and_count(codec, gop, b_frames, numbe
 
 
 @pytest.mark.parametrize('codec', CODECS)
-def test_key_frames_and_b_frames_follow_settings(codec):
+def test_encoder_respects_gop_and_b_frame_settings(codec):
     frames = clip(9)
     for b_frames in (0, 2) if codec != 'vp9' else (0,):
         packets = VideoCompression(codec=codec, quality=MIDDLE[codec], gop=4, b_frames=b_frames).encode(frames)
