@@ -12,21 +12,20 @@ from torch.utils.data import DataLoader, Dataset
 
 from dlvr_plugin.core.platforms import FORKS_WORKERS, accept_sigterm_only_from_parent, keep_freed_memory
 
-_ITEMS_PER_SPAWNED_WORKER = 8
-
 STOP_SIGNALS = tuple(
     getattr(signal, name) for name in ('SIGINT', 'SIGTERM', 'SIGUSR1', 'SIGUSR2', 'SIGBREAK') if hasattr(signal, name)
 )
 """Ctrl-C, termination, and the signals that cluster schedulers send to all processes of a job before its time limit."""
 
 
-def load_items(dataset: Dataset[Any], num_workers: int) -> DataLoader[Any]:
+def load_items(dataset: Dataset[Any], num_workers: int, *, items_per_worker: int = 100) -> DataLoader[Any]:
     """Return a data loader that yields the items of a dataset in order, without batching or conversion.
 
     The workers exit when this process exits. With ``num_workers=0``, the items are loaded in this process.
+    On Windows and macOS, a worker is started only for every ``items_per_worker`` items.
     """
     if not FORKS_WORKERS and isinstance(dataset, Sized):  # starting a worker takes longer than loading a few items
-        num_workers = min(num_workers, len(dataset) // _ITEMS_PER_SPAWNED_WORKER)
+        num_workers = min(num_workers, len(dataset) // items_per_worker)
     return DataLoader(
         dataset,
         batch_size=None,

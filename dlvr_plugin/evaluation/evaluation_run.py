@@ -214,7 +214,7 @@ class EvaluationRun:
         num_workers = 0 if self.device is not None and self._has_videos else min(self.num_workers, len(parts))
         num_values = sum(part.num_values for part in parts)
         with progress_bar(total=num_values, desc='Evaluating', unit='frame') as progress:
-            for measured in load_items(dataset, num_workers) if parts else ():
+            for measured in load_items(dataset, num_workers, items_per_worker=4) if parts else ():
                 with exact_convolutions():
                     measure_on_device(measured, on_device, device_metrics, nan)
                 part = measured.part
