@@ -349,7 +349,10 @@ class StoreWriter:
         self._replace_target()
 
     def _replace_target(self) -> None:
-        """Move the new dataset to its final path. An existing dataset is deleted, or renamed if it has user files."""
+        """Move the new dataset to its final path.
+
+        An existing dataset at that path is deleted. If the user has added files to it, it is renamed instead.
+        """
         old = free_name(self.target, '_kept')
         if self.target.exists():
             rename(self.target, old)
@@ -409,7 +412,7 @@ def adopt_begun(target: Path) -> None:
 
 
 def has_ascii_names(root: Path) -> bool:
-    """Return True if a dataset, finished or not, was created by an older version that allowed only ASCII clip names."""
+    """Return True if a possibly incomplete dataset comes from an older version that required ASCII clip names."""
     path = root / _DESCRIPTION
     return path.is_file() and _ANY_SCRIPT not in read_json(path)
 

@@ -124,7 +124,8 @@ def start_in_new_group(command: Any, **options: Any) -> 'subprocess.Popen[bytes]
 def request_stop(process: 'subprocess.Popen[bytes]') -> None:
     """Ask a process started by ``start_in_new_group`` to exit gracefully (SIGTERM, or Ctrl-Break on Windows)."""
     if sys.platform == 'win32':
-        with contextlib.suppress(OSError):  # without a console, the process can only be killed
+        # Without a console, the process can only be killed. CPython reports this as either exception.
+        with contextlib.suppress(OSError, SystemError):
             process.send_signal(signal.CTRL_BREAK_EVENT)
             return
     process.terminate()

@@ -139,7 +139,7 @@ class Degradation:
         return [min(max(neighbor, 0), num_frames - 1) for neighbor in around]
 
     def __call__(self, windows: Tensor) -> Tensor:
-        """Degrade each group of N neighboring frames (..., N, C, H, W) into one low-quality frame.
+        """Generate one low-quality frame from each window of N neighboring frames (..., N, C, H, W).
 
         The input is in [0, 1], and the output is quantized to 8 bits. ``window`` returns the indices of the N frames.
         """

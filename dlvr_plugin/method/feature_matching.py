@@ -138,9 +138,9 @@ class FeatureMatching:
     ) -> tuple[Tensor, Tensor | None]:
         """Compute the weighted content and relation losses.
 
-        The content loss is averaged over layers and frames. The relation loss is averaged over layers and over pairs of
-        a frame and a ground-truth neighbor. All pairs have equal weight, so a frame with fewer neighbors contributes
-        less to the relation loss.
+        The content loss is averaged over layers and frames. The relation loss is averaged over layers and over all
+        (generated frame, neighboring ground-truth frame) pairs. All pairs have equal weight, so a frame with fewer
+        neighbors contributes less to the relation loss.
 
         Args:
             gen_features: Features of the K generated frames, one tensor (B, K, C, h, w) per layer. K is T - 2N or T,

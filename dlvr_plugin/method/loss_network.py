@@ -269,11 +269,16 @@ class LossNetT(nn.Module):
         if fake not in get_args(Fake):
             raise InvalidValueError(f'fake must be {" or ".join(get_args(Fake))}, got {fake!r}.')
         num_fake = num_gt if fake == 'generated' else num_gt - 2 * radius  # generated frames that are in a sequence
-        if radius < 0 or num_gt < 2 * radius + 1 or num_gen not in (num_gt, num_fake):
+        if radius < 0 or num_gt < 2 * radius + 1:
             raise InvalidValueError(
-                f'Expected at least {2 * radius + 1} ground-truth frames (radius {radius}) and one generated frame per '
-                f'ground-truth frame ({num_gt - 2 * radius} generated frames are also accepted with fake: mixed), but '
-                f'got {num_gen} generated frames (fake: {fake}) and {num_gt} ground-truth frames.'
+                f'radius={radius} must be non-negative and requires at least {2 * radius + 1} ground-truth frames, got '
+                f'{num_gt}.'
+            )
+        if num_gen not in (num_gt, num_fake):
+            expected = ' or '.join(map(str, sorted({num_gt, num_fake})))
+            raise InvalidValueError(
+                f'Expected {expected} generated frames for {num_gt} ground-truth frames with radius={radius} and '
+                f'fake={fake!r}, got {num_gen}.'
             )
         if bn_statistics == 'per_sequence':
             if num_gen > num_fake:

@@ -189,7 +189,12 @@ class Variants:
         return None if name is None else self.sections[name].with_options({self.key: replace(self.selector, type=Any)})
 
     def find_in(self, value: Mapping[Any, Any], name: Any) -> Option | None:
-        """Look up a key in the sub-schema that ``value`` selects. Return its ``Option``, or None if it is unknown."""
+        """Return the definition of an option, or None if the option is unknown.
+
+        Args:
+            value: A section from an option file. Its ``type`` (or other selector key) determines the valid options.
+            name: The key to look up.
+        """
         found = self._chosen(value) or Section({self.key: self.selector})
         return found.find_in(value, name)
 

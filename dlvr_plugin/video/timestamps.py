@@ -27,9 +27,8 @@ def demux(container: InputContainer, streams: Sequence[Stream]) -> Iterator[Pack
     """Demux streams from the start of a file, removing timestamp discontinuities.
 
     In concatenated recordings (TS, VOB, MPG), the timestamps jump at each file boundary. This function removes the
-    jumps, as ffmpeg does. The video decoder also uses it, so call it instead of ``container.demux`` when copying audio
-    or subtitles. The PTS and DTS of all streams then stay in sync, regardless of which streams are requested. Each
-    stream ends with an empty flush packet.
+    jumps, as ffmpeg does. Use it instead of ``container.demux`` when copying audio or subtitles, so that their
+    timestamps stay in sync with the decoded video. Each stream ends with an empty flush packet.
     """
     if not is_joinable(container):
         yield from container.demux(streams)

@@ -157,9 +157,9 @@ def test_classifier_rejects_feature_maps_smaller_than_2x2():
 
 
 def test_incompatible_frame_counts_are_rejected():
-    with pytest.raises(ValueError, match='got 2 generated frames'):
+    with pytest.raises(ValueError, match='generated frames.*got 2'):
         LossNetT()(torch.rand(1, 3, 3, 64, 64), torch.rand(1, 2, 3, 64, 64))
-    with pytest.raises(ValueError, match=r'got 1 generated frames \(fake: generated\)'):
+    with pytest.raises(ValueError, match="fake='generated', got 1"):
         LossNetT()(torch.rand(1, 3, 3, 64, 64), torch.rand(1, 1, 3, 64, 64), fake='generated')
     with pytest.raises(ValueError, match="fake must be .*got 'new'"):
         LossNetT()(torch.rand(1, 3, 3, 64, 64), torch.rand(1, 3, 3, 64, 64), fake='new')

@@ -192,7 +192,7 @@ def make_demo_clips(root: Path, *, num_frames: int = 100, size: tuple[int, int] 
         FileExistsError: The folder already exists.
     """
     if size[0] % 4 or size[1] % 4:
-        raise InvalidValueError(f'size must contain only multiples of 4, got {size[0]}x{size[1]}.')
+        raise InvalidValueError(f'Height and width must be multiples of 4, got {size[0]}x{size[1]}.')
     with atomic_folder(root) as partial:
         for name, (photograph, motion) in progress_bar(DEMO_CLIPS.items(), desc='Demo clips', unit='clip'):
             photo = cv2.cvtColor(load_photograph(photograph), cv2.COLOR_RGB2BGR)
