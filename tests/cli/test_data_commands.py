@@ -40,14 +40,14 @@ def test_prepare_builds_paired_gt_and_lq_datasets(clip_root, errors):
 @pytest.mark.parametrize(
     ('flags', 'name', 'size'),
     [
-        (['--degradation', 'BI'], 'gt_BIx4', (16, 20)),
-        (['--degradation', 'BD', '--scale', '2', '--sigma', '1'], 'gt_BDx2', (32, 40)),
-        (['--degradation', 'motion_blur', '--blur-frames', '3', '--linear-light'], 'gt_motion_blur', (64, 80)),
+        (['--degradation', 'BI'], 'hq_BIx4', (16, 20)),
+        (['--degradation', 'BD', '--scale', '2', '--sigma', '1'], 'hq_BDx2', (32, 40)),
+        (['--degradation', 'motion_blur', '--blur-frames', '3', '--linear-light'], 'hq_motion_blur', (64, 80)),
     ],
 )
 @pytest.mark.parametrize('suffix', ['.lmdb', ''])
 def test_prepare_generates_lq_with_degradation(clip_root, flags, name, size, suffix):
-    assert prepare(clip_root / 'GT', clip_root / f'gt{suffix}', *flags) == 0
+    assert prepare(clip_root / 'GT', clip_root / f'hq{suffix}', *flags) == 0  # gt would be the source on Windows
     store = ClipStore(clip_root / f'{name}{suffix}')
     assert store.read(store.clips['002'], 6).shape[:2] == size
 
@@ -143,12 +143,13 @@ def test_data_check_and_show_commands_accept_option_files(clip_root, capsys, err
 def test_data_commands_validate_only_dataset_options(clip_root, monkeypatch, capsys, errors):
     """``~`` is expanded and invalid dataset options are rejected, but errors in other sections are ignored."""
     monkeypatch.setenv('HOME', str(clip_root))
+    monkeypatch.setenv('USERPROFILE', str(clip_root))  # Windows ignores HOME
     opt = tiny_options(clip_root)
     opt['datasets']['train'].update(dataroot_gt='~/GT', dataroot_lq='~/X4')
     opt['train']['total_itre'] = 3
     path = write_options(opt, clip_root / 'x.yml')
     assert check(path) == 0
-    assert f'{clip_root}/GT' in capsys.readouterr().out
+    assert str(clip_root / 'GT') in capsys.readouterr().out
     assert main(['data', 'show', str(path), '--out', str(clip_root / 'sheet.png'), '--samples', '1']) == 0
     assert (clip_root / 'sheet.png').is_file()
     opt['datasets']['train'].update(gt_sise=32, num_frame='3')
@@ -191,7 +192,7 @@ def test_show_reports_invalid_arguments(clip_root, errors, tmp_path):
     assert re.search('--preset.*--degradation realistic', errors[-1])
     flags = ['--gt-size', '32', '--out', str(tmp_path / 'nowhere' / 'x.png')]
     assert main(['data', 'show', str(clip_root / 'GT'), *flags]) == 1
-    assert 'nowhere/x.png' in errors[-1]
+    assert str(tmp_path / 'nowhere' / 'x.png') in errors[-1]
 
 
 def run_script(name, *arguments):

@@ -37,7 +37,7 @@ def evaluate(folders, *arguments, methods=('weak_blur', 'strong', 'middle')):
 def test_evaluate_prints_table_and_writes_output_files(folders, capsys):
     assert evaluate(folders, '--out', folders / 'out') == 0
     printed = capsys.readouterr().out
-    content = json.loads((folders / 'out' / 'metrics.json').read_text())
+    content = json.loads((folders / 'out' / 'metrics.json').read_text(encoding='utf-8'))
     means = {method: entry['mean'] for method, entry in content['methods'].items()}
     assert list(means) == ['weak_blur', 'strong', 'middle']
     best, second = means['weak_blur'], means['middle']
@@ -46,13 +46,13 @@ def test_evaluate_prints_table_and_writes_output_files(folders, capsys):
     assert 'PSNR↑' in printed
     assert 'tOF↓' in printed
     assert 'Protocol: skip_frames 2, average clip, crop_border 8, color_space rgb, tof_norm euclidean' in printed
-    markdown = (folders / 'out' / 'table.md').read_text()
+    markdown = (folders / 'out' / 'table.md').read_text(encoding='utf-8')
     assert markdown.startswith('| Method | PSNR↑ | SSIM↑ | tOF↓ |\n| --- | ---: | ---: | ---: |\n')
     assert f'| middle | <u>{second["psnr"]:.2f}</u> |' in markdown
-    latex = (folders / 'out' / 'table.tex').read_text()
+    latex = (folders / 'out' / 'table.tex').read_text(encoding='utf-8')
     assert f'weak\\_blur & \\textbf{{{best["psnr"]:.2f}}}' in latex
     assert r'Method & PSNR$\uparrow$ & SSIM$\uparrow$ & tOF$\downarrow$ \\' in latex
-    with (folders / 'out' / 'metrics.csv').open() as file:
+    with (folders / 'out' / 'metrics.csv').open(encoding='utf-8') as file:
         rows = list(csv.DictReader(file))
     assert len(rows) == 3 * 2 * 8
     values = [float(row['psnr']) for row in rows if row['method'] == 'strong' and row['psnr']]
@@ -67,7 +67,7 @@ def test_bicubic_baseline_is_upscaled_from_the_input(folders):
     arguments = ['--input', folders / 'lq', '--bicubic', '--metrics', 'psnr']
     assert evaluate(folders, *arguments, methods=('strong',)) == 1  # --out is missing
     assert evaluate(folders, *arguments, '--out', folders / 'out', methods=('strong',)) == 0
-    content = json.loads((folders / 'out' / 'metrics.json').read_text())
+    content = json.loads((folders / 'out' / 'metrics.json').read_text(encoding='utf-8'))
     assert list(content['methods']) == ['bicubic', 'strong']
     low = cv2.imread(str(folders / 'lq/a/00000003.png')) / 255
     expected = imresize(low, 4).clip(0, 1) * 255
@@ -79,7 +79,7 @@ def test_command_line_flags_configure_the_evaluation_protocol(folders):
     arguments = ['--metrics', 'psnr', 'tof', '--skip-frames', '0', '--crop-border', '4', '--color-space', 'y']
     arguments += ['--tof-norm', 'absolute', '--tof-crop', 'border', '--average', 'frame', '--clips', 'b']
     assert evaluate(folders, *arguments, '--out', folders / 'out', methods=('strong',)) == 0
-    content = json.loads((folders / 'out' / 'metrics.json').read_text())
+    content = json.loads((folders / 'out' / 'metrics.json').read_text(encoding='utf-8'))
     assert content['protocol'] == {
         'skip_frames': 0,
         'average': 'frame',
@@ -113,7 +113,7 @@ def test_evaluate_labels_metrics_that_use_random_weights(folders, capsys, host_l
     assert evaluate(folders, *arguments, methods=('strong',)) == 0
     assert 'LPIPS (random weights)↓' in capsys.readouterr().out
     assert any('published' in message and 'random' in message for message in host_log)
-    assert 'LPIPS (random weights)' in (folders / 'out' / 'table.tex').read_text()
+    assert 'LPIPS (random weights)' in (folders / 'out' / 'table.tex').read_text(encoding='utf-8')
 
 
 @pytest.fixture
@@ -129,7 +129,7 @@ def no_weights(tmp_path, monkeypatch):
 def test_skip_policy_omits_metrics_with_missing_weights(folders, capsys, host_log):
     arguments = ['--metrics', 'lpips', 'psnr', 'tlp', '--missing', 'leave-out', '--out', folders / 'out']
     assert evaluate(folders, *arguments, methods=('strong',)) == 0
-    content = json.loads((folders / 'out' / 'metrics.json').read_text())
+    content = json.loads((folders / 'out' / 'metrics.json').read_text(encoding='utf-8'))
     assert list(content['metrics']) == ['psnr']
     note = content['protocol']['not_measured']
     assert note.startswith('LPIPS, tLP (')
@@ -161,8 +161,8 @@ def test_invalid_settings_do_not_create_output_folder(folders, arguments, messag
 def test_unwritable_output_folder_is_reported_before_evaluating(folders, host_log):
     (folders / 'file').touch()
     assert evaluate(folders, '--out', folders / 'file' / 'out') == 1
-    assert any('file/out' in message for message in host_log)
-    if os.getuid() != 0:
+    assert any(str(folders / 'file' / 'out') in message for message in host_log)
+    if os.name == 'posix' and os.getuid() != 0:  # root and Windows ignore the mode
         (folders / 'locked').mkdir(mode=0o500)
         assert evaluate(folders, '--out', folders / 'locked' / 'out') == 1
 
@@ -195,7 +195,9 @@ def test_rebuilding_lmdb_invalidates_cached_metrics(folders, host_log):
 
     def psnr():
         assert evaluate(folders, '--metrics', 'psnr', '--out', folders / 'out', methods=('r.lmdb',)) == 0
-        return json.loads((folders / 'out' / 'metrics.json').read_text())['methods']['r.lmdb']['mean']['psnr']
+        return json.loads((folders / 'out' / 'metrics.json').read_text(encoding='utf-8'))['methods']['r.lmdb']['mean'][
+            'psnr'
+        ]
 
     prepare('strong')
     strong = psnr()
@@ -206,7 +208,7 @@ def test_rebuilding_lmdb_invalidates_cached_metrics(folders, host_log):
     assert main(['report', str(folders / 'out')]) == 0
     # An evaluation from an older version, which hashed only the frame list, can still be shown.
     path = folders / 'out' / 'metrics.json'
-    content = json.loads(path.read_text())
+    content = json.loads(path.read_text(encoding='utf-8'))
     digest = hashlib.sha256((folders / 'r.lmdb' / 'meta_info.txt').read_bytes()).hexdigest()
     for clip in content['methods']['r.lmdb']['clips'].values():
         clip['sha256'] = {'meta_info.txt': digest}

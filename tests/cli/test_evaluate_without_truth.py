@@ -48,7 +48,7 @@ def read(folder):
 
 def test_no_reference_scores_match_direct_computation(folders, capsys):
     assert evaluate(folders, '--metrics', *METRICS, '--jobs', '2') == 0
-    content = json.loads((folders / 'out/metrics.json').read_text())
+    content = json.loads((folders / 'out/metrics.json').read_text(encoding='utf-8'))
     assert 'gt_root' not in content
     assert content['input']['scale'] == 4
     assert content['clips']['a'].keys() == {'size', 'frames', 'frame_rate'}
@@ -71,7 +71,7 @@ def test_no_reference_scores_match_direct_computation(folders, capsys):
     printed = capsys.readouterr().out
     assert 'ground_truth none, input_scale 4.' in printed
     assert 'consistency↑' in printed
-    assert 'ground_truth none' in (folders / 'out/table.md').read_text()
+    assert 'ground_truth none' in (folders / 'out/table.md').read_text(encoding='utf-8')
 
 
 def test_all_no_reference_metrics_are_computed_by_default(tmp_path, capsys):
@@ -100,18 +100,18 @@ def test_input_flag_does_not_affect_full_reference_metrics(folders, capsys):
     command = [*words, '--out', str(folders / 'more'), '--input', str(folders / 'lq'), '--metrics', 'consistency']
     assert main(command) == 0
     assert main(['report', str(folders / 'more')]) == 0
-    page = (folders / 'more/report/index.html').read_text()
+    page = (folders / 'more/report/index.html').read_text(encoding='utf-8')
     names = re.findall(r'"name": "(soft|sharp|Input \(bicubic\)|GT)"', page)
     assert names == ['soft', 'sharp', 'Input (bicubic)', 'GT']
 
 
 def test_changing_input_invalidates_cached_metrics(folders, monkeypatch):
     assert evaluate(folders, '--metrics', *METRICS) == 0
-    first = (folders / 'out/metrics.json').read_text()
+    first = (folders / 'out/metrics.json').read_text(encoding='utf-8')
     with monkeypatch.context() as patch:
         patch.setattr('dlvr_plugin.evaluation.parts.measure_frames', None)
         assert evaluate(folders, '--metrics', *METRICS) == 0
-    assert (folders / 'out/metrics.json').read_text() == first
+    assert (folders / 'out/metrics.json').read_text(encoding='utf-8') == first
     changed = folders / 'lq/a/00000003.png'
     cv2.imwrite(str(changed), 255 - cv2.imread(str(changed)))
     assert evaluate(folders, '--metrics', *METRICS) == 0
@@ -233,7 +233,7 @@ def test_reserved_method_names_are_rejected(folders, host_log, name):
 def test_html_report_works_without_ground_truth(folders, host_log):
     assert evaluate(folders, '--metrics', *METRICS) == 0
     assert main(['report', str(folders / 'out'), '--pairs', 'sharp:soft']) == 0
-    text = (folders / 'out/report/index.html').read_text()
+    text = (folders / 'out/report/index.html').read_text(encoding='utf-8')
     assert '2 methods, 2 clips, 14 frames, no ground truth' in text
     assert 'bicubic interpolation' in text
     found = re.search('<p class="finding">(.*?)</p>', text)[1]
@@ -253,7 +253,7 @@ def test_html_report_works_without_ground_truth(folders, host_log):
 def test_html_report_works_with_a_single_method(folders):
     assert evaluate(folders, '--metrics', 'sharpness', methods=('soft',), lq=None) == 0
     assert main(['report', str(folders / 'out')]) == 0
-    text = (folders / 'out/report/index.html').read_text()
+    text = (folders / 'out/report/index.html').read_text(encoding='utf-8')
     data = json.loads(re.search(r'id="data">(.*?)</script>', text, re.DOTALL)[1])
     assert data['first_shown'] == [0, 0]
     assert len(data['methods']) == 1
@@ -288,7 +288,7 @@ def test_user_study_works_without_ground_truth(folders):
     assert evaluate(folders, '--metrics', 'sharpness') == 0
     words = ['survey', 'make', str(folders / 'out'), '--pairs', 'sharp:soft', '--frames', '2', '--participants', '4']
     assert main([*words, '--out', str(folders / 'study')]) == 0
-    study = json.loads((folders / 'study/study.json').read_text())
+    study = json.loads((folders / 'study/study.json').read_text(encoding='utf-8'))
     images = {}
     for kind in ('trial', 'bicubic', 'practice'):
         comparison = next(each for each in study['comparisons'] if each['kind'] == kind)
@@ -315,7 +315,7 @@ def test_user_study_works_without_ground_truth(folders):
 )
 def test_malformed_metrics_json_is_reported(folders, host_log, keys, value, message):
     assert evaluate(folders, '--metrics', 'sharpness') == 0
-    content = json.loads((folders / 'out/metrics.json').read_text())
+    content = json.loads((folders / 'out/metrics.json').read_text(encoding='utf-8'))
     (content[keys[0]] if len(keys) > 1 else content)[keys[-1]] = value
     (folders / 'out/metrics.json').write_text(json.dumps(content))
     assert main(['report', str(folders / 'out')]) == 1

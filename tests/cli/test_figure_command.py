@@ -187,7 +187,7 @@ def test_tradeoff_plot_combines_and_validates_evaluations(tmp_path, host_log):
 
 def test_parse_results_maps_names_to_folders():
     folders = parse_results(['b=x/y', 'a=z=1'])
-    assert {name: str(path) for name, path in folders.items()} == {'b': 'x/y', 'a': 'z=1'}
+    assert {name: path.as_posix() for name, path in folders.items()} == {'b': 'x/y', 'a': 'z=1'}
     assert list(folders) == ['b', 'a']
     for items, message in (
         (['results/ours'], "NAME=DIR.*'results/ours'"),

@@ -70,7 +70,7 @@ def test_schema_is_written_to_a_file_or_redirected_stdout(tmp_path, monkeypatch,
 
 def test_data_commands_reject_unsafe_yaml_tags(tmp_path, host_log):
     marker, path = tmp_path / 'marker', tmp_path / 'x.yml'
-    path.write_text(f'datasets: !!python/object/apply:os.system ["touch {marker}"]\n')
+    path.write_text(f'datasets: !!python/object/apply:os.system ["touch {marker.as_posix()}"]\n', encoding='utf-8')
     for command in ('check', 'show'):
         assert main(['data', command, str(path)]) == 1
         assert 'the tag !!python/object/apply:os.system is not allowed' in host_log[-1]

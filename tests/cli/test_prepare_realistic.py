@@ -28,17 +28,17 @@ def recorded(root):
 
 @pytest.mark.parametrize('suffix', ['.lmdb', ''])
 def test_lq_dataset_names_are_numbered_only_for_multiple_copies(clip_root, host_log, suffix):
-    arguments = (clip_root / 'GT', clip_root / f'gt{suffix}', *REALISTIC, '--preset', 'phone')
+    arguments = (clip_root / 'GT', clip_root / f'hq{suffix}', *REALISTIC, '--preset', 'phone')
     assert prepare(*arguments) == 0
     assert prepare(*arguments, '--copies', 3) == 0
-    made = sorted(path.name for path in clip_root.glob('gt_*'))
-    assert made == sorted(f'gt_realisticx4{each}{suffix}' for each in ('', '_0', '_1', '_2'))
-    clips = [read_clip(clip_root / f'gt_realisticx4{each}{suffix}') for each in ('', '_0', '_1', '_2')]
+    made = sorted(path.name for path in clip_root.glob('hq_*'))
+    assert made == sorted(f'hq_realisticx4{each}{suffix}' for each in ('', '_0', '_1', '_2'))
+    clips = [read_clip(clip_root / f'hq_realisticx4{each}{suffix}') for each in ('', '_0', '_1', '_2')]
     assert clips[0].shape == (7, 16, 20, 3)
     assert np.array_equal(clips[0], clips[1])
     assert not np.array_equal(clips[1], clips[2])
     assert not np.array_equal(clips[2], clips[3])
-    assert main(['data', 'check', str(clip_root / f'gt{suffix}'), '--lq', str(clip_root / f'gt_realisticx4_2{suffix}'),
+    assert main(['data', 'check', str(clip_root / f'hq{suffix}'), '--lq', str(clip_root / f'hq_realisticx4_2{suffix}'),
                  '--jobs', '1']) == 0  # fmt: skip
 
 

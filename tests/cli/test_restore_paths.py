@@ -74,6 +74,7 @@ def test_force_removes_stale_frames_from_previous_output(restore):
     assert sorted(path.name for path in Path('out').iterdir()) == ['f0.png', 'notes.txt']
 
 
+@pytest.mark.posix('symlinks')
 def test_restore_does_not_follow_symlinked_progress_folder(restore):
     Path('.out.mp4.restoring').symlink_to('Videos')
     before = files()

@@ -87,7 +87,7 @@ def test_preview_writes_center_crop_first_when_inference_is_slow(tmp_path, host_
     detail, whole = (cv2.imread(str(folder / name))[20:] for name in ('detail.png', 'before_1.png'))
     assert detail.shape == (64, 2 * 64 + 6, 3)  # the center of the 32x48 input
     assert np.abs(detail[8:-8, 8:56].astype(int) - whole[32 - 20 + 8 : 96 - 20 - 8, 64 + 8 : 128 - 8]).mean() < 2
-    lines = [line for line in host_log if 'out_preview/detail.png' in line or '192x128' in line]
+    lines = [line for line in host_log if str(folder / 'detail.png') in line or '192x128' in line]
     assert len(lines) == 2
 
 

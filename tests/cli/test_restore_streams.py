@@ -79,6 +79,7 @@ def test_progress_saved_with_different_options_is_not_reused(films, tmp_path, mo
     assert (tmp_path / '.a.mkv.restoring/plan.json').exists()
 
 
+@pytest.mark.posix('/proc and /dev')
 def test_files_are_closed_before_progress_folder_is_removed(tmp_path, monkeypatch):
     """On NFS, a folder cannot be removed while one of its files is open."""
     model, source = (

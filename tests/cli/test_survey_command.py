@@ -41,7 +41,7 @@ def test_collect_reports_rejected_files(evaluation, tmp_path, host_log):
     (tmp_path / 'sent/forged.json').write_text(json.dumps({'payload': '{}', 'signature': ''}))
     (tmp_path / 'sent/._forged.json').write_bytes(b'macOS metadata')
     assert main(['survey', 'collect', str(study), str(tmp_path / 'sent')]) == 1
-    assert re.search(r'Rejected .*/forged\.json', '\n'.join(host_log))
+    assert re.search(r'Rejected .*[/\\]forged\.json', '\n'.join(host_log))
     assert '0 files merged, 1 rejected' in '\n'.join(host_log)
 
 

@@ -46,7 +46,7 @@ def test_sweep_can_be_specified_by_folder_file_or_name(sweep, tmp_path, capsys):
 def test_sweep_table_writes_all_output_formats(sweep, tmp_path, capsys):
     assert main(['sweep', 'table', 'made', '--format', 'all', '--out', 'new/tables']) == 0
     assert files_of(tmp_path / 'new/tables') == ['table.csv', 'table.md', 'table.tex', 'table.txt']
-    assert (tmp_path / 'new/tables/table.txt').read_text() == capsys.readouterr().out
+    assert (tmp_path / 'new/tables/table.txt').read_text(encoding='utf-8') == capsys.readouterr().out
     assert main(['sweep', 'table', 'made', '--format', 'csv', '--metrics', 'lpips']) == 0
     lines = capsys.readouterr().out.splitlines()
     assert [line.split(',')[:5] for line in lines[1:]] == [['x', '', 'lpips', '2', '2'], ['y', '', 'lpips', '2', '2']]
@@ -114,7 +114,7 @@ def test_sweep_report_includes_all_configurations(sweep, evaluation_folder, tmp_
         sweep.metrics_file(case.runs[0]).unlink()
     assert main(['sweep', 'report', 'made', '--seed', '1', '--pairs', 'y:x']) == 0
     folder = sweep.folder / 'report'
-    page = (folder / 'index.html').read_text()
+    page = (folder / 'index.html').read_text(encoding='utf-8')
     assert '<title>Sweep made, seed 1</title>' in page
     assert re.search(r'\by (against|vs\.?|versus|compared \w+) x: ', page)
     assert files_of(folder / 'frames') == ['GT', 'x', 'y']
