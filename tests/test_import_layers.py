@@ -36,7 +36,7 @@ def wrong_imports(package: Path) -> list[str]:
     found = []
     for path in sorted(package.rglob('*.py')):
         own = _package_of(path.relative_to(package).with_suffix('').parts)
-        for node in ast.walk(ast.parse(path.read_text())):
+        for node in ast.walk(ast.parse(path.read_text(encoding='utf-8'))):
             modules = [alias.name for alias in node.names] if isinstance(node, ast.Import) else []
             if isinstance(node, ast.ImportFrom):
                 modules = [f'{node.module}.{alias.name}' for alias in node.names]
@@ -49,7 +49,7 @@ def wrong_imports(package: Path) -> list[str]:
                     len(parts) > 2 or own not in ('basicsr_scripts', 'registration', 'train', 'test', 'cli', '__init__')
                 )
                 if ROWS[target] >= ROWS[own] or repair:
-                    found.append(f'{path.relative_to(package.parent)}:{node.lineno} imports {module}')
+                    found.append(f'{path.relative_to(package.parent).as_posix()}:{node.lineno} imports {module}')
     return found
 
 

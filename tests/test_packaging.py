@@ -55,6 +55,7 @@ def set_up(checkout):
     return calls.read_text().splitlines() if calls.is_file() else []
 
 
+@pytest.mark.posix('shell')
 def test_venv_reinstalls_only_when_package_metadata_changes(checkout):
     installed = [
         '-m pip install --quiet --upgrade pip wheel',

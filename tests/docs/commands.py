@@ -7,6 +7,7 @@ import io
 import re
 import shlex
 from collections.abc import Iterator
+from pathlib import Path
 
 from dlvr_plugin import test as test_command
 from dlvr_plugin import train as train_command
@@ -34,7 +35,7 @@ COMMAND_FLAGS = {
     flag
     for text in [
         *(parser.format_help() for parser in PARSERS.values()),
-        *(path.read_text() for path in REPOSITORY.glob('scripts/*/*.py')),
+        *(path.read_text(encoding='utf-8') for path in REPOSITORY.glob('scripts/*/*.py')),
     ]
     for flag in re.findall(r'--[a-z][\w-]*', text)
 }
@@ -90,4 +91,4 @@ def run(command: str) -> int:
 def _matches(pattern: str) -> list[str]:
     """Expand a glob pattern. For option files, return only the small ones, because other tests cover the rest."""
     found = sorted(glob.glob(pattern))
-    return [each for each in found if '/small/' in each] if pattern.startswith('options/') else found
+    return [each for each in found if 'small' in Path(each).parts] if pattern.startswith('options/') else found

@@ -47,7 +47,7 @@ class Block:
 
 def blocks_of(page: Path, text: str | None = None) -> list[Block]:
     """Return the code blocks of a page in order."""
-    text = page.read_text() if text is None else text
+    text = page.read_text(encoding='utf-8') if text is None else text
     found = []
     for match in _FENCE.finditer(text):
         before = text[: match.start()].rstrip().rpartition('\n')[2]
@@ -68,7 +68,7 @@ def blocks_of(page: Path, text: str | None = None) -> list[Block]:
 
 def prose_of(page: Path) -> str:
     """Return the text of a page without its blocks and comments."""
-    return re.sub(r'<!--.*?-->', '', _FENCE.sub('', page.read_text()), flags=re.DOTALL)
+    return re.sub(r'<!--.*?-->', '', _FENCE.sub('', page.read_text(encoding='utf-8')), flags=re.DOTALL)
 
 
 def spans_of(text: str) -> list[str]:

@@ -66,7 +66,11 @@ def test_generated_files_are_up_to_date():
 
 
 def test_command_reference_lists_every_command_and_flag():
-    sections = dict(re.findall(r'^## (.+?)\n(.*?)(?=^## |\Z)', (REPOSITORY / 'docs/cli.md').read_text(), re.M | re.S))
+    sections = dict(
+        re.findall(
+            r'^## (.+?)\n(.*?)(?=^## |\Z)', (REPOSITORY / 'docs/cli.md').read_text(encoding='utf-8'), re.M | re.S
+        )
+    )
     assert set(sections) == {name for name in PARSERS if not any(other.startswith(f'{name} ') for other in PARSERS)}
     for name, text in sections.items():
         assert [flag for flag in re.findall(r'--[a-z][\w-]*', PARSERS[name].format_usage()) if flag not in text] == []
@@ -77,13 +81,13 @@ def test_site_builds_in_strict_mode(tmp_path):
     pytest.importorskip('mkdocs')
     done = run_python(['-m', 'mkdocs', 'build', '--strict', '--site-dir', tmp_path], cwd=REPOSITORY)
     assert done.returncode == 0, done.stderr
-    method = (tmp_path / 'how_it_works/index.html').read_text()
+    method = (tmp_path / 'how_it_works/index.html').read_text(encoding='utf-8')
     assert '<math' in method
     assert '$$' not in method
 
 
 def test_evaluation_page_lists_all_metrics_and_protocol_defaults():
-    text = (REPOSITORY / 'docs/evaluate.md').read_text()
+    text = (REPOSITORY / 'docs/evaluate.md').read_text(encoding='utf-8')
     rows = re.findall(r'^\| (`.+?) \|.*\| (higher|lower) \|', text, re.MULTILINE)
     directions = {name: better for names, better in rows for name in spans_of(names)}
     assert directions == {name: spec.direction for name, spec in METRICS.items()}
@@ -95,7 +99,7 @@ def test_evaluation_page_lists_all_metrics_and_protocol_defaults():
 
 
 def test_public_names_exist():
-    text = (REPOSITORY / 'docs/public.md').read_text()
+    text = (REPOSITORY / 'docs/public.md').read_text(encoding='utf-8')
     registered = {name.removesuffix('_basicsr') for each in REGISTRIES for name, _ in each}
     (classes,) = re.findall(r'^\| Registered classes \| (.*) \|$', text, re.MULTILINE)
     assert {name for name in spans_of(classes) if '*' not in name} <= registered
@@ -105,7 +109,7 @@ def test_public_names_exist():
 
 @pytest.mark.parametrize('page', PAGES, ids=_name)
 def test_page_has_valid_blocks_and_links(page):
-    text = page.read_text()
+    text = page.read_text(encoding='utf-8')
     assert text.count('```') == 2 * len(blocks_of(page)), 'a fence is not closed, or is followed by text'
     for block in blocks_of(page):
         assert block.language in LANGUAGES, f'{block}: the language must be one of {LANGUAGES}'
@@ -124,7 +128,7 @@ def test_page_has_valid_blocks_and_links(page):
 
 @pytest.mark.parametrize('page', PAGES, ids=_name)
 def test_inline_code_refers_to_existing_files_flags_and_options(page):
-    schema = (REPOSITORY / 'options/schema.json').read_text()
+    schema = (REPOSITORY / 'options/schema.json').read_text(encoding='utf-8')
     for span in spans_of(prose_of(page)):
         if re.fullmatch(r'(dlvr_plugin|options|scripts|tests|docs|\.github)/[\w./*-]+', span):
             assert glob.glob(str(REPOSITORY / span)), f'{_name(page)}: {span} does not exist'
@@ -157,7 +161,7 @@ def test_commands_and_examples_run(page, tmp_path, monkeypatch):
     names: dict[str, object] = {'__name__': 'docs'}
     for block in BLOCKS:
         if block.page == page and block.recipe and block.language == 'yaml':
-            Path(block.recipe).write_text(block.code)
+            Path(block.recipe).write_text(block.code, encoding='utf-8')
         if block.page != page or block not in RUN_BLOCKS:
             continue
         if block.language == 'python':
@@ -170,7 +174,7 @@ def test_commands_and_examples_run(page, tmp_path, monkeypatch):
 def test_options_are_accepted(block, tmp_path, monkeypatch):
     """Check complete files as they are, and fragments merged into the option file that they belong to."""
     path = tmp_path / 'block.yml'
-    path.write_text(block.code)
+    path.write_text(block.code, encoding='utf-8')
     opt = read_file(path).value
     if 'measure' in opt or 'axes' in opt:  # a sweep
         if block.into:
@@ -241,7 +245,7 @@ def test_custom_classes_page_trains_a_model(tmp_path):
     blocks = [block for block in BLOCKS if block.page == 'docs/own_code.md' and not block.needs]
     for block in blocks:
         if block.recipe:
-            (tmp_path / block.recipe).write_text(block.code)
+            (tmp_path / block.recipe).write_text(block.code, encoding='utf-8')
     environment = {**os.environ, 'PYTHONPATH': str(REPOSITORY), 'DLVR_ROOT': str(tmp_path), 'OMP_NUM_THREADS': '1'}
     commands = [
         ['-m', 'dlvr_plugin.cli', *shlex.split(command)[1:]]

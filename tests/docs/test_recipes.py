@@ -16,7 +16,7 @@ from tests.test_import_layers import wrong_imports
 from tests.warm_python import run_python
 
 PAGE = REPOSITORY / '.github/CONTRIBUTING.md'
-STEPS = re.findall(r'<!-- (file|line): (\S+) -->\n```python\n(.*?)```', PAGE.read_text(), re.DOTALL)
+STEPS = re.findall(r'<!-- (file|line): (\S+) -->\n```python\n(.*?)```', PAGE.read_text(encoding='utf-8'), re.DOTALL)
 RECIPES = ('architecture', 'metric', 'dataset', 'model')
 
 
@@ -28,7 +28,7 @@ def checkout(tmp_path_factory):
     for kind, name, code in STEPS:
         path = root / name
         assert path.exists() == (kind == 'line'), name
-        path.write_text((path.read_text() if kind == 'line' else '') + code)
+        path.write_text((path.read_text(encoding='utf-8') if kind == 'line' else '') + code, encoding='utf-8')
     shutil.copy(REPOSITORY / 'pyproject.toml', root)
     return root
 
@@ -64,12 +64,13 @@ def options(checkout):
 
 def test_each_recipe_is_one_file_and_one_line():
     assert [kind for kind, _, _ in STEPS] == ['file', 'line'] * len(RECIPES)
-    assert re.findall(r'^### Add an? (\w+)$', PAGE.read_text(), re.MULTILINE) == list(RECIPES)
+    assert re.findall(r'^### Add an? (\w+)$', PAGE.read_text(encoding='utf-8'), re.MULTILINE) == list(RECIPES)
     assert all(code.count('\n') == 1 for kind, _, code in STEPS if kind == 'line')
 
 
 def test_recipes_pass_lint_and_import_rules(checkout):
     assert wrong_imports(checkout / 'dlvr_plugin') == []
+    pytest.importorskip('ruff')
     files = [name for kind, name, _ in STEPS if kind == 'file']
     subprocess.run([sys.executable, '-m', 'ruff', 'check', *files], cwd=checkout, check=True)
     subprocess.run([sys.executable, '-m', 'ruff', 'format', '--check', *files], cwd=checkout, check=True)
@@ -102,5 +103,5 @@ def test_recipe_metric_works_in_evaluate(checkout):
     flags = ('--metrics', 'mean_error', '--skip-frames', 0, '--jobs', 1, '--out', 'out')
     output = start(checkout, '-m', 'dlvr_plugin.cli', 'evaluate', '--gt', 'gt', '--results', 'ours=result', *flags)
     assert 'Error↓' in output
-    content = json.loads((checkout / 'out/metrics.json').read_text())
+    content = json.loads((checkout / 'out/metrics.json').read_text(encoding='utf-8'))
     assert 10 < content['methods']['ours']['mean']['mean_error'] < 100

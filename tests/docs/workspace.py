@@ -1,5 +1,6 @@
 """Builds a small workspace with the files that the documented commands refer to."""
 
+import shutil
 from pathlib import Path
 
 import cv2
@@ -17,7 +18,7 @@ SIZE = (96, 128)
 def make_workspace(root: Path) -> None:
     """Create clips, videos, the results of three methods, checkpoints and a training log in ``root``."""
     for name in ('options', 'scripts'):
-        (root / name).symlink_to(REPOSITORY / name)
+        shutil.copytree(REPOSITORY / name, root / name, ignore=shutil.ignore_patterns('__pycache__'))
     for index, (clip, length) in enumerate(CLIPS.items()):
         make_clip(root / 'my_clips' / clip, length, SIZE, seed=index)
     frames = [cv2.imread(str(path)) for path in sorted((root / 'my_clips/garden').iterdir())]

@@ -45,6 +45,7 @@ def psnr_of(folders, results, gt='gt', journal='journal.jsonl'):
 
 @pytest.mark.parametrize('codec', ['png', 'raw'])
 @pytest.mark.parametrize('side', ['results', 'ground truth'])
+@pytest.mark.posix('replacement of open files')
 def test_replacing_lmdb_invalidates_metric_cache(folders, codec, side):
     store, processing = folders / 'r.lmdb', Processing(codec=codec)
     names = {'results': 'r.lmdb'} if side == 'results' else {'results': 'fine', 'gt': 'r.lmdb'}

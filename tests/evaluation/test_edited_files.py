@@ -137,6 +137,7 @@ def test_missing_file_and_wrong_format_version_are_rejected(tmp_path):
         read_evaluation(tmp_path)
 
 
+@pytest.mark.posix('FIFOs')
 def test_reading_metrics_json_does_not_block_on_named_pipe(tmp_path, evaluated, host_log):
     os.mkfifo(tmp_path / 'metrics.json')
     with pytest.raises(DataError, match='metrics.json is a FIFO'):

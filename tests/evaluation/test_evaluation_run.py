@@ -129,6 +129,7 @@ def test_lossless_video_and_image_sequence_have_identical_scores(folders, device
     assert found['clips']['a']['frame_rate'] == 30
 
 
+@pytest.mark.posix('/proc and /dev')
 def test_disk_full_error_includes_the_cache_file_path(folders, tmp_path):
     journal = Journal(tmp_path / 'journal')
     journal.path = Path('/dev/full')  # set afterwards, because the constructor rejects devices

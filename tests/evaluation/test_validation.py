@@ -1,6 +1,5 @@
 import json
 import math
-import os
 import random
 import re
 import signal
@@ -216,12 +215,14 @@ def test_tensorboard_logs_images_for_selected_clips(tmp_path):
     np.testing.assert_array_equal(profile[:, :48], np.stack([frame[16] for frame in restored]))
 
 
-def test_signal_stops_validation_after_the_current_frame(tmp_path, host_log):
+@pytest.mark.parametrize('name', ['SIGTERM', pytest.param('SIGUSR1', marks=pytest.mark.posix('signals'))])
+def test_signal_stops_validation_after_the_current_frame(tmp_path, host_log, name):
+    number = signal.Signals[name]
     with StopRequest() as stop_request:
-        os.kill(os.getpid(), signal.SIGUSR1)
+        signal.raise_signal(number)
         with pytest.raises(StopRequested) as stopped:
             validate(make_model(tmp_path), make_test_set(tmp_path), 10, None, True, stop_request)
-    assert stopped.value.exit_code == 128 + signal.SIGUSR1
+    assert stopped.value.exit_code == 128 + number
     assert [path.name for path in (tmp_path / 'pictures').rglob('*.png')] == ['00000000_test_10.png']
     assert not any(message.startswith('Validation') for message in host_log)
 
@@ -343,7 +344,7 @@ def test_corrupt_or_mismatched_frame_raises_error(tmp_path):
     model, loader, path = make_model(tmp_path), make_test_set(tmp_path), tmp_path / 'LQ/001/00000003.png'
     small = cv2.imread(str(path))[:12]
     path.write_bytes(path.read_bytes()[:-100])
-    with pytest.raises(DataError, match='LQ/001/00000003.png.*decode'):
+    with pytest.raises(DataError, match=f'{re.escape(str(path))}.*decode'):
         validate(model, loader, 1, None)
     cv2.imwrite(str(path), small)
     with pytest.raises(DataError, match=r'00000003.png.*\(12, 24\).*\(16, 24\)'):

@@ -161,7 +161,7 @@ def test_saved_figures_are_complete_and_reproducible(tmp_path):
     assert [path.read_bytes() for path in paths] == [path.read_bytes() for path in again]
     with pytest.raises(ValueError, match=r'\.svg.*\.png or \.pdf'):
         save_figure(figure, tmp_path / 'figure.svg')
-    with pytest.raises(OSError, match=r'missing/figure\.png'):
+    with pytest.raises(OSError, match=r'missing[/\\]figure\.png'):
         save_figure(figure, tmp_path / 'missing' / 'figure.png')
 
 

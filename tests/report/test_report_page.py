@@ -21,7 +21,9 @@ from tests.report.small_evaluations import edited
 
 
 def read_data(page):
-    text = re.search(r'<script type="application/json" id="data">(.*?)</script>', page.read_text(), re.DOTALL)[1]
+    text = re.search(
+        r'<script type="application/json" id="data">(.*?)</script>', page.read_text(encoding='utf-8'), re.DOTALL
+    )[1]
     return json.loads(text)
 
 
@@ -52,7 +54,7 @@ def test_infinite_and_missing_values_are_preserved(evaluation_folder, tmp_path):
 def test_report_summarizes_and_preselects_requested_method_pair(evaluation_folder, tmp_path):
     options = ReportOptions(pairs=[f'{METHODS[0]}:{METHODS[1]}'])
     page = write_report(evaluation_folder, tmp_path / 'out', options).page
-    finding = re.search('<p class="finding">(.*?)</p>', page.read_text())[1]
+    finding = re.search('<p class="finding">(.*?)</p>', page.read_text(encoding='utf-8'))[1]
     assert re.match(rf'{METHODS[0]} .*{re.escape(html.escape(METHODS[1]))}: better [^(]*\(LPIPS', finding)
     assert read_data(page)['first_shown'] == [1, 0]
 
@@ -60,13 +62,13 @@ def test_report_summarizes_and_preselects_requested_method_pair(evaluation_folde
 def test_skipped_metrics_are_listed_in_report(evaluation_folder, tmp_path):
     with edited(evaluation_folder) as content:
         content['protocol']['not_measured'] = 'VMAF (no <b>program</b>.)'
-    text = write_report(evaluation_folder, tmp_path / 'out').page.read_text()
+    text = write_report(evaluation_folder, tmp_path / 'out').page.read_text(encoding='utf-8')
     assert re.search(r'<p class="finding">[^<]*VMAF \(no &lt;b&gt;program&lt;/b&gt;\.\)</p>', text)
 
 
 def test_names_and_title_are_html_escaped(evaluation_folder, tmp_path):
     options = ReportOptions(title='<u>Title</u>')
-    text = write_report(evaluation_folder, tmp_path / 'out', options).page.read_text()
+    text = write_report(evaluation_folder, tmp_path / 'out', options).page.read_text(encoding='utf-8')
     assert METHODS[1] not in text
     assert '<i>' not in text
     assert '<u>' not in text
@@ -97,7 +99,7 @@ def test_lossy_image_format_is_noted_in_footer(evaluation_folder, tmp_path, imag
     page = write_report(evaluation_folder, tmp_path / 'out', options).page
     frame = next((tmp_path / 'out' / 'frames').rglob(f'*.{image_format}'))
     assert frame.read_bytes().startswith(magic)
-    assert re.search(f'{image_format.upper()} .*quality 80.*compressed', page.read_text())
+    assert re.search(f'{image_format.upper()} .*quality 80.*compressed', page.read_text(encoding='utf-8'))
 
 
 def test_clips_option_limits_report_to_selected_clips(evaluation_folder, tmp_path):
@@ -112,7 +114,7 @@ def test_overwriting_report_preserves_unrelated_files(evaluation_folder, tmp_pat
     page = write_report(evaluation_folder, tmp_path / 'out', ReportOptions(title='One')).page
     (tmp_path / 'out' / 'notes.txt').write_text('mine')
     write_report(evaluation_folder, tmp_path / 'out', ReportOptions(title='Two'))
-    assert '<h1>Two</h1>' in page.read_text()
+    assert '<h1>Two</h1>' in page.read_text(encoding='utf-8')
     assert (tmp_path / 'out' / 'notes.txt').exists()
     with pytest.raises(FileExistsError, match='evaluation .*report.*--out'):
         write_report(evaluation_folder, evaluation_folder)
@@ -130,6 +132,7 @@ def test_write_report_does_not_modify_locked_folder(evaluation_folder, tmp_path)
     assert sorted(path.name for path in out.iterdir()) == ['frames', 'index.html']
 
 
+@pytest.mark.posix('symlinks')
 def test_symlinked_frames_folder_is_not_followed(evaluation_folder, tmp_path):
     precious = tmp_path / 'precious'
     precious.mkdir()
@@ -147,6 +150,7 @@ def test_symlinked_frames_folder_is_not_followed(evaluation_folder, tmp_path):
     assert len(list((out / 'frames').rglob('*.png'))) == num_frames > 0
 
 
+@pytest.mark.posix('fork')
 def test_concurrent_writers_leave_one_complete_report(evaluation_folder, tmp_path):
     """Each process either writes the report or raises InUseError. Neither deletes the other's images."""
     out, codes = tmp_path / 'out', set()
@@ -164,7 +168,7 @@ def test_concurrent_writers_leave_one_complete_report(evaluation_folder, tmp_pat
                     os._exit(1)
             processes.append(process)
         codes |= {os.waitstatus_to_exitcode(os.waitpid(process, 0)[1]) for process in processes}
-        pictures = set(re.findall(r'frames/[^"]+\.png', (out / 'index.html').read_text()))
+        pictures = set(re.findall(r'frames/[^"]+\.png', (out / 'index.html').read_text(encoding='utf-8')))
         assert pictures
         assert all((out / picture).is_file() for picture in pictures)
         assert sorted(path.name for path in out.iterdir()) == ['frames', 'index.html']
@@ -193,7 +197,7 @@ def test_report_fails_if_frames_are_missing(evaluation_folder, tmp_path):
     with pytest.raises(DataError, match=r'Alpha.*a clip.* 0 frames.* 6\b'):
         write_report(evaluation_folder, tmp_path / 'out')
     shutil.rmtree(root)
-    with pytest.raises(DataError, match=r'Alpha.*clips/0.*dlvr evaluate'):
+    with pytest.raises(DataError, match=r'Alpha.*clips[/\\]0.*dlvr evaluate'):
         write_report(evaluation_folder, tmp_path / 'out')
     assert not (tmp_path / 'out' / 'index.html').exists()
 
@@ -206,7 +210,8 @@ def test_report_fails_if_frames_changed_after_evaluation(evaluation_folder, tmp_
     assert not (tmp_path / 'out' / 'index.html').exists()
 
 
-@pytest.mark.skipif(os.geteuid() == 0, reason='root ignores file permissions')
+@pytest.mark.posix('permissions')
+@pytest.mark.skipif(hasattr(os, 'geteuid') and os.geteuid() == 0, reason='root ignores file permissions')
 def test_report_fails_if_output_folder_is_not_writable(evaluation_folder, tmp_path):
     (tmp_path / 'out').mkdir(mode=0o500)
     with pytest.raises(PermissionError, match=re.escape(str(tmp_path / 'out'))):

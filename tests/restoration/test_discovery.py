@@ -1,5 +1,7 @@
 """Tests for finding the inputs in typical user folders, and for logging the skipped files."""
 
+import sys
+
 import cv2
 import numpy as np
 import pytest
@@ -29,7 +31,8 @@ def test_discovery_finds_videos_and_frame_folders_and_skips_other_files(tmp_path
     for name in files:
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).touch()
-    (tmp_path / 'loop').symlink_to(tmp_path)
+    if sys.platform != 'win32':  # creating symlinks requires a privilege on Windows
+        (tmp_path / 'loop').symlink_to(tmp_path)
     (tmp_path / 'a_preview').mkdir()
     (tmp_path / 'a_preview/index.html').write_text(MARK)
     (tmp_path / 'a_preview/after_1.png').touch()
@@ -59,7 +62,7 @@ def test_dropping_alpha_warns_only_for_transparent_images(tmp_path, host_log, al
     (source,) = find_sources([str(tmp_path / 'clip')])
     np.testing.assert_array_equal([frame.image for frame in source.read()], [image[..., 2::-1]] * 2)
     assert len(host_log) == (1 if alpha < 255 else 0)
-    assert all(f'{tmp_path}/clip' in line and 'alpha channel' in line for line in host_log)
+    assert all(str(tmp_path / 'clip') in line and 'alpha channel' in line for line in host_log)
 
 
 def test_glob_pattern_yields_one_source_per_image(tmp_path):

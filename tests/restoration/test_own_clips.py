@@ -44,4 +44,5 @@ def test_suggested_evaluate_command_succeeds(clip_root, tmp_path, monkeypatch, h
     opt['datasets']['test'][key] = clips
     assert test_command.main(['-opt', str(write_options(opt, tmp_path / 'own.yml'))]) == 0
     command = next(line.partition('Next: dlvr ')[2] for line in host_log if 'Next: dlvr ' in line)
-    assert main([*shlex.split(command), '--metrics', 'psnr']) == 0
+    words = shlex.split(command.replace('\\', '\\\\'))  # backslashes in Windows paths are not escape characters
+    assert main([*words, '--metrics', 'psnr']) == 0

@@ -94,6 +94,7 @@ def test_image_names_and_tokens_differ_between_studies(tmp_path):
     assert not {each.token for each in one.participants} & {each.token for each in other.participants}
 
 
+@pytest.mark.posix('permissions')
 def test_secret_files_are_readable_only_by_owner(tmp_path):
     folder, study = write_study(tmp_path)
     for name in ('study.json', 'links.txt', 'answers.sqlite'):

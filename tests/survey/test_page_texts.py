@@ -25,7 +25,9 @@ def test_translation_for_new_language_must_define_all_keys(tmp_path):
     with pytest.raises(DataError, match='missing .*language_name, title'):
         read_texts([str(path)])
     whole = {**read_texts(['en'])['en'], 'language': 'fr', 'question': 'Laquelle ?'}
-    path.write_text(''.join(f'{name}: "{text}"\n'.replace('\n\n', '\\n\\n') for name, text in whole.items()))
+    path.write_text(
+        ''.join(f'{name}: "{text}"\n'.replace('\n\n', '\\n\\n') for name, text in whole.items()), encoding='utf-8'
+    )
     assert read_texts([str(path)])['fr']['question'] == 'Laquelle ?'
 
 

@@ -1,6 +1,8 @@
 """Browser automation that simulates a study participant."""
 
-from playwright.sync_api import expect
+import pytest
+
+expect = pytest.importorskip('playwright.sync_api', reason='Playwright is not installed').expect
 
 OPEN = '#trial:visible[data-turn="{}"] [data-choice="a"]:enabled'
 

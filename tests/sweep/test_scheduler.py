@@ -1,4 +1,3 @@
-import os
 import signal
 
 import pytest
@@ -67,7 +66,7 @@ def test_failed_run_only_blocks_its_dependents(sweep):
 
 
 def test_sigterm_stops_active_runs_and_starts_no_new_ones(sweep):
-    scheduler, started = schedule(sweep, {}, on_start=lambda name: os.kill(os.getpid(), signal.SIGTERM))
+    scheduler, started = schedule(sweep, {}, on_start=lambda name: signal.raise_signal(signal.SIGTERM))
     with pytest.raises(StopRequested) as stopped:
         scheduler.run()
     assert stopped.value.exit_code == 143

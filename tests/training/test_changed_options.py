@@ -1,6 +1,7 @@
 """Tests that a run resumed with changed options either applies them or reports why it cannot."""
 
 from copy import deepcopy
+from pathlib import Path
 
 import pytest
 import torch
@@ -183,8 +184,9 @@ def test_incompatible_resume_leaves_files_unchanged(opt, run, tmp_path, differen
     before = snapshot(tmp_path / 'root')
     *_, message = run(after, '--auto_resume', code=1)
     assert f': {difference}' in message
-    assert 'experiments/tiny/training_states/1.state' in message
-    assert f'path.pretrain_network_g: {tmp_path}/root/experiments/tiny/models/net_g_1.pth' in message
+    assert str(Path('experiments/tiny/training_states/1.state')) in message
+    network = tmp_path / 'root/experiments/tiny/models/net_g_1.pth'
+    assert f'path.pretrain_network_g: {network}' in message
     assert 'Traceback' not in message
     assert snapshot(tmp_path / 'root') == before
 

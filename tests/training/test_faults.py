@@ -72,6 +72,7 @@ def states(root):
     return sorted(int(path.stem) for path in (root / 'experiments/tiny/training_states').glob('*.state'))
 
 
+@pytest.mark.posix('signals')
 def test_randomly_killed_runs_resume_exactly(opt, tmp_path):
     """Runs are killed at a random time, while writing a file, or during validation.
 
@@ -123,6 +124,7 @@ def test_randomly_killed_runs_resume_exactly(opt, tmp_path):
     assert all(len(set(iterations)) > 1 for iterations in resumed_from.values())
 
 
+@pytest.mark.posix('/proc and /dev')
 def test_killed_run_leaves_no_worker_processes(opt, tmp_path):
     opt['train']['total_iter'] = 100_000
     opt['datasets']['train']['num_worker_per_gpu'] = 2
@@ -139,9 +141,11 @@ def test_killed_run_leaves_no_worker_processes(opt, tmp_path):
         time.sleep(0.1)
 
 
-@pytest.mark.parametrize('number', [signal.SIGINT, signal.SIGTERM, signal.SIGUSR2])
-def test_signal_saves_checkpoint_and_exits(opt, tmp_path, undisturbed, number):
+@pytest.mark.posix('signals')
+@pytest.mark.parametrize('name', ['SIGINT', 'SIGTERM', 'SIGUSR2'])
+def test_signal_saves_checkpoint_and_exits(opt, tmp_path, undisturbed, name):
     """Like terminals, cluster schedulers send the signal to every process in the job."""
+    number = signal.Signals[name]
     opt['logger']['save_checkpoint_freq'] = 1000
     root = tmp_path / 'root'
     process = start(opt, root)
@@ -155,6 +159,7 @@ def test_signal_saves_checkpoint_and_exits(opt, tmp_path, undisturbed, number):
     assert_resumes_exactly(opt, root, undisturbed)
 
 
+@pytest.mark.posix('signals')
 def test_second_interrupt_exits_immediately(opt, tmp_path):
     opt['train'].update(total_iter=100_000, accum_iter=100)  # a long iteration of many short calls
     opt['datasets']['train']['dataset_enlarge_ratio'] = 10
@@ -215,6 +220,7 @@ def test_resume_falls_back_to_previous_checkpoint_if_latest_is_corrupt(opt, tmp_
     assert f'Resuming training from iteration {TOTAL - 2}' in log.read_text()
 
 
+@pytest.mark.posix('/proc and /dev')
 def test_resume_is_exact_after_worker_crash(opt, tmp_path, undisturbed):
     root = tmp_path / 'root'
     process = start(opt, root)
@@ -225,6 +231,7 @@ def test_resume_is_exact_after_worker_crash(opt, tmp_path, undisturbed):
     assert_resumes_exactly(opt, root, undisturbed)
 
 
+@pytest.mark.posix('/proc and /dev')
 def test_distributed_run_resumes_exactly_after_one_process_is_killed(opt, tmp_path, request):
     """The run to be killed is launched with ``dist_train.sh``, which uses spawned workers."""
     root = tmp_path / 'root'

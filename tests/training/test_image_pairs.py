@@ -108,7 +108,7 @@ def test_data_check_lists_all_invalid_image_pairs(opt, capsys, phase):
     assert named == ([0, 1, 2] if phase == 'train' else [1, 2])  # validation images are not cropped
     Path('lr/05.png').unlink()
     assert main(words) == 1
-    assert 'hr/05.png' in capsys.readouterr().out
+    assert str(Path('hr/05.png')) in capsys.readouterr().out
 
 
 @pytest.mark.parametrize('first', [True, False])

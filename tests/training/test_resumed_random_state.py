@@ -33,7 +33,8 @@ def test_invalid_random_state_entries_are_rejected(problem):
     with pytest.raises(CheckpointError, match=problem) as error:
         check_random_state(state, FILE, manual_seed=5)
     assert str(FILE) in str(error.value)
-    assert 'path.pretrain_network_g: /runs/experiments/tiny/models/net_g_7.pth' in str(error.value)
+    network = Path('/runs/experiments/tiny/models/net_g_7.pth').resolve()
+    assert f'path.pretrain_network_g: {network}' in str(error.value)
 
 
 def test_valid_training_states_are_accepted():
