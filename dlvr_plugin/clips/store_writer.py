@@ -26,7 +26,7 @@ from dlvr_plugin.core.choices import Codec
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.files import free_name, naming, partial_path, write_atomic
 from dlvr_plugin.core.folder_lock import FolderLock, lock_beside
-from dlvr_plugin.core.platforms import rename
+from dlvr_plugin.core.platforms import FileInUseError, rename
 from dlvr_plugin.core.regular_files import read_json, read_regular
 from dlvr_plugin.core.removal import Proof, foreign_files, is_plain_file, remove_own
 from dlvr_plugin.core.stamps import has_stamp
@@ -360,7 +360,10 @@ class StoreWriter:
         remove_own(self.target / _JOURNAL, is_plain_file)
         proof = _files_of_dataset(old)
         if next(foreign_files(old, proof), None) is None:
-            remove_own(old, proof)
+            try:
+                remove_own(old, proof)
+            except FileInUseError:  # the new dataset is already in place
+                get_root_logger().warning(f'The previous dataset is open in another program. Delete {old} later.')
         else:
             get_root_logger().warning(
                 f'The previous dataset at {self.target} contains files that are not recognized as output of this '

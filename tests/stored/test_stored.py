@@ -31,7 +31,7 @@ def release(request, tmp_path, monkeypatch):
         archive.extractall(tmp_path, filter='data')
     for path in tmp_path.rglob('*'):
         if path.suffix in ('.json', '.yml'):
-            path.write_text(path.read_text().replace(str(PLACE), str(tmp_path)))
+            path.write_bytes(path.read_bytes().replace(PLACE.as_posix().encode(), tmp_path.as_posix().encode()))
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
     return request.param
