@@ -1,4 +1,5 @@
 import os
+import re
 
 import pytest
 
@@ -34,7 +35,7 @@ def test_unreadable_folder_is_skipped_with_one_warning(tmp_path, monkeypatch, ho
     assert list(ClipStore(tmp_path).clips) == ['a']
     assert list_visible(tmp_path / 'lost+found') == []
     (warning,) = host_log
-    assert f'{tmp_path}/lost+found' in warning
+    assert str(tmp_path / 'lost+found') in warning
     assert 'Permission denied' in warning
 
 
@@ -65,5 +66,6 @@ def test_clips_are_found_in_nested_folders(tmp_path, names, clips):
 )
 def test_ambiguous_folder_layout_is_rejected_with_a_hint(tmp_path, names, message):
     touch(tmp_path, *names)
-    with pytest.raises(DataError, match=message.replace('X', str(tmp_path))):
+    pattern = message.replace('X/', 'X' + re.escape(os.sep)).replace('X', re.escape(str(tmp_path)))
+    with pytest.raises(DataError, match=pattern):
         ClipStore(tmp_path, allow_images=False)

@@ -43,7 +43,7 @@ def test_16_bit_and_transparent_frames_are_rejected(frames, tmp_path, change, pr
     cv2.imwrite(str(tmp_path / 'frames/a/00000002.png'), change(frames[2]))
     clips = ClipReader(tmp_path / 'frames')
     for read in (lambda: list(clips.read_frames('a')), lambda: clips.check_frames(['a'])):
-        with pytest.raises(DataError, match=f'frames/a/00000002.png .*{problem}.*frames_rgb --lossy$'):
+        with pytest.raises(DataError, match=rf'frames[/\\]a[/\\]00000002.png .*{problem}.*frames_rgb --lossy$'):
             read()
     prepare_store(tmp_path / 'frames', tmp_path / 'frames_rgb', lossy=True)
     assert len(list(ClipReader(tmp_path / 'frames_rgb').read_frames('a'))) == 5
@@ -87,6 +87,7 @@ def test_lmdb_clip_hashes_depend_only_on_content(frames, tmp_path, codec):
 
 
 @pytest.mark.parametrize('name', ['a/0.png', 'x.mp4'])
+@pytest.mark.posix('FIFOs')
 def test_named_pipe_is_rejected_as_frame_or_video(tmp_path, name):
     path = tmp_path / 'in' / name
     path.parent.mkdir(parents=True)
@@ -102,6 +103,7 @@ def test_named_pipe_is_rejected_as_frame_or_video(tmp_path, name):
             read()
 
 
+@pytest.mark.posix('FIFOs')
 def test_named_pipe_is_rejected_as_lmdb_file(tmp_path):
     (tmp_path / 'meta_info.txt').write_text('a/0.png (8,8,3) 1\n')
     os.mkfifo(tmp_path / 'data.mdb')
@@ -113,6 +115,7 @@ def test_named_pipe_is_rejected_as_lmdb_file(tmp_path):
 
 
 @pytest.mark.parametrize('name', [b'b\xff/0.png', b'b/\xff.png', b'\xff.mp4'])
+@pytest.mark.posix('non-UTF-8 file names')
 def test_non_utf8_file_names_are_rejected(tmp_path, name):
     path = os.fsencode(tmp_path / 'x') + b'/' + name
     os.makedirs(os.path.dirname(path))

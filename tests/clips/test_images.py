@@ -1,4 +1,5 @@
 import io
+import re
 import struct
 import time
 import zlib
@@ -30,7 +31,7 @@ def test_image_round_trip(tmp_path):
     ('name', 'reason'), [('a.unknown', '.*format'), ('a', '.*format'), ('nowhere/a.png', 'No such file')]
 )
 def test_writing_to_invalid_path_raises_and_leaves_no_file(tmp_path, name, reason):
-    with pytest.raises(OSError, match=f'{name}: {reason}'):
+    with pytest.raises(OSError, match=f'{re.escape(str(tmp_path / name))}: {reason}'):
         write_image(tmp_path / name, image())
     assert list(tmp_path.iterdir()) == []
 

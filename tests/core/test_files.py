@@ -1,5 +1,6 @@
 import os
 import signal
+import sys
 
 import pytest
 
@@ -26,7 +27,8 @@ def test_atomic_write_syncs_file_and_folder(tmp_path, monkeypatch):
     synced = []
     monkeypatch.setattr('os.fsync', lambda descriptor: synced.append(os.fstat(descriptor).st_ino))
     write_atomic(tmp_path / 'a.txt', b'content')
-    assert synced == [(tmp_path / 'a.txt').stat().st_ino, tmp_path.stat().st_ino]
+    folders = [] if sys.platform == 'win32' else [tmp_path.stat().st_ino]  # Windows cannot sync a folder
+    assert synced == [(tmp_path / 'a.txt').stat().st_ino, *folders]
 
 
 def test_atomic_folder_appears_only_when_complete(tmp_path):
@@ -47,7 +49,7 @@ def test_atomic_folder_appears_only_when_complete(tmp_path):
         pass
 
 
-@pytest.mark.parametrize('make_link', ['symlink_to', 'hardlink_to'])
+@pytest.mark.parametrize('make_link', [pytest.param('symlink_to', marks=pytest.mark.posix('symlinks')), 'hardlink_to'])
 def test_atomic_write_does_not_follow_temp_symlink(tmp_path, make_link):
     precious, target = tmp_path / 'precious', tmp_path / 'a.txt'
     precious.write_bytes(b'precious')
@@ -59,6 +61,7 @@ def test_atomic_write_does_not_follow_temp_symlink(tmp_path, make_link):
     assert sorted(path.name for path in tmp_path.iterdir()) == ['a.txt', 'precious']
 
 
+@pytest.mark.posix('symlinks')
 def test_atomic_folder_does_not_follow_temp_symlink(tmp_path):
     (tmp_path / 'precious').mkdir()
     (tmp_path / 'precious/file').touch()

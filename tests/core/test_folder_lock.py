@@ -49,6 +49,7 @@ def hold(file):
     return process
 
 
+@pytest.mark.posix('fork')
 def test_lock_is_held_until_owner_is_killed(tmp_path):
     file = lock_inside(tmp_path / 'out')
     process = hold(file)
@@ -67,6 +68,7 @@ def test_lock_is_held_until_owner_is_killed(tmp_path):
     assert not file.exists()
 
 
+@pytest.mark.posix('fork')
 def test_orphaned_worker_does_not_hold_the_lock(tmp_path):
     file = lock_beside(tmp_path / 'run')
     receiver, sender = os.pipe()
@@ -91,6 +93,7 @@ def test_orphaned_worker_does_not_hold_the_lock(tmp_path):
         os.close(sender)
 
 
+@pytest.mark.posix('fork')
 def test_forked_child_does_not_release_parent_lock(tmp_path):
     lock = FolderLock(lock_beside(tmp_path / 'run'), 'run')
     with lock:
@@ -100,6 +103,7 @@ def test_forked_child_does_not_release_parent_lock(tmp_path):
             pass
 
 
+@pytest.mark.posix('fork')
 def test_lock_is_exclusive_under_contention(tmp_path, monkeypatch):
     """Each process reads a counter, waits and increments it, so two concurrent holders would lose an increment."""
     monkeypatch.setattr(folder_lock, '_GRACE_SECONDS', 0.001)
@@ -141,6 +145,7 @@ def test_file_system_without_locking_logs_warning(tmp_path, monkeypatch, host_lo
     assert any(str(tmp_path / 'run') in message and os.strerror(number) in message for message in host_log)
 
 
+@pytest.mark.posix('symlinks')
 def test_lock_does_not_follow_symlink(tmp_path):
     (tmp_path / 'precious').write_text('precious')
     lock_beside(tmp_path / 'run').symlink_to(tmp_path / 'precious')

@@ -2,6 +2,7 @@
 
 import json
 import os
+import sys
 import tempfile
 import time
 from pathlib import Path
@@ -16,11 +17,11 @@ from tests.helpers import as_nobody
 @pytest.mark.parametrize(
     ('kind', 'message'),
     [
-        ('fifo', r'odd is a FIFO, not a file'),
+        pytest.param('fifo', r'odd is a FIFO, not a file', marks=pytest.mark.posix('FIFOs')),
         ('folder', r'odd is a folder, not a file'),
-        ('link to a FIFO', r'odd is a FIFO, not a file'),
-        ('/dev/zero', '/dev/zero is a device, not a file'),
-        ('/dev/stdin', '/dev/stdin is a'),
+        pytest.param('link to a FIFO', r'odd is a FIFO, not a file', marks=pytest.mark.posix('FIFOs')),
+        pytest.param('/dev/zero', '/dev/zero is a device, not a file', marks=pytest.mark.posix('/proc and /dev')),
+        pytest.param('/dev/stdin', '/dev/stdin is a', marks=pytest.mark.posix('/proc and /dev')),
         ('missing', 'odd does not exist'),
         ('\0', 'is not a valid file name'),
     ],
@@ -44,13 +45,27 @@ def test_missing_or_special_file_is_rejected_without_blocking(tmp_path, kind, me
     assert time.monotonic() - start < 1
 
 
+@pytest.mark.posix('symlinks')
+def test_symlink_to_regular_file_is_followed(tmp_path):
+    (tmp_path / 'file').write_bytes(b'abcd')
+    (tmp_path / 'link').symlink_to('file')
+    assert read_regular(tmp_path / 'link', most_bytes=4) == b'abcd'
+
+
 def test_file_above_size_limit_is_rejected(tmp_path):
     path = tmp_path / 'file'
     path.write_bytes(b'abcd')
-    (tmp_path / 'link').symlink_to('file')
-    assert read_regular(tmp_path / 'link', most_bytes=4) == b'abcd'
+    assert read_regular(path, most_bytes=4) == b'abcd'
     with pytest.raises(DataError, match='file .*4 bytes.* 3 bytes'):
         read_regular(path, most_bytes=3)
+
+
+@pytest.mark.skipif(
+    sys.platform == 'win32', reason='requires sparse files, which os.truncate does not create on Windows'
+)
+def test_huge_text_and_json_files_are_rejected(tmp_path):
+    path = tmp_path / 'file'
+    path.touch()
     os.truncate(path, 2**41)  # a sparse file that uses no disk space
     with pytest.raises(DataError, match='too large'):
         read_lines(path)
@@ -67,6 +82,8 @@ def test_file_above_size_limit_is_rejected(tmp_path):
         (b'"\xff"', 'x.json is corrupt: .*decode'),
         (b'{"a": NaN}', 'x.json is corrupt: NaN'),
     ],
+    # pytest puts the ID in an environment variable, which Windows limits to 32,767 characters.
+    ids=['truncated', 'nested', 'long number', 'not UTF-8', 'NaN'],
 )
 def test_corrupt_json_is_rejected(tmp_path, content, message):
     (tmp_path / 'x.json').write_bytes(content)
@@ -94,6 +111,7 @@ def test_text_files_with_byte_order_mark_are_decoded(tmp_path, encoding):
         read_lines(path)
 
 
+@pytest.mark.posix('permissions')
 def test_unreadable_file_reports_permission_denied():
     with tempfile.TemporaryDirectory() as folder:
         os.chmod(folder, 0o755)
@@ -112,5 +130,5 @@ def test_non_utf8_file_name_is_rejected(tmp_path):
 
 
 def test_read_list_normalizes_whitespace_and_skips_blank_lines(tmp_path):
-    (tmp_path / 'x').write_text('a, b/1.png (720, 1280, 3) 1\r\n\r\nc 7 (720,1280,3)\n \n', encoding='utf-8-sig')
+    (tmp_path / 'x').write_bytes('a, b/1.png (720, 1280, 3) 1\r\n\r\nc 7 (720,1280,3)\n \n'.encode('utf-8-sig'))
     assert read_list(tmp_path / 'x') == {1: 'a, b/1.png (720,1280,3) 1', 3: 'c 7 (720,1280,3)'}

@@ -39,6 +39,7 @@ def test_all_file_deletion_goes_through_removal_module():
     assert found == {'removal.py'}
 
 
+@pytest.mark.posix('symlinks')
 def test_temporary_files_are_deleted_without_following_symlinks(tmp_path):
     (tmp_path / 'mine').mkdir()
     (tmp_path / 'mine/notes.txt').write_text('mine')

@@ -22,7 +22,9 @@ def take(root, *, resumes=False):
 
 def tree(root):
     """Return all paths under a folder, mapped to the file contents."""
-    return {str(path.relative_to(root)): path.read_bytes() if path.is_file() else None for path in root.rglob('*')}
+    return {
+        path.relative_to(root).as_posix(): path.read_bytes() if path.is_file() else None for path in root.rglob('*')
+    }
 
 
 @pytest.fixture
@@ -70,16 +72,16 @@ def test_resumed_run_reuses_its_folder(finished):
 
 @pytest.mark.parametrize('failure', range(1, 5))  # four renames: two folders are archived, and two are moved into place
 def test_failed_rename_is_rolled_back(finished, monkeypatch, failure):
-    rename, left = Path.rename, [failure]
+    replace, left = Path.replace, [failure]
 
     def fail_once(self, target):
         left[0] -= 1
         if left[0] == 0:
             raise OSError(5, 'Input/output error')
-        return rename(self, target)
+        return replace(self, target)
 
     before = tree(finished)
-    monkeypatch.setattr(Path, 'rename', fail_once)
+    monkeypatch.setattr(Path, 'replace', fail_once)
     with pytest.raises(OSError, match='Input/output error'):
         take(finished)
     assert left[0] < 1
@@ -97,6 +99,7 @@ def test_tensorboard_folder_error_leaves_run_folder_unchanged(finished):
     assert tree(finished) == before
 
 
+@pytest.mark.posix('symlinks')
 def test_folder_with_symlinked_checkpoint_is_archived(tmp_path):
     take(tmp_path)
     (tmp_path / 'experiments/X/models/net_g_latest.pth').symlink_to(tmp_path, target_is_directory=True)

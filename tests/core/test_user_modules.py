@@ -42,7 +42,7 @@ def test_package_can_be_imported_by_path_or_name(own_classes):  # noqa: F811
 @pytest.mark.parametrize(
     ('name', 'message'),
     [
-        ('nowhere/x.py', 'nowhere/x.py does not exist.*current folder'),
+        ('nowhere/x.py', r'nowhere[/\\]x.py does not exist.*current folder'),
         ('my_clases', 'module my_clases: .*Did you mean my_classes'),
         ('./json.py', 'json.py: .*json conflicts'),
         ('./my-net.py', 'my-net is not a valid module name'),

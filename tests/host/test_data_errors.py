@@ -83,6 +83,7 @@ def test_prefetcher_stops_at_the_end_of_the_dataset():
     assert len(list(PrefetchDataLoader(num_prefetch_queue=1, dataset=Short(), batch_size=1))) == 2
 
 
+@pytest.mark.posix('FIFOs')
 def test_fifos_are_rejected_without_blocking(tmp_path):
     os.mkfifo(tmp_path / '0.png')
     os.mkfifo(tmp_path / 'data.mdb')

@@ -68,7 +68,7 @@ def test_loading_cached_vgg_weights_does_not_execute_pickled_code(tmp_path, monk
     own = tmp_path / 'experiments' / 'pretrained_models' / path.name
     own.parent.mkdir(parents=True)
     path.rename(own)
-    with pytest.raises(CheckpointError, match='pretrained_models/vgg19-dcbb9e9d.pth cannot be read as a checkpoint'):
+    with pytest.raises(CheckpointError, match='pretrained_models.vgg19-dcbb9e9d.pth cannot be read as a checkpoint'):
         PerceptualLoss({'conv5_4': 1.0})
     assert not (tmp_path / 'executed').exists()
     assert vgg_arch.VGG_PRETRAIN_PATH == 'experiments/pretrained_models/vgg19-dcbb9e9d.pth'

@@ -241,8 +241,8 @@ def test_alpha_channel_is_detected(tmp_path, name, opacity, codec, has_alpha):
 
 def test_playlist_files_are_rejected(tmp_path):
     make_video(tmp_path / 'a.ts', pictures(2), codec=('-c:v', 'libx264'))
-    (tmp_path / 'b.mp4').write_text('#EXTM3U\n#EXTINF:1,\na.ts\n#EXT-X-ENDLIST\n')
-    (tmp_path / 'c.mkv').write_text('ffconcat version 1.0\nfile a.ts\n')
+    (tmp_path / 'b.mp4').write_bytes(b'#EXTM3U\n#EXTINF:1,\na.ts\n#EXT-X-ENDLIST\n')
+    (tmp_path / 'c.mkv').write_bytes(b'ffconcat version 1.0\nfile a.ts\n')
     for name in ('b.mp4', 'c.mkv'):
         with pytest.raises(DataError, match='cannot be opened as a video'):
             probe_video(tmp_path / name)

@@ -187,7 +187,8 @@ def film_with(extra, folder):
                '-disposition:v:1', 'attached_pic', str(folder / 'a.mp4'))  # fmt: skip
         return folder / 'a.mp4', extra_file.read_bytes()
     extra_file.write_bytes(b'letters')
-    added = '-attach', str(extra_file), '-metadata:s:t', 'mimetype=font/ttf'
+    # ffmpeg names the attachment after the part of the path that follows the last forward slash, even on Windows.
+    added = '-attach', extra_file.as_posix(), '-metadata:s:t', 'mimetype=font/ttf'
     ffmpeg(*PICTURE, '-c:v', 'libx264', *added, str(folder / 'a.mkv'))
     return folder / 'a.mkv', b'letters'
 

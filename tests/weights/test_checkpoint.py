@@ -235,6 +235,7 @@ def test_checkpoint_with_many_tensors_is_loaded(tmp_path):
 
 
 @pytest.mark.parametrize('name', ['net.pth', 'net.safetensors'])
+@pytest.mark.posix('FIFOs')
 def test_fifo_is_rejected_without_blocking(tmp_path, name):
     os.mkfifo(tmp_path / name)
     with pytest.raises(CheckpointError, match=f'{name}.*FIFO'):

@@ -101,9 +101,9 @@ def test_resume_does_not_overwrite_existing_checkpoints(tmp_path):
     opt = {**options(own, resume_state=str(own / '20.state')), 'auto_resume': False}
     assert load_resume_state(opt)['iter'] == 20
     write_state(own, 30)
-    with pytest.raises(ValueError, match=r'own/20.state.*overwrite.*own/30.state.*--auto_resume'):
+    with pytest.raises(ValueError, match=r'own[/\\]20.state.*overwrite.*own[/\\]30.state.*--auto_resume'):
         load_resume_state(opt)
-    with pytest.raises(ValueError, match=r'another/20.state.*overwrite.*own/30.state'):
+    with pytest.raises(ValueError, match=r'another[/\\]20.state.*overwrite.*own[/\\]30.state'):
         load_resume_state({**options(own, resume_state=str(another / '20.state')), 'auto_resume': False})
     assert load_resume_state({**opt, 'auto_resume': True})['iter'] == 30
 
