@@ -119,7 +119,9 @@ def test_dataset_supports_mixed_clip_formats_and_lengths(tmp_path):
     assert dataset[0]['gt'].shape == dataset[11]['gt'].shape == (3, 3, 32, 32)
 
 
-@pytest.mark.parametrize(('context', 'codec'), [('fork', 'png'), ('spawn', 'raw')])
+@pytest.mark.parametrize(
+    ('context', 'codec'), [pytest.param('fork', 'png', marks=pytest.mark.posix('fork')), ('spawn', 'raw')]
+)
 def test_lmdb_dataset_loads_in_worker_processes(clip_root, context, codec):
     opt = lmdb_options(clip_root, codec)
     dataset = ClipDataset(opt)

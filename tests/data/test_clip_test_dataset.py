@@ -180,15 +180,15 @@ def test_corrupt_frames_and_frame_size_mismatches_are_reported(clip_root):
     path = clip_root / 'X4/000/00000002.png'
     own = ClipTestDataset(options(clip_root))
     path.write_bytes(path.read_bytes()[:-50])
-    with pytest.raises(DataError, match='X4/000/00000002.png'):
+    with pytest.raises(DataError, match=r'X4[/\\]000[/\\]00000002.png'):
         own[0]
     make_lq(clip_root / 'GT', clip_root / 'again')
     cv2.imwrite(str(clip_root / 'again/000/00000002.png'), np.zeros((8, 20, 3), np.uint8))
-    with pytest.raises(DataError, match='again/000/00000002.png.*8x20.*16x20'):
+    with pytest.raises(DataError, match=r'again[/\\]000[/\\]00000002.png.*8x20.*16x20'):
         ClipTestDataset(options(clip_root, dataroot_lq=str(clip_root / 'again')))[0]
     small = clip_root / 'small'
     make_clip(small / 'a', 2, (8, 8))
-    with pytest.raises(DataError, match=r'small/a/00000000.png.*12x12'):
+    with pytest.raises(DataError, match=r'small[/\\]a[/\\]00000000.png.*12x12'):
         ClipTestDataset(options(clip_root, dataroot_gt=str(small), dataroot_lq=None))[0]
 
 
@@ -197,5 +197,5 @@ def test_dataset_init_rejects_16_bit_frames(clip_root):
     cv2.imwrite(str(path), cv2.imread(str(path), cv2.IMREAD_GRAYSCALE))
     assert read(ClipTestDataset(options(clip_root)))[1]['gt'].shape == (7, 3, 64, 80)
     cv2.imwrite(str(path), cv2.imread(str(path)).astype(np.uint16) * 257)
-    with pytest.raises(DataError, match=r'001/00000004.png.*16.bit'):
+    with pytest.raises(DataError, match=r'001[/\\]00000004.png.*16.bit'):
         ClipTestDataset(options(clip_root))

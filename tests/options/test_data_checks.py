@@ -47,7 +47,7 @@ def test_nested_clip_folders_are_rejected_for_basicsr_test_sets(clip_root):
         shutil.copytree(clip_root / name, clip_root / f'deep_{name}/000')
         opt['datasets']['val'][key] = str(clip_root / f'deep_{name}')
     line = refusal(opt)
-    assert line.startswith(f'datasets.val.dataroot_gt: {clip_root}/deep_GT ')
+    assert line.startswith(f'datasets.val.dataroot_gt: {clip_root / "deep_GT"} ')
     assert 'VideoTestDataset' in line
 
 
@@ -122,11 +122,11 @@ def test_io_backend_must_match_the_dataset_format(clip_root):
     opt = tiny_options(clip_root)
     opt['datasets']['train']['dataroot_gt'] = str(clip_root / 'GT.lmdb')
     line = refusal(opt)
-    assert line.startswith(f'datasets.train.dataroot_gt: {clip_root}/GT.lmdb is an LMDB')
+    assert line.startswith(f'datasets.train.dataroot_gt: {clip_root / "GT.lmdb"} is an LMDB')
     assert 'io_backend.type: lmdb' in line
     opt['datasets']['train']['io_backend']['type'] = 'lmdb'
     line = refusal(opt)
-    assert line.startswith(f'datasets.train.dataroot_lq: {clip_root}/X4 is a folder')
+    assert line.startswith(f'datasets.train.dataroot_lq: {clip_root / "X4"} is a folder')
     assert 'io_backend.type: disk' in line
     opt = as_host_model(tiny_options(clip_root))
     opt['datasets'] = {'test': video_test_set(clip_root, num_frame=3)}

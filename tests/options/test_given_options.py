@@ -134,7 +134,7 @@ def test_resume_error_shows_changed_option_and_suggests_fix(opt, tmp_path):
     assert '1 problem in options.yml' in message
     assert f'{file} cannot be resumed' in message
     assert 'train.optim_g.type: Adam -> AdamW' in message
-    assert f'path.pretrain_network_g: {tmp_path}/experiments/a/models/net_g_1200.pth' in message
+    assert f'path.pretrain_network_g: {tmp_path / "experiments/a/models/net_g_1200.pth"}' in message
     assert 'lr' not in message
     assert [problem.key for problem in error.value.problems] == [('train', 'optim_g', 'type')]
 
@@ -167,7 +167,7 @@ def rules(section, prefix=''):
 
 
 def test_documented_resume_rules_match_option_schema():
-    page = (REPOSITORY / 'docs/train.md').read_text()
+    page = (REPOSITORY / 'docs/train.md').read_text(encoding='utf-8')
     (table,) = (block for block in page.split('\n\n') if '\n| `model_type`, `host_model`' in block)
     *rows, default = (row.strip('| ').split(' | ') for row in table.split('\n')[2:])
     documented = {key.strip('`'): text for keys, text in rows for key in keys.split(', ')}

@@ -26,6 +26,11 @@ def photograph(size, seed):
     return cv2.resize(np.random.default_rng(seed).integers(0, 256, (6, 6, 3), np.uint8), size[::-1])
 
 
+def write_image(path, image):
+    """Write an image without ``cv2.imwrite``, which garbles non-ASCII paths on Windows."""
+    path.write_bytes(cv2.imencode(path.suffix, image)[1].tobytes())
+
+
 @pytest.fixture(autouse=True)
 def here(clip_root, monkeypatch):
     monkeypatch.chdir(clip_root)
@@ -34,10 +39,11 @@ def here(clip_root, monkeypatch):
         Path(folder).mkdir()
     for seed, (name, size) in enumerate(SIZES.items()):
         image = photograph(size, seed)
-        cv2.imwrite(f'photos/{name}', image)
+        write_image(Path('photos', name), image)
         image = image[: size[0] // 4 * 4, : size[1] // 4 * 4]
-        cv2.imwrite(
-            f'small/{Path(name).stem}x4.png', cv2.resize(image, None, fx=0.25, fy=0.25, interpolation=cv2.INTER_AREA)
+        write_image(
+            Path('small', f'{Path(name).stem}x4.png'),
+            cv2.resize(image, None, fx=0.25, fy=0.25, interpolation=cv2.INTER_AREA),
         )
     Path('photos/Thumbs.db').touch()
     Path('photos/._b.png').touch()
@@ -80,7 +86,7 @@ def test_image_training_skips_temporal_losses_and_metrics(flags):
     assert len(list(Path('results').rglob('*.png'))) == 1
 
 
-@pytest.mark.parametrize('target', ['gt.lmdb', 'gt'])
+@pytest.mark.parametrize('target', ['gt.lmdb', 'gt_png'])  # on Windows, 'gt' would be the existing folder GT
 def test_cli_supports_paired_image_folders(target, capsys):
     lq = target.replace('gt', 'lq')
     assert main(['data', 'check', 'photos', '--lq', 'small', '--jobs', '1']) == 0

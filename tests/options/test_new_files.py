@@ -4,6 +4,7 @@ import re
 import shutil
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 import torch
@@ -31,7 +32,7 @@ def here(clip_root, monkeypatch):
 
 def test_generated_option_files_are_valid(here, capsys):
     assert main(['options', 'new', 'mine', '--gt', 'GT']) == 0
-    assert 'dlvr test -opt mine/3_test.yml' in capsys.readouterr().out
+    assert f'dlvr test -opt {Path("mine/3_test.yml")}' in capsys.readouterr().out
     assert main(['options', 'check', 'mine/1_pretrain.yml']) == 0
     assert main(['options', 'check', '--no-files', *(f'mine/{file}' for file in FILES)]) == 0
     opt = read_options(here / 'mine/2_discriminative_space.yml')
@@ -49,7 +50,7 @@ def test_single_clip_with_small_frames_is_supported(here, host_log, capsys):
     space = here / 'mine/2_discriminative_space.yml'
     assert main(['options', 'check', str(space)]) == 1
     assert capsys.readouterr().out.count('problem') == 1  # only the weights from step 1 are missing
-    space.write_text(space.read_text().replace('random_shift: 0', 'random_shift: 16'))
+    space.write_bytes(space.read_bytes().replace(b'random_shift: 0', b'random_shift: 16'))
     assert main(['options', 'check', str(space)]) == 1
     out = capsys.readouterr().out
     assert 'net_g_latest.pth does not exist' in out
@@ -101,7 +102,7 @@ def test_existing_files_are_not_overwritten(here, host_log):
     (here / 'mine').mkdir()
     (here / 'mine/3_test.yml').write_text('mine')
     assert main(['options', 'new', 'mine', '--gt', 'GT']) == 1
-    assert 'mine/3_test.yml already exists' in host_log[-1]
+    assert f'{Path("mine/3_test.yml")} already exists' in host_log[-1]
     assert [path.name for path in (here / 'mine').iterdir()] == ['3_test.yml']
 
 

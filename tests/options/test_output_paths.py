@@ -37,8 +37,11 @@ def test_relative_paths_are_resolved_against_output_root(tmp_path, monkeypatch):
     opt = options()
     notes = resolve_output_paths(opt, root)
     assert opt['path'] == {'pretrain_network_g': str(root / NAME), 'param_key_g': 'params'}
-    assert opt['datasets']['val'] == {'dataroot_gt': 'datasets/x', 'dataroot_lq': f'{root}/results/one/visualization'}
-    assert opt['more'][0] == f'{root}/tb_logger/one'
+    assert opt['datasets']['val'] == {
+        'dataroot_gt': 'datasets/x',
+        'dataroot_lq': str(root / 'results/one/visualization'),
+    }
+    assert opt['more'][0] == str(root / 'tb_logger/one')
     assert opt['more'][1:4] == ['my_experiments/x', '/experiments/x', 'experiments']
     assert opt['name'] == 'experiments'
     assert any(note.startswith('path.pretrain_network_g: ') and str(root / NAME) in note for note in notes)

@@ -58,8 +58,9 @@ def test_parsed_options_match_basicsr(path, tmp_path, monkeypatch, flags, is_tra
 
 def test_tilde_expands_to_the_home_folder(path, tmp_path, monkeypatch):
     monkeypatch.setenv('HOME', str(tmp_path))
+    monkeypatch.setenv('USERPROFILE', str(tmp_path))  # used instead of HOME on Windows
     opt, _ = parse_options(str(tmp_path), argv=['-opt', str(path), '--force_yml', 'datasets:train:dataroot_gt=~/GT'])
-    assert opt['datasets']['train']['dataroot_gt'] == str(tmp_path / 'GT')
+    assert opt['datasets']['train']['dataroot_gt'] == f'{tmp_path}/GT'
 
 
 def test_seed_is_random_unless_manual_seed_is_set(path, tmp_path):

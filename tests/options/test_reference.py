@@ -11,7 +11,7 @@ PAGE = REPOSITORY / 'docs/options.md'
 
 
 def rows_of(title):
-    section = PAGE.read_text().partition(f'### {title}\n')[2].partition('\n##')[0]
+    section = PAGE.read_text(encoding='utf-8').partition(f'### {title}\n')[2].partition('\n##')[0]
     cells = [re.split(r' ?(?<!\\)\| ?', line) for line in section.split('\n') if line.startswith('| `')]
     return {row[1].strip('`'): row[2:5] for row in cells}
 
@@ -19,20 +19,20 @@ def rows_of(title):
 def test_option_reference_page_is_up_to_date(capsys):
     assert main(['options', 'table']) == 0
     assert capsys.readouterr().out == format_reference()
-    assert PAGE.read_text() == format_reference(), 'Run python scripts/generate_docs.py.'
+    assert PAGE.read_text(encoding='utf-8') == format_reference(), 'Run python scripts/generate_docs.py.'
 
 
 def test_every_option_has_a_description():
-    rows = [line.split(' | ') for line in PAGE.read_text().split('\n') if line.startswith('| `')]
+    rows = [line.split(' | ') for line in PAGE.read_text(encoding='utf-8').split('\n') if line.startswith('| `')]
     assert len(rows) > 55
     assert all(len(row) == 4 and len(row[3]) > 8 for row in rows)
 
 
 def test_option_reference_tables_are_ordered_nonempty_and_unique():
-    sections = PAGE.read_text().split('\n### ')[1:]
+    sections = PAGE.read_text(encoding='utf-8').split('\n### ')[1:]
     assert sections[0].startswith('`train.discriminative_opt`')
     assert all('| `' in section or 'same' in section.lower() for section in sections)
-    tables = re.findall(r'(?:^\| `.*\n)+', PAGE.read_text(), re.MULTILINE)
+    tables = re.findall(r'(?:^\| `.*\n)+', PAGE.read_text(encoding='utf-8'), re.MULTILINE)
     assert len(tables) == len(set(tables))
 
 

@@ -96,7 +96,7 @@ def test_loading_cached_lpips_weights_never_executes_code(weights, clip_root, tm
     monkeypatch.setenv('TORCH_HOME', str(tmp_path))
     path = tmp_path / 'hub' / 'checkpoints' / 'alexnet-owt-7be5be79.pth'
     path.parent.mkdir(parents=True)
-    path.write_bytes(f'cbuiltins\nopen\n(V{tmp_path / "executed"}\nVw\ntR.'.encode())
+    path.write_bytes(f'cbuiltins\nopen\n(V{tmp_path.as_posix()}/executed\nVw\ntR.'.encode())
     weights['datasets']['val'] = video_test_set(clip_root, 3)
     weights['val'] = {'val_freq': 1, 'save_img': False, 'metrics': {'lpips': {'type': 'calculate_lpips'}}}
     line = refusal(weights)

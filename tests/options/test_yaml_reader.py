@@ -61,12 +61,12 @@ def test_anchors_and_merge_keys_are_resolved():
 )
 def test_unsafe_tags_are_rejected(tmp_path, value):
     marker = tmp_path / 'marker'
-    text = 'a: 1\nb:\n  c: ' + value.replace('{marker}', str(marker)) + '\n'
+    text = 'a: 1\nb:\n  c: ' + value.replace('{marker}', marker.as_posix()) + '\n'
     with pytest.raises(OptionsError, match=r'x\.yml:3: the tag \S+ is not allowed'):
         read(text)
     document = read('a: 1')
     with pytest.raises(OptionsError, match=r'--force_yml a=.*the tag \S+ is not allowed'):
-        force(document, ['a=' + value.replace('{marker}', str(marker))])
+        force(document, ['a=' + value.replace('{marker}', marker.as_posix())])
     assert not marker.exists()
 
 
@@ -184,16 +184,20 @@ def test_files_without_a_valid_mapping_are_rejected(tmp_path, content, message):
         read_file(path)
 
 
-def test_read_file_rejects_missing_and_special_files_without_hanging(tmp_path):
-    os.mkfifo(tmp_path / 'fifo.yml')
-    for name, message in {
-        'nowhere.yml': 'nowhere.yml does not exist.*current folder',
-        '': 'is a folder',
-        'fifo.yml': 'fifo.yml is a FIFO',
-        '/dev/zero': '/dev/zero is a device',
-    }.items():
-        with pytest.raises(OptionsError, match=message):
-            read_file(tmp_path / name)
+@pytest.mark.parametrize(
+    ('name', 'message'),
+    [
+        ('nowhere.yml', 'nowhere.yml does not exist.*current folder'),
+        ('', 'is a folder'),
+        pytest.param('fifo.yml', 'fifo.yml is a FIFO', marks=pytest.mark.posix('FIFOs')),
+        pytest.param('/dev/zero', '/dev/zero is a device', marks=pytest.mark.posix('/proc and /dev')),
+    ],
+)
+def test_read_file_rejects_missing_and_special_files_without_hanging(tmp_path, name, message):
+    if name == 'fifo.yml':
+        os.mkfifo(tmp_path / name)
+    with pytest.raises(OptionsError, match=message):
+        read_file(tmp_path / name)
 
 
 def test_force_yml_overrides_values_and_records_source_location():

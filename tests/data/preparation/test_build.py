@@ -258,16 +258,22 @@ def test_empty_partial_build_can_restart_with_new_settings(clip_root):
 
 def test_16_bit_frames_are_rejected_unless_lossy_is_set(clip_root):
     cv2.imwrite(str(clip_root / 'GT/001/00000002.png'), np.zeros((64, 80, 3), np.uint16))
-    message = r'001/00000002.png.*16.bit'
+    message = r'001[/\\]00000002.png.*16.bit'
     with pytest.raises(DataError, match=message):
         make_lmdb(clip_root / 'GT', clip_root / 'GT.lmdb')
+
+
+def make_named_clip(folder):
+    """Write a small clip and then rename it, because OpenCV cannot write to non-ASCII paths on Windows."""
+    make_clip(folder.with_name('unnamed'), 2, (16, 16))
+    folder.with_name('unnamed').rename(folder)
 
 
 @pytest.mark.parametrize('target', ['GT.lmdb', 'GT_png'])
 def test_clip_name_sanitization_preserves_unicode_letters(tmp_path, host_log, target):
     names = {'上海': '上海', 'Поездка на море': 'Поездка_на_море', 'हिन्दी': 'हिन्दी', 'my clip.v2': 'my_clip_v2'}
     for name in names:
-        make_clip(tmp_path / 'GT' / name, 2, (16, 16))
+        make_named_clip(tmp_path / 'GT' / name)
     prepare_store(tmp_path / 'GT', tmp_path / target)
     assert list(ClipStore(tmp_path / target).clips) == sorted(names.values())
     assert re.search('my clip.v2.*my_clip_v2.*Поездка на море.*Поездка_на_море', host_log[0])
@@ -287,7 +293,7 @@ def test_clip_name_sanitization_is_fast_for_many_clips():
 def test_resuming_legacy_dataset_preserves_ascii_clip_names(tmp_path):
     """Older versions restricted clip names to ASCII."""
     for name in ('café', 'fin'):
-        make_clip(tmp_path / 'GT' / name, 2, (16, 16))
+        make_named_clip(tmp_path / 'GT' / name)
     (tmp_path / 'GT/fin/00000001.png').write_bytes(b'no image')
     (tmp_path / 'old.lmdb').mkdir()
     (tmp_path / 'old.lmdb/.prepare.json').write_text('{}')

@@ -60,7 +60,7 @@ def test_truncated_lmdb_is_detected(store):
     content = file.read_bytes()
     file.write_bytes(content[: len(content) // 2])
     assert 'data.mdb: ' in errors(check_store(store).findings)[0]
-    with pytest.raises(DataError, match='GT.lmdb/data.mdb'):
+    with pytest.raises(DataError, match=r'GT.lmdb[/\\]data.mdb'):
         training(store)
 
 
@@ -159,7 +159,7 @@ def test_check_flags_16_bit_frames_but_accepts_grayscale(clip_root):
     cv2.imwrite(str(clip_root / 'GT/001/00000003.png'), np.zeros((64, 80), np.uint8))  # grayscale is not reported
     (found,) = errors(check_store(clip_root / 'GT').findings)
     assert re.search('GT: clip 000: .*16.bit.*1 of 7 frames', found)
-    with pytest.raises(DataError, match=r'000/00000003.png.*16.bit'):
+    with pytest.raises(DataError, match=r'000[/\\]00000003.png.*16.bit'):
         ClipDataset(options(clip_root))
 
 
