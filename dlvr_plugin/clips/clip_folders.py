@@ -9,6 +9,7 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.platforms import format_command
 from dlvr_plugin.core.regular_files import check_name
 from dlvr_plugin.video.reader import VIDEO_SUFFIXES
 
@@ -164,7 +165,7 @@ def _check_nested_folders(root: Path, folders: list[str]) -> None:
     hint = ''
     if common:
         wanted = next((part for part in common if part.lower().startswith(_SHARP)), common[0])
-        command = f'dlvr data prepare {root} NEW_FOLDER --subfolder {wanted}'
+        command = format_command('dlvr', 'data', 'prepare', root, 'NEW_FOLDER', '--subfolder', wanted)
         hint = f' If they are versions of the same clip, select one: {command}'
     raise DataError(
         f'{root} contains no clips. The images are nested deeper, for example in {", ".join(found[:_SHOWN])} under '

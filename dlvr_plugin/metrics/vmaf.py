@@ -57,7 +57,7 @@ def vmaf(restored: Iterable[np.ndarray], ground_truth: Iterable[np.ndarray], *, 
         )
         if result.returncode or not log.is_file():
             raise DataError(f'Failed to compute VMAF with {ffmpeg}: {result.stderr.strip()[-500:]}')
-        return [float(frame['metrics']['vmaf']) for frame in json.loads(log.read_text())['frames']]
+        return [float(frame['metrics']['vmaf']) for frame in json.loads(log.read_bytes())['frames']]
 
 
 def _write_raw(path: Path, frames: Iterable[np.ndarray]) -> tuple[int, tuple[int, ...]]:

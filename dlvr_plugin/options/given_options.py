@@ -49,7 +49,8 @@ class GivenOptions:
         return OptionsError(format_report(self._document.name, [line]), [Problem(key, message)])
 
     def _find_key(self, section: KeyPath, message: str) -> tuple[KeyPath, str]:
-        match = re.match(r'([\w.]+)(?::|(?= must| is| has| names)) *(.*)', message)
+        # A colon before a slash belongs to a Windows drive, not to a key.
+        match = re.match(r'([\w.]+)(?::(?![\\/])|(?= must| is| has| names)) *(.*)', message)
         parts = tuple(match[1].split('.')) if match else ()
         # A message may use the name of a dataset in place of its section.
         for key in (parts, (*section, *parts), (*section, *parts[1:])):
@@ -58,7 +59,7 @@ class GivenOptions:
         for key in (section, ('path',)):
             values = value_at(self.values, key)
             for name, value in values.items() if isinstance(values, dict) else ():
-                if name != 'type' and isinstance(value, str) and re.match(rf'{re.escape(value)}[ ,/]', message):
+                if name != 'type' and isinstance(value, str) and re.match(_path_pattern(value), message):
                     return (*key, name), message
         return section, message
 
@@ -150,3 +151,8 @@ def _options_in(state: Mapping[str, Any]) -> dict[str, Any] | None:
     """Return the options saved in a training state, or None for states from BasicSR or older plugin versions."""
     options = state.get('options')
     return plain(options) if isinstance(options, dict) else None
+
+
+def _path_pattern(value: str) -> str:
+    """Return a regular expression for a message that starts with a value. Both path separators are accepted."""
+    return r'[/\\]'.join(map(re.escape, re.split(r'[/\\]', value))) + r'[ ,/\\]'

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from dlvr_plugin.cli.arguments import LOG, options_of
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.platforms import format_command
 from dlvr_plugin.options.arguments import input_path
 
 if TYPE_CHECKING:
@@ -148,7 +149,8 @@ def run(args: argparse.Namespace) -> None:
     for line in describe_numbers(study, args.half_width / 100):
         LOG.info(line)
     LOG.info(
-        f'Next, run dlvr survey serve {args.out}. Alternatively, upload {args.out / SITE} to a web server and merge '
+        f'Next, run dlvr survey serve {format_command(args.out)}. '
+        f'Alternatively, upload {args.out / SITE} to a web server and merge '
         'the answer files with dlvr survey collect.'
     )
 
