@@ -28,7 +28,7 @@ OPTION_FILES = sorted(
 
 def read_options(path: Path) -> dict[str, Any]:
     """Read an option file with BasicSR's YAML loader."""
-    with path.open() as file:
+    with path.open(encoding='utf-8') as file:
         return yaml.load(file, Loader=ordered_yaml()[0])
 
 

@@ -11,7 +11,7 @@ PAGE = REPOSITORY / 'docs/options.md'
 
 
 def rows_of(title):
-    section = PAGE.read_text(encoding='utf-8').partition(f'### {title}\n')[2].partition('\n##')[0]
+    section = PAGE.read_text(encoding='utf-8').partition(f'## {title}\n')[2].partition('\n##')[0]
     cells = [re.split(r' ?(?<!\\)\| ?', line) for line in section.split('\n') if line.startswith('| `')]
     return {row[1].strip('`'): row[2:5] for row in cells}
 
@@ -29,7 +29,7 @@ def test_every_option_has_a_description():
 
 
 def test_option_reference_tables_are_ordered_nonempty_and_unique():
-    sections = PAGE.read_text(encoding='utf-8').split('\n### ')[1:]
+    sections = PAGE.read_text(encoding='utf-8').split('\n## ')[1:]
     assert sections[0].startswith('`train.discriminative_opt`')
     assert all('| `' in section or 'same' in section.lower() for section in sections)
     tables = re.findall(r'(?:^\| `.*\n)+', PAGE.read_text(encoding='utf-8'), re.MULTILINE)
@@ -38,7 +38,7 @@ def test_option_reference_tables_are_ordered_nonempty_and_unique():
 
 def test_documented_defaults_and_ranges_match_the_code():
     assert rows_of('`train.discriminative_opt`')['delta'][:2] == ['`0.01`', 'number > 0']
-    rows = rows_of('`datasets.*` with `type: ClipDataset`')
+    rows = rows_of('`datasets.*`, `type: ClipDataset`')
     assert list(rows) == [name for name in ClipDataset.Options.__annotations__ if name != 'scale']
     assert rows['gt_size'][0] == 'required'
     assert rows['interval_list'][0] == '`[1]`'

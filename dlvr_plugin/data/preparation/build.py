@@ -205,7 +205,7 @@ def make_demo_clips(root: Path, *, num_frames: int = 100, size: tuple[int, int] 
         meta_info = partial / 'meta_info_demo_GT.txt'
         make_meta_info(partial / 'train_sharp', meta_info)
         val_line = meta_info.read_text(encoding='utf-8').splitlines(keepends=True)[0]
-        (partial / 'meta_info_demo_val_GT.txt').write_text(val_line)
+        (partial / 'meta_info_demo_val_GT.txt').write_text(val_line, encoding='utf-8')
 
 
 def make_meta_info(root: Path, target: Path) -> None:
