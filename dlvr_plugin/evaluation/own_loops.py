@@ -98,9 +98,9 @@ def restore_with_own_loop(model: Any, dataset: Any, batch: dict[str, Any]) -> di
         del model.get_current_visuals
     if len(found) != 1 or 'result' not in found[0]:
         raise InvalidValueError(
-            f'{_name(model)} has a custom validation loop that does not return its output through get_current_visuals, '
-            'so clip datasets, temporal metrics and val.skip_frames are not supported. Use PairedImageDataset with '
-            'per-frame metrics, or override test() instead of the validation loop.'
+            f'The model {_name(model)} has a custom validation loop that does not return its output through '
+            'get_current_visuals, so clip datasets, temporal metrics and val.skip_frames are not supported. Use '
+            'PairedImageDataset with per-frame metrics, or override test() instead of the validation loop.'
         )
     return {**{name: batch[name] for name in ('lq', 'gt') if name in batch}, **found[0]}
 

@@ -53,6 +53,6 @@ def _end_of(log: Path) -> str:
     try:
         with open_regular(log) as file:
             file.seek(max(0, file.seek(0, os.SEEK_END) - _TAIL_BYTES))
-            return file.read().decode(errors='replace')
+            return file.read().decode(errors='replace').replace('\r\n', '\n')
     except (DataError, OSError):
         return ''

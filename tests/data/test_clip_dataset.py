@@ -183,7 +183,7 @@ def test_missing_lq_frame_or_clip_is_reported(clip_root):
     ('changes', 'error', 'message'),
     [
         ({'num_frame': 9}, DataError, '000 .* 7 frames.*num_frame 9'),
-        ({'interval_list': [1, 4]}, DataError, 'interval 4.* 9'),
+        ({'interval_list': [1, 4]}, DataError, 'interval.* 4 .* 9'),
         ({'gt_size': 30}, ValueError, 'gt_size.*got 30.*28 or 32'),
         ({'gt_size': 80}, DataError, 'gt_size.*64, got 80.*64x80'),
         ({'scale': 2}, DataError, '000.*16x20.*64x80.*scale 2'),

@@ -63,7 +63,7 @@ def test_loading_cached_vgg_weights_does_not_execute_pickled_code(tmp_path, monk
     path.parent.mkdir(parents=True)
     with path.open('wb') as file:
         pickle.dump(Payload(tmp_path / 'executed'), file)
-    with pytest.raises(CheckpointError, match='vgg19-dcbb9e9d.pth .*expected dcbb9e9d'):
+    with pytest.raises(CheckpointError, match='vgg19-dcbb9e9d.pth.*expected dcbb9e9d'):
         PerceptualLoss({'conv5_4': 1.0})
     own = tmp_path / 'experiments' / 'pretrained_models' / path.name
     own.parent.mkdir(parents=True)

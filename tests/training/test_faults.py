@@ -198,7 +198,7 @@ def test_full_disk_leaves_earlier_checkpoints_intact(opt, tmp_path, undisturbed)
     sizes = [path.stat().st_size for path in (root / 'experiments/tiny/models').glob('*_2.pth')]
     assert finish(start(opt, root, '--auto_resume', largest_file=max(sizes) - 1)) == 1
     log = (root / 'run.log').read_text()
-    assert re.search(r'net_\w_4.pth .*File too large', log)
+    assert re.search(r'net_\w_4.pth.*File too large', log)
     assert states(root) == [2]
     assert all(path.read_bytes() == content for path, content in kept.items())
     assert not [path for path in root.rglob('*') if 'partial' in path.name]

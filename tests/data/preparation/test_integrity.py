@@ -91,7 +91,7 @@ def test_missing_and_unlisted_keys_are_reported(store):
     (error,), (warning,) = errors(findings), errors(findings, 'warning')
     assert re.search('clip 001, frame 4: .*001/00000004', error)
     assert re.search('001/00000099: found 1 .*meta_info.txt', warning)
-    with pytest.raises(DataError, match='001/00000004.*GT.lmdb.*(missing|does not exist)'):
+    with pytest.raises(DataError, match='001/00000004.*missing.*GT.lmdb'):
         read(training(store))
 
 
