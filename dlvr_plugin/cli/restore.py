@@ -5,9 +5,9 @@ from pathlib import Path
 from typing import Any
 
 from dlvr_plugin.cli.command_parser import RecordValues
-from dlvr_plugin.core.choices import KINDS
+from dlvr_plugin.core.choices import DEFAULT_STEADY_STRENGTH, KINDS
 from dlvr_plugin.core.user_modules import add_import_flag
-from dlvr_plugin.inference.bundled_models import DEFAULT_MODEL, bundled_models
+from dlvr_plugin.inference.bundled_models import DEFAULT_MODEL
 from dlvr_plugin.options.arguments import input_path, input_text
 
 
@@ -28,7 +28,16 @@ def add_parser(commands: Any) -> None:
         help='video file, image, frame folder, LMDB dataset, folder of videos or clips, or a quoted glob pattern such '
         'as "clips/*.mp4"',
     )
-    parser.add_argument(
+    _add_main(parser.add_argument_group('main options'))
+    _add_model(parser.add_argument_group('model options'))
+    _add_input(parser.add_argument_group('input options'))
+    _add_output(parser.add_argument_group('output options'))
+    _add_network(parser.add_argument_group('inference options'))
+    _add_work(parser.add_argument_group('job options'))
+
+
+def _add_main(group: argparse._ArgumentGroup) -> None:
+    group.add_argument(
         '-o',
         '--out',
         type=Path,
@@ -36,22 +45,57 @@ def add_parser(commands: Any) -> None:
         help='output video (NAME.mp4, .mkv, .mov), a new folder for frames, or an existing folder to write into '
         '(default: INPUT_x4 next to each input for a 4x model; INPUT_restored if the size does not change)',
     )
-    parser.add_argument(
+    group.add_argument(
         '--model',
         action=RecordValues,
         metavar='FILE|NAME',
         default=DEFAULT_MODEL,
-        help='generator checkpoint, or the name of a bundled model: '
-        f'{", ".join(bundled_models())} (default: %(default)s)',
+        help='checkpoint, ONNX file, or one of the names that dlvr models lists (default: %(default)s)',
     )
-    parser.add_argument(
+    group.add_argument(
+        '--height',
+        type=int,
+        metavar='N',
+        help='output height in pixels, such as 1080; the width follows from the aspect ratio',
+    )
+    group.add_argument(
+        '--steady',
+        action=argparse.BooleanOptionalAction,
+        help='remove the flicker of a single-image model (default: on for downloadable models, off for files)',
+    )
+    group.add_argument(
+        '--preview',
+        type=int,
+        metavar='N',
+        help='restore only N sample frames and write a before/after comparison to OUT_preview/index.html',
+    )
+
+
+def _add_model(group: argparse._ArgumentGroup) -> None:
+    group.add_argument(
+        '--strength',
+        action=RecordValues,
+        type=float,
+        default=1.0,
+        metavar='S',
+        help='restoration strength between 0 and 1; values below 1 blend the output with the upscaled input (default: '
+        '1)',
+    )
+    group.add_argument(
+        '--steady-strength',
+        type=float,
+        metavar='S',
+        help='strength of the flicker removal, greater than 0 and at most 1; implies --steady (default: '
+        f'{DEFAULT_STEADY_STRENGTH})',
+    )
+    group.add_argument(
         '--opt',
         action=RecordValues,
         type=input_path,
         metavar='YML',
         help='option file with a network_g section, needed if the architecture cannot be detected from the checkpoint',
     )
-    parser.add_argument(
+    group.add_argument(
         '--blend',
         action=RecordValues,
         type=input_path,
@@ -59,19 +103,7 @@ def add_parser(commands: Any) -> None:
         help='second checkpoint of the same architecture to interpolate with; if set, --strength interpolates the '
         'model weights instead of blending the output with the input',
     )
-    add_import_flag(parser)
-    parser.add_argument(
-        '--write',
-        choices=('video', 'frames', 'both'),
-        help='write a video, PNG frames, or both (default: inferred from OUT, otherwise the same type as the input)',
-    )
-    parser.add_argument(
-        '--force', action='store_true', help='overwrite previous dlvr restore outputs; other files are never replaced'
-    )
-    _add_input(parser.add_argument_group('input options'))
-    _add_network(parser.add_argument_group('inference options'))
-    _add_output(parser.add_argument_group('output options'))
-    _add_work(parser.add_argument_group('job options'))
+    add_import_flag(group)
 
 
 def _add_input(group: argparse._ArgumentGroup) -> None:
@@ -92,9 +124,19 @@ def _add_input(group: argparse._ArgumentGroup) -> None:
         '--deinterlace', action='store_true', help='deinterlace the video, even if it is not flagged as interlaced'
     )
     group.add_argument(
+        '--double-rate',
+        action='store_true',
+        help='deinterlace to one frame per field, such as 50i to 50p, for tapes and TV recordings',
+    )
+    group.add_argument(
+        '--inverse-telecine',
+        action='store_true',
+        help='recover the original film frames from telecined video (29.97 to 23.976 fps), as on NTSC DVDs',
+    )
+    group.add_argument(
         '--field-order',
         choices=('tff', 'bff'),
-        help='field order for --deinterlace: top or bottom field first (default: auto-detect)',
+        help='field order of interlaced or telecined video: top or bottom field first (default: auto-detect)',
     )
     group.add_argument('--tonemap', action='store_true', help='tone-map HDR video (HLG, PQ) to SDR (BT.709)')
     group.add_argument(
@@ -126,6 +168,7 @@ def _add_network(group: argparse._ArgumentGroup) -> None:
         help='overlap between adjacent tiles in input pixels (default: determined automatically for the model)',
     )
     group.add_argument('--bf16', action='store_true', help='run inference in bfloat16 mixed precision')
+    group.add_argument('--fp16', action='store_true', help='run inference in float16, for GPUs without bfloat16')
     group.add_argument('--compile', action='store_true', help='compile the network with torch.compile')
     group.add_argument(
         '--engine',
@@ -158,21 +201,26 @@ def _add_network(group: argparse._ArgumentGroup) -> None:
 
 def _add_output(group: argparse._ArgumentGroup) -> None:
     group.add_argument(
-        '--strength',
-        action=RecordValues,
-        type=float,
-        default=1.0,
-        metavar='S',
-        help='restoration strength between 0 and 1; values below 1 blend the output with the upscaled input (default: '
-        '1)',
+        '--write',
+        choices=('video', 'frames', 'both'),
+        help='write a video, PNG frames, or both (default: inferred from OUT, otherwise the same type as the input)',
+    )
+    group.add_argument(
+        '--force', action='store_true', help='overwrite previous dlvr restore outputs; other files are never replaced'
+    )
+    group.add_argument(
+        '--size',
+        metavar='WxH',
+        help='largest output size, such as 1920x1080; the frame is scaled to fit and keeps its aspect ratio',
     )
     group.add_argument(
         '--outscale', type=float, metavar='X', help="final upscaling factor of the output (default: the model's scale)"
     )
     group.add_argument(
         '--codec',
-        choices=('x264', 'x265', 'av1', 'ffv1'),
-        help='video codec (default: x264, or x265 for bit depths above 8)',
+        metavar='NAME',
+        help='video encoder: x264, x265, av1, ffv1, or the FFmpeg name of another encoder, such as h264_nvenc '
+        '(default: x264, or x265 for bit depths above 8)',
     )
     group.add_argument(
         '--quality', metavar='N', help='video quality: a constant rate factor (CRF, lower is better) or "lossless"'
@@ -204,12 +252,6 @@ def _add_work(group: argparse._ArgumentGroup) -> None:
     )
     group.add_argument(
         '--segment', type=int, default=100, metavar='N', help='save progress every N frames (default: 100)'
-    )
-    group.add_argument(
-        '--preview',
-        type=int,
-        metavar='N',
-        help='restore only N sample frames and write a before/after comparison to OUT_preview/index.html',
     )
 
 

@@ -2,6 +2,7 @@
 
 import argparse
 import math
+import re
 from collections.abc import Iterator, Sequence
 from fractions import Fraction
 from functools import partial
@@ -14,10 +15,12 @@ from dlvr_plugin.core.system import choose_device
 from dlvr_plugin.inference.engine import EngineOptions
 from dlvr_plugin.report.preview_page import write_preview_page
 from dlvr_plugin.restoration.batch import RestoreRequest
-from dlvr_plugin.restoration.job import RestoreOptions, VideoRestoration
+from dlvr_plugin.restoration.job import RestoreOptions, TargetSize, VideoRestoration
 from dlvr_plugin.restoration.output import VideoOptions
 from dlvr_plugin.restoration.scan import parse_position
 from dlvr_plugin.video.encoder import Quality
+
+_MIN_SIDE, _MAX_SIDE = 16, 16384
 
 
 def read_request(args: argparse.Namespace) -> RestoreRequest:
@@ -37,6 +40,7 @@ def read_request(args: argparse.Namespace) -> RestoreRequest:
             'allow_cut': args.allow_cut_videos,
             'tonemap': args.tonemap,
             'field_order': args.field_order,
+            'field_mode': 'double' if args.double_rate else 'telecine' if args.inverse_telecine else None,
         },
         model=args.model,
         option_file=args.opt,
@@ -82,10 +86,32 @@ def read_options(args: argparse.Namespace) -> RestoreOptions:
         end=parse_position(args.end) if args.end is not None else None,
         scene_threshold=args.scene_threshold,
         outscale=args.outscale,
+        target_size=_target_size(args),
         frame_bits=args.bits,
         segment_frames=args.segment,
         video=VideoOptions(codec=args.codec, quality=_quality(args.quality), pixel_format=args.pixel_format),
     )
+
+
+def _target_size(args: argparse.Namespace) -> TargetSize | None:
+    """Parse ``--height`` or ``--size``."""
+    given = [f'--{name}' for name in ('height', 'size', 'outscale') if getattr(args, name) is not None]
+    if len(given) > 1:
+        raise InvalidValueError(f'{" and ".join(given)} each set the output size. Pass only one of them.')
+    if args.size is not None:
+        match = re.fullmatch('([0-9]{1,9}) ?[xX*:\u00d7] ?([0-9]{1,9})', args.size.strip())
+        if match is None:
+            raise InvalidValueError(f'--size must have the form WIDTHxHEIGHT, such as 1920x1080, got {args.size!r}.')
+        size = TargetSize(height=int(match[2]), width=int(match[1]))
+    elif args.height is not None:
+        size = TargetSize(height=args.height)
+    else:
+        return None
+    if not all(_MIN_SIDE <= side <= _MAX_SIDE for side in size if side is not None):
+        raise InvalidValueError(
+            f'{given[0]} must be between {_MIN_SIDE} and {_MAX_SIDE} pixels, got {args.size or args.height}.'
+        )
+    return size
 
 
 def _quality(text: str | None) -> Quality | None:
@@ -141,8 +167,13 @@ def check_arguments(args: argparse.Namespace) -> None:
                 f'--{name} accepts a single value, but was passed more than once ({", ".join(map(str, values))}). To '
                 'apply several models in sequence, run dlvr restore again on the output.'
             )
-    if args.field_order is not None and not args.deinterlace:
-        raise InvalidValueError('--field-order requires --deinterlace.')
+    if args.field_order is not None and not (args.deinterlace or args.double_rate or args.inverse_telecine):
+        raise InvalidValueError('--field-order requires --deinterlace, --double-rate or --inverse-telecine.')
+    if args.inverse_telecine and (args.deinterlace or args.double_rate):
+        raise InvalidValueError(
+            f'--inverse-telecine cannot be combined with {"--double-rate" if args.double_rate else "--deinterlace"}. '
+            'Use --inverse-telecine for material that was shot on film, and the other flag for video cameras.'
+        )
     if args.blend is not None and 'strength' not in args.given:
         raise InvalidValueError('--blend requires --strength to set the interpolation weight, such as --strength 0.7.')
     if args.tile_overlap and args.tile == '0':
@@ -175,7 +206,7 @@ def _takes_frame_rate(job: VideoRestoration, frame_rate: Fraction, args: argpars
 def _unused(jobs: Sequence[VideoRestoration], spec: NetworkSpec | None) -> Iterator[tuple[str, str]]:
     """Yield the flags that all restoration jobs would ignore, as ``(space-separated names, reason)`` tuples."""
     if all(job.source.info is None for job in jobs):
-        yield 'deinterlace tonemap allow_cut_videos', 'no input is a video file'
+        yield 'deinterlace double_rate inverse_telecine tonemap allow_cut_videos', 'no input is a video file'
     if all(job.targets.video is None for job in jobs):
         yield 'codec quality pixel_format without', 'no video is written (see --write)'
     if all(job.targets.frames is None for job in jobs):

@@ -35,3 +35,9 @@ Original = Literal['TecoGAN-PyTorch', 'TecoGAN-TensorFlow', 'STFAN', 'EDVR', 'RR
 
 Kind = Literal['audio', 'subtitles', 'data', 'attachments', 'covers', 'videos']
 KINDS: tuple[Kind, ...] = ('audio', 'subtitles', 'data', 'attachments', 'covers', 'videos')
+
+FieldMode = Literal['double', 'telecine']
+"""Field processing that changes the frame rate: one frame per field, or inverse telecine."""
+
+DEFAULT_STEADY_STRENGTH = 0.8
+"""The default strength of flicker removal."""

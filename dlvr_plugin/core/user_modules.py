@@ -29,7 +29,7 @@ class UserModuleError(UserError, ImportError):
     """Raised when a user module does not exist or cannot be imported."""
 
 
-def add_import_flag(parser: argparse.ArgumentParser) -> None:
+def add_import_flag(parser: argparse._ActionsContainer) -> None:
     """Add the repeatable ``--import MODULE`` flag to a parser. Its values are stored in ``args.imports``."""
     parser.add_argument(
         '--import',

@@ -135,13 +135,20 @@ def _make_jobs(
         out=out,
         write=request.write,
         force=request.force,
-        ending='_restored' if factor == 1 else f'_x{factor:g}',
+        ending=_ending(options, factor),
         is_one=is_one,
         name_video=partial(choose_container, options=options.video, without=without),
     )
     make_job = partial(VideoRestoration, options=options, replaces=request.force, without=without)
     with _suggesting_another_folder():  # containers are tried in the output folder
         return [make_job(source=source, targets=paths.targets(source)) for source in sources]
+
+
+def _ending(options: RestoreOptions, factor: float) -> str:
+    """Return the suffix of the default output name, such as ``_x4`` or ``_1080p``."""
+    if (size := options.target_size) is not None:
+        return f'_{size.height}p' if size.width is None else f'_{size.width}x{size.height}'
+    return '_restored' if factor == 1 else f'_x{factor:g}'
 
 
 def _run_job(job: VideoRestoration, model: LoadedModel, earlier: Path | None, request: RestoreRequest) -> str:

@@ -14,6 +14,7 @@ from basicsr.utils import get_root_logger
 
 from dlvr_plugin.clips.clip_folders import IMAGE_SUFFIXES, by_number, list_visible
 from dlvr_plugin.clips.clip_reader import ClipReader
+from dlvr_plugin.core.choices import FieldMode
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.names import nearest_beside
 from dlvr_plugin.core.regular_files import check_name
@@ -145,6 +146,7 @@ def find_sources(
     allow_cut: bool = False,
     tonemap: bool = False,
     field_order: FieldOrder | None = None,
+    field_mode: FieldMode | None = None,
     on_problem: Callable[[DataError], None] | None = None,
 ) -> list[FrameSource]:
     """Resolve input paths and patterns to an ordered list of frame sources, and log any skipped files.
@@ -156,12 +158,20 @@ def find_sources(
         allow_cut: Accept truncated or corrupt videos, and use their readable frames.
         tonemap: Tone-map HDR videos to standard dynamic range.
         field_order: The field order for ``deinterlace``, or None to detect it.
+        field_mode: Output one frame per field, or reverse telecine.
         on_problem: Called with the error for each unusable input, which is then skipped. If None, the error is raised.
 
     Raises:
         DataError: A path does not exist, is passed twice, or contains nothing to restore.
     """
-    video = partial(VideoSource, deinterlace=deinterlace, allow_cut=allow_cut, tonemap=tonemap, field_order=field_order)
+    video = partial(
+        VideoSource,
+        deinterlace=deinterlace,
+        allow_cut=allow_cut,
+        tonemap=tonemap,
+        field_order=field_order,
+        field_mode=field_mode,
+    )
     images = partial(ImageSource, frame_rate=frame_rate)
     found: dict[tuple[Path, str], FrameSource] = {}
     for path in _expand(words):

@@ -3,7 +3,7 @@
 import hashlib
 import json
 from dataclasses import asdict, dataclass, field
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 from dlvr_plugin.core.choices import Kind
 from dlvr_plugin.inference.engine import Engine, EngineOptions
@@ -11,6 +11,15 @@ from dlvr_plugin.inference.loading import LoadedModel
 from dlvr_plugin.restoration.output import Targets, VideoOptions, size_multiples
 from dlvr_plugin.restoration.scan import Position
 from dlvr_plugin.restoration.sources import FrameSource, VideoSource
+
+_LATER_OPTIONS = ('target_size', 'fp16', 'steady')  # recorded only if set, so that jobs of older versions still match
+
+
+class TargetSize(NamedTuple):
+    """The requested output size as displayed, in square pixels. With a width, the frame is fitted inside the box."""
+
+    height: int
+    width: int | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -24,6 +33,7 @@ class RestoreOptions:
     end: Position | None = None  # the end (exclusive); None for the end of the video
     scene_threshold: float = 27.0
     outscale: float | None = None  # output size divided by input size; None for the network's scale
+    target_size: TargetSize | None = None  # an alternative to ``outscale``
     frame_bits: Literal[8, 16] = 8  # bit depth of PNG frames
     segment_frames: int = 100
     video: VideoOptions = field(default_factory=VideoOptions)
@@ -65,6 +75,9 @@ def parameters_of(job: VideoRestoration, model: LoadedModel) -> dict[str, Any]:
     }
     if isinstance(job.source, VideoSource) and job.source.field_order is not None:
         values['deinterlace'] = job.source.field_order  # only if it applies, so that older jobs still match
+    if isinstance(job.source, VideoSource) and job.source.field_mode is not None:
+        values['field_mode'] = job.source.field_mode
+    values = {name: value for name, value in values.items() if value or name not in _LATER_OPTIONS}
     plain: dict[str, Any] = json.loads(json.dumps(values, default=str))
     return plain
 

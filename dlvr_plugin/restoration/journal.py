@@ -38,11 +38,14 @@ _NAMES = {  # how error messages refer to parameters whose name is not also a fl
     'frame_bits': '--bits',
     'segment_frames': '--segment',
     'chunk_frames': '--chunk',
+    'target_size': '--height or --size',
+    'field_mode': '--double-rate or --inverse-telecine',
+    'steady': '--steady or --steady-strength',
     'compiled': '--compile',
     'deinterlace': '--deinterlace or --field-order',
 }
 _WORK_FILE = re.compile(r'\d{6,}\.\w+|(plan|scan)\.(json|lock)|finishing|frames|joined\.\w+|\..+\.partial')
-_VALUES_NOT_SHOWN = ('model', 'network', 'input', 'video', 'start', 'end')  # hashes and compound values
+_VALUES_NOT_SHOWN = ('model', 'network', 'input', 'video', 'start', 'end', 'target_size')  # hashes and compound values
 
 
 @dataclass(frozen=True)

@@ -18,6 +18,7 @@ from dlvr_plugin.clips.clip_folders import list_frames
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.clips.images import decode_frame
 from dlvr_plugin.clips.png_metadata import read_profile
+from dlvr_plugin.core.choices import FieldMode
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.regular_files import MOST_BYTES_OF_IMAGE, check_name, hash_file, read_regular
 from dlvr_plugin.video.decoder import FieldOrder
@@ -105,10 +106,11 @@ class VideoSource(FrameSource):
         allow_cut: bool = False,
         tonemap: bool = False,
         field_order: FieldOrder | None = None,
+        field_mode: FieldMode | None = None,
     ) -> None:
         self.path, self.name = path, path.stem
         self._deinterlace, self._allow_cut = deinterlace, allow_cut
-        self._given_order = field_order
+        self._given_order, self.field_mode = field_order, field_mode
         self._probed = info = probe_video(path)
         self._map = None
         if info.is_hdr and not tonemap:
