@@ -19,7 +19,7 @@ getting started:
   dlvr options check FILE.yml            validate an option file before a run
   dlvr train -opt FILE.yml               see options/demo and options/train for ready-to-run files
   dlvr test -opt FILE.yml
-  dlvr restore VIDEO --model CHECKPOINT
+  dlvr restore VIDEO --model CHECKPOINT  or a name that dlvr models lists
   dlvr evaluate --gt DIR --results ours=DIR --out DIR    then: dlvr report DIR
 
 Outputs are written to experiments/ and results/ under $DLVR_ROOT. If it is not set,
@@ -87,7 +87,7 @@ def build_parser() -> CommandParser:
         command = commands.add_parser(name, help=summary, description=f'{summary[0].upper()}{summary[1:]}.')
         command.set_defaults(module=f'dlvr_plugin.{name}')
         add_run_arguments(command, is_train=name == 'train')
-    _add_commands(commands, 'restore evaluate report figure')
+    _add_commands(commands, 'restore models evaluate report figure')
     for group, (summary, names) in _GROUPS.items():
         in_group = commands.add_parser(group, help=summary).add_subparsers(metavar='COMMAND')
         _add_commands(in_group, names, f'{group}.')

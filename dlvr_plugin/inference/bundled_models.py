@@ -1,15 +1,23 @@
-"""Resolves a model argument to a checkpoint path or one of the bundled models."""
+"""Resolves a model argument to a checkpoint path, a bundled model or a downloadable model."""
 
 from pathlib import Path
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.names import nearest
+from dlvr_plugin.inference.named_models import NAMED_MODELS, fetch_model, is_downloadable
 
 _BUNDLED = Path(__file__).with_name('bundled')
 DEFAULT_MODEL = 'phone'
 """The name of the bundled model that is used by default."""
 EARLIER_MODELS = {'phone': 'phone_edsr', 'photographs': 'photographs_edsr'}
 """Maps a bundled model name to the current name of the model that it referred to in version 0.2."""
+DESCRIPTIONS = {
+    'phone': (4, 'Compressed video. Recurrent, with little flicker.'),
+    'photographs': (4, 'Clean video without noise or compression. Recurrent, with little flicker.'),
+    'phone_edsr': (4, 'Compressed video. Single-image, with smoother faces than phone.'),
+    'photographs_edsr': (4, 'Clean frames without noise or compression. Single-image.'),
+}
+"""The scale and purpose (at most 76 characters) of each bundled model, in the order that ``dlvr models`` lists them."""
 
 
 def bundled_models(folder: Path = _BUNDLED) -> dict[str, Path]:
@@ -18,17 +26,24 @@ def bundled_models(folder: Path = _BUNDLED) -> dict[str, Path]:
 
 
 def find_model(name: str = DEFAULT_MODEL, folder: Path = _BUNDLED) -> Path:
-    """Return the checkpoint file for a path or the name of a bundled model.
+    """Return the checkpoint file for a path or a model name, downloading the model if necessary.
+
+    A bundled name takes precedence over an existing path, and an existing path over a downloadable name.
 
     Raises:
-        InvalidValueError: ``name`` is neither a path nor the name of a bundled model.
+        InvalidValueError: ``name`` is neither a path nor the name of a model.
+        DataError: The model cannot be downloaded.
+        CheckpointError: The cached file of a downloadable model cannot be read or has the wrong hash.
     """
     bundled = bundled_models(folder)
     if name in bundled:
         return bundled[name]
+    if is_downloadable(name):
+        return fetch_model(name)
     if Path(name).suffix or '/' in name or Path(name).exists():
         return Path(name)  # the checkpoint reader reports a missing or invalid file
+    known = [*bundled, *NAMED_MODELS]
     raise InvalidValueError(
-        f'--model {name} is neither a file nor the name of a bundled model. The bundled models are: '
-        f'{", ".join(bundled)}.{nearest(name, bundled)}'
+        f'--model {name} is neither a file nor the name of a model.{nearest(name.lower(), known)} The models are: '
+        f'{", ".join(known)}. Run dlvr models for details.'
     )

@@ -1,17 +1,23 @@
 """Utilities for downloading, verifying and safely loading pretrained weights through the torch.hub cache."""
 
+import os
 import socket
+import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
+from http.client import HTTPException
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import NamedTuple
-from urllib.error import URLError
 from urllib.parse import urlparse
 
 import torch
 from torch import Tensor, nn
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import CheckpointError, DataError, InvalidValueError, UserError
+from dlvr_plugin.core.platforms import rename
+from dlvr_plugin.core.regular_files import hash_open, open_regular
 from dlvr_plugin.weights.checkpoint import read_hashed_checkpoint, weights_in
 
 # Full SHA-256 of torchvision and DISTS files. Other files are checked only against the eight digits in their names,
@@ -26,9 +32,14 @@ _DIGESTS = {
 _DOWNLOAD_TIMEOUT = 30.0  # seconds without data before a download fails
 
 
+def cache_folder() -> Path:
+    """Return the folder in which torch.hub caches downloaded weights."""
+    return Path(torch.hub.get_dir()) / 'checkpoints'
+
+
 def cached_path(url: str) -> Path:
     """Return the path at which torch.hub caches the file downloaded from ``url``."""
-    return Path(torch.hub.get_dir()) / 'checkpoints' / Path(urlparse(url).path).name
+    return cache_folder() / Path(urlparse(url).path).name
 
 
 def published_digest(url: str) -> str:
@@ -49,24 +60,30 @@ def read_published(url: str) -> Mapping[str, Tensor]:
         CheckpointError: The cached file cannot be read or has the wrong hash.
     """
     path, digest = cached_path(url), published_digest(url)
-    if not path.exists():
-        try:
-            path.parent.mkdir(parents=True, exist_ok=True)
-            with _socket_timeout(_DOWNLOAD_TIMEOUT):
-                torch.hub.download_url_to_file(url, str(path), hash_prefix=digest)
-        except (URLError, OSError, RuntimeError) as error:
-            raise DataError(
-                f'Failed to download {path.name} ({error}). Download {url} on a machine with internet access and copy '
-                f'the file to {path.parent}.'
-            ) from error
-    try:
+    _download_if_missing(url, digest)
+    with _explaining_bad_cache(url):
         content, _ = read_hashed_checkpoint(path, expected=digest)
-    except CheckpointError as error:
-        raise CheckpointError(
-            f'{error} The cached file is corrupt or does not match the official {path.name}. Delete it to download '
-            f'a new copy from {url}.'
-        ) from error
     return weights_in(content, path, None)
+
+
+def fetch_verified(url: str, sha256: str) -> Path:
+    """Return the cached file for ``url`` after verifying its full SHA-256, downloading it first if necessary.
+
+    Raises:
+        DataError: The file cannot be downloaded.
+        CheckpointError: The cached file cannot be read or has the wrong hash. It is left unchanged.
+    """
+    _download_if_missing(url, sha256)
+    verify_cached(url, sha256)
+    return cached_path(url)
+
+
+def verify_cached(url: str, sha256: str) -> None:
+    """Raise CheckpointError if the cached file for ``url`` cannot be read or does not have the given SHA-256."""
+    path = cached_path(url)
+    with _explaining_bad_cache(url), open_regular(path, error=CheckpointError) as file:
+        if (found := hash_open(file)) != sha256:
+            raise CheckpointError(f'SHA-256 mismatch for {path}: got {found}, expected {sha256}.')
 
 
 class NamedWeights(NamedTuple):
@@ -163,6 +180,47 @@ def check_one_source(label: str, weights: str | Path | None, random_weights: boo
     """Raise an error if both a weights file and random weights are requested."""
     if weights and random_weights:
         raise InvalidValueError(f'{label} accepts either a weights file or random weights, not both.')
+
+
+def _download_if_missing(url: str, digest: str) -> None:
+    """Download a file into the cache atomically, if its SHA-256 starts with ``digest``. Existing files are kept."""
+    path = cached_path(url)
+    if os.path.lexists(path):
+        return
+    get_logger().info(f'Downloading {url}')
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        staging = TemporaryDirectory(prefix=f'.{path.name}.', suffix='.partial', dir=path.parent)
+    except OSError as error:
+        raise DataError(
+            f'Cannot download {url} to {path.parent} ({error.strerror}). Set TORCH_HOME to a writable folder.'
+        ) from error
+    try:
+        # torch.hub would overwrite a file that appears during the download, and on Windows not even atomically.
+        with staging as folder, _socket_timeout(_DOWNLOAD_TIMEOUT):
+            staged = Path(folder) / path.name
+            torch.hub.download_url_to_file(url, str(staged), hash_prefix=digest, progress=sys.stderr.isatty())
+            if not os.path.lexists(path):
+                rename(staged, path)
+    except (OSError, HTTPException, RuntimeError) as error:
+        # torch.hub reports both a truncated and a different file as a hash mismatch, with a RuntimeError.
+        reason = f'the file is incomplete or was altered: {error}' if isinstance(error, RuntimeError) else error
+        raise DataError(
+            f'Failed to download {path.name} ({reason}). Try again, or download {url} on a machine with internet '
+            f'access and copy the file to {path}.'
+        ) from error
+
+
+@contextmanager
+def _explaining_bad_cache(url: str) -> Iterator[None]:
+    """Add the fix to any CheckpointError about the cached file for ``url``."""
+    try:
+        yield
+    except CheckpointError as error:
+        raise CheckpointError(
+            f'{error} The cached file is corrupt or does not match the official {cached_path(url).name}. Move or '
+            f'delete it to download a new copy from {url}.'
+        ) from error
 
 
 @contextmanager

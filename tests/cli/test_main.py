@@ -47,6 +47,7 @@ def command(request, tmp_path):
         ([], 2, ['usage: dlvr', 'getting started:']),
         (['--version'], 0, [f'dlvr_plugin {__version__}']),
         (['data', '--help'], 0, ['prepare', 'check', 'show']),
+        (['models', '--help'], 0, ['--download NAME']),
         (['data'], 2, ['usage: dlvr data']),
         (['evalute'], 2, ["invalid choice: 'evalute'", 'Did you mean evaluate?']),
         (['data', 'chek'], 2, ["invalid choice: 'chek'", 'Did you mean check?']),

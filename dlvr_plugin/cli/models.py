@@ -1,0 +1,102 @@
+"""``dlvr models``: list the bundled and downloadable models, or download models ahead of time."""
+
+import argparse
+import os
+import sys
+from typing import Any
+
+from dlvr_plugin.core.errors import CheckpointError, InvalidValueError, UserError
+from dlvr_plugin.core.names import nearest
+from dlvr_plugin.inference.bundled_models import DEFAULT_MODEL, DESCRIPTIONS, bundled_models
+from dlvr_plugin.inference.named_models import NAMED_MODELS, NamedModel, fetch_model
+
+_HEADERS = ('Name', 'Scale', 'Size', 'License', 'Author', 'Status')
+_WRONG_FILE = 'wrong file'
+
+
+def add_parser(commands: Any) -> None:
+    """Add the ``models`` subcommand to the ``dlvr`` parser."""
+    parser = commands.add_parser(
+        'models',
+        help='list or download the models for dlvr restore',
+        description='List the bundled and downloadable models that dlvr restore --model accepts by name. Downloads '
+        "are verified by SHA-256 and stored in PyTorch's cache. Set TORCH_HOME to use a different folder.",
+    )
+    parser.add_argument(
+        '--download',
+        action='extend',
+        nargs='+',
+        metavar='NAME',
+        help='download these models now, for example to work offline later',
+    )
+
+
+def run(args: argparse.Namespace) -> int:
+    """List the models, or download the requested ones. Return 1 if any download failed, otherwise 0."""
+    if args.download:
+        return _download(list(dict.fromkeys(args.download)))
+    sys.stdout.write(_listing())
+    return 0
+
+
+def _download(names: list[str]) -> int:
+    """Download the models in order. Continue after a failure, so that an offline user gets every address."""
+    from dlvr_plugin.core.command import report_error
+
+    known = [*bundled_models(), *NAMED_MODELS]
+    for name in names:
+        if name not in known:
+            raise InvalidValueError(
+                f'--download {name} is not the name of a model.{nearest(name.lower(), known)} The downloadable models '
+                f'are: {", ".join(NAMED_MODELS)}.'
+            )
+    code = 0
+    for name in names:
+        try:
+            place = fetch_model(name) if name in NAMED_MODELS else 'bundled, no download needed'
+            sys.stdout.write(f'{name}: {place}\n')
+        except UserError as error:
+            report_error(error)
+            code = 1
+    return code
+
+
+def _listing() -> str:
+    """Return a table of all models, with each model's purpose on a line of its own to fit in 80 columns."""
+    from dlvr_plugin.report.text_table import format_table
+    from dlvr_plugin.weights.pretrained import cache_folder
+
+    rows, purposes = [], []
+    files = bundled_models()
+    for name, (scale, purpose) in DESCRIPTIONS.items():
+        status = 'bundled, default' if name == DEFAULT_MODEL else 'bundled'
+        rows.append((name, f'{scale}x', _megabytes(files[name].stat().st_size), 'Apache-2.0', 'dlvr_plugin', status))
+        purposes.append(purpose)
+    for name, model in NAMED_MODELS.items():
+        rows.append((name, f'{model.scale}x', _megabytes(model.size), model.license, model.author, _status(model)))
+        purposes.append(model.purpose)
+    header, rule, *lines = format_table(_HEADERS, rows).splitlines()
+    entries = [f'{line}\n    {purpose}' for line, purpose in zip(lines, purposes, strict=True)]
+    notes = [
+        'Use a model with: dlvr restore VIDEO --model NAME',
+        'Models are downloaded on first use, or with: dlvr models --download NAME',
+        f'Download folder: {cache_folder()}',
+        *(f'For details on the {_WRONG_FILE}: dlvr models --download {row[0]}' for row in rows if _WRONG_FILE in row),
+    ]
+    return '\n'.join([header, rule, *entries, '', *notes, ''])
+
+
+def _status(model: NamedModel) -> str:
+    from dlvr_plugin.weights.pretrained import cached_path, verify_cached
+
+    if not os.path.lexists(cached_path(model.url)):
+        return 'not downloaded'
+    try:
+        verify_cached(model.url, model.sha256)
+    except CheckpointError:
+        return _WRONG_FILE
+    return 'downloaded'
+
+
+def _megabytes(size: int) -> str:
+    return f'{size / 1e6:4.1f} MB'
