@@ -43,12 +43,14 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.core.outputs import check_output
     from dlvr_plugin.core.stamps import stamp
     from dlvr_plugin.weights.checkpoint import DESCRIPTION, checkpoint_bytes, describe_network, is_own_weight_file
+    from dlvr_plugin.weights.onnx_files import reject_onnx
 
     if args.target.suffix != '.pth':
         raise InvalidValueError(
             f'The output path must end in .pth, got {args.target}. To get a safetensors file, run dlvr export on the '
             'converted checkpoint.'
         )
+    reject_onnx(args.file)
     check_output(args.target, is_own_weight_file, force=args.force, inputs=[args.file])
     network, weights = convert(args.original, args.file)
     spec = spec_of(network)

@@ -87,9 +87,11 @@ def run(args: argparse.Namespace) -> None:
         read_checkpoint,
         weights_in,
     )
+    from dlvr_plugin.weights.onnx_files import reject_onnx
 
     if sum(each is not None for each in (args.target, args.safetensors, args.onnx)) > 1:
         raise InvalidValueError('Only one output file can be written. Pass either --onnx FILE or --safetensors FILE.')
+    reject_onnx(args.checkpoint)
     if args.onnx is not None:
         from dlvr_plugin.cli import export_onnx  # imports all architectures
 

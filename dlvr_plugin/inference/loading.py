@@ -1,4 +1,4 @@
-"""Builds a generator from a checkpoint, using its metadata or the names and shapes of its weights."""
+"""Builds a generator from a checkpoint, using its metadata or the shapes of its weights, or from an ONNX file."""
 
 import inspect
 import math
@@ -14,10 +14,12 @@ from torch import Tensor, nn
 
 from dlvr_plugin.archs import LossNetT, NetworkSpec, SpandrelNet, spec_of
 from dlvr_plugin.archs.spec import find_arch
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.registries import ARCH_REGISTRY
 from dlvr_plugin.core.regular_files import hash_file
+from dlvr_plugin.inference.onnx_network import OnnxNetwork
 from dlvr_plugin.inference.option_files import find_network, load_named_classes
 from dlvr_plugin.weights.checkpoint import (
     check_weights,
@@ -26,9 +28,9 @@ from dlvr_plugin.weights.checkpoint import (
     read_checkpoint,
     weights_in,
 )
+from dlvr_plugin.weights.onnx_files import is_onnx, reject_onnx
 
 _OTHER_KINDS = {
-    '.onnx': 'an ONNX file for other software, such as VapourSynth',
     '.param': 'an ncnn model',
     '.bin': 'a weight file of ncnn or another framework',
     '.engine': 'a TensorRT engine',
@@ -44,6 +46,7 @@ def check_kind(path: Path) -> None:
     Raises:
         CheckpointError: The file is an ONNX, ncnn, TensorRT, TensorFlow or Keras model.
     """
+    reject_onnx(path)
     if path.suffix.lower() in _OTHER_KINDS:
         raise CheckpointError(
             f'{path} is {_OTHER_KINDS[path.suffix.lower()]}, but PyTorch weights are required. Pass the original .pth '
@@ -116,21 +119,29 @@ class LoadedGenerator(NamedTuple):
 
 
 def load_generator(
-    path: str | Path, *, network: Mapping[str, Any] | None = None, param_key: str | None = None
+    path: str | Path,
+    *,
+    network: Mapping[str, Any] | None = None,
+    param_key: str | None = None,
+    onnx_device: str | None = None,
 ) -> LoadedGenerator:
-    """Build a generator from a checkpoint.
+    """Build a generator from a checkpoint or an ONNX file. Call ``check_kind`` first if PyTorch weights are required.
 
     Args:
-        path: A checkpoint (.pth) or an export (.safetensors). The EMA weights (``params_ema``) are used if present,
-            then ``params``. Otherwise the file is treated as a plain state dict.
+        path: A checkpoint (.pth), an export (.safetensors) or an ONNX file. The EMA weights (``params_ema``) are used
+            if present, then ``params``. Otherwise the file is treated as a plain state dict.
         network: The ``network_g`` section of an option file. It is needed if the architecture cannot be determined
             from the checkpoint, and it overrides the checkpoint's metadata.
         param_key: The key of the weights to load instead of the default.
+        onnx_device: The device that runs an ONNX file (see ``OnnxSession``), or None for the best available one.
 
     Raises:
         CheckpointError: The file cannot be read, its architecture is unknown, or the weights do not match it.
     """
     path = Path(path)
+    if is_onnx(path) and network is None and param_key is None:  # these two only apply to PyTorch weights
+        net = OnnxNetwork(path, onnx_device)
+        return LoadedGenerator(net.eval(), net.network_spec, {'network': {'type': 'OnnxNetwork', 'path': str(path)}})
     check_kind(path)
     return _generator_in(read_checkpoint(path), path, network, param_key)
 
@@ -143,6 +154,7 @@ class LoadedModel:
     network: Mapping[str, Any] | None  # as for ``load_generator``
     generator: LoadedGenerator
     imports: Sequence[str] = ()  # user modules that must be imported before the generator is built
+    onnx_devices: Sequence[str] = ()  # the device of each process that runs an ONNX file; empty for the best one
 
     @cached_property
     def sha256(self) -> str:
@@ -151,21 +163,33 @@ class LoadedModel:
 
 
 def load_model(
-    path: Path, *, option_file: Path | None = None, imports: Sequence[str] = (), param_key: str | None = None
+    path: Path,
+    *,
+    option_file: Path | None = None,
+    imports: Sequence[str] = (),
+    param_key: str | None = None,
+    onnx_devices: Sequence[str] = (),
 ) -> LoadedModel:
-    """Load a generator from a checkpoint that was specified on the command line.
+    """Load a generator from a file that was specified on the command line.
 
     Args:
-        path: The checkpoint.
+        path: The checkpoint or ONNX file. Call ``check_kind`` first if PyTorch weights are required.
         option_file: An option file that defines ``network_g``. If None and the checkpoint has no metadata, an option
             file next to the checkpoint is used.
         imports: User modules to import, in addition to the ``imports`` of ``option_file``.
         param_key: The checkpoint key of the weights to load (see ``load_generator``).
+        onnx_devices: The devices that will run an ONNX file. It is loaded on the first one, or on the best available
+            device if there are none.
 
     Raises:
         UserError: The checkpoint or the option file cannot be used.
     """
     modules = load_named_classes(imports, option_file)
+    if is_onnx(path) and option_file is None and param_key is None:
+        generator = load_generator(path, onnx_device=next(iter(onnx_devices), None))
+        assert isinstance(generator.net, OnnxNetwork)
+        get_logger().info(generator.net.summary(onnx_devices))
+        return LoadedModel(path, None, generator, modules, tuple(onnx_devices))
     check_kind(path)
     content = read_checkpoint(path)
     network = find_network(path, option_file, is_described=description_in(content, path) is not None)

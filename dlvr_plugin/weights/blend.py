@@ -13,6 +13,7 @@ from dlvr_plugin.weights.checkpoint import (
     read_checkpoint,
     weights_in,
 )
+from dlvr_plugin.weights.onnx_files import reject_onnx
 
 
 def blend(first_path: Path, second_path: Path, share: float) -> bytes:
@@ -23,6 +24,8 @@ def blend(first_path: Path, second_path: Path, share: float) -> bytes:
 
     Source: network interpolation in ESRGAN (Wang et al., 2018).
     """
+    reject_onnx(first_path)
+    reject_onnx(second_path)
     contents = [(path, read_checkpoint(path)) for path in (first_path, second_path)]
     first, second = (weights_in(each, path, key_to_restore_with(each, path)) for path, each in contents)
     check_weights(second, first, where=str(second_path), network=f'the network in {first_path}')

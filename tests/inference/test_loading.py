@@ -80,7 +80,7 @@ def test_real_esrgan_architectures_are_detected_from_their_weights(tmp_path, net
 @pytest.mark.parametrize(
     ('name', 'weight', 'message'),
     [
-        ('x.onnx', 'a', 'x.onnx .*ONNX.*safetensors'),
+        ('x.param', 'a', 'x.param .*ncnn.*safetensors'),
         ('x.pth', 'layers.0.weight', r'x.pth.*layers.0.weight.*--opt'),
     ],
 )
