@@ -6,8 +6,7 @@ import sys
 from typing import Any
 
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError, UserError
-from dlvr_plugin.core.names import nearest
-from dlvr_plugin.inference.bundled_models import DEFAULT_MODEL, DESCRIPTIONS, bundled_models
+from dlvr_plugin.inference.bundled_models import DEFAULT_MODEL, DESCRIPTIONS, bundled_models, suggest_model
 from dlvr_plugin.inference.named_models import NAMED_MODELS, NamedModel, fetch_model
 
 _HEADERS = ('Name', 'Scale', 'Size', 'License', 'Author', 'Status')
@@ -47,7 +46,7 @@ def _download(names: list[str]) -> int:
     for name in names:
         if name not in known:
             raise InvalidValueError(
-                f'--download {name} is not the name of a model.{nearest(name.lower(), known)} The downloadable models '
+                f'--download {name} is not the name of a model.{suggest_model(name, known)} The downloadable models '
                 f'are: {", ".join(NAMED_MODELS)}.'
             )
     code = 0

@@ -25,6 +25,12 @@ def bundled_models(folder: Path = _BUNDLED) -> dict[str, Path]:
     return {path.stem: path for path in sorted(folder.glob('*.safetensors'))}
 
 
+def suggest_model(name: str, known: list[str]) -> str:
+    """Return a "Did you mean" hint for a model name, ignoring case and preferring the names that start with it."""
+    name = name.lower()
+    return nearest(name, [each for each in known if each.startswith(name)] or known)
+
+
 def find_model(name: str = DEFAULT_MODEL, folder: Path = _BUNDLED) -> Path:
     """Return the checkpoint file for a path or a model name, downloading the model if necessary.
 
@@ -44,6 +50,6 @@ def find_model(name: str = DEFAULT_MODEL, folder: Path = _BUNDLED) -> Path:
         return Path(name)  # the checkpoint reader reports a missing or invalid file
     known = [*bundled, *NAMED_MODELS]
     raise InvalidValueError(
-        f'--model {name} is neither a file nor the name of a model.{nearest(name.lower(), known)} The models are: '
+        f'--model {name} is neither a file nor the name of a model.{suggest_model(name, known)} The models are: '
         f'{", ".join(known)}. Run dlvr models for details.'
     )

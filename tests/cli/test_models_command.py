@@ -102,7 +102,12 @@ def test_misspelled_name_is_rejected_before_any_download(server, host_log):
 
 
 @pytest.mark.parametrize(
-    ('typed', 'meant'), [('realesr-general-x4v3', 'realesr-general'), ('RealESRGAN_x4plus', 'realesrgan-x4plus')]
+    ('typed', 'meant'),
+    [
+        ('realesr-general-x4v3', 'realesr-general'),
+        ('RealESRGAN_x4plus', 'realesrgan-x4plus'),
+        ('realesrgan', 'realesrgan-x4plus or realesrgan-x2plus'),
+    ],
 )
 def test_find_model_suggests_downloadable_names(typed, meant):
     assert not is_downloadable(typed)
