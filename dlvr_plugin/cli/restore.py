@@ -172,10 +172,10 @@ def _add_network(group: argparse._ArgumentGroup) -> None:
     group.add_argument('--compile', action='store_true', help='compile the network with torch.compile')
     group.add_argument(
         '--engine',
-        choices=('auto', 'torch', 'openvino'),
+        choices=('auto', 'torch', 'openvino', 'winograd'),
         default='auto',
-        help='inference backend; auto selects OpenVINO for CPU inference if it is installed and faster, and falls '
-        'back to PyTorch otherwise (default: auto)',
+        help='inference backend; winograd speeds up wide convolutions on a CPU; auto selects it with --steady if it is '
+        'faster, then OpenVINO if it is installed and faster, then PyTorch (default: auto)',
     )
     group.add_argument(
         '--padding',

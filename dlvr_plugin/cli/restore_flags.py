@@ -7,12 +7,15 @@ from collections.abc import Iterator, Sequence
 from fractions import Fraction
 from functools import partial
 
+from basicsr.utils import get_root_logger
+
 from dlvr_plugin.archs import NetworkSpec
 from dlvr_plugin.cli.arguments import check_least, reject_unused
-from dlvr_plugin.core.choices import KINDS, Kind
+from dlvr_plugin.core.choices import DEFAULT_STEADY_STRENGTH, KINDS, Kind
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.system import choose_device
 from dlvr_plugin.inference.engine import EngineOptions
+from dlvr_plugin.inference.named_models import is_downloadable
 from dlvr_plugin.report.preview_page import write_preview_page
 from dlvr_plugin.restoration.batch import RestoreRequest
 from dlvr_plugin.restoration.job import RestoreOptions, TargetSize, VideoRestoration
@@ -71,6 +74,8 @@ def read_options(args: argparse.Namespace) -> RestoreOptions:
         raise InvalidValueError(f'--tile must be auto, 0, or a number of pixels, got {args.tile!r}.')
     engine = EngineOptions(
         bf16=args.bf16,
+        fp16=args.fp16,
+        steady=_steady_strength(args),
         compiled=args.compile,
         padding=args.padding,
         chunk_frames=args.chunk,
@@ -91,6 +96,21 @@ def read_options(args: argparse.Namespace) -> RestoreOptions:
         segment_frames=args.segment,
         video=VideoOptions(codec=args.codec, quality=_quality(args.quality), pixel_format=args.pixel_format),
     )
+
+
+def _steady_strength(args: argparse.Namespace) -> float:
+    """Return the strength of flicker removal that the flags and the model imply, or 0 if it is off."""
+    if args.steady_strength is None:
+        is_on = is_downloadable(args.model) if args.steady is None else args.steady
+        return DEFAULT_STEADY_STRENGTH if is_on else 0.0
+    if args.steady is False:
+        raise InvalidValueError('--steady-strength has no effect with --no-steady. Remove one of the two flags.')
+    if not 0 < args.steady_strength <= 1:
+        raise InvalidValueError(
+            f'--steady-strength must be greater than 0 and at most 1, got {args.steady_strength}. To disable flicker '
+            'removal, use --no-steady.'
+        )
+    return float(args.steady_strength)
 
 
 def _target_size(args: argparse.Namespace) -> TargetSize | None:
@@ -193,6 +213,12 @@ def check_effects(
         )
     for names, reason in _unused(jobs, spec):
         reject_unused(args, names, reason)
+    if args.steady is None and spec is not None and spec.takes == 'frame' and any(map(_may_flicker, jobs)):
+        get_root_logger().info('This model restores each frame separately, which can flicker. --steady reduces that.')
+
+
+def _may_flicker(job: VideoRestoration) -> bool:
+    return not (job.options.engine.steady or job.source.is_picture)
 
 
 def _takes_frame_rate(job: VideoRestoration, frame_rate: Fraction, args: argparse.Namespace) -> bool:
@@ -211,6 +237,8 @@ def _unused(jobs: Sequence[VideoRestoration], spec: NetworkSpec | None) -> Itera
         yield 'codec quality pixel_format without', 'no video is written (see --write)'
     if all(job.targets.frames is None for job in jobs):
         yield 'bits', 'no PNG frames are written (use --pixel-format to set the bit depth of a video)'
+    if all(job.source.is_picture for job in jobs):
+        yield 'steady_strength', 'all inputs are single images'
     if spec is not None and spec.takes != 'window':
         yield 'padding', f'{spec.arch} is not a sliding-window network'
     if spec is not None and (spec.takes != 'clip' or spec.step is not None):

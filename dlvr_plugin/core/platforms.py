@@ -28,7 +28,7 @@ FORBIDDEN_IN_NAMES = '<>:"|?*' if IS_WINDOWS else ''
 _MAX_SPAWNED_WORKERS = 4
 _OPEN_FILE_SECONDS = 3.0  # virus scanners and search indexers open new files for a moment
 _OPEN_FILE_ERRORS = (5, 32, 33)  # ERROR_ACCESS_DENIED, ERROR_SHARING_VIOLATION, ERROR_LOCK_VIOLATION
-_M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -1, -3  # see mallopt(3)
+_M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD, _M_MMAP_MAX = -1, -3, -4  # see mallopt(3)
 _LARGEST_TRIM_THRESHOLD, _LARGEST_MMAP_THRESHOLD = 2**31 - 1, 2**25  # the C library rejects larger values
 _CGROUP_FILES = (  # the mount point, the limit, the usage, and the reclaimable cache in memory.stat
     ('sys/fs/cgroup', 'memory.max', 'memory.current', 'inactive_file'),
@@ -272,13 +272,16 @@ def _reset_peak_memory() -> bool:
     return True
 
 
-def keep_freed_memory() -> None:
+def keep_freed_memory(*, any_size: bool = False) -> None:
     """Configure the glibc allocator to reuse freed memory. This has no effect with other C libraries.
 
     By default, glibc returns the memory of large tensors to the operating system, which causes page faults in every
-    training step and for every frame during inference. Tensors larger than 32 MiB are not affected by this setting.
+    training step and for every frame during inference. Tensors larger than 32 MiB are only affected with ``any_size``,
+    which suits inference because every frame allocates the same sizes.
     """
     mallopt = getattr(ctypes.CDLL(None), 'mallopt', None) if sys.platform == 'linux' else None
     if mallopt is not None:
         mallopt(_M_MMAP_THRESHOLD, _LARGEST_MMAP_THRESHOLD)
         mallopt(_M_TRIM_THRESHOLD, _LARGEST_TRIM_THRESHOLD)
+        if any_size:
+            mallopt(_M_MMAP_MAX, 0)

@@ -144,6 +144,8 @@ class _Run:
         for name, each in self.measurements.items():
             if each.spec.looks_at != 'frame' and not self.samples[0][0]:
                 raise DataError(f'val.metrics.{name} requires video clips, but {self.set_name} contains single images.')
+        if self.options.steady and not self.samples[0][0]:
+            raise DataError(f'val.steady requires video clips, but {self.set_name} contains single images.')
         self._is_temporal = any(each.spec.looks_at == 'previous' for each in self.measurements.values())
         self._clip_metrics = [each for each in self.measurements.values() if each.spec.looks_at == 'clip']
         self._on_device = [each for each in self.measurements.values() if each.is_on_device]
@@ -152,7 +154,7 @@ class _Run:
     def measure(self) -> tuple[Values, ClipPictures]:
         """Run validation on the dataset, and return the metric values and TensorBoard images from all processes."""
         rank, world_size = get_dist_info()
-        indices = share_samples(self.samples, rank, world_size, by_clip=bool(self._clip_metrics))
+        indices = share_samples(self.samples, rank, world_size, by_clip=bool(self._clip_metrics or self.options.steady))
         values: Values = {}
         images = ClipPictures(self.set_name, self.options.picture_clips or [])
         clip_frames: list[RestoredFrame] = []
@@ -209,7 +211,12 @@ class _Run:
     def _restore(self, indices: list[int]) -> Iterator[RestoredFrame]:
         """Run the model on the given samples and yield the restored frames. Stop early if a stop is requested."""
         for frame in restore_frames(
-            self.model, self.dataset, indices, with_previous=self._is_temporal, run=self._run_sample
+            self.model,
+            self.dataset,
+            indices,
+            with_previous=self._is_temporal,
+            run=self._run_sample,
+            steady=self.options.steady_strength,
         ):
             yield frame
             if self.stop_request.is_seen:

@@ -16,6 +16,7 @@ from dlvr_plugin.archs import spec_of
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
 from dlvr_plugin.inference.feature_cache import cached_windows
 from dlvr_plugin.inference.padding import crop_result, fit_frames
+from dlvr_plugin.ops.steady import FilterState, steady_step
 
 RunSample = Callable[[dict[str, Any]], dict[str, Tensor]]
 """A function that restores a single-sample batch and returns the result of ``get_current_visuals``."""
@@ -85,22 +86,43 @@ def share_samples(samples: list[tuple[str, int, int]], rank: int, world_size: in
 
 
 def restore_frames(
-    model: BaseModel, dataset: Dataset[Any], indices: list[int], *, with_previous: bool, run: RunSample | None = None
+    model: BaseModel,
+    dataset: Dataset[Any],
+    indices: list[int],
+    *,
+    with_previous: bool,
+    run: RunSample | None = None,
+    steady: float = 0,
 ) -> Iterator[RestoredFrame]:
     """Run a BasicSR image or video model on dataset samples, and yield the restored frames in temporal order.
 
     Set ``with_previous`` to also restore the frame before each sample, as temporal metrics require. That frame is not
     restored again if it was just processed. Pass a ``run`` callback to replace the default inference step
-    (``feed_data``, ``test`` and ``get_current_visuals``).
+    (``feed_data``, ``test`` and ``get_current_visuals``). A ``steady`` strength above 0 removes flicker, and requires
+    ``indices`` to cover whole clips in order.
     """
-    samples, last = list_frames(dataset), None
+    samples, last, smooth = list_frames(dataset), None, _FlickerFilter(steady)
     with cached_windows(model, spec_of(model.opt.get('network_g'))):
         for index in indices:
             clip, number, _ = samples[index]
             if with_previous and clip and number > 0 and last != index - 1:
-                yield from _restore(model, dataset, index - 1, samples[index - 1], run, is_needed=False)
-            yield from _restore(model, dataset, index, samples[index], run, is_needed=True)
+                yield from _restore(model, dataset, index - 1, samples[index - 1], run, smooth, is_needed=False)
+            yield from _restore(model, dataset, index, samples[index], run, smooth, is_needed=True)
             last = index
+
+
+class _FlickerFilter:
+    """Applies ``steady_step`` to the restored frames of consecutive clips."""
+
+    def __init__(self, strength: float) -> None:
+        self._strength = strength
+        self._state: FilterState | None = None
+
+    def __call__(self, lq: Tensor, result: Tensor, *, is_first: bool) -> Tensor:
+        if self._strength:
+            state = None if is_first else self._state
+            result, self._state = steady_step(lambda _: result.float(), lq.float(), state, strength=self._strength)
+        return result
 
 
 def _restore(
@@ -109,6 +131,7 @@ def _restore(
     index: int,
     place: tuple[str, int, int],
     run: RunSample | None,
+    smooth: _FlickerFilter,
     *,
     is_needed: bool,
 ) -> Iterator[RestoredFrame]:
@@ -133,6 +156,7 @@ def _restore(
             if not model.opt['is_train']:
                 raise CheckpointError(f'{problem} Check the weights in path.pretrain_network_g and the input range.')
             get_root_logger().warning(f'{problem} The metrics from this validation run are unreliable.')
+        result = smooth(lq, result, is_first=first + offset == 0)
         truth = None if truths is None else tensor2img(truths[offset])
         number, count = (first + offset, num_frames) if clip else (index, num_frames)
         yield RestoredFrame(clip, number, count, name, tensor2img(result), truth, tensor2img(lq), is_needed)

@@ -23,7 +23,7 @@ from dlvr_plugin.archs.memory_format import in_fast_format
 from dlvr_plugin.archs.spec import WindowParts
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, POSITIVE, Range, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError, NonFiniteOutputError, UserError
-from dlvr_plugin.inference import openvino_backend
+from dlvr_plugin.inference import openvino_backend, winograd
 from dlvr_plugin.inference.feature_cache import WindowCache
 from dlvr_plugin.inference.loading import LoadedGenerator
 from dlvr_plugin.inference.openvino_backend import OpenVinoNetwork
@@ -38,9 +38,10 @@ from dlvr_plugin.inference.strategies import (
 )
 from dlvr_plugin.inference.tiling import ALIGNMENT, Tile, Tiled, tiles_of
 from dlvr_plugin.ops.nested_tensors import for_each_tensor
+from dlvr_plugin.ops.steady import steady_step
 
 Way = Literal['frames', 'windows', 'steps', 'chunks']  # the inference strategy
-Runtime = Literal['torch', 'openvino', 'auto']  # auto: OpenVINO if it is installed and suits the network
+Runtime = Literal['torch', 'openvino', 'winograd', 'auto']  # auto: a faster backend if one suits the network
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -54,6 +55,7 @@ class EngineOptions:
 
     device: str = 'cpu'  # 'cpu', 'cuda', 'cuda:N' or 'mps'
     bf16: bool = False  # use bfloat16 autocast
+    fp16: bool = False  # use float16 autocast
     compiled: bool = False
     runtime: Runtime = 'torch'
     padding: Padding = 'replicate'  # temporal padding at scene boundaries, for sliding-window networks
@@ -63,9 +65,18 @@ class EngineOptions:
     tile_overlap: Annotated[int, NOT_NEGATIVE] = 32  # pixels that a tile extends past the center of a seam
     # Weight of the restored frame when it is blended with the bicubically upscaled input.
     strength: Annotated[float, Range(minimum=0, maximum=1)] = 1.0
+    # Strength of the flicker removal for single-image networks (see ``steady_step``); 0 disables it.
+    steady: Annotated[float, Range(minimum=0, maximum=1)] = 0.0
 
     def __post_init__(self) -> None:
         check_arguments(type(self), vars(self))
+        if self.bf16 and self.fp16:
+            raise InvalidValueError('--bf16 and --fp16 cannot be combined. Pass only one of them.')
+
+    @property
+    def autocast(self) -> torch.dtype | None:
+        """The data type for mixed precision, or None for float32."""
+        return torch.bfloat16 if self.bf16 else torch.float16 if self.fp16 else None
 
 
 class Engine:
@@ -81,6 +92,12 @@ class Engine:
         self.scale: int = self.spec.scale or 1
         self._net = generator.net.to(self.options.device)
         self.way: Way = _way_of(self.spec)
+        if self.options.steady and self.way != 'frames':
+            raise InvalidValueError(
+                f'--steady is only for single-image models, but {self.spec.arch} already combines several frames. '
+                'Remove the flag.'
+            )
+        self._skips_repeats = True
         self._forward = self._prepared(_in_fast_format(self._net) if self.spec.channels_last else self._net)
         step = getattr(self._net, self.spec.step) if self.way == 'steps' and self.spec.step else None
         self._step = step and self._prepared(step)
@@ -102,20 +119,46 @@ class Engine:
             engine._use_runtime()
         return engine
 
+    def for_profiling(self) -> 'Engine':
+        """Return a shallow copy of the engine that also runs the network on repeated frames."""
+        engine = copy.copy(self)
+        engine._skips_repeats = False
+        return engine
+
     def _use_runtime(self) -> None:
-        if network := self._find_openvino(self._generator):
+        if self._uses_winograd():
+            self._forward = self._guarded(winograd.with_winograd(self._net))
+        elif network := self._find_openvino(self._generator):
             self._forward, self._step = network.restore, network.step
+
+    @property
+    def _is_plain_cpu(self) -> bool:
+        return self.options.device == 'cpu' and not (self.options.autocast or self.options.compiled)
+
+    def _uses_winograd(self) -> bool:
+        fits = self.way == 'frames' and self._is_plain_cpu
+        if self.options.runtime != 'winograd':
+            # It rounds differently, so it is not the default for commands whose output earlier versions define.
+            return self.options.runtime == 'auto' and fits and self.options.steady > 0 and winograd.is_faster(self._net)
+        if not (fits and winograd.is_available()):
+            raise InvalidValueError(
+                f'Cannot run {self.spec.arch} on {self.options.device} with --engine winograd. It only supports '
+                'single-image networks on CPU, without --bf16, --fp16 or --compile, and requires a PyTorch build with '
+                'NNPACK, which Windows builds do not include. Use --engine auto instead.'
+            )
+        return True
 
     def _find_openvino(self, generator: LoadedGenerator) -> OpenVinoNetwork | None:
         options = self.options
-        fits = self.way in ('frames', 'steps') and options.device == 'cpu' and not (options.bf16 or options.compiled)
+        fits = self.way in ('frames', 'steps') and self._is_plain_cpu
         gains = fits and not self.spec.prefers_torch and openvino_backend.is_installed()
         if options.runtime == 'torch' or (options.runtime == 'auto' and not gains):
             return None
         if not fits:
             raise InvalidValueError(
                 f'Cannot run {self.spec.arch} on {options.device} with OpenVINO. The OpenVINO backend only supports '
-                'single-image and recurrent networks on CPU, without --bf16 or --compile. Use --engine torch instead.'
+                'single-image and recurrent networks on CPU, without --bf16, --fp16 or --compile. Use --engine torch '
+                'instead.'
             )
         try:
             return openvino_backend.make(generator)
@@ -196,7 +239,10 @@ class Engine:
     def _plain_restorer(self, *, is_tile: bool = False) -> SceneRestorer:
         spec, options = self.spec, self.options
         if self.way == 'frames':
-            return SlidingWindow(self._forward)
+            if options.steady:
+                step = partial(steady_step, self._forward, strength=options.steady, skip_repeats=self._skips_repeats)
+                return StepByStep(step)
+            return SlidingWindow(_once_per_repeat(self._forward) if self._skips_repeats else self._forward)
         if self.way == 'windows':
             run = self._forward
             if self._parts is not None:  # each restorer caches the features of its own frames or tiles
@@ -218,18 +264,32 @@ class Engine:
         return self._guarded(torch.compile(function) if self.options.compiled else function)
 
     def _guarded(self, function: Callable[..., Any]) -> Callable[..., Any]:
-        return partial(_run, function, torch.device(self.options.device).type, self.options.bf16)
+        return partial(_run, function, torch.device(self.options.device).type, self.options.autocast)
 
 
 def _in_fast_format(net: nn.Module) -> Callable[[Tensor], Tensor]:
     return lambda frame: net(in_fast_format(frame))
 
 
-def _run(function: Callable[..., Any], device_type: str, bf16: bool, *inputs: Any) -> Any:
-    """Run a network without gradients, and convert bfloat16 outputs to float32."""
-    with torch.no_grad(), torch.autocast(device_type, dtype=torch.bfloat16, enabled=bf16):
+def _once_per_repeat(network: Callable[[Tensor], Tensor]) -> Callable[[Tensor], Tensor]:
+    """Wrap a single-image network so that it reuses its last output if the input is exactly the same."""
+    last: tuple[Tensor, Tensor] | None = None
+
+    def restore(frame: Tensor) -> Tensor:
+        nonlocal last
+        if last is None or not torch.equal(frame, last[0]):
+            last = None  # frees the previous output before the next one is computed
+            last = frame, network(frame)
+        return last[1]
+
+    return restore
+
+
+def _run(function: Callable[..., Any], device_type: str, dtype: torch.dtype | None, *inputs: Any) -> Any:
+    """Run a network without gradients, and convert mixed-precision outputs to float32."""
+    with torch.no_grad(), torch.autocast(device_type, dtype=dtype or torch.bfloat16, enabled=dtype is not None):
         output = function(*inputs)
-    return for_each_tensor(output, lambda value: value.float() if value.dtype == torch.bfloat16 else value)
+    return for_each_tensor(output, lambda value: value.float() if value.dtype in (torch.bfloat16, dtype) else value)
 
 
 def _known_spec(generator: LoadedGenerator) -> NetworkSpec:

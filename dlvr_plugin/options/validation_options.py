@@ -4,8 +4,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, fields
 from typing import Annotated, Any, Literal
 
-from dlvr_plugin.core.choices import NanPolicy
-from dlvr_plugin.core.declarations import NOT_NEGATIVE, check_fields
+from dlvr_plugin.core.choices import DEFAULT_STEADY_STRENGTH, NanPolicy
+from dlvr_plugin.core.declarations import NOT_NEGATIVE, Range, check_fields
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -18,6 +18,7 @@ class ValidationOptions:
         picture_clips: Clips to show in TensorBoard.
         keep_best: Metric that selects the best checkpoint to keep, as METRIC or SET/METRIC.
         pbar: Whether to show a progress bar.
+        steady: Flicker removal, as in ``dlvr restore --steady``: true, or a strength between 0 and 1.
     """
 
     skip_frames: Annotated[int, NOT_NEGATIVE] = 0
@@ -25,9 +26,15 @@ class ValidationOptions:
     picture_clips: Sequence[str | int] | Literal['all'] | None = None
     keep_best: str | None = None
     pbar: bool = True
+    steady: bool | Annotated[float, Range(minimum=0, maximum=1)] = False
 
     def __post_init__(self) -> None:
         check_fields(self, 'val')
+
+    @property
+    def steady_strength(self) -> float:
+        """The strength of flicker removal, or 0 if it is off."""
+        return DEFAULT_STEADY_STRENGTH if self.steady is True else float(self.steady)
 
     @classmethod
     def from_section(cls, section: Mapping[str, Any]) -> 'ValidationOptions':

@@ -65,7 +65,7 @@ def _first_images(engine: Engine, source: FrameSource, scan: Scan) -> list[np.nd
 def _restore(engine: Engine, images: list[np.ndarray]) -> torch.Tensor:
     """Restore up to the first three frames of ``images``, treating them as a single scene."""
     part = ScenePart(0, len(images), 0, min(3, len(images)))
-    restorer = engine.restorer(images[0].shape[:2])
+    restorer = engine.for_profiling().restorer(images[0].shape[:2])
     return torch.cat(list(engine.restore(restorer, iter(images), part)))
 
 
@@ -144,7 +144,7 @@ def _largest_part(engine: Engine, scan: Scan) -> ScenePart:
 
 def _restore_repeated(engine: Engine, image: np.ndarray, part: ScenePart) -> None:
     """Run inference on copies of a single image for profiling. Time and memory use do not depend on the content."""
-    restorer = engine.restorer(image.shape[:2])
+    restorer = engine.for_profiling().restorer(image.shape[:2])
     with suppress(NonFiniteOutputError):  # the job reports it with the number of a real frame
         deque(engine.restore(restorer, repeat(image, len(restorer.needed(part))), part), maxlen=0)
 

@@ -66,7 +66,7 @@ def restore(request: RestoreRequest) -> int:
     Raises:
         UserError: The model cannot be used, or the only input fails.
     """
-    keep_freed_memory()
+    keep_freed_memory(any_size=True)
     problems: list[Exception] = []
     with _loaded(request) as (model, options):
         earlier = earlier_model_file(request.model) if request.blend is None else None
@@ -173,9 +173,10 @@ def _explaining_failures(job: VideoRestoration, request: RestoreRequest) -> Iter
     except NonFiniteOutputError as error:
         start, (number,) = job.options.start or Position(frame=0), error.args
         frame = f'frame {start.frame + number}' if start.frame is not None else f'frame {number} after --start'
+        engine = job.options.engine
         advice = (
-            'Run the command without --bf16 and with --force'
-            if job.options.engine.bf16
+            f'Run the command without {"--bf16" if engine.bf16 else "--fp16"} and with --force'
+            if engine.autocast
             else 'Try another model, and add --force'
         )
         raise DataError(

@@ -1,0 +1,127 @@
+"""Flicker removal for single-image networks: a recurrent, motion-compensated filter that has no weights.
+
+Shapes: (h, w) is the size of the low-quality frames, and (H, W) = (s * h, s * w) is the size of the restored frames.
+"""
+
+from collections.abc import Callable
+from functools import reduce
+from typing import NamedTuple
+
+import torch
+import torch.nn.functional as F
+from torch import Tensor
+
+from dlvr_plugin.ops.flow import estimate_flow, warp
+
+# The history is trusted where the aligned input frames differ by less than _NOISE + _ALIASING * local contrast.
+_NOISE, _ALIASING = 0.02, 0.7
+_FOLLOWED = 0.5  # fraction of the change in the input that is applied to the history, so that fades do not lag
+_MAX_GAIN = 2
+_REPEAT_BLOCK, _REPEAT_DIFFERENCE = 4, 2 / 255
+
+
+class FilterState(NamedTuple):
+    """The state that ``steady_step`` passes from one frame to the next."""
+
+    frame: Tensor  # the last input that was restored (1, 3, h, w)
+    result: Tensor  # (1, 3, H, W)
+    num_frames: Tensor  # the number of frames in the history, a scalar
+
+
+@torch.no_grad()
+def steady_step(
+    restore: Callable[[Tensor], Tensor],
+    frame: Tensor,
+    state: FilterState | None,
+    *,
+    strength: float,
+    skip_repeats: bool = True,
+) -> tuple[Tensor, FilterState]:
+    """Restore the next frame of a scene, and blend it with the previous result where the content is unchanged.
+
+    Args:
+        restore: A single-image network.
+        frame: The low-quality frame (1, 3, h, w), RGB in [0, 1].
+        state: The state returned for the previous frame, or None for the first frame of a scene.
+        strength: The largest weight of the previous result, between 0 and 1.
+        skip_repeats: Return the previous result if the frame repeats the previous one up to compression noise.
+
+    Returns:
+        The restored frame (1, 3, H, W) in [0, 1], and the next state.
+    """
+    if skip_repeats and state is not None and is_repeat(frame, state.frame):
+        return state.result, state
+    restored = restore(frame)
+    if not restored.sum().isfinite():  # clamping would hide this from the caller
+        return restored, FilterState(frame, restored.nan_to_num().clamp(0, 1), frame.new_zeros(()))
+    frame, restored = frame.contiguous(), restored.clamp(0, 1).contiguous()
+    if state is None:
+        return restored, FilterState(frame, restored, frame.new_ones(()))
+    scale = restored.shape[-1] // frame.shape[-1]
+    flow = estimate_flow(frame, state.frame)
+    aligned = warp(state.frame, flow, mode='bicubic')
+    # Until the limit is reached, all frames of the scene have the same weight.
+    weight = (state.num_frames / (state.num_frames + 1)).clamp(max=strength) * _confidence(frame, aligned)
+    history = warp(state.result, _upsample(scale * flow, scale), mode='bicubic')
+    history += _upsample(_FOLLOWED * (frame - aligned), scale)
+    blended = history.lerp_(restored, _upsample(1 - weight, scale))
+    result = _match_detail(blended, restored, scale).clamp_(0, 1)
+    return result, FilterState(frame, result, state.num_frames + 1)
+
+
+def is_repeat(frame: Tensor, previous: Tensor) -> bool:
+    """Return True if no small block of two frames (1, 3, h, w) differs by more than compression noise does."""
+    blocks = F.avg_pool2d((frame - previous).abs_(), _REPEAT_BLOCK, ceil_mode=True)
+    return bool(blocks.max() <= _REPEAT_DIFFERENCE)
+
+
+def _confidence(frame: Tensor, aligned: Tensor) -> Tensor:
+    """Return a map (1, 1, h, w) that is 1 where two frames show the same content, and 0 where they do not.
+
+    Aliasing makes fine texture differ between frames, so the tolerance grows with the local contrast. Using the lower
+    of both contrasts keeps it small where an object or a subtitle appears or disappears.
+    """
+    mismatch = _box((frame - aligned).square().mean(1, keepdim=True))
+    contrast = torch.minimum(_variance(frame), _variance(aligned)).clamp_(min=0).sqrt_()
+    return torch.exp(-mismatch / (_NOISE + _ALIASING * contrast).square())
+
+
+def _variance(frame: Tensor) -> Tensor:
+    return _box(frame.square().mean(1, keepdim=True)) - _box(frame).square().mean(1, keepdim=True)
+
+
+def _match_detail(blended: Tensor, restored: Tensor, scale: int) -> Tensor:
+    """Amplify the finest luminance detail of ``blended`` in place to its local strength in ``restored``.
+
+    Averaging weakens the texture that a network invents, which would look like blur.
+    """
+    detail = _detail(blended)
+    gain = (_energy(_detail(restored), scale) / _energy(detail, scale)).sqrt_().clamp_(1, _MAX_GAIN)
+    return blended.addcmul_(_upsample(gain - 1, scale), detail)
+
+
+def _detail(image: Tensor) -> Tensor:
+    height, width = image.shape[-2:]
+    gray = image.mean(1, keepdim=True)
+    even = F.pad(gray, (0, width % 2, 0, height % 2), mode='replicate') if height % 2 or width % 2 else gray
+    return gray - _upsample(_pool(even, 2), 2)[..., :height, :width]
+
+
+def _energy(detail: Tensor, scale: int) -> Tensor:
+    return _box(_pool(detail.square(), scale)) + 1e-6
+
+
+# Sums of slices are several times faster than avg_pool2d on a CPU.
+def _pool(maps: Tensor, size: int) -> Tensor:
+    rows = reduce(torch.add, (maps[..., start::size, :] for start in range(size)))
+    return reduce(torch.add, (rows[..., start::size] for start in range(size))) / size**2
+
+
+def _box(maps: Tensor) -> Tensor:
+    padded = F.pad(maps, (1, 1, 1, 1), mode='replicate')
+    rows = padded[..., :-2, :] + padded[..., 1:-1, :] + padded[..., 2:, :]
+    return (rows[..., :-2] + rows[..., 1:-1] + rows[..., 2:]) / 9
+
+
+def _upsample(maps: Tensor, factor: int) -> Tensor:
+    return maps if factor == 1 else F.interpolate(maps, scale_factor=float(factor), mode='bilinear')
