@@ -157,7 +157,7 @@ def find_sources(
         deinterlace: Deinterlace interlaced videos.
         allow_cut: Accept truncated or corrupt videos, and use their readable frames.
         tonemap: Tone-map HDR videos to standard dynamic range.
-        field_order: The field order for ``deinterlace``, or None to detect it.
+        field_order: The field order for ``deinterlace`` and ``field_mode``, or None to detect it.
         field_mode: Output one frame per field, or reverse telecine.
         on_problem: Called with the error for each unusable input, which is then skipped. If None, the error is raised.
 

@@ -22,6 +22,7 @@ from dlvr_plugin.core.choices import FieldMode
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.regular_files import MOST_BYTES_OF_IMAGE, check_name, hash_file, read_regular
 from dlvr_plugin.video.decoder import FieldOrder
+from dlvr_plugin.video.fields import looks_telecined, plan_conversion
 from dlvr_plugin.video.interlacing import find_interlacing
 from dlvr_plugin.video.probe import VideoInfo, probe_video
 from dlvr_plugin.video.reader import read_frames, upright
@@ -93,9 +94,10 @@ class VideoSource(FrameSource):
         field_order: The field order, or None to detect it.
         allow_cut: Use the readable frames of a truncated or corrupt file.
         tonemap: Tone-map HDR video to SDR (BT.709) instead of rejecting it.
+        field_mode: Yield one frame per field, or reverse telecine. ``info`` then describes the converted frames.
 
     Raises:
-        DataError: The file cannot be read, or it is HDR and ``tonemap`` is False.
+        DataError: The file cannot be read, is HDR and ``tonemap`` is False, or does not suit ``field_mode``.
     """
 
     def __init__(
@@ -109,7 +111,7 @@ class VideoSource(FrameSource):
         field_mode: FieldMode | None = None,
     ) -> None:
         self.path, self.name = path, path.stem
-        self._deinterlace, self._allow_cut = deinterlace, allow_cut
+        self._deinterlace, self._allow_cut = deinterlace or field_mode is not None, allow_cut
         self._given_order, self.field_mode = field_order, field_mode
         self._probed = info = probe_video(path)
         self._map = None
@@ -118,12 +120,15 @@ class VideoSource(FrameSource):
                 f'{path} is an HDR video ({info.transfer}), but the networks are trained on standard dynamic range. '
                 'Add --tonemap to convert it to SDR (BT.709).'
             )
+        self._conversion = None if field_mode is None else plan_conversion(info, field_mode, self.field_order)
+        if self._conversion is not None:
+            info = self._conversion.info
         if info.is_hdr:
             self._map = ToneMapper(info.transfer, peak=info.peak_luminance)
             info = replace(info, matrix='bt709', transfer='bt709', primaries='bt709')
         self.info = info
         self.time_base, self.announced = info.time_base, info.num_frames
-        self._old_times = self._has_warned = False
+        self._old_times = self._has_warned = self._has_lost_frames = False
 
     def take_old_times(self) -> bool:
         """Switch to legacy timestamp computation, to resume a job started by an older version.
@@ -144,29 +149,40 @@ class VideoSource(FrameSource):
 
     @cached_property
     def field_order(self) -> FieldOrder | None:
-        """The field order used to deinterlace every frame, or None if only flagged frames are deinterlaced."""
+        """The field order that is applied to every frame, or None if the frame flags are followed."""
         if not self._deinterlace or self._given_order is not None:
             return self._given_order
-        assert self.info is not None
-        evidence, order = find_interlacing(self.info)
+        evidence, order = find_interlacing(self._probed, nearby=self.field_mode is not None)
         if evidence == 'frame flags':
             return None
+        if self.field_mode == 'telecine':  # progressive frames pass through field matching unchanged
+            return order if evidence else None
         reason = {'container': 'based on container metadata', 'combing': 'as detected', None: 'which is a guess'}
+        flag = '--double-rate' if self.field_mode else '--deinterlace'
         get_root_logger().warning(
             f'{self.path} has no frames that are flagged as interlaced. All frames are deinterlaced with the '
             f'{"top" if order == "tff" else "bottom"} field first ({order}), {reason[evidence]}. Use --field-order to '
-            f'change the order{"" if evidence else ", or remove --deinterlace if the video is progressive"}.'
+            f'change the order{"" if evidence else f", or remove {flag} if the video is progressive"}.'
         )
         return order
 
     def log_warnings(self) -> None:
-        """Warn if the video has an alpha channel, or looks interlaced but is not deinterlaced."""
-        assert self.info is not None
-        if self.info.has_alpha:
+        """Warn if the video has an alpha channel, or looks interlaced or telecined but is not treated as such."""
+        if self._probed.has_alpha:
             get_root_logger().warning(f'{self.path} has an alpha channel, which is discarded. The output is opaque.')
-        if not self._deinterlace and find_interlacing(self.info).evidence in ('container', 'combing'):
+        if self.field_mode == 'telecine':
+            return
+        evidence, order = find_interlacing(self._probed)
+        if (evidence or self._deinterlace) and looks_telecined(
+            self._probed, None if evidence == 'frame flags' else order
+        ):
             get_root_logger().warning(
-                f'{self.path} appears to be interlaced. Add --deinterlace to avoid sharpening combing artifacts.'
+                f'{self.path} appears to be telecined film. Use --inverse-telecine to recover the original frames.'
+            )
+        elif not self._deinterlace and evidence in ('container', 'combing'):
+            get_root_logger().warning(
+                f'{self.path} appears to be interlaced. To avoid sharpening combing artifacts, add --double-rate (one '
+                'frame per field) or --deinterlace (same frame rate).'
             )
 
     def read(self, start: int | None = None, *, nearby: bool = False) -> Iterator[TimedImage]:
@@ -181,10 +197,20 @@ class VideoSource(FrameSource):
             old_times=self._old_times,
             field_order=self.field_order,
             info=self._probed,
+            conversion=self._conversion,
+            on_loss=self._warn_lost_frames,
         )
         for frame in frames:
             rgb = frame.rgb if self._map is None else self._map(frame.rgb)
             yield TimedImage(rgb, frame.pts, frame.duration)
+
+    def _warn_lost_frames(self, seconds: float) -> None:
+        if not self._has_lost_frames:
+            get_root_logger().warning(
+                f'{self.path} has no steady 3:2 cadence near {seconds:.1f} s, so --inverse-telecine drops real frames '
+                'there, and possibly later. If the motion looks jerky, use --double-rate instead.'
+            )
+        self._has_lost_frames = True
 
     def _warn_corrupt(self, problem: str) -> None:
         if not self._has_warned:  # a video is read several times

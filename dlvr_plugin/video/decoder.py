@@ -286,7 +286,8 @@ def _progressive(
         if frame.interlaced_frame:
             raise DataError(
                 f'{path} is interlaced: the frame at {seconds(stream, pts)} consists of two fields. With dlvr restore, '
-                'pass --deinterlace. For other commands, convert the video first: '
+                'pass --double-rate (one frame per field), --deinterlace (same frame rate) or --inverse-telecine (film '
+                'on NTSC DVDs). For other commands, convert the video first: '
                 'ffmpeg -i VIDEO -map 0 -sn -dn -vf bwdif -c:v libx264 -crf 12 -c:a copy NEW_VIDEO.'
             )
         yield frame, pts

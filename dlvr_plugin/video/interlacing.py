@@ -1,7 +1,7 @@
 """Detects interlacing in videos whose frames are not flagged as interlaced, such as most tape captures."""
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import closing, suppress
 from itertools import islice, pairwise
 from typing import Literal, NamedTuple
@@ -26,10 +26,14 @@ class Interlacing(NamedTuple):
     order: FieldOrder = 'tff'  # not determined for 'frame flags', which specify it per frame
 
 
-def find_interlacing(info: VideoInfo) -> Interlacing:
-    """Detect interlacing from a few sampled frames. Decoding errors are ignored here and reported during reading."""
+def find_interlacing(info: VideoInfo, *, nearby: bool = False) -> Interlacing:
+    """Detect interlacing from a few sampled frames. Decoding errors are ignored here and reported during reading.
+
+    See ``sample_frames`` for ``nearby``.
+    """
     votes: Counter[FieldOrder | None] = Counter()
-    for frames in _samples(info):
+    for sample in sample_frames(info, _PLACES, _FRAMES, nearby=nearby):
+        frames = [frame for frame, _ in sample]
         if any(frame.interlaced_frame for frame in frames):
             return Interlacing('frame flags')
         votes.update(_order_of(*pair) for pair in pairwise(map(_luma, frames)))
@@ -42,15 +46,21 @@ def find_interlacing(info: VideoInfo) -> Interlacing:
     return Interlacing('combing' if is_clear else None, order)
 
 
-def _samples(info: VideoInfo) -> Iterator[list[VideoFrame]]:
-    is_long = info.can_seek and info.frame_rate and info.num_frames > 4 * _FRAMES
-    for place in _PLACES if is_long else _PLACES[:1]:
+def sample_frames(
+    info: VideoInfo, places: Sequence[float], count: int, *, nearby: bool
+) -> Iterator[list[tuple[VideoFrame, int]]]:
+    """Yield up to ``count`` consecutive frames and their timestamps for each relative position in ``places``.
+
+    Only the first position is used for short videos and, without ``nearby``, for videos that cannot seek exactly.
+    """
+    is_long = (info.can_seek or nearby) and info.frame_rate and info.num_frames > 4 * _FRAMES
+    for place in places if is_long else places[:1]:
         ticks = int(place * info.num_frames / (info.frame_rate or 1) / info.time_base)
-        frames: list[VideoFrame] = []
-        decoded = decode_video(info.path, start=info.start + ticks if ticks else None, keep_fields=True)
+        frames: list[tuple[VideoFrame, int]] = []
+        decoded = decode_video(info.path, start=info.start + ticks if ticks else None, keep_fields=True, nearby=nearby)
         with suppress(DataError), closing(decoded):
-            frames.extend(frame for frame, _ in islice(decoded, _FRAMES))
-        yield [frame for frame in frames if (frame.height, frame.width) == info.size]
+            frames.extend(islice(decoded, count))
+        yield [(frame, pts) for frame, pts in frames if (frame.height, frame.width) == info.size]
 
 
 def _luma(frame: VideoFrame) -> np.ndarray:

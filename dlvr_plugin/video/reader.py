@@ -1,6 +1,6 @@
 """Reads the frames of video files as arrays, and splits them into scenes."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing
 from dataclasses import dataclass
 from fractions import Fraction
@@ -9,10 +9,12 @@ from typing import Literal, NamedTuple
 
 import cv2
 import numpy as np
+from av.video.frame import VideoFrame
 
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.video.color import FrameDecoder
 from dlvr_plugin.video.decoder import ALLOW_CUT, FieldOrder, OnCut, decode_video
+from dlvr_plugin.video.fields import FieldConversion
 from dlvr_plugin.video.probe import Untagged, VideoInfo, announced_rate, open_video, probe_video
 
 VIDEO_SUFFIXES = (
@@ -51,13 +53,16 @@ def read_frames(
     old_times: bool = False,
     field_order: FieldOrder | None = None,
     info: VideoInfo | None = None,
+    conversion: FieldConversion | None = None,
+    on_loss: Callable[[float], None] = lambda seconds: None,
 ) -> Iterator[DecodedFrame]:
     """Decode a video file into RGB frames.
 
     ``start`` (inclusive) and ``end`` (exclusive) are timestamps in time base units. ``num_bits`` is the output bit
     depth (8 or 16), and defaults to the smallest depth that preserves the source's precision. Pass a cached result of
-    ``probe_video`` as ``info`` to avoid probing the file again. See ``probe_video`` and ``decode_video`` for the
-    remaining arguments.
+    ``probe_video`` as ``info`` to avoid probing the file again. With ``conversion``, all timestamps are in the time
+    base of ``conversion.info``. See ``probe_video``, ``decode_video`` and ``FieldConversion`` for the remaining
+    arguments.
 
     Yields:
         The frames, with strictly increasing timestamps.
@@ -72,27 +77,45 @@ def read_frames(
         chroma_location=info.chroma_location,
         num_bits=num_bits or (8 if info.bit_depth <= 8 else 16),
     )
-    decoded = decode_video(
-        info.path,
-        start=start,
-        deinterlace=deinterlace,
-        on_cut=on_cut,
-        nearby=nearby,
-        old_times=old_times,
-        field_order=field_order,
-    )
-    with closing(decoded) as frames:
+
+    def decode(first: int | None) -> Generator[tuple[VideoFrame, int], None, None]:
+        decoded = decode_video(
+            info.path,
+            start=first,
+            deinterlace=deinterlace and conversion is None,
+            on_cut=on_cut,
+            nearby=nearby,
+            old_times=old_times,
+            field_order=field_order,
+            keep_fields=conversion is not None,
+        )
+        with closing(decoded):
+            for frame, pts in decoded:
+                if conversion is None and end is not None and pts >= end:
+                    return
+                _check_size(info, frame, pts)
+                yield frame, pts
+
+    if conversion is None:
+        frames, time_base = decode(start), info.time_base
+    else:
+        frames = conversion.frames(decode, start, order=field_order, on_loss=on_loss)
+        time_base = conversion.info.time_base
+    with closing(frames):
         for frame, pts in frames:
             if end is not None and pts >= end:
                 return
-            if (frame.height, frame.width) != info.size:
-                raise DataError(
-                    f'{path}: the frame size changes from {info.size[1]}x{info.size[0]} to '
-                    f'{frame.width}x{frame.height} at {float(pts * info.time_base):.3f} s. Resize the video to a '
-                    f'constant size first: ffmpeg -i VIDEO -vf scale={info.size[1]}:{info.size[0]} -c:v libx264 '
-                    '-crf 12 -c:a copy NEW_VIDEO.mkv.'
-                )
-            yield DecodedFrame(convert(frame), pts, frame.duration or 0, info.time_base)
+            yield DecodedFrame(convert(frame), pts, frame.duration or 0, time_base)
+
+
+def _check_size(info: VideoInfo, frame: VideoFrame, pts: int) -> None:
+    if (frame.height, frame.width) != info.size:
+        raise DataError(
+            f'{info.path}: the frame size changes from {info.size[1]}x{info.size[0]} to '
+            f'{frame.width}x{frame.height} at {float(pts * info.time_base):.3f} s. Resize the video to a '
+            f'constant size first: ffmpeg -i VIDEO -vf scale={info.size[1]}:{info.size[0]} -c:v libx264 '
+            '-crf 12 -c:a copy NEW_VIDEO.mkv.'
+        )
 
 
 def upright(image: np.ndarray, info: VideoInfo) -> np.ndarray:
