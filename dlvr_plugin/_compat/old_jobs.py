@@ -64,6 +64,8 @@ def looks_restored(path: Path, job: VideoRestoration, model: LoadedModel) -> boo
 
     This is a fallback for files written by older versions, which did not tag their outputs.
     """
+    if job.options.target_size is not None:  # those versions did not have this option
+        return False
     spec = model.generator.spec
     factor = job.options.outscale or (spec.scale if spec is not None else None) or 1
     try:

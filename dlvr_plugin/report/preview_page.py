@@ -21,7 +21,10 @@ def write_preview_page(frames: Sequence[PreviewFrame], *, title: str) -> Path:
     parts = {
         'mark': MARK,
         'title': html.escape(title),
-        'before': 'original' if frames[0].factor == 1 else 'upscaled with bicubic interpolation',
+        'before': 'original'
+        if frames[0].factor == 1
+        else f'{"up" if frames[0].factor > 1 else "down"}scaled with bicubic interpolation',
+        'disk_usage': html.escape(frames[-1].disk_usage),
         'style': read_parts(_STYLES),
         'script': read_parts(_SCRIPTS),
         'data': data_for_page(

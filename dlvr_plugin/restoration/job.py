@@ -3,7 +3,10 @@
 import hashlib
 import json
 from dataclasses import asdict, dataclass, field
+from fractions import Fraction
 from typing import Any, Literal, NamedTuple
+
+from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.choices import Kind
 from dlvr_plugin.inference.engine import Engine, EngineOptions
@@ -83,13 +86,22 @@ def parameters_of(job: VideoRestoration, model: LoadedModel) -> dict[str, Any]:
 
 
 def result_size(
-    given: tuple[int, ...], engine: Engine, options: RestoreOptions, encoded: FrameSource | None = None
+    given: tuple[int, ...],
+    engine: Engine,
+    options: RestoreOptions,
+    encoded: FrameSource | None = None,
+    *,
+    source: FrameSource | None = None,
 ) -> tuple[int, int]:
     """Compute the output size (H, W) from the input size.
 
     For video output, pass the frame source as ``encoded``. Frames that are resized to match ``outscale`` are then
-    rounded to dimensions that the video's chroma subsampling supports.
+    rounded to dimensions that the video's chroma subsampling supports. A target size requires ``source`` or
+    ``encoded``, for the rotation and the pixel aspect ratio. Both sizes are as stored, before rotation.
     """
+    if options.target_size is not None:
+        rows, columns = (max(2, 2 * round(side / 2)) for side in _fit(given, source or encoded, options.target_size))
+        return rows, columns
     height, width = given
     if options.outscale in (None, engine.scale):
         return height * engine.scale, width * engine.scale
@@ -98,3 +110,50 @@ def result_size(
     return rows * max(1, round(height * options.outscale / rows)), columns * max(
         1, round(width * options.outscale / columns)
     )
+
+
+def needed_scale(source: FrameSource, options: RestoreOptions) -> float | None:
+    """Return the largest per-axis factor that ``outscale`` or the target size needs, or None if neither is set."""
+    if options.target_size is None:
+        return options.outscale
+    given = source.info.size if source.info is not None else next(source.read()).image.shape[:2]
+    return float(max(new / old for new, old in zip(_fit(given, source, options.target_size), given, strict=True)))
+
+
+def log_target_size(source: FrameSource, given: tuple[int, ...], engine: Engine, options: RestoreOptions) -> None:
+    """Log if the output size differs from the target size, and warn if it exceeds the size that the model produces."""
+    if (target := options.target_size) is None:
+        return
+    size = result_size(given, engine, options, source=source)
+    height, width = as_displayed(size, source)
+    if (height, width) != (target.height, target.width or width):
+        flag = f'--height {target.height}' if target.width is None else f'--size {target.width}x{target.height}'
+        get_root_logger().info(
+            f'{source.path.name}: the output is {width}x{height} pixels, the largest even size within {flag} that '
+            'preserves the aspect ratio. Nothing is cropped, and no bars are added.'
+        )
+    if any(new > old * engine.scale + 1 for new, old in zip(size, given, strict=True)):  # 1 for rounding to even
+        rows, columns = (side * engine.scale for side in as_displayed(given, source))
+        get_root_logger().warning(
+            f'{source.path.name}: the {engine.scale}x model produces {columns}x{rows} pixels. Reaching '
+            f'{width}x{height} requires bicubic upscaling, which adds no detail. Choose a smaller size or a model with '
+            'a larger scale.'
+        )
+
+
+def as_displayed(size: tuple[int, ...], source: FrameSource | None) -> tuple[int, int]:
+    """Convert a frame size (H, W) as stored to the displayed orientation."""
+    return (size[1], size[0]) if _is_on_its_side(source) else (size[0], size[1])
+
+
+def _is_on_its_side(source: FrameSource | None) -> bool:
+    return source is not None and source.info is not None and source.info.rotation % 180 != 0
+
+
+def _fit(given: tuple[int, ...], source: FrameSource | None, target: TargetSize) -> tuple[Fraction, Fraction]:
+    """Scale a stored frame size (h, w) to the target, and return the unrounded stored size (H, W) in square pixels."""
+    aspect = source.info.sample_aspect_ratio if source is not None and source.info is not None else None
+    stored = Fraction(given[0]), given[1] * (aspect or Fraction(1))
+    displayed = stored[::-1] if _is_on_its_side(source) else stored
+    factor = min(limit // 2 * 2 / side for limit, side in zip(target, displayed, strict=True) if limit is not None)
+    return stored[0] * factor, stored[1] * factor

@@ -22,7 +22,7 @@ from dlvr_plugin.restoration.output_checks import check_targets, earlier_frames,
 from dlvr_plugin.restoration.provenance import mark_of
 from dlvr_plugin.restoration.segments import Segment
 from dlvr_plugin.restoration.sources import FrameSource
-from dlvr_plugin.video.concat import Cut, check_container, join_segments
+from dlvr_plugin.video.concat import Cut, KeptStreams, check_container, join_segments
 from dlvr_plugin.video.encoder import (
     SEGMENT_SUFFIX,
     Encoding,
@@ -31,14 +31,20 @@ from dlvr_plugin.video.encoder import (
     VideoWriter,
     choose_encoding,
     chroma_of_encoding,
-    chroma_of_source,
+    info_for_encoding,
 )
+from dlvr_plugin.video.encoder_settings import SHORT_NAMES, find_encoder
 from dlvr_plugin.video.probe import VideoInfo
 
 WRITABLE = ('.mp4', '.mkv', '.mov')
 """The container formats that are supported for output videos."""
 
 _ANY_SIZE = (64, 64)  # a small probe size, because container support does not depend on the frame size
+_LARGER_SIZE = (288, 352)  # the probe size for other encoders, many of which reject small frames
+
+_COMMON_CODECS = ('h264', 'hevc', 'av1', 'mpeg4')  # at home in all containers
+_QUICKTIME_CODECS = ('prores', 'dnxhd', 'cfhd', 'qtrle', 'mjpeg', 'png', 'v210')
+_WITH_ASPECT = ('h264', 'hevc', 'mpeg4')  # these store the pixel aspect ratio in the bitstream
 
 _FRAMES = 'frames'
 
@@ -48,12 +54,15 @@ class VideoOptions:
     """Video encoding options. Fields left as None are chosen based on the source (see ``choose_encoding``)."""
 
     codec: VideoCodec | None = None
-    quality: Quality | None = None  # the constant rate factor (CRF), or 'lossless'
+    quality: Quality | None = None  # on the encoder's scale, such as a CRF, or 'lossless'
     pixel_format: str | None = None  # FFmpeg's name of the pixel format
 
 
 class VideoSegments:
     """Encodes frames of size (H, W) into video segments, one segment at a time.
+
+    The encoder and the container are tried at this size on construction. Set ``has_square_pixels`` if the frames were
+    resampled to square pixels. Otherwise, the source's pixel aspect ratio is preserved.
 
     Raises:
         InvalidValueError: The encoder does not support the frames, or the container does not support the codec.
@@ -67,25 +76,26 @@ class VideoSegments:
         target: Path,
         options: VideoOptions,
         without: Collection[Kind] = (),
+        has_square_pixels: bool = False,
     ) -> None:
-        self._source, self._size, self.without = source, size, tuple(without)
-        self._info = source.info or _info_of_frames(source)
-        self._encoding = _encoding(self._info, size, options)
-        kept = check_container(self._info, target, self._encoding, size=size, without=self.without)
+        self._source, self.size, self.without = source, size, tuple(without)
+        info = _output_info(source, has_square_pixels)
+        self.encoding = _encoding(info, size, options)
+        self.info = info_for_encoding(info, self.encoding)
+        kept = _check_container(self.info, target, self.encoding, size, self.without)
         self.changes = kept.changes
         """Descriptions of the source streams that are dropped or re-encoded."""
-        self.has_widened_chroma = not options.pixel_format and chroma_of_encoding(self._encoding) > chroma_of_source(
-            self._info
-        )
-        """Whether an odd size forces less chroma subsampling than the source has."""
-        self.pixel_format = self._encoding.pixel_format
-        self.needs_16_bits = self._encoding.pixel_format.endswith('le')
+        if_even = _encoding(info, _ANY_SIZE, options)
+        self.has_widened_chroma = chroma_of_encoding(self.encoding) > chroma_of_encoding(if_even)
+        """Whether an odd size forces less chroma subsampling than an even size would have."""
+        self.pixel_format = self.encoding.pixel_format
+        self.needs_16_bits = self.encoding.bit_depth > 8
         self._writer: VideoWriter | None = None
 
     def write(self, path: Path, image: np.ndarray, pts: int, duration: int, *, is_last: bool = False) -> None:
         """Append an RGB frame (H, W, 3) to the segment at ``path``. Set ``is_last`` for the video's final frame."""
         if self._writer is None:
-            self._writer = VideoWriter(path, self._info, size=self._size, encoding=self._encoding)
+            self._writer = VideoWriter(path, self.info, size=self.size, encoding=self.encoding)
         self._writer.write(image, pts, duration, is_last=is_last)
 
     def end(self) -> None:
@@ -105,41 +115,78 @@ class VideoSegments:
     ) -> None:
         """Concatenate the segments with ``join_segments``, and copy the other streams if the source is a video."""
         # A frame folder has no streams to copy, so the first segment stands in for the source file.
-        info = self._info if self._source.info is not None else replace(self._info, path=parts[0])
+        info = self.info if self._source.info is not None else replace(self.info, path=parts[0])
         kept = join_segments(parts, info, joined, cut, without=self.without, last_duration=last_duration, mark=mark)
         self.changes = kept.changes
 
 
-def choose_container(source: FrameSource, base: Path, *, options: VideoOptions, without: Collection[Kind] = ()) -> Path:
+def choose_container(
+    source: FrameSource,
+    base: Path,
+    *,
+    options: VideoOptions,
+    without: Collection[Kind] = (),
+    has_square_pixels: bool = False,
+) -> Path:
     """Select a container format for the output video, and return ``base`` with the matching extension.
 
     The first container that supports all source streams is selected. If none does, the one that drops or re-encodes the
-    fewest streams is used. Data streams, such as camera telemetry, are ignored in this comparison.
+    fewest streams is used. Data streams, such as camera telemetry, are ignored in this comparison. A codec that few
+    players read from other containers, such as FFV1 or ProRes, gets its usual container if possible.
 
     Raises:
-        InvalidValueError: No container supports the video codec.
+        InvalidValueError: The encoding options are invalid, or no container supports the video codec.
     """
     own = source.path.suffix.lower()
     first = own if source.info is not None and own in WRITABLE else WRITABLE[0]
-    suffixes = dict.fromkeys(['.mkv' if options.codec == 'ffv1' else first, *WRITABLE])
-    names = [base.with_name(base.name + suffix) for suffix in suffixes]
-    if source.info is None:
+    usual = None if options.codec is None else _usual_container(options.codec)
+    names = [base.with_name(base.name + suffix) for suffix in dict.fromkeys([usual or first, *WRITABLE])]
+    info = _output_info(source, has_square_pixels)
+    encoding = _encoding(info, _ANY_SIZE, options)
+    is_standard = encoding.codec in SHORT_NAMES
+    if source.info is None and is_standard:
         return names[0]
-    encoding = _encoding(source.info, _ANY_SIZE, options)
+    info, size = info_for_encoding(info, encoding), _ANY_SIZE if is_standard else _LARGER_SIZE
     changes: dict[Path, int] = {}
     problems: list[InvalidValueError] = []
     for name in names:
         try:
-            kept = check_container(source.info, name, encoding, size=_ANY_SIZE, without={*without, 'data'})
+            kept = _check_container(info, name, encoding, size, {*without, 'data'})
         except InvalidValueError as error:
             problems.append(error)
             continue
-        if not kept.changes or options.codec == 'ffv1':  # few players read FFV1 from other containers than Matroska
+        if not kept.changes or usual:
             return name
         changes[name] = len(kept.changes)
-    if not changes:
+    if not changes and is_standard:
         raise problems[0]
-    return min(changes, key=lambda name: changes[name])
+    # Another encoder may have rejected only the probe size. The trial at the real size reports any other problem.
+    return min(changes, key=lambda name: changes[name], default=names[0])
+
+
+def _usual_container(codec: VideoCodec) -> str | None:
+    """Return the extension of the container that suits a codec, or None if all containers do."""
+    name = find_encoder(codec).canonical_name
+    return None if name in _COMMON_CODECS else '.mov' if name in _QUICKTIME_CODECS else '.mkv'
+
+
+def _check_container(
+    info: VideoInfo, target: Path, encoding: Encoding, size: tuple[int, int], without: Collection[Kind]
+) -> KeptStreams:
+    """Run ``check_container``, and reject a codec that would lose the pixel aspect ratio in Matroska."""
+    is_lost = target.suffix.lower() == '.mkv' and find_encoder(encoding.codec).canonical_name not in _WITH_ASPECT
+    if is_lost and info.sample_aspect_ratio not in (0, 1):
+        raise InvalidValueError(
+            f'Cannot write {target}: .mkv files with {encoding.codec} do not support the pixel aspect ratio of '
+            f'{info.path} ({info.sample_aspect_ratio}). Use .mp4 or .mov, the x264 or x265 codec, or --height for '
+            'square pixels.'
+        )
+    return check_container(info, target, encoding, size=size, without=without)
+
+
+def _output_info(source: FrameSource, has_square_pixels: bool) -> VideoInfo:
+    info = source.info or _info_of_frames(source)
+    return replace(info, sample_aspect_ratio=Fraction(1)) if has_square_pixels else info
 
 
 def size_multiples(source: FrameSource, options: VideoOptions) -> tuple[int, int]:

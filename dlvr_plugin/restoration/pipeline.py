@@ -20,7 +20,7 @@ from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.inference.engine import Engine
 from dlvr_plugin.inference.loading import LoadedModel
 from dlvr_plugin.restoration.autotune import choose_tiles, measure_chunks, measure_seconds
-from dlvr_plugin.restoration.job import VideoRestoration, parameters_of, result_size
+from dlvr_plugin.restoration.job import VideoRestoration, as_displayed, log_target_size, parameters_of, result_size
 from dlvr_plugin.restoration.journal import Plan, RestoreJournal, take_over
 from dlvr_plugin.restoration.output import Results, VideoSegments
 from dlvr_plugin.restoration.output_checks import check_targets
@@ -59,12 +59,13 @@ def restore_video(job: VideoRestoration, model: LoadedModel, *, devices: Sequenc
         make_folder(target.parent)
     engine = Engine(model.generator, replace(job.options.engine, device=devices[0], runtime='torch'))
     input_size = next(job.source.read()).image.shape[:2]
-    size = result_size(input_size, engine, job.options, job.source if job.targets.video else None)
+    size = result_size(input_size, engine, job.options, job.source if job.targets.video else None, source=job.source)
     video = _video(job, size)
+    log_target_size(job.source, input_size, engine, job.options)
 
     # Plan, or load the plan of an interrupted job. Earlier versions did not round the size.
     plan = _plan(job, model, engine, journal)
-    unrounded = result_size(input_size, engine, job.options)
+    unrounded = result_size(input_size, engine, job.options, source=job.source)
     if read_as_planned(job.source, plan) or (plan.has_old_output and size != unrounded):
         size, video = unrounded, _video(job, unrounded)
 
@@ -130,8 +131,9 @@ def _log_estimate(
     tell_size_and_time(
         job.source.path.name,
         num_frames=plan.num_frames,
-        size=plan.size,
-        new_size=size,
+        size=as_displayed(plan.size, job.source),
+        new_size=as_displayed(size, job.source),
+        has_target_size=job.options.target_size is not None,
         seconds=measure_seconds(engine, job.source, plan) * plan.num_frames / len(devices),
         device=devices[0],
     )
@@ -142,7 +144,12 @@ def _video(job: VideoRestoration, size: tuple[int, int]) -> VideoSegments | None
     if job.targets.video is None:
         return None
     video = VideoSegments(
-        job.source, size=size, target=job.targets.video, options=job.options.video, without=job.without
+        job.source,
+        size=size,
+        target=job.targets.video,
+        options=job.options.video,
+        without=job.without,
+        has_square_pixels=job.options.target_size is not None,
     )
     if video.changes:
         get_root_logger().warning(f'{job.targets.video}: {_describe_changes(video.changes)}'.rstrip())
@@ -247,8 +254,7 @@ def _make_plan(job: VideoRestoration, engine: Engine, parameters: dict[str, Any]
 def _summary(job: VideoRestoration, plan: Plan, size: tuple[int, int], seconds: float, devices: Sequence[str]) -> str:
     names = ' and '.join(str(target) for target in job.targets if target is not None)
     scenes = 'one scene' if len(plan.scenes) == 2 else f'{len(plan.scenes) - 1} scenes'
-    info = job.source.info
-    height, width = size[::-1] if info is not None and info.rotation % 180 else size  # the displayed orientation
+    height, width = as_displayed(size, job.source)
     what = f'{plan.num_frames} frames of {width}x{height} pixels in {scenes}'
     return (
         f'{names}: {f"{width}x{height} pixels" if job.source.is_picture else what}, '

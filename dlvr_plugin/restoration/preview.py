@@ -8,11 +8,12 @@ from datetime import timedelta
 from fractions import Fraction
 from itertools import islice
 from pathlib import Path
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 import cv2
 import numpy as np
 from basicsr.utils import get_root_logger
+from torch import Tensor
 
 from dlvr_plugin.clips.images import LABEL_HEIGHT, draw_label, line_up
 from dlvr_plugin.clips.png_metadata import write_png
@@ -25,11 +26,20 @@ from dlvr_plugin.inference.engine import Engine, resize, to_image, to_tensor
 from dlvr_plugin.inference.loading import LoadedModel
 from dlvr_plugin.inference.strategies import ScenePart
 from dlvr_plugin.restoration.autotune import choose_tiles, measure_seconds
-from dlvr_plugin.restoration.job import RestoreOptions, result_size
-from dlvr_plugin.restoration.output import Targets
+from dlvr_plugin.restoration.disk_usage import (
+    DiskUsage,
+    bytes_per_frame,
+    describe_shortage,
+    describe_usage,
+    total_usage,
+    whole_to_crop_ratio,
+)
+from dlvr_plugin.restoration.job import RestoreOptions, as_displayed, log_target_size, result_size
+from dlvr_plugin.restoration.output import Targets, VideoSegments
 from dlvr_plugin.restoration.progress import frame_progress, tell_size_and_time
 from dlvr_plugin.restoration.scan import Position, Scan, find_scenes
 from dlvr_plugin.restoration.sources import FrameSource, TimedImage
+from dlvr_plugin.video.encoder_settings import find_encoder
 
 MARK = '<meta name="generator" content="dlvr restore">'
 """The tag near the start of an HTML page that identifies it as a preview."""
@@ -40,6 +50,7 @@ _OWN_NAME = re.compile(rf'(before|after|preview)_\d+\.png|{re.escape(_DETAIL)}|{
 _FRAMES_AROUND = 15  # context frames read per preview frame, enough for recurrent networks to warm up
 _LONG_SECONDS = 3  # if a frame takes longer, a center crop is written first
 _DETAIL_SIDE = 192  # size of that crop in input pixels
+_SAMPLE_SIDE = 160  # size in input pixels of the crop that is restored and encoded to estimate the bit rate
 _LABEL_RATIO = 30  # image height divided by label height
 
 
@@ -64,6 +75,23 @@ class _Shown(NamedTuple):
         rows, columns = (slice(top, top + side) for top in tops)
         return _Shown([each._replace(image=each.image[rows, columns]) for each in self.around], self.number)
 
+    @property
+    def images(self) -> list[np.ndarray]:
+        return [each.image for each in self.around]
+
+    def scene(self, threshold: float) -> '_Shown':
+        """Return a copy without the frames of other scenes."""
+        scenes = find_scenes(self.images, threshold=threshold)
+        begin = max(start for start in scenes[:-1] if start <= self.number)
+        end = min(stop for stop in scenes[1:] if stop > self.number)
+        return _Shown(self.around[begin:end], self.number - begin)
+
+    def scaled_like(self, whole: '_Shown', size: tuple[int, int]) -> tuple[int, int]:
+        """Return the output size (H, W) of this crop, given the output size of the whole frame."""
+        sides = zip(self.scan.size, size, whole.scan.size, strict=True)
+        height, width = (max(1, round(own * new / old)) for own, new, old in sides)
+        return height, width
+
 
 class PreviewFrame(NamedTuple):
     """The image files and properties of one preview frame."""
@@ -74,6 +102,7 @@ class PreviewFrame(NamedTuple):
     after: Path  # the restored frame
     both: Path  # both images side by side, with the input on the left
     factor: float = 4  # output size divided by input size
+    disk_usage: str = ''  # the estimated size of the whole result, set on the last frame of a finished preview
 
 
 def write_preview(
@@ -89,10 +118,12 @@ def write_preview(
     """Restore a few evenly spaced frames, and save before/after comparisons next to the output path.
 
     If inference is slow, a quick comparison of a small center crop is saved first, for feedback within seconds.
-    ``on_frame`` is called after each frame with the list of previews completed so far.
+    ``on_frame`` is called after each frame with the list of previews completed so far, and once more with the
+    estimated size of the result on disk.
 
     Raises:
         FileExistsError: The preview folder (``NAME_preview``) contains unrelated files.
+        InvalidValueError: The encoder or the container does not support the output video.
     """
     folder = targets.first.with_name(
         f'{targets.first.stem if targets.video or source.is_picture else targets.first.name}_preview'
@@ -102,7 +133,12 @@ def write_preview(
     part = _part(source, options)
     engine = Engine(model.generator, replace(options.engine, device=device))
     previews: list[PreviewFrame] = []
-    count = min(count, part[1] - part[0]) if source.announced else count
+    given = next(source.read()).image.shape[:2]
+    size = result_size(given, engine, options, source=source)
+    video = _try_video(source, targets, options, result_size(given, engine, options, source) if targets.video else size)
+    log_target_size(source, given, engine, options)
+    num_frames, samples = part[1] - part[0], list[DiskUsage]()
+    count = min(count, num_frames) if source.announced else count
     with frame_progress(count, f'Previewing {source.name}', device) as on_count:
         for number in range(count):
             shown = _read_around(source, (number + 0.5) / count, part)
@@ -111,11 +147,12 @@ def write_preview(
                 older = {path for path in folder.iterdir() if path.name != _DETAIL}
                 if device != 'cpu':  # a GPU is timed on whole frames, which must fit
                     engine = _with_tiles(engine, source, shown, options)
-                if not _begin(folder / _DETAIL, source, engine, shown, options, part[1] - part[0]):
+                if not _begin(folder / _DETAIL, source, engine, shown, options, num_frames):
                     older.add(folder / _DETAIL)
                 if device == 'cpu':  # after the detail, because choosing tiles takes a while on a CPU
                     engine = _with_tiles(engine, source, shown, options)
-            before, after = _before_and_after(engine, source, shown, options)
+            restored = _restore(engine, shown, options, size)
+            before, after = _before_and_after(source, shown, restored)
             if number == 0:  # the previous preview stays intact until this point
                 for path in older:
                     remove_own(path, is_own)
@@ -125,7 +162,7 @@ def write_preview(
                 before=folder / f'before_{number + 1}.png',
                 after=folder / f'after_{number + 1}.png',
                 both=folder / f'preview_{number + 1}.png',
-                factor=options.outscale or engine.scale,
+                factor=max(size[0] / given[0], size[1] / given[1], key=lambda each: abs(each - 1)),
             )
             profile = source.color_profile(shown.frame.pts)
             write_png(preview.before, before, profile=profile)
@@ -133,8 +170,66 @@ def write_preview(
             write_png(preview.both, _side_by_side(before, after), profile=profile)
             previews.append(preview)
             on_frame(previews)
+            if num_frames > 0:  # otherwise the length is unknown
+                encoded = _video_bytes(engine, shown, restored, options, video, num_frames) if video else None
+                samples.append(DiskUsage(encoded, _png_bytes(restored, options) if targets.frames else None))
             on_count(1)
+    if samples:
+        previews[-1] = previews[-1]._replace(disk_usage=_report_usage(source, total_usage(samples, num_frames), folder))
+        on_frame(previews)
     return previews
+
+
+def _try_video(
+    source: FrameSource, targets: Targets, options: RestoreOptions, size: tuple[int, int]
+) -> VideoSegments | None:
+    """Try the encoder and the container, if the job writes a video."""
+    if targets.video is None:
+        return None
+    is_square = options.target_size is not None
+    return VideoSegments(source, size=size, target=targets.video, options=options.video, has_square_pixels=is_square)
+
+
+def _png_bytes(restored: Tensor, options: RestoreOptions) -> int:
+    return len(cv2.imencode('.png', to_image(restored, options.frame_bits))[1])
+
+
+def _video_bytes(
+    engine: Engine, shown: _Shown, restored: Tensor, options: RestoreOptions, video: VideoSegments, num_frames: int
+) -> float | None:
+    """Estimate the bytes per video frame around a preview frame, or return None if the sample cannot be encoded.
+
+    Most codecs store differences between frames, so a single frame is not enough. To keep the preview fast, the
+    neighboring frames are restored only in a crop.
+    """
+    interval = min(options.segment_frames, num_frames)
+    bits: Literal[8, 16] = 16 if video.needs_16_bits else 8
+    if find_encoder(video.encoding.codec).intra_only or video.encoding.codec == 'ffv1':
+        return bytes_per_frame(
+            [to_image(resize(restored, video.size), bits)], video.info, video.encoding, interval=interval
+        )
+    whole = shown.scene(options.scene_threshold)
+    crop, count = whole.middle(_SAMPLE_SIDE), len(whole.around)
+    height, width = (side + side % 2 for side in crop.scaled_like(whole, video.size))
+    restorer, part = engine.restorer(crop.scan.size), ScenePart(0, count, 0, count)
+    frames = engine.restore(restorer, (crop.images[needed] for needed in restorer.needed(part)), part)
+    images = [to_image(resize(frame, (height, width)), bits) for frame in frames]
+    try:
+        size = bytes_per_frame(images, video.info, video.encoding, interval=interval)
+        return size * whole_to_crop_ratio(whole.images, crop.images, video.info, interval=interval)
+    except InvalidValueError as error:
+        get_root_logger().info(f'Cannot estimate the size of the video from a crop. {error}')
+        return None
+
+
+def _report_usage(source: FrameSource, usage: DiskUsage, folder: Path) -> str:
+    """Log the estimated size on disk, warn if it exceeds the free space, and return the text for the HTML page."""
+    estimate, shortage = describe_usage(usage), describe_shortage(usage, folder.parent)
+    if estimate:
+        get_root_logger().info(f'{source.path.name}: {estimate}')
+    if shortage:
+        get_root_logger().warning(f'{source.path.name}: {shortage}')
+    return f'{estimate} {shortage}'.strip()
 
 
 def _with_tiles(engine: Engine, source: FrameSource, shown: _Shown, options: RestoreOptions) -> Engine:
@@ -150,11 +245,13 @@ def _begin(
     Return True if the cropped preview was written.
     """
     size = shown.scan.size
+    new_size = result_size(size, engine, options, source=source)
     seconds = measure_seconds(engine, source, shown.scan)
-    wait = seconds * (shown.number + 1 if engine.way == 'steps' else 1)  # the hidden state needs the earlier frames
+    wait = seconds * (shown.number + 1 if engine.restorer(size).has_state else 1)  # the state needs the earlier frames
     is_long = wait > _LONG_SECONDS and max(size) > _DETAIL_SIDE
     if is_long:
-        pair = _before_and_after(engine, source, shown.middle(_DETAIL_SIDE), options)
+        crop = shown.middle(_DETAIL_SIDE)
+        pair = _before_and_after(source, crop, _restore(engine, crop, options, crop.scaled_like(shown, new_size)))
         write_png(detail, _side_by_side(*pair), profile=source.color_profile(shown.frame.pts))
         get_root_logger().info(
             f'{detail} shows a before/after center crop of the first frame. The full-size previews will take '
@@ -164,8 +261,9 @@ def _begin(
         tell_size_and_time(
             source.path.name,
             num_frames=num_frames,
-            size=size,
-            new_size=result_size(size, engine, options),
+            size=as_displayed(size, source),
+            new_size=as_displayed(new_size, source),
+            has_target_size=options.target_size is not None,
             seconds=num_frames * seconds,
             device=engine.options.device,
             in_preview=True,
@@ -249,20 +347,19 @@ def _read_around(source: FrameSource, place: float, part: tuple[int, int]) -> _S
     return _Shown(frames, min(wanted - first, len(frames) - 1) if end > first else len(frames) // 2)
 
 
-def _before_and_after(
-    engine: Engine, source: FrameSource, shown: _Shown, options: RestoreOptions
-) -> tuple[np.ndarray, np.ndarray]:
-    """Return the bicubically upscaled input frame and the restored frame as upright BGR images (H, W, 3)."""
-    index, images = shown.number, [frame.image for frame in shown.around]
-    scenes = find_scenes(images, threshold=options.scene_threshold)
-    begin = max(start for start in scenes[:-1] if start <= index)
-    end = min(stop for stop in scenes[1:] if stop > index)
-    restorer = engine.restorer(shown.scan.size)
-    starts = restorer.starts(range(begin, end))
-    start = begin if restorer.has_state else max(place for place in starts if place <= index)
-    part = ScenePart(begin, end, start, index + 1)
+def _restore(engine: Engine, shown: _Shown, options: RestoreOptions, size: tuple[int, int]) -> Tensor:
+    """Restore a preview frame, and return it as a tensor (1, 3, H, W) of the given size."""
+    scene = shown.scene(options.scene_threshold)
+    index, images = scene.number, scene.images
+    restorer = engine.restorer(scene.scan.size)
+    start = 0 if restorer.has_state else max(place for place in restorer.starts(range(len(images))) if place <= index)
+    part = ScenePart(0, len(images), start, index + 1)
     results = engine.restore(restorer, (images[needed] for needed in restorer.needed(part)), part)
-    restored = next(islice(results, index - start, None))
-    size = result_size(shown.scan.size, engine, options)
-    before, after = (source.upright(to_image(resize(frame, size))) for frame in (to_tensor(images[index]), restored))
+    return resize(next(islice(results, index - start, None)), size)
+
+
+def _before_and_after(source: FrameSource, shown: _Shown, restored: Tensor) -> tuple[np.ndarray, np.ndarray]:
+    """Return the bicubically upscaled input frame and the restored frame as upright BGR images (H, W, 3)."""
+    plain = resize(to_tensor(shown.frame.image), (restored.shape[-2], restored.shape[-1]))
+    before, after = (source.upright(to_image(frame)) for frame in (plain, restored))
     return cv2.cvtColor(before, cv2.COLOR_RGB2BGR), cv2.cvtColor(after, cv2.COLOR_RGB2BGR)

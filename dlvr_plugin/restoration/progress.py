@@ -59,6 +59,7 @@ def tell_size_and_time(
     seconds: float,
     device: str,
     in_preview: bool = False,
+    has_target_size: bool = False,
 ) -> None:
     """Log the output size and the estimated run time, with hints if either is large. Sizes are (H, W)."""
     (height, width), (new_height, new_width) = size, new_size
@@ -66,7 +67,7 @@ def tell_size_and_time(
         f'{name}: restoring {num_frames} frames from {width}x{height} to {new_width}x{new_height} pixels '
         f'will take about {timedelta(seconds=math.ceil(seconds))} on {name_device(torch.device(device))}.'
     )
-    if max(new_size) > max(_LARGEST_SCREEN, *size):
+    if max(new_size) > max(_LARGEST_SCREEN, *size) and not has_target_size:
         text += ' Use --outscale 1 to keep the input size, or --outscale 2 to double it.'
     if seconds > _LONG_SECONDS and not in_preview:
         text += ' Use --preview 3 to check three frames first.'

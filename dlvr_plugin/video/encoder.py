@@ -1,17 +1,19 @@
 """Encodes restored frames into video segments, which are later muxed with the source's other streams."""
 
+import math
 import os
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from fractions import Fraction
+from io import BytesIO
 from pathlib import Path
-from typing import Literal
 
 import av
+import av.logging
 import numpy as np
 from av.container import OutputContainer
-from av.video.frame import PictureType
+from av.video.frame import PictureType, VideoFrame
 from av.video.stream import VideoStream
 
 from dlvr_plugin.core.errors import InvalidValueError
@@ -19,35 +21,28 @@ from dlvr_plugin.core.files import naming, partial_path
 from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.core.removal import remove_own
 from dlvr_plugin.video.color import FrameEncoder
+from dlvr_plugin.video.encoder_settings import REPRODUCIBLE_X264 as REPRODUCIBLE_X264
+from dlvr_plugin.video.encoder_settings import (
+    SHORT_NAMES,
+    check_quality,
+    encoder_options,
+    find_encoder,
+    is_hardware,
+    short_name,
+)
+from dlvr_plugin.video.encoder_settings import Quality as Quality
 from dlvr_plugin.video.probe import VideoInfo, error_text
 
-VideoCodec = Literal['x264', 'x265', 'av1', 'ffv1']
-Quality = float | Literal['lossless']
+VideoCodec = str
+"""A short name (x264, x265, av1, ffv1) or the FFmpeg name of a video encoder."""
 
 SEGMENT_SUFFIX = '.nut'
 """The file extension of segments. NUT preserves any time base exactly, and a partly written file is still readable."""
 
-
-@dataclass(frozen=True)
-class _Encoder:
-    """The settings of an FFmpeg encoder."""
-
-    name: str  # FFmpeg's name
-    quality: int | None  # the visually lossless CRF; None if the encoder is always lossless
-    worst: int
-    options: dict[str, str]  # additional encoder options
-    lossless: dict[str, str] | None  # the options for lossless encoding; None if it is not supported
-
-
-REPRODUCIBLE_X264 = {'x264-params': 'cpu-independent=1'}
-"""The x264 options for bit-exact output. Without them, the output varies between runs on CPUs with AVX-512."""
-
-_ENCODERS: dict[VideoCodec, _Encoder] = {
-    'x264': _Encoder('libx264', 12, 51, {'preset': 'medium', **REPRODUCIBLE_X264}, {'qp': '0'}),
-    'x265': _Encoder('libx265', 12, 51, {'preset': 'medium', 'forced-idr': '1'}, {'x265-params': 'lossless=1'}),
-    'av1': _Encoder('libsvtav1', 16, 63, {'preset': '6'}, None),
-    'ffv1': _Encoder('ffv1', None, 0, {'level': '3', 'slicecrc': '1'}, {}),
-}
+_NOT_IN_NUT = ('prores', 'dnxhd', 'qtrle')  # segments with these codecs are QuickTime files with the same extension
+# These encoders reject fine time bases. They get numbered frames, and their packets get the exact timestamps back.
+_NUMBERED = ('mpeg1video', 'mpeg2video', 'mpeg4')
+_MAX_TICKS = 65535  # per second, in MPEG-4
 
 
 @dataclass(frozen=True)
@@ -67,6 +62,14 @@ _FORMATS = {
     for chroma, base in enumerate(('yuv420p', 'yuv422p', 'yuv444p'))
     for depth in (8, 10, 12)
 }
+# Hardware encoders often accept only these layouts of the same samples. PyAV repacks the frames without loss.
+_SEMI_PLANAR = {'nv12': 'yuv420p', 'p010le': 'yuv420p10le', 'nv16': 'yuv422p', 'p210le': 'yuv422p10le'}
+_RGB_FORMATS = {  # used only for encoders without Y'CbCr support
+    **dict.fromkeys(('rgb24', 'bgr24', 'gbrp', 'bgr0', 'rgba', 'bgra'), _Format(2, 8)),
+    'gbrp10le': _Format(2, 10),
+    **dict.fromkeys(('rgb48le', 'rgb48be'), _Format(2, 16)),
+}
+_ALL_FORMATS = _FORMATS | {name: _FORMATS[planar] for name, planar in _SEMI_PLANAR.items()} | _RGB_FORMATS
 
 
 @dataclass(frozen=True)
@@ -74,8 +77,13 @@ class Encoding:
     """The codec, quality and pixel format of the output video."""
 
     codec: VideoCodec
-    quality: Quality  # the constant rate factor (lower is better), or 'lossless'
+    quality: Quality | None  # on the encoder's scale (lower is better); None for a bit rate or a profile
     pixel_format: str  # FFmpeg's name of the pixel format
+
+    @property
+    def bit_depth(self) -> int:
+        """The number of bits per sample."""
+        return _ALL_FORMATS[self.pixel_format].depth
 
 
 def choose_encoding(
@@ -94,43 +102,45 @@ def choose_encoding(
     Raises:
         InvalidValueError: The encoder is not available, or does not support the quality or the pixel format.
     """
-    chosen = codec or ('x264' if info.bit_depth <= 8 else 'x265')
-    encoder = _ENCODERS[chosen]
-    try:
-        formats = [each.name for each in av.Codec(encoder.name, 'w').video_formats or ()]
-    except av.codec.codec.UnknownCodecError as error:
-        available = [name for name, each in _ENCODERS.items() if each.name in av.codecs_available]
-        raise InvalidValueError(
-            f'The codec {chosen} is not available, because the FFmpeg bundled with PyAV has no {encoder.name} encoder. '
-            f'Use one of {", ".join(available)}.'
-        ) from error
-    possible = {
-        name: each for name, each in _FORMATS.items() if name in formats and (each.fits(size) or chosen == 'ffv1')
-    }
-    wanted = pixel_format or _nearest_format(info, possible)
+    encoder = find_encoder(('x264' if info.bit_depth <= 8 else 'x265') if codec is None else codec)
+    chosen = short_name(encoder)
+    possible = {name: each for name, each in _formats_of(encoder).items() if each.fits(size) or chosen == 'ffv1'}
+    wanted = pixel_format or _nearest_format(info, _widely_supported(encoder, possible) or possible)
     if wanted not in possible:
         raise InvalidValueError(
             f'The pixel format {wanted or "of the source"} is not supported for {size[1]}x{size[0]} frames with this '
             f'build of {chosen}. Use {" or ".join(possible) or "a different codec"}.'
         )
-    return Encoding(chosen, _check_quality(quality, chosen, encoder), wanted)
+    return Encoding(chosen, check_quality(encoder, quality), wanted)
 
 
-def _check_quality(quality: Quality | None, chosen: VideoCodec, encoder: _Encoder) -> Quality:
-    if quality is None:
-        quality = 'lossless' if encoder.quality is None else encoder.quality
-    if quality == 'lossless':
-        if encoder.lossless is None:
-            raise InvalidValueError(
-                f'Lossless quality is not supported by {chosen}. Use x264, x265 or ffv1, or set a numeric quality.'
-            )
-    elif encoder.quality is None:
+def _formats_of(encoder: av.Codec) -> dict[str, _Format]:
+    """Return the pixel formats that both an encoder and ``VideoWriter`` support."""
+    offered = {each.name for each in encoder.video_formats or ()} or {'yuv420p'}  # some encoders do not list any
+    planar = [name for name in _FORMATS if name in offered]
+    packed = [name for name, same in _SEMI_PLANAR.items() if name in offered and same not in offered]
+    names = planar + packed or [name for name in _RGB_FORMATS if name in offered]
+    if not names:
         raise InvalidValueError(
-            f'{chosen} is a lossless codec and does not accept a numeric quality, got {quality}. Omit this option.'
+            f'The encoder {encoder.name} only accepts unsupported pixel formats ({", ".join(sorted(offered))}). Use a '
+            'different --codec.'
         )
-    elif not 0 <= quality <= encoder.worst:
-        raise InvalidValueError(f'quality must be between 0 (best) and {encoder.worst} for {chosen}, got {quality}.')
-    return quality
+    return {name: _ALL_FORMATS[name] for name in names}
+
+
+def _widely_supported(encoder: av.Codec, formats: Mapping[str, _Format]) -> dict[str, _Format]:
+    """Return the formats that most devices support. A hardware encoder also lists formats that few devices have."""
+    if not is_hardware(encoder):
+        return dict(formats)
+    depth = 8 if encoder.canonical_name == 'h264' else 10
+    return {name: each for name, each in formats.items() if each.chroma == 0 and each.depth <= depth}
+
+
+def info_for_encoding(info: VideoInfo, encoding: Encoding) -> VideoInfo:
+    """Return the source's properties, with the color space changed if the codec prescribes one."""
+    if find_encoder(encoding.codec).canonical_name == 'mjpeg':
+        return replace(info, matrix='bt470bg', is_full_range=True, chroma_location='center')
+    return replace(info, matrix='bt709', is_full_range=True) if encoding.pixel_format in _RGB_FORMATS else info
 
 
 def _nearest_format(info: VideoInfo, possible: Mapping[str, _Format]) -> str | None:
@@ -156,7 +166,7 @@ def chroma_of_source(info: VideoInfo) -> int:
 
 def chroma_of_encoding(encoding: Encoding) -> int:
     """Return the chroma subsampling of an encoding: 0 for 4:2:0, 1 for 4:2:2, 2 for 4:4:4."""
-    return _FORMATS[encoding.pixel_format].chroma
+    return _ALL_FORMATS[encoding.pixel_format].chroma
 
 
 class VideoWriter:
@@ -172,29 +182,28 @@ class VideoWriter:
 
     def __init__(self, path: Path, info: VideoInfo, *, size: tuple[int, int], encoding: Encoding) -> None:
         self.path, self.info, self.size, self.encoding = path, info, size, encoding
-        matrix = 'bt709' if info.matrix == 'gbr' else info.matrix
-        is_full_range = info.is_full_range and info.matrix != 'gbr'
-        self._convert = FrameEncoder(
-            pixel_format=encoding.pixel_format,
-            matrix=matrix,
-            is_full_range=is_full_range,
-            chroma_location=info.chroma_location,
+        self._encoder = find_encoder(encoding.codec)
+        self._convert = (
+            _rgb_frame
+            if encoding.pixel_format in _RGB_FORMATS
+            else FrameEncoder(
+                pixel_format=_SEMI_PLANAR.get(encoding.pixel_format, encoding.pixel_format),
+                matrix='bt709' if info.matrix == 'gbr' else info.matrix,
+                is_full_range=info.is_full_range and info.matrix != 'gbr',
+                chroma_location=info.chroma_location,
+            )
         )
+        self._is_numbered = self._encoder.name in _NUMBERED
+        self._exact_times: list[int] = []
         self._last: int | None = None
         remove_own(partial_path(path))
         with naming(path):
-            self._container: OutputContainer = av.open(
-                f'file:{partial_path(path)}', 'w', format='nut', container_options={'avoid_negative_ts': 'disabled'}
-            )
+            self._container = self._open(f'file:{partial_path(path)}')
         try:
-            self._stream = self._add_stream()
+            self._stream = self._add_stream(self._container)
         except (av.FFmpegError, ValueError) as error:
             self.discard()
-            raise InvalidValueError(
-                f'Failed to encode frames of {size[1]}x{size[0]} pixels with {encoding.codec} '
-                f'({encoding.pixel_format}): {error_text(error)}. Reduce the size with --outscale, or write image '
-                'files with --write frames.'
-            ) from error
+            raise self._failure(self._logged_reason() or error_text(error)) from error
 
     def write(self, rgb: np.ndarray, pts: int, duration: int = 0, *, is_last: bool = False) -> None:
         """Encode an RGB frame (h, w, 3) of type uint8, uint16, or float in [0, 1].
@@ -218,14 +227,13 @@ class VideoWriter:
         frame.pts, frame.time_base, frame.duration = pts - self.info.start, self.info.time_base, duration
         if is_long:
             frame.pict_type = PictureType.I
-        with naming(self.path):
-            self._container.mux(self._stream.encode(frame))
+        self._encode(frame)
 
     def close(self) -> None:
         """Flush the encoder and rename the segment to its final path."""
         try:
+            self._encode(None)
             with naming(self.path):
-                self._container.mux(self._stream.encode(None))
                 self._container.close()
             rename(partial_path(self.path), self.path)
         except BaseException:
@@ -238,31 +246,95 @@ class VideoWriter:
             self._container.close()
         remove_own(partial_path(self.path))
 
-    def _add_stream(self) -> VideoStream:
-        encoder = _ENCODERS[self.encoding.codec]
-        quality = self.encoding.quality
-        options = dict(encoder.options)
-        if quality == 'lossless':
-            options |= encoder.lossless or {}
-        elif self.encoding.codec == 'av1':  # FFmpeg's crf option treats 0 as unset and accepts only integers
-            options['svtav1-params'] = f'crf={quality}'
-            os.environ.setdefault('SVT_LOG', '1')  # log only errors, instead of a long banner per segment
-        else:
-            options['crf'] = str(quality)
-        options |= {
-            'chroma_sample_location': self.info.chroma_location,
-            **{name: str(number) for name, number in self.info.color_numbers.items()},
-        }
-        if self.encoding.codec == 'x265':
-            options['x265-params'] = ':'.join(['log-level=error', *filter(None, [options.get('x265-params', '')])])
+    def _open(self, file: str | BytesIO) -> OutputContainer:
+        options = {'avoid_negative_ts': 'disabled'}
+        if self._encoder.canonical_name not in _NOT_IN_NUT:
+            return av.open(file, 'w', format='nut', container_options=options)
+        # With the default timescale, the start of a segment would be rounded to milliseconds.
+        options |= dict.fromkeys(('movie_timescale', 'video_track_timescale'), str(self.info.time_base.denominator))
+        return av.open(file, 'w', format='mov', container_options=options)
+
+    def _encode(self, frame: VideoFrame | None) -> None:
+        if self._is_numbered and frame is not None and frame.pts is not None:
+            self._exact_times.append(frame.pts)
+            frame.time_base = self._stream.codec_context.time_base
+            frame.pts, frame.duration = len(self._exact_times) - 1, 1
+        try:
+            packets = self._stream.encode(frame)
+        except av.FFmpegError as error:
+            if isinstance(error, MemoryError):
+                raise
+            raise self._failure(error_text(error)) from error
+        if self._is_numbered:
+            for packet in packets:  # in presentation order, because these encoders do not use B-frames by default
+                assert packet.pts is not None
+                packet.pts = packet.dts = self._exact_times[packet.pts]
+                packet.time_base, packet.duration = self.info.time_base, 0
+        with naming(self.path):
+            self._container.mux(packets)
+
+    def _failure(self, reason: str) -> InvalidValueError:
+        advice = 'Reduce the size with --height or --outscale, or write image files with --write frames.'
+        if is_hardware(self._encoder):
+            advice = (
+                'This encoder requires a matching GPU and driver that support this size, pixel format and quality. '
+                'Omit --codec to encode on the CPU.'
+            )
+        elif self.encoding.codec not in SHORT_NAMES:
+            advice = 'Choose a different --codec, or a size that this encoder supports.'
+        return InvalidValueError(
+            f'Failed to encode frames of {self.size[1]}x{self.size[0]} pixels with {self.encoding.codec} '
+            f'({self.encoding.pixel_format}): {reason}. {advice}'
+        )
+
+    def _logged_reason(self) -> str:
+        """Open the encoder again with FFmpeg's log enabled, because the error code does not identify the cause."""
+        level = av.logging.get_level()
+        av.logging.set_level(av.logging.ERROR)
+        av.logging.set_skip_repeated(False)  # an earlier attempt may have logged the same line
+        try:
+            with (
+                av.logging.Capture() as lines,
+                suppress(av.FFmpegError, ValueError),
+                self._open(BytesIO()) as container,
+            ):
+                self._add_stream(container)
+        finally:
+            av.logging.set_level(level)
+        return next((' '.join(text.split()).rstrip('.') for _, _, text in lines), '')
+
+    def _add_stream(self, container: OutputContainer) -> VideoStream:
         rate = self.info.frame_rate or Fraction(25)
-        stream = self._container.add_stream(encoder.name, rate=rate, options=options)
+        options = encoder_options(
+            self._encoder,
+            self.encoding.quality,
+            pixel_format=self.encoding.pixel_format,
+            pixels_per_second=math.prod(self.size) * float(rate),
+        )
+        if self.encoding.codec == 'av1':
+            os.environ.setdefault('SVT_LOG', '1')  # log only errors, instead of a long banner per segment
+        options |= {name: str(number) for name, number in self.info.color_numbers.items()}
+        if self.encoding.pixel_format in _RGB_FORMATS:
+            options |= {'colorspace': 'rgb', 'color_range': 'pc'}
+        else:
+            options['chroma_sample_location'] = self.info.chroma_location
+        stream = container.add_stream(self._encoder.name, rate=rate, options=options)
         assert isinstance(stream, VideoStream)
         stream.height, stream.width = self.size
         stream.pix_fmt = self.encoding.pixel_format
-        stream.time_base = stream.codec_context.time_base = self.info.time_base
+        stream.time_base = self.info.time_base
+        stream.codec_context.time_base = (
+            (1 / rate).limit_denominator(_MAX_TICKS) if self._is_numbered else self.info.time_base
+        )
         stream.codec_context.thread_count = 0  # automatic
         if self.info.sample_aspect_ratio:
             stream.codec_context.sample_aspect_ratio = self.info.sample_aspect_ratio
         stream.codec_context.open()
         return stream
+
+
+def _rgb_frame(rgb: np.ndarray) -> VideoFrame:
+    """Wrap an RGB array (h, w, 3) in a video frame, which PyAV repacks for the encoder."""
+    if np.issubdtype(rgb.dtype, np.floating):
+        rgb = np.rint(rgb.clip(0, 1) * 65535).astype(np.uint16)
+    return VideoFrame.from_ndarray(np.ascontiguousarray(rgb), format='rgb24' if rgb.dtype == np.uint8 else 'rgb48le')

@@ -1,5 +1,9 @@
 """Tests for ``dlvr restore --preview`` and for videos with rotation metadata."""
 
+import re
+import shutil
+from types import SimpleNamespace
+
 import cv2
 import numpy as np
 import pytest
@@ -100,3 +104,25 @@ def test_preview_folder_with_unrelated_files_is_not_overwritten(tmp_path, host_l
     assert main(words) == 1
     assert any('out_preview already exists' in line for line in host_log)
     assert (tmp_path / 'out_preview' / name).read_text() == 'mine'
+
+
+@pytest.mark.parametrize('codec', ['x264', 'ffv1'])
+def test_preview_estimates_the_size_on_disk(tmp_path, host_log, codec):
+    model = write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact')
+    source = write_video(tmp_path / 'in.mp4', (24,), size=(32, 240))  # wider than the sampled crop
+    words = ['restore', source, '--model', model, '-o', str(tmp_path / 'out.mkv'), '--write', 'both', '--codec', codec]
+    assert main([*words, '--outscale', '2', '--preview', '1']) == main([*words, '--outscale', '2']) == 0
+    (line,) = (line for line in host_log if 'on disk' in line)
+    estimates = [float(size) * {'k': 1e3, 'M': 1e6}[unit] for size, unit in re.findall(r'([\d.]+) ([kM])B', line)]
+    real = [(tmp_path / 'out.mkv').stat().st_size, sum(path.stat().st_size for path in (tmp_path / 'out').iterdir())]
+    assert estimates == pytest.approx(real, rel=0.3)
+    assert line.partition(': ')[2] in (tmp_path / 'out_preview' / 'index.html').read_text(encoding='utf-8')
+    assert not any('is free' in line for line in host_log)
+
+
+def test_preview_warns_if_the_result_exceeds_the_free_space(tmp_path, host_log, monkeypatch):
+    monkeypatch.setattr(shutil, 'disk_usage', lambda _: SimpleNamespace(free=1200))
+    model, source = write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact'), write_video(tmp_path / 'in.mp4', (3,))
+    assert main(['restore', source, '--model', model, '--preview', '1']) == 0
+    assert any('1.2 kB is free' in line for line in host_log)
+    assert '1.2 kB is free' in (tmp_path / 'in_x4_preview' / 'index.html').read_text(encoding='utf-8')
