@@ -242,7 +242,8 @@ def _add_work(group: argparse._ArgumentGroup) -> None:
     group.add_argument(
         '--devices',
         metavar='A,B',
-        help='devices to run on: cpu, cuda, mps, or a list such as cuda:0,cuda:1 (default: a GPU if available)',
+        help='devices to run on: cpu, cuda, mps, dml (DirectML, for ONNX), or a list such as '
+        'cuda:0,cuda:1 (default: a GPU if available)',
     )
     group.add_argument(
         '--share',

@@ -11,6 +11,7 @@ from basicsr.utils import get_root_logger
 
 from dlvr_plugin.archs import NetworkSpec
 from dlvr_plugin.cli.arguments import check_least, reject_unused
+from dlvr_plugin.cli.restore_onnx import read_onnx_flags
 from dlvr_plugin.core.choices import DEFAULT_STEADY_STRENGTH, KINDS, Kind
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.system import choose_device
@@ -22,6 +23,7 @@ from dlvr_plugin.restoration.job import RestoreOptions, TargetSize, VideoRestora
 from dlvr_plugin.restoration.output import VideoOptions
 from dlvr_plugin.restoration.scan import parse_position
 from dlvr_plugin.video.encoder import Quality
+from dlvr_plugin.weights.onnx_files import is_onnx
 
 _MIN_SIDE, _MAX_SIDE = 16, 16384
 
@@ -32,7 +34,9 @@ def read_request(args: argparse.Namespace) -> RestoreRequest:
     Raises:
         InvalidValueError: If a value is out of range or conflicting flags are passed.
     """
-    options, devices, share = read_options(args), read_devices(args.devices), read_share(args.share)
+    options, onnx_devices, share = read_options(args), read_onnx_flags(args), read_share(args.share)
+    # ONNX Runtime exchanges frames through main memory, so PyTorch stays on the CPU.
+    devices = ['cpu'] * max(len(onnx_devices), 1) if is_onnx(args.model) else read_devices(args.devices)
     frame_rate = read_frame_rate(args.fps)
     check_arguments(args)
     return RestoreRequest(
@@ -55,6 +59,7 @@ def read_request(args: argparse.Namespace) -> RestoreRequest:
         force=args.force,
         without=_kinds(args.without),
         devices=devices,
+        onnx_devices=onnx_devices,
         share=share,
         preview=args.preview,
         check_jobs=partial(check_effects, args, frame_rate=frame_rate),

@@ -23,9 +23,11 @@ from dlvr_plugin.archs.memory_format import in_fast_format
 from dlvr_plugin.archs.spec import WindowParts
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, POSITIVE, Range, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError, NonFiniteOutputError, UserError
+from dlvr_plugin.core.system import name_device
 from dlvr_plugin.inference import openvino_backend, winograd
 from dlvr_plugin.inference.feature_cache import WindowCache
 from dlvr_plugin.inference.loading import LoadedGenerator
+from dlvr_plugin.inference.onnx_network import OnnxNetwork
 from dlvr_plugin.inference.openvino_backend import OpenVinoNetwork
 from dlvr_plugin.inference.padding import crop_result, pad_frames
 from dlvr_plugin.inference.strategies import (
@@ -88,6 +90,7 @@ class Engine:
 
     def __init__(self, generator: LoadedGenerator, options: EngineOptions | None = None) -> None:
         self.options = options or EngineOptions()
+        self.onnx = next((each for each in generator.net.modules() if isinstance(each, OnnxNetwork)), None)
         self.spec = _known_spec(generator)
         self.scale: int = self.spec.scale or 1
         self._net = generator.net.to(self.options.device)
@@ -106,6 +109,11 @@ class Engine:
         self._parts = parts = self.spec.parts
         if parts is not None and self.options.compiled:
             self._parts = WindowParts(extract=torch.compile(parts.extract), restore=torch.compile(parts.restore))
+
+    @property
+    def device_name(self) -> str:
+        """A description of the device that runs the network, for log messages."""
+        return self.onnx.session.device_name if self.onnx else name_device(torch.device(self.options.device))
 
     def configured(self, *, tile: int, tile_overlap: int, runtime: Runtime = 'torch') -> 'Engine':
         """Return a shallow copy of the engine with new tile settings. The network is shared, not copied.

@@ -14,16 +14,20 @@ from torch import Tensor
 from dlvr_plugin.ops.flow import estimate_flow, warp
 
 # The history is trusted where the aligned input frames differ by less than _NOISE + _ALIASING * local contrast.
-_NOISE, _ALIASING = 0.02, 0.7
+_NOISE, _ALIASING = 0.02, 0.8
 _FOLLOWED = 0.5  # fraction of the change in the input that is applied to the history, so that fades do not lag
+# The history may change a pixel by at most _FLAT + _TEXTURED * local contrast, so flat areas cannot show ghosts.
+_FLAT, _TEXTURED = 0.002, 2.5
 _MAX_GAIN = 2
-_REPEAT_BLOCK, _REPEAT_DIFFERENCE = 4, 2 / 255
+# Compression changes a held frame by a fraction of the local contrast, and by a few code values per block beyond that.
+_REPEAT_BLOCK, _REPEAT_RINGING, _REPEAT_NOISE = 4, 0.25, 3 / 255
 
 
 class FilterState(NamedTuple):
     """The state that ``steady_step`` passes from one frame to the next."""
 
     frame: Tensor  # the last input that was restored (1, 3, h, w)
+    reference: Tensor  # the input, filtered like the result so that alignment errors cannot add up (1, 3, h, w)
     result: Tensor  # (1, 3, H, W)
     num_frames: Tensor  # the number of frames in the history, a scalar
 
@@ -53,41 +57,38 @@ def steady_step(
         return state.result, state
     restored = restore(frame)
     if not restored.sum().isfinite():  # clamping would hide this from the caller
-        return restored, FilterState(frame, restored.nan_to_num().clamp(0, 1), frame.new_zeros(()))
+        return restored, FilterState(frame, frame, restored.nan_to_num().clamp(0, 1), frame.new_zeros(()))
     frame, restored = frame.contiguous(), restored.clamp(0, 1).contiguous()
     if state is None:
-        return restored, FilterState(frame, restored, frame.new_ones(()))
+        return restored, FilterState(frame, frame, restored, frame.new_ones(()))
     scale = restored.shape[-1] // frame.shape[-1]
-    flow = estimate_flow(frame, state.frame)
-    aligned = warp(state.frame, flow, mode='bicubic')
-    # Until the limit is reached, all frames of the scene have the same weight.
-    weight = (state.num_frames / (state.num_frames + 1)).clamp(max=strength) * _confidence(frame, aligned)
+    flow = estimate_flow(frame, state.reference)
+    aligned = warp(state.reference, flow, mode='bicubic')
+    change, contrast = frame - aligned, _contrast(frame)
+    # Aliasing makes fine texture differ between frames, so the tolerance grows with the contrast. The lower of both
+    # contrasts keeps it small where an object or a subtitle appears or disappears.
+    tolerance = _NOISE + _ALIASING * torch.minimum(contrast, _contrast(aligned))
+    confidence = torch.exp(-_box(change.square().mean(1, keepdim=True)) / tolerance.square())
+    # Until the strength is reached, all frames of the scene have the same weight.
+    weight = confidence * (state.num_frames / (state.num_frames + 1)).clamp(max=strength)
     history = warp(state.result, _upsample(scale * flow, scale), mode='bicubic')
-    history += _upsample(_FOLLOWED * (frame - aligned), scale)
-    blended = history.lerp_(restored, _upsample(1 - weight, scale))
+    limit = _upsample(_FLAT + _TEXTURED * contrast, scale)
+    correction = history.add_(_upsample(_FOLLOWED * change, scale)).sub_(restored).clamp_(-limit, limit)
+    blended = correction.mul_(_upsample(weight, scale)).add_(restored)
     result = _match_detail(blended, restored, scale).clamp_(0, 1)
-    return result, FilterState(frame, result, state.num_frames + 1)
+    return result, FilterState(frame, frame - (1 - _FOLLOWED) * weight * change, result, state.num_frames + 1)
 
 
 def is_repeat(frame: Tensor, previous: Tensor) -> bool:
     """Return True if no small block of two frames (1, 3, h, w) differs by more than compression noise does."""
-    blocks = F.avg_pool2d((frame - previous).abs_(), _REPEAT_BLOCK, ceil_mode=True)
-    return bool(blocks.max() <= _REPEAT_DIFFERENCE)
+    excess = ((frame - previous).abs_().mean(1, keepdim=True) - _REPEAT_RINGING * _contrast(frame)).clamp_(min=0)
+    return bool(F.avg_pool2d(excess, _REPEAT_BLOCK, ceil_mode=True).max() <= _REPEAT_NOISE)
 
 
-def _confidence(frame: Tensor, aligned: Tensor) -> Tensor:
-    """Return a map (1, 1, h, w) that is 1 where two frames show the same content, and 0 where they do not.
-
-    Aliasing makes fine texture differ between frames, so the tolerance grows with the local contrast. Using the lower
-    of both contrasts keeps it small where an object or a subtitle appears or disappears.
-    """
-    mismatch = _box((frame - aligned).square().mean(1, keepdim=True))
-    contrast = torch.minimum(_variance(frame), _variance(aligned)).clamp_(min=0).sqrt_()
-    return torch.exp(-mismatch / (_NOISE + _ALIASING * contrast).square())
-
-
-def _variance(frame: Tensor) -> Tensor:
-    return _box(frame.square().mean(1, keepdim=True)) - _box(frame).square().mean(1, keepdim=True)
+def _contrast(frame: Tensor) -> Tensor:
+    """Return the standard deviation (1, 1, h, w) in a 3x3 window."""
+    variance = _box(frame.square().mean(1, keepdim=True)) - _box(frame).square().mean(1, keepdim=True)
+    return variance.clamp_(min=0).sqrt_()
 
 
 def _match_detail(blended: Tensor, restored: Tensor, scale: int) -> Tensor:

@@ -178,7 +178,8 @@ def measure_seconds(engine: Engine, source: FrameSource, plan: Scan) -> float:
     """
     device = torch.device(engine.options.device)
     is_gpu = device.type == 'cuda'
-    images = [image if is_gpu else image[:_PROBE, :_PROBE] for image in _first_images(engine, source, plan)]
+    is_whole = is_gpu or (engine.onnx is not None and engine.onnx.needs_whole_frames)
+    images = [image if is_whole else image[:_PROBE, :_PROBE] for image in _first_images(engine, source, plan)]
     seconds = 0.0
     for _ in range(2):  # the first pass includes one-time set-up
         started = time.perf_counter()

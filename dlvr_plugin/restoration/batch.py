@@ -20,6 +20,7 @@ from dlvr_plugin.core.platforms import FileInUseError, keep_freed_memory
 from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.inference.bundled_models import find_model
 from dlvr_plugin.inference.loading import LoadedModel, load_generator, load_model
+from dlvr_plugin.inference.onnx_network import OnnxNetwork
 from dlvr_plugin.restoration.discovery import find_sources
 from dlvr_plugin.restoration.job import RestoreOptions, VideoRestoration, parameters_of
 from dlvr_plugin.restoration.journal import RestoreJournal
@@ -51,6 +52,7 @@ class RestoreRequest:
     force: bool
     without: tuple[Kind, ...]
     devices: Sequence[str]
+    onnx_devices: Sequence[str] = ()  # explicit devices for an ONNX model, one per entry of ``devices``
     share: tuple[int, int]  # the zero-based index of this part, and the number of parts
     preview: int | None  # the number of frames to preview instead of restoring the inputs
     check_jobs: Callable[[Sequence[VideoRestoration], NetworkSpec | None], None]  # rejects flags that have no effect
@@ -104,7 +106,14 @@ def _loaded(request: RestoreRequest) -> Iterator[tuple[LoadedModel, RestoreOptio
     is reset to 1 in the yielded options to avoid applying it again to the output frames.
     """
     options = request.options
-    model = load_model(find_model(request.model), option_file=request.option_file, imports=request.imports)
+    model = load_model(
+        find_model(request.model),
+        option_file=request.option_file,
+        imports=request.imports,
+        onnx_devices=request.onnx_devices,
+    )
+    if isinstance(net := model.generator.net, OnnxNetwork) and net.fixed_size and options.tile is None:
+        options = replace(options, tile=0)  # smaller tiles would be padded back to the graph's size
     if request.blend is None:
         yield model, options
         return

@@ -45,10 +45,10 @@ def work_in_processes(
     processes = [
         context.Process(
             target=_work,
-            args=(results, options, plain, device, own, messages),
+            args=(results, options, replace(plain, onnx_devices=model.onnx_devices[index:]), device, own, messages),
             daemon=True,
         )
-        for device, own in zip(devices, shares, strict=True)
+        for index, (device, own) in enumerate(zip(devices, shares, strict=True))
     ]
     with ctrl_c_hidden_from_children():
         for process in processes:
@@ -85,7 +85,10 @@ def _work(
     end_with_parent()
     try:
         load_user_classes(model.imports)
-        engine = Engine(load_generator(model.file, network=model.network), replace(options, device=device))
+        engine = Engine(
+            load_generator(model.file, network=model.network, onnx_device=next(iter(model.onnx_devices), None)),
+            replace(options, device=device),
+        )
         restore_segments(results, share_of(results.plan.segments, *share), engine=engine, on_frame=messages.put)
     except (UserError, OSError) as error:
         messages.put(error)

@@ -165,11 +165,12 @@ def _log_data(clips: 'Clips', scale: int) -> None:
 def _finetune(args: argparse.Namespace, clips: 'Clips') -> tuple[dict[Path, str], int]:
     """Generate option files for fine-tuning. Return a ``{path: content}`` dict and the model's scale factor."""
     from dlvr_plugin.core.project_root import project_root
-    from dlvr_plugin.inference.loading import load_model
+    from dlvr_plugin.inference.loading import check_kind, load_model
     from dlvr_plugin.training.scaffold.finetune_files import make_finetuning
     from dlvr_plugin.training.scaffold.option_files import check_new
     from dlvr_plugin.training.scaffold.time_budget import fit_length
 
+    check_kind(args.finetune)
     model = load_model(args.finetune, option_file=args.opt, imports=args.imports)
     generator = model.generator
     if args.scale != 4 and generator.spec is not None and generator.spec.scale != args.scale:
