@@ -223,7 +223,9 @@ def _add_output(group: argparse._ArgumentGroup) -> None:
         '(default: x264, or x265 for bit depths above 8)',
     )
     group.add_argument(
-        '--quality', metavar='N', help='video quality: a constant rate factor (CRF, lower is better) or "lossless"'
+        '--quality',
+        metavar='N',
+        help='video quality, such as a CRF (lower is better; the scale depends on --codec), or "lossless"',
     )
     group.add_argument(
         '--pixel-format', metavar='NAME', help='output pixel format, such as yuv420p10le (default: same as the input)'

@@ -146,7 +146,9 @@ def _make_jobs(
         force=request.force,
         ending=_ending(options, factor),
         is_one=is_one,
-        name_video=partial(choose_container, options=options.video, without=without),
+        name_video=partial(
+            choose_container, options=options.video, without=without, has_square_pixels=options.target_size is not None
+        ),
     )
     make_job = partial(VideoRestoration, options=options, replaces=request.force, without=without)
     with _suggesting_another_folder():  # containers are tried in the output folder

@@ -135,7 +135,7 @@ def _log_estimate(
         new_size=as_displayed(size, job.source),
         has_target_size=job.options.target_size is not None,
         seconds=measure_seconds(engine, job.source, plan) * plan.num_frames / len(devices),
-        device=devices[0],
+        device=engine.device_name,
     )
 
 

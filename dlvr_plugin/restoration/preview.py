@@ -145,11 +145,13 @@ def write_preview(
             if number == 0:
                 make_folder(folder)
                 older = {path for path in folder.iterdir() if path.name != _DETAIL}
-                if device != 'cpu':  # a GPU is timed on whole frames, which must fit
+                if device != 'cpu' or engine.onnx:  # a GPU is timed on whole frames, which must fit
                     engine = _with_tiles(engine, source, shown, options)
                 if not _begin(folder / _DETAIL, source, engine, shown, options, num_frames):
                     older.add(folder / _DETAIL)
-                if device == 'cpu':  # after the detail, because choosing tiles takes a while on a CPU
+                if (
+                    device == 'cpu' and not engine.onnx
+                ):  # after the detail, because choosing tiles takes a while on a CPU
                     engine = _with_tiles(engine, source, shown, options)
             restored = _restore(engine, shown, options, size)
             before, after = _before_and_after(source, shown, restored)
@@ -265,7 +267,7 @@ def _begin(
             new_size=as_displayed(new_size, source),
             has_target_size=options.target_size is not None,
             seconds=num_frames * seconds,
-            device=engine.options.device,
+            device=engine.device_name,
             in_preview=True,
         )
     return is_long

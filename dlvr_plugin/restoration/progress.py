@@ -11,7 +11,6 @@ from tqdm.contrib.logging import logging_redirect_tqdm
 
 from dlvr_plugin.core.platforms import peak_memory
 from dlvr_plugin.core.progress_bar import progress_bar
-from dlvr_plugin.core.system import name_device
 
 _LONG_SECONDS = 300
 _LARGEST_SCREEN = 4096  # width in pixels
@@ -65,7 +64,7 @@ def tell_size_and_time(
     (height, width), (new_height, new_width) = size, new_size
     text = (
         f'{name}: restoring {num_frames} frames from {width}x{height} to {new_width}x{new_height} pixels '
-        f'will take about {timedelta(seconds=math.ceil(seconds))} on {name_device(torch.device(device))}.'
+        f'will take about {timedelta(seconds=math.ceil(seconds))} on {device}.'
     )
     if max(new_size) > max(_LARGEST_SCREEN, *size) and not has_target_size:
         text += ' Use --outscale 1 to keep the input size, or --outscale 2 to double it.'

@@ -1,198 +1,147 @@
-"""Benchmark the throughput of ``dlvr restore`` against a plain loop that decodes, restores and encodes each frame.
+"""Benchmark whole ``dlvr restore`` commands against a plain ncnn loop, the runtime of video2x and Upscayl.
 
-All variants use the same reader, writer, network and encoder settings. The plain loop runs the unmodified network in
-PyTorch. If ncnn and pnnx are installed, it also runs in ncnn, the runtime used by other upscaling tools. Each variant
-runs in a separate process, and they alternate in each round. Timing starts once the network is loaded. The peak memory
-of ``dlvr restore`` is measured with its default model on a short and a long low-resolution clip.
+All variants restore the same video with the same encoder settings, each in its own process, and the time includes
+start-up. They alternate in each round. The network is a Compact model (SRVGGNetCompact, x4) with random weights. The
+ncnn loop is skipped unless the package ncnn is installed.
 """
 
 import argparse
-import contextlib
 import importlib.util
-import io
-import json
+import os
+import shlex
 import statistics
-import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
-from typing import Any
 
 import av
 import cv2
 import numpy as np
+import psutil
 import torch
 from arguments import add_measurement, positive, write_json
-from stock_step import hardware, peak_memory
+from stock_step import hardware
 
-from dlvr_plugin.cli import restore as command
-from dlvr_plugin.cli.main import parse
-from dlvr_plugin.core.platforms import keep_freed_memory
-from dlvr_plugin.inference.bundled_models import find_model
-from dlvr_plugin.inference.engine import to_image, to_tensor
-from dlvr_plugin.inference.loading import load_generator
-from dlvr_plugin.video.encoder import VideoWriter, choose_encoding
-from dlvr_plugin.video.probe import probe_video
-from dlvr_plugin.video.reader import read_frames
-from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
+from dlvr_plugin.archs.spec import find_arch
 
-PLAIN = 'plain loop'
-RESTORE = {'dlvr restore, PyTorch': 'torch'}
-if importlib.util.find_spec('openvino'):
-    RESTORE['dlvr restore, OpenVINO'] = 'openvino'
-WAYS = [PLAIN, *RESTORE]
-if importlib.util.find_spec('ncnn') and importlib.util.find_spec('pnnx'):
-    WAYS.append('plain loop, ncnn')
-NETWORK_G = {
-    'type': 'EDSR', 'num_in_ch': 3, 'num_out_ch': 3, 'num_feat': 32, 'num_block': 8, 'upscale': 4,
-}  # fmt: skip
-SIZE, MEMORY_SIZE, MEMORY_FRAMES = (180, 320), (54, 96), (200, 2000)
+NCNN = 'ncnn loop'
+VARIANTS = (
+    '--model compact.pth --engine torch',
+    '--model compact.pth --engine openvino',
+    '--model compact.pth --engine winograd',
+    '--model compact.pth --steady',
+)
+MEMORY_SIZE, MEMORY_FRAMES = (54, 96), (200, 2000)
 
 
-def make_clip(path: Path, num_frames: int, size: tuple[int, int]) -> None:
-    """Write a video of moving smooth noise."""
+def make_clip(path: Path, num_frames: int, size: tuple[int, int], *, hold: int = 1) -> None:
+    """Write a video of moving smooth noise, in which each image lasts ``hold`` frames."""
     height, width = size
     rng = np.random.default_rng(0)
     texture = cv2.GaussianBlur(rng.integers(0, 256, (height + 64, width + 64, 3)).astype(np.uint8), (0, 0), 2)
     texture = cv2.normalize(texture, None, 0, 255, cv2.NORM_MINMAX)
     with av.open(str(path), 'w') as container:
-        stream = container.add_stream('libx264', rate=25, options={'crf': '12'})
+        stream = container.add_stream('libx264', rate=25, options={'qp': '0'})
         stream.height, stream.width, stream.pix_fmt = height, width, 'yuv420p'
         for index in range(num_frames):
-            top, left = (round(32 + 31 * wave(index / 7)) for wave in (np.sin, np.cos))
+            top, left = (round(32 + 31 * wave(index // hold / 7)) for wave in (np.sin, np.cos))
             image = np.ascontiguousarray(texture[top : top + height, left : left + width])
             container.mux(stream.encode(av.VideoFrame.from_ndarray(image, format='rgb24')))
         container.mux(stream.encode(None))
 
 
-def make_checkpoint(path: Path) -> None:
-    """Save a checkpoint with seeded random weights."""
-    from basicsr.archs import build_network
-
+def write_compact(folder: Path, num_conv: int) -> None:
+    """Write a Compact model with seeded random weights as compact.pth, and in ncnn's format."""
     torch.manual_seed(0)
-    description = describe_network({'name': 'benchmark', 'scale': 4, 'network_g': NETWORK_G}, 'net_g')
-    write_checkpoint(path, {'params': build_network(dict(NETWORK_G)).state_dict(), 'description': description})
+    net = find_arch('SRVGGNetCompact')(num_conv=num_conv)
+    torch.save({'params': net.state_dict()}, folder / 'compact.pth')
+    lines, content = ['Input input 0 1 input', 'Split split 1 2 input x0 skip'], b''
+    for number, layer in enumerate(net.body):
+        blobs, weight = f'layer{number} 1 1 x{number} x{number + 1} 0={len(layer.weight)}', layer.weight
+        is_conv = isinstance(layer, torch.nn.Conv2d)
+        lines.append(f'Convolution {blobs} 1=3 4=1 5=1 6={weight.numel()}' if is_conv else f'PReLU {blobs}')
+        content += bytes(4 * is_conv) + b''.join(each.detach().numpy().tobytes() for each in layer.parameters())
+    lines += [
+        f'PixelShuffle shuffle 1 1 x{len(net.body)} detail 0=4',
+        'Interp nearest 1 1 skip base 0=1 1=4.0 2=4.0',
+        'BinaryOp add 2 1 detail base output',
+    ]
+    (folder / 'compact.param').write_text('\n'.join(['7767517', f'{len(lines)} {len(lines) + 1}', *lines, '']))
+    (folder / 'compact.bin').write_bytes(content)
 
 
-def make_ncnn(net: torch.nn.Module, folder: Path) -> Callable[[torch.Tensor], torch.Tensor]:
-    """Convert a single-image network to ncnn and return a function that runs it."""
-    import ncnn
-    import pnnx
-
-    with contextlib.redirect_stdout(io.StringIO()):
-        pnnx.export(net, str(folder / 'net.pt'), (torch.rand(1, 3, *SIZE),))
-    found = ncnn.Net()
-    found.opt.num_threads = torch.get_num_threads()
-    found.load_param(str(folder / 'net.ncnn.param'))
-    found.load_model(str(folder / 'net.ncnn.bin'))
-
-    def run(frame: torch.Tensor) -> torch.Tensor:
-        extractor = found.create_extractor()
-        extractor.input('in0', ncnn.Mat(frame[0].numpy()))
-        return torch.from_numpy(np.array(extractor.extract('out0')[1]))[None]
-
-    return run
-
-
-def restore_plainly(source: Path, target: Path, checkpoint: Path, way: str) -> float:
-    """Restore a video with a plain frame-by-frame loop and return the elapsed time in seconds."""
-    keep_freed_memory()
-    net = load_generator(checkpoint).net
-    if way != PLAIN:
-        net = make_ncnn(net, checkpoint.parent)
-    start = time.perf_counter()
-    info = probe_video(source)
-    size = info.upright_size[0] * NETWORK_G['upscale'], info.upright_size[1] * NETWORK_G['upscale']
-    writer = VideoWriter(target, info, size=size, encoding=choose_encoding(info, size=size))
-    for frame in read_frames(source):
-        with torch.no_grad():
-            restored = net(to_tensor(frame.rgb))
-        writer.write(to_image(restored), frame.pts, frame.duration)
-    writer.close()
-    return time.perf_counter() - start
-
-
-def restore_by_command(source: Path, target: Path, checkpoint: Path, way: str) -> float:
-    """Restore a video with ``dlvr restore`` and return the elapsed time in seconds."""
-    words = ['restore', str(source), '--out', str(target), '--model', str(checkpoint), '--devices', 'cpu']
-    args = parse([*words, '--engine', RESTORE[way]])
-    start = time.perf_counter()
-    with contextlib.redirect_stdout(io.StringIO()):
-        command.run(args)
-    return time.perf_counter() - start
-
-
-def measure(way: str, source: Path, target: Path, checkpoint: Path, threads: int) -> dict[str, Any]:
-    """Restore a video in a separate process, and return its ``seconds`` and its peak ``memory`` in MiB."""
-    target.unlink(missing_ok=True)
-    words = [way, source, target, checkpoint, threads]
-    done = subprocess.run(
-        [sys.executable, __file__, '--one', *map(str, words)], check=True, stdout=subprocess.PIPE, text=True
-    )
-    if not target.exists():
-        raise SystemExit(f'Benchmark {way!r} failed to create the output file {target.name}.')
-    return json.loads(done.stdout.splitlines()[-1])
-
-
-def run_one(way: str, *words: str) -> None:
-    """Run a single measurement in this process and print the result as JSON."""
-    source, target, checkpoint = map(Path, words[:3])
-    torch.set_num_threads(int(words[3]))
-    work = restore_by_command if way in RESTORE else restore_plainly
-    seconds = work(source, target, checkpoint, way)
-    sys.stdout.write(json.dumps({'seconds': seconds, 'memory': peak_memory('cpu')}) + '\n')
+def measure(variant: str, folder: Path, threads: int) -> tuple[float, float]:
+    """Restore clip.mp4 in a new process, and return the seconds and the peak memory in MiB."""
+    (folder / 'out.mp4').unlink(missing_ok=True)
+    words = ['-m', 'dlvr_plugin.cli', 'restore', 'clip.mp4', '-o', 'out.mp4', '--devices', 'cpu', *shlex.split(variant)]
+    if variant == NCNN:
+        words = [
+            str(Path(__file__).resolve().with_name('ncnn_loop.py')),
+            'clip.mp4',
+            'out.mp4',
+            'compact',
+            str(threads),
+        ]
+    environment, start, peak = {**os.environ, 'OMP_NUM_THREADS': str(threads)}, time.perf_counter(), 0
+    with (folder / 'log.txt').open('w') as log:
+        process = psutil.Popen([sys.executable, *words], cwd=folder, env=environment, stdout=log, stderr=log)
+        while process.poll() is None:
+            with suppress(psutil.NoSuchProcess):
+                peak = max(peak, process.memory_info().rss)
+            time.sleep(0.05)
+    if process.returncode:
+        raise SystemExit(f'{variant} failed:\n{(folder / "log.txt").read_text()}')
+    return time.perf_counter() - start, peak / 2**20
 
 
 def main() -> None:
     """Run the benchmark, print a table, and optionally save the results as JSON."""
-    if sys.argv[1:2] == ['--one']:
-        run_one(*sys.argv[2:])
-        return
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument('--frames', type=positive, default=48, help='length of the video (default: %(default)s)')
+    parser.add_argument('--height', type=positive, default=480, help='height of the 16:9 video (default: %(default)s)')
+    parser.add_argument('--hold', type=positive, default=1, help='frames per image, 3 for animation (default: 1)')
     parser.add_argument(
-        '--frames', type=positive, default=200, help='number of frames in the benchmark video (default: 200)'
+        '--num-conv', type=positive, default=16, help='16 as in realesr-anime (default), or 32 as in realesr-general'
     )
+    parser.add_argument('--variants', nargs='+', default=VARIANTS, metavar='FLAGS', help='flags of dlvr restore')
     parser.add_argument(
-        '--no-memory', action='store_true', help='skip measuring the peak memory usage, which takes several minutes'
+        '--no-memory',
+        action='store_true',
+        help='skip measuring the peak memory of the last variant on a short and a long video',
     )
-    add_measurement(parser, rounds=5)
+    add_measurement(parser, rounds=3)
     args = parser.parse_args()
     if args.device != 'cpu':
         parser.error('This benchmark only supports --device cpu.')
-    seconds: dict[str, list[float]] = {way: [] for way in WAYS}
-    peaks: dict[str, float] = {}
-    with tempfile.TemporaryDirectory() as folder:
-        root = Path(folder)
-        checkpoint, clip = root / 'net_g.pth', root / 'clip.mp4'
-        make_checkpoint(checkpoint)
-        make_clip(clip, args.frames, SIZE)
+    variants = [*([NCNN] if importlib.util.find_spec('ncnn') else []), *args.variants]
+    size = args.height // 2 * 2, round(args.height * 8 / 9) * 2
+    runs: dict[str, list[tuple[float, float]]] = {variant: [] for variant in variants}
+    figures: dict[str, object] = {'seconds_and_mib': runs}
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        write_compact(folder, args.num_conv)
+        make_clip(folder / 'clip.mp4', args.frames, size, hold=args.hold)
         for index in range(args.rounds):
-            for way in WAYS if index % 2 == 0 else WAYS[::-1]:
-                target = root / ('restored.mp4' if way in RESTORE else 'plain.nut')
-                found = measure(way, clip, target, checkpoint, args.threads)
-                seconds[way].append(found['seconds'])
-                peaks[way] = found['memory']
-        memory = {}
-        for num_frames in () if args.no_memory else MEMORY_FRAMES:
-            make_clip(clip, num_frames, MEMORY_SIZE)
-            memory[num_frames] = measure(WAYS[1], clip, root / 'long.mp4', find_model(), args.threads)['memory']
-    fps = {way: args.frames / statistics.median(each) for way, each in seconds.items()}
-    ratios = {
-        way: [plain / own for plain, own in zip(seconds[PLAIN], each, strict=True)] for way, each in seconds.items()
-    }
-    print(
-        f'{hardware("cpu")}, {args.threads} threads, {args.rounds} rounds, {args.frames} frames of {SIZE[1]}x{SIZE[0]}'
-    )
-    for way, each in ratios.items():
-        ratio = f'{statistics.median(each):.2f} (range {min(each):.2f} to {max(each):.2f})'
-        print(f'{way:24} {fps[way]:6.2f} frames/s, speedup over the plain loop {ratio}, {peaks[way]:.0f} MiB')
-    for num_frames, mib in memory.items():
-        print(f'peak memory for {num_frames} frames at {MEMORY_SIZE[1]}x{MEMORY_SIZE[0]}: {mib:.0f} MiB')
+            for variant in variants if index % 2 == 0 else variants[::-1]:
+                runs[variant].append(measure(variant, folder, args.threads))
+        print(
+            f'{hardware("cpu")}, {args.threads} threads, {args.rounds} rounds, '
+            f'{args.frames} frames of {size[1]}x{size[0]}'
+        )
+        for variant, each in runs.items():
+            ratios = [first[0] / own[0] for first, own in zip(runs[variants[0]], each, strict=True)]
+            print(
+                f'{variant:40} {args.frames / statistics.median(seconds for seconds, _ in each):6.3f} frames/s, '
+                f'speedup {statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f}), '
+                f'{each[-1][1]:.0f} MiB'
+            )
+        for count in () if args.no_memory else MEMORY_FRAMES:
+            make_clip(folder / 'clip.mp4', count, MEMORY_SIZE)
+            figures[f'peak_mib_{count}'] = peak = measure(variants[-1], folder, args.threads)[1]
+            print(f'peak memory for {count} frames of {MEMORY_SIZE[1]}x{MEMORY_SIZE[0]}: {peak:.0f} MiB')
     if args.json:
-        figures: dict[str, Any] = {'ratios': ratios, 'fps': fps}
-        figures.update({f'peak_mib_{num_frames}': mib for num_frames, mib in memory.items()})
         write_json(args.json, figures)
 
 

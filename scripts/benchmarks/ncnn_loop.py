@@ -1,0 +1,35 @@
+"""A plain ncnn loop that decodes, upscales and encodes a video, as a baseline for ``restore_video.py``.
+
+Usage: ncnn_loop.py INPUT OUTPUT MODEL THREADS, where MODEL is the path of the .param and .bin files without a suffix.
+It imports neither PyTorch nor this package, so that it starts as quickly as a dedicated upscaling tool.
+"""
+
+import sys
+
+import av
+import ncnn
+import numpy as np
+
+
+def main(source: str, target: str, model: str, threads: str) -> None:
+    """Upscale every frame on the CPU, and encode the result with the default settings of ``dlvr restore``."""
+    net = ncnn.Net()
+    net.opt.num_threads, net.opt.use_vulkan_compute = int(threads), False
+    if net.load_param(f'{model}.param') or net.load_model(f'{model}.bin'):
+        raise SystemExit(f'Failed to load {model}.')
+    with av.open(source) as reader, av.open(target, 'w') as writer:
+        stream = writer.add_stream('libx264', rate=25, options={'crf': '12', 'preset': 'medium'})
+        for index, frame in enumerate(reader.decode(video=0)):
+            planes = np.ascontiguousarray(frame.to_ndarray(format='rgb24').transpose(2, 0, 1), np.float32) / 255
+            with net.create_extractor() as extractor:
+                extractor.input('input', ncnn.Mat(planes))
+                restored = np.array(extractor.extract('output')[1])
+            image = (restored.clip(0, 1) * 255 + 0.5).astype(np.uint8).transpose(1, 2, 0)
+            if index == 0:
+                stream.height, stream.width = image.shape[:2]
+            writer.mux(stream.encode(av.VideoFrame.from_ndarray(np.ascontiguousarray(image), format='rgb24')))
+        writer.mux(stream.encode(None))
+
+
+if __name__ == '__main__':
+    main(*sys.argv[1:])
