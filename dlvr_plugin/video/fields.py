@@ -114,8 +114,6 @@ def plan_conversion(source: VideoInfo, mode: FieldMode, order: FieldOrder | None
     with open_video(source.path) as (_, stream):
         counted_at = (source.frame_rate if stream.frames else None) or announced_rate(stream) or Fraction(25)
     declared = _declared_rate(source)
-    if source.frame_rate == 1 / source.time_base and source.codec == 'dvvideo':  # raw DV reports 60000 fps
-        source = replace(source, frame_rate=declared)
     rates = _measure_rates(source) or [declared]
     if mode == 'double':
         # Headers can contain the field rate, or an average over gaps or over soft and hard telecine.

@@ -179,6 +179,11 @@ def announced_frames(container: InputContainer, stream: VideoStream) -> int:
     return number if 0 < number < _MOST_FRAMES else 0
 
 
+def _average_rate(stream: VideoStream) -> Fraction | None:
+    """Return the average frame rate, or None if it is unknown. Raw DV reports the inverse of its time base instead."""
+    return None if stream.container.format.name == 'dv' else stream.average_rate
+
+
 def announced_rate(stream: VideoStream) -> Fraction | None:
     """Return the frame rate that a file declares, or None if it is unknown."""
     return stream.guessed_rate or stream.average_rate or None
@@ -211,7 +216,7 @@ def _describe(
         size=(frame.height, frame.width),
         time_base=stream.time_base,
         start=start,
-        frame_rate=stream.average_rate or announced_rate(stream),
+        frame_rate=_average_rate(stream) or announced_rate(stream),
         num_frames=announced_frames(container, stream),
         codec=stream.codec_context.codec.canonical_name,
         pixel_format=frame.format.name.replace('yuvj', 'yuv'),  # the range is stored separately

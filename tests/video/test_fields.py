@@ -66,6 +66,16 @@ def test_double_rate_matches_ffmpeg(tmp_path: Path, name: str, rate: str, order:
     assert np.array_equal([each.image[..., 1] for each in frames], [each[..., 1] for each in expected])
 
 
+@pytest.mark.parametrize(('mode', 'rate'), [(None, 25), ('double', 50)])
+def test_raw_dv_has_its_nominal_frame_rate(tmp_path: Path, mode: Any, rate: int) -> None:
+    path = tmp_path / 'tape.dv'
+    ffmpeg('-f', 'lavfi', '-i', 'testsrc2=size=720x576:rate=25:duration=0.2', '-pix_fmt', 'yuv420p', str(path))
+    source = VideoSource(path, deinterlace=True, field_mode=mode)
+    assert source.info is not None
+    assert source.info.frame_rate == rate
+    assert len(list(source.read())) == rate // 5
+
+
 def test_field_order_overrides_wrong_flags(tmp_path: Path) -> None:
     path = write(tmp_path / 'a.ts', weave(FILM, 'bff'), '25', *FLAGGED)
     assert originals_of(list(VideoSource(path, field_mode='double', field_order='bff').read())) == list(range(48))
