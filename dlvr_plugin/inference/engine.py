@@ -335,8 +335,8 @@ def to_tensor(image: np.ndarray, device: str | torch.device = 'cpu') -> Tensor:
 
 def to_image(frame: Tensor, bits: Literal[8, 16] = 8) -> np.ndarray:
     """Convert an RGB tensor (1, 3, H, W) in [0, 1] to a uint8 or uint16 image (H, W, 3)."""
-    values = (frame[0].clamp(0, 1) * (2**bits - 1)).round().permute(1, 2, 0).cpu().numpy()
-    return np.ascontiguousarray(values, dtype=np.uint8 if bits == 8 else np.uint16)
+    values = frame[0].clamp(0, 1).mul_(2**bits - 1).round_().cpu().numpy()
+    return np.dstack(tuple(values.astype(np.uint8 if bits == 8 else np.uint16)))
 
 
 def resize(frame: Tensor, size: tuple[int, int]) -> Tensor:

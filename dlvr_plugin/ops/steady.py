@@ -19,6 +19,7 @@ _FOLLOWED = 0.5  # fraction of the change in the input that is applied to the hi
 # The history may change a pixel by at most _FLAT + _TEXTURED * local contrast, so flat areas cannot show ghosts.
 _FLAT, _TEXTURED = 0.002, 2.5
 _MAX_GAIN = 2
+_LARGE_SIDE = 600
 # Compression changes a held frame by a fraction of the local contrast, and by a few code values per block beyond that.
 _REPEAT_BLOCK, _REPEAT_RINGING, _REPEAT_NOISE = 4, 0.25, 3 / 255
 
@@ -62,13 +63,13 @@ def steady_step(
     if state is None:
         return restored, FilterState(frame, frame, restored, frame.new_ones(()))
     scale = restored.shape[-1] // frame.shape[-1]
-    flow = estimate_flow(frame, state.reference)
+    flow = _flow(frame, state.reference)
     aligned = warp(state.reference, flow, mode='bicubic')
     change, contrast = frame - aligned, _contrast(frame)
     # Aliasing makes fine texture differ between frames, so the tolerance grows with the contrast. The lower of both
     # contrasts keeps it small where an object or a subtitle appears or disappears.
     tolerance = _NOISE + _ALIASING * torch.minimum(contrast, _contrast(aligned))
-    confidence = torch.exp(-_box(change.square().mean(1, keepdim=True)) / tolerance.square())
+    confidence = torch.exp(-_box(_gray(change.square())) / tolerance.square())
     # Until the strength is reached, all frames of the scene have the same weight.
     weight = confidence * (state.num_frames / (state.num_frames + 1)).clamp(max=strength)
     history = warp(state.result, _upsample(scale * flow, scale), mode='bicubic')
@@ -81,13 +82,21 @@ def steady_step(
 
 def is_repeat(frame: Tensor, previous: Tensor) -> bool:
     """Return True if no small block of two frames (1, 3, h, w) differs by more than compression noise does."""
-    excess = ((frame - previous).abs_().mean(1, keepdim=True) - _REPEAT_RINGING * _contrast(frame)).clamp_(min=0)
+    excess = (_gray((frame - previous).abs_()) - _REPEAT_RINGING * _contrast(frame)).clamp_(min=0)
     return bool(F.avg_pool2d(excess, _REPEAT_BLOCK, ceil_mode=True).max() <= _REPEAT_NOISE)
+
+
+def _flow(frame: Tensor, previous: Tensor) -> Tensor:
+    """Estimate the flow. Large frames are halved first, which is faster and follows motion that is twice as fast."""
+    height, width = frame.shape[-2:]
+    if min(height, width) < _LARGE_SIDE:
+        return estimate_flow(frame, previous)
+    return _upsample(2 * estimate_flow(_halve(_gray(frame)), _halve(_gray(previous))), 2)[..., :height, :width]
 
 
 def _contrast(frame: Tensor) -> Tensor:
     """Return the standard deviation (1, 1, h, w) in a 3x3 window."""
-    variance = _box(frame.square().mean(1, keepdim=True)) - _box(frame).square().mean(1, keepdim=True)
+    variance = _box(_gray(frame.square())) - _gray(_box(frame).square_())
     return variance.clamp_(min=0).sqrt_()
 
 
@@ -102,10 +111,17 @@ def _match_detail(blended: Tensor, restored: Tensor, scale: int) -> Tensor:
 
 
 def _detail(image: Tensor) -> Tensor:
-    height, width = image.shape[-2:]
-    gray = image.mean(1, keepdim=True)
-    even = F.pad(gray, (0, width % 2, 0, height % 2), mode='replicate') if height % 2 or width % 2 else gray
-    return gray - _upsample(_pool(even, 2), 2)[..., :height, :width]
+    gray = _gray(image)
+    return gray.sub_(_upsample(_halve(gray), 2)[..., : gray.shape[-2], : gray.shape[-1]])
+
+
+def _gray(image: Tensor) -> Tensor:
+    return (image[:, :1] + image[:, 1:2]).add_(image[:, 2:]).div_(3)  # faster than mean
+
+
+def _halve(maps: Tensor) -> Tensor:
+    height, width = maps.shape[-2:]
+    return _pool(F.pad(maps, (0, width % 2, 0, height % 2), mode='replicate') if height % 2 or width % 2 else maps, 2)
 
 
 def _energy(detail: Tensor, scale: int) -> Tensor:
@@ -120,8 +136,8 @@ def _pool(maps: Tensor, size: int) -> Tensor:
 
 def _box(maps: Tensor) -> Tensor:
     padded = F.pad(maps, (1, 1, 1, 1), mode='replicate')
-    rows = padded[..., :-2, :] + padded[..., 1:-1, :] + padded[..., 2:, :]
-    return (rows[..., :-2] + rows[..., 1:-1] + rows[..., 2:]) / 9
+    rows = (padded[..., :-2, :] + padded[..., 1:-1, :]).add_(padded[..., 2:, :])
+    return (rows[..., :-2] + rows[..., 1:-1]).add_(rows[..., 2:]).div_(9)
 
 
 def _upsample(maps: Tensor, factor: int) -> Tensor:

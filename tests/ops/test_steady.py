@@ -40,6 +40,15 @@ def test_flicker_is_at_least_halved_in_a_pan_and_texture_is_preserved():
     assert steady[-1].diff().diff().std() > 0.8 * plain[-1].diff().diff().std()
 
 
+def test_large_frames_are_filtered_in_a_fast_pan():
+    noise = cv2.GaussianBlur(np.random.default_rng(0).normal(0, 1, (601, 700)), (0, 0), 6)
+    scene = torch.from_numpy(0.5 + 0.15 * noise / noise.std()).float().expand(1, 3, -1, -1)
+    frames = [scene[..., start : start + 611] for start in (0, 14)]
+    offsets = [0.004, -0.004]
+    steady = filtered(frames, lambda frame: frame + offsets.pop(0))
+    assert (steady[1] - frames[1])[..., :-30].abs().mean() < 0.001
+
+
 def subtitle(time):
     image = np.full((40, 96, 3), 90, np.uint8)
     return cv2.putText(image, 'Where' if time < 5 else 'No', (4 + time % 2, 28), 0, 0.8, (255, 255, 255), 2)
