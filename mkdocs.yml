@@ -35,6 +35,7 @@ nav:
       - survey.md
   - Inference:
       - restore.md
+      - models.md
       - bundled_model.md
       - export.md
   - Reference:
