@@ -1,16 +1,17 @@
 """Support for resuming restoration jobs started by earlier versions, and for recognizing their outputs."""
 
+from dataclasses import replace
 from fractions import Fraction
-from functools import cache
 from pathlib import Path
 
 from basicsr.utils import get_root_logger
 
+from dlvr_plugin.core.choices import DEFAULT_STEADY_STRENGTH
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.regular_files import hash_file
-from dlvr_plugin.inference.bundled_models import EARLIER_MODELS, find_model
-from dlvr_plugin.inference.loading import LoadedModel, load_model
-from dlvr_plugin.restoration.job import VideoRestoration, parameters_of
+from dlvr_plugin.inference.bundled_models import EARLIER_MODELS, PREVIOUS_DEFAULT, find_model
+from dlvr_plugin.inference.loading import LoadedModel
+from dlvr_plugin.restoration.job import VideoRestoration, load_bundled, parameters_of
 from dlvr_plugin.restoration.journal import Plan, RestoreJournal, differing, find_work, follow_link
 from dlvr_plugin.restoration.sources import FrameSource, ImageSource, VideoSource
 
@@ -22,29 +23,38 @@ def earlier_model_file(name: str) -> Path | None:
     return find_model(EARLIER_MODELS[name]) if name in EARLIER_MODELS else None
 
 
-@cache
-def load_earlier(file: Path) -> LoadedModel:
-    """Load a bundled checkpoint from an earlier release. The result is cached and shared across jobs."""
-    return load_model(file)
+def earlier_versions(job: VideoRestoration, earlier: Path | None) -> list[tuple[VideoRestoration, Path]]:
+    """Return the job and the checkpoint that the same command resulted in under each earlier release.
 
-
-def model_for(job: VideoRestoration, model: LoadedModel, earlier: Path | None) -> LoadedModel:
-    """Select the model for a restoration job.
-
-    If the job was started with ``earlier``, a checkpoint bundled with a previous release, it resumes with that
-    checkpoint so that the video does not change appearance partway through. Otherwise, ``model`` is returned.
+    ``earlier`` is the result of ``earlier_model_file`` for the model that the user named.
     """
-    if earlier is None:
-        return model
-    for found, known in find_work(RestoreJournal(job.targets.first), job.source.path):
-        # Compare the model first, because the other parameters require a pass over the whole input.
-        if known.get('model') == hash_file(earlier) and not differing(known, parameters_of(job, load_earlier(earlier))):
-            get_root_logger().info(
-                f'{job.source.path}: resuming with the model that started this job, now named {earlier.stem}. To '
-                f'start over with {model.file.stem}, delete {follow_link(found)}.'
-            )
-            return load_earlier(earlier)
-    return model
+    if not job.has_default_model:
+        return [] if earlier is None else [(job, earlier)]
+    if job.options.engine.steady not in (0, DEFAULT_STEADY_STRENGTH):  # those releases had no flicker removal
+        return []
+    plain = replace(job.options, engine=replace(job.options.engine, steady=0.0))
+    job = replace(job, options=plain, has_default_model=False)
+    return [(job, find_model(name)) for name in (PREVIOUS_DEFAULT, EARLIER_MODELS[PREVIOUS_DEFAULT])]
+
+
+def as_started(job: VideoRestoration, model: LoadedModel, earlier: Path | None) -> tuple[VideoRestoration, LoadedModel]:
+    """Return the job and the model to run.
+
+    A job that was started with a model of an earlier release resumes with that model, so that the video does not change
+    appearance partway through. Otherwise, the arguments are returned unchanged.
+    """
+    for old_job, file in earlier_versions(job, earlier):
+        for found, known in find_work(RestoreJournal(job.targets.first), job.source.path):
+            # Compare the model first, because the other parameters require a pass over the whole input.
+            if known.get('model') == hash_file(file) and not differing(
+                known, parameters_of(old_job, load_bundled(file))
+            ):
+                get_root_logger().info(
+                    f'{job.source.path}: resuming with the model that started this job, named {file.stem}. To start '
+                    f'over with {model.file.stem}, delete {follow_link(found)}.'
+                )
+                return old_job, load_bundled(file)
+    return job, model
 
 
 def read_as_planned(source: FrameSource, plan: Plan) -> bool:

@@ -6,6 +6,7 @@ This package also describes the input and output shapes that each architecture s
 from dlvr_plugin.archs import framework_specs  # noqa: F401  # registers the specs of BasicSR's architectures
 from dlvr_plugin.archs.dbn_arch import DBN
 from dlvr_plugin.archs.enhancenet_arch import EnhanceNet
+from dlvr_plugin.archs.footagenet_arch import FootageNet
 from dlvr_plugin.archs.frnet_arch import FRNet
 from dlvr_plugin.archs.rrn_arch import RRN
 from dlvr_plugin.archs.spandrel_net import SpandrelNet
@@ -26,6 +27,7 @@ __all__ = [
     'ArchSpec',
     'EnhanceNet',
     'FRNet',
+    'FootageNet',
     'JointPass',
     'LossNetT',
     'NetworkSpec',

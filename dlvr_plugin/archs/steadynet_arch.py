@@ -49,7 +49,7 @@ class _ResidualBlock(nn.Module):
 
 @register_in(ARCH_REGISTRY)
 class SteadyNet(nn.Module):
-    """Small recurrent 4x super-resolution network for RGB frames of any size, used by the bundled models.
+    """Small recurrent 4x super-resolution network for RGB frames of any size, used by two bundled models.
 
     The previous output is warped with an optical flow estimator that needs no training. For each pixel, the network
     predicts how much of the warped output to keep and what to add, so detail follows the motion instead of being

@@ -7,7 +7,7 @@ from typing import Any
 from dlvr_plugin.cli.command_parser import RecordValues
 from dlvr_plugin.core.choices import DEFAULT_STEADY_STRENGTH, KINDS
 from dlvr_plugin.core.user_modules import add_import_flag
-from dlvr_plugin.inference.bundled_models import DEFAULT_MODEL
+from dlvr_plugin.inference.bundled_models import DEFAULT_MODEL, DEFAULT_X2_MODEL
 from dlvr_plugin.options.arguments import input_path, input_text
 
 
@@ -50,7 +50,8 @@ def _add_main(group: argparse._ArgumentGroup) -> None:
         action=RecordValues,
         metavar='FILE|NAME',
         default=DEFAULT_MODEL,
-        help='checkpoint, ONNX file, or one of the names that dlvr models lists (default: %(default)s)',
+        help='checkpoint, ONNX file, or one of the names that dlvr models lists (default: %(default)s, or '
+        f'{DEFAULT_X2_MODEL} if the output is at most twice as large as the input)',
     )
     group.add_argument(
         '--height',
@@ -61,7 +62,8 @@ def _add_main(group: argparse._ArgumentGroup) -> None:
     group.add_argument(
         '--steady',
         action=argparse.BooleanOptionalAction,
-        help='remove the flicker of a single-image model (default: on for downloadable models, off for files)',
+        help='remove the flicker of a single-image model (default: on for the default and downloadable models, '
+        'otherwise off)',
     )
     group.add_argument(
         '--preview',

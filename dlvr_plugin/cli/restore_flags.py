@@ -15,8 +15,8 @@ from dlvr_plugin.cli.restore_onnx import read_onnx_flags
 from dlvr_plugin.core.choices import DEFAULT_STEADY_STRENGTH, KINDS, Kind
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.system import choose_device
+from dlvr_plugin.inference.bundled_models import DEFAULT_MODEL, PREVIOUS_DEFAULT, is_steady_by_default
 from dlvr_plugin.inference.engine import EngineOptions
-from dlvr_plugin.inference.named_models import is_downloadable
 from dlvr_plugin.report.preview_page import write_preview_page
 from dlvr_plugin.restoration.batch import RestoreRequest
 from dlvr_plugin.restoration.job import RestoreOptions, TargetSize, VideoRestoration
@@ -34,6 +34,8 @@ def read_request(args: argparse.Namespace) -> RestoreRequest:
     Raises:
         InvalidValueError: If a value is out of range or conflicting flags are passed.
     """
+    if 'model' not in args.given and (args.blend or args.opt):  # such commands depend on that model's architecture
+        args.model = PREVIOUS_DEFAULT
     options, onnx_devices, share = read_options(args), read_onnx_flags(args), read_share(args.share)
     # ONNX Runtime exchanges frames through main memory, so PyTorch stays on the CPU.
     devices = ['cpu'] * max(len(onnx_devices), 1) if is_onnx(args.model) else read_devices(args.devices)
@@ -50,6 +52,7 @@ def read_request(args: argparse.Namespace) -> RestoreRequest:
             'field_mode': 'double' if args.double_rate else 'telecine' if args.inverse_telecine else None,
         },
         model=args.model,
+        has_default_model='model' not in args.given and args.model == DEFAULT_MODEL,
         option_file=args.opt,
         imports=args.imports,
         blend=args.blend,
@@ -106,7 +109,7 @@ def read_options(args: argparse.Namespace) -> RestoreOptions:
 def _steady_strength(args: argparse.Namespace) -> float:
     """Return the strength of flicker removal that the flags and the model imply, or 0 if it is off."""
     if args.steady_strength is None:
-        is_on = is_downloadable(args.model) if args.steady is None else args.steady
+        is_on = is_steady_by_default(args.model) if args.steady is None else args.steady
         return DEFAULT_STEADY_STRENGTH if is_on else 0.0
     if args.steady is False:
         raise InvalidValueError('--steady-strength has no effect with --no-steady. Remove one of the two flags.')

@@ -12,7 +12,7 @@ from typing import Any
 
 from basicsr.utils import get_root_logger
 
-from dlvr_plugin._compat.old_jobs import earlier_model_file, load_earlier, looks_restored, model_for
+from dlvr_plugin._compat.old_jobs import as_started, earlier_model_file, earlier_versions, looks_restored
 from dlvr_plugin.archs import NetworkSpec
 from dlvr_plugin.core.choices import Kind
 from dlvr_plugin.core.errors import DataError, InvalidValueError, NonFiniteOutputError, UserError
@@ -22,7 +22,7 @@ from dlvr_plugin.inference.bundled_models import find_model
 from dlvr_plugin.inference.loading import LoadedModel, load_generator, load_model
 from dlvr_plugin.inference.onnx_network import OnnxNetwork
 from dlvr_plugin.restoration.discovery import find_sources
-from dlvr_plugin.restoration.job import RestoreOptions, VideoRestoration, parameters_of
+from dlvr_plugin.restoration.job import RestoreOptions, VideoRestoration, load_bundled, parameters_of, suited_model
 from dlvr_plugin.restoration.journal import RestoreJournal
 from dlvr_plugin.restoration.output import choose_container
 from dlvr_plugin.restoration.output_checks import check_targets
@@ -43,6 +43,7 @@ class RestoreRequest:
     inputs: Sequence[str]  # paths or glob patterns
     reading: Mapping[str, Any]  # keyword arguments of ``find_sources``
     model: str  # a checkpoint, or the name of a bundled model
+    has_default_model: bool = False  # the user named no model
     option_file: Path | None
     imports: Sequence[str]
     blend: Path | None  # the checkpoint that the strength interpolates with
@@ -150,7 +151,13 @@ def _make_jobs(
             choose_container, options=options.video, without=without, has_square_pixels=options.target_size is not None
         ),
     )
-    make_job = partial(VideoRestoration, options=options, replaces=request.force, without=without)
+    make_job = partial(
+        VideoRestoration,
+        options=options,
+        replaces=request.force,
+        without=without,
+        has_default_model=request.has_default_model,
+    )
     with _suggesting_another_folder():  # containers are tried in the output folder
         return [make_job(source=source, targets=paths.targets(source)) for source in sources]
 
@@ -164,8 +171,9 @@ def _ending(options: RestoreOptions, factor: float) -> str:
 
 def _run_job(job: VideoRestoration, model: LoadedModel, earlier: Path | None, request: RestoreRequest) -> str:
     """Restore or preview one input, and return a summary."""
+    model = suited_model(job, model)
     if request.preview is None:
-        return restore_video(job, model_for(job, model, earlier), devices=request.devices, share=request.share)
+        return restore_video(*as_started(job, model, earlier), devices=request.devices, share=request.share)
     strength = '' if job.options.engine.strength == 1 else f', strength {job.options.engine.strength:g}'
     write = partial(request.write_page, title=f'{job.source.path.name} before and after ({model.file.stem}{strength})')
     frames = write_preview(
@@ -273,7 +281,7 @@ def without_finished(
             )
         elif not found or (RestoreJournal(first).exists() and inputs.isdisjoint(each.resolve() for each in found)):
             left.append(job)
-        elif done := _why_done(job, model) or (earlier and not job.replaces and _why_done(job, load_earlier(earlier))):
+        elif done := _why_done(job, model) or _why_done_earlier(job, earlier):
             sys.stdout.write(f'{first}: {done}\n')
         elif (replaceable := _is_replaceable(job, found, inputs)) and job.replaces:
             left.append(job)
@@ -299,7 +307,13 @@ def _is_replaceable(job: VideoRestoration, existing: Sequence[Path], inputs: set
 
 
 def _mark_of(job: VideoRestoration, model: LoadedModel) -> Mark:
-    return mark_of(parameters_of(job, model), job.without if job.targets.video is not None else ())
+    return mark_of(parameters_of(job, suited_model(job, model)), job.without if job.targets.video is not None else ())
+
+
+def _why_done_earlier(job: VideoRestoration, earlier: Path | None) -> str:
+    """Like ``_why_done``, for the models that earlier releases used. ``--force`` replaces their results."""
+    versions = [] if job.replaces else earlier_versions(job, earlier)
+    return next(filter(None, (_why_done(old_job, load_bundled(file)) for old_job, file in versions)), '')
 
 
 def _why_done(job: VideoRestoration, model: LoadedModel) -> str:

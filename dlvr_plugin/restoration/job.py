@@ -4,13 +4,16 @@ import hashlib
 import json
 from dataclasses import asdict, dataclass, field
 from fractions import Fraction
+from functools import cache
+from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.choices import Kind
+from dlvr_plugin.inference.bundled_models import DEFAULT_X2_MODEL, find_model
 from dlvr_plugin.inference.engine import Engine, EngineOptions
-from dlvr_plugin.inference.loading import LoadedModel
+from dlvr_plugin.inference.loading import LoadedModel, load_model
 from dlvr_plugin.restoration.output import Targets, VideoOptions, size_multiples
 from dlvr_plugin.restoration.scan import Position
 from dlvr_plugin.restoration.sources import FrameSource, VideoSource
@@ -51,6 +54,7 @@ class VideoRestoration:
     options: RestoreOptions
     replaces: bool = False  # overwrite existing outputs, and discard saved progress that does not match
     without: tuple[Kind, ...] = ()  # stream types of the source to omit from the output video
+    has_default_model: bool = False  # the user named no model, so the job may use another bundled one
 
 
 def parameters_of(job: VideoRestoration, model: LoadedModel) -> dict[str, Any]:
@@ -118,6 +122,18 @@ def needed_scale(source: FrameSource, options: RestoreOptions) -> float | None:
         return options.outscale
     given = source.info.size if source.info is not None else next(source.read()).image.shape[:2]
     return float(max(new / old for new, old in zip(_fit(given, source, options.target_size), given, strict=True)))
+
+
+def suited_model(job: VideoRestoration, model: LoadedModel) -> LoadedModel:
+    """Return the 2x default model if the user named no model and the output needs at most 2x, otherwise ``model``."""
+    needed = needed_scale(job.source, job.options) if job.has_default_model else None
+    return load_bundled(find_model(DEFAULT_X2_MODEL)) if needed is not None and needed <= 2 else model
+
+
+@cache
+def load_bundled(file: Path) -> LoadedModel:
+    """Load a bundled checkpoint. The result is cached and shared across jobs."""
+    return load_model(file)
 
 
 def log_target_size(source: FrameSource, given: tuple[int, ...], engine: Engine, options: RestoreOptions) -> None:

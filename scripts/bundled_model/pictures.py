@@ -116,3 +116,36 @@ def draw_shape(kind: str, side: int, random: np.random.Generator) -> Image.Image
         rows, columns = (np.arange(side) / random.uniform(9, 45) % 1 < random.uniform(0.3, most) for most in (0.8, 1.3))
         return Image.fromarray(np.outer(rows, columns)).convert('L').rotate(random.normal(0, 8))
     return mask
+
+
+def draw_cartoon(_photos: Sequence[np.ndarray], random: np.random.Generator) -> np.ndarray:
+    """Return flat shapes with dark, curved outlines, and outlined captions, as in animation and subtitles."""
+    side = 2 * _CANVAS
+    saturation, ink = random.uniform(10, 70), random.uniform(0, 60, 3).tolist()
+    canvas = cv2.resize(random.uniform(30, 240, (2, 2, 3)).astype(np.uint8), (side, side))
+    angles = np.linspace(0, 2 * np.pi, 200)
+    for radius in sorted(1 / random.uniform(1 / 500, 1 / 30, random.integers(25, 90)), reverse=True):
+        waves = sum(random.normal(0, 0.35 / k) * np.sin(k * angles + random.uniform(0, 7)) for k in range(2, 7))
+        points = (
+            radius * (1 + waves)[:, None] * np.stack((np.cos(angles), np.sin(angles)), 1) * random.uniform(0.5, 1.5, 2)
+        )
+        path = (16 * (points + random.uniform(0, side, 2))).astype(np.int32)  # with four fractional bits
+        if random.random() < 0.65:
+            color = (random.uniform(40, 240) + random.normal(0, saturation, 3)).clip(0, 255).tolist()
+            cv2.fillPoly(canvas, [path], color, cv2.LINE_AA, 4)
+        else:
+            path = path[: random.integers(20, 120)]
+        if random.random() < 0.8:
+            cv2.polylines(canvas, [path], False, ink, int(random.integers(4, 20)), cv2.LINE_AA, 4)
+    image = Image.fromarray(canvas)
+    for _ in range(random.integers(3)):
+        size = int(random.integers(70, 200))
+        text = ''.join(
+            random.choice([*2 * string.ascii_lowercase, *string.ascii_uppercase, *string.digits, *' ' * 15], 30)
+        )
+        font, place = (
+            ImageFont.truetype(FONTS[random.integers(len(FONTS))], size),
+            (0, int(random.integers(side - size))),
+        )
+        ImageDraw.Draw(image).text(place, text, 'white', font, stroke_width=size // 14, stroke_fill='black')
+    return cv2.GaussianBlur(np.asarray(image.reduce(2)), (0, 0), 0.6)

@@ -17,6 +17,8 @@ GENERATORS = {
     'RRN': {'type': 'RRN', 'num_feat': 4, 'num_block': 1},
     'RRN with published settings': {'type': 'RRN', 'num_feat': 4, 'num_block': 1, 'upscale': 2, 'value_range': 255},
     'SteadyNet': {'type': 'SteadyNet', 'num_feat': 4, 'num_block': 1},
+    'FootageNet': {'type': 'FootageNet', 'num_feat': 4},
+    'FootageNet x2': {'type': 'FootageNet', 'num_feat': 4, 'upscale': 2},
     'STFAN': {'type': 'STFAN', 'num_feat': 4, 'detach': False},
     'STRCNN': {'type': 'STRCNN', 'num_feat': 4, 'num_block': 1},
     'STRCNN as ESTRNN': {'type': 'STRCNN', 'num_feat': 4, 'num_block': 1, 'border': 'kept'},
@@ -26,6 +28,7 @@ GENERATORS = {
     'EnhanceNet': {'type': 'EnhanceNet', 'num_feat': 4, 'num_block': 1},
     'EnhanceNet as TensorFlow': {'type': 'EnhanceNet', 'num_feat': 4, 'num_block': 1, 'tf_semantics': True},
 }
+RGB_ONLY = ('SteadyNet', 'FootageNet')
 RECURRENT = [name for name in GENERATORS if spec_of(GENERATORS[name]).is_recurrent]
 
 
@@ -132,7 +135,7 @@ def test_samples_in_a_batch_are_independent(name):
 
 
 @torch.no_grad()
-@pytest.mark.parametrize('name', [name for name in GENERATORS if name != 'SteadyNet'])  # SteadyNet is RGB-only
+@pytest.mark.parametrize('name', [name for name in GENERATORS if not name.startswith(RGB_ONLY)])
 def test_num_in_ch_sets_number_of_input_channels(name):
     net, spec, arch = build(name, num_in_ch=1)
     assert net(torch.rand(shape_of(spec, (9, 9), channels=1))).shape[-3] == 1

@@ -16,7 +16,7 @@ from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.data.preparation.demo_clips import Motion, load_photograph, render_clip
 from dlvr_plugin.data.realistic import RealisticDegradation
-from dlvr_plugin.inference.bundled_models import bundled_models, find_model
+from dlvr_plugin.inference.bundled_models import DESCRIPTIONS, bundled_models, find_model
 from dlvr_plugin.inference.engine import Engine, to_image
 from dlvr_plugin.inference.loading import load_generator
 from dlvr_plugin.weights.lpips_network import load_lpips_network
@@ -64,9 +64,9 @@ def lpips():
 
 
 def test_bundled_model_names_and_file_sizes_are_as_expected():
-    assert set(bundled_models()) == {'phone', 'photographs', 'phone_edsr', 'photographs_edsr'}
-    assert find_model() == bundled_models()['phone']
-    assert all(path.stat().st_size <= 2**20 for path in bundled_models().values())
+    assert set(bundled_models()) == set(DESCRIPTIONS) >= {'phone', 'photographs', 'phone_edsr', 'photographs_edsr'}
+    assert find_model() == bundled_models()['footage']
+    assert sum(path.stat().st_size for path in bundled_models().values()) < 6e6
 
 
 def test_find_model_accepts_names_and_paths(tmp_path):
@@ -83,7 +83,8 @@ def test_bundled_model_preserves_solid_colors(name):
     """There must be no grid artifacts or color shifts, either at the corners of the RGB cube or inside it."""
     for colour in itertools.product((0, 63.75, 127.5, 191.25, 255), repeat=3):
         image = np.broadcast_to(np.array(colour) * 257, (24, 24, 3)).astype(np.uint16)
-        found = restore(name, image)[32:-32, 32:-32]
+        found = restore(name, image)
+        found = found[len(found) // 3 : -len(found) // 3, len(found) // 3 : -len(found) // 3]
         assert np.ptp(found, axis=(0, 1)).max() <= 2, colour
         assert np.abs(found.mean((0, 1)) - colour).max() <= 1, colour
 
