@@ -7,7 +7,7 @@ from typing import Literal
 DegradationType = Literal['BI', 'BD', 'motion_blur']
 AnyDegradationType = Literal['BI', 'BD', 'motion_blur', 'realistic']
 RealisticCodec = Literal['h264', 'h265', 'mpeg2', 'mpeg4', 'vp9']  # for video compression during training
-RealisticPreset = Literal['real_esrgan', 'real_basicvsr', 'phone', 'dvd', 'web']  # two from papers, three footage types
+RealisticPreset = Literal['real_esrgan', 'real_basicvsr', 'phone', 'dvd', 'web', 'camera_shake']
 ResizeMode = Literal['area', 'bilinear', 'bicubic']
 SizeReference = Literal['frames', 'result']  # resize factors are relative to the current size or to the output size
 

@@ -25,7 +25,7 @@ def dataset_of(clip_root, degradation, **changes):
     return ClipDataset(options(clip_root, dataroot_lq=None, degradation=degradation, **changes))
 
 
-@pytest.mark.parametrize('preset', ['real_esrgan', 'real_basicvsr', 'phone', 'dvd', 'web'])
+@pytest.mark.parametrize('preset', ['real_esrgan', 'real_basicvsr', 'phone', 'dvd', 'web', 'camera_shake'])
 def test_each_preset_produces_valid_and_reproducible_samples(clip_root, preset):
     dataset = dataset_of(clip_root, {'type': 'realistic', 'preset': preset}, use_hflip=True, use_rot=True)
     for index in (0, 9, 20):

@@ -123,6 +123,9 @@ def describe_store(root: Path, target: Path, processing: Processing, **selection
     chosen = {key: list(value) if isinstance(value, list | tuple) else value for key, value in selection.items()}
     source = relative_path(root, target.resolve().parent)
     made: dict[str, Any] = json.loads(json.dumps(asdict(processing)))
+    options = ((made.get('degradation') or {}).get('degradation') or {}).get('options') or {}
+    if options.get('shake', False) is None:  # omitted if unused, so that datasets of version 0.3 still match
+        del options['shake']
     return {'source': source, **made, **chosen}
 
 

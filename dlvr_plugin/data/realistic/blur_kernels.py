@@ -73,7 +73,7 @@ def blur(frames: Tensor, kernels: Tensor) -> Tensor:
 
     Args:
         frames: Frames (T, C, H, W), float32.
-        kernels: Kernels (T, K, K), float32, symmetric about their center.
+        kernels: Kernels (T, K, K), float32. They are applied without flipping, as a correlation.
     """
     frames = frames.contiguous()
     result = torch.empty_like(frames)

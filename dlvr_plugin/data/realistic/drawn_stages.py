@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from typing import Any, TypeGuard, TypeVar
 
 from dlvr_plugin.data.realistic.blur_kernels import KernelShape
+from dlvr_plugin.data.realistic.camera_shake import draw_shake
 from dlvr_plugin.data.realistic.drawing import Draw, Limits
 from dlvr_plugin.data.realistic.options import (
     BlurOptions,
@@ -36,8 +37,9 @@ _Options = TypeVar('_Options')
 def draw_stages(options: RealisticOptions, draw: Draw) -> tuple[Stage, ...]:
     """Sample the degradation stages for a clip and return them in the order they are applied."""
     rounds = (each for each in (options.first, options.second) if each is not None)
+    shake = [draw_shake(options.shake, draw)] if _happens(options.shake, draw) else []
     stages = [stage for each in rounds if draw.chance(each.probability) for stage in _round(each, draw)]
-    return (*stages, *_last(options.last, draw))
+    return (*shake, *stages, *_last(options.last, draw))
 
 
 def _round(options: OrderOptions, draw: Draw) -> Iterator[Stage]:

@@ -18,6 +18,8 @@ Probability = Annotated[float, Range(minimum=0, maximum=1)]
 _Positive = Annotated[float, Range(above=0)]
 _NotNegative = Annotated[float, NOT_NEGATIVE]
 _Side = Annotated[int, Range(minimum=1, maximum=101)]
+_Length = Annotated[float, Range(minimum=0, maximum=200)]
+_Frequency = Annotated[float, Range(minimum=0, maximum=1)]
 _Cutoff = Annotated[float, Range(minimum=0.01, maximum=1)]
 _Factor = Annotated[float, Range(above=0, maximum=8)]
 _Percent = Annotated[int, Range(minimum=1, maximum=100)]
@@ -168,6 +170,22 @@ class BlurOptions:
     generalized_beta: tuple[_Positive, _Positive] = (0.5, 4.0)
     plateau_beta: tuple[_Positive, _Positive] = (1.0, 2.0)
     sinc_cutoff: tuple[_Cutoff, _Cutoff] = (0.2, 1.0)
+
+
+@dataclass(frozen=True, kw_only=True)
+class ShakeOptions:
+    """Motion blur from a hand-held camera, along a curved path whose direction and length vary smoothly over time.
+
+    Attributes:
+        probability: Probability of blurring a clip.
+        length: Range of path lengths during one exposure, in ground-truth pixels.
+        frequency: Range of the frequencies of the hand movement, in cycles per frame. The default is 0.5 to 3 Hz at
+            30 fps. Higher frequencies give more strongly curved paths that change faster.
+    """
+
+    probability: Probability = 1.0
+    length: tuple[_Length, _Length] = (3.0, 14.0)
+    frequency: tuple[_Frequency, _Frequency] = (0.017, 0.1)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -348,6 +366,7 @@ class RealisticOptions:
         preset: Preset that provides the default parameter ranges.
         change: Rate at which degradation strengths vary within a clip. 0 keeps them constant, and 1 matches
             RealBasicVSR.
+        shake: Motion blur from camera shake, applied before both rounds. None disables it.
         first: The first round of degradations. None disables it.
         second: The second round of degradations. None disables it.
         last: The final resize, sinc filter and compression.
@@ -356,6 +375,7 @@ class RealisticOptions:
     type: Literal['realistic'] = 'realistic'
     preset: RealisticPreset = 'real_esrgan'
     change: Probability = 1.0
+    shake: ShakeOptions | None = None
     first: OrderOptions | None = field(default_factory=OrderOptions)
     second: OrderOptions | None = field(default_factory=_second_round)
     last: LastOptions = field(default_factory=LastOptions)

@@ -1,4 +1,4 @@
-"""Realistic degradation presets: Real-ESRGAN, RealBasicVSR, and phone, DVD and web footage."""
+"""Realistic degradation presets: Real-ESRGAN, RealBasicVSR, and phone, DVD, web and shaky footage."""
 
 from collections.abc import Mapping
 
@@ -18,6 +18,7 @@ from dlvr_plugin.data.realistic.options import (
     OrderOptions,
     RealisticOptions,
     ResizeOptions,
+    ShakeOptions,
     VideoOptions,
 )
 
@@ -171,12 +172,25 @@ def _web() -> RealisticOptions:
     )
 
 
+def _camera_shake() -> RealisticOptions:
+    """Return the degradation preset for deblurring: motion blur from camera shake, followed by weak sensor noise."""
+    noise = NoiseOptions(kinds=NoiseWeights(gaussian=1.0), grey=0.0, sigma=(0.5, 2.0))
+    return RealisticOptions(
+        preset='camera_shake',
+        shake=ShakeOptions(),
+        first=OrderOptions(blur=None, resize=None, noise=noise, jpeg=None),
+        second=None,
+        last=LastOptions(modes=ModeWeights(area=1.0), sinc=None, jpeg=None),
+    )
+
+
 PRESETS: Mapping[RealisticPreset, RealisticOptions] = {
     'real_esrgan': RealisticOptions(),
     'real_basicvsr': _real_basicvsr(),
     'phone': _phone(),
     'dvd': _dvd(),
     'web': _web(),
+    'camera_shake': _camera_shake(),
 }
 """All presets, keyed by name.
 
