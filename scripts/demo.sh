@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# End-to-end demo: create clips, pretrain a tiny EDVR, fine-tune it with the loss network T, test, and restore a video.
-# It takes about ten minutes on one or two CPU cores, after the environment has been set up.
+# End-to-end demo: create clips, fine-tune a small pretrained EDVR with the loss network T, test, and restore a video.
+# It takes about five minutes on two CPU cores, after the environment has been set up.
 # Usage: scripts/demo.sh [--seed N] [--lpips-weights FILE]. Without FILE, the LPIPS weights (233 MB) are downloaded once.
 set -euo pipefail
 seed=0 lpips=()
@@ -46,15 +46,15 @@ if [ ! -d datasets/demo ]; then "$PYTHON" scripts/data_preparation/make_demo_cli
   --lq-source datasets/demo/train_sharp_bicubic/X4 --lq-target datasets/demo/train_sharp_bicubic_X4.lmdb
 "$PYTHON" -m dlvr_plugin.cli data show options/demo/2_discriminative_space.yml --out results/demo_samples.png
 
-step 'Pretrain a tiny EDVR (x4) with a pixel loss: 800 iterations' 1_pretrain.log \
-  "$PYTHON" -m dlvr_plugin.train -opt options/demo/1_pretrain.yml --force_yml "manual_seed=$seed"
-step 'Train the loss network T for 150 iterations, then alternate T and EDVR for 350' 2_discriminative_space.log \
-  "$PYTHON" -m dlvr_plugin.train -opt options/demo/2_discriminative_space.yml --force_yml "manual_seed=$seed"
-step 'Restore the validation clip with the pretrained EDVR (half a minute)' 3_test_pretrained.log \
-  "$PYTHON" -m dlvr_plugin.test -opt options/demo/3_test.yml --force_yml name=demo_3_test_pretrained \
+step 'Adapt the pretrained EDVR (x4) to these clips with a pixel loss: 100 iterations' 1_pretrain.log \
+  "$PYTHON" -m basicsr.train -opt options/demo/1_pretrain.yml --force_yml "manual_seed=$seed"
+step 'Train the loss network T for 120 iterations, then alternate T and EDVR for 500' 2_discriminative_space.log \
+  "$PYTHON" -m basicsr.train -opt options/demo/2_discriminative_space.yml --force_yml "manual_seed=$seed"
+step 'Restore the validation clip with the pretrained EDVR' 3_test_pretrained.log \
+  "$PYTHON" -m basicsr.test -opt options/demo/3_test.yml --force_yml name=demo_3_test_pretrained \
   path:pretrain_network_g=experiments/demo_1_pretrain/models/net_g_latest.pth path:param_key_g=params
-step 'Restore it with the EDVR trained in the discriminative space (half a minute)' 3_test.log \
-  "$PYTHON" -m dlvr_plugin.test -opt options/demo/3_test.yml
+step 'Restore it with the EDVR trained in the discriminative space' 3_test.log \
+  "$PYTHON" -m basicsr.test -opt options/demo/3_test.yml
 
 step 'Restore the same clip to a video file with dlvr restore' 4_restore.log \
   "$PYTHON" -m dlvr_plugin.cli restore datasets/demo/train_sharp_bicubic/X4/000 --fps 24 \
@@ -66,7 +66,7 @@ clips=datasets/demo
 "$PYTHON" -m dlvr_plugin.cli evaluate --gt $clips/train_sharp --clips 000 --out results/demo_evaluation \
   --metrics lpips niqe psnr ssim tof grid --missing leave-out "${lpips[@]}" --results bicubic=results/demo_bicubic \
   pretrained=results/demo_3_test_pretrained/visualization/reds4 'discriminative space=results/demo_3_test/visualization/reds4'
-"$PYTHON" -m dlvr_plugin.cli figure crops --evaluation results/demo_evaluation --clip 000 --frame 50 --box 60 90 90 120 \
+"$PYTHON" -m dlvr_plugin.cli figure crops --evaluation results/demo_evaluation --clip 000 --frame 50 --box 16 24 120 160 \
   --out results/demo_comparison.png
 "$PYTHON" -m dlvr_plugin.cli report results/demo_evaluation --title 'Demo' --pairs "$pair"
 

@@ -50,6 +50,8 @@ def main(pair: str) -> int:
     evaluation = read_evaluation(EVALUATION)
     for finding in list_findings(evaluation, [parse_pair(pair, evaluation)]):
         lines += ['', *textwrap.wrap(finding, 110, initial_indent='  ', subsequent_indent='  ')]
+    if 'lpips' not in evaluation['metrics']:
+        lines += ['', '  Without LPIPS, perceptual quality is measured only by NIQE, which needs no download.']
     lines += [
         '',
         '  Next:',

@@ -1,5 +1,6 @@
 # Sourced by the other scripts. Sets PYTHON to the interpreter in .venv, where the plugin is installed.
 # The first call creates the environment and downloads PyTorch (a few gigabytes).
+# A script that also needs the test tools sets DLVR_EXTRAS='[test]' first.
 
 is_windows() {  # Git Bash, MSYS2 or Cygwin
   [[ $OSTYPE == msys* || $OSTYPE == cygwin* ]]
@@ -19,11 +20,11 @@ find_python() {
 }
 
 setup_env() {
-  local stamp=.venv/installed wanted
+  local stamp=.venv/installed extras=${DLVR_EXTRAS:-} wanted
   wanted=$(cat setup.py dlvr_plugin/core/version.py dlvr_plugin/basicsr_scripts/import_hook.py | cksum)
   PYTHON=$PWD/.venv/bin/python
   if is_windows; then PYTHON=$PWD/.venv/Scripts/python.exe; fi
-  if [ "$(cat "$stamp" 2>/dev/null)" = "$wanted" ]; then return; fi
+  case $(cat "$stamp" 2>/dev/null) in "$wanted$extras" | "$wanted[test]") return ;; esac
   local python=$PYTHON
   if [ ! -x "$PYTHON" ]; then python=$(find_python); fi
   echo "== Setting up .venv with $python (first run only; this takes several minutes)"
@@ -31,10 +32,10 @@ setup_env() {
   # Old versions of pip fail to build basicsr.
   "$PYTHON" -m pip install --quiet --upgrade pip wheel
   "$PYTHON" scripts/install_basicsr.py
-  "$PYTHON" -m pip install --quiet --editable '.[test]'
+  "$PYTHON" -m pip install --quiet --editable ".$extras"
   # Make BasicSR's own train.py and test.py load the plugin.
   "$PYTHON" -m dlvr_plugin.cli register
-  echo "$wanted" >"$stamp"
+  echo "$wanted$extras" >"$stamp"
 }
 
 setup_env

@@ -2,6 +2,7 @@
 # Set up the environment if needed, then run the static checks and all tests, including the slow ones.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+DLVR_EXTRAS='[test]'
 source scripts/setup_env.sh
 
 "$PYTHON" -m ruff check .

@@ -45,13 +45,12 @@ def checkout(tmp_path):
     return tmp_path
 
 
-def set_up(checkout):
+def set_up(checkout, extras=''):
     """Source the setup script, and return the Python commands that it ran."""
     calls = checkout / 'calls'
     calls.unlink(missing_ok=True)
-    subprocess.run(
-        ['bash', '-euc', 'source scripts/setup_env.sh'], cwd=checkout, check=True, capture_output=True, env=os.environ
-    )
+    script, environment = 'source scripts/setup_env.sh', {**os.environ, 'DLVR_EXTRAS': extras}
+    subprocess.run(['bash', '-euc', script], cwd=checkout, check=True, capture_output=True, env=environment)
     return calls.read_text().splitlines() if calls.is_file() else []
 
 
@@ -60,7 +59,7 @@ def test_venv_reinstalls_only_when_package_metadata_changes(checkout):
     installed = [
         '-m pip install --quiet --upgrade pip wheel',
         'scripts/install_basicsr.py',
-        '-m pip install --quiet --editable .[test]',
+        '-m pip install --quiet --editable .',
         '-m dlvr_plugin.cli register',
     ]
     assert set_up(checkout) == installed
@@ -70,6 +69,13 @@ def test_venv_reinstalls_only_when_package_metadata_changes(checkout):
         path.write_text(path.read_text() + '\n')
         assert set_up(checkout) == installed, name
         assert set_up(checkout) == []
+
+
+@pytest.mark.posix('shell')
+def test_test_tools_are_installed_on_request_and_then_kept(checkout):
+    assert not any('[test]' in call for call in set_up(checkout))
+    assert '-m pip install --quiet --editable .[test]' in set_up(checkout, '[test]')
+    assert set_up(checkout) == set_up(checkout, '[test]') == []
 
 
 def test_requirements_list_expected_packages_and_versions(monkeypatch):

@@ -1,5 +1,6 @@
 # yaml-language-server: $schema=../schema.json
-# Step 1 of the demo: pretrain a tiny EDVR (x4) with a pixel loss, using BasicSR's own model class.
+# Step 1 of the demo: adapt a small pretrained EDVR (x4) to the demo clips with a pixel loss, using BasicSR's own model
+# class. The result is the baseline. scripts/bundled_model/train_demo.sh trains the initial weights.
 name: demo_1_pretrain
 model_type: EDVRModel
 scale: 4
@@ -24,7 +25,7 @@ datasets:
     use_hflip: true
     use_rot: true
 
-    num_worker_per_gpu: 1
+    num_worker_per_gpu: 0
     batch_size_per_gpu: 4
     dataset_enlarge_ratio: 20
 
@@ -40,21 +41,21 @@ network_g:
   with_tsa: false
 
 path:
-  pretrain_network_g: ~
+  pretrain_network_g: options/demo/pretrained_edvr.safetensors
   strict_load_g: true
   resume_state: ~
 
 train:
   optim_g:
     type: Adam
-    lr: !!float 2e-3
+    lr: !!float 2e-4
     betas: [0.9, 0.99]
   scheduler:
     type: CosineAnnealingRestartLR
-    periods: [800]
+    periods: [100]
     restart_weights: [1]
     eta_min: !!float 1e-6
-  total_iter: 800
+  total_iter: 100
   warmup_iter: -1
   pixel_opt:
     type: CharbonnierLoss

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
-# Step 2 of the demo: train the loss network T for 150 iterations, then alternate between T and the pretrained EDVR for
-# 350 iterations. The settings differ from the paper so that training takes only minutes (see docs/train.md).
+# Step 2 of the demo: train the loss network T for 120 iterations, then alternate between T and the pretrained EDVR for
+# 500 iterations. The settings differ from the paper so that training takes only minutes (see docs/train.md).
 name: demo_2_discriminative_space
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel
@@ -25,7 +25,7 @@ datasets:
     use_hflip: true
     use_rot: true
 
-    num_worker_per_gpu: 1
+    num_worker_per_gpu: 0
     batch_size_per_gpu: 4
     dataset_enlarge_ratio: 20
 
@@ -49,30 +49,30 @@ path:
   resume_state: ~
 
 train:
-  ema_decay: 0.99
+  ema_decay: 0.98
   optim_g:
     type: Adam
-    lr: !!float 1e-4
+    lr: !!float 4e-4
     betas: [0.9, 0.99]
   optim_t:
     type: Adam
-    lr: !!float 1e-4
+    lr: !!float 2e-4
     betas: [0.9, 0.99]
   scheduler:  # for G; counts from the start of alternating training
     type: CosineAnnealingRestartLR
-    periods: [350]
+    periods: [500]
     restart_weights: [1]
     eta_min: !!float 1e-6
   scheduler_t:
     type: MultiStepLR
     milestones: [1000000]  # after the last iteration, so the learning rate stays constant
     gamma: 0.5
-  total_iter: 500
-  init_t_iters: 150
+  total_iter: 620
+  init_t_iters: 120
   warmup_iter: -1
   pixel_opt:
     type: HuberLoss
-    loss_weight: 15.0  # reduces flicker; the paper uses 1
+    loss_weight: 1.0
     delta: 0.01
   discriminative_opt:
     content_weight: 1.0
@@ -86,6 +86,6 @@ train:
     random_shift: 16
 
 logger:
-  print_freq: 10
+  print_freq: 20
   save_checkpoint_freq: !!float 1e9
   use_tb_logger: true

@@ -11,9 +11,6 @@ before:
   pretrain:
     base: options/demo/1_pretrain.yml
     seeds: shared
-    options:
-      train.total_iter: 100
-      train.scheduler.periods: [100]
 
 options:
   path.pretrain_network_g: '{pretrain}/models/net_g_latest.pth'

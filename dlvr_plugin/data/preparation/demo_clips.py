@@ -18,21 +18,28 @@ class Motion:
     foreground: tuple[float, float] | None = None  # movement (x, y) of a foreground disc in pixels, or None for no disc
 
 
-# Clip 000 is one of the four clips that the REDS4 partition holds out for validation.
+# Clip 000 is one of the four clips that the REDS4 partition holds out for validation. It shows the top half of a
+# photograph, and no other clip shows that half.
 DEMO_CLIPS: dict[str, tuple[str, Motion]] = {
-    '000': ('coffee', Motion(pan=(0.9, 0.4), rotation=0.05, foreground=(0.8, -0.5))),
+    '000': ('gravel_top', Motion(pan=(0.9, 0.3), rotation=0.05)),
     '001': ('astronaut', Motion(pan=(1.3, 0.6))),
-    '002': ('chelsea', Motion(zoom=1.003)),
-    '003': ('rocket', Motion(rotation=0.25)),
+    '002': ('coffee', Motion(zoom=1.003, foreground=(0.8, -0.5))),
+    '003': ('gravel_bottom', Motion(pan=(-2.1, 0.4), rotation=0.1)),
     '004': ('immunohistochemistry', Motion(pan=(-0.7, 1.1), foreground=(1.2, 0.5))),
-    '005': ('hubble_deep_field', Motion(pan=(1.7, -0.8), rotation=-0.1)),
+    '005': ('gravel_bottom', Motion(pan=(1.7, -0.6), rotation=-0.1)),
     '006': ('motorcycle', Motion(pan=(-1.1, 0.3), zoom=1.002)),
-    '007': ('brick', Motion(pan=(0.5, 0.5), rotation=0.15, foreground=(-0.9, 0.7))),
+    '007': ('gravel_bottom', Motion(pan=(0.5, 0.5), rotation=0.15, foreground=(-0.9, 0.7))),
 }
 
 
 def load_photograph(name: str) -> np.ndarray:
-    """Return a photograph bundled with scikit-image, (h, w, 3), RGB, uint8."""
+    """Return a photograph bundled with scikit-image, (h, w, 3), RGB, uint8.
+
+    The suffixes ``_top`` and ``_bottom`` select one half of the photograph.
+    """
+    whole, _, half = name.rpartition('_')
+    if half in ('top', 'bottom'):
+        return np.array_split(load_photograph(whole), 2)[half == 'bottom']
     if name == 'motorcycle':
         return photographs.stereo_motorcycle()[0]
     photo = getattr(photographs, name)()

@@ -1,0 +1,39 @@
+"""Film each photograph in a folder with a virtual camera, and write one short clip per photograph."""
+
+import argparse
+import sys
+from pathlib import Path
+
+import numpy as np
+from make_pairs import load_photographs
+from tqdm import tqdm
+
+from dlvr_plugin.core.command import exit_code_of
+from dlvr_plugin.core.files import atomic_folder
+from dlvr_plugin.data.preparation.build import write_clip
+from dlvr_plugin.data.preparation.demo_clips import Motion, render_clip
+
+SIZE, NUM_FRAMES = (256, 320), 5
+
+
+def make_clips(photos: Path, target: Path) -> None:
+    """Write clips that pan, roll and zoom. A third of them have a moving foreground object."""
+    with atomic_folder(target) as partial:
+        for number, photograph in enumerate(tqdm(load_photographs(photos), unit='clip', disable=None)):
+            random = np.random.default_rng(number)
+            motion = Motion(
+                pan=tuple(random.normal(0, 1.2, 2)),
+                zoom=np.exp(random.normal(0, 0.002)),
+                rotation=random.normal(0, 0.15),
+                foreground=None if number % 3 else tuple(random.normal(0, 1.2, 2)),
+            )
+            blue_first = np.ascontiguousarray(photograph[..., ::-1])
+            write_clip(partial / f'{number:05d}', render_clip(blue_first, motion, num_frames=NUM_FRAMES, size=SIZE))
+
+
+if __name__ == '__main__':
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument('photos', type=Path, help='folder of photographs')
+    parser.add_argument('target', type=Path, help='output folder')
+    args = parser.parse_args()
+    sys.exit(exit_code_of(lambda: make_clips(args.photos, args.target)))
