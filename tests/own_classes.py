@@ -112,14 +112,16 @@ def forgetting_classes(folder: Path) -> Iterator[None]:
     """On exit, restore the registries and ``sys.path``, and unload the modules imported from a folder."""
     paths, modules = list(sys.path), set(sys.modules)
     registered = [dict(registry._obj_map) for registry in REGISTRIES]
-    yield
-    sys.path[:] = paths
-    for registry, before in zip(REGISTRIES, registered, strict=True):
-        registry._obj_map.clear()
-        registry._obj_map.update(before)
-    for name in set(sys.modules) - modules:
-        if folder in Path(getattr(sys.modules[name], '__file__', None) or '').parents:
-            del sys.modules[name]
+    try:
+        yield
+    finally:
+        sys.path[:] = paths
+        for registry, before in zip(REGISTRIES, registered, strict=True):
+            registry._obj_map.clear()
+            registry._obj_map.update(before)
+        for name in set(sys.modules) - modules:
+            if folder in Path(getattr(sys.modules[name], '__file__', None) or '').parents:
+                del sys.modules[name]
 
 
 @pytest.fixture

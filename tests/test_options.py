@@ -7,6 +7,7 @@ import pytest
 import torch
 from basicsr.archs import build_network
 from basicsr.archs.spynet_arch import SpyNet
+from safetensors.torch import save_file
 from torchvision.models import vgg
 
 from dlvr_plugin import train as train_command
@@ -88,7 +89,12 @@ def reds(tmp_path_factory):
         make_lmdb(folder / source, root / f'datasets/{target}.lmdb')
     for version in range(8):
         shutil.copytree(root / 'datasets/small_BIx4.lmdb', root / f'datasets/small_realisticx4_{version}.lmdb')
-    for name, part in {'small_test': 'GT', 'small_test_motion_blur': 'input'}.items():
+    for name, part in {
+        'small_test': 'GT',
+        'small_test_motion_blur': 'input',
+        'shake_test': 'GT',
+        'shake_test_blurred': 'input',
+    }.items():
         (root / 'datasets' / name).symlink_to(root / 'datasets/DVD/test' / part)
     demo = root / 'datasets' / 'demo'
     (demo / 'train_sharp_bicubic').mkdir(parents=True)
@@ -111,7 +117,10 @@ def prepare(reds, monkeypatch):
 
     def weights(path, state):
         Path(path).parent.mkdir(parents=True, exist_ok=True)
-        torch.save({'params': state, 'params_ema': state}, path)
+        if path.endswith('.safetensors'):
+            save_file(state, path)
+        else:
+            torch.save({'params': state, 'params_ema': state}, path)
 
     def put_random_vgg19():
         """Give the perceptual loss a random VGG19 instead of downloading the published weights."""

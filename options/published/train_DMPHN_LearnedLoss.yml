@@ -39,7 +39,6 @@ path:
 
 train:
   ema_decay: 0.99
-  channels_last: true
   optim_g:
     type: Adam
     lr: !!float 5e-5

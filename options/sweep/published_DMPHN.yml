@@ -14,6 +14,7 @@ before:
 
 options:
   train.amp: bf16  # set it to ~ on a CPU without bfloat16 instructions
+  train.channels_last: true
 
 cases:
   As published:

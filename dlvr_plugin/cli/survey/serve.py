@@ -91,6 +91,7 @@ def _listen(host: str, port: int) -> socket.socket:
         listener = socket.socket(family)
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         listener.bind((host, port))
+        listener.listen()  # the links are printed before the server starts, and must work at once
     except (OSError, OverflowError, UnicodeError) as error:
         raise OSError(
             f'Failed to listen on {host}, port {port}: {error}. Choose a different address with --host or --port.'

@@ -3,7 +3,7 @@
 #   dlvr data prepare CLIPS datasets/small.lmdb
 #   dlvr data prepare TEST_CLIPS datasets/shake_test --degradation realistic --preset camera_shake --scale 1 \
 #     --lq-target datasets/shake_test_blurred
-name: table5_EDVR_shake
+name: camera_shake_EDVR
 base: &base options/train/small/train_EDVR_deblur_small_DiscriminativeSpace.yml
 seeds: [0, 1, 2]
 reference: Pixel loss
