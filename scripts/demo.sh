@@ -64,7 +64,7 @@ printf '\n== Compare both models with bicubic upsampling on the held-out clip 00
 clips=datasets/demo
 "$PYTHON" scripts/data_preparation/upsample_bicubic.py $clips/train_sharp_bicubic/X4 results/demo_bicubic --clips 000
 "$PYTHON" -m dlvr_plugin.cli evaluate --gt $clips/train_sharp --clips 000 --out results/demo_evaluation \
-  --metrics lpips niqe psnr ssim tof grid --missing leave-out "${lpips[@]}" --results bicubic=results/demo_bicubic \
+  --metrics lpips sharpness psnr ssim tof grid --missing leave-out "${lpips[@]}" --results bicubic=results/demo_bicubic \
   pretrained=results/demo_3_test_pretrained/visualization/reds4 'discriminative space=results/demo_3_test/visualization/reds4'
 "$PYTHON" -m dlvr_plugin.cli figure crops --evaluation results/demo_evaluation --clip 000 --frame 50 --box 16 24 120 160 \
   --out results/demo_comparison.png

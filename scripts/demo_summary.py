@@ -51,7 +51,11 @@ def main(pair: str) -> int:
     for finding in list_findings(evaluation, [parse_pair(pair, evaluation)]):
         lines += ['', *textwrap.wrap(finding, 110, initial_indent='  ', subsequent_indent='  ')]
     if 'lpips' not in evaluation['metrics']:
-        lines += ['', '  Without LPIPS, perceptual quality is measured only by NIQE, which needs no download.']
+        lines += [
+            '',
+            '  No perceptual metric was available. Compare the images in results/demo_comparison.png, or pass',
+            '  --lpips-weights FILE. A lower PSNR is expected, because the method trades it for sharper detail.',
+        ]
     lines += [
         '',
         '  Next:',

@@ -72,7 +72,7 @@ train:
   warmup_iter: -1
   pixel_opt:
     type: HuberLoss
-    loss_weight: 1.0
+    loss_weight: 2.0  # reduces color drift; the paper uses 1
     delta: 0.01
   discriminative_opt:
     content_weight: 1.0
