@@ -72,7 +72,7 @@ class FootageNet(nn.Module):
         InvalidTypeError: If an argument has the wrong type.
     """
 
-    spec = ArchSpec(takes='frame', gives='frame', scale='upscale')
+    spec = ArchSpec(takes='frame', gives='frame', scale='upscale', prefers_torch=True)
 
     def __init__(self, *, upscale: Literal[2, 4] = 4, num_feat: Annotated[int, CHANNELS] = 32) -> None:
         check_arguments(FootageNet, locals())

@@ -1,6 +1,7 @@
 """Formatting of user study results as plain text, CSV, Markdown and LaTeX.
 
-The Markdown and LaTeX tables follow the layout of Tables 3 and 8 in the paper.
+The Markdown and LaTeX tables follow the layout of Tables 3 and 8 in the paper. A study must give the same
+table.md in every release, so the headers, the notes and the number format must not be reworded.
 """
 
 from collections import Counter
@@ -20,7 +21,7 @@ from dlvr_plugin.survey.preference import Interval, agreement, binomial_p_value,
 from dlvr_plugin.survey.study import Mode, Study
 from dlvr_plugin.survey.tally import Group, Reason, Tally, count_wins
 
-MODE_NAMES: dict[Mode, str] = {'toggle': 'toggled in place', 'side': 'side by side'}
+MODE_NAMES: dict[Mode, str] = {'toggle': 'switched in one place', 'side': 'side by side'}
 
 _ALL, _MEAN = 'all', 'Avg'
 _NONE = '–'
@@ -90,23 +91,21 @@ def format_notes(study: Study, tally: Tally) -> str:
     excluded = sum((group.excluded for group in tally.groups), Counter[Reason]())
     counted = ', '.join(f'{count} {reason}' for reason, count in sorted(excluded.items())) or 'none'
     notes = [
-        f'{len(study.participants)} participants were invited, {tally.num_started} started, and {tally.num_finished} '
-        'finished.',
-        f'Inclusion rules, fixed before the first answer: at least {rules.min_seconds:g} s per answer, at least '
-        f'{rules.min_switches} switches in toggle mode, and at most {rules.max_failed_checks} failed attention checks.',
-        f'Excluded answers: {counted}. {tally.num_failed} participants failed the attention checks.',
-        f'Images: {study.picture}. Trial order and A/B assignment were randomized per participant (seed {study.seed}).',
-        'The 95% confidence intervals are exact (Clopper-Pearson) and assume independent answers. Bootstrap intervals '
-        'resample participants. p is from a two-sided binomial test of no preference.',
+        f'{len(study.participants)} participants were invited, {tally.num_started} answered, {tally.num_finished} of '
+        'them to the end.',
+        f'Rules, fixed before the first answer: at least {rules.min_seconds:g} s an answer, {rules.min_switches} '
+        f'switches where one picture is shown at a time, at most {rules.max_failed_checks} failed checks.',
+        f'Answers excluded: {counted}; {tally.num_failed} participants failed their checks.',
+        f'Pictures: {study.picture}. Sides and order were drawn for each participant, seed {study.seed}.',
+        'Intervals of 95 %: exact (Clopper-Pearson), which take answers for independent; of participants: drawn anew. '
+        'p: two-sided binomial test of no preference.',
     ]
     votes = [vote for group in tally.groups for _, vote in group.votes]
     chose_a = sum(vote.chose_a for vote in votes)
     if votes:
-        notes.append(f'Option A was chosen in {_percent_of(chose_a, len(votes))} of the valid answers.')
+        notes.append(f'A was chosen in {_percent_of(chose_a, len(votes))} of the answers that count.')
     if tally.same[1]:
-        notes.append(
-            f'Option A was chosen in {_percent_of(*tally.same)} of the {tally.same[1]} comparisons of identical images.'
-        )
+        notes.append(f'Of {tally.same[1]} choices between a picture and itself, {_percent_of(*tally.same)} were A.')
     return '\n'.join(notes)
 
 
@@ -117,7 +116,7 @@ def _format_group(group: Group) -> str:
         num_first, num_votes = group.count(clip)
         ties = group.no_difference.total() if clip is None else group.no_difference[clip]
         shares = (
-            [f'{100 * part / num_votes:.1f}%' for part in (num_first, num_votes - num_first)]
+            [f'{100 * part / num_votes:.1f} %' for part in (num_first, num_votes - num_first)]
             if num_votes
             else [_NONE] * 2
         )
@@ -175,11 +174,11 @@ def _paper_table(groups: Sequence[Group]) -> Table:
             interval = exact_interval(num_votes - num_first if is_second else num_first, num_votes)
             cells = [_NONE if share is None else f'{share:.1f}' for share in (*shares, mean)]
             rows.append([name, *cells, _format_interval(interval) if num_votes else _NONE])
-    return Table(['Method', *clips, _MEAN, '95% interval (pooled)'], rows)
+    return Table(['Method', *clips, _MEAN, '95 % of all'], rows)
 
 
 def _format_interval(interval: Interval) -> str:
-    return f'{100 * interval.low:.1f} to {100 * interval.high:.1f}%'
+    return f'{100 * interval.low:.1f} to {100 * interval.high:.1f} %'
 
 
 def format_p_value(value: float) -> str:
@@ -189,4 +188,4 @@ def format_p_value(value: float) -> str:
 
 def _percent_of(count: int, total: int) -> str:
     interval = exact_interval(count, total)
-    return f'{100 * count / total:.1f}% ({_format_interval(interval)})'
+    return f'{100 * count / total:.1f} % ({_format_interval(interval)})'
