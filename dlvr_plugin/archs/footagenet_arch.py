@@ -11,6 +11,7 @@ from torch import Tensor, nn
 
 from dlvr_plugin.archs.frame_checks import check_frames, pad_sides
 from dlvr_plugin.archs.spec import ArchSpec
+from dlvr_plugin.archs.zero_preserving_block import ZeroPreservingBlock
 from dlvr_plugin.core.declarations import CHANNELS, check_arguments
 from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
 
@@ -20,32 +21,17 @@ _GAIN = 16  # scales pixel differences to about 1
 _MAX_CHROMA = 4  # the largest chroma correction, as a multiple of the local chroma contrast
 
 
-class _Block(nn.Module):
-    """Residual block that maps zero input to zero output, even though its first convolution has a bias."""
-
-    def __init__(self, num_feat: int) -> None:
-        super().__init__()
-        self.conv1 = nn.Conv2d(num_feat, num_feat, 3, 1, 1)
-        self.conv2 = nn.Conv2d(num_feat, num_feat, 3, 1, 1, bias=False)
-
-    def forward(self, features: Tensor) -> Tensor:
-        assert self.conv1.bias is not None
-        hidden, offset = F.relu_(self.conv1(features)), F.relu(self.conv1.bias).view(-1, 1, 1)
-        hidden = hidden - offset if hidden.requires_grad else hidden.sub_(offset)
-        return self.conv2(hidden).add_(features)
-
-
 class _Level(nn.Module):
     """One resolution of the U-Net, including all coarser ones."""
 
     def __init__(self, num_feat: int, *coarser: int) -> None:
         super().__init__()
-        self.before = _Block(num_feat)
+        self.before = ZeroPreservingBlock(num_feat)
         self.inner = None
         if coarser:
             down = nn.Conv2d(num_feat, coarser[0], 2, 2, bias=False)
             self.inner = nn.Sequential(down, _Level(*coarser), nn.Conv2d(coarser[0], num_feat, 1, bias=False))
-        self.after = nn.Sequential(*(_Block(num_feat) for _ in range(2 if coarser else 1)))
+        self.after = nn.Sequential(*(ZeroPreservingBlock(num_feat) for _ in range(2 if coarser else 1)))
 
     def forward(self, features: Tensor) -> Tensor:
         features = self.before(features)

@@ -12,6 +12,7 @@ from torch import Tensor, nn
 from dlvr_plugin.archs.frame_checks import check_frames, check_state
 from dlvr_plugin.archs.recurrence import restore_by_steps
 from dlvr_plugin.archs.spec import ArchSpec
+from dlvr_plugin.archs.zero_preserving_block import ZeroPreservingBlock
 from dlvr_plugin.core.declarations import BLOCKS, CHANNELS, NOT_NEGATIVE, check_arguments
 from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
 from dlvr_plugin.ops.flow import estimate_flow, warp
@@ -32,19 +33,6 @@ class SteadyState(NamedTuple):
     frame: Tensor  # low quality, luma and chroma (B, 3, h, w)
     luma: Tensor  # restored (B, 1, 4h, 4w)
     chroma: Tensor  # restored (B, 2, 2h, 2w)
-
-
-class _ResidualBlock(nn.Module):
-    """Residual block that maps zero input to zero output, even though its first convolution has a bias."""
-
-    def __init__(self, num_feat: int) -> None:
-        super().__init__()
-        self.conv1 = nn.Conv2d(num_feat, num_feat, 3, 1, 1)
-        self.conv2 = nn.Conv2d(num_feat, num_feat, 3, 1, 1, bias=False)
-
-    def forward(self, features: Tensor) -> Tensor:
-        assert self.conv1.bias is not None
-        return features + self.conv2(F.relu_(self.conv1(features)) - F.relu(self.conv1.bias).view(-1, 1, 1))
 
 
 @register_in(ARCH_REGISTRY)
@@ -91,7 +79,7 @@ class SteadyNet(nn.Module):
         super().__init__()
         self.burn_in = burn_in
         self.conv_first = nn.Conv2d(2 * 3 + sum(_FOLDED), num_feat, 3, 1, 1, bias=False)
-        self.blocks = nn.Sequential(*(_ResidualBlock(num_feat) for _ in range(num_block)))
+        self.blocks = nn.Sequential(*(ZeroPreservingBlock(num_feat) for _ in range(num_block)))
         self.conv_last = nn.Conv2d(num_feat, 1 + sum(_FOLDED), 3, 1, 1, bias=False)
 
     def first_state(self, frame: Tensor) -> SteadyState:
