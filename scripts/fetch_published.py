@@ -19,7 +19,7 @@ from torch import Tensor
 
 from dlvr_plugin.archs.conversion import convert
 from dlvr_plugin.core.errors import CheckpointError, DataError, UserError
-from dlvr_plugin.core.files import make_folder, write_atomic
+from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.weights.checkpoint import checkpoint_bytes, read_weights
 
 

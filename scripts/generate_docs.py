@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from dlvr_plugin.cli.main import build_parser
-from dlvr_plugin.core.files import write_atomic
+from dlvr_plugin.core.filesystem.files import write_atomic
 from dlvr_plugin.options.write import format_json_schema, format_reference
 
 ROOT = Path(__file__).resolve().parents[1]

@@ -76,7 +76,7 @@ print(sorted(name for name in sys.modules if name.startswith('basicsr')))
     ('file', 'code'),
     [
         ('clips/clip_store.py', 'from dlvr_plugin.evaluation.protocol import Protocol\n'),
-        ('core/files.py', 'def f():\n    import dlvr_plugin.cli.main\n'),
+        ('core/names.py', 'def f():\n    import dlvr_plugin.cli.main\n'),
         ('losses/huber_loss.py', 'if True:\n    from dlvr_plugin.data import ClipDataset\n'),
         ('training/loop.py', 'from dlvr_plugin import host\n'),
         ('cli/main.py', 'from dlvr_plugin.host.saving import save_network\n'),

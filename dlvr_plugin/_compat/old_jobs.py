@@ -8,7 +8,7 @@ from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.choices import DEFAULT_STEADY_STRENGTH
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.regular_files import hash_file
+from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.inference.bundled_models import EARLIER_MODELS, PREVIOUS_DEFAULT, find_model
 from dlvr_plugin.inference.loading import LoadedModel
 from dlvr_plugin.restoration.job import VideoRestoration, load_bundled, parameters_of

@@ -4,8 +4,8 @@ from importlib.resources import files
 from pathlib import Path
 from typing import Literal
 
-from dlvr_plugin.core.files import write_atomic
-from dlvr_plugin.core.removal import is_plain_file, remove_own
+from dlvr_plugin.core.filesystem.files import write_atomic
+from dlvr_plugin.core.filesystem.removal import is_plain_file, remove_own
 
 State = Literal['registered', 'outdated', 'not registered']
 

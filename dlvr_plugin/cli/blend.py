@@ -34,9 +34,9 @@ def add_parser(groups: Any) -> None:
 
 def run(args: argparse.Namespace) -> None:
     """Interpolate between the two checkpoints and write the result."""
-    from dlvr_plugin.core.files import make_folder, write_atomic
-    from dlvr_plugin.core.outputs import check_output
-    from dlvr_plugin.core.stamps import stamp
+    from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
+    from dlvr_plugin.core.filesystem.outputs import check_output
+    from dlvr_plugin.core.filesystem.stamps import stamp
     from dlvr_plugin.weights.blend import blend
     from dlvr_plugin.weights.checkpoint import is_own_weight_file
 

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, get_args, get_type_hints
 from dlvr_plugin.cli.arguments import LOG, add_jobs, check_least, options_of
 from dlvr_plugin.core.choices import Match, MissingPolicy, WeightedNetwork
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.files import append_line
+from dlvr_plugin.core.filesystem.files import append_line
 from dlvr_plugin.core.platforms import format_command
 from dlvr_plugin.evaluation.protocol import Protocol
 from dlvr_plugin.options.arguments import input_path, input_text
@@ -143,7 +143,7 @@ def run(args: argparse.Namespace) -> None:
 
     from dlvr_plugin.cli.resolve import parse_results
     from dlvr_plugin.clips.clip_reader import ClipReader
-    from dlvr_plugin.core.folder_lock import FolderLock, lock_inside
+    from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_inside
     from dlvr_plugin.core.system import choose_device
     from dlvr_plugin.evaluation.evaluation_run import EvaluationRun
     from dlvr_plugin.metrics import METRICS
@@ -206,7 +206,7 @@ def _make_bicubic(
 ) -> 'dict[str, ClipReader]':
     """Upscale the input clips with bicubic interpolation, save them, and return ``{baseline name: clip reader}``."""
     from dlvr_plugin.clips.clip_reader import ClipReader
-    from dlvr_plugin.core.outputs import check_not_input
+    from dlvr_plugin.core.filesystem.outputs import check_not_input
     from dlvr_plugin.evaluation.bicubic import enlarge_clips, find_scale
 
     if lq is None or args.out is None:

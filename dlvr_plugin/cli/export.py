@@ -78,8 +78,8 @@ def run(args: argparse.Namespace) -> None:
     import torch
     from safetensors.torch import save
 
-    from dlvr_plugin.core.files import make_folder, write_atomic
-    from dlvr_plugin.core.outputs import check_output
+    from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
+    from dlvr_plugin.core.filesystem.outputs import check_output
     from dlvr_plugin.weights.checkpoint import (
         DESCRIPTION,
         description_in,

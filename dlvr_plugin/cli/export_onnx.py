@@ -8,8 +8,8 @@ from pathlib import Path
 
 from dlvr_plugin import host
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.files import make_folder, write_atomic
-from dlvr_plugin.core.outputs import check_output
+from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
+from dlvr_plugin.core.filesystem.outputs import check_output
 from dlvr_plugin.inference.loading import load_model
 from dlvr_plugin.inference.onnx_export import (
     OnnxStep,

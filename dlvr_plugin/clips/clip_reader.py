@@ -14,8 +14,8 @@ from dlvr_plugin.clips.clip_folders import check_one_kind, common_suffix, list_v
 from dlvr_plugin.clips.clip_store import IMAGE_SUFFIXES, ClipStore, NoClipsError, by_number, read_records
 from dlvr_plugin.clips.lmdb_records import RawRecord
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.files import what_is_wrong_with
-from dlvr_plugin.core.regular_files import check_name, hash_file
+from dlvr_plugin.core.filesystem.files import what_is_wrong_with
+from dlvr_plugin.core.filesystem.regular_files import check_name, hash_file
 from dlvr_plugin.video.reader import VIDEO_SUFFIXES, OnCut, count_decodable_frames, read_frame_rate, read_video
 
 ClipKind = Literal['frames', 'videos']

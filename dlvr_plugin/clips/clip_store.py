@@ -15,9 +15,15 @@ from dlvr_plugin.clips.clip_folders import by_number as by_number
 from dlvr_plugin.clips.images import Channels, DecodeFlag, decode_frame, decode_image, read_channels
 from dlvr_plugin.clips.lmdb_records import LmdbFile, RawRecord, find_lmdb_problem, is_raw, open_lmdb, prefetch
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.files import what_is_wrong_with
+from dlvr_plugin.core.filesystem.files import what_is_wrong_with
+from dlvr_plugin.core.filesystem.regular_files import (
+    MOST_BYTES_OF_IMAGE,
+    check_name,
+    open_regular,
+    read_list,
+    read_regular,
+)
 from dlvr_plugin.core.platforms import format_command
-from dlvr_plugin.core.regular_files import MOST_BYTES_OF_IMAGE, check_name, open_regular, read_list, read_regular
 
 _MOST_HEADERS, _MOST_DECODED = 10_000, 50  # the maximum numbers of frames that are checked before a run
 _HEADER = 2**12  # the number of bytes that are read to parse a record's image header

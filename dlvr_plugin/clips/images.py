@@ -14,9 +14,9 @@ from PIL.PngImagePlugin import PngImageFile
 from PIL.TiffImagePlugin import TiffImageFile
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.files import write_atomic
-from dlvr_plugin.core.regular_files import open_regular
-from dlvr_plugin.core.stamps import stamp
+from dlvr_plugin.core.filesystem.files import write_atomic
+from dlvr_plugin.core.filesystem.regular_files import open_regular
+from dlvr_plugin.core.filesystem.stamps import stamp
 
 DecodeFlag = Literal['color', 'grayscale', 'unchanged', 'any_depth']
 

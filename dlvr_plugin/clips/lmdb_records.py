@@ -22,7 +22,7 @@ import lmdb
 import numpy as np
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.regular_files import check_regular, open_regular
+from dlvr_plugin.core.filesystem.regular_files import check_regular, open_regular
 
 # The file format of LMDB 0.9 (mdb.c: MDB_page, MDB_meta, MDB_db, MDB_node), with 64-bit page numbers, little-endian.
 _PAGE_HEADER = struct.Struct('<QHHHH')  # page number, padding, flags, end of the node list, end of the free space

@@ -9,8 +9,8 @@ import cv2
 import numpy as np
 from PIL import Image, ImageCms
 
-from dlvr_plugin.core.files import write_atomic
-from dlvr_plugin.core.stamps import PNG_HEADER_END, png_chunk, stamp
+from dlvr_plugin.core.filesystem.files import write_atomic
+from dlvr_plugin.core.filesystem.stamps import PNG_HEADER_END, png_chunk, stamp
 
 _SPACE = slice(16, 20)  # the color space field in an ICC profile header
 _SOFTWARE = 'Software'

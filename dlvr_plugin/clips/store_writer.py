@@ -24,13 +24,13 @@ from dlvr_plugin.clips.clip_store import Record, by_number, format_meta_line
 from dlvr_plugin.clips.lmdb_records import encode_raw
 from dlvr_plugin.core.choices import Codec
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.files import free_name, naming, partial_path, write_atomic
-from dlvr_plugin.core.folder_lock import FolderLock, lock_beside
+from dlvr_plugin.core.filesystem.files import free_name, naming, partial_path, write_atomic
+from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
+from dlvr_plugin.core.filesystem.regular_files import read_json, read_regular
+from dlvr_plugin.core.filesystem.removal import Proof, foreign_files, is_plain_file, remove_own
+from dlvr_plugin.core.filesystem.stamps import has_stamp
+from dlvr_plugin.core.filesystem.stamps import stamp as with_stamp
 from dlvr_plugin.core.platforms import FileInUseError, rename
-from dlvr_plugin.core.regular_files import read_json, read_regular
-from dlvr_plugin.core.removal import Proof, foreign_files, is_plain_file, remove_own
-from dlvr_plugin.core.stamps import has_stamp
-from dlvr_plugin.core.stamps import stamp as with_stamp
 
 CODECS: tuple[Codec, ...] = get_args(Codec)
 

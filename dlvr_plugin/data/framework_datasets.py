@@ -15,7 +15,7 @@ import numpy as np
 from dlvr_plugin.clips.lmdb_records import RawRecord, RecordMap, is_raw, prefetch
 from dlvr_plugin.core.basicsr_api import from_basicsr, is_missing
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.regular_files import read_list
+from dlvr_plugin.core.filesystem.regular_files import read_list
 from dlvr_plugin.core.replacing import replace_everywhere
 
 reds_dataset, img_util = from_basicsr('data.reds_dataset'), from_basicsr('utils.img_util')

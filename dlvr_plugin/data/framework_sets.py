@@ -13,7 +13,7 @@ from basicsr.utils import scandir
 
 from dlvr_plugin.clips.clip_store import ClipStore, check_pair, read_meta_info
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.regular_files import check_regular
+from dlvr_plugin.core.filesystem.regular_files import check_regular
 from dlvr_plugin.ops.frame_windows import Padding, window_indices
 
 _REDS_LENGTH = 100

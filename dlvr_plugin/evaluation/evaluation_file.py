@@ -12,7 +12,7 @@ from typing_extensions import NotRequired, TypedDict  # pydantic only supports t
 
 from dlvr_plugin.core.declarations import Range
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.regular_files import read_json
+from dlvr_plugin.core.filesystem.regular_files import read_json
 from dlvr_plugin.evaluation.evaluation_check import read_content
 from dlvr_plugin.metrics.spec import Direction
 

@@ -10,8 +10,8 @@ from typing import Any
 
 import cv2
 
-from dlvr_plugin.core.files import append_line
-from dlvr_plugin.core.regular_files import read_regular
+from dlvr_plugin.core.filesystem.files import append_line
+from dlvr_plugin.core.filesystem.regular_files import read_regular
 from dlvr_plugin.metrics import MetricSpec
 
 

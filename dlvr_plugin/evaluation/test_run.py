@@ -9,9 +9,9 @@ from basicsr.models import build_model
 from basicsr.utils import get_root_logger, get_time_str
 
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.filesystem.run_folder import RunFolder
 from dlvr_plugin.core.log import log_start, set_up_log
 from dlvr_plugin.core.platforms import format_command
-from dlvr_plugin.core.run_folder import RunFolder
 from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.data.framework_sets import build_checked_dataset
 from dlvr_plugin.evaluation.validation import try_validation, validate

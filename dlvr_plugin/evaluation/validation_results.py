@@ -11,8 +11,8 @@ from basicsr.utils import get_root_logger
 from torch import nn
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.files import write_atomic
-from dlvr_plugin.core.regular_files import read_json
+from dlvr_plugin.core.filesystem.files import write_atomic
+from dlvr_plugin.core.filesystem.regular_files import read_json
 from dlvr_plugin.evaluation.bootstrap import mean_over_clips
 from dlvr_plugin.evaluation.evaluation_file import format_json
 from dlvr_plugin.evaluation.measuring import Measurement

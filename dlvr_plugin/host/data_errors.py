@@ -12,7 +12,7 @@ from dlvr_plugin.clips.images import decode_image
 from dlvr_plugin.clips.lmdb_records import find_cut
 from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.regular_files import check_regular
+from dlvr_plugin.core.filesystem.regular_files import check_regular
 from dlvr_plugin.core.replacing import replace_everywhere
 from dlvr_plugin.host.repair import Function, patches
 from dlvr_plugin.host.unicode_paths import UnicodeOpenCV

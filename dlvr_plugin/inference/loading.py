@@ -16,9 +16,9 @@ from dlvr_plugin.archs import LossNetT, NetworkSpec, SpandrelNet, spec_of
 from dlvr_plugin.archs.spec import find_arch
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import CheckpointError
+from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.registries import ARCH_REGISTRY
-from dlvr_plugin.core.regular_files import hash_file
 from dlvr_plugin.inference.onnx_network import OnnxNetwork
 from dlvr_plugin.inference.option_files import find_network, load_named_classes
 from dlvr_plugin.weights.checkpoint import (

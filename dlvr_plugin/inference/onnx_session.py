@@ -12,7 +12,7 @@ from torch import Tensor
 
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
-from dlvr_plugin.core.regular_files import check_regular
+from dlvr_plugin.core.filesystem.regular_files import check_regular
 
 # In order of preference. Other providers are never used, because some of them (Azure) call remote services.
 _PROVIDERS = {'cuda': 'CUDA', 'dml': 'Dml', 'mps': 'CoreML', 'cpu': 'CPU'}

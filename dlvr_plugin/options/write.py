@@ -9,7 +9,7 @@ from itertools import chain
 from pathlib import Path
 from typing import Any
 
-from dlvr_plugin.core.outputs import write_outputs
+from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.registries import ARCH_REGISTRY, DATASET_REGISTRY, LOSS_REGISTRY, METRIC_REGISTRY, MODEL_REGISTRY
 from dlvr_plugin.core.typed_values import as_yaml, words_for
 from dlvr_plugin.options.basicsr_models import declared_of

@@ -13,7 +13,7 @@ from typing import Any
 
 import yaml
 
-from dlvr_plugin.core import regular_files
+from dlvr_plugin.core.filesystem import regular_files
 from dlvr_plugin.core.names import BACKSLASH_HINT, nearest_beside, shorten
 from dlvr_plugin.options.problems import KeyPath, OptionsError, dotted
 

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.outputs import check_output, has_manifest, write_outputs
+from dlvr_plugin.core.filesystem.outputs import check_output, has_manifest, write_outputs
 from dlvr_plugin.evaluation.evaluation_file import FILE_NAME, Evaluation, format_json, read_evaluation
 from dlvr_plugin.report.evaluation_tables import format_csv, format_latex, format_markdown
 

@@ -14,7 +14,7 @@ from matplotlib.figure import Figure
 from matplotlib.text import Text
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.outputs import write_outputs
+from dlvr_plugin.core.filesystem.outputs import write_outputs
 
 WIDTH = 7.0
 """Figure width in inches, spanning both columns of a paper."""

@@ -4,7 +4,7 @@ import html
 from collections.abc import Sequence
 from pathlib import Path
 
-from dlvr_plugin.core.files import write_atomic
+from dlvr_plugin.core.filesystem.files import write_atomic
 from dlvr_plugin.report.page_template import data_for_page, fill_template, read_parts
 from dlvr_plugin.restoration.preview import MARK, PAGE, PreviewFrame
 

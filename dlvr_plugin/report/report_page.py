@@ -13,12 +13,12 @@ import numpy as np
 
 from dlvr_plugin.core.choices import ImageFormat
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.files import make_partial_folder, partial_path, write_atomic
-from dlvr_plugin.core.folder_lock import FolderLock, lock_inside
-from dlvr_plugin.core.outputs import MANIFEST, foreign_file_error, is_own_output, write_outputs
+from dlvr_plugin.core.filesystem.files import make_partial_folder, partial_path, write_atomic
+from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_inside
+from dlvr_plugin.core.filesystem.outputs import MANIFEST, foreign_file_error, is_own_output, write_outputs
+from dlvr_plugin.core.filesystem.removal import Proof, foreign_files, is_plain_file, remove_own
 from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.core.progress_bar import progress_bar
-from dlvr_plugin.core.removal import Proof, foreign_files, is_plain_file, remove_own
 from dlvr_plugin.evaluation.evaluated_clips import EvaluatedClips, choose_clips, open_all
 from dlvr_plugin.evaluation.evaluation_file import Evaluation, read_evaluation
 from dlvr_plugin.report.page_template import MARK, build_page, collect_data, describe_frames

@@ -7,8 +7,8 @@ import numpy as np
 from tensorboard.backend.event_processing.event_accumulator import EventAccumulator
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.files import what_is_wrong_with
-from dlvr_plugin.core.regular_files import check_regular
+from dlvr_plugin.core.filesystem.files import what_is_wrong_with
+from dlvr_plugin.core.filesystem.regular_files import check_regular
 
 
 @dataclass(frozen=True)

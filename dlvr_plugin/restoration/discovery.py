@@ -16,8 +16,8 @@ from dlvr_plugin.clips.clip_folders import IMAGE_SUFFIXES, by_number, list_visib
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.choices import FieldMode
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.filesystem.regular_files import check_name
 from dlvr_plugin.core.names import nearest_beside
-from dlvr_plugin.core.regular_files import check_name
 from dlvr_plugin.restoration.preview import is_preview
 from dlvr_plugin.restoration.sources import FrameSource, ImageSource, VideoSource
 from dlvr_plugin.video.decoder import FieldOrder

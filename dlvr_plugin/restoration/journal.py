@@ -16,11 +16,11 @@ import torch
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import DataError, InUseError, InvalidValueError, UserError
-from dlvr_plugin.core.files import make_folder, write_atomic
-from dlvr_plugin.core.folder_lock import FolderLock, lock_beside
+from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
+from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
+from dlvr_plugin.core.filesystem.regular_files import read_json, read_regular, read_text
+from dlvr_plugin.core.filesystem.removal import is_temporary, remove_own
 from dlvr_plugin.core.platforms import IS_WINDOWS, relative_path
-from dlvr_plugin.core.regular_files import read_json, read_regular, read_text
-from dlvr_plugin.core.removal import is_temporary, remove_own
 from dlvr_plugin.inference.strategies import SavedState
 from dlvr_plugin.restoration.scan import PartOfScan, Scan
 from dlvr_plugin.restoration.segments import Segment

@@ -14,9 +14,9 @@ import numpy as np
 from dlvr_plugin.clips.png_metadata import to_srgb, write_png
 from dlvr_plugin.core.choices import Kind
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.files import make_folder, partial_path, write_atomic
+from dlvr_plugin.core.filesystem.files import make_folder, partial_path, write_atomic
+from dlvr_plugin.core.filesystem.removal import remove_own
 from dlvr_plugin.core.platforms import rename
-from dlvr_plugin.core.removal import remove_own
 from dlvr_plugin.restoration.journal import Plan, RestoreJournal
 from dlvr_plugin.restoration.output_checks import check_targets, earlier_frames, is_result
 from dlvr_plugin.restoration.provenance import mark_of

@@ -6,8 +6,8 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.outputs import check_output, earlier_output_error, foreign_file_error
-from dlvr_plugin.core.removal import is_plain_file
+from dlvr_plugin.core.filesystem.outputs import check_output, earlier_output_error, foreign_file_error
+from dlvr_plugin.core.filesystem.removal import is_plain_file
 from dlvr_plugin.restoration.journal import RestoreJournal
 from dlvr_plugin.restoration.provenance import read_mark
 from dlvr_plugin.restoration.sources import FrameSource

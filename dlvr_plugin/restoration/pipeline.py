@@ -14,8 +14,8 @@ from basicsr.utils import get_root_logger
 
 from dlvr_plugin._compat.old_jobs import read_as_planned
 from dlvr_plugin.core.errors import InUseError, UserError
-from dlvr_plugin.core.files import make_folder
-from dlvr_plugin.core.folder_lock import FolderLock, lock_beside
+from dlvr_plugin.core.filesystem.files import make_folder
+from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
 from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.inference.engine import Engine
 from dlvr_plugin.inference.loading import LoadedModel

@@ -18,10 +18,10 @@ from torch import Tensor
 from dlvr_plugin.clips.images import LABEL_HEIGHT, draw_label, line_up
 from dlvr_plugin.clips.png_metadata import write_png
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.files import make_folder
-from dlvr_plugin.core.outputs import check_not_input
-from dlvr_plugin.core.removal import Proof, foreign_files, is_plain_file, is_temporary, remove_own
-from dlvr_plugin.core.stamps import has_stamp
+from dlvr_plugin.core.filesystem.files import make_folder
+from dlvr_plugin.core.filesystem.outputs import check_not_input
+from dlvr_plugin.core.filesystem.removal import Proof, foreign_files, is_plain_file, is_temporary, remove_own
+from dlvr_plugin.core.filesystem.stamps import has_stamp
 from dlvr_plugin.inference.engine import Engine, resize, to_image, to_tensor
 from dlvr_plugin.inference.loading import LoadedModel
 from dlvr_plugin.inference.strategies import ScenePart

@@ -14,9 +14,9 @@ from torch import Tensor
 
 from dlvr_plugin.clips.images import decode_image
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.files import make_folder, write_atomic
-from dlvr_plugin.core.regular_files import read_regular
-from dlvr_plugin.core.removal import remove_own
+from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
+from dlvr_plugin.core.filesystem.regular_files import read_regular
+from dlvr_plugin.core.filesystem.removal import remove_own
 from dlvr_plugin.inference.engine import Engine, resize, to_image
 from dlvr_plugin.inference.strategies import SavedState, ScenePart, SceneRestorer
 from dlvr_plugin.inference.tiling import ALIGNMENT

@@ -20,7 +20,7 @@ from dlvr_plugin.clips.images import decode_frame
 from dlvr_plugin.clips.png_metadata import read_profile
 from dlvr_plugin.core.choices import FieldMode
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.regular_files import MOST_BYTES_OF_IMAGE, check_name, hash_file, read_regular
+from dlvr_plugin.core.filesystem.regular_files import MOST_BYTES_OF_IMAGE, check_name, hash_file, read_regular
 from dlvr_plugin.video.decoder import FieldOrder
 from dlvr_plugin.video.fields import looks_telecined, plan_conversion
 from dlvr_plugin.video.interlacing import find_interlacing

@@ -7,8 +7,8 @@ from pathlib import Path
 import yaml
 
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.filesystem.regular_files import read_regular
 from dlvr_plugin.core.names import nearest
-from dlvr_plugin.core.regular_files import read_regular
 
 _SHIPPED = Path(__file__).with_name('texts')
 _MAX_BYTES, _MAX_LENGTH = 2**16, 4000

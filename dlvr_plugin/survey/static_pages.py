@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.files import write_atomic
-from dlvr_plugin.core.regular_files import read_regular
+from dlvr_plugin.core.filesystem.files import write_atomic
+from dlvr_plugin.core.filesystem.regular_files import read_regular
 from dlvr_plugin.survey.answer_record import Answer, parse_json, read_answer
 from dlvr_plugin.survey.answers import AnswerStore
 from dlvr_plugin.survey.page_template import build_page

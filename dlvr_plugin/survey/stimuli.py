@@ -9,7 +9,7 @@ import cv2
 import numpy as np
 
 from dlvr_plugin.core.choices import ImageFormat
-from dlvr_plugin.core.files import naming
+from dlvr_plugin.core.filesystem.files import naming
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.data.degradations import Degradation, degrade_images
 from dlvr_plugin.evaluation.evaluated_clips import EvaluatedClips

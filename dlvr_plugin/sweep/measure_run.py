@@ -10,10 +10,10 @@ from basicsr.utils import get_root_logger
 
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.files import write_atomic
-from dlvr_plugin.core.folder_lock import FolderLock, lock_inside
-from dlvr_plugin.core.removal import is_temporary, remove_own
-from dlvr_plugin.core.stamps import has_stamp
+from dlvr_plugin.core.filesystem.files import write_atomic
+from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_inside
+from dlvr_plugin.core.filesystem.removal import is_temporary, remove_own
+from dlvr_plugin.core.filesystem.stamps import has_stamp
 from dlvr_plugin.evaluation.evaluation_file import Evaluation, format_json
 from dlvr_plugin.evaluation.evaluation_run import EvaluationRun
 from dlvr_plugin.evaluation.protocol import Protocol

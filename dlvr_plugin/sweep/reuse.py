@@ -5,8 +5,8 @@ import shutil
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from dlvr_plugin.core.files import atomic_folder
-from dlvr_plugin.core.folder_lock import FolderLock, lock_beside
+from dlvr_plugin.core.filesystem.files import atomic_folder
+from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
 from dlvr_plugin.core.typed_values import plain
 from dlvr_plugin.evaluation.journal import digest_of
 from dlvr_plugin.sweep.run_state import is_trained

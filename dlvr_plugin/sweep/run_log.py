@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.filesystem.regular_files import open_regular
 from dlvr_plugin.core.names import shorten
-from dlvr_plugin.core.regular_files import open_regular
 
 _TAIL_BYTES = 2**16  # length of the log tail that is searched for the last progress line
 _PROGRESS = re.compile(r'iter: *([\d,]+), lr: [^|]*\| ([^|]*?) \| .* samples/s, (.+) left$', re.MULTILINE)

@@ -9,7 +9,7 @@ from typing import BinaryIO
 
 from dlvr_plugin.core.command import environment_for_commands
 from dlvr_plugin.core.errors import InUseError
-from dlvr_plugin.core.folder_lock import FolderLock
+from dlvr_plugin.core.filesystem.folder_lock import FolderLock
 from dlvr_plugin.core.platforms import format_command, request_stop, start_in_new_group, wait_for_exit
 from dlvr_plugin.sweep.run_state import Step, next_step
 from dlvr_plugin.sweep.sweep_folder import Case, Run, Sweep

@@ -8,9 +8,9 @@ from typing import Any, Literal
 import yaml
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.files import write_atomic
-from dlvr_plugin.core.folder_lock import lock_beside, lock_inside
-from dlvr_plugin.core.regular_files import read_json
+from dlvr_plugin.core.filesystem.files import write_atomic
+from dlvr_plugin.core.filesystem.folder_lock import lock_beside, lock_inside
+from dlvr_plugin.core.filesystem.regular_files import read_json
 from dlvr_plugin.evaluation.evaluation_file import format_json
 from dlvr_plugin.evaluation.journal import digest_of
 from dlvr_plugin.sweep.sweep_folder import Case, Run, Sweep

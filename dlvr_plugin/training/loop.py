@@ -11,8 +11,8 @@ from basicsr.utils import get_root_logger, get_time_str
 from torch.utils.tensorboard import SummaryWriter
 
 from dlvr_plugin.core.errors import DataError, DivergenceError, StopRequested
+from dlvr_plugin.core.filesystem.run_folder import RunFolder
 from dlvr_plugin.core.log import log_start, set_up_log
-from dlvr_plugin.core.run_folder import RunFolder
 from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.core.system import name_device
 from dlvr_plugin.evaluation.validation import validate

@@ -22,7 +22,7 @@ from torch.optim import Optimizer
 from torch.optim.lr_scheduler import LRScheduler
 
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.core.files import free_name, write_atomic
+from dlvr_plugin.core.filesystem.files import free_name, write_atomic
 from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.training.protocols import CountsIterations
 from dlvr_plugin.weights.training_state import advise_new_run

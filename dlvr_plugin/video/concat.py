@@ -11,9 +11,9 @@ import numpy as np
 
 from dlvr_plugin.core.choices import Kind
 from dlvr_plugin.core.errors import DataError, InvalidValueError, UserError
-from dlvr_plugin.core.files import naming, partial_path
+from dlvr_plugin.core.filesystem.files import naming, partial_path
+from dlvr_plugin.core.filesystem.removal import remove_own
 from dlvr_plugin.core.platforms import rename
-from dlvr_plugin.core.removal import remove_own
 from dlvr_plugin.video.encoder import SEGMENT_SUFFIX, Encoding, VideoWriter
 from dlvr_plugin.video.muxer import MUXERS, Contents, Cut, check_file, write_file
 from dlvr_plugin.video.probe import VideoInfo, error_text, open_video

@@ -15,7 +15,7 @@ from av.video.frame import VideoFrame
 from av.video.stream import VideoStream
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.regular_files import open_regular
+from dlvr_plugin.core.filesystem.regular_files import open_regular
 from dlvr_plugin.video.probe import announced_frames, announced_rate, no_frame, open_video
 from dlvr_plugin.video.timestamps import FrameTimes, GivenTimes, can_seek, is_joinable, last_duration, read_packets
 

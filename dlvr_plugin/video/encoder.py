@@ -17,9 +17,9 @@ from av.video.frame import PictureType, VideoFrame
 from av.video.stream import VideoStream
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.files import naming, partial_path
+from dlvr_plugin.core.filesystem.files import naming, partial_path
+from dlvr_plugin.core.filesystem.removal import remove_own
 from dlvr_plugin.core.platforms import rename
-from dlvr_plugin.core.removal import remove_own
 from dlvr_plugin.video.color import FrameEncoder
 from dlvr_plugin.video.encoder_settings import REPRODUCIBLE_X264 as REPRODUCIBLE_X264
 from dlvr_plugin.video.encoder_settings import (

@@ -18,7 +18,7 @@ from av.video.stream import VideoStream
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.core.regular_files import check_regular
+from dlvr_plugin.core.filesystem.regular_files import check_regular
 from dlvr_plugin.video.color import LUMA_WEIGHTS, find_chroma_location
 from dlvr_plugin.video.timestamps import FrameTimes, can_seek, read_packets
 

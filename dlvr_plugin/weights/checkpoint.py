@@ -22,10 +22,10 @@ from torch import Tensor, nn
 
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.core.files import write_atomic
+from dlvr_plugin.core.filesystem.files import write_atomic
+from dlvr_plugin.core.filesystem.regular_files import check_regular, hash_open, open_regular
+from dlvr_plugin.core.filesystem.stamps import has_stamp
 from dlvr_plugin.core.names import shorten
-from dlvr_plugin.core.regular_files import check_regular, hash_open, open_regular
-from dlvr_plugin.core.stamps import has_stamp
 from dlvr_plugin.core.typed_values import plain
 from dlvr_plugin.core.version import __version__
 

@@ -16,8 +16,8 @@ from torch import Tensor, nn
 
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import CheckpointError, DataError, InvalidValueError, UserError
+from dlvr_plugin.core.filesystem.regular_files import hash_open, open_regular
 from dlvr_plugin.core.platforms import rename
-from dlvr_plugin.core.regular_files import hash_open, open_regular
 from dlvr_plugin.weights.checkpoint import read_hashed_checkpoint, weights_in
 
 # Full SHA-256 of torchvision and DISTS files. Other files are checked only against the eight digits in their names,

@@ -19,7 +19,7 @@ from tensorboard.compat.tensorflow_stub.pywrap_tensorflow import masked_crc32c
 from torch import Tensor
 
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.core.regular_files import open_regular, read_regular
+from dlvr_plugin.core.filesystem.regular_files import open_regular, read_regular
 
 _INDEX, _DATA = '.index', '.data-00000-of-00001'
 _MAX_INDEX_BYTES = 2**26  # a network the size of TecoGAN needs a few tens of kilobytes

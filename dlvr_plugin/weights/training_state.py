@@ -8,8 +8,8 @@ from typing import Any
 from basicsr.utils import check_resume
 
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.core.regular_files import hash_open, open_regular
-from dlvr_plugin.core.removal import is_plain_file, remove_own
+from dlvr_plugin.core.filesystem.regular_files import hash_open, open_regular
+from dlvr_plugin.core.filesystem.removal import is_plain_file, remove_own
 from dlvr_plugin.weights.checkpoint import read_checkpoint, write_checkpoint
 
 

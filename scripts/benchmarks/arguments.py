@@ -30,7 +30,7 @@ def output_file(text: str) -> Path:
     if path.is_dir() or not path.parent.is_dir():
         raise argparse.ArgumentTypeError(f'expected a file path whose parent folder exists, got {text}.')
     if os.path.lexists(path):
-        from dlvr_plugin.core.outputs import is_own_output
+        from dlvr_plugin.core.filesystem.outputs import is_own_output
 
         if not is_own_output(path):
             raise argparse.ArgumentTypeError(f'{text} already exists and is not a benchmark result file.')
@@ -39,7 +39,7 @@ def output_file(text: str) -> Path:
 
 def write_json(path: Path, figures: object) -> None:
     """Write benchmark results to a JSON file. An existing file is overwritten only if this project created it."""
-    from dlvr_plugin.core.outputs import write_outputs
+    from dlvr_plugin.core.filesystem.outputs import write_outputs
 
     write_outputs({path: (json.dumps(figures, indent=2) + '\n').encode()})
 

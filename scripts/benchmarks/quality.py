@@ -18,7 +18,7 @@ import numpy as np
 
 from dlvr_plugin.cli.main import main as run_command
 from dlvr_plugin.clips.clip_folders import list_frames
-from dlvr_plugin.core.files import atomic_folder
+from dlvr_plugin.core.filesystem.files import atomic_folder
 from dlvr_plugin.data.preparation.build import write_clip
 
 INPUTS = ('clean', 'soft', 'crf18', 'crf23', 'crf30')

@@ -25,7 +25,7 @@ from tqdm import tqdm
 from dlvr_plugin.clips.clip_folders import list_frames
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.files import make_folder, write_atomic
+from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.platforms import keep_freed_memory
 from dlvr_plugin.inference import winograd
 from dlvr_plugin.inference.bundled_models import find_model

@@ -9,7 +9,7 @@ from make_pairs import load_photographs
 from tqdm import tqdm
 
 from dlvr_plugin.core.command import exit_code_of
-from dlvr_plugin.core.files import atomic_folder
+from dlvr_plugin.core.filesystem.files import atomic_folder
 from dlvr_plugin.data.preparation.build import write_clip
 from dlvr_plugin.data.preparation.demo_clips import Motion, render_clip
 

@@ -14,7 +14,7 @@ from pictures import SIDE, cut_photograph, draw_far, draw_near, draw_plain, draw
 from tqdm import tqdm
 
 from dlvr_plugin.core.command import exit_code_of
-from dlvr_plugin.core.files import atomic_folder
+from dlvr_plugin.core.filesystem.files import atomic_folder
 from dlvr_plugin.data.preparation.build import write_clip
 
 SIZE = (192, 256)  # height, width of a frame

@@ -11,7 +11,7 @@ import pytest
 from basicsr.utils.matlab_functions import imresize
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.core.folder_lock import FolderLock, lock_inside
+from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_inside
 from dlvr_plugin.metrics import METRICS
 from tests.conftest import make_clip
 from tests.helpers import make_lq, write_video

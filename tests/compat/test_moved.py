@@ -35,10 +35,10 @@ def test_deprecated_alias_warns_and_resolves_to_its_replacement(monkeypatch):
         assert dlvr_plugin.host.adapt is dlvr_plugin.host.apply
     assert warned[0].filename == __file__
     monkeypatch.delitem(sys.modules, 'dlvr_plugin.files', raising=False)
-    with pytest.warns(FutureWarning, match=r'dlvr_plugin.files.*core.files') as warned:
+    with pytest.warns(FutureWarning, match=r'dlvr_plugin.files.*core.filesystem.files') as warned:
         from dlvr_plugin.files import write_whole
     assert {each.filename for each in warned} == {__file__}
-    assert write_whole is dlvr_plugin.core.files.write_atomic
+    assert write_whole is dlvr_plugin.core.filesystem.files.write_atomic
 
 
 def test_importing_an_unknown_name_still_raises_an_error():

@@ -4,7 +4,7 @@ import sys
 
 import pytest
 
-from dlvr_plugin.core.files import atomic_folder, partial_path, write_atomic
+from dlvr_plugin.core.filesystem.files import atomic_folder, partial_path, write_atomic
 
 
 @pytest.mark.parametrize('sync', [True, False])

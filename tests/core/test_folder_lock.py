@@ -10,9 +10,9 @@ import time
 
 import pytest
 
-from dlvr_plugin.core import folder_lock
 from dlvr_plugin.core.errors import InUseError
-from dlvr_plugin.core.folder_lock import FolderLock, lock_beside, lock_inside
+from dlvr_plugin.core.filesystem import folder_lock
+from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside, lock_inside
 
 
 def fork(action):

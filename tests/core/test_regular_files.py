@@ -10,7 +10,14 @@ from pathlib import Path
 import pytest
 
 from dlvr_plugin.core.errors import CheckpointError, DataError
-from dlvr_plugin.core.regular_files import check_name, check_regular, read_json, read_lines, read_list, read_regular
+from dlvr_plugin.core.filesystem.regular_files import (
+    check_name,
+    check_regular,
+    read_json,
+    read_lines,
+    read_list,
+    read_regular,
+)
 from tests.helpers import as_nobody
 
 

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from dlvr_plugin.core import run_folder
-from dlvr_plugin.core.run_folder import RunFolder
+from dlvr_plugin.core.filesystem import run_folder
+from dlvr_plugin.core.filesystem.run_folder import RunFolder
 
 
 def options(root):

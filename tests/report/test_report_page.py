@@ -13,7 +13,7 @@ import pytest
 from dlvr_plugin.cli import report as report_command
 from dlvr_plugin.cli.main import main, parse
 from dlvr_plugin.core.errors import DataError, InUseError
-from dlvr_plugin.core.folder_lock import FolderLock, lock_inside
+from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_inside
 from dlvr_plugin.report import report_page
 from dlvr_plugin.report.report_page import ReportOptions, write_report
 from tests.report.conftest import CLIPS, METHODS, NUM_FRAMES, colour_of

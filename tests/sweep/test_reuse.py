@@ -2,7 +2,7 @@ import pytest
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InUseError
-from dlvr_plugin.core.folder_lock import FolderLock, lock_beside
+from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
 from dlvr_plugin.sweep.cases import make_plan
 from dlvr_plugin.sweep.reuse import find_reusable, reuse
 from dlvr_plugin.sweep.run_state import is_trained

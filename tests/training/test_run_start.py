@@ -12,7 +12,7 @@ import pytest
 
 from dlvr_plugin import test as test_command
 from dlvr_plugin import train as train_command
-from dlvr_plugin.core.folder_lock import FolderLock, lock_beside
+from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
 from tests.helpers import tiny_options, video_test_set, write_options
 from tests.training.runs import assert_equal, barrier, everything, finish, start, start_together, wait_for_text
 

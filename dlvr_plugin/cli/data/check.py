@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from dlvr_plugin.cli.arguments import add_jobs, check_least, reject_unused
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.files import write_atomic
+from dlvr_plugin.core.filesystem.files import write_atomic
 from dlvr_plugin.core.user_modules import add_import_flag
 from dlvr_plugin.options.arguments import input_path
 from dlvr_plugin.report.text_table import format_table

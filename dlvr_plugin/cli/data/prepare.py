@@ -172,7 +172,7 @@ def add_parser(commands: Any) -> None:
 def run(args: argparse.Namespace) -> None:
     """Build the ground-truth dataset and any low-quality datasets."""
     from dlvr_plugin.clips.store_writer import StoreWriter, check_replaceable
-    from dlvr_plugin.core.outputs import check_not_input
+    from dlvr_plugin.core.filesystem.outputs import check_not_input
     from dlvr_plugin.data.preparation.build import describe_store, prepare_store
 
     check_least(args, 1, 'downscale', 'jobs', 'min_frames', 'scale')

@@ -60,7 +60,7 @@ def run(args: argparse.Namespace) -> None:
     """Render a grid of training samples and save it as a PNG file."""
     from dlvr_plugin.clips.images import image_bytes
     from dlvr_plugin.clips.store_writer import read_warnings
-    from dlvr_plugin.core.outputs import check_outside, write_outputs
+    from dlvr_plugin.core.filesystem.outputs import check_outside, write_outputs
     from dlvr_plugin.data.clip_dataset_options import list_roots
     from dlvr_plugin.report.contact_sheet import draw_contact_sheet
 

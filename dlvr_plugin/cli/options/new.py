@@ -90,7 +90,7 @@ def add_parser(commands: Any) -> None:
 def run(args: argparse.Namespace) -> None:
     """Write the option files, and print the commands that run them."""
     from dlvr_plugin import host
-    from dlvr_plugin.core.outputs import check_output
+    from dlvr_plugin.core.filesystem.outputs import check_output
     from dlvr_plugin.core.project_root import project_root
     from dlvr_plugin.options.write import is_json_schema, write_json_schema
     from dlvr_plugin.training import step_features

@@ -38,7 +38,7 @@ def run(args: argparse.Namespace) -> None:
     """Run the server until it is interrupted."""
     import asyncio
 
-    from dlvr_plugin.core.folder_lock import FolderLock, lock_inside
+    from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_inside
     from dlvr_plugin.survey.answers import AnswerStore
 
     try:

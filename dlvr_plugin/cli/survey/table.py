@@ -23,7 +23,7 @@ def add_parser(commands: Any) -> None:
 
 def run(args: argparse.Namespace) -> None:
     """Print the result tables and save them to the output folder."""
-    from dlvr_plugin.core.outputs import has_manifest, write_outputs
+    from dlvr_plugin.core.filesystem.outputs import has_manifest, write_outputs
     from dlvr_plugin.report.figure_style import save_figure
     from dlvr_plugin.survey.answers import AnswerStore
     from dlvr_plugin.survey.preference_figure import draw_preferences

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from dlvr_plugin.cli.arguments import LOG, add_smooth, add_sweep, check_least, check_smooth
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.files import make_folder
+from dlvr_plugin.core.filesystem.files import make_folder
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure

@@ -74,7 +74,7 @@ def run(args: argparse.Namespace) -> int:
     """Validate the sweep file and execute the unfinished runs. Return 1 if any run failed, and 0 otherwise."""
     from dlvr_plugin import host
     from dlvr_plugin.cli.sweep.arguments import find_sweep
-    from dlvr_plugin.core.folder_lock import FolderLock, lock_inside
+    from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_inside
     from dlvr_plugin.core.project_root import project_root
     from dlvr_plugin.sweep.cases import make_plan
     from dlvr_plugin.sweep.check_plan import check_plan

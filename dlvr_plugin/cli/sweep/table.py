@@ -7,7 +7,7 @@ from typing import Any
 
 from dlvr_plugin.cli.arguments import LOG, add_sweep
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.files import make_folder
+from dlvr_plugin.core.filesystem.files import make_folder
 
 
 def add_parser(commands: Any) -> None:
@@ -47,7 +47,7 @@ def add_parser(commands: Any) -> None:
 def run(args: argparse.Namespace) -> None:
     """Print the table in the requested format, and save it if ``--out`` is given."""
     from dlvr_plugin.cli.sweep.arguments import check_case, find_sweep
-    from dlvr_plugin.core.outputs import write_outputs
+    from dlvr_plugin.core.filesystem.outputs import write_outputs
     from dlvr_plugin.sweep.results import different_versions, read_results
     from dlvr_plugin.sweep.tables import FORMATS, collect_table, format_terminal
 

@@ -20,8 +20,8 @@ from dlvr_plugin.clips.clip_store import ClipStore, format_meta_line
 from dlvr_plugin.clips.images import write_image
 from dlvr_plugin.clips.store_writer import StoreWriter, adopt_begun, has_ascii_names, read_warnings
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.files import atomic_folder, partial_path, write_atomic
-from dlvr_plugin.core.outputs import check_not_input
+from dlvr_plugin.core.filesystem.files import atomic_folder, partial_path, write_atomic
+from dlvr_plugin.core.filesystem.outputs import check_not_input
 from dlvr_plugin.core.platforms import relative_path
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.workers import load_items

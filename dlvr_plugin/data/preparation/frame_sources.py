@@ -15,7 +15,7 @@ from dlvr_plugin.clips.images import read_size
 from dlvr_plugin.clips.store_writer import encode_frame
 from dlvr_plugin.core.choices import Codec
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.regular_files import check_name
+from dlvr_plugin.core.filesystem.regular_files import check_name
 from dlvr_plugin.data.preparation.items import (
     SAMPLED_FRAMES,
     Item,

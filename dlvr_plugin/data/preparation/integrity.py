@@ -19,8 +19,8 @@ from dlvr_plugin.clips.lmdb_records import RawRecord
 from dlvr_plugin.clips.store_writer import read_warnings
 from dlvr_plugin.clips.unrelated_frames import describe_unrelated
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.filesystem.regular_files import check_regular
 from dlvr_plugin.core.progress_bar import progress_bar
-from dlvr_plugin.core.regular_files import check_regular
 from dlvr_plugin.core.workers import load_items
 from dlvr_plugin.data.degradations import gaussian_kernel
 from dlvr_plugin.ops.resize import bicubic_kernel

@@ -10,7 +10,7 @@ from string import Template
 
 from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset
-from dlvr_plugin.core.files import write_atomic
+from dlvr_plugin.core.filesystem.files import write_atomic
 from dlvr_plugin.training.scaffold.dataset_sections import Clips as Clips
 from dlvr_plugin.training.scaffold.dataset_sections import values_of_clips as values_of_clips
 

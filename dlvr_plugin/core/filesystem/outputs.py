@@ -13,11 +13,11 @@ from pathlib import Path
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.files import append_line, free_name, write_atomic
+from dlvr_plugin.core.filesystem.files import append_line, free_name, write_atomic
+from dlvr_plugin.core.filesystem.regular_files import hash_open
+from dlvr_plugin.core.filesystem.removal import Proof, input_within, is_plain_file
+from dlvr_plugin.core.filesystem.stamps import STAMPED_SUFFIXES, has_stamp, stamp
 from dlvr_plugin.core.platforms import rename
-from dlvr_plugin.core.regular_files import hash_open
-from dlvr_plugin.core.removal import Proof, input_within, is_plain_file
-from dlvr_plugin.core.stamps import STAMPED_SUFFIXES, has_stamp, stamp
 
 MANIFEST = '.dlvr_outputs'
 

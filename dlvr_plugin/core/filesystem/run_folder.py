@@ -12,10 +12,10 @@ from typing import Any
 import torch.distributed as dist
 from basicsr.utils import get_root_logger, get_time_str
 
-from dlvr_plugin.core.files import make_folder, make_partial_folder, remove_made
-from dlvr_plugin.core.folder_lock import FolderLock, lock_beside
+from dlvr_plugin.core.filesystem.files import make_folder, make_partial_folder, remove_made
+from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
+from dlvr_plugin.core.filesystem.removal import remove_own
 from dlvr_plugin.core.platforms import rename
-from dlvr_plugin.core.removal import remove_own
 
 _SUBFOLDERS = ('models', 'training_states', 'visualization')
 _ADVICE = 'Wait for that run to finish, stop it, or give this run a different name.'

@@ -16,9 +16,9 @@ import filelock
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import InUseError
-from dlvr_plugin.core.files import make_folder, remove_made
+from dlvr_plugin.core.filesystem.files import make_folder, remove_made
+from dlvr_plugin.core.filesystem.removal import remove_own
 from dlvr_plugin.core.platforms import IS_WINDOWS
-from dlvr_plugin.core.removal import remove_own
 
 _GRACE_SECONDS = 0.5  # a killed process takes a moment to exit
 _OPEN_SECONDS = 1.0

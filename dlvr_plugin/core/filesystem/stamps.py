@@ -9,7 +9,7 @@ import struct
 import zlib
 from pathlib import Path
 
-from dlvr_plugin.core.removal import is_plain_file
+from dlvr_plugin.core.filesystem.removal import is_plain_file
 
 STAMPED_SUFFIXES = ('.png', '.pdf', '.pth')
 PNG_HEADER_END = 33  # the signature and the IHDR chunk

@@ -8,9 +8,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import BinaryIO
 
+from dlvr_plugin.core.filesystem.removal import remove_own
 from dlvr_plugin.core.names import nearest_beside
 from dlvr_plugin.core.platforms import rename
-from dlvr_plugin.core.removal import remove_own
 
 
 def partial_path(target: Path) -> Path:
