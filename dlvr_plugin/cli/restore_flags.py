@@ -7,11 +7,10 @@ from collections.abc import Iterator, Sequence
 from fractions import Fraction
 from functools import partial
 
-from basicsr.utils import get_root_logger
-
 from dlvr_plugin.archs import NetworkSpec
 from dlvr_plugin.cli.arguments import check_least, reject_unused
 from dlvr_plugin.cli.restore_onnx import read_onnx_flags
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import DEFAULT_STEADY_STRENGTH, KINDS, Kind
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.system import choose_device
@@ -222,7 +221,7 @@ def check_effects(
     for names, reason in _unused(jobs, spec):
         reject_unused(args, names, reason)
     if args.steady is None and spec is not None and spec.takes == 'frame' and any(map(_may_flicker, jobs)):
-        get_root_logger().info('This model restores each frame separately, which can flicker. --steady reduces that.')
+        get_logger().info('This model restores each frame separately, which can flicker. --steady reduces that.')
 
 
 def _may_flicker(job: VideoRestoration) -> bool:

@@ -15,12 +15,12 @@ from typing import Annotated, Any, Literal
 import numpy as np
 import torch
 import torch.nn.functional as F
-from basicsr.utils import get_root_logger
 from torch import Tensor, nn
 
 from dlvr_plugin.archs import NetworkSpec
 from dlvr_plugin.archs.memory_format import in_fast_format
 from dlvr_plugin.archs.spec import WindowParts
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, POSITIVE, Range, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError, NonFiniteOutputError, UserError
 from dlvr_plugin.core.system import name_device
@@ -173,7 +173,7 @@ class Engine:
         except UserError as problem:
             if options.runtime == 'openvino':
                 raise
-            get_root_logger().info(f'Falling back to PyTorch: {problem}')
+            get_logger().info(f'Falling back to PyTorch: {problem}')
             return None
 
     def restorer(self, size: tuple[int, int]) -> SceneRestorer:

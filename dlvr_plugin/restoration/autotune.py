@@ -9,8 +9,8 @@ from itertools import islice, pairwise, repeat
 
 import numpy as np
 import torch
-from basicsr.utils import get_root_logger
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import NonFiniteOutputError
 from dlvr_plugin.core.platforms import available_memory, measure_added_memory
 from dlvr_plugin.inference.engine import Engine
@@ -47,7 +47,7 @@ def choose_tiles(
             return 0, 0
     if overlap is None:
         overlap, difference = measure_overlap(engine, _first_images(engine, source, scan))
-        get_root_logger().info(
+        get_logger().info(
             f'{source.name}: using tiles of {tile} pixels to fit in memory. At the tile borders, the output differs '
             f'from untiled inference by at most {difference:.2f}/255.'
         )
@@ -120,7 +120,7 @@ def _side_that_fits(engine: Engine, source: FrameSource, scan: Scan) -> int:
         # The restored chunk of every tile waits in the same memory: three float32 channels per pixel.
         waiting = (part.stop - part.start) * height * width * engine.scale**2 * 12
         if waiting > free:
-            get_root_logger().warning(
+            get_logger().warning(
                 f'{source.name}: one restored chunk needs {waiting / 2**30:.1f} GiB of memory, but only '
                 f'{free / 2**30:.1f} GiB is available. Use a smaller --chunk.'
             )
@@ -215,7 +215,7 @@ def measure_chunks(engine: Engine, source: FrameSource, scan: Scan) -> float | N
         top, left = max(0, (height - _CHUNK_PROBE) // 2), max(0, (width - _CHUNK_PROBE) // 2)
         frames.append(engine.prepare(frame.image[top : top + _CHUNK_PROBE, left : left + _CHUNK_PROBE]))
     difference = difference_of_chunks(chunks, engine.chunks(count, 0), torch.stack(frames, dim=1))
-    get_root_logger().info(
+    get_logger().info(
         f'{source.name}: chunked inference ({options.chunk_frames} frames per chunk, overlap of '
         f'{options.chunk_overlap} on each side) differs from whole-clip inference by at most {difference:.2f}/255 '
         f'(measured on {count} frames of {frames[0].shape[-1]}x{frames[0].shape[-2]} pixels).'

@@ -10,10 +10,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from basicsr.utils import get_root_logger
-
-from dlvr_plugin._compat.old_jobs import as_started, earlier_model_file, earlier_versions, looks_restored
 from dlvr_plugin.archs import NetworkSpec
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import Kind
 from dlvr_plugin.core.errors import DataError, InvalidValueError, NonFiniteOutputError, UserError
 from dlvr_plugin.core.platforms import FileInUseError, keep_freed_memory
@@ -24,6 +22,7 @@ from dlvr_plugin.inference.onnx_network import OnnxNetwork
 from dlvr_plugin.restoration.discovery import find_sources
 from dlvr_plugin.restoration.job import RestoreOptions, VideoRestoration, load_bundled, parameters_of, suited_model
 from dlvr_plugin.restoration.journal import RestoreJournal
+from dlvr_plugin.restoration.old_jobs import as_started, earlier_model_file, earlier_versions, looks_restored
 from dlvr_plugin.restoration.output import choose_container
 from dlvr_plugin.restoration.output_checks import check_targets
 from dlvr_plugin.restoration.output_paths import OutputPaths
@@ -84,7 +83,7 @@ def restore(request: RestoreRequest) -> int:
         if len(problems) == 1 and not jobs:
             raise problems[0]
         for problem in problems:
-            get_root_logger().error(str(problem))
+            get_logger().error(str(problem))
         for job in jobs:
             try:
                 with _explaining_failures(job, request):
@@ -92,10 +91,10 @@ def restore(request: RestoreRequest) -> int:
             except (UserError, FileExistsError, FileInUseError, PermissionError) as problem:
                 if len(jobs) == 1 and not problems:
                     raise
-                get_root_logger().error(f'Failed to restore {job.source.path}: {problem}')
+                get_logger().error(f'Failed to restore {job.source.path}: {problem}')
                 problems.append(problem)
     if problems:
-        get_root_logger().error(f'Failed to restore {len(problems)} input(s). See the errors above.')
+        get_logger().error(f'Failed to restore {len(problems)} input(s). See the errors above.')
     return len(problems)
 
 

@@ -10,10 +10,9 @@ from itertools import pairwise
 from pathlib import Path
 from typing import NamedTuple
 
-from basicsr.utils import get_root_logger
-
 from dlvr_plugin.clips.clip_folders import IMAGE_SUFFIXES, by_number, list_visible
 from dlvr_plugin.clips.clip_reader import ClipReader
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import FieldMode
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import check_name
@@ -226,7 +225,7 @@ def _is_video(path: Path) -> bool:
 
 def _log_skipped(prefix: str, paths: Sequence[Path]) -> None:
     if paths:
-        get_root_logger().info(f'{prefix}: {name_some(paths)}.')
+        get_logger().info(f'{prefix}: {name_some(paths)}.')
 
 
 def _sources_in(
@@ -259,7 +258,7 @@ def _named_below(folder: Path, make: Callable[[], FrameSource]) -> FrameSource:
     if source.info is None:
         names = [source.frame_name(index, index) for index in range(source.announced)]
         if missing := missing_numbers(names):
-            get_root_logger().warning(
+            get_logger().warning(
                 f'{source.path}: some frame numbers are missing from the sequence: {missing}. The remaining frames '
                 'are treated as consecutive.'
             )

@@ -8,8 +8,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
-from basicsr.utils import get_root_logger
-
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import Kind
 from dlvr_plugin.inference.bundled_models import DEFAULT_X2_MODEL, find_model
 from dlvr_plugin.inference.engine import Engine, EngineOptions
@@ -144,13 +143,13 @@ def log_target_size(source: FrameSource, given: tuple[int, ...], engine: Engine,
     height, width = as_displayed(size, source)
     if (height, width) != (target.height, target.width or width):
         flag = f'--height {target.height}' if target.width is None else f'--size {target.width}x{target.height}'
-        get_root_logger().info(
+        get_logger().info(
             f'{source.path.name}: the output is {width}x{height} pixels, the largest even size within {flag} that '
             'preserves the aspect ratio. Nothing is cropped, and no bars are added.'
         )
     if any(new > old * engine.scale + 1 for new, old in zip(size, given, strict=True)):  # 1 for rounding to even
         rows, columns = (side * engine.scale for side in as_displayed(given, source))
-        get_root_logger().warning(
+        get_logger().warning(
             f'{source.path.name}: the {engine.scale}x model produces {columns}x{rows} pixels. Reaching '
             f'{width}x{height} requires bicubic upscaling, which adds no detail. Choose a smaller size or a model with '
             'a larger scale.'

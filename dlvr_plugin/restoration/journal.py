@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import Any
 
 import torch
-from basicsr.utils import get_root_logger
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import DataError, InUseError, InvalidValueError, UserError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
@@ -229,7 +229,7 @@ def take_over(journal: RestoreJournal, source: Path, parameters: Mapping[str, An
         if place == journal.folder.resolve() or differing(known, parameters):
             continue
         if not _journal_in(place).is_finishing() and _is_idle(place):
-            get_root_logger().info(f'{journal.folder}: resuming from the progress saved in {place}.')
+            get_logger().info(f'{journal.folder}: resuming from the progress saved in {place}.')
             _move(place, journal.folder)
             remove_own(found, _is_link)
             return

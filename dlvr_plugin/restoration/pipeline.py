@@ -10,9 +10,8 @@ from functools import partial
 from typing import Any
 
 import torch
-from basicsr.utils import get_root_logger
 
-from dlvr_plugin._compat.old_jobs import read_as_planned
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InUseError, UserError
 from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
@@ -22,6 +21,7 @@ from dlvr_plugin.inference.loading import LoadedModel
 from dlvr_plugin.restoration.autotune import choose_tiles, measure_chunks, measure_seconds
 from dlvr_plugin.restoration.job import VideoRestoration, as_displayed, log_target_size, parameters_of, result_size
 from dlvr_plugin.restoration.journal import Plan, RestoreJournal, take_over
+from dlvr_plugin.restoration.old_jobs import read_as_planned
 from dlvr_plugin.restoration.output import Results, VideoSegments
 from dlvr_plugin.restoration.output_checks import check_targets
 from dlvr_plugin.restoration.progress import frame_progress, memory_taken, tell_size_and_time
@@ -75,7 +75,7 @@ def restore_video(job: VideoRestoration, model: LoadedModel, *, devices: Sequenc
         _run(job, model, engine, results, devices=devices, share=share)
     except KeyboardInterrupt:
         count = count_kept(results.plan, results.plan.segments, engine.restorer(plan.size), journal)
-        get_root_logger().warning(
+        get_logger().warning(
             f'{job.targets.first}: {count} of {plan.num_frames} frames are saved. Run the same command again to resume.'
         )
         raise
@@ -117,7 +117,7 @@ def _run(
             if smaller is None:
                 raise
         results.plan = smaller
-        get_root_logger().warning(f'{job.source.name}: out of memory. Continuing with tiles of {smaller.tile} pixels.')
+        get_logger().warning(f'{job.source.name}: out of memory. Continuing with tiles of {smaller.tile} pixels.')
         gc.collect()  # the traceback held the tensors of the failed pass
         torch.cuda.empty_cache()
 
@@ -152,9 +152,9 @@ def _video(job: VideoRestoration, size: tuple[int, int]) -> VideoSegments | None
         has_square_pixels=job.options.target_size is not None,
     )
     if video.changes:
-        get_root_logger().warning(f'{job.targets.video}: {_describe_changes(video.changes)}'.rstrip())
+        get_logger().warning(f'{job.targets.video}: {_describe_changes(video.changes)}'.rstrip())
     if video.has_widened_chroma:
-        get_root_logger().warning(
+        get_logger().warning(
             f'{job.targets.video}: the frame size {size[1]}x{size[0]} has an odd dimension and requires the pixel '
             f'format {video.pixel_format}, which many players do not support. Use an even --outscale, such as '
             '--outscale 2, to allow 4:2:0 chroma subsampling.'

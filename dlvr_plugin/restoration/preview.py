@@ -12,11 +12,11 @@ from typing import Literal, NamedTuple
 
 import cv2
 import numpy as np
-from basicsr.utils import get_root_logger
 from torch import Tensor
 
 from dlvr_plugin.clips.images import LABEL_HEIGHT, draw_label, line_up
 from dlvr_plugin.clips.png_metadata import write_png
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import check_not_input
@@ -220,7 +220,7 @@ def _video_bytes(
         size = bytes_per_frame(images, video.info, video.encoding, interval=interval)
         return size * whole_to_crop_ratio(whole.images, crop.images, video.info, interval=interval)
     except InvalidValueError as error:
-        get_root_logger().info(f'Cannot estimate the size of the video from a crop. {error}')
+        get_logger().info(f'Cannot estimate the size of the video from a crop. {error}')
         return None
 
 
@@ -228,9 +228,9 @@ def _report_usage(source: FrameSource, usage: DiskUsage, folder: Path) -> str:
     """Log the estimated size on disk, warn if it exceeds the free space, and return the text for the HTML page."""
     estimate, shortage = describe_usage(usage), describe_shortage(usage, folder.parent)
     if estimate:
-        get_root_logger().info(f'{source.path.name}: {estimate}')
+        get_logger().info(f'{source.path.name}: {estimate}')
     if shortage:
-        get_root_logger().warning(f'{source.path.name}: {shortage}')
+        get_logger().warning(f'{source.path.name}: {shortage}')
     return f'{estimate} {shortage}'.strip()
 
 
@@ -255,7 +255,7 @@ def _begin(
         crop = shown.middle(_DETAIL_SIDE)
         pair = _before_and_after(source, crop, _restore(engine, crop, options, crop.scaled_like(shown, new_size)))
         write_png(detail, _side_by_side(*pair), profile=source.color_profile(shown.frame.pts))
-        get_root_logger().info(
+        get_logger().info(
             f'{detail} shows a before/after center crop of the first frame. The full-size previews will take '
             f'about {timedelta(seconds=math.ceil(wait))} each.'
         )

@@ -6,9 +6,9 @@ from contextlib import contextmanager
 from datetime import timedelta
 
 import torch
-from basicsr.utils import get_root_logger
 from tqdm.contrib.logging import logging_redirect_tqdm
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.platforms import peak_memory
 from dlvr_plugin.core.progress_bar import progress_bar
 
@@ -24,7 +24,7 @@ def frame_progress(total: int | None, what: str, device: str | None) -> Iterator
     """
     is_first = True
     with (
-        logging_redirect_tqdm([get_root_logger()]),
+        logging_redirect_tqdm([get_logger()]),
         progress_bar(total=total, desc=what, unit='frame', dynamic_ncols=True) as bar,
     ):
 
@@ -70,4 +70,4 @@ def tell_size_and_time(
         text += ' Use --outscale 1 to keep the input size, or --outscale 2 to double it.'
     if seconds > _LONG_SECONDS and not in_preview:
         text += ' Use --preview 3 to check three frames first.'
-    get_root_logger().info(text)
+    get_logger().info(text)

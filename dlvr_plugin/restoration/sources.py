@@ -11,13 +11,13 @@ from typing import NamedTuple
 
 import cv2
 import numpy as np
-from basicsr.utils import get_root_logger
 from PIL import Image
 
 from dlvr_plugin.clips.clip_folders import list_frames
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.clips.images import decode_frame
 from dlvr_plugin.clips.png_metadata import read_profile
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import FieldMode
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import MOST_BYTES_OF_IMAGE, check_name, hash_file, read_regular
@@ -159,7 +159,7 @@ class VideoSource(FrameSource):
             return order if evidence else None
         reason = {'container': 'based on container metadata', 'combing': 'as detected', None: 'which is a guess'}
         flag = '--double-rate' if self.field_mode else '--deinterlace'
-        get_root_logger().warning(
+        get_logger().warning(
             f'{self.path} has no frames that are flagged as interlaced. All frames are deinterlaced with the '
             f'{"top" if order == "tff" else "bottom"} field first ({order}), {reason[evidence]}. Use --field-order to '
             f'change the order{"" if evidence else f", or remove {flag} if the video is progressive"}.'
@@ -169,18 +169,18 @@ class VideoSource(FrameSource):
     def log_warnings(self) -> None:
         """Warn if the video has an alpha channel, or looks interlaced or telecined but is not treated as such."""
         if self._probed.has_alpha:
-            get_root_logger().warning(f'{self.path} has an alpha channel, which is discarded. The output is opaque.')
+            get_logger().warning(f'{self.path} has an alpha channel, which is discarded. The output is opaque.')
         if self.field_mode == 'telecine':
             return
         evidence, order = find_interlacing(self._probed)
         if (evidence or self._deinterlace) and looks_telecined(
             self._probed, None if evidence == 'frame flags' else order
         ):
-            get_root_logger().warning(
+            get_logger().warning(
                 f'{self.path} appears to be telecined film. Use --inverse-telecine to recover the original frames.'
             )
         elif not self._deinterlace and evidence in ('container', 'combing'):
-            get_root_logger().warning(
+            get_logger().warning(
                 f'{self.path} appears to be interlaced. To avoid sharpening combing artifacts, add --double-rate (one '
                 'frame per field) or --deinterlace (same frame rate).'
             )
@@ -206,7 +206,7 @@ class VideoSource(FrameSource):
 
     def _warn_lost_frames(self, seconds: float) -> None:
         if not self._has_lost_frames:
-            get_root_logger().warning(
+            get_logger().warning(
                 f'{self.path} has no steady 3:2 cadence near {seconds:.1f} s, so --inverse-telecine drops real frames '
                 'there, and possibly later. If the motion looks jerky, use --double-rate instead.'
             )
@@ -214,7 +214,7 @@ class VideoSource(FrameSource):
 
     def _warn_corrupt(self, problem: str) -> None:
         if not self._has_warned:  # a video is read several times
-            get_root_logger().warning(f'{problem}. Restoring the readable frames.')
+            get_logger().warning(f'{problem}. Restoring the readable frames.')
         self._has_warned = True
 
     def upright(self, image: np.ndarray) -> np.ndarray:
@@ -276,7 +276,7 @@ class ImageSource(FrameSource):
     def _warn(self, loss: str) -> None:
         """Warn once per source that the alpha channel is discarded. Color values of up to 16 bits are preserved."""
         if not self._is_lossy:
-            get_root_logger().warning(f'A frame of {self.path} {loss}. The result is opaque.')
+            get_logger().warning(f'A frame of {self.path} {loss}. The result is opaque.')
         self._is_lossy = True
 
     def frame_name(self, index: int, pts: int) -> str:

@@ -15,8 +15,8 @@ from av.packet import Packet
 from av.sidedata.sidedata import Type as SideDataType
 from av.video.frame import VideoFrame
 from av.video.stream import VideoStream
-from basicsr.utils import get_root_logger
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import check_regular
 from dlvr_plugin.video.color import LUMA_WEIGHTS, find_chroma_location
@@ -327,7 +327,7 @@ def _log_assumed_matrix(info: VideoInfo) -> None:
         return
     _logged_paths.add(info.path)
     kind = next(kind for kind, matrix in _UNTAGGED_MATRICES.items() if matrix == info.matrix)
-    get_root_logger().info(
+    get_logger().info(
         f'{info.path} does not specify a color matrix. Assuming {kind.upper().replace("BT", "BT.")} based on its '
         f'frame height of {info.size[0]} pixels.'
     )

@@ -26,7 +26,7 @@ GAP = (*LOSSLESS, '-vf', r'select=not(between(n\,22\,44))', '-fps_mode', 'passth
 @pytest.fixture
 def warning(monkeypatch: pytest.MonkeyPatch) -> Mock:
     logger = Mock()
-    monkeypatch.setattr(sources, 'get_root_logger', lambda: logger)
+    monkeypatch.setattr(sources, 'get_logger', lambda: logger)
     return logger.warning
 
 

@@ -13,8 +13,8 @@ import time
 from pathlib import Path
 
 import filelock
-from basicsr.utils import get_root_logger
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InUseError
 from dlvr_plugin.core.filesystem.files import make_folder, remove_made
 from dlvr_plugin.core.filesystem.removal import remove_own
@@ -154,7 +154,7 @@ class FolderLock:
         except OSError as error:
             if error.errno not in _UNSUPPORTED:
                 raise OSError(error.errno, error.strerror, str(self.file)) from error
-            get_root_logger().warning(
+            get_logger().warning(
                 f'Failed to lock {self.what} ({error.strerror}). Make sure that no other process is using it.'
             )
         return True

@@ -10,8 +10,7 @@ import os
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
-from basicsr.utils import get_root_logger
-
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.files import append_line, free_name, write_atomic
 from dlvr_plugin.core.filesystem.regular_files import hash_open
@@ -124,7 +123,7 @@ def write_outputs(
         raise foreign_file_error(conflicts[0])
     for path in conflicts:
         rename(path, kept := free_name(path, '_kept'))
-        get_root_logger().warning(
+        get_logger().warning(
             f'Renamed {path} to {kept} because it was edited or was created by another version of this program.'
         )
     for path, content in contents.items():

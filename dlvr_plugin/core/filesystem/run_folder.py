@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any
 
 import torch.distributed as dist
-from basicsr.utils import get_root_logger, get_time_str
 
+from dlvr_plugin.core.basicsr_api import get_logger, get_time_str
 from dlvr_plugin.core.filesystem.files import make_folder, make_partial_folder, remove_made
 from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
 from dlvr_plugin.core.filesystem.removal import remove_own
@@ -110,7 +110,7 @@ def _replace_folders(folders: Mapping[Path, Sequence[str]]) -> None:
             if os.path.lexists(folder):
                 archive = _archive_of(folder)
                 move(folder, archive)
-                get_root_logger().info(f'{folder} already exists and was renamed to {archive}.')
+                get_logger().info(f'{folder} already exists and was renamed to {archive}.')
             move(partial, folder)
     except BaseException:
         for path, target in reversed(moved):
