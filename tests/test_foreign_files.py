@@ -11,6 +11,7 @@ import torch
 from basicsr.archs import build_network
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
+from PIL import Image, PngImagePlugin
 
 from dlvr_plugin.archs import FRNet
 from dlvr_plugin.cli.main import main
@@ -21,6 +22,7 @@ from tests.restoration.videos import moving_images
 from tests.survey.helpers import PAIR, write_study
 from tests.sweep.made_sweeps import add_measured, make_sweep
 from tests.sweep.test_curves import write_scalars
+from tests.video.ffmpeg_videos import ffmpeg
 
 pytestmark = pytest.mark.slow
 
@@ -59,6 +61,13 @@ WITHOUT_FORCE = [
 # As in BasicSR, these rename the folder of an earlier run, so foreign files survive under another path.
 ARCHIVING = ['train -opt {0}/train.yml', 'test -opt {0}/test.yml']
 KINDS = ('file', 'copy of an input', 'folder', 'link to an input', 'link to a folder', 'dangling link')
+EXAMPLES = settings(
+    max_examples=int(os.environ.get('DLVR_TEST_EXAMPLES', 6)),
+    deadline=None,
+    derandomize=True,
+    database=None,
+    suppress_health_check=list(HealthCheck),
+)
 
 
 @pytest.fixture(scope='module')
@@ -145,13 +154,7 @@ def test_commands_do_not_modify_unrelated_files(command, inputs, tmp_path, host_
     place = st.one_of(st.sampled_from(written), st.sampled_from(written), st.sampled_from(siblings))
     given_inputs = snapshot(files_in(inputs))
 
-    @settings(
-        max_examples=int(os.environ.get('DLVR_TEST_EXAMPLES', 6)),
-        deadline=None,
-        derandomize=True,
-        database=None,
-        suppress_health_check=list(HealthCheck),
-    )
+    @EXAMPLES
     @given(st.dictionaries(place, st.sampled_from(KINDS), min_size=1, max_size=3), st.booleans())
     def check(planted, has_earlier_output):
         folder = Path(tempfile.mkdtemp(dir=tmp_path))
@@ -174,6 +177,49 @@ def test_commands_do_not_modify_unrelated_files(command, inputs, tmp_path, host_
                 assert snapshot(foreign) == foreign
         now = snapshot(given_inputs)
         assert [path for path in now if now[path] != given_inputs[path] and path.suffix != '.sqlite'] == []
+
+    check()
+
+
+def change(path, action):
+    """Copy, rename or edit a result in a way that preserves its tags, and return the path of the user's file."""
+    mine = path.with_stem('00000077' if action.endswith('a frame name') else f'my_{path.stem}')
+    if action.startswith(('copy', 'rename')):
+        return Path((shutil.copy if action.startswith('copy') else shutil.move)(path, mine))
+    if action == 'patch':  # as tag editors do
+        path.write_bytes(path.read_bytes().replace(b'IEND' if path.suffix == '.png' else b'Lavf', b'MINE', 1))
+    elif path.suffix == '.png':
+        with Image.open(path) as image:
+            tags = PngImagePlugin.PngInfo()
+            for name, text in image.info.items():
+                tags.add_text(name, text)
+            image.rotate(180).save(path, pnginfo=tags)
+    else:
+        ffmpeg('-i', str(path), '-c', 'copy', '-metadata', 'title=mine', str(mine))
+        mine.replace(path)
+    return path
+
+
+@pytest.mark.parametrize('command', WITH_FORCE[:5])
+def test_restore_preserves_copied_renamed_and_edited_results(command, inputs, tmp_path):
+    words, earlier = [word.format(inputs) for word in command.split()], tmp_path / 'earlier'
+    earlier.mkdir()
+    with working_in(earlier):
+        assert main(words) == 0
+    written = st.sampled_from([path.relative_to(earlier) for path in files_in(earlier)])
+    actions = st.sampled_from(['edit', 'patch', 'copy', 'rename', 'copy to a frame name', 'rename to a frame name'])
+
+    @EXAMPLES
+    @given(st.dictionaries(written, actions, min_size=1, max_size=3))
+    def check(changes):
+        folder = Path(shutil.copytree(earlier, tempfile.mkdtemp(dir=tmp_path), dirs_exist_ok=True))
+        mine = snapshot([change(folder / path, action) for path, action in changes.items()])
+        with working_in(folder):
+            assert main([*words, '--strength', '0.5', '--force']) == 0
+        for path, content in mine.items():
+            assert (
+                path.with_stem(f'{path.stem}_kept') if path.relative_to(folder) in changes else path
+            ).read_bytes() == content
 
     check()
 

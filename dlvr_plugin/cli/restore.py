@@ -208,7 +208,10 @@ def _add_output(group: argparse._ArgumentGroup) -> None:
         help='write a video, PNG frames, or both (default: inferred from OUT, otherwise the same type as the input)',
     )
     group.add_argument(
-        '--force', action='store_true', help='overwrite previous dlvr restore outputs; other files are never replaced'
+        '--force',
+        action='store_true',
+        help='overwrite unchanged outputs of dlvr restore, and rename edited ones to NAME_kept; other files '
+        'are never replaced',
     )
     group.add_argument(
         '--size',

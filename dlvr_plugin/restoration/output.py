@@ -1,6 +1,7 @@
 """Writes restored frames as video segments or PNG files, and assembles them into the final output."""
 
 import errno
+import os
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from fractions import Fraction
@@ -12,13 +13,16 @@ import cv2
 import numpy as np
 
 from dlvr_plugin.clips.png_metadata import to_srgb, write_png
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import Kind
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder, partial_path, write_atomic
+from dlvr_plugin.core.filesystem.outputs import move_aside
 from dlvr_plugin.core.filesystem.removal import remove_own
+from dlvr_plugin.core.filesystem.stamps import has_stamp, has_video_stamp, stamp_video
 from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.restoration.journal import Plan, RestoreJournal
-from dlvr_plugin.restoration.output_checks import check_targets, earlier_frames, is_result
+from dlvr_plugin.restoration.output_checks import check_targets, earlier_frames
 from dlvr_plugin.restoration.provenance import mark_of
 from dlvr_plugin.restoration.segments import Segment
 from dlvr_plugin.restoration.sources import FrameSource
@@ -323,15 +327,23 @@ class Results:
                 parts = [self._part(each) for each in self.plan.segments]
                 last = self._duration(self.plan.num_frames - 1)
                 self._video.join(parts, joined, self._cut(), last_duration=last, mark=self._mark)
+                stamp_video(joined)
         check_targets(self.targets, self.journal, self.source, replaces=replaces)  # files may have appeared since
-        if not self.journal.is_finishing() and self.targets.frames is not None and frames.is_dir():
-            for path in earlier_frames(self.targets.frames, self.source):
-                remove_own(path, is_result)
         self.journal.begin_finishing()
         for here, target in ((frames, self.targets.frames), (joined, self.targets.video)):
             if here is not None and target is not None and here.exists():
                 _move_into_place(here, target)
         self.journal.remove()
+        if self.targets.frames is not None:
+            self._report_other_frames(self.targets.frames)
+
+    def _report_other_frames(self, folder: Path) -> None:
+        names = {self.source.frame_name(index, pts) for index, pts in enumerate(self.plan.times)}
+        if others := [path.name for path in earlier_frames(folder, self.source) if path.stem not in names]:
+            get_logger().warning(
+                f'{folder} also contains {len(others)} frame(s) from an earlier run, such as {others[0]}. They were '
+                'kept. Move them away before you use the folder as a frame sequence.'
+            )
 
     @property
     def changes(self) -> tuple[str, ...]:
@@ -351,15 +363,18 @@ def _move_into_place(here: Path, target: Path) -> None:
     """Move a finished file or frame folder to its final path.
 
     If the destination folder already exists, the frames are moved individually to preserve its other contents.
+    A file with the same name is only replaced if its checksum proves that it is an unchanged output.
     """
-    if not (here.is_dir() and target.is_dir()):
-        rename(here, target)
+    if here.is_dir() and target.is_dir():
+        for frame in sorted(here.glob('*.png')):
+            _move_into_place(frame, target / frame.name)
         return
-    for frame in sorted(here.glob('*.png')):
-        try:
-            rename(frame, target / frame.name)
-        except OSError as error:
-            if error.errno != errno.EXDEV:  # the folder is a mount point, or a link to another disk
-                raise
-            write_atomic(target / frame.name, frame.read_bytes())
-            remove_own(frame)
+    if os.path.lexists(target) and not (has_stamp(target) or has_video_stamp(target)):
+        move_aside(target)
+    try:
+        rename(here, target)
+    except OSError as error:
+        if error.errno != errno.EXDEV or here.suffix != '.png':  # the folder is a mount point or on another disk
+            raise
+        write_atomic(target, here.read_bytes())
+        remove_own(here)

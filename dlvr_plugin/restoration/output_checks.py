@@ -14,7 +14,7 @@ from dlvr_plugin.restoration.sources import FrameSource
 
 
 def is_result(path: Path) -> bool:
-    """Return True if a video or image was written by ``dlvr restore``."""
+    """Return True if a video or image has the tag of ``dlvr restore``. The tag survives many edits."""
     return is_plain_file(path) and read_mark(path) is not None
 
 

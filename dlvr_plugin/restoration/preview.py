@@ -298,10 +298,12 @@ def _check_folder(folder: Path, source: FrameSource) -> Proof:
     page = folder / PAGE
     # Versions up to 0.3 did not stamp the images, but they wrote the page after them.
     written = page.stat().st_mtime if is_preview(folder) else -math.inf
+    is_old = not any(map(has_stamp, folder.glob('*.png')))
 
     def is_own(path: Path) -> bool:
         is_named = _OWN_NAME.fullmatch(path.name) is not None and is_plain_file(path)
-        return is_temporary(path) or (is_named and (has_stamp(path) or path.stat().st_mtime <= written))
+        is_dated = is_named and (is_old or path == page) and path.stat().st_mtime <= written
+        return is_temporary(path) or is_dated or (is_named and has_stamp(path))
 
     check_not_input(folder, [source.path])
     if next(foreign_files(folder, is_own), None) is not None:

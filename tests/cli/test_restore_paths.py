@@ -1,5 +1,8 @@
 """Output paths of ``dlvr restore``, in particular ``-o`` with an existing folder."""
 
+import os
+import shutil
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -7,6 +10,7 @@ import pytest
 from dlvr_plugin.cli.main import main
 from tests.cli.test_restore_command import write_frames, write_model, write_video
 from tests.restoration.videos import moving_images
+from tests.video.ffmpeg_videos import ffmpeg
 
 VIDEO_FRAMES = ['00000000.png', '00000001.png']
 
@@ -67,11 +71,38 @@ def test_error_does_not_suggest_force_for_non_dlvr_file(restore, host_log):
     assert '--force' not in host_log[-1]
 
 
-def test_force_removes_stale_frames_from_previous_output(restore):
+@pytest.mark.parametrize('words', ['Videos/clip --end 1', 'Videos/holiday.mp4'])
+def test_force_keeps_and_reports_frames_that_the_job_does_not_write(restore, host_log, words):
     assert restore('Videos/clip -o out') == 0
-    Path('out/notes.txt').write_text('mine')
-    assert restore('Videos/clip -o out --end 1 --force') == 0
-    assert sorted(path.name for path in Path('out').iterdir()) == ['f0.png', 'notes.txt']
+    shutil.copy('out/f0.png', 'out/poster.png')
+    before = {name: content for name, content in files().items() if name != 'out/f0.png'}
+    assert restore(f'{words} -o out --outscale 2 --force') == 0
+    assert before.items() <= files().items()
+    assert 'earlier run' in host_log[-1]
+
+
+@pytest.mark.parametrize('name', ['out.mp4', 'out.mov', 'out.mkv'])
+def test_force_replaces_an_unchanged_video_and_renames_one_with_a_new_soundtrack(restore, host_log, name):
+    out = Path(name)
+    for words in ('', '--force --outscale 2'):
+        assert restore(f'Videos/holiday.mp4 -o {out} {words}') == 0
+    assert list(Path().glob('out*')) == [out]
+    command = [pytest.importorskip('imageio_ffmpeg').get_ffmpeg_exe(), '-v', 'warning', '-i', name, '-f', 'null', '-']
+    assert not subprocess.run(command, capture_output=True, check=True).stderr  # players ignore the checksum
+    ffmpeg('-i', name, '-f', 'lavfi', '-i', 'sine=duration=0.1', '-c:v', 'copy', '-c:a', 'aac', f'new_{name}')
+    edited = Path(f'new_{name}').replace(out).read_bytes()
+    assert restore(f'Videos/holiday.mp4 -o {out} --force') == 0
+    assert out.with_stem('out_kept').read_bytes() == edited != out.read_bytes()
+    assert 'out_kept' in host_log[-1]
+
+
+def test_preview_does_not_replace_an_edited_image_with_an_old_date(restore):
+    assert restore('Videos/holiday.mp4 -o out.mp4 --preview 1') == 0
+    image = Path('out_preview/after_1.png')
+    image.write_bytes(edited := image.read_bytes() + b'edit')
+    os.utime(image, (0, 0))
+    assert restore('Videos/holiday.mp4 -o out.mp4 --preview 1') == 1
+    assert image.read_bytes() == edited
 
 
 @pytest.mark.posix('symlinks')

@@ -122,10 +122,7 @@ def write_outputs(
     if conflicts and not keep_aside:
         raise foreign_file_error(conflicts[0])
     for path in conflicts:
-        rename(path, kept := free_name(path, '_kept'))
-        get_logger().warning(
-            f'Renamed {path} to {kept} because it was edited or was created by another version of this program.'
-        )
+        move_aside(path)
     for path, content in contents.items():
         if not path.parent.is_dir():
             raise FileNotFoundError(f'Cannot write {path}: the folder {path.parent} does not exist. Create it first.')
@@ -133,6 +130,14 @@ def write_outputs(
             # Before the file is written, so that an interruption never leaves an unlisted output.
             append_line(path.with_name(MANIFEST), _entry(path, hashlib.sha256(content).hexdigest()))
         write_atomic(path, stamp(content, path.suffix), sync=sync)
+
+
+def move_aside(path: Path) -> None:
+    """Rename a file that must not be overwritten to an unused name that ends in ``_kept``, and log a warning."""
+    rename(path, kept := free_name(path, '_kept'))
+    get_logger().warning(
+        f'Renamed {path} to {kept} because it was edited or was created by another version of this program.'
+    )
 
 
 def _entry(path: Path, digest: str) -> str:
