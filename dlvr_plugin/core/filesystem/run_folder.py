@@ -10,8 +10,9 @@ from pathlib import Path
 from typing import Any
 
 import torch.distributed as dist
+from basicsr.utils import get_time_str
 
-from dlvr_plugin.core.basicsr_api import get_logger, get_time_str
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.filesystem.files import make_folder, make_partial_folder, remove_made
 from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
 from dlvr_plugin.core.filesystem.removal import remove_own
