@@ -30,6 +30,7 @@ from dlvr_plugin.inference.loading import LoadedGenerator
 from dlvr_plugin.inference.onnx_network import OnnxNetwork
 from dlvr_plugin.inference.openvino_backend import OpenVinoNetwork
 from dlvr_plugin.inference.padding import crop_result, pad_frames
+from dlvr_plugin.inference.repeats import SkipRepeats
 from dlvr_plugin.inference.strategies import (
     OverlappingChunks,
     Padding,
@@ -180,10 +181,12 @@ class Engine:
         """Return the inference strategy for frames of size (h, w). Frames larger than the tile size are tiled."""
         overlap = self.options.tile_overlap
         tiles = self.tiles(size, self.options.tile, overlap)
-        if not tiles:
-            return self._plain_restorer()
         size = self.spec.padded(size[0]), self.spec.padded(size[1])
-        return Tiled(partial(self._plain_restorer, is_tile=True), tiles, size=size, overlap=overlap, scale=self.scale)
+        per_tile = partial(self._plain_restorer, is_tile=True)
+        restorer = (
+            Tiled(per_tile, tiles, size=size, overlap=overlap, scale=self.scale) if tiles else self._plain_restorer()
+        )
+        return SkipRepeats(restorer) if self.way == 'frames' and self._skips_repeats else restorer
 
     def tiles(self, size: tuple[int, int], side: int, overlap: int) -> list[Tile]:
         """Return the tiles for frames of size (h, w), or an empty list if no tiling is needed (see ``EngineOptions``).
@@ -248,9 +251,8 @@ class Engine:
         spec, options = self.spec, self.options
         if self.way == 'frames':
             if options.steady:
-                step = partial(steady_step, self._forward, strength=options.steady, skip_repeats=self._skips_repeats)
-                return StepByStep(step)
-            return SlidingWindow(_once_per_repeat(self._forward) if self._skips_repeats else self._forward)
+                return StepByStep(partial(steady_step, self._forward, strength=options.steady, skip_repeats=False))
+            return SlidingWindow(self._forward)
         if self.way == 'windows':
             run = self._forward
             if self._parts is not None:  # each restorer caches the features of its own frames or tiles
@@ -277,20 +279,6 @@ class Engine:
 
 def _in_fast_format(net: nn.Module) -> Callable[[Tensor], Tensor]:
     return lambda frame: net(in_fast_format(frame))
-
-
-def _once_per_repeat(network: Callable[[Tensor], Tensor]) -> Callable[[Tensor], Tensor]:
-    """Wrap a single-image network so that it reuses its last output if the input is exactly the same."""
-    last: tuple[Tensor, Tensor] | None = None
-
-    def restore(frame: Tensor) -> Tensor:
-        nonlocal last
-        if last is None or not torch.equal(frame, last[0]):
-            last = None  # frees the previous output before the next one is computed
-            last = frame, network(frame)
-        return last[1]
-
-    return restore
 
 
 def _run(function: Callable[..., Any], device_type: str, dtype: torch.dtype | None, *inputs: Any) -> Any:

@@ -37,6 +37,7 @@ class SceneRestorer:
     """
 
     has_state = False
+    num_reused = 0  # frames for which the previous result was reused instead of running the network
 
     def starts(self, scene: range) -> range:
         """Return the frame indices in a scene at which processing can start or resume."""
@@ -167,7 +168,7 @@ class StepByStep(SceneRestorer):
 
     def save_state(self) -> SavedState:
         """Return CPU copies of the hidden state tensors."""
-        tensors: list[Tensor] = []
+        tensors: list[Tensor] = list(self._saved or ())  # no frame may have been restored since it was loaded
         for_each_tensor(self._state, lambda tensor: tensors.append(tensor.detach().cpu().clone()))
         return tensors
 

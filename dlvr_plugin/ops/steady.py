@@ -22,6 +22,9 @@ _MAX_GAIN = 2
 _LARGE_SIDE = 600
 # Compression changes a held frame by a fraction of the local contrast, and by a few code values per block beyond that.
 _REPEAT_BLOCK, _REPEAT_RINGING, _REPEAT_NOISE = 4, 0.25, 3 / 255
+_CELL, _REGION = 8, 8  # compression noise is correlated within cells of 8x8 pixels; a region has 8x8 cells
+_COHERENT = 3.5  # standard errors by which the cells must agree on a direction of motion
+_FADE = 0.1 / 255  # compression changes the mean of a held frame by less
 
 
 class FilterState(NamedTuple):
@@ -49,12 +52,12 @@ def steady_step(
         frame: The low-quality frame (1, 3, h, w), RGB in [0, 1].
         state: The state returned for the previous frame, or None for the first frame of a scene.
         strength: The largest weight of the previous result, between 0 and 1.
-        skip_repeats: Return the previous result if the frame repeats the previous one up to compression noise.
+        skip_repeats: Return the previous result if the frame is identical to the previous one.
 
     Returns:
         The restored frame (1, 3, H, W) in [0, 1], and the next state.
     """
-    if skip_repeats and state is not None and is_repeat(frame, state.frame):
+    if skip_repeats and state is not None and torch.equal(frame, state.frame):
         return state.result, state
     restored = restore(frame)
     if not restored.sum().isfinite():  # clamping would hide this from the caller
@@ -81,9 +84,23 @@ def steady_step(
 
 
 def is_repeat(frame: Tensor, previous: Tensor) -> bool:
-    """Return True if no small block of two frames (1, 3, h, w) differs by more than compression noise does."""
-    excess = (_gray((frame - previous).abs_()) - _REPEAT_RINGING * _contrast(frame)).clamp_(min=0)
-    return bool(F.avg_pool2d(excess, _REPEAT_BLOCK, ceil_mode=True).max() <= _REPEAT_NOISE)
+    """Return True if two frames (1, 3, h, w) differ only by incoherent noise, and not by a shift, a fade or an object.
+
+    Compressed slow motion can also pass this test, so it is not sufficient on its own (see ``inference.repeats``).
+    """
+    change = frame - previous
+    excess = (_gray(change.abs()) - _REPEAT_RINGING * _contrast(frame)).clamp_(min=0)
+    if F.avg_pool2d(excess, _REPEAT_BLOCK, ceil_mode=True).max() > _REPEAT_NOISE or _gray(change).mean().abs() > _FADE:
+        return False
+    # Motion makes the change proportional to the gradient, with the same sign in neighboring cells.
+    both = F.pad(_gray(frame + previous), (1, 1, 1, 1), mode='replicate')
+    slopes = torch.cat((both[..., 1:-1, 2:] - both[..., 1:-1, :-2], both[..., 2:, 1:-1] - both[..., :-2, 1:-1]), dim=1)
+    cells = F.avg_pool2d(slopes * _gray(change), _CELL, ceil_mode=True)
+    for side in (_REGION, 2 * _REGION, max(cells.shape)):
+        total, squares = (F.avg_pool2d(each, side, ceil_mode=True, divisor_override=1) for each in (cells, cells**2))
+        if (total.abs() > _COHERENT * squares.sqrt()).any():
+            return False
+    return True
 
 
 def _flow(frame: Tensor, previous: Tensor) -> Tensor:

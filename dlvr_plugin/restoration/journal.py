@@ -145,9 +145,14 @@ class RestoreJournal:
         """Return True if a segment is finished."""
         return (self.folder / f'{segment.number:06d}.done').exists()
 
-    def mark_done(self, segment: Segment) -> None:
+    def mark_done(self, segment: Segment, num_reused: int = 0) -> None:
         """Record that a segment is finished and all of its files are complete."""
-        write_atomic(self.folder / f'{segment.number:06d}.done', b'')
+        write_atomic(self.folder / f'{segment.number:06d}.done', str(num_reused).encode())
+
+    def count_reused(self) -> int:
+        """Return the number of frames in the finished segments that repeat the previous result."""
+        counts = (read_text(path, most_bytes=2**10) for path in self.folder.glob('*.done'))
+        return sum(int(count) for count in counts if count.isdecimal())  # empty up to version 0.4
 
     def state_after(self, number: int) -> Path:
         """Return the path of the file that stores the recurrent hidden state at the end of segment ``number``."""

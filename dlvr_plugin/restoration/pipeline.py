@@ -178,6 +178,11 @@ def _finish(job: VideoRestoration, plan: Plan, journal: RestoreJournal, results:
                     return 0
                 remaining = sum(not journal.is_done(segment) for segment in plan.segments)
                 if remaining == 0:
+                    if num_reused := journal.count_reused():
+                        get_logger().info(
+                            f'{job.source.path.name}: {num_reused} of {plan.num_frames} frames repeat the previous '
+                            'frame, so its result was reused.'
+                        )
                     results.finish(replaces=job.replaces)
                 return remaining
         except InUseError:

@@ -4,8 +4,8 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
-from dataclasses import replace
-from itertools import islice
+from dataclasses import dataclass, replace
+from itertools import groupby, islice
 from pathlib import Path
 
 import cv2
@@ -112,37 +112,60 @@ def restore_segments(
         OSError: A file cannot be written.
     """
     plan, journal = results.plan, results.journal
-    todo = [segment for segment in segments if not journal.is_done(segment)]
-    restorer, kept = engine.restorer(plan.size), KeptFrames(journal)
-    begins = [kept.next_frame(segment, restorer, plan.scenes) for segment in todo]
+    restorer, cache = engine.restorer(plan.size), KeptFrames(journal)
+    first_frames = {
+        each: cache.next_frame(each, restorer, plan.scenes) for each in segments if not journal.is_done(each)
+    }
     on_frame(count_kept(plan, segments, restorer, journal))
-    for segment in set(segments).difference(todo):
-        kept.drop(segment)  # a killed process may have left these frames behind
-    parts = [part for each, begin in zip(todo, begins, strict=True) for part in _parts(plan, begin, each.stop)]
-    images, writer = _images(results.source, plan, parts, restorer), _Writer(results, kept, on_frame)
-    last: Segment | None = None
-    lock = ExitStack()
-    with ExitStack() as locks, results, made_ahead(images, _READ_AHEAD) as frames, done_behind(_WAITING) as do:
-        for segment, begin in zip(todo, begins, strict=True):
-            if last is None or last.chain != segment.chain:
-                do(lock.close)  # runs after the last frames of the previous chain are written
-                lock = locks.enter_context(ExitStack())
-                lock.enter_context(journal.lock(segment.chain))
-            for index, image in enumerate(kept.read(segment, begin), start=segment.start):
-                do(writer.write_again, segment, index, image)
-            if restorer.has_state and begin > segment.start:
-                restorer.load_state(kept.read_state(segment))
-            elif plan.goes_on(segment.number) and last != plan.segments[segment.number - 1]:
-                restorer.load_state(read_state(journal.state_after(segment.number - 1)))
-            own = _restore(engine, restorer, _parts(plan, begin, segment.stop), frames)
-            saved = time.monotonic()
-            for number, frame in enumerate(own, start=begin):
-                do(writer.write, segment, number, to_image(resize(frame, results.size), results.bits))
-                if restorer.has_state and number + 1 < segment.stop and time.monotonic() > saved + _STATE_SECONDS:
-                    do(writer.keep_state, segment, number + 1, restorer.save_state())
-                    saved = time.monotonic()
-            do(writer.end, segment, restorer.save_state() if plan.goes_on(segment.number + 1) else None)
-            last = segment
+    for segment in set(segments).difference(first_frames):
+        cache.drop(segment)  # a killed process may have left these frames behind
+    parts = [part for segment, first in first_frames.items() for part in _parts(plan, first, segment.stop)]
+    images = _images(results.source, plan, parts, restorer)
+    with ExitStack() as locks, results, made_ahead(images, _READ_AHEAD) as frames, done_behind(_WAITING) as submit:
+        loop = _SegmentLoop(results, engine, restorer, frames, _Writer(results, cache, on_frame), submit)
+        for chain, members in groupby(first_frames, lambda segment: segment.chain):
+            lock = locks.enter_context(ExitStack())
+            lock.enter_context(journal.lock(chain))
+            for number, segment in enumerate(members):
+                loop.resume(segment, first_frames[segment], has_previous_state=number > 0)
+                loop.restore(segment, first_frames[segment])
+            submit(lock.close)  # runs after the last frames of the chain are written
+
+
+@dataclass(frozen=True)
+class _SegmentLoop:
+    """Restores one segment at a time. ``submit`` runs the methods of ``writer`` in the background, in order."""
+
+    results: Results
+    engine: Engine
+    restorer: SceneRestorer
+    frames: Iterator[np.ndarray]  # the input frames of all segments
+    writer: '_Writer'
+    submit: Callable[..., None]
+
+    def resume(self, segment: Segment, first: int, *, has_previous_state: bool) -> None:
+        """Write the cached frames before frame ``first`` again, and load the hidden state for that frame."""
+        journal = self.results.journal
+        cache = KeptFrames(journal)
+        for index, image in enumerate(cache.read(segment, first), start=segment.start):
+            self.submit(self.writer.write_again, segment, index, image)
+        if self.restorer.has_state and first > segment.start:
+            self.restorer.load_state(cache.read_state(segment))
+        elif self.results.plan.goes_on(segment.number) and not has_previous_state:
+            self.restorer.load_state(read_state(journal.state_after(segment.number - 1)))
+
+    def restore(self, segment: Segment, first: int) -> None:
+        """Restore and write a segment from frame ``first`` onward."""
+        results, restorer, writer = self.results, self.restorer, self.writer
+        saved_at, restorer.num_reused = time.monotonic(), 0
+        restored = _restore(self.engine, restorer, _parts(results.plan, first, segment.stop), self.frames)
+        for index, frame in enumerate(restored, start=first):
+            self.submit(writer.write, segment, index, to_image(resize(frame, results.size), results.bits))
+            if restorer.has_state and index + 1 < segment.stop and time.monotonic() > saved_at + _STATE_SECONDS:
+                self.submit(writer.keep_state, segment, index + 1, restorer.save_state())
+                saved_at = time.monotonic()
+        final_state = restorer.save_state() if results.plan.goes_on(segment.number + 1) else None
+        self.submit(writer.end, segment, final_state, restorer.num_reused)
 
 
 def count_kept(plan: Plan, segments: Sequence[Segment], restorer: SceneRestorer, journal: RestoreJournal) -> int:
@@ -187,9 +210,9 @@ def _restore(
     engine: Engine, restorer: SceneRestorer, parts: Sequence[ScenePart], frames: Iterator[np.ndarray]
 ) -> Iterator[Tensor]:
     for part in parts:
-        own = islice(frames, len(restorer.needed(part)))
-        yield from engine.restore(restorer, own, part)
-        deque(own, maxlen=0)  # skip the frames that the padding mode did not use
+        inputs = islice(frames, len(restorer.needed(part)))
+        yield from engine.restore(restorer, inputs, part)
+        deque(inputs, maxlen=0)  # skip the frames that the padding mode did not use
 
 
 class _Writer:
@@ -227,13 +250,13 @@ class _Writer:
         if self._keeps:
             self._kept.write_state(segment, number, state)
 
-    def end(self, segment: Segment, state: SavedState | None) -> None:
+    def end(self, segment: Segment, state: SavedState | None, num_reused: int) -> None:
         """Finalize a segment, and save its hidden state if the next segment needs it."""
         journal = self._results.journal
         self._results.end_segment()
         if state is not None:
             write_state(journal.state_after(segment.number), state)
-        journal.mark_done(segment)
+        journal.mark_done(segment, num_reused)
         self._kept.drop(segment)
         if self._results.plan.goes_on(segment.number):
             remove_own(journal.state_after(segment.number - 1))
