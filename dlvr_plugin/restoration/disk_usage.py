@@ -29,7 +29,7 @@ def bytes_per_frame(images: Sequence[np.ndarray], info: VideoInfo, encoding: Enc
     Raises:
         InvalidValueError: The encoder does not support the frame size.
     """
-    step = max(1, round(1 / ((info.frame_rate or 25) * info.time_base)))  # a CRF depends on the frame duration
+    step = info.frame_ticks  # a CRF depends on the frame duration
     with TemporaryDirectory(prefix='dlvr_') as folder:
         path = Path(folder) / f'sample{SEGMENT_SUFFIX}'
         writer = VideoWriter(path, info, size=(images[0].shape[0], images[0].shape[1]), encoding=encoding)

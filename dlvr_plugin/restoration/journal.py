@@ -59,6 +59,7 @@ class Plan(Scan):
     has_old_times: bool = True  # whether ``times`` were computed by an older version, whose plans omit this field
     # Plans up to version 0.3 keep odd --outscale sizes and a fixed HDR peak, so that all their segments match.
     has_old_output: bool = True
+    colors: str | None = None  # see ``VideoSegments.colors``; None without a video, and up to version 0.4
 
     @property
     def num_frames(self) -> int:

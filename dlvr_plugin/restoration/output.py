@@ -26,7 +26,7 @@ from dlvr_plugin.restoration.output_checks import check_targets, earlier_frames
 from dlvr_plugin.restoration.provenance import mark_of
 from dlvr_plugin.restoration.segments import Segment
 from dlvr_plugin.restoration.sources import FrameSource
-from dlvr_plugin.video.concat import Cut, KeptStreams, check_container, join_segments
+from dlvr_plugin.video.concat import Cut, check_container, join_segments
 from dlvr_plugin.video.encoder import (
     SEGMENT_SUFFIX,
     Encoding,
@@ -35,10 +35,12 @@ from dlvr_plugin.video.encoder import (
     VideoWriter,
     choose_encoding,
     chroma_of_encoding,
+    describe_losses,
     info_for_encoding,
 )
 from dlvr_plugin.video.encoder_settings import SHORT_NAMES, find_encoder
 from dlvr_plugin.video.probe import VideoInfo
+from dlvr_plugin.video.trial import find_colors
 
 WRITABLE = ('.mp4', '.mkv', '.mov')
 """The container formats that are supported for output videos."""
@@ -48,7 +50,6 @@ _LARGER_SIZE = (288, 352)  # the probe size for other encoders, many of which re
 
 _COMMON_CODECS = ('h264', 'hevc', 'av1', 'mpeg4')  # at home in all containers
 _QUICKTIME_CODECS = ('prores', 'dnxhd', 'cfhd', 'qtrle', 'mjpeg', 'png', 'v210')
-_WITH_ASPECT = ('h264', 'hevc', 'mpeg4')  # these store the pixel aspect ratio in the bitstream
 
 _FRAMES = 'frames'
 
@@ -85,16 +86,36 @@ class VideoSegments:
         self._source, self.size, self.without = source, size, tuple(without)
         info = _output_info(source, has_square_pixels)
         self.encoding = _encoding(info, size, options)
-        self.info = info_for_encoding(info, self.encoding)
-        kept = _check_container(self.info, target, self.encoding, size, self.without)
-        self.changes = kept.changes
-        """Descriptions of the source streams that are dropped or re-encoded."""
+        self._unconverted = info_for_encoding(info, self.encoding)
+        self._kept = check_container(self._unconverted, target, self.encoding, size=size, without=self.without)
+        self.info = find_colors(info, target, self.encoding, size)
+        is_deep = source.info is None and next(source.read()).image.dtype == np.uint16
+        self._losses = describe_losses(replace(info, bit_depth=16) if is_deep else info, self.encoding)
         if_even = _encoding(info, _ANY_SIZE, options)
         self.has_widened_chroma = chroma_of_encoding(self.encoding) > chroma_of_encoding(if_even)
         """Whether an odd size forces less chroma subsampling than an even size would have."""
         self.pixel_format = self.encoding.pixel_format
         self.needs_16_bits = self.encoding.bit_depth > 8
         self._writer: VideoWriter | None = None
+
+    @property
+    def changes(self) -> tuple[str, ...]:
+        """Descriptions of the source streams that are dropped or re-encoded, and of changes to the pixels."""
+        is_converted = self.info.color_numbers != self._unconverted.color_numbers
+        conversion = [f'the colors are converted to {self.colors} range'] if is_converted else []
+        return *self._kept.changes, *self._losses, *conversion
+
+    @property
+    def colors(self) -> str:
+        """The matrix and the range of the encoded frames, such as 'bt709 limited'."""
+        return f'{self.info.matrix} {"full" if self.info.is_full_range else "limited"}'
+
+    def keep_colors(self, colors: str | None) -> bool:
+        """Use the ``colors`` of a resumed job, or None for those of version 0.4. Return True if they are different."""
+        chosen, self.info = self.info, self._unconverted
+        if colors is not None:
+            self.info = replace(chosen, matrix=colors.split()[0], is_full_range=colors.endswith('full'))
+        return self.info.color_numbers != chosen.color_numbers
 
     def write(self, path: Path, image: np.ndarray, pts: int, duration: int, *, is_last: bool = False) -> None:
         """Append an RGB frame (H, W, 3) to the segment at ``path``. Set ``is_last`` for the video's final frame."""
@@ -120,8 +141,9 @@ class VideoSegments:
         """Concatenate the segments with ``join_segments``, and copy the other streams if the source is a video."""
         # A frame folder has no streams to copy, so the first segment stands in for the source file.
         info = self.info if self._source.info is not None else replace(self.info, path=parts[0])
-        kept = join_segments(parts, info, joined, cut, without=self.without, last_duration=last_duration, mark=mark)
-        self.changes = kept.changes
+        self._kept = join_segments(
+            parts, info, joined, cut, without=self.without, last_duration=last_duration, mark=mark
+        )
 
 
 def choose_container(
@@ -155,7 +177,7 @@ def choose_container(
     problems: list[InvalidValueError] = []
     for name in names:
         try:
-            kept = _check_container(info, name, encoding, size, {*without, 'data'})
+            kept = check_container(info, name, encoding, size=size, without={*without, 'data'})
         except InvalidValueError as error:
             problems.append(error)
             continue
@@ -172,20 +194,6 @@ def _usual_container(codec: VideoCodec) -> str | None:
     """Return the extension of the container that suits a codec, or None if all containers do."""
     name = find_encoder(codec).canonical_name
     return None if name in _COMMON_CODECS else '.mov' if name in _QUICKTIME_CODECS else '.mkv'
-
-
-def _check_container(
-    info: VideoInfo, target: Path, encoding: Encoding, size: tuple[int, int], without: Collection[Kind]
-) -> KeptStreams:
-    """Run ``check_container``, and reject a codec that would lose the pixel aspect ratio in Matroska."""
-    is_lost = target.suffix.lower() == '.mkv' and find_encoder(encoding.codec).canonical_name not in _WITH_ASPECT
-    if is_lost and info.sample_aspect_ratio not in (0, 1):
-        raise InvalidValueError(
-            f'Cannot write {target}: .mkv files with {encoding.codec} do not support the pixel aspect ratio of '
-            f'{info.path} ({info.sample_aspect_ratio}). Use .mp4 or .mov, the x264 or x265 codec, or --height for '
-            'square pixels.'
-        )
-    return check_container(info, target, encoding, size=size, without=without)
 
 
 def _output_info(source: FrameSource, has_square_pixels: bool) -> VideoInfo:
@@ -285,8 +293,7 @@ class Results:
             return times[index + 1] - times[index]
         if self.plan.last_duration or len(times) > 1:
             return self.plan.last_duration or times[-1] - times[-2]
-        rate = self.source.info.frame_rate if self.source.info is not None else None
-        return max(1, round(1 / (self.source.time_base * (rate or 25))))
+        return self.source.info.frame_ticks if self.source.info is not None else 1
 
     def _part(self, segment: Segment) -> Path:
         return self.journal.folder / f'{segment.number:06d}{SEGMENT_SUFFIX}'
@@ -347,7 +354,7 @@ class Results:
 
     @property
     def changes(self) -> tuple[str, ...]:
-        """Messages that describe which source streams are dropped or re-encoded in the output video."""
+        """Messages that describe how the output video differs from the source."""
         return () if self._video is None else self._video.changes
 
     def _cut(self) -> Cut:

@@ -62,12 +62,18 @@ def restore_video(job: VideoRestoration, model: LoadedModel, *, devices: Sequenc
     size = result_size(input_size, engine, job.options, job.source if job.targets.video else None, source=job.source)
     video = _video(job, size)
     log_target_size(job.source, input_size, engine, job.options)
+    _warn_about_frames(job)
 
     # Plan, or load the plan of an interrupted job. Earlier versions did not round the size.
-    plan = _plan(job, model, engine, journal)
+    plan = _plan(job, model, engine, journal, colors=video.colors if video else None)
     unrounded = result_size(input_size, engine, job.options, source=job.source)
     if read_as_planned(job.source, plan) or (plan.has_old_output and size != unrounded):
         size, video = unrounded, _video(job, unrounded)
+    if video is not None and video.keep_colors(plan.colors):
+        get_logger().warning(
+            f'{job.targets.video}: this job was started with {video.colors}-range colors, which the output cannot '
+            f'signal, so players may show them wrongly. To start over with correct colors, delete {journal.folder}.'
+        )
 
     # Run.
     results = Results(job.targets, job.source, plan, journal, size=size, frame_bits=job.options.frame_bits, video=video)
@@ -162,6 +168,22 @@ def _video(job: VideoRestoration, size: tuple[int, int]) -> VideoSegments | None
     return video
 
 
+def _warn_about_frames(job: VideoRestoration) -> None:
+    """Warn about properties of a video that its PNG frames lose."""
+    info = job.source.info
+    if info is None or job.targets.frames is None:
+        return
+    if info.bit_depth > job.options.frame_bits:
+        get_logger().warning(
+            f'{job.targets.frames}: the bit depth is reduced from {info.bit_depth} to 8. Use --bits 16 to preserve it.'
+        )
+    if info.sample_aspect_ratio not in (0, 1) and job.options.target_size is None:
+        get_logger().warning(
+            f'{job.targets.frames}: {info.path.name} has a pixel aspect ratio of {info.sample_aspect_ratio}, so its '
+            'PNG frames look stretched. Use --height to resample them to the displayed shape.'
+        )
+
+
 def _describe_changes(changes: Sequence[str]) -> str:
     return f'Changes from the source: {"; ".join(changes)}.\n' if changes else ''
 
@@ -189,7 +211,9 @@ def _finish(job: VideoRestoration, plan: Plan, journal: RestoreJournal, results:
             time.sleep(_WAIT_SECONDS)
 
 
-def _plan(job: VideoRestoration, model: LoadedModel, engine: Engine, journal: RestoreJournal) -> Plan:
+def _plan(
+    job: VideoRestoration, model: LoadedModel, engine: Engine, journal: RestoreJournal, *, colors: str | None
+) -> Plan:
     """Return the job's split into segments and tiles, loading it from disk if the job is being resumed.
 
     For a new job, the split is computed under a lock so that concurrent processes do not repeat the work.
@@ -202,7 +226,7 @@ def _plan(job: VideoRestoration, model: LoadedModel, engine: Engine, journal: Re
                     take_over(journal, job.source.path, parameters)
                 if (known := _known_plan(job, journal, parameters)) is not None:
                     return known
-                plan = _make_plan(job, engine, parameters, journal)
+                plan = replace(_make_plan(job, engine, parameters, journal), colors=colors)
                 journal.clear()
                 journal.write_plan(plan)
                 return plan

@@ -15,12 +15,15 @@ from dlvr_plugin.core.filesystem.files import naming, partial_path
 from dlvr_plugin.core.filesystem.removal import remove_own
 from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.video.encoder import SEGMENT_SUFFIX, Encoding, VideoWriter
+from dlvr_plugin.video.encoder_settings import find_encoder as find_video_encoder
 from dlvr_plugin.video.muxer import MUXERS, Contents, Cut, check_file, write_file
 from dlvr_plugin.video.probe import VideoInfo, error_text, open_video
 from dlvr_plugin.video.streams import Way, describe_stream, find_encoder, is_empty, kind_of, streams_beside
 
-_WITHOUT_ASPECT = ('.mkv', '.webm')  # PyAV cannot set their aspect ratio; x264 and x265 store it in the bitstream
-_SAMPLE_FRAMES = 2
+_WITHOUT_ASPECT = ('.mkv', '.webm')  # PyAV cannot set their pixel aspect ratio
+_WITH_ASPECT = ('h264', 'hevc', 'mpeg4')  # these codecs store it in the bitstream
+SAMPLE_COLORS = ((16, 232, 40), (236, 20, 24), (24, 24, 24))
+"""The RGB color of each frame of a test video."""
 
 
 class KeptStreams(NamedTuple):
@@ -94,19 +97,29 @@ def check_container(
         raise InvalidValueError(
             f'{out}: the video file extension must be one of {", ".join(MUXERS)}, got {suffix or "no extension"}.'
         )
-    if info.sample_aspect_ratio not in (0, 1) and suffix in _WITHOUT_ASPECT and encoding.codec in ('av1', 'ffv1'):
+    is_lost = suffix in _WITHOUT_ASPECT and find_video_encoder(encoding.codec).canonical_name not in _WITH_ASPECT
+    if is_lost and info.sample_aspect_ratio not in (0, 1):
         raise InvalidValueError(
             f'Cannot write {out}: {suffix} files with {encoding.codec} do not support the pixel aspect ratio of '
-            f'{info.path} ({info.sample_aspect_ratio}). Use .mp4 or .mov, or the x264 or x265 codec.'
+            f'{info.path} ({info.sample_aspect_ratio}). Use .mp4 or .mov, the x264 or x265 codec, or --height for '
+            'square pixels.'
         )
     with TemporaryDirectory() as folder:
-        sample = Path(folder) / f'sample{SEGMENT_SUFFIX}'
-        writer = VideoWriter(sample, info, size=size or info.size, encoding=encoding)
-        for index in range(_SAMPLE_FRAMES):
-            writer.write(np.zeros((*writer.size, 3), np.uint8), info.start + index)
-        writer.close()
+        sample = write_sample(Path(folder), info, encoding, size or info.size)
         source = info if info.path.is_file() else replace(info, path=sample)
         return _find_kept(Contents([sample], source, Cut()), out, without, is_sample=True)
+
+
+def write_sample(folder: Path, info: VideoInfo, encoding: Encoding, size: tuple[int, int]) -> Path:
+    """Encode one flat frame of size (H, W) per color in ``SAMPLE_COLORS``, and return the path of the segment."""
+    writer = VideoWriter(folder / f'sample{SEGMENT_SUFFIX}', info, size=size, encoding=encoding)
+    try:
+        for index, color in enumerate(SAMPLE_COLORS):
+            writer.write(np.tile(np.uint8(color), (*size, 1)), info.start + index * info.frame_ticks, info.frame_ticks)
+        writer.close()
+    finally:
+        writer.discard()
+    return writer.path
 
 
 def _find_kept(contents: Contents, out: Path, without: Collection[Kind], *, is_sample: bool) -> KeptStreams:

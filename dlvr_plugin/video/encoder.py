@@ -43,6 +43,7 @@ _NOT_IN_NUT = ('prores', 'dnxhd', 'qtrle')  # segments with these codecs are Qui
 # These encoders reject fine time bases. They get numbered frames, and their packets get the exact timestamps back.
 _NUMBERED = ('mpeg1video', 'mpeg2video', 'mpeg4')
 _MAX_TICKS = 65535  # per second, in MPEG-4
+_MAX_HARDWARE_H264_SIDE = 4096
 
 
 @dataclass(frozen=True)
@@ -164,6 +165,17 @@ def chroma_of_source(info: VideoInfo) -> int:
     return 1 if source.chroma_height(64) == 64 else 0
 
 
+def describe_losses(info: VideoInfo, encoding: Encoding) -> list[str]:
+    """Describe the bit depth and chroma resolution of a source that an encoding does not preserve."""
+    names, before, after = ('4:2:0', '4:2:2', '4:4:4'), chroma_of_source(info), chroma_of_encoding(encoding)
+    losses = []
+    if encoding.bit_depth < info.bit_depth:
+        losses.append(f'the bit depth is reduced from {info.bit_depth} to {encoding.bit_depth}')
+    if after < before:
+        losses.append(f'the chroma resolution is reduced from {names[before]} to {names[after]}')
+    return losses
+
+
 def chroma_of_encoding(encoding: Encoding) -> int:
     """Return the chroma subsampling of an encoding: 0 for 4:2:0, 1 for 4:2:2, 2 for 4:4:4."""
     return _ALL_FORMATS[encoding.pixel_format].chroma
@@ -196,6 +208,7 @@ class VideoWriter:
         self._is_numbered = self._encoder.name in _NUMBERED
         self._exact_times: list[int] = []
         self._last: int | None = None
+        self._num_frames = 0
         remove_own(partial_path(path))
         with naming(path):
             self._container = self._open(f'file:{partial_path(path)}')
@@ -221,8 +234,11 @@ class VideoWriter:
         if self._last is not None and pts <= self._last:
             raise InvalidValueError(f'{self.path}: non-increasing timestamp: got {pts} ticks after {self._last} ticks.')
         is_long = is_last and self._last is not None and duration >= 2 * (pts - self._last)
-        self._last = pts
+        self._last, self._num_frames = pts, self._num_frames + 1
         frame = self._convert(rgb)
+        if self.encoding.pixel_format not in _RGB_FORMATS:  # ProRes takes its tags from the frames
+            for name, number in self.info.color_numbers.items():
+                setattr(frame, name, number)
         # Segment timestamps are relative to the first source frame, because NUT does not allow negative timestamps.
         frame.pts, frame.time_base, frame.duration = pts - self.info.start, self.info.time_base, duration
         if is_long:
@@ -270,12 +286,22 @@ class VideoWriter:
                 assert packet.pts is not None
                 packet.pts = packet.dts = self._exact_times[packet.pts]
                 packet.time_base, packet.duration = self.info.time_base, 0
+        elif frame is None and self._num_frames < 3:
+            # x265 computes these from uninitialized memory. So few frames are never reordered.
+            for packet in packets:
+                packet.dts = packet.pts
         with naming(self.path):
             self._container.mux(packets)
 
     def _failure(self, reason: str) -> InvalidValueError:
         advice = 'Reduce the size with --height or --outscale, or write image files with --write frames.'
-        if is_hardware(self._encoder):
+        is_h264 = self._encoder.canonical_name == 'h264'
+        if is_hardware(self._encoder) and is_h264 and max(self.size) > _MAX_HARDWARE_H264_SIDE:
+            advice = (
+                f'Most GPUs encode H.264 only up to {_MAX_HARDWARE_H264_SIDE} pixels per side. Use --codec '
+                f'{self._encoder.name.replace("h264", "hevc")}, or reduce the size with --height.'
+            )
+        elif is_hardware(self._encoder):
             advice = (
                 'This encoder requires a matching GPU and driver that support this size, pixel format and quality. '
                 'Omit --codec to encode on the CPU.'
@@ -290,7 +316,7 @@ class VideoWriter:
     def _logged_reason(self) -> str:
         """Open the encoder again with FFmpeg's log enabled, because the error code does not identify the cause."""
         level = av.logging.get_level()
-        av.logging.set_level(av.logging.ERROR)
+        av.logging.set_level(av.logging.WARNING)  # NVENC logs its actual reason as a warning
         av.logging.set_skip_repeated(False)  # an earlier attempt may have logged the same line
         try:
             with (
@@ -301,7 +327,8 @@ class VideoWriter:
                 self._add_stream(container)
         finally:
             av.logging.set_level(level)
-        return next((' '.join(text.split()).rstrip('.') for _, _, text in lines), '')
+        reasons = dict.fromkeys(' '.join(text.split()).rstrip('.') for _, _, text in lines)
+        return '; '.join(list(reasons)[:3])
 
     def _add_stream(self, container: OutputContainer) -> VideoStream:
         rate = self.info.frame_rate or Fraction(25)

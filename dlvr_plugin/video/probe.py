@@ -105,6 +105,11 @@ class VideoInfo:
         }
 
     @property
+    def frame_ticks(self) -> int:
+        """The average duration of a frame in ticks, assuming 25 frames per second if the rate is unknown."""
+        return max(1, round(1 / ((self.frame_rate or 25) * self.time_base)))
+
+    @property
     def upright_size(self) -> tuple[int, int]:
         """The frame height and width after rotation, ignoring the pixel aspect ratio."""
         return self.size[::-1] if self.rotation % 180 else self.size
