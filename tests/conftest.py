@@ -2,6 +2,7 @@
 
 import gc
 import logging
+import os
 import random
 import sys
 from collections import Counter
@@ -27,6 +28,8 @@ _REMEDIES = {
     'clips': 'put the clips at the path in this message',
 }
 
+# Tests run on the CPU, also in subprocesses. Virtual Macs report an Apple GPU that does not work.
+os.environ.setdefault('DLVR_MPS', '0')
 host.apply()  # as the commands do
 step_features.install()
 
@@ -89,6 +92,12 @@ def make_clips(root: Path, *, number: int = 3, length: int = 7) -> Path:
 def clip_root(tmp_path):
     """A folder with three 7-frame clips of 64x80 pixels in ``GT``, and their bicubic downscaled versions in ``X4``."""
     return make_clips(tmp_path)
+
+
+@pytest.fixture
+def no_legacy_loader(monkeypatch):
+    """Fail if PyTorch's own loader for the format from before 1.6 is used, which recent versions restrict."""
+    monkeypatch.setattr(torch.serialization, '_legacy_load', lambda *args, **kwargs: pytest.fail('legacy loader'))
 
 
 @pytest.fixture

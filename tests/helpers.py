@@ -1,6 +1,7 @@
 """Test helpers: small datasets, and the demo's option files reduced to a few iterations on tiny clips."""
 
 import builtins
+import io
 import os
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
@@ -9,6 +10,7 @@ from typing import Any
 
 import cv2
 import numpy as np
+import torch
 import yaml
 from basicsr.data import build_dataset
 from basicsr.utils.options import ordered_yaml
@@ -164,6 +166,13 @@ def write_video(path: Path, frames: Iterable[np.ndarray], *, rate: float = 25, c
     for frame in frames:
         video.write(frame)
     video.release()
+
+
+def legacy_bytes(content: Any) -> bytes:
+    """Serialize a checkpoint in the format from before PyTorch 1.6."""
+    file = io.BytesIO()
+    torch.save(content, file, _use_new_zipfile_serialization=False)
+    return file.getvalue()
 
 
 class Payload:

@@ -41,6 +41,9 @@ def apply() -> list[Repair]:
     """
     applied = [repair for repair in repairs() if repair.apply()]
     os.environ[_PATCHED] = '1'
+    from dlvr_plugin.host import torch_load  # imports PyTorch
+
+    torch_load.install()
     if IS_WINDOWS:
         from dlvr_plugin.host import unicode_paths
 

@@ -28,6 +28,7 @@ from dlvr_plugin.core.filesystem.stamps import has_stamp
 from dlvr_plugin.core.names import shorten
 from dlvr_plugin.core.typed_values import plain
 from dlvr_plugin.core.version import __version__
+from dlvr_plugin.weights.legacy_format import MAX_STORAGES, convert_to_zip, is_legacy
 
 DESCRIPTION = 'description'  # key of the description in a checkpoint, and in the metadata of a safetensors file
 
@@ -35,7 +36,7 @@ _SAFETENSORS = '.safetensors'
 # State dict keys in order of preference, including the names that other frameworks use.
 _STATE_DICT_KEYS = ('params_ema', 'params', 'params-ema', 'state_dict', 'model_state_dict', 'model', 'net')
 
-_MAX_MEMBERS = 100_000  # one zip member per tensor; the largest training states have a few thousand
+_ZIP_SIGNATURE = b'PK\3\4'
 _LOCAL_HEADER = struct.Struct('<4s22xHH')  # signature, then the lengths of name and extra field
 _IS_ENCRYPTED = 1
 _ALWAYS_UNPACKED, _MAX_COMPRESSION_RATIO = 2**26, 20  # trained weights compress by a factor of 1 to 2
@@ -79,7 +80,7 @@ def read_checkpoint(path: str | Path) -> dict[str, Any]:
     path = Path(path)
     if path.suffix.lower() == _SAFETENSORS:
         check_regular(path, error=CheckpointError)  # safetensors opens the file by path
-        with _wrap_read_errors(path):
+        with wrap_read_errors(path):
             return _read_safetensors(path)
     with open_regular(path, error=CheckpointError) as file:
         return _read_open(file, path)
@@ -120,7 +121,7 @@ def read_hashed_checkpoint(path: str | Path, *, expected: str | None = None) -> 
 
 
 @contextmanager
-def _wrap_read_errors(path: Path) -> Iterator[None]:
+def wrap_read_errors(path: str | Path) -> Iterator[None]:
     """Convert the many exception types that checkpoint readers raise into a CheckpointError."""
     try:
         yield
@@ -137,9 +138,14 @@ def _wrap_read_errors(path: Path) -> Iterator[None]:
 
 
 def _read_open(file: BinaryIO, path: Path) -> dict[str, Any]:
-    with _wrap_read_errors(path):
-        if zipfile.is_zipfile(file):
+    with wrap_read_errors(path):
+        file.seek(0)
+        if is_legacy(file):
+            file = convert_to_zip(file)
+        elif file.read(len(_ZIP_SIGNATURE)) == _ZIP_SIGNATURE:
             file = check_archive(file, path)
+        else:  # PyTorch would try its own legacy loaders, which executed code before 2.6
+            raise zipfile.BadZipFile('unknown format')
         file.seek(0)
         content = torch.load(file, map_location='cpu', weights_only=True)
     if not isinstance(content, dict):
@@ -352,9 +358,9 @@ def check_archive(file: BinaryIO, path: Path) -> BinaryIO:
     """
     with zipfile.ZipFile(file) as archive:
         members = archive.infolist()
-        if len(members) > _MAX_MEMBERS:
+        if len(members) > MAX_STORAGES:
             raise CheckpointError(
-                f'{path} is not a checkpoint: the archive has {len(members)} entries, but the limit is {_MAX_MEMBERS}.'
+                f'{path} is not a checkpoint: the archive has {len(members)} entries, but the limit is {MAX_STORAGES}.'
             )
         _check_compression(members, file.seek(0, io.SEEK_END), path)
         end = 0
@@ -412,7 +418,7 @@ def _local_size(file: BinaryIO, member: zipfile.ZipInfo) -> int:
     """Return the size of a zip entry in bytes, including its local header."""
     file.seek(member.header_offset)
     header = file.read(_LOCAL_HEADER.size)
-    if len(header) < _LOCAL_HEADER.size or not header.startswith(b'PK\3\4'):
+    if len(header) < _LOCAL_HEADER.size or not header.startswith(_ZIP_SIGNATURE):
         raise zipfile.BadZipFile('a zip entry is missing its local header')
     _, name_length, extra_length = _LOCAL_HEADER.unpack(header)
     return _LOCAL_HEADER.size + int(name_length) + int(extra_length) + member.compress_size

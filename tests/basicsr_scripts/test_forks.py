@@ -4,12 +4,13 @@ import re
 import shutil
 
 import pytest
+import torch
 from basicsr.data.data_util import generate_frame_indices
 
 from dlvr_plugin.ops.frame_windows import window_indices
 from tests.basicsr_scripts.conftest import INSTALLED
 from tests.conftest import make_clip
-from tests.helpers import write_options
+from tests.helpers import legacy_bytes, write_options
 
 FAMILIES = {
     'video archs': ('archs', 'basicvsr basicvsrpp edvr duf tof spynet'),
@@ -82,6 +83,20 @@ def test_loss_works_in_basicsr_fork(fork, tmp_path, python, family):
     assert 'l_percep: ' in output
     assert '# psnr: ' in output
     assert (fork.parent / 'experiments/mixed/models/net_g_latest.pth').is_file()
+
+
+@pytest.mark.slow
+def test_fork_loads_legacy_checkpoint_with_its_own_code(fork, tmp_path, python):
+    (tmp_path / 'old.pth').write_bytes(legacy_bytes({'0.bias': torch.full((48,), 7.0)}))
+    loading = """
+        import torch
+        del torch.serialization._legacy_load  # as restricted in recent versions
+        self.load_state_dict(torch.load('old.pth'), strict=False)
+        print('bias', self[0].bias[0].item())
+    """
+    (fork / 'archs/forknet_arch.py').write_text(ARCH + loading)
+    file = write_options(mixed_loss_options(tmp_path), tmp_path / 'mixed.yml')
+    assert 'bias 7.0' in python(fork / 'train.py', '-opt', file, path=[fork.parent])
 
 
 @pytest.mark.slow

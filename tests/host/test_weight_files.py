@@ -13,7 +13,9 @@ from torchvision.models import vgg16
 
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.weights import pretrained
-from tests.helpers import Payload
+from tests.helpers import Payload, legacy_bytes
+
+pytestmark = pytest.mark.usefixtures('no_legacy_loader')
 
 
 @pytest.fixture(autouse=True)
@@ -31,7 +33,7 @@ def spynet_weights():
 
 def test_spynet_loads_pretrained_weights_from_file(tmp_path):
     weights = spynet_weights()
-    torch.save({'params': weights}, tmp_path / 'spynet.pth')
+    (tmp_path / 'spynet.pth').write_bytes(legacy_bytes({'params': weights}))  # as in BasicSR's model zoo
     loaded = SpyNet(str(tmp_path / 'spynet.pth')).state_dict()
     assert all(torch.equal(loaded[name], value) for name, value in weights.items())
     assert loaded['mean'].flatten().tolist() == pytest.approx([0.485, 0.456, 0.406])
@@ -92,7 +94,7 @@ def test_vgg_loads_unofficial_local_weights_with_warning(tmp_path, monkeypatch, 
     own.parent.mkdir(parents=True)
     torch.manual_seed(0)
     weights = {f'features.{name}': value for name, value in vgg16(weights=None).features.state_dict().items()}
-    torch.save(weights, own)
+    own.write_bytes(legacy_bytes(weights))
     net = vgg_arch.VGGFeatureExtractor(['relu1_2'], vgg_type='vgg16')
     assert torch.equal(net.vgg_net.conv1_2.weight, weights['features.2.weight'])
     assert re.search('vgg16.*differ.*published.*experiments/pretrained_models/vgg19', host_log[-1])
