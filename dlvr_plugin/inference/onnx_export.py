@@ -8,8 +8,10 @@ standard ONNX operators are used.
 import contextlib
 import io
 import json
+import os
+import sys
 import warnings
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from types import ModuleType
 from typing import Any, NamedTuple
 
@@ -168,7 +170,7 @@ def build_graph(step: OnnxStep, size: Size | None) -> bytes:
     inputs = (step.random_frames(traced_at), *step.zero_state(traced_at))
     # Silence the tracer warnings about sizes that become constants, because verification detects that. Also silence
     # stdout, where the exporter prints the whole graph if an operator is not supported.
-    with torch.no_grad(), warnings.catch_warnings(), contextlib.redirect_stdout(io.StringIO()):
+    with torch.no_grad(), warnings.catch_warnings(), _muted_stdout():
         warnings.simplefilter('ignore')
         try:
             torch.onnx.export(
@@ -186,6 +188,20 @@ def build_graph(step: OnnxStep, size: Size | None) -> bytes:
                 f'Failed to export {step.spec.arch} to ONNX: {str(error).splitlines()[0][:200]}'
             ) from error
     return file.getvalue()
+
+
+@contextlib.contextmanager
+def _muted_stdout() -> Iterator[None]:
+    """Discard the standard output of both Python and native code, which writes directly to the file descriptor."""
+    with open(os.devnull, 'w', encoding='utf-8') as sink, contextlib.ExitStack() as stack:
+        if sys.__stdout__ is not None:  # a process can start without a standard output
+            sys.__stdout__.flush()
+            original = os.dup(1)
+            stack.callback(os.close, original)
+            stack.callback(os.dup2, original, 1)
+            os.dup2(sink.fileno(), 1)
+        stack.enter_context(contextlib.redirect_stdout(sink))
+        yield
 
 
 def find_layouts(step: OnnxStep, sizes: Sequence[Size]) -> dict[str, StateLayout]:
