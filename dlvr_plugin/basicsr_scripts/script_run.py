@@ -25,6 +25,7 @@ from dlvr_plugin.basicsr_scripts.seeded_training import SeededTraining
 from dlvr_plugin.core.basicsr_api import hash_source, source_of
 from dlvr_plugin.core.command import report_error
 from dlvr_plugin.core.errors import UserError
+from dlvr_plugin.core.machine_errors import explain_machine_error
 from dlvr_plugin.core.user_modules import load_user_classes
 from dlvr_plugin.evaluation.validation import try_validation, validate
 from dlvr_plugin.evaluation.validation_metrics import load_metrics
@@ -173,10 +174,10 @@ def _patch_basicsr(script: dict[str, Any]) -> None:
 
 
 def _shorten_user_errors() -> None:
-    """Install an exception hook that prints an uncaught ``UserError`` without a traceback, like the ``dlvr`` CLI."""
+    """Install an exception hook that prints user errors and machine problems without a traceback, as ``dlvr`` does."""
 
     def hook(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:
-        if isinstance(error, UserError):
+        if isinstance(error, Exception) and (isinstance(error, UserError) or explain_machine_error(error)):
             report_error(error)
         else:
             sys.__excepthook__(kind, error, trace)

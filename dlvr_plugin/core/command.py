@@ -11,6 +11,7 @@ from pathlib import Path
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import StopRequested, UserError
+from dlvr_plugin.core.machine_errors import explain_machine_error
 from dlvr_plugin.core.names import shorten
 from dlvr_plugin.core.platforms import set_up_console
 from dlvr_plugin.core.project_root import AROUND_PACKAGE
@@ -37,9 +38,9 @@ def environment_for_commands(root: Path) -> dict[str, str]:
 def exit_code_of(action: Callable[[], int | None]) -> int:
     """Run a command, log any error, and return the exit code.
 
-    The exit code is the return value of ``action``, 0 if it returns None, or 1 after an error. A ``UserError`` or an
-    ``OSError`` is logged as a short message. Any other exception is a bug and is logged with its traceback. Ctrl-C
-    returns 130, and a graceful stop on a signal returns 128 plus the signal number.
+    The exit code is the return value of ``action``, 0 if it returns None, or 1 after an error. A ``UserError``, an
+    ``OSError`` or a problem of the machine is logged as a short message. Any other exception is a bug and is logged
+    with its traceback. Ctrl-C returns 130, and a graceful stop on a signal returns 128 plus the signal number.
 
     >>> exit_code_of(lambda: None)
     0
@@ -62,6 +63,8 @@ def exit_code_of(action: Callable[[], int | None]) -> int:
     except Exception as error:
         if message := describe_dead_worker(error):  # PyTorch raises this error at any point of a command
             get_root_logger().error(f'{message} Resume with --auto_resume.')
+        elif explain_machine_error(error):
+            report_error(error)
         elif is_out_of_memory(error):
             get_root_logger().error(f'Out of memory ({shorten(str(error), 200)}). {LESS_MEMORY}')
         else:
@@ -73,7 +76,7 @@ def report_error(error: Exception) -> None:
     """Log an error as a short message, or with its traceback if ``DLVR_TRACEBACK=1`` is set."""
     name = type(error).__name__
     # An error from a worker process contains the worker's traceback as text. The message is its last part.
-    message = str(error).rsplit(f'{name}: ', 1)[-1]
+    message = explain_machine_error(error) or str(error).rsplit(f'{name}: ', 1)[-1]
     if os.environ.get('DLVR_TRACEBACK') == '1':
         message = ''.join(traceback.format_exception(error))
     message = message.encode(errors='backslashreplace').decode()  # file names are not always valid UTF-8

@@ -1,17 +1,19 @@
 """Selection and description of compute devices, and detection of out-of-memory errors."""
 
+import functools
 import logging
+import os
 import re
 
 import torch
 
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.machine_errors import PYTORCH_BUILDS, explain_unsupported_gpu
 from dlvr_plugin.core.platforms import has_nvidia_driver
 
 LESS_MEMORY = 'Lower batch_size_per_gpu or gt_size for training, or use shorter clips or smaller frames for testing.'
 
-_PYTORCH_BUILDS = 'https://pytorch.org/get-started/locally'
-_OUT_OF_MEMORY = re.compile(r"out of memory|can't allocate memory|not enough memory|STATUS_ALLOC_FAILED")
+_OUT_OF_MEMORY = re.compile(r"out of memory|can't allocate memory|not enough memory|STATUS_\w*ALLOC(ATION)?_FAILED")
 
 
 def is_out_of_memory(error: BaseException | None) -> bool:
@@ -31,31 +33,52 @@ def name_device(device: torch.device) -> str:
         return f'the GPU ({torch.cuda.get_device_name(device)})'
     if device.type == 'mps':
         return 'the Apple GPU (MPS)'
-    if torch.cuda.is_available():
-        return 'the CPU as the options specify, although a GPU is available'
-    return f'the CPU. {problem}' if (problem := unused_gpu_problem()) else 'the CPU'
+    if problem := unused_gpu_problem():
+        return f'the CPU. {problem}'
+    return 'the CPU as the options specify, although a GPU is available' if torch.cuda.is_available() else 'the CPU'
+
+
+def has_usable_gpu() -> bool:
+    """Return True if there is a CUDA device that the PyTorch build supports."""
+    return torch.cuda.is_available() and not _kernel_problem(0)
+
+
+@functools.cache
+def _kernel_problem(index: int) -> str:
+    """Return the cause and the fix if PyTorch cannot run kernels on a GPU. ``is_available`` only checks the driver."""
+    major, minor = torch.cuda.get_device_capability(index)
+    # Kernels also run on later minor versions. This check avoids a CUDA context, which occupies GPU memory.
+    if any(f'sm_{major}{earlier}' in torch.cuda.get_arch_list() for earlier in range(minor + 1)):
+        return ''
+    try:
+        torch.ones(1, device=f'cuda:{index}').item()
+    except RuntimeError as error:  # other errors, such as a full GPU, are reported when the job meets them
+        return explain_unsupported_gpu(error)
+    return ''
 
 
 def unused_gpu_problem() -> str:
     """Return a message that explains why PyTorch cannot use an installed NVIDIA GPU, or '' if there is no problem."""
-    if torch.cuda.is_available() or not has_nvidia_driver():
+    if torch.cuda.is_available():
+        return _kernel_problem(0)
+    if not has_nvidia_driver() or os.environ.get('CUDA_VISIBLE_DEVICES') in ('', '-1'):
         return ''
     if torch.version.cuda:
         return (
             f'An NVIDIA GPU is present, but PyTorch {torch.__version__} needs a driver for CUDA {torch.version.cuda}. '
-            f'Update the driver, or install a matching PyTorch build from {_PYTORCH_BUILDS}'
+            f'Update the driver, or install a matching PyTorch build from {PYTORCH_BUILDS}'
         )
     return (
         f'An NVIDIA GPU is present, but PyTorch {torch.__version__} was built without CUDA. To use the GPU, run '
-        f'"pip uninstall torch torchvision", and then the install command for your CUDA version from {_PYTORCH_BUILDS}'
+        f'"pip uninstall torch torchvision", and then the install command for your CUDA version from {PYTORCH_BUILDS}'
     )
 
 
 def default_device() -> str:
-    """Return the best available device for inference: 'cuda', 'mps' or 'cpu'."""
-    if torch.cuda.is_available():
+    """Return the best available device for inference: 'cuda', 'mps' (unless ``DLVR_MPS=0``) or 'cpu'."""
+    if has_usable_gpu():
         return 'cuda'
-    return 'mps' if torch.backends.mps.is_available() else 'cpu'
+    return 'mps' if torch.backends.mps.is_available() and os.environ.get('DLVR_MPS') != '0' else 'cpu'
 
 
 def choose_device(name: str | None, flag: str) -> str:
@@ -78,4 +101,6 @@ def choose_device(name: str | None, flag: str) -> str:
         raise InvalidValueError(
             f'{flag} {name} is not available: PyTorch found {count} GPU(s). {unused_gpu_problem()}'.strip()
         )
+    if name.startswith('cuda') and (problem := _kernel_problem(int(match[1] or 0))):
+        raise InvalidValueError(f'{flag} {name} is not usable. {problem}')
     return name

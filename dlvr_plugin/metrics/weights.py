@@ -11,6 +11,7 @@ import torch
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.choices import WeightedNetwork
+from dlvr_plugin.core.system import has_usable_gpu
 from dlvr_plugin.weights.pretrained import check_one_source
 
 
@@ -96,7 +97,7 @@ def load_network(
     check_one_source(spec.label, weights, random_weights)
     if device is None:
         # Use an explicit index, because validation computes metrics in threads, which default to the first GPU.
-        device = f'cuda:{os.environ.get("LOCAL_RANK", 0)}' if torch.cuda.is_available() else 'cpu'
+        device = f'cuda:{os.environ.get("LOCAL_RANK", 0)}' if has_usable_gpu() else 'cpu'
     network = spec.build(weights=weights, random_weights=random_weights, device=device, **dict(settings))
     if not network.is_published:
         get_root_logger().warning(f'{spec.label} is not using the published weights: {network.origin}.')

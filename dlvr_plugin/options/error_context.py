@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from dlvr_plugin.core.errors import DivergenceError, InUseError, InvalidValueError, UserError
+from dlvr_plugin.core.machine_errors import explain_machine_error
 from dlvr_plugin.core.names import shorten
 from dlvr_plugin.core.system import LESS_MEMORY, is_out_of_memory
 
@@ -47,6 +48,8 @@ def naming_sections(given: Refuses, *key: str) -> Iterator[None]:
             raise
         if is_out_of_memory(error) and not isinstance(error, UserError):
             raise InvalidValueError(f'Out of memory. {LESS_MEMORY}') from error
+        if problem := explain_machine_error(error):
+            raise InvalidValueError(problem) from error
         found, cls = _find_section(error, given.values)
         if isinstance(error, UserError):
             raise (given.refusal(key or found, _message_of(error)) or error) from error

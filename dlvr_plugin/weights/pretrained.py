@@ -2,6 +2,7 @@
 
 import os
 import socket
+import ssl
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
@@ -203,6 +204,13 @@ def _download_if_missing(url: str, digest: str) -> None:
             if not os.path.lexists(path):
                 rename(staged, path)
     except (OSError, HTTPException, RuntimeError) as error:
+        if isinstance(getattr(error, 'reason', None), ssl.SSLCertVerificationError):
+            raise DataError(
+                f"Failed to download {path.name}, because Python cannot verify the server's certificate ({error}). "
+                'With Python from python.org on macOS, run "Install Certificates.command" in its Applications folder. '
+                "Otherwise, set SSL_CERT_FILE to a file of root certificates, including your proxy's if you use one. "
+                f'You can also download {url} in a browser and copy the file to {path}.'
+            ) from error
         # torch.hub reports both a truncated and a different file as a hash mismatch, with a RuntimeError.
         reason = f'the file is incomplete or was altered: {error}' if isinstance(error, RuntimeError) else error
         raise DataError(

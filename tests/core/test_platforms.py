@@ -191,4 +191,7 @@ def test_mps_is_selected_only_if_available(monkeypatch):
     with pytest.raises(InvalidValueError, match='--device mps'):
         system.choose_device('mps', '--device')
     monkeypatch.setattr(torch.backends.mps, 'is_available', lambda: True)
+    monkeypatch.setenv('DLVR_MPS', '0')
+    assert [system.choose_device(name, '--device') for name in (None, 'mps')] == ['cpu', 'mps']
+    monkeypatch.delenv('DLVR_MPS')
     assert [system.choose_device(name, '--device') for name in (None, 'mps', 'cpu')] == ['mps', 'mps', 'cpu']

@@ -3,11 +3,15 @@
 import hashlib
 import io
 import socket
+import ssl
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from unittest.mock import Mock
+from urllib.error import URLError
 
 import pytest
+import torch
 
 from dlvr_plugin.core.errors import CheckpointError, DataError
 from dlvr_plugin.weights import pretrained
@@ -39,6 +43,14 @@ def test_download_times_out_if_server_does_not_respond(monkeypatch, tmp_path):
             read_published(url)
     assert not any(cached_path(url).parent.iterdir())
     assert socket.getdefaulttimeout() is None
+
+
+def test_certificate_error_names_the_fix(server, monkeypatch):
+    failure = URLError(ssl.SSLCertVerificationError(1, 'unable to get local issuer certificate'))
+    monkeypatch.setattr(torch.hub, 'urlopen', Mock(side_effect=failure))
+    with pytest.raises(DataError, match='local issuer.*Install Certificates.*SSL_CERT_FILE'):
+        fetch_verified(server.url, SHA256)
+    assert cached_files() == {}
 
 
 def test_file_is_downloaded_once(server, tmp_path):

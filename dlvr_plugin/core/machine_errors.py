@@ -1,0 +1,58 @@
+"""Explanations for PyTorch errors that are caused by the machine's GPU or build tools, and not by a bug."""
+
+import re
+
+import torch
+
+from dlvr_plugin.core.names import shorten
+
+PYTORCH_BUILDS = 'https://pytorch.org/get-started/locally'
+
+_NO_COMPILE = 'or run without --compile and train.compile.'
+# The exception types are private and differ between PyTorch versions, and torch.compile wraps them as text.
+_UNSUPPORTED_GPU = re.compile(
+    'no kernel image is available|invalid device function|STATUS_(NOT_SUPPORTED_)?ARCH_MISMATCH'
+    '|not compatible with devices with SM'
+)
+_BUILD_TOOLS = {
+    r'No working C\+\+ compiler|Compiler: .* is not found|Failed to find C compiler': (
+        'torch.compile requires a C++ compiler. Install g++ on Linux, the Xcode Command Line Tools on macOS or the '
+        f'Visual Studio Build Tools on Windows, set CXX if the compiler is not on the PATH, {_NO_COMPILE}'
+    ),
+    r'Python\.h.{0,4}(No such file|file not found)': (
+        f'torch.compile requires the Python headers. Install them (apt install python3-dev), {_NO_COMPILE}'
+    ),
+    'OpenMP support not found': f'torch.compile requires OpenMP. Install it (brew install libomp), {_NO_COMPILE}',
+    'Cannot find a working triton installation': (
+        'torch.compile requires Triton on a GPU. Install the version that matches PyTorch (the package is triton on '
+        f'Linux and triton-windows on Windows), {_NO_COMPILE}'
+    ),
+    'too old to be supported by the triton': f'Triton does not support this GPU. Use a newer GPU, {_NO_COMPILE}',
+    r'(torch\.compile|Dynamo) is not supported on Python': (
+        f'This PyTorch version cannot compile on this Python version. Upgrade PyTorch, {_NO_COMPILE}'
+    ),
+}
+
+
+def explain_unsupported_gpu(error: BaseException) -> str:
+    """Return the cause and the fix if an error means that PyTorch has no kernels for the GPU, and otherwise ''."""
+    if not (match := _UNSUPPORTED_GPU.search(str(error))):
+        return ''
+    return (
+        f'This build of PyTorch {torch.__version__} does not support the GPU ({match[0]}). Run "pip uninstall torch '
+        f'torchvision", and install a matching build from {PYTORCH_BUILDS}. NVIDIA cards older than the GTX 16 and RTX '
+        '20 series need a CUDA 12.6 build, and the RTX 50 series needs CUDA 12.8 or later.'
+    )
+
+
+def explain_machine_error(error: BaseException | None) -> str:
+    """Return the cause and the fix if an error, or one of its causes, is a problem of the machine, and otherwise ''."""
+    while error is not None:
+        if isinstance(error, RuntimeError):
+            if problem := explain_unsupported_gpu(error):
+                return f'{problem} To use the CPU, set the environment variable CUDA_VISIBLE_DEVICES to -1.'
+            for pattern, advice in _BUILD_TOOLS.items():
+                if match := re.search(f'({pattern}).*', str(error)):
+                    return f'{advice} PyTorch reported: {shorten(match[0], 200)}'
+        error = error.__cause__
+    return ''

@@ -1,0 +1,105 @@
+"""Problems of the user's machine are reported with their cause and fix, and not as bugs."""
+
+import sys
+from unittest.mock import Mock
+
+import pytest
+import torch
+
+from dlvr_plugin.basicsr_scripts import script_run
+from dlvr_plugin.core import system
+from dlvr_plugin.core.command import exit_code_of
+from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.options.error_context import naming_sections
+from tests.warm_python import run_python
+
+NO_KERNEL = 'CUDA error: no kernel image is available for execution on the device\nCompile with TORCH_USE_CUDA_DSA'
+ERRORS = {
+    NO_KERNEL: 'CUDA 12.6',
+    'cuDNN error: CUDNN_STATUS_NOT_SUPPORTED_ARCH_MISMATCH': 'CUDA_VISIBLE_DEVICES',
+    "backend='inductor' raised:\nInvalidCxxCompiler: No working C++ compiler found in cpp.cxx: (None, 'g++')": 'CXX',
+    'RuntimeError: Compiler: cl is not found.': 'Visual Studio',
+    'Failed to find C compiler. Please specify via CC environment variable.': 'g++',
+    'C++ compile error\nmain.cpp:9:10: fatal error: Python.h: No such file or directory': 'python3-dev',
+    'Cannot find a working triton installation. Either the package is not installed': 'triton-windows',
+    'Found Tesla P100 which is too old to be supported by the triton GPU compiler': 'without --compile',
+    'torch.compile is not supported on Python 3.14+': 'Upgrade PyTorch',
+}
+
+
+@pytest.mark.parametrize(('text', 'fix'), ERRORS.items(), ids=range(len(ERRORS)))
+def test_commands_and_basicsr_scripts_report_the_fix(text, fix, host_log, monkeypatch):
+    error, misattributed = RuntimeError(text), InvalidValueError('The generator does not accept this input.')
+    misattributed.__cause__ = error
+    assert exit_code_of(Mock(side_effect=error)) == exit_code_of(Mock(side_effect=misattributed)) == 1
+    monkeypatch.setattr(sys, 'excepthook', sys.__excepthook__)
+    script_run._shorten_user_errors()
+    sys.excepthook(RuntimeError, error, None)
+    assert [fix in message and 'bug' not in message for message in host_log] == [True] * 3
+    with pytest.raises(InvalidValueError) as caught, naming_sections(Mock()):
+        raise error
+    assert fix in str(caught.value)
+
+
+@pytest.mark.slow
+@pytest.mark.posix('compiler lookup')
+def test_compiling_without_a_compiler_reports_the_fix(tmp_path, monkeypatch):
+    monkeypatch.setenv('CXX', str(tmp_path / 'missing'))
+    monkeypatch.setenv('TORCHINDUCTOR_CACHE_DIR', str(tmp_path))
+    code = (
+        'import torch; from dlvr_plugin.core.command import exit_code_of; '
+        'exit(exit_code_of(lambda: torch.compile(lambda x: x.sin() + 1)(torch.ones(3))))'
+    )
+    done = run_python(['-c', code], warm=False)
+    assert done.returncode == 1
+    assert 'requires a C++ compiler' in done.stderr
+    assert 'Traceback' not in done.stderr
+
+
+@pytest.mark.parametrize(
+    ('status', 'expected'),
+    [
+        ('CUDNN_STATUS_ALLOC_FAILED', True),
+        ('CUBLAS_STATUS_ALLOC_FAILED', True),
+        ('CUDNN_STATUS_INTERNAL_ERROR_DEVICE_ALLOCATION_FAILED', True),
+        ('CUDNN_STATUS_INTERNAL_ERROR_HOST_ALLOCATION_FAILED', True),
+        ('CUDNN_STATUS_INTERNAL_ERROR', False),
+    ],
+)
+def test_allocation_failures_of_cudnn_8_and_9_are_out_of_memory(status, expected):
+    assert system.is_out_of_memory(RuntimeError(f'cuDNN error: {status}')) == expected
+
+
+@pytest.fixture
+def gpu(monkeypatch):
+    """Simulate one GPU and a CUDA 13 build. The returned function sets the GPU's capability and its kernel error."""
+    monkeypatch.setattr(torch.cuda, 'is_available', lambda: True)
+    monkeypatch.setattr(torch.cuda, 'device_count', lambda: 1)
+    monkeypatch.setattr(torch.cuda, 'get_arch_list', lambda: ['sm_75', 'sm_80', 'sm_86', 'sm_120', 'compute_120'])
+
+    def install(capability, error):
+        monkeypatch.setattr(torch.cuda, 'get_device_capability', lambda index: capability)
+        monkeypatch.setattr(torch, 'ones', Mock(side_effect=error))
+
+    system._kernel_problem.cache_clear()
+    yield install
+    system._kernel_problem.cache_clear()
+
+
+@pytest.mark.parametrize('capability', [(6, 1), (7, 0)])
+def test_unsupported_gpu_falls_back_to_cpu_unless_it_is_requested(gpu, capability, host_log):
+    gpu(capability, RuntimeError(NO_KERNEL))
+    assert system.choose_device(None, '--devices') == 'cpu'
+    assert 'CUDA 12.6' in host_log[-1]
+    assert 'CUDA 12.6' in system.name_device(torch.device('cpu'))
+    with pytest.raises(InvalidValueError, match='--devices cuda:0 .*CUDA 12.6'):
+        system.choose_device('cuda:0', '--devices')
+
+
+@pytest.mark.parametrize(
+    ('capability', 'error'),
+    [((8, 9), AssertionError('needs no probe')), ((13, 0), None), ((13, 0), RuntimeError('CUDA out of memory'))],
+)
+def test_supported_gpu_is_selected(gpu, capability, error):
+    gpu(capability, error)
+    assert system.choose_device(None, '--devices') == system.choose_device('cuda', '--devices') == 'cuda'
