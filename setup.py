@@ -10,6 +10,7 @@ VERSION = re.search(r"__version__ = '(.+)'", (HERE / 'dlvr_plugin/core/version.p
 assert VERSION is not None
 
 # Each lower bound is the first version with a required feature, or the oldest version that has passed the tests.
+# The newest tested versions are in scripts/constraints.txt.
 REQUIREMENTS = [
     # 17.1 adds set_display_matrix and is the last release for Python 3.10. 19 removes metadata_errors.
     'av>=17.1,<19',
@@ -95,7 +96,7 @@ setup(
             'imageio-ffmpeg',
             'jsonschema',
             'mmcv-lite',
-            'mypy<2.6',  # checkers and stubs are capped, because a new rule could fail on unchanged code
+            'mypy',
             'onnx',
             'onnxruntime',
             'openvino',
@@ -103,12 +104,12 @@ setup(
             'playwright',
             'pytest',
             'pytest-xdist',
-            'ruff<0.18',
+            'ruff',
             'submitit>=1.5',
             'starlette',
-            'types-PyYAML<=6.0.12.20261223',
+            'types-PyYAML',
             'types-colorama',
-            'types-psutil<8',
+            'types-psutil',
             'uvicorn',
         ],
     },

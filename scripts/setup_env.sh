@@ -1,6 +1,7 @@
 # Sourced by the other scripts. Sets PYTHON to the interpreter in .venv, where the plugin is installed.
 # The first call creates the environment and downloads PyTorch (a few gigabytes).
 # A script that also needs the test tools sets DLVR_EXTRAS='[test]' first.
+# DLVR_CONSTRAINTS selects another constraints file for pip. If it is empty, the newest releases are installed.
 
 is_windows() {  # Git Bash, MSYS2 or Cygwin
   [[ $OSTYPE == msys* || $OSTYPE == cygwin* ]]
@@ -20,8 +21,9 @@ find_python() {
 }
 
 setup_env() {
-  local stamp=.venv/installed extras=${DLVR_EXTRAS:-} wanted
-  wanted=$(cat setup.py dlvr_plugin/core/version.py dlvr_plugin/basicsr_scripts/import_hook.py | cksum)
+  local stamp=.venv/installed extras=${DLVR_EXTRAS:-} constraints=${DLVR_CONSTRAINTS-scripts/constraints.txt} wanted
+  wanted=$(cat setup.py dlvr_plugin/core/version.py dlvr_plugin/basicsr_scripts/import_hook.py \
+    ${constraints:+"$constraints"} | cksum)
   PYTHON=$PWD/.venv/bin/python
   if is_windows; then PYTHON=$PWD/.venv/Scripts/python.exe; fi
   case $(cat "$stamp" 2>/dev/null) in "$wanted$extras" | "$wanted[test]") return ;; esac
@@ -30,9 +32,11 @@ setup_env() {
   echo "== Setting up .venv with $python (first run only; this takes several minutes)"
   if [ ! -x "$PYTHON" ]; then "$python" -m venv .venv; fi
   # Old versions of pip fail to build basicsr.
-  "$PYTHON" -m pip install --quiet --upgrade pip wheel
+  "$PYTHON" -m pip install --quiet ${constraints:+--constraint "$constraints"} --upgrade pip wheel
   "$PYTHON" scripts/install_basicsr.py
-  "$PYTHON" -m pip install --quiet --editable ".$extras"
+  # BasicSR is built from source, so its build tools also need the constraints.
+  "$PYTHON" -m pip install --quiet ${constraints:+--constraint "$constraints" --build-constraint "$constraints"} \
+    --editable ".$extras"
   # Make BasicSR's own train.py and test.py load the plugin.
   "$PYTHON" -m dlvr_plugin.cli register
   echo "$wanted$extras" >"$stamp"

@@ -13,6 +13,7 @@ from packaging.requirements import Requirement
 from dlvr_plugin.core.version import __version__
 from tests.helpers import REPOSITORY
 
+CONSTRAINTS = 'scripts/constraints.txt'
 # A fake Python interpreter that records the arguments of each call.
 PYTHON = """#!/usr/bin/env bash
 echo "$@" >> calls
@@ -34,6 +35,7 @@ def checkout(tmp_path):
         'dlvr_plugin/core/version.py',
         'dlvr_plugin/basicsr_scripts/import_hook.py',
         'scripts/setup_env.sh',
+        CONSTRAINTS,
     ):
         target = tmp_path / name
         target.parent.mkdir(parents=True, exist_ok=True)
@@ -45,11 +47,12 @@ def checkout(tmp_path):
     return tmp_path
 
 
-def set_up(checkout, extras=''):
+def set_up(checkout, extras='', **variables):
     """Source the setup script, and return the Python commands that it ran."""
     calls = checkout / 'calls'
     calls.unlink(missing_ok=True)
-    script, environment = 'source scripts/setup_env.sh', {**os.environ, 'DLVR_EXTRAS': extras}
+    inherited = {name: value for name, value in os.environ.items() if name != 'DLVR_CONSTRAINTS'}
+    script, environment = 'source scripts/setup_env.sh', {**inherited, 'DLVR_EXTRAS': extras, **variables}
     subprocess.run(['bash', '-euc', script], cwd=checkout, check=True, capture_output=True, env=environment)
     return calls.read_text().splitlines() if calls.is_file() else []
 
@@ -57,14 +60,14 @@ def set_up(checkout, extras=''):
 @pytest.mark.posix('shell')
 def test_venv_reinstalls_only_when_package_metadata_changes(checkout):
     installed = [
-        '-m pip install --quiet --upgrade pip wheel',
+        f'-m pip install --quiet --constraint {CONSTRAINTS} --upgrade pip wheel',
         'scripts/install_basicsr.py',
-        '-m pip install --quiet --editable .',
+        f'-m pip install --quiet --constraint {CONSTRAINTS} --build-constraint {CONSTRAINTS} --editable .',
         '-m dlvr_plugin.cli register',
     ]
     assert set_up(checkout) == installed
     assert set_up(checkout) == []
-    for name in ('setup.py', 'dlvr_plugin/core/version.py'):
+    for name in ('setup.py', 'dlvr_plugin/core/version.py', CONSTRAINTS):
         path = checkout / name
         path.write_text(path.read_text() + '\n')
         assert set_up(checkout) == installed, name
@@ -74,14 +77,34 @@ def test_venv_reinstalls_only_when_package_metadata_changes(checkout):
 @pytest.mark.posix('shell')
 def test_test_tools_are_installed_on_request_and_then_kept(checkout):
     assert not any('[test]' in call for call in set_up(checkout))
-    assert '-m pip install --quiet --editable .[test]' in set_up(checkout, '[test]')
+    assert any(call.endswith('--editable .[test]') for call in set_up(checkout, '[test]'))
     assert set_up(checkout) == set_up(checkout, '[test]') == []
 
 
-def test_requirements_list_expected_packages_and_versions(monkeypatch):
-    arguments = {}
-    monkeypatch.setattr(setuptools, 'setup', arguments.update)
+@pytest.mark.posix('shell')
+def test_constraints_can_be_replaced_or_disabled(checkout):
+    (checkout / 'my pins.txt').write_text('torch==2.6')
+    assert '--constraint my pins.txt' in set_up(checkout, DLVR_CONSTRAINTS='my pins.txt')[2]
+    assert '-m pip install --quiet --editable .' in set_up(checkout, DLVR_CONSTRAINTS='')
+
+
+@pytest.fixture
+def arguments(monkeypatch):
+    """The arguments of the ``setup`` call."""
+    found = {}
+    monkeypatch.setattr(setuptools, 'setup', found.update)
     runpy.run_path(str(REPOSITORY / 'setup.py'))
+    return found
+
+
+def test_every_requirement_has_an_upper_bound_that_setup_py_allows(arguments):
+    lines = (line.partition('#')[0].strip() for line in (REPOSITORY / CONSTRAINTS).read_text().splitlines())
+    bounds = dict(line.lower().split('<=') for line in lines if line)
+    for each in map(Requirement, (*arguments['install_requires'], *arguments['extras_require']['test'])):
+        assert bounds[each.name.lower()] in each.specifier, each
+
+
+def test_requirements_list_expected_packages_and_versions(arguments):
     (av,) = (each for each in map(Requirement, arguments['install_requires']) if each.name == 'av')
     assert list(av.specifier.filter(['17.0.1', '17.1.0'])) == ['17.1.0']  # 17.1 added set_display_matrix
     assert {'onnx', 'openvino-telemetry'} <= {

@@ -3,9 +3,13 @@ name: test
 on:
   push:
   pull_request:
+  schedule:
+    - cron: '17 4 * * 1'
+  workflow_dispatch:
 
 jobs:
   test:
+    if: github.event_name != 'schedule'
     runs-on: ubuntu-latest
     timeout-minutes: 120
     strategy:
@@ -28,7 +32,42 @@ jobs:
       - name: Set up, check and test
         run: bash scripts/test.sh
 
+  # Reports a breaking release of a dependency before the bounds in scripts/constraints.txt are raised.
+  newest-releases:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    env:
+      DLVR_CONSTRAINTS: ''
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version: '3.14'
+      - name: Set up without constraints, check and test
+        run: |
+          python -m venv .venv
+          bash scripts/test.sh
+
+  lower-bounds:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version: '3.10'
+      - name: Set up with the lower bounds of setup.py, and run the fast tests
+        run: |
+          export DLVR_CONSTRAINTS=$RUNNER_TEMP/lowest.txt DLVR_EXTRAS='[test]'
+          grep -oE '[A-Za-z-]+>=[0-9.]+' setup.py | sed 's/>=/==/' | cat - scripts/constraints.txt > "$DLVR_CONSTRAINTS"
+          python -m venv .venv
+          source scripts/setup_env.sh
+          OMP_NUM_THREADS=1 "$PYTHON" -m pytest -q --numprocesses 2 --dist loadfile
+
   other-systems:
+    if: github.event_name != 'schedule'
     runs-on: ${{ matrix.os }}
     timeout-minutes: 120
     strategy:
@@ -47,3 +86,10 @@ jobs:
         run: |
           python -m venv .venv
           bash scripts/test.sh -m 'not slow'
+      # The tests use the CPU, because the runner's virtual GPU is unreliable.
+      - name: Restore a clip on the Apple GPU
+        if: runner.os == 'macOS'
+        continue-on-error: true
+        run: |
+          .venv/bin/python -c "import pathlib, tests.conftest as c; c.make_clip(pathlib.Path('clip'), 5, (48, 64))"
+          .venv/bin/dlvr restore clip --devices mps -o restored
