@@ -5,6 +5,16 @@ subclass also derives from a built-in exception, such as ``ValueError``, so that
 """
 
 import signal
+from collections.abc import Iterator
+
+
+def with_causes(error: BaseException | None) -> Iterator[BaseException]:
+    """Yield an error and then its causes, each once. After ``raise error from error``, the chain is a cycle."""
+    seen = set()
+    while error is not None and id(error) not in seen:
+        seen.add(id(error))
+        yield error
+        error = error.__cause__
 
 
 class UserError(Exception):

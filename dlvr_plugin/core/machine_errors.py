@@ -4,6 +4,7 @@ import re
 
 import torch
 
+from dlvr_plugin.core.errors import with_causes
 from dlvr_plugin.core.names import shorten
 
 PYTORCH_BUILDS = 'https://pytorch.org/get-started/locally'
@@ -47,12 +48,11 @@ def explain_unsupported_gpu(error: BaseException) -> str:
 
 def explain_machine_error(error: BaseException | None) -> str:
     """Return the cause and the fix if an error, or one of its causes, is a problem of the machine, and otherwise ''."""
-    while error is not None:
-        if isinstance(error, RuntimeError):
-            if problem := explain_unsupported_gpu(error):
+    for cause in with_causes(error):
+        if isinstance(cause, RuntimeError):
+            if problem := explain_unsupported_gpu(cause):
                 return f'{problem} To use the CPU, set the environment variable CUDA_VISIBLE_DEVICES to -1.'
             for pattern, advice in _BUILD_TOOLS.items():
-                if match := re.search(f'({pattern}).*', str(error)):
+                if match := re.search(f'({pattern}).*', str(cause)):
                     return f'{advice} PyTorch reported: {shorten(match[0], 200)}'
-        error = error.__cause__
     return ''

@@ -7,7 +7,7 @@ import re
 
 import torch
 
-from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.errors import InvalidValueError, with_causes
 from dlvr_plugin.core.machine_errors import PYTORCH_BUILDS, explain_unsupported_gpu
 from dlvr_plugin.core.platforms import has_nvidia_driver
 
@@ -18,12 +18,11 @@ _OUT_OF_MEMORY = re.compile(r"out of memory|can't allocate memory|not enough mem
 
 def is_out_of_memory(error: BaseException | None) -> bool:
     """Return True if an error, or one of its causes, is a failed allocation on a GPU or the CPU."""
-    while error is not None:
+    for cause in with_causes(error):
         # PyTorch's CPU allocator, cuDNN and cuBLAS raise a plain RuntimeError.
-        is_plain = isinstance(error, RuntimeError) and _OUT_OF_MEMORY.search(str(error)) is not None
-        if is_plain or isinstance(error, (torch.OutOfMemoryError, MemoryError)):
+        is_plain = isinstance(cause, RuntimeError) and _OUT_OF_MEMORY.search(str(cause)) is not None
+        if is_plain or isinstance(cause, (torch.OutOfMemoryError, MemoryError)):
             return True
-        error = error.__cause__
     return False
 
 

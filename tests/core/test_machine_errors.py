@@ -41,6 +41,13 @@ def test_commands_and_basicsr_scripts_report_the_fix(text, fix, host_log, monkey
     assert fix in str(caught.value)
 
 
+def test_error_that_is_its_own_cause_is_classified(host_log):
+    error = RuntimeError('shapes differ')
+    error.__cause__ = error
+    assert exit_code_of(Mock(side_effect=error)) == 1
+    assert 'bug' in host_log[-1]
+
+
 @pytest.mark.slow
 @pytest.mark.posix('compiler lookup')
 def test_compiling_without_a_compiler_reports_the_fix(tmp_path, monkeypatch):
