@@ -1,6 +1,5 @@
 """Fixtures and helpers that several test files share."""
 
-import gc
 import logging
 import os
 import random
@@ -14,6 +13,7 @@ import pytest
 import torch
 
 from dlvr_plugin import host
+from dlvr_plugin.core.program import freeze_objects
 from dlvr_plugin.training import step_features
 
 # Instructions for enabling skipped tests, keyed by a substring of the skip reason.
@@ -40,7 +40,7 @@ def pytest_runtest_setup(item):
 
 
 def pytest_collection_finish():
-    gc.freeze()  # otherwise, the garbage collection in each option check would scan all modules and tests
+    freeze_objects()  # otherwise, the garbage collection in each option check would scan all modules and tests
 
 
 def pytest_terminal_summary(terminalreporter):

@@ -1,7 +1,9 @@
 """Process-wide settings that apply only when this package is run as a command, not when it is used as a library."""
 
+import atexit
 import gc
 import os
+import re
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -43,9 +45,18 @@ def garbage_collection_paused() -> Iterator[None]:
         yield
     finally:
         if _is_own_command():
-            gc.freeze()
+            freeze_objects()
         if was_enabled:
             gc.enable()
+
+
+def freeze_objects() -> None:
+    """Exclude all existing objects from later garbage collections."""
+    gc.freeze()
+    # Since 3.9, Triton prints 30 lines about leaks at exit if its objects are not collected. PyTorch imports it.
+    version = getattr(sys.modules.get('triton'), '__version__', '')
+    if tuple(map(int, re.findall(r'\d+', version))) >= (3, 9):
+        atexit.register(gc.unfreeze)
 
 
 def _is_own_command() -> bool:

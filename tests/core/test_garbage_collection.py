@@ -1,10 +1,13 @@
 """Tests that loading the package does not change the garbage collector state of other programs."""
 
 import gc
+import sys
+from types import SimpleNamespace
 
 import pytest
 
 from dlvr_plugin import register
+from dlvr_plugin.core.program import freeze_objects
 
 
 @pytest.mark.parametrize('is_enabled', [True, False])
@@ -18,3 +21,13 @@ def test_gc_freeze_is_called_only_for_dlvr_commands(monkeypatch, request, starte
         gc.disable()
     register()
     assert (gc.isenabled(), len(calls)) == (is_enabled, freezes)
+
+
+@pytest.mark.parametrize(('version', 'reports_leaks'), [(None, False), ('3.8.0', False), ('3.10.0+git1a', True)])
+def test_objects_are_unfrozen_at_exit_if_triton_reports_leaks(monkeypatch, version, reports_leaks):
+    handlers = []
+    monkeypatch.setitem(sys.modules, 'triton', version and SimpleNamespace(__version__=version))
+    monkeypatch.setattr(gc, 'freeze', lambda: None)
+    monkeypatch.setattr('atexit.register', handlers.append)
+    freeze_objects()
+    assert handlers == [gc.unfreeze] * reports_leaks
