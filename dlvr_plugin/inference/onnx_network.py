@@ -6,6 +6,7 @@ Shapes: T is the number of frames per window, (h, w) the size of the input frame
 import json
 from collections.abc import Sequence
 from contextlib import suppress
+from itertools import permutations
 from pathlib import Path
 from typing import NoReturn
 
@@ -14,6 +15,7 @@ import torch
 from torch import Tensor, nn
 
 from dlvr_plugin.archs import NetworkSpec
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.inference.onnx_session import FLOAT_TYPES, GraphError, OnnxSession
 from dlvr_plugin.inference.tiling import Tile, spans, weights_of
@@ -23,6 +25,8 @@ _MULTIPLES = (1, 2, 3, 4, 6, 7, 8, 12, 16, 32, 64, 128)  # typical strides and a
 _PROBE = 48  # trial frames are larger than this, in pixels
 _SMALL_SIDES = (8, 16, 32)
 _OVERLAP = 32  # for the tiles of a fixed-size graph, as in ``EngineOptions``
+_RANGES, _GRAYS = ((0, 1), (0, 255), (-1, 1)), (0.25, 0.75)  # common value ranges, and the inputs that tell them apart
+_ROUGHLY, _CLOSELY = 0.12, 0.015  # tolerances for the brightness of a restored gray frame, as fractions of the range
 
 State = Sequence[Sequence[Tensor]]  # the hidden state tensors of each tile; a graph with a dynamic size has one tile
 
@@ -54,6 +58,8 @@ class OnnxNetwork(nn.Module):
         self._num_frame, self._frame_axis, self.fixed_size = self._read_input()
         try:
             self._scale, multiple, smallest = self._probe(limits)
+            if limits is None:  # the exports of this package always use [0, 1]
+                self._check_range(self.fixed_size or (-(-max(smallest, _PROBE) // multiple) * multiple,) * 2)
         except MemoryError as error:
             raise CheckpointError(
                 f'{path} ran out of memory on {self.session.device_name}. Close other programs, or use another model.'
@@ -162,6 +168,10 @@ class OnnxNetwork(nn.Module):
             self._reject('it does not take float16, float32 or float64 values')
         shape = [each if isinstance(each, int) and each > 0 else None for each in inputs[0].shape]
         match shape:
+            case [_, *others, 1 | 3 | 4] if len(others) > 1 and others[0] != _CHANNELS:
+                self._reject('it takes channels-last (NHWC) frames')
+            case [_, 1, _, _]:
+                self._reject('it takes one channel instead of RGB')
             case [1 | None, channels, _, _] if (channels or _CHANNELS) % _CHANNELS == 0:
                 num_frame, axis = (channels or _CHANNELS) // _CHANNELS, None
             case [1 | None, int(num_frame), 3 | None, _, _]:
@@ -200,6 +210,23 @@ class OnnxNetwork(nn.Module):
             return scale, multiple, limits[1] if limits else self._smallest(multiple, scale) or first
         self._reject(f'a trial run failed. {problem}'.rstrip('.'))
 
+    def _check_range(self, size: tuple[int, ...]) -> None:
+        """Reject a graph that expects or returns another value range than [0, 1]. ONNX files do not declare it."""
+        frames = (torch.full((1, self._num_frame, _CHANNELS, *size), gray) for gray in _GRAYS)
+        found = np.array([float(self._run(each, None)[0].median()) for each in frames])
+        if np.abs(found - _GRAYS).max() <= _ROUGHLY or not np.isfinite(found).all():  # the job reports NaN
+            return
+        seen = f'gray levels of {_GRAYS[0]} and {_GRAYS[1]} become {found[0]:.3g} and {found[1]:.3g}'
+        for taken, (low, high) in permutations(_RANGES, 2):
+            expected = np.interp(_GRAYS, taken, (0, 1))
+            if np.abs((found - low) / (high - low) - expected).max() <= _CLOSELY:
+                self._reject(f'{seen}, so it seems to map the value range {list(taken)} to {[low, high]}')
+        if np.abs(found - 0.5).max() > 1:
+            self._reject(f'{seen}, so it uses another value range')
+        get_logger().warning(
+            f'{self.session.path}: {seen}. The model may not use the value range [0, 1]. Check it with --preview 1.'
+        )
+
     def _smallest(self, multiple: int, scale: int) -> int | None:
         for side in sorted({-(-side // multiple) * multiple for side in _SMALL_SIDES}):
             with suppress(GraphError):
@@ -214,7 +241,7 @@ class OnnxNetwork(nn.Module):
         if not scale or shape != (1, _CHANNELS, size[0] * scale, size[1] * scale):
             raise GraphError(
                 f'The output for frames of height {size[0]} and width {size[1]} has shape {shape}, which is not an RGB '
-                'frame at an integer scale.'
+                f'frame at an integer scale{", but channels-last (NHWC)" if shape[-1:] == (_CHANNELS,) else ""}.'
             )
         return scale
 
@@ -226,5 +253,5 @@ class OnnxNetwork(nn.Module):
         raise CheckpointError(
             f'{self.session.path} is not a supported image model: {reason}. Its inputs are: {inputs or "none"}. Pass '
             'a model that maps a frame (1, 3, height, width), or an odd number T of frames (1, T * 3, height, width), '
-            'to one RGB frame.'
+            'to one RGB frame, with values in [0, 1].'
         )

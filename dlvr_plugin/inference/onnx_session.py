@@ -19,10 +19,12 @@ _PROVIDERS = {'cuda': 'CUDA', 'dml': 'Dml', 'mps': 'CoreML', 'cpu': 'CPU'}
 _NAMES = {'cuda': 'the GPU (CUDA)', 'dml': 'the GPU (DirectML)', 'mps': 'the Apple GPU (CoreML)', 'cpu': 'the CPU'}
 _PACKAGES = (
     'Install exactly one of these packages with pip: onnxruntime (CPUs and Apple GPUs), onnxruntime-directml (any GPU '
-    'on Windows) or onnxruntime-gpu (NVIDIA GPUs).'
+    'on Windows) or "onnxruntime-gpu[cuda,cudnn]" (NVIDIA GPUs).'
 )
+_CUDA_ADVICE = 'Install the CUDA libraries with pip install "onnxruntime-gpu[cuda,cudnn]", and check the GPU driver.'
 _OUT_OF_MEMORY = re.compile(
-    'failed to allocate|bad.alloc|out of memory|ALLOC_FAILED|smaller than requested bytes|8007000E', re.IGNORECASE
+    'failed to allocate|bad.alloc|out of memory|ALLOC(ATION)?_FAILED|smaller than requested bytes|8007000E',
+    re.IGNORECASE,
 )  # 8007000E is E_OUTOFMEMORY, which DirectML reports
 
 FLOAT_TYPES = {'tensor(float)': np.float32, 'tensor(float16)': np.float16, 'tensor(double)': np.float64}
@@ -76,8 +78,8 @@ class OnnxSession:
         try:
             outputs = [torch.from_numpy(each) for each in self._session.run(None, feed)]
         except Exception as error:  # ONNX Runtime's exception types have no common base class
-            if isinstance(error, MemoryError) or _OUT_OF_MEMORY.search(str(error)):
-                raise MemoryError(str(error)) from error
+            if isinstance(error, MemoryError) or _OUT_OF_MEMORY.search(_message(error)):
+                raise MemoryError(_message(error)) from error
             advice = '' if self.device == 'cpu' else ' Try --devices cpu.'
             raise GraphError(
                 f'{self.path} failed on {self.device_name} for an input of shape {tuple(tensors[0].shape)}: '
@@ -130,6 +132,7 @@ def _open_best(path: Path) -> tuple[Any, str]:
 
 def _open_on(path: Path, device: str) -> Any:
     check_onnx_device(device)
+    advice = _CUDA_ADVICE if device.startswith('cuda') else 'Check the GPU driver.'
     try:
         session = _create(path, device)
     except Exception as error:  # ONNX Runtime's exception types have no common base class
@@ -139,11 +142,11 @@ def _open_on(path: Path, device: str) -> Any:
                 'download it again. If it needs a newer opset, upgrade ONNX Runtime.'
             ) from error
         _open_on(path, 'cpu')  # a corrupt file must not be reported as a problem with the device
-        raise InvalidValueError(f'ONNX Runtime failed to load {path} on {device}: {_reason(error)}.') from error
-    if _provider(device) not in session.get_providers():  # ONNX Runtime skips a provider whose libraries are missing
         raise InvalidValueError(
-            f'ONNX Runtime failed to start {_provider(device)} for {device}. Check the GPU driver and its libraries.'
-        )
+            f'ONNX Runtime failed to load {path} on {device}: {_reason(error)}. {advice}'
+        ) from error
+    if _provider(device) not in session.get_providers():  # ONNX Runtime skips a provider whose libraries are missing
+        raise InvalidValueError(f'ONNX Runtime failed to start {_provider(device)} for {device}. {advice}')
     return session
 
 
@@ -162,13 +165,28 @@ def _create(path: Path, device: str) -> Any:
         settings['cudnn_conv_algo_search'] = 'HEURISTIC'
         if hasattr(runtime, 'preload_dlls'):  # finds CUDA libraries that were installed with pip
             runtime.preload_dlls()
-    providers = {_provider(device): settings, _provider('cpu'): {}}  # the CPU runs the operators that a GPU cannot
-    session = runtime.InferenceSession(str(path), options, providers=list(providers.items()), enable_fallback=False)
+
+    def start(settings: dict[str, str]) -> Any:
+        providers = {_provider(device): settings, _provider('cpu'): {}}  # the CPU runs the operators that a GPU cannot
+        return runtime.InferenceSession(str(path), options, providers=list(providers.items()), enable_fallback=False)
+
+    try:  # CoreML's default format has no float16, so such a graph would silently run on the CPU
+        session = start({'ModelFormat': 'MLProgram'} if kind == 'mps' else settings)
+    except Exception as error:  # ONNX Runtime's exception types have no common base class
+        if kind != 'mps':
+            raise
+        session = start(settings)
+        get_logger().warning(f'{path}: CoreML rejected MLProgram ({_reason(error)}), so float16 layers run on the CPU.')
     session.disable_fallback()  # older versions ignore the argument, and would move to the CPU after an error
     return session
 
 
+def _message(error: Exception) -> str:
+    """Return the text of an error. Localized Windows messages are not UTF-8, and arrive as a decoding error."""
+    return error.object.decode(errors='replace') if isinstance(error, UnicodeDecodeError) else str(error)
+
+
 def _reason(error: Exception) -> str:
     """Return the end of an ONNX Runtime message, which follows the error code and the C++ source location."""
-    text = ' '.join(str(error).split()).rstrip('.')
+    text = ' '.join(_message(error).split()).rstrip('.')
     return text if len(text) <= 300 else f'...{text[-300:]}'

@@ -171,6 +171,8 @@ def fake_providers(monkeypatch, available, broken=()):
     class Session(onnxruntime.InferenceSession):
         def __init__(self, path, options, providers, **_):
             requests.append(dict(providers))
+            if providers[0][1].get('ModelFormat') in broken:
+                raise RuntimeError('unsupported')
             super().__init__(path, options, providers=[CPU])
 
         def get_providers(self):
@@ -199,6 +201,7 @@ def test_provider_choice(identity, monkeypatch, host_log, available, devices, ex
     (request,) = requests
     assert list(request) == list(dict.fromkeys([expected, CPU]))
     assert request[expected].get('device_id') == ('1' if devices == ['cuda:1'] else None)
+    assert request[expected].get('ModelFormat') == ('MLProgram' if expected == COREML else None)
     assert len(host_log) == 1
     assert logged in host_log[0]
 
@@ -207,6 +210,7 @@ def test_broken_provider_is_only_skipped_by_default(identity, monkeypatch, host_
     fake_providers(monkeypatch, [CUDA], broken=[CUDA])
     assert load_generator(identity).net.session.device == 'cpu'
     assert CUDA in host_log[0]
+    assert 'onnxruntime-gpu[cuda,cudnn]' in host_log[0]
     for device in ('cuda:1', 'dml', 'azure'):
         with pytest.raises(InvalidValueError, match=device):
             load_generator(identity, onnx_device=device)
@@ -217,13 +221,15 @@ def test_broken_provider_is_only_skipped_by_default(identity, monkeypatch, host_
     [
         ('Failed to allocate memory for requested buffer of size 1073741824', MemoryError),
         ('std::bad_alloc', MemoryError),
+        ('CUDNN_STATUS_INTERNAL_ERROR_DEVICE_ALLOCATION_FAILED', MemoryError),
+        ('8007000E Für diesen Vorgang sind nicht genügend Speicherressourcen verfügbar', MemoryError),
         ('Exception(2) tid(1a2c) 8007000E Not enough memory resources', MemoryError),
         ('Invalid shape', CheckpointError),
     ],
 )
 def test_runtime_errors_are_translated(identity, monkeypatch, message, expected):
     def fail(*_):
-        raise RuntimeError(message)
+        raise RuntimeError(message.encode('cp1252').decode())  # Windows messages are not UTF-8
 
     net = load_generator(identity).net
     monkeypatch.setattr(onnxruntime.InferenceSession, 'run', fail)
@@ -246,3 +252,42 @@ def test_commands_that_need_weights_reject_onnx(identity, monkeypatch, host_log,
     save(identity.with_suffix('.pth'), COMPACT)
     assert main(command.split()) == 1
     assert 'net.onnx is an ONNX model' in ''.join(host_log) + capsys.readouterr().err
+
+
+def test_coreml_falls_back_to_its_default_format(identity, monkeypatch, host_log):
+    requests = fake_providers(monkeypatch, [COREML], broken=['MLProgram'])
+    assert load_generator(identity).net.session.device == 'mps'
+    assert requests[-1][COREML] == {}
+    assert 'float16' in host_log[0]
+
+
+def write_function(path, function, shape=(1, 3, 16, 24), axes=(2, 3)):
+    net = nn.Module()
+    net.forward = function
+    dynamic = {'x': dict(zip(axes, 'hw', strict=False))}
+    torch.onnx.export(net, (torch.zeros(shape),), str(path), dynamo=False, input_names=['x'], dynamic_axes=dynamic)
+    return path
+
+
+@pytest.mark.parametrize(
+    ('arguments', 'named'),
+    [
+        ((lambda x: x * 255,), r'\[0, 1\] to \[0, 255\]'),
+        ((lambda x: x / 255,), r'\[0, 255\] to \[0, 1\]'),
+        ((lambda x: x * 2 - 1,), r'\[0, 1\] to \[-1, 1\]'),
+        ((lambda x: x / 2 + 0.5,), r'\[-1, 1\] to \[0, 1\]'),
+        ((lambda x: x * 65535,), 'another value range'),
+        ((lambda x: x + 0, (1, 16, 24, 3), (1, 2)), 'channels-last'),
+        ((lambda x: x + 0, (1, 63, 64, 3), ()), 'channels-last'),
+        ((lambda x: x.permute(0, 2, 3, 1),), 'channels-last'),
+        ((lambda x: x + 0, (1, 1, 16, 24)), 'one channel'),
+    ],
+)
+def test_other_value_range_or_layout_is_rejected_by_name(tmp_path, arguments, named):
+    with pytest.raises(CheckpointError, match=named):
+        load_generator(write_function(tmp_path / 'net.onnx', *arguments))
+
+
+def test_model_that_changes_the_brightness_only_causes_a_warning(tmp_path, host_log):
+    load_generator(write_function(tmp_path / 'net.onnx', lambda x: x.pow(0.3)))
+    assert 'value range' in host_log[0]
