@@ -55,7 +55,7 @@ def _add_main(group: argparse._ArgumentGroup) -> None:
     )
     group.add_argument(
         '--height',
-        type=int,
+        type=_height,
         metavar='N',
         help='output height in pixels, such as 1080; the width follows from the aspect ratio',
     )
@@ -71,6 +71,13 @@ def _add_main(group: argparse._ArgumentGroup) -> None:
         metavar='N',
         help='restore only N sample frames and write a before/after comparison to OUT_preview/index.html',
     )
+
+
+def _height(text: str) -> int:
+    try:
+        return int(text.lower().removesuffix('p'))
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(f'must be a number of pixels, such as 1080 or 1080p, got {text!r}') from error
 
 
 def _add_model(group: argparse._ArgumentGroup) -> None:
@@ -137,8 +144,9 @@ def _add_input(group: argparse._ArgumentGroup) -> None:
     )
     group.add_argument(
         '--field-order',
-        choices=('tff', 'bff'),
-        help='field order of interlaced or telecined video: top or bottom field first (default: auto-detect)',
+        choices=('tff', 'bff', 'progressive'),
+        help='field order of interlaced or telecined video: top or bottom field first, or progressive to ignore '
+        'interlace flags (default: auto-detect)',
     )
     group.add_argument('--tonemap', action='store_true', help='tone-map HDR video (HLG, PQ) to SDR (BT.709)')
     group.add_argument(

@@ -194,8 +194,13 @@ def check_arguments(args: argparse.Namespace) -> None:
                 f'--{name} accepts a single value, but was passed more than once ({", ".join(map(str, values))}). To '
                 'apply several models in sequence, run dlvr restore again on the output.'
             )
-    if args.field_order is not None and not (args.deinterlace or args.double_rate or args.inverse_telecine):
-        raise InvalidValueError('--field-order requires --deinterlace, --double-rate or --inverse-telecine.')
+    if args.field_order == 'progressive' and (args.deinterlace or args.double_rate):
+        flag = '--double-rate' if args.double_rate else '--deinterlace'
+        raise InvalidValueError(f'--field-order progressive cannot be combined with {flag}. Remove one of the two.')
+    if args.field_order in ('tff', 'bff') and not (args.deinterlace or args.double_rate or args.inverse_telecine):
+        raise InvalidValueError(
+            f'--field-order {args.field_order} requires --deinterlace, --double-rate or --inverse-telecine.'
+        )
     if args.inverse_telecine and (args.deinterlace or args.double_rate):
         raise InvalidValueError(
             f'--inverse-telecine cannot be combined with {"--double-rate" if args.double_rate else "--deinterlace"}. '
@@ -239,7 +244,10 @@ def _takes_frame_rate(job: VideoRestoration, frame_rate: Fraction, args: argpars
 def _unused(jobs: Sequence[VideoRestoration], spec: NetworkSpec | None) -> Iterator[tuple[str, str]]:
     """Yield the flags that all restoration jobs would ignore, as ``(space-separated names, reason)`` tuples."""
     if all(job.source.info is None for job in jobs):
-        yield 'deinterlace double_rate inverse_telecine tonemap allow_cut_videos', 'no input is a video file'
+        yield (
+            'deinterlace double_rate inverse_telecine field_order tonemap allow_cut_videos',
+            'no input is a video file',
+        )
     if all(job.targets.video is None for job in jobs):
         yield 'codec quality pixel_format without', 'no video is written (see --write)'
     if all(job.targets.frames is None for job in jobs):

@@ -42,6 +42,7 @@ def as_started(job: VideoRestoration, model: LoadedModel, earlier: Path | None) 
     A job that was started with a model of an earlier release resumes with that model, so that the video does not change
     appearance partway through. Otherwise, the arguments are returned unchanged.
     """
+    _keep_flagged_order(job, model)
     for old_job, file in earlier_versions(job, earlier):
         for found, known in find_work(RestoreJournal(job.targets.first), job.source.path):
             # Compare the model first, because the other parameters require a pass over the whole input.
@@ -54,6 +55,22 @@ def as_started(job: VideoRestoration, model: LoadedModel, earlier: Path | None) 
                 )
                 return old_job, load_bundled(file)
     return job, model
+
+
+def _keep_flagged_order(job: VideoRestoration, model: LoadedModel) -> None:
+    """Follow the interlace flags if an unfinished job did, as all jobs did up to version 0.4."""
+    source = job.source
+    if not isinstance(source, VideoSource) or source.field_order == source.flagged_order:
+        return
+    for found, known in find_work(RestoreJournal(job.targets.first), source.path):
+        changed = set(differing(known, parameters_of(job, model))) - {'model', 'network', 'steady'}
+        if changed == {'deinterlace'} and known.get('deinterlace') == source.flagged_order:
+            get_logger().warning(
+                f'{source.path}: resuming with the flagged field order, which this job was started with. To start over '
+                f'with the detected order, delete {follow_link(found)}.'
+            )
+            source.field_order = source.flagged_order
+            return
 
 
 def read_as_planned(source: FrameSource, plan: Plan) -> bool:

@@ -154,7 +154,7 @@ def write_preview(
                 ):  # after the detail, because choosing tiles takes a while on a CPU
                     engine = _with_tiles(engine, source, shown, options)
             restored = _restore(engine, shown, options, size)
-            before, after = _before_and_after(source, shown, restored)
+            before, after = _before_and_after(source, shown, restored, options)
             if number == 0:  # the previous preview stays intact until this point
                 for path in older:
                     remove_own(path, is_own)
@@ -253,7 +253,8 @@ def _begin(
     is_long = wait > _LONG_SECONDS and max(size) > _DETAIL_SIDE
     if is_long:
         crop = shown.middle(_DETAIL_SIDE)
-        pair = _before_and_after(source, crop, _restore(engine, crop, options, crop.scaled_like(shown, new_size)))
+        restored = _restore(engine, crop, options, crop.scaled_like(shown, new_size))
+        pair = _before_and_after(source, crop, restored, options)
         write_png(detail, _side_by_side(*pair), profile=source.color_profile(shown.frame.pts))
         get_logger().info(
             f'{detail} shows a before/after center crop of the first frame. The full-size previews will take '
@@ -362,8 +363,11 @@ def _restore(engine: Engine, shown: _Shown, options: RestoreOptions, size: tuple
     return resize(next(islice(results, index - start, None)), size)
 
 
-def _before_and_after(source: FrameSource, shown: _Shown, restored: Tensor) -> tuple[np.ndarray, np.ndarray]:
-    """Return the bicubically upscaled input frame and the restored frame as upright BGR images (H, W, 3)."""
-    plain = resize(to_tensor(shown.frame.image), (restored.shape[-2], restored.shape[-1]))
-    before, after = (source.upright(to_image(frame)) for frame in (plain, restored))
+def _before_and_after(
+    source: FrameSource, shown: _Shown, restored: Tensor, options: RestoreOptions
+) -> tuple[np.ndarray, np.ndarray]:
+    """Return the bicubically upscaled input frame and the restored frame as BGR images in their displayed shape."""
+    aspect = source.info.sample_aspect_ratio if source.info is not None and options.target_size is None else None
+    size = restored.shape[-2], max(1, round(restored.shape[-1] * (aspect or 1)))  # browsers assume square pixels
+    before, after = (source.upright(to_image(resize(each, size))) for each in (to_tensor(shown.frame.image), restored))
     return cv2.cvtColor(before, cv2.COLOR_RGB2BGR), cv2.cvtColor(after, cv2.COLOR_RGB2BGR)

@@ -2,6 +2,7 @@
 
 import hashlib
 import re
+from collections import deque
 from collections.abc import Iterator
 from dataclasses import replace
 from fractions import Fraction
@@ -23,10 +24,12 @@ from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import MOST_BYTES_OF_IMAGE, check_name, hash_file, read_regular
 from dlvr_plugin.video.decoder import FieldOrder
 from dlvr_plugin.video.fields import looks_telecined, plan_conversion
-from dlvr_plugin.video.interlacing import find_interlacing
-from dlvr_plugin.video.probe import VideoInfo, probe_video
-from dlvr_plugin.video.reader import read_frames, upright
+from dlvr_plugin.video.interlacing import Interlacing, contradicting_order, find_interlacing, luma_of, order_of
+from dlvr_plugin.video.probe import VideoInfo, probe_video, read_crop
+from dlvr_plugin.video.reader import DecodedFrame, read_frames, upright
 from dlvr_plugin.video.tonemap import ToneMapper
+
+_COMBED_FRAMES = 8  # consecutive frames with the same field order that reveal an interlaced part
 
 
 class TimedImage(NamedTuple):
@@ -128,7 +131,7 @@ class VideoSource(FrameSource):
             info = replace(info, matrix='bt709', transfer='bt709', primaries='bt709')
         self.info = info
         self.time_base, self.announced = info.time_base, info.num_frames
-        self._old_times = self._has_warned = self._has_lost_frames = False
+        self._old_times = self._has_warned = self._has_lost_frames = self._has_combing = False
 
     def take_old_times(self) -> bool:
         """Switch to legacy timestamp computation, to resume a job started by an older version.
@@ -148,38 +151,70 @@ class VideoSource(FrameSource):
             self._map = ToneMapper(self._map.transfer)
 
     @cached_property
-    def field_order(self) -> FieldOrder | None:
-        """The field order that is applied to every frame, or None if the frame flags are followed."""
+    def _interlacing(self) -> Interlacing:
+        return find_interlacing(self._probed, nearby=self.field_mode is not None)
+
+    @cached_property
+    def _contradiction(self) -> FieldOrder | None:
+        return contradicting_order(self._probed, self._interlacing)
+
+    @property
+    def flagged_order(self) -> FieldOrder | None:
+        """The field order that applies unless the content contradicts the flags. None follows the frame flags."""
         if not self._deinterlace or self._given_order is not None:
             return self._given_order
-        evidence, order = find_interlacing(self._probed, nearby=self.field_mode is not None)
-        if evidence == 'frame flags':
-            return None
-        if self.field_mode == 'telecine':  # progressive frames pass through field matching unchanged
-            return order if evidence else None
-        reason = {'container': 'based on container metadata', 'combing': 'as detected', None: 'which is a guess'}
-        flag = '--double-rate' if self.field_mode else '--deinterlace'
-        get_logger().warning(
-            f'{self.path} has no frames that are flagged as interlaced. All frames are deinterlaced with the '
-            f'{"top" if order == "tff" else "bottom"} field first ({order}), {reason[evidence]}. Use --field-order to '
-            f'change the order{"" if evidence else f", or remove {flag} if the video is progressive"}.'
-        )
-        return order
+        evidence, order = self._interlacing
+        # Progressive frames pass through field matching unchanged.
+        return None if evidence == 'frame flags' or (self.field_mode == 'telecine' and not evidence) else order
+
+    @cached_property
+    def field_order(self) -> FieldOrder | None:
+        """The field order that is applied to every frame, or None if the frame flags are followed."""
+        if self._given_order is not None:
+            return self._given_order
+        evidence, order = self._interlacing
+        is_needed = self._deinterlace or evidence == 'frame flags'
+        if is_needed and self._contradiction == 'progressive' and self.field_mode != 'telecine':
+            get_logger().warning(
+                f'{self.path} is flagged as interlaced, but its motion shows no combing, so the frames are not '
+                'deinterlaced. To override this, use --deinterlace or --double-rate with --field-order tff or bff.'
+            )
+            return 'progressive'
+        if self._deinterlace and self._contradiction in ('tff', 'bff'):
+            get_logger().warning(
+                f'{self.path}: the motion contradicts the flagged field order, so the detected order '
+                f'({self._contradiction}) is used. Use --field-order to override it.'
+            )
+            return self._contradiction
+        if self.flagged_order is not None and self.field_mode != 'telecine':
+            reason = {'container': 'based on container metadata', 'combing': 'as detected', None: 'which is a guess'}
+            flag = '--double-rate' if self.field_mode else '--deinterlace'
+            get_logger().warning(
+                f'{self.path} has no frames that are flagged as interlaced. All frames are deinterlaced with the '
+                f'{"top" if order == "tff" else "bottom"} field first ({order}), {reason[evidence]}. Use --field-order '
+                f'to change the order{"" if evidence else f", or remove {flag} if the video is progressive"}.'
+            )
+        return self.flagged_order
 
     def log_warnings(self) -> None:
-        """Warn if the video has an alpha channel, or looks interlaced or telecined but is not treated as such."""
+        """Warn if the video has an alpha channel or a crop, or looks interlaced or telecined but is not treated so."""
         if self._probed.has_alpha:
             get_logger().warning(f'{self.path} has an alpha channel, which is discarded. The output is opaque.')
-        if self.field_mode == 'telecine':
+        if crop := read_crop(self.path):
+            get_logger().warning(
+                f'{self.path} hides {"/".join(map(str, crop))} pixels (left/right/top/bottom) with a crop in its '
+                'container. The output shows the whole frame, so crop it afterward if those edges are unwanted.'
+            )
+        if self.field_mode == 'telecine' or self._given_order == 'progressive':
             return
-        evidence, order = find_interlacing(self._probed)
+        evidence, order = self._interlacing
         if (evidence or self._deinterlace) and looks_telecined(
             self._probed, None if evidence == 'frame flags' else order
         ):
             get_logger().warning(
                 f'{self.path} appears to be telecined film. Use --inverse-telecine to recover the original frames.'
             )
-        elif not self._deinterlace and evidence in ('container', 'combing'):
+        elif not self._deinterlace and evidence in ('container', 'combing') and self._contradiction != 'progressive':
             get_logger().warning(
                 f'{self.path} appears to be interlaced. To avoid sharpening combing artifacts, add --double-rate (one '
                 'frame per field) or --deinterlace (same frame rate).'
@@ -200,9 +235,28 @@ class VideoSource(FrameSource):
             conversion=self._conversion,
             on_loss=self._warn_lost_frames,
         )
+        if self.field_order == 'progressive' and self._given_order is None:
+            frames = self._watch_for_combing(frames)
         for frame in frames:
             rgb = frame.rgb if self._map is None else self._map(frame.rgb)
             yield TimedImage(rgb, frame.pts, frame.duration)
+
+    def _watch_for_combing(self, frames: Iterator[DecodedFrame]) -> Iterator[DecodedFrame]:
+        """Yield the frames, and warn once if a part is interlaced after all. Samples can miss such a part."""
+        previous, orders = None, deque[FieldOrder | None](maxlen=_COMBED_FRAMES)
+        for frame in frames:
+            if not self._has_combing:
+                luma = luma_of(frame.rgb)
+                if previous is not None and not np.array_equal(previous, luma):
+                    orders.append(order_of(previous, luma))
+                previous = luma
+                if orders.count('tff') == _COMBED_FRAMES or orders.count('bff') == _COMBED_FRAMES:
+                    self._has_combing = True
+                    get_logger().warning(
+                        f'{self.path} is interlaced near {float(frame.pts * frame.time_base):.1f} s. To deinterlace '
+                        f'all frames, use --deinterlace --field-order {orders[0]}.'
+                    )
+            yield frame
 
     def _warn_lost_frames(self, seconds: float) -> None:
         if not self._has_lost_frames:

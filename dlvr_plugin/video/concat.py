@@ -115,7 +115,7 @@ def write_sample(folder: Path, info: VideoInfo, encoding: Encoding, size: tuple[
     writer = VideoWriter(folder / f'sample{SEGMENT_SUFFIX}', info, size=size, encoding=encoding)
     try:
         for index, color in enumerate(SAMPLE_COLORS):
-            writer.write(np.tile(np.uint8(color), (*size, 1)), info.start + index * info.frame_ticks, info.frame_ticks)
+            writer.write(np.full((*size, 3), color, np.uint8), info.start + index * info.frame_ticks, info.frame_ticks)
         writer.close()
     finally:
         writer.discard()

@@ -23,7 +23,7 @@ _ROUNDING_SECONDS = Fraction(1, 5)  # audio can make the container duration exce
 _LARGEST_REPEAT = 19  # the maximum bytes in an MPEG-4 packet that repeats a frame (MAX_NVOP_SIZE in libavcodec)
 
 OnCut = Callable[[str], None]
-FieldOrder = Literal['tff', 'bff']  # top or bottom field first
+FieldOrder = Literal['tff', 'bff', 'progressive']  # top or bottom field first, or whole frames despite any flags
 
 _RUN_UPS = (1, 10)  # seconds to seek before the target, so that the target frame's reference frames are decoded
 ALLOW_CUT = (
@@ -156,6 +156,7 @@ def decode_video(
         nearby: Accept frames near ``start`` if an exact seek would require decoding from the beginning.
         old_times: Compute timestamps as older versions did, in order to resume a job that such a version started.
         field_order: With ``deinterlace``, deinterlace all frames in this order instead of following their flags.
+            With 'progressive', all frames are yielded unchanged.
         keep_fields: Yield interlaced frames unchanged.
 
     Yields:
@@ -168,7 +169,9 @@ def decode_video(
     with open_video(path) as (container, stream):
         done = Progress()
         decoded = _decode_from(path, container, stream, start, done, nearby=nearby, old_times=old_times)
-        if deinterlace:
+        if field_order == 'progressive':
+            whole = decoded
+        elif deinterlace:
             whole = _deinterlace(stream, decoded, field_order)
         else:
             whole = decoded if keep_fields else _progressive(path, stream, decoded)
@@ -285,9 +288,10 @@ def _progressive(
     for frame, pts in frames:
         if frame.interlaced_frame:
             raise DataError(
-                f'{path} is interlaced: the frame at {seconds(stream, pts)} consists of two fields. With dlvr restore, '
-                'pass --double-rate (one frame per field), --deinterlace (same frame rate) or --inverse-telecine (film '
-                'on NTSC DVDs). For other commands, convert the video first: '
+                f'{path} is interlaced: the frame at {seconds(stream, pts)} is flagged as two fields. With dlvr '
+                'restore, pass --double-rate (one frame per field), --deinterlace (same frame rate), '
+                '--inverse-telecine (film on NTSC DVDs), or --field-order progressive if moving edges show no combing. '
+                'For other commands, convert the video first: '
                 'ffmpeg -i VIDEO -map 0 -sn -dn -vf bwdif -c:v libx264 -crf 12 -c:a copy NEW_VIDEO.'
             )
         yield frame, pts

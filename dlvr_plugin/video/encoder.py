@@ -31,7 +31,7 @@ from dlvr_plugin.video.encoder_settings import (
     short_name,
 )
 from dlvr_plugin.video.encoder_settings import Quality as Quality
-from dlvr_plugin.video.probe import VideoInfo, error_text
+from dlvr_plugin.video.probe import VideoInfo, error_text, ffmpeg_log_level
 
 VideoCodec = str
 """A short name (x264, x265, av1, ffv1) or the FFmpeg name of a video encoder."""
@@ -315,18 +315,13 @@ class VideoWriter:
 
     def _logged_reason(self) -> str:
         """Open the encoder again with FFmpeg's log enabled, because the error code does not identify the cause."""
-        level = av.logging.get_level()
-        av.logging.set_level(av.logging.WARNING)  # NVENC logs its actual reason as a warning
-        av.logging.set_skip_repeated(False)  # an earlier attempt may have logged the same line
-        try:
-            with (
-                av.logging.Capture() as lines,
-                suppress(av.FFmpegError, ValueError),
-                self._open(BytesIO()) as container,
-            ):
-                self._add_stream(container)
-        finally:
-            av.logging.set_level(level)
+        with (
+            ffmpeg_log_level(av.logging.WARNING),  # NVENC logs its actual reason as a warning
+            av.logging.Capture() as lines,
+            suppress(av.FFmpegError, ValueError),
+            self._open(BytesIO()) as container,
+        ):
+            self._add_stream(container)
         reasons = dict.fromkeys(' '.join(text.split()).rstrip('.') for _, _, text in lines)
         return '; '.join(list(reasons)[:3])
 

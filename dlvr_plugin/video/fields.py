@@ -11,13 +11,14 @@ from statistics import median
 
 from av.video.frame import VideoFrame
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import FieldMode
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.video.decoder import FieldOrder
 from dlvr_plugin.video.field_filters import Timed, deinterlace_fields
 from dlvr_plugin.video.interlacing import sample_frames
 from dlvr_plugin.video.probe import VideoInfo, announced_rate, open_video
-from dlvr_plugin.video.telecine import CYCLE_FIELDS, CYCLE_FRAMES, film_frames, find_cycles
+from dlvr_plugin.video.telecine import CYCLE_FIELDS, CYCLE_FRAMES, REACH, film_frames, find_cycles
 
 Decode = Callable[[int | None], Generator[tuple[VideoFrame, int], None, None]]
 """Yields the source frames and their timestamps, starting at a timestamp."""
@@ -64,7 +65,8 @@ class FieldConversion:
         origin, tick = self.source.start, self.source.time_base
         needed = origin
         if start is not None:
-            needed += math.floor((start - self.info.start) * self.info.time_base / tick - CYCLE_FIELDS * self.field)
+            fields = CYCLE_FIELDS * (1 + REACH * (self.mode == 'telecine'))
+            needed += math.floor((start - self.info.start) * self.info.time_base / tick - fields * self.field)
         lead = math.ceil(4 * _CONTEXT * self.field)
         while True:
             is_whole = needed - lead <= origin
@@ -77,8 +79,8 @@ class FieldConversion:
             lead *= 8  # the source has a gap here
 
     def _double(self, frames: Iterable[Timed], order: FieldOrder | None) -> Iterator[tuple[VideoFrame, int]]:
-        for coded, fields in deinterlace_fields(frames, order):
-            if order is None and not coded.frame.interlaced_frame:
+        for coded, fields in deinterlace_fields(frames, None if order == 'progressive' else order):
+            if order == 'progressive' or (order is None and not coded.frame.interlaced_frame):
                 fields = [coded.frame] * 2
             if round(coded.duration / self.field) == 3:  # a repeat-field flag
                 fields = [*fields, fields[1]]
@@ -148,15 +150,26 @@ def looks_telecined(source: VideoInfo, order: FieldOrder | None) -> bool:
 
 
 def _check_telecined(source: VideoInfo, rates: list[Fraction], order: FieldOrder | None) -> None:
-    if not any(_is_near(rate, _NTSC) or _is_near(rate, _FILM) for rate in rates):
+    is_supported = any(_is_near(rate, _NTSC) or _is_near(rate, _FILM) for rate in rates)
+    if not is_supported and _is_near(median(rates), 2 * _NTSC):
+        raise DataError(
+            f'{source.path} has {float(median(rates)):.4g} frames per second, but --inverse-telecine only supports '
+            '29.97, and not film in a cadence of whole frames. Remove the flag to keep all frames.'
+        )
+    if not is_supported:
         problem = f'it has {float(median(rates)):.4g} frames per second instead of 29.97'
     elif (kinds := _count_cycles(source, order))['video'] > 8 * kinds['film']:
         problem = 'the sampled frames have no 3:2 cadence'
     else:
+        if not kinds['film']:
+            get_logger().warning(
+                f'{source.path}: no 3:2 cadence was found in the sampled frames, but --inverse-telecine drops every '
+                'fifth frame. If the video is not film or animation, use --double-rate instead.'
+            )
         return
     raise DataError(
-        f'{source.path} is not telecined: {problem}, so --inverse-telecine would drop real frames. Use --double-rate '
-        'or --deinterlace if the video is interlaced, and none of these flags if it is progressive.'
+        f'{source.path} is not telecined: {problem}, so --inverse-telecine would drop real frames. Replace the flag '
+        'with --double-rate or --deinterlace if the video is interlaced, or with --field-order progressive otherwise.'
     )
 
 

@@ -1,4 +1,4 @@
-"""Detects interlacing in videos whose frames are not flagged as interlaced, such as most tape captures."""
+"""Detects interlacing from the content of frames, because interlace flags are often missing or wrong."""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -6,16 +6,25 @@ from contextlib import closing, suppress
 from itertools import islice, pairwise
 from typing import Literal, NamedTuple
 
+import cv2
 import numpy as np
 from av.video.frame import VideoFrame
 
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.video.decoder import FieldOrder, decode_video
+from dlvr_plugin.video.field_filters import Timed, deinterlace_fields
 from dlvr_plugin.video.probe import VideoInfo, open_video
 
 _PLACES, _FRAMES = (0.0, 0.3, 0.6), 10  # positions in the video that are sampled, and frames per position
+_MORE_PLACES = (0.0, 0.15, 0.3, 0.45, 0.6, 0.75, 0.9)  # overruling a flag needs more evidence
 _MOST_COLUMNS = 480
+_GRID = (3, 12)  # columns and rows of regions, so that a small object or an interlaced ticker is not overlooked
+# A narrow filter for alternating rows, which responds much less to thin lines and texture than a second difference.
+_MARGIN = 5
+_ACROSS = cv2.getGaussianKernel(2 * _MARGIN + 1, 2)[:, 0] * (-1) ** np.arange(2 * _MARGIN + 1)
+_ACROSS, _ALONG = 4 * (_ACROSS - _ACROSS.mean()), cv2.getGaussianKernel(2 * _MARGIN + 1, 2)
 _ASYMMETRY = 1.1  # ratio between the combing of the two field orders above which a pair of frames is interlaced
+_VISIBLE = 2.5  # the combing of fields that differ by about one code value; compression can erase weaker combing
 _CONTAINER_ORDERS: dict[int | None, FieldOrder] = {2: 'tff', 3: 'bff', 4: 'tff', 5: 'bff'}  # FFmpeg's AVFieldOrder
 
 
@@ -36,14 +45,46 @@ def find_interlacing(info: VideoInfo, *, nearby: bool = False) -> Interlacing:
         frames = [frame for frame, _ in sample]
         if any(frame.interlaced_frame for frame in frames):
             return Interlacing('frame flags')
-        votes.update(_order_of(*pair) for pair in pairwise(map(_luma, frames)))
+        votes.update(order_of(*pair) for pair in pairwise(map(luma_of, frames)))
     with open_video(info.path) as (_, stream):
         declared = _CONTAINER_ORDERS.get(getattr(stream.codec_context, 'field_order', None))  # missing in PyAV 17
     if declared is not None:
         return Interlacing('container', declared)
     order: FieldOrder = 'bff' if votes['bff'] > votes['tff'] else 'tff'
-    is_clear = votes[order] >= max(2, votes.total() / 4, 4 * min(votes['tff'], votes['bff']))
-    return Interlacing('combing' if is_clear else None, order)
+    return Interlacing('combing' if _is_clear(votes, order) else None, order)
+
+
+def _is_clear(votes: Counter[FieldOrder | None], order: FieldOrder) -> bool:
+    return votes[order] >= max(2, votes.total() / 4, 4 * votes['tff' if order == 'bff' else 'bff'])
+
+
+def contradicting_order(info: VideoInfo, flags: Interlacing) -> FieldOrder | None:
+    """Return the field order that sampled frames clearly show, if it differs from the flags. Otherwise return None."""
+    if flags.evidence not in ('frame flags', 'container'):
+        return None
+    votes: Counter[FieldOrder | None] = Counter()
+    num_wrong, most_combed = 0, 0
+    for sample in sample_frames(info, _MORE_PLACES, _FRAMES, nearby=True):
+        frames = [frame for frame, _ in sample]
+        orders = [order_of(*pair, is_local=True) for pair in pairwise(map(luma_of, frames))]
+        votes.update(orders)
+        most_combed = max(most_combed, orders.count('tff'), orders.count('bff'))
+        for pair, order in zip(pairwise(frames), orders, strict=True):
+            if order in ('tff', 'bff'):
+                num_wrong += order != (flags.order if flags.evidence == 'container' else _flagged_order(pair))
+    # Fine detail can cause a stray vote, but several in one sample mean that this part is interlaced.
+    if votes['progressive'] >= max(3, 4 * (votes['tff'] + votes['bff'])) and most_combed < 3:
+        return 'progressive'
+    del votes[None]  # still scenes are no evidence against an order
+    order = 'bff' if votes['bff'] > votes['tff'] else 'tff'
+    return order if _is_clear(votes, order) and num_wrong >= max(3, 0.8 * votes[order]) else None
+
+
+def _flagged_order(pair: Sequence[VideoFrame]) -> FieldOrder:
+    """Return the order in which the deinterlacer reads two frames with motion. PyAV does not expose this flag."""
+    frames = [Timed(frame, 0, 1) for frame in pair]
+    flagged, top = (next(deinterlace_fields(frames, order))[1][0] for order in (None, 'tff'))
+    return 'tff' if np.array_equal(luma_of(flagged), luma_of(top)) else 'bff'
 
 
 def sample_frames(
@@ -63,26 +104,38 @@ def sample_frames(
         yield [(frame, pts) for frame, pts in frames if (frame.height, frame.width) == info.size]
 
 
-def _luma(frame: VideoFrame) -> np.ndarray:
-    return frame.to_ndarray(format='gray')[:, :: -(-frame.width // _MOST_COLUMNS)].astype(np.int16)
+def luma_of(frame: VideoFrame | np.ndarray) -> np.ndarray:
+    """Return all rows and some columns of a frame's luma, or of the green channel of an RGB image."""
+    luma = frame[..., 1] if isinstance(frame, np.ndarray) else frame.to_ndarray(format='gray')
+    return luma[:, :: -(-luma.shape[1] // _MOST_COLUMNS)].astype(np.float32)
 
 
-def _order_of(first: np.ndarray, second: np.ndarray) -> FieldOrder | None:
-    """Detect the field order from two consecutive frames. Return None if they are progressive or show no motion.
+def order_of(first: np.ndarray, second: np.ndarray, *, is_local: bool = False) -> FieldOrder | None:
+    """Detect the field order from the luma of two consecutive frames. Return None if they show no clear motion.
 
     In top-field-first video, the bottom field of the first frame and the top field of the second frame are adjacent in
-    time, so weaving them produces fewer combing artifacts than weaving the other two fields. In progressive video, both
-    combinations produce the same amount of combing.
+    time. Weaving them produces as much combing as the frames have themselves, and less than weaving the other two
+    fields. In progressive video, both combinations are alike, and differ from the frames themselves. With ``is_local``,
+    one combed region decides the order, which is more sensitive but can be misled by vertical motion.
     """
-    if len(first) < 4:
+    if len(first) <= 2 * _MARGIN:
         return None
-    tff, bff = _combing(top=second, bottom=first), _combing(top=first, bottom=second)
-    if bff > _ASYMMETRY * tff:
-        return 'tff'
-    return 'bff' if tff > _ASYMMETRY * bff else None
+    own, tff, bff = _combing(first, second)
+    less, more = np.minimum(tff, bff), np.maximum(tff, bff)
+    is_combed = (more > 1.5 * less + _VISIBLE / 2) & (np.abs(less - own) < 0.25 * (more - less))
+    is_whole = np.minimum(np.abs(less - own), np.abs(more - own)) > np.maximum(2 * (more - less), 0.3 * own + _VISIBLE)
+    if is_whole.any() and not is_combed.any():
+        return 'progressive'
+    tff, bff = (each[is_combed].sum() if is_local and is_combed.any() else each.sum() for each in (tff, bff))
+    return 'tff' if bff > _ASYMMETRY * tff else 'bff' if tff > _ASYMMETRY * bff else None
 
 
-def _combing(*, top: np.ndarray, bottom: np.ndarray) -> float:
-    woven = top.copy()
-    woven[1::2] = bottom[1::2]
-    return float(np.abs(np.diff(woven, n=2, axis=0)).mean())
+def _combing(first: np.ndarray, second: np.ndarray) -> np.ndarray:
+    """Return the combing per region (3, rows, columns): within the frames, and between them in either field order."""
+    maps = []
+    for top, bottom in ((first, first), (second, second), (second, first), (first, second)):
+        woven = top.copy()
+        woven[1::2] = bottom[1::2]
+        comb = np.abs(cv2.sepFilter2D(woven, -1, _ALONG, _ACROSS)[_MARGIN:-_MARGIN])
+        maps.append(cv2.resize(comb, _GRID, interpolation=cv2.INTER_AREA))
+    return np.stack([(maps[0] + maps[1]) / 2, *maps[2:]])

@@ -1,6 +1,7 @@
 """Muxes restored video with the source's other streams, and verifies the output file."""
 
 import heapq
+import math
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
@@ -278,6 +279,15 @@ def _video_packets(
         yield float(packet.dts * info.time_base), packet
 
 
+def _delay_subtitle(packet: Packet, cut: Cut) -> None:
+    """Move a subtitle that is already on screen at the start of the cut to that start. Its end does not change."""
+    if packet.stream.type == 'subtitle' and cut.begin is not None and packet.pts is not None and packet.duration:
+        delay = math.ceil(cut.begin / packet.time_base) - packet.pts
+        if 0 < delay < packet.duration:
+            packet.pts = packet.dts = packet.pts + delay
+            packet.duration -= delay
+
+
 def _kept_packets(
     source: InputContainer, kept: Mapping[int, KeptStream], cut: Cut, shift: Fraction, *, is_sample: bool
 ) -> Iterator[tuple[float, Packet]]:
@@ -292,6 +302,7 @@ def _kept_packets(
             packet.pts = packet.dts = 0
             counts[index] = _SAMPLE_PACKETS
         else:
+            _delay_subtitle(packet, cut)
             time = packet.dts if packet.pts is None else packet.pts
             if time is None:  # the end of a stream
                 continue

@@ -1,5 +1,6 @@
 """Reads video metadata: frame size, time base, color space and display orientation."""
 
+import re
 import struct
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -9,6 +10,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 import av
+import av.logging
 import numpy as np
 from av.container import InputContainer
 from av.packet import Packet
@@ -167,6 +169,26 @@ def open_video(path: str | Path) -> Iterator[tuple[InputContainer, VideoStream]]
 
 
 _COVER = av.stream.Disposition.attached_pic
+
+
+@contextmanager
+def ffmpeg_log_level(level: int) -> Iterator[None]:
+    """Enable FFmpeg's log temporarily, so that PyAV can capture it."""
+    previous = av.logging.get_level()
+    av.logging.set_level(level)
+    av.logging.set_skip_repeated(False)  # an earlier call may have logged the same line
+    try:
+        yield
+    finally:
+        av.logging.set_level(previous)
+
+
+def read_crop(path: Path) -> tuple[int, ...] | None:
+    """Return the pixels that the container hides on the left, right, top and bottom, or None if it hides none."""
+    with open_video(path) as (container, _), ffmpeg_log_level(av.logging.INFO):  # PyAV only exposes it in this text
+        text = container.dumps_format()  # type: ignore[attr-defined]
+    found = re.search(r'Frame [Cc]ropping: (\d+)/(\d+)/(\d+)/(\d+)', text)
+    return tuple(map(int, found.groups())) if found and any(map(int, found.groups())) else None
 
 
 def announced_frames(container: InputContainer, stream: VideoStream) -> int:

@@ -215,3 +215,31 @@ def test_openvino_backend_suggests_installing_onnx_when_it_is_missing(restore, m
     )
     assert restore('film.mp4 --engine openvino') == 1
     assert 'pip install openvino onnx' in host_log[-1]
+
+
+def test_anamorphic_preview_has_the_displayed_shape_and_frames_cause_a_warning(restore, host_log):
+    ffmpeg('-i', 'film.mp4', '-vf', 'setsar=3/2', '-pix_fmt', 'yuv420p10le', 'wide.mp4')
+    for words, name, size in (('', 'x4', (120, 324)), ('--height 60p', '60p', (60, 162))):
+        assert restore(f'wide.mp4 --preview 1 {words}') == 0
+        assert {cv2.imread(f'wide_{name}_preview/{each}_1.png').shape[:2] for each in ('before', 'after')} == {size}
+    for words, is_warned in (('-o square --height 60 --bits 16', False), ('-o stretched', True)):
+        assert restore(f'wide.mp4 {words}') == 0
+        assert [any(flag in line for line in host_log) for flag in ('Use --height', '--bits 16')] == [is_warned] * 2
+
+
+def test_crop_in_the_container_is_reported(restore, host_log):
+    ffmpeg('-i', 'film.mp4', '-c', 'copy', '-write_crc32', '0', '-aspect', '2', 'film.mkv')
+    content = Path('film.mkv').read_bytes()
+    place = content.index(b'\x54\xba\x81', content.index(b'V_MPEG4'))  # DisplayHeight becomes PixelCropBottom
+    Path('film.mkv').write_bytes(content[:place] + b'\x54\xaa\x81\x06' + content[place + 4 :])
+    assert restore('film.mkv') == 0
+    assert any('0/0/0/6' in line for line in host_log)
+
+
+@pytest.mark.parametrize('name', ['out.mkv', 'out.mp4'])
+def test_subtitle_that_spans_the_start_is_shown_for_its_remaining_time(restore, name):
+    write_video(Path('long.mp4'), (10,))
+    Path('a.srt').write_text('1\n00:00:00,000 --> 00:00:00,080\nOld\n\n2\n00:00:00,100 --> 00:00:00,320\nHello\n')
+    ffmpeg('-i', 'long.mp4', '-i', 'a.srt', '-c', 'copy', 'long.mkv')
+    assert restore(f'long.mkv --start 0.2s -o {name}') == 0
+    assert ffmpeg('-i', name, '-f', 'srt', '-').split() == b'1 00:00:00,000 --> 00:00:00,120 Hello'.split()

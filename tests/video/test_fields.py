@@ -1,6 +1,8 @@
 """Tests of double-rate deinterlacing and inverse telecine, against FFmpeg and against the progressive originals."""
 
+import re
 from fractions import Fraction
+from itertools import groupby
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
@@ -9,11 +11,13 @@ import av
 import numpy as np
 import pytest
 
+from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.restoration import sources
 from dlvr_plugin.restoration.output import VideoOptions, VideoSegments
 from dlvr_plugin.restoration.sources import TimedImage, VideoSource
 from dlvr_plugin.video import reader
+from tests.cli.test_restore_command import write_model
 from tests.video.ffmpeg_videos import ffmpeg
 from tests.video.field_videos import LOSSLESS, MPEG2, NTSC, film, pull_down, soft_telecine, weave, write
 
@@ -183,3 +187,94 @@ def test_output_file_has_the_new_frame_rate(tmp_path: Path, mode: Any, rate: Fra
     with av.open(str(target)) as container:
         stream = container.streams.video[0]
         assert (stream.average_rate, stream.frames / rate) == (rate, 16 / FILM_RATE)
+
+
+def images_of(path: Path, **options: Any) -> np.ndarray:
+    return np.stack([each.image for each in VideoSource(path, **options).read()])
+
+
+@pytest.mark.parametrize(
+    'options', [{}, {'deinterlace': True}, {'field_mode': 'double'}, {'field_order': 'progressive'}]
+)
+def test_progressive_film_with_an_interlace_flag_is_unchanged(tmp_path: Path, options: Any) -> None:
+    frames, lossless = FILM[:10].copy(), ('-c:v', 'libx264', '-qp', '0', '-pix_fmt', 'yuv420p')
+    frames[:, 11] = 0  # deinterlacing would destroy this line
+    flagged = write(tmp_path / 'a.mkv', frames, '25', *lossless, '-flags', '+ilme+ildct', '-vf', 'setfield=tff')
+    expected = images_of(write(tmp_path / 'b.mkv', frames, '25', *lossless))
+    assert np.array_equal(images_of(flagged, **options), expected.repeat(2 if 'field_mode' in options else 1, axis=0))
+
+
+def test_interlaced_ticker_or_part_in_progressive_film_is_not_overlooked(tmp_path: Path, warning: Mock) -> None:
+    frames = FILM[:24].copy()
+    frames[:, 32:44] = weave(FILM)[:, 32:44]
+    with pytest.raises(DataError, match='is interlaced'):
+        images_of(write(tmp_path / 'ticker.mpg', frames, '25', *FLAGGED))
+    images_of(write(tmp_path / 'part.mpg', np.concatenate([FILM[:16], weave(FILM[16:])]), '25', *FLAGGED))
+    assert '--deinterlace --field-order tff' in warning.call_args.args[0]
+
+
+@pytest.mark.parametrize(
+    ('name', 'order', 'options'),
+    [
+        ('a.ts', 'bff', FLAGGED),
+        ('a.mpg', 'tff', (*FLAGGED[:-1], 'setfield=bff')),
+        ('a.mkv', 'bff', (*LOSSLESS, '-vf', 'setfield=tff')),
+    ],
+)
+def test_wrong_field_order_is_corrected(tmp_path: Path, warning: Mock, name: str, order: str, options: Any) -> None:
+    source = VideoSource(write(tmp_path / name, weave(FILM, order), '25', *options), field_mode='double')
+    assert originals_of(list(source.read())) == list(range(48))
+    assert f'({order})' in warning.call_args.args[0]
+
+
+@pytest.mark.parametrize(('hold', 'skipped'), [(2, 0), (2, 2), (2, 3), (3, 0), (3, 1), (3, 3), (4, 1)])
+def test_inverse_telecine_keeps_holds_even(tmp_path: Path, host_log: list[str], hold: int, skipped: int) -> None:
+    woven = pull_down(FILM[::2].repeat(hold, axis=0)[:48])[skipped:]
+    source = VideoSource(write(tmp_path / 'a.mpg', woven, NTSC, *FLAGGED), field_mode='telecine')
+    frames = list(source.read())
+    assert set([len(list(run)) for _, run in groupby(originals_of(frames))][1:-1]) == {hold}
+    assert_same(list(source.read(frames[30].pts)), frames[30:])
+    assert not any('cadence' in line for line in host_log)
+
+
+def test_inverse_telecine_rejects_dark_video_and_warns_without_a_cadence(tmp_path: Path, host_log: list[str]) -> None:
+    dark = np.stack([np.roll(FILM[0], shift, axis=1) for shift in range(48)]) // 16 + 10
+    with pytest.raises(DataError, match='no 3:2 cadence'):
+        VideoSource(write(tmp_path / 'a.mkv', weave(dark), NTSC), field_mode='telecine')
+    VideoSource(write(tmp_path / 'b.mkv', pull_down(dark), NTSC), field_mode='telecine')
+    assert not any('cadence' in line for line in host_log)
+    VideoSource(write(tmp_path / 'c.mkv', FILM[[0] * 20], NTSC), field_mode='telecine')
+    assert 'no 3:2 cadence' in host_log[-1]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize('rate', ['25', NTSC, '60000/1001'])
+@pytest.mark.parametrize('frames', [FILM[:16], FILM[[0] * 16], weave(FILM[:32])], ids=['film', 'still', 'video'])
+def test_following_the_advice_of_errors_ends_in_success(
+    tmp_path: Path, host_log: list[str], frames: Any, rate: str
+) -> None:
+    path = write(tmp_path / 'a.ts', frames, rate, *FLAGGED)
+    words = ['restore', str(path), '--model', write_model(tmp_path / 'net_g.pth', 'SRVGGNetCompact'), '--end', '1']
+    advice: dict[str, set[str]] = {}
+    for flags in ('', '--deinterlace', '--double-rate', '--inverse-telecine', '--field-order progressive'):
+        if main([*words, *flags.split(), '-o', str(tmp_path / f'out{flags}')]):
+            message = next(line for line in reversed(host_log) if path.name in line)
+            named = set(re.findall('--deinterlace|--double-rate|--inverse-telecine|--field-order progressive', message))
+            advice[flags] = named - {flags} or {''}
+            assert 'not telecined' not in message or rate != '60000/1001'
+    for flags, steps in advice.items():  # one step always suffices, unless that step is rejected for its own reason
+        assert steps - advice.keys() or any(advice[step] - advice.keys() for step in steps), flags
+    assert '--field-order progressive' in advice.get('', {'--field-order progressive'})
+    assert advice.keys() <= {'', '--inverse-telecine'}
+
+
+def test_job_that_followed_a_wrong_flag_resumes_with_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    path, model = write(tmp_path / 'a.ts', weave(FILM[:12], 'bff'), '25', *FLAGGED), tmp_path / 'net_g.pth'
+    words = ['restore', str(path), '--model', write_model(model, 'SRVGGNetCompact'), '--deinterlace', '--segment', '2']
+    with monkeypatch.context() as patch:
+        patch.setattr(sources, 'contradicting_order', lambda *_: None)
+        assert main([*words, '-o', str(tmp_path / 'whole')]) == 0
+        assert main([*words, '--share', '1/2', '-o', str(tmp_path / 'resumed')]) == 0
+    assert main([*words, '-o', str(tmp_path / 'resumed')]) == 0
+    for frame in (tmp_path / 'whole').iterdir():
+        assert frame.read_bytes() == (tmp_path / 'resumed' / frame.name).read_bytes()
