@@ -7,18 +7,16 @@ for validation and to generate option files, the JSON Schema and the documentati
 
 import dataclasses
 import functools
+import math
 import types
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from importlib.util import find_spec
+from operator import ge, gt, le, lt
 from typing import Annotated, Any, ClassVar, Literal, get_args, get_origin, get_type_hints
 
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.core.names import LONGEST_NAME, why_not_a_folder
 from dlvr_plugin.core.typed_values import MismatchError, check_type
-
-# The losses also run in environments that have only PyTorch. Without pydantic, annotations are not checked.
-_HAS_PYDANTIC = find_spec('pydantic') is not None
 
 
 class _GroupedMetadata:
@@ -42,6 +40,11 @@ class Range(_GroupedMetadata):
 
         limits = ((Ge, self.minimum), (Gt, self.above), (Le, self.maximum), (Lt, self.below))
         return (constraint(limit) for constraint, limit in limits if limit is not None)
+
+    def __contains__(self, value: float) -> bool:
+        """Return True if a number is finite and within the bounds."""
+        tests = {ge: self.minimum, gt: self.above, le: self.maximum, lt: self.below}
+        return abs(value) < math.inf and all(test(value, limit) for test, limit in tests.items() if limit is not None)
 
     @property
     def words(self) -> str:
@@ -223,11 +226,30 @@ def markers_of(annotation: Any) -> tuple[Any, ...]:
 
 def check_value(name: str, value: Any, annotation: Any) -> None:
     """Raise InvalidValueError or InvalidTypeError if a value does not match its annotation."""
-    if not _HAS_PYDANTIC:
-        return
+    from dlvr_plugin.core.versions import has_pydantic  # imports PyTorch
+
     try:
-        check_type(value, annotation, is_converted=False)
+        if has_pydantic():
+            check_type(value, annotation, is_converted=False)
+        else:
+            _check_without_pydantic(value, annotation)
     except MismatchError as mismatch:
         entry = ''.join(f'[{index}]' for index in mismatch.place)
         kind = InvalidValueError if mismatch.is_of_type else InvalidTypeError
         raise kind(f'{name}{entry} must be {mismatch.rest}') from None
+
+
+def _check_without_pydantic(value: Any, annotation: Any, place: tuple[int, ...] = ()) -> None:
+    """Check the numbers, choices and lists that the losses declare, for environments that have only PyTorch."""
+    kind = get_args(annotation)[0] if markers_of(annotation) else annotation
+    if get_origin(kind) is Sequence and isinstance(value, (list, tuple)):
+        for index, entry in enumerate(value):
+            _check_without_pydantic(entry, get_args(kind)[0], (*place, index))
+    elif get_origin(kind) is Literal and value not in get_args(kind):
+        raise MismatchError(value, annotation, place, is_of_type=True)
+    elif kind in (bool, int, float):
+        is_of_type = isinstance(value, (int, kind)) and isinstance(value, bool) == (kind is bool)
+        if not is_of_type or not all(
+            value in each for each in (Range(), *markers_of(annotation)) if type(each) is Range
+        ):
+            raise MismatchError(value, annotation, place, is_of_type=is_of_type)

@@ -57,7 +57,7 @@ def _convolve(frames: Tensor, weight: Tensor, *, stride: int, padding: int) -> T
 
     On the CPU, this uses ``unfold`` and a single matrix multiplication, which is twice as fast as ``conv2d``.
     """
-    if frames.is_cuda:
+    if frames.device.type != 'cpu':
         return F.conv2d(frames, weight, stride=stride, padding=padding)
     size = weight.shape[-1]
     height, width = ((side + 2 * padding - size) // stride + 1 for side in frames.shape[2:])

@@ -1,0 +1,56 @@
+"""Version checks for the environments of BasicSR forks, in which the losses run with older PyTorch and pydantic."""
+
+import functools
+import re
+import sys
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+from importlib.util import find_spec
+from typing import Any, TypeVar
+
+import torch
+
+_Function = TypeVar('_Function', bound=Callable[..., Any])
+
+
+def _release(version: str) -> tuple[int, ...]:
+    return tuple(int(number) for number in re.findall(r'\d+', version)[:2])
+
+
+_TORCH = _release(torch.__version__)
+
+
+@functools.cache
+def has_pydantic() -> bool:
+    """Return True if pydantic 2.7 or later is installed. Older versions cannot validate the declarations."""
+    if find_spec('pydantic') is None:
+        return False
+    from pydantic import VERSION
+
+    return _release(str(VERSION)) >= (2, 7)
+
+
+def has_fused_adam(device: torch.device) -> bool:
+    """Return True if PyTorch has an Adam kernel for the device that can skip a step without synchronizing."""
+    return _TORCH >= (2, 4) and device.type in ('cpu', 'cuda')
+
+
+def autocast_disabled(device: torch.device) -> AbstractContextManager[Any]:
+    """Return a context that disables autocast. ``torch.autocast`` rejects devices that do not support autocast."""
+    is_supported = torch.amp.is_autocast_available(device.type) if _TORCH >= (2, 4) else device.type in ('cpu', 'cuda')
+    return torch.autocast(device.type, enabled=False) if is_supported else nullcontext()
+
+
+def uncompiled(function: _Function) -> _Function:
+    """Return a version of a function that ``torch.compile`` does not trace."""
+    if _TORCH < (2, 0):
+        return function
+    is_compiling = torch.compiler.is_compiling() if _TORCH >= (2, 3) else torch._utils.is_compiling()
+    return torch._dynamo.disable(function) if is_compiling else function
+
+
+def exclude_from_graphs(subclass: type[torch.Tensor]) -> None:
+    """Make ``torch.compile`` run operations on a tensor subclass eagerly. Older versions do so by default."""
+    config = sys.modules.get('torch._dynamo.config')  # importing it takes a second, and it is loaded if it is in use
+    if (excluded := getattr(config, 'nontraceable_tensor_subclasses', None)) is not None:
+        excluded.add(subclass)
