@@ -45,6 +45,10 @@ class DivergenceError(UserError, ArithmeticError):
     """Raised when training diverges. The weights are not updated in the failing step."""
 
 
+class NotDifferentiableError(UserError, RuntimeError):
+    """Raised when a derivative is requested that a loss cannot provide."""
+
+
 class NonFiniteOutputError(UserError, ArithmeticError):
     """Raised when a network outputs NaN or infinity. The only argument is the frame number."""
 

@@ -9,11 +9,13 @@ from dataclasses import dataclass
 from typing import Annotated, Literal
 
 import torch
+import torch.nn.functional as F
 from torch import Tensor
 
 from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, POSITIVE, NoOption, check_fields
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.method.huber import Delta, Weight, huber, huber_loss
+from dlvr_plugin.method.weighted_mean import weighted_mean
 
 RelationDistance = Literal['elementwise', 'mean']
 
@@ -60,11 +62,13 @@ def relation_matching(
 
     Source: Equation 4 of the paper.
     """
-    gen_relation = huber(generated, neighbour, delta)
-    gt_relation = huber(ground_truth, neighbour, delta)
-    if relation_distance == 'mean':
-        gen_relation, gt_relation = gen_relation.mean((-3, -2, -1)), gt_relation.mean((-3, -2, -1))
-    return huber_loss(gen_relation, gt_relation, delta=delta)
+    relations = (_relation(each, neighbour, delta, relation_distance) for each in (generated, ground_truth))
+    return huber_loss(*relations, delta=delta)
+
+
+def _relation(features: Tensor, neighbour: Tensor, delta: float, relation_distance: RelationDistance) -> Tensor:
+    relation = huber(features, neighbour, delta)
+    return relation.mean((-3, -2, -1), keepdim=True) if relation_distance == 'mean' else relation
 
 
 def total_loss(content: Tensor, relation: Tensor | None = None, pixel: Tensor | None = None) -> Tensor:
@@ -134,7 +138,12 @@ class FeatureMatching:
         check_fields(self)
 
     def __call__(
-        self, gen_features: Sequence[Tensor], gt_features: Sequence[Tensor], *, edge_frames: bool = False
+        self,
+        gen_features: Sequence[Tensor],
+        gt_features: Sequence[Tensor],
+        *,
+        edge_frames: bool = False,
+        weight: Tensor | None = None,
     ) -> tuple[Tensor, Tensor | None]:
         """Compute the weighted content and relation losses.
 
@@ -148,9 +157,11 @@ class FeatureMatching:
             gt_features: Features of the T ground-truth frames, one tensor (B, T, C, h, w) per layer.
             edge_frames: If True, use all T frames, which requires K = T. Frames near either end of the clip are paired
                 with the available neighbors. If False, only the T - 2N frames with a full window receive gradients.
+            weight: Non-negative pixel weights (B, T, 1, H, W) of the ground-truth frames.
 
         Returns:
-            The content loss and the relation loss. The relation loss is None if ``radius`` is 0.
+            The content loss and the relation loss. The relation loss is None if ``radius`` is 0. With ``weight``, each
+            loss has one value per sample, and their mean is the weighted mean over the batch.
 
         Raises:
             InvalidValueError: If there are too few generated frames.
@@ -171,23 +182,46 @@ class FeatureMatching:
         for layer in self.layers:
             gt = gt_features[layer - 1].detach()
             generated = gen_features[layer - 1][:, skipped : skipped + last - first]
-            contents.append(content_matching(generated, gt[:, first:last], delta=self.delta))
+            pooled = None if weight is None else _pool(weight, gt)
+            contents.append(self._distance(generated, gt[:, first:last], _frames(pooled, first, last)))
             for offset, (begin, end) in zip(offsets, spans, strict=True):
-                matched = relation_matching(
-                    generated[:, begin - first : end - first],
-                    gt[:, begin:end],
-                    gt[:, begin + offset : end + offset],
-                    delta=self.delta,
-                    relation_distance=self.relation_distance,
+                neighbour = gt[:, begin + offset : end + offset]
+                gen_relation, gt_relation = (
+                    _relation(each, neighbour, self.delta, self.relation_distance)
+                    for each in (generated[:, begin - first : end - first], gt[:, begin:end])
                 )
+                matched = self._distance(gen_relation, gt_relation, _frames(pooled, begin, end, offset))
                 relations.append((end - begin) * len(offsets) / num_pairs * matched)  # weight by the number of pairs
-        content = self.content_weight * torch.stack(contents).mean()
-        relation = self.relation_weight * torch.stack(relations).mean() if relations else None
+        content = self.content_weight * torch.stack(contents).mean(0)
+        relation = self.relation_weight * torch.stack(relations).mean(0) if relations else None
         return content, relation
 
+    def _distance(self, generated: Tensor, ground_truth: Tensor, weight: Tensor | None) -> Tensor:
+        if weight is None:
+            return content_matching(generated, ground_truth, delta=self.delta)
+        return weighted_mean(huber(generated, ground_truth, self.delta).mean(2, keepdim=True), weight)
+
     def by_name(
-        self, gen_features: Sequence[Tensor], gt_features: Sequence[Tensor], *, edge_frames: bool
+        self,
+        gen_features: Sequence[Tensor],
+        gt_features: Sequence[Tensor],
+        *,
+        edge_frames: bool,
+        weight: Tensor | None = None,
     ) -> dict[str, Tensor]:
         """Return the losses keyed by their names in the training log. The relation loss is omitted if radius is 0."""
-        content, relation = self(gen_features, gt_features, edge_frames=edge_frames)
+        content, relation = self(gen_features, gt_features, edge_frames=edge_frames, weight=weight)
         return {'l_g_content': content} | ({} if relation is None else {'l_g_relation': relation})
+
+
+def _pool(weight: Tensor, features: Tensor) -> Tensor:
+    """Average pixel weights (B, T, 1, H, W) over the area of each feature, giving (B, T, 1, h, w)."""
+    pooled = weight.squeeze(2)
+    while pooled.shape[-2] > features.shape[-2] or pooled.shape[-1] > features.shape[-1]:
+        pooled = F.avg_pool2d(pooled, 3, stride=2, padding=1, count_include_pad=False)  # aligned with T's strides
+    return pooled.unsqueeze(2)
+
+
+def _frames(weight: Tensor | None, begin: int, end: int, offset: int = 0) -> Tensor | None:
+    """Return the weights of a range of frames, limited by the weights of their neighbors at an offset."""
+    return None if weight is None else weight[:, begin:end].minimum(weight[:, begin + offset : end + offset])

@@ -1,10 +1,13 @@
 """The joint training step, which computes gradients for the generator and the loss network in one forward pass."""
 
 from collections.abc import Callable
-from typing import Any, TypeVar
+from contextlib import nullcontext
+from typing import Any, NoReturn, TypeVar
 
 import torch
-from torch import Tensor
+from torch import Tensor, nn
+
+from dlvr_plugin.core.errors import NotDifferentiableError
 
 _Pass = TypeVar('_Pass')
 
@@ -14,6 +17,8 @@ def joint_step(
     run_t: Callable[[Tensor], _Pass],
     losses_of_g: Callable[[_Pass], dict[str, Tensor]],
     train_t: Callable[[_Pass], None],
+    *,
+    per_sample: bool = False,
 ) -> tuple[Tensor, dict[str, Tensor]]:
     """Compute gradients for both the generator G and the loss network T from a single forward pass of T.
 
@@ -25,29 +30,67 @@ def joint_step(
         run_t: Function that runs T on the detached output.
         losses_of_g: Function that returns G's weighted losses, keyed by name.
         train_t: Function that backpropagates T's loss.
+        per_sample: If True, each loss has one value per sample. Batch norm couples the samples, so the gradient depends
+            on how the caller weights them, and T's activations are kept until the caller's backward pass.
 
     Returns:
         The sum of G's losses, which backpropagates through ``output``, and the individual losses.
     """
     leaf = output.detach().requires_grad_()
-    joint = run_t(leaf)
+    with _weights_copied() if per_sample else nullcontext():
+        joint = run_t(leaf)
     losses = losses_of_g(joint)
-    loss = torch.stack([*losses.values()]).sum()
-    (gradient,) = torch.autograd.grad(loss, leaf, retain_graph=True)
+    loss = torch.stack([*losses.values()]).sum(0)
+    if per_sample:
+        result = _Detached.apply(output, loss.detach(), (loss, leaf)).clone()
+    else:
+        result = with_gradient(output, loss.detach(), *torch.autograd.grad(loss, leaf, retain_graph=True))
     train_t(joint)
-    return with_gradient(output, loss.detach(), gradient), losses
+    return result, losses
 
 
-class _KnownGradient(torch.autograd.Function):
+def _weights_copied() -> torch.autograd.graph.saved_tensors_hooks:
+    """Return a context in which the graph saves copies of the weights, so that it stays valid after T's update."""
+
+    def pack(tensor: Tensor) -> Tensor:
+        is_weight = isinstance(tensor, nn.Parameter) or isinstance(tensor._base, nn.Parameter)
+        return tensor.detach().clone() if is_weight else tensor.detach()
+
+    return torch.autograd.graph.saved_tensors_hooks(pack, lambda tensor: tensor)
+
+
+class _Detached(torch.autograd.Function):
+    """Connects a detached loss to ``output`` using ``source``: its gradient, or the root and leaf of its graph."""
+
     @staticmethod
-    def forward(ctx: Any, output: Tensor, loss: Tensor, gradient: Tensor) -> Tensor:
-        ctx.save_for_backward(gradient)
-        return loss.clone()
+    def forward(ctx: Any, output: Tensor, loss: Tensor, source: tuple[Tensor, ...]) -> Tensor:
+        loss = loss.clone()
+        ctx.save_for_backward(loss, *source)
+        return loss
 
     @staticmethod
     def backward(ctx: Any, grad_output: Tensor) -> tuple[Tensor, None, None]:
-        (gradient,) = ctx.saved_tensors
-        return grad_output * gradient, None, None
+        loss, *source = ctx.saved_tensors
+        if len(source) == 1:
+            gradient = grad_output * source[0]
+        else:
+            (gradient,) = torch.autograd.grad(source[0], source[1], grad_output, retain_graph=True)
+        if torch.is_grad_enabled():  # with create_graph=True, a constant gradient would give zero second derivatives
+            gradient = _NotDifferentiable.apply(gradient, loss)
+        return gradient, None, None
+
+
+class _NotDifferentiable(torch.autograd.Function):
+    @staticmethod
+    def forward(ctx: Any, gradient: Tensor, loss: Tensor) -> Tensor:
+        return gradient.clone()
+
+    @staticmethod
+    def backward(ctx: Any, grad_output: Tensor) -> NoReturn:
+        raise NotDifferentiableError(
+            'A loss that trains its loss network has no second derivative, because the network has changed since the '
+            'call. Exclude it from the terms that are differentiated twice, or use DiscriminativeSpaceLoss.'
+        )
 
 
 def with_gradient(output: Tensor, loss: Tensor, gradient: Tensor) -> Tensor:
@@ -63,5 +106,5 @@ def with_gradient(output: Tensor, loss: Tensor, gradient: Tensor) -> Tensor:
     >>> weight.grad
     tensor([3., 6.])
     """
-    loss_with_graph: Tensor = _KnownGradient.apply(output, loss, gradient)
-    return loss_with_graph
+    loss_with_graph: Tensor = _Detached.apply(output, loss, (gradient,))
+    return loss_with_graph.clone()  # the function has saved its result, which the caller may change in place

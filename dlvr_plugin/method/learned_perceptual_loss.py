@@ -1,29 +1,31 @@
 """A standalone perceptual loss module that trains its own loss network during the forward pass."""
 
 import math
-import warnings
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
-from typing import Annotated, Any, ClassVar, Literal
+from typing import Annotated, Any, Literal
 
 import torch
-from torch import Tensor, nn
+from torch import Tensor
 
-from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, POSITIVE, check_arguments
+from dlvr_plugin.core.declarations import CHANNELS, NOT_EMPTY, NOT_NEGATIVE, POSITIVE, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.versions import autocast_disabled, uncompiled
 from dlvr_plugin.method.bundled_t import BUNDLED_T, CLASSIFIER_CHANNELS
 from dlvr_plugin.method.feature_matching import FeatureMatching
 from dlvr_plugin.method.grid_penalty import grid_penalty
+from dlvr_plugin.method.hidden_state import SelfTrainingLoss
 from dlvr_plugin.method.huber import Weight
+from dlvr_plugin.method.input_monitor import InputMonitor
+from dlvr_plugin.method.inputs import MIN_SIZE, Clips, accepted_channels, as_clips, check_inputs
 from dlvr_plugin.method.joint_step import joint_step
 from dlvr_plugin.method.loss_network import JointPass, LossNetT
-from dlvr_plugin.method.random_shift import shift_at_random
+from dlvr_plugin.method.loss_weight import LossWeight
+from dlvr_plugin.method.recomputation import compute_once
+from dlvr_plugin.method.scalar_loss import ScalarLoss as ScalarLoss  # files that 0.4 saved refer to it here
+from dlvr_plugin.method.scalar_loss import as_scalar_loss
 from dlvr_plugin.method.self_training_t import SelfTrainingT
 from dlvr_plugin.method.sequence_loss import sequence_loss
-from dlvr_plugin.weights.checkpoint import load_weights
-
-MIN_SIZE = 17
-"""The minimum frame height and width. T downsamples by a factor of 2 five times."""
 
 MATCHING_SCALE = 50.0
 """The scale of the matching losses, chosen so that ``loss_weight=1`` pairs well with an L1 loss of weight 1."""
@@ -34,26 +36,13 @@ RANDOM_T_CHANNELS = (32, 64, 128, 256)
 """The channel counts of a randomly initialized T. They are half the paper's, which is about three times faster."""
 
 
-class ScalarLoss(Tensor):
-    """A scalar loss tensor that can also be unpacked as ``(loss, None)``.
-
-    BasicSR expects a perceptual loss to return a ``(perceptual, style)`` tuple. As with ``nn.Parameter``, operations on
-    this subclass return plain tensors.
-    """
-
-    __torch_function__ = torch._C._disabled_torch_function_impl  # type: ignore[assignment]
-
-    def __iter__(self) -> Iterator[Tensor | None]:
-        """Yield the perceptual loss, and None for the style loss."""
-        return iter((self.as_subclass(Tensor), None))
-
-
-class LearnedPerceptualLoss(nn.Module):
+class LearnedPerceptualLoss(SelfTrainingLoss):
     """A perceptual loss that trains its own feature network T, without an adversarial term for the generator.
 
     In training mode with gradients enabled, each call also takes one optimizer step for T. T is excluded from
     ``parameters()``, so the caller's optimizer, EMA and DDP wrapper ignore it. T runs in float32 on the same device as
-    the input. ``state_dict()`` contains T, its optimizer state and its step count.
+    the input. ``state_dict()`` contains T, its optimizer state and its step count. The attributes
+    ``loss_weight``, ``grid_weight``, ``relation_weight`` and ``lr`` can be changed during a run.
 
     Args:
         loss_weight: Weight of the loss. A weight of 1 pairs well with an L1 loss of weight 1.
@@ -68,7 +57,13 @@ class LearnedPerceptualLoss(nn.Module):
         radius: Number of neighboring frames on each side that the relation loss uses.
         random_shift: Number of rows and columns to crop from the input at a random offset. The value is reduced
             automatically for small frames.
-        value_range: Range of the input values, as ``(black, white)``.
+        value_range: Range of the input values, as ``(black, white)``. The loss grows with the range, as an L1 loss
+            does.
+        num_channels: Number of input channels. With 3, grayscale input is also accepted.
+        reduction: 'mean' returns a scalar. 'none' returns one value per sample, and their mean is that scalar.
+        time_dim: Time dimension of clips: 1 for (B, T, C, H, W), or 2 for (B, C, T, H, W).
+        synchronize: If true, all processes of a distributed run train one T, and must make the same number of training
+            calls. If false, each process trains its own T.
 
     Raises:
         InvalidValueError: If an argument is out of range.
@@ -77,7 +72,8 @@ class LearnedPerceptualLoss(nn.Module):
     Source: Equations 1 to 4 of the paper. The grid penalty is not part of the paper.
     """
 
-    trains_itself: ClassVar = True  # BasicSR's training states then include state_dict()
+    loss_weight = LossWeight()
+    scale: float  # the factor that the loss applies
 
     def __init__(
         self,
@@ -92,135 +88,134 @@ class LearnedPerceptualLoss(nn.Module):
         radius: Annotated[int, NOT_NEGATIVE] = 1,
         random_shift: Annotated[int, NOT_NEGATIVE] = 16,
         value_range: Sequence[float] = (0.0, 1.0),
+        num_channels: Annotated[int, CHANNELS] = 3,
+        reduction: Literal['mean', 'none'] = 'mean',
+        time_dim: Literal[1, 2] = 1,
+        synchronize: bool = True,
     ) -> None:
         check_arguments(LearnedPerceptualLoss, locals())
         super().__init__()
-        if start not in ('random', 'bundled'):
-            raise InvalidValueError(f"start must be 'random' or 'bundled', got {start!r}.")
+        if start == 'bundled' and num_channels not in accepted_channels(3):
+            raise InvalidValueError(
+                f"start='bundled' requires RGB or grayscale, got num_channels={num_channels}. Use start='random'."
+            )
         if len(value_range) != 2 or not -math.inf < value_range[0] < value_range[1] < math.inf:
             raise InvalidValueError(
                 f'value_range must be two finite numbers (black, white) with black < white, got {value_range!r}.'
             )
         if grid_period > MIN_SIZE:
             raise InvalidValueError(f'grid_period must be at most {MIN_SIZE}, got {grid_period}.')
-        # Not named loss_weight, because traiNNer-redux would multiply by an attribute of that name again.
-        self.scale, self.grid_weight, self.grid_period = loss_weight, grid_weight, grid_period
+        self.loss_weight, self.grid_weight, self.grid_period = loss_weight, grid_weight, grid_period
         self.matching = FeatureMatching(layers=layers, radius=radius, relation_weight=relation_weight)
-        self.random_shift, self.value_range = random_shift, tuple(value_range)
-        self._has_warned = False
-        if start == 'bundled':
-            net_t = LossNetT(num_feat_classifier=CLASSIFIER_CHANNELS)
-            load_weights(net_t, BUNDLED_T)
-        else:
-            net_t = LossNetT(num_feat=RANDOM_T_CHANNELS, num_feat_classifier=CLASSIFIER_CHANNELS)
-        self.learner: SelfTrainingT
-        vars(self)['learner'] = SelfTrainingT(net_t, lr, _BETAS).float()  # avoids registering it as a submodule
+        self.random_shift, self.value_range, self.reduction = random_shift, tuple(value_range), reduction
+        self.start, self.num_channels, self.time_dim = start, num_channels, time_dim
+        self._monitor = InputMonitor()
+        self._set_learner(SelfTrainingT(self._build_network(), lr, _BETAS, is_shared=synchronize).float())
 
-    def forward(self, output: Tensor, target: Tensor) -> Tensor:
+    def _build_network(self) -> LossNetT:
+        if self.start == 'random':
+            return LossNetT(
+                num_in_ch=self.num_channels, num_feat=RANDOM_T_CHANNELS, num_feat_classifier=CLASSIFIER_CHANNELS
+            )
+        from dlvr_plugin.weights.checkpoint import load_weights  # slow to import, and rarely needed
+
+        net_t = LossNetT(num_feat_classifier=CLASSIFIER_CHANNELS)
+        if not next(net_t.parameters()).is_meta:
+            load_weights(net_t, BUNDLED_T)
+        return net_t
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        """Unpickle the module, with defaults for the attributes that 0.4 did not have."""
+        is_random = state['learner'].net_t.extractor[0].conv.out_channels == RANDOM_T_CHANNELS[0]
+        added = {'start': 'random' if is_random else 'bundled', 'num_channels': 3, 'time_dim': 1, 'reduction': 'mean'}
+        super().__setstate__({**added, '_monitor': InputMonitor(), **state})
+        self._set_learner(self.learner)
+
+    @property
+    def relation_weight(self) -> float:
+        """The weight of the relation loss relative to the content loss."""
+        return self.matching.relation_weight
+
+    @relation_weight.setter
+    def relation_weight(self, weight: float) -> None:
+        self.matching = replace(self.matching, relation_weight=weight)
+
+    def forward(self, output: Tensor, target: Tensor, weight: Tensor | None = None) -> Tensor:
         """Compute the loss and, in training mode, update T.
 
         Args:
-            output: Restored images (B, C, H, W) or clips (B, T, C, H, W), with 1 or 3 channels and at least 17x17
-                pixels. Clips with at least ``2 * radius + 1`` frames also get the relation loss.
-            target: Ground truth of the same shape.
+            output: Restored images (B, C, H, W) or clips (B, T, C, H, W), of at least 17x17 pixels. Clips with at
+                least ``2 * radius + 1`` frames also get the relation loss.
+            target: Ground truth of the same shape. It gets no gradient.
+            weight: Mask or non-negative pixel weights of the same shape, in which any dimension may have size 1. Pixels
+                with weight 0 are ignored and may be NaN.
 
         Returns:
-            The loss as a scalar tensor.
+            The loss as a scalar tensor, or with shape (B,) if ``reduction`` is 'none'.
 
         Raises:
-            InvalidValueError: If the input shapes differ or are not supported.
+            InvalidValueError: If the arguments are swapped, or their shapes differ or are not supported.
         """
-        if torch.compiler.is_compiling():  # a backward pass and an optimizer step cannot be part of a compiled graph
-            return torch.compiler.disable(self._compute)(output, target)
-        return self._compute(output, target).as_subclass(ScalarLoss)
+        # A backward pass and an optimizer step cannot be part of a compiled graph.
+        return uncompiled(self._forward)(output, target, weight)
 
-    def _compute(self, output: Tensor, target: Tensor) -> Tensor:
-        _check_shapes(output, target)
-        with torch.inference_mode(False):  # weights that are moved in inference mode could never be trained
-            self.learner.to(output.device)
-        with torch.autocast(output.device.type, enabled=False):
-            output, target = self._as_unit_clip(output), self._as_unit_clip(target.detach())
-            self._warn_if_out_of_range(target)
-            loss = MATCHING_SCALE * self._match(output, target)
-            if self.grid_weight:
-                loss = loss + self.grid_weight * grid_penalty(output, target, self.grid_period)
-        return self.scale * loss
+    def _forward(self, output: Tensor, target: Tensor, weight: Tensor | None) -> Tensor:
+        check_inputs(output, target, weight, num_channels=self.num_channels, time_dim=self.time_dim)
+        self._move_learner(output.device)
+        inputs = (output, target) if weight is None else (output, target, weight)
+        with autocast_disabled(output.device):
+            loss = compute_once(self, lambda: self._compute(self._prepare(output, target, weight)), inputs)
+        return as_scalar_loss(loss) if self.reduction == 'mean' else loss
 
-    def _as_unit_clip(self, frames: Tensor) -> Tensor:
-        """Convert images or clips to float32 RGB clips of shape (B, T, 3, H, W), rescaled to [0, 1]."""
+    def _prepare(self, output: Tensor, target: Tensor, weight: Tensor | None) -> Clips:
+        """Convert the arguments for T, and report anything that makes the loss less effective."""
+        clips = as_clips(output, target, weight, time_dim=self.time_dim, value_range=self.value_range)
+        self._monitor.check_values(clips, weight, self.value_range, self.time_dim)
+        if self.relation_weight and clips.target.shape[1] <= 2 * self.matching.radius:
+            self._monitor.report_no_relation(output, target, clips.target.shape[1], self.matching)
+        if not self.training and clips.output.requires_grad and self.start == 'random' and self.learner.is_untrained:
+            self._monitor.warn(
+                'eval',
+                'is in eval() mode, so its loss network stays random and does not improve the generator. Unlike LPIPS, '
+                'this loss must be in train() mode during training. For validation, use torch.no_grad().',
+            )
+        if weight is None and self.reduction == 'none':
+            clips = clips._replace(weight=torch.ones_like(clips.target))
+        return Clips(*(each if each is None else each.expand(-1, -1, self.net_t.num_in_ch, -1, -1) for each in clips))  # type: ignore[arg-type]
+
+    def _compute(self, clips: Clips) -> Tensor:
+        loss = MATCHING_SCALE * self._match(clips)
+        if self.grid_weight:
+            grid = grid_penalty(clips.output, clips.target, self.grid_period, clips.weight)
+            loss = loss + self.grid_weight * self._reduce(grid)
         black, white = self.value_range
-        clip = frames.float() if frames.dim() == 5 else frames.float().unsqueeze(1)
-        return ((clip - black) / (white - black)).expand(-1, -1, 3, -1, -1)
+        return self.scale * (white - black) * loss
 
-    def _match(self, output: Tensor, target: Tensor) -> Tensor:
+    def _reduce(self, loss: Tensor) -> Tensor:
+        return loss.mean() if self.reduction == 'mean' else loss
+
+    def _match(self, clips: Clips) -> Tensor:
+        """Return the content and relation losses (equations 2 to 4), and train T on the same pass (equation 1)."""
         learner, is_learning = self.learner, self.training and torch.is_grad_enabled()
-        has_window = target.shape[1] > 2 * self.matching.radius
+        per_sample, has_window = self.reduction == 'none', clips.target.shape[1] > 2 * self.matching.radius
         matching = self.matching if has_window else replace(self.matching, radius=0)
-        shift = min(self.random_shift, min(target.shape[-2:]) - MIN_SIZE) if is_learning else 0
         if is_learning:
             learner.synchronize()
+        crop = learner.next_crop(min(self.random_shift, min(clips.target.shape[-2:]) - MIN_SIZE) if is_learning else 0)
+        weight = None if clips.weight is None else crop(clips.weight.mean(2, keepdim=True))
 
         def run_t(restored: Tensor) -> JointPass:
-            # Seeded by the step count, so that state_dict() is enough to resume exactly.
-            clips = shift_at_random((target, restored), shift, torch.Generator().manual_seed(int(learner.steps)))
-            return learner.net_t(*clips, radius=matching.radius, fake='mixed')
+            return learner.net_t(crop(clips.target), crop(restored), radius=matching.radius, fake='mixed')
 
         def losses_of_g(joint: JointPass) -> dict[str, Tensor]:
-            return matching.by_name(joint.gen_features, joint.gt_features, edge_frames=True)
+            losses = matching.by_name(joint.gen_features, joint.gt_features, edge_frames=True, weight=weight)
+            return {name: self._reduce(loss) for name, loss in losses.items()}
 
         def train_t(joint: JointPass) -> None:
             if is_learning:
-                learner.learn(sequence_loss(joint.real_logits, joint.fake_logits).total)
+                loss = sequence_loss(joint.real_logits, joint.fake_logits).total
+                learner.learn(loss if weight is None else loss * weight.any(), retain_graph=per_sample)
 
         if not torch.is_grad_enabled():
-            return torch.stack([*losses_of_g(run_t(output)).values()]).sum()
-        return joint_step(output, run_t, losses_of_g, train_t)[0]
-
-    def _warn_if_out_of_range(self, target: Tensor) -> None:
-        if self._has_warned:
-            return
-        lowest, highest = torch.stack(target.aminmax()).tolist()
-        if math.isfinite(lowest + highest) and (lowest < -0.25 or highest > 2):
-            black, white = self.value_range
-            self._has_warned = True
-            warnings.warn(
-                f'LearnedPerceptualLoss expects values in [{black:g}, {white:g}], but the target ranges from '
-                f'{black + lowest * (white - black):.3g} to {black + highest * (white - black):.3g}. Set value_range, '
-                'for example to (-1, 1) or (0, 255).',
-                stacklevel=2,
-            )
-
-    def _save_to_state_dict(self, destination: dict[str, Any], prefix: str, keep_vars: bool) -> None:
-        destination.update(self.learner.state_dict(prefix=prefix, keep_vars=keep_vars))
-
-    def _load_from_state_dict(
-        self,
-        state_dict: dict[str, Any],
-        prefix: str,
-        local_metadata: dict[str, Any],
-        strict: bool,
-        missing_keys: list[str],
-        unexpected_keys: list[str],
-        error_msgs: list[str],
-    ) -> None:
-        own = {key.removeprefix(prefix): value for key, value in state_dict.items() if key.startswith(prefix)}
-        if 'exp_avg' in own and own['exp_avg'].shape != self.learner.exp_avg.shape:
-            error_msgs.append('The saved LearnedPerceptualLoss was created with a different value of start.')
-            return
-        result = self.learner.load_state_dict(own, strict=False)
-        missing_keys.extend(prefix + key for key in result.missing_keys)
-        unexpected_keys.extend(prefix + key for key in result.unexpected_keys)
-        self.learner.is_synchronized = False
-
-
-def _check_shapes(output: Tensor, target: Tensor) -> None:
-    shape = tuple(output.shape)
-    if output.shape != target.shape:
-        raise InvalidValueError(f'output and target must have the same shape, got {shape} and {tuple(target.shape)}.')
-    if output.dim() not in (4, 5) or shape[-3] not in (1, 3) or 0 in shape:
-        raise InvalidValueError(f'Expected images (B, C, H, W) or clips (B, T, C, H, W) with C = 1 or 3, got {shape}.')
-    if min(shape[-2:]) < MIN_SIZE:
-        raise InvalidValueError(
-            f'LearnedPerceptualLoss requires frames of at least {MIN_SIZE}x{MIN_SIZE} pixels, got input of shape '
-            f'{shape}. Use larger crops.'
-        )
+            return torch.stack([*losses_of_g(run_t(clips.output)).values()]).sum(0)
+        return joint_step(clips.output, run_t, losses_of_g, train_t, per_sample=per_sample)[0]

@@ -8,6 +8,8 @@ from torch import Tensor
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.shared_generator import shared_generator
 
+_TABLE_GROWTH = 128  # steps
+
 
 def shift_at_random(clips: Sequence[Tensor], largest: int, generator: torch.Generator | None = None) -> list[Tensor]:
     """Crop all clips at the same random offset to prevent grid artifacts.
@@ -37,6 +39,61 @@ def shift_at_random(clips: Sequence[Tensor], largest: int, generator: torch.Gene
         raise InvalidValueError(
             f'random_shift: {largest} is too large for {height}x{width} frames. Reduce it or increase gt_size.'
         )
-    # The device is explicit, because some trainers make a GPU the default device.
-    top, left = torch.randint(largest, (2,), generator=shared_generator() or generator, device='cpu').tolist()
+    top, left = _sample_offsets(largest, shared_generator() or generator).tolist()
     return [clip[..., top : top + height - largest, left : left + width - largest] for clip in clips]
+
+
+def crop(clip: Tensor, offsets: Tensor, largest: int) -> Tensor:
+    """Remove ``largest`` rows and columns from a clip (..., H, W), without reading the two offsets from the device."""
+    top, left = offsets
+    rows, columns = (torch.arange(side - largest, device=clip.device) for side in clip.shape[-2:])
+    indices = ((top + rows)[:, None] * clip.shape[-1] + left + columns).flatten()
+    return clip.flatten(-2).gather(-1, indices.expand(*clip.shape[:-2], -1)).unflatten(-1, (len(rows), len(columns)))
+
+
+class ShiftByStep:
+    """The offsets of ``shift_at_random`` with the step count as the seed, so that a state dict resumes exactly.
+
+    The count is on the GPU and does not advance in a skipped step. Reading it would make the CPU wait. Instead, the
+    offsets of all counts that it can have reached are kept in a table, and the device looks them up.
+
+    Attributes:
+        lowest: The count when it was last read.
+        highest: The count if no step has been skipped since then.
+    """
+
+    def __init__(self) -> None:
+        self.lowest = self.highest = 0
+        self._known: tuple[Tensor, int] | None = None
+        self._tables: dict[int, Tensor] = {}
+
+    def follow(self, steps: Tensor) -> None:
+        """Read the count if anything other than a training step has changed it, such as loading a checkpoint."""
+        if self._known is None or self._known[0] is not steps or self._known[1] != steps._version:
+            self.lowest = self.highest = 0 if steps.is_meta else int(steps)
+            self._known, self._tables = (steps, steps._version), {}
+
+    def advance(self, steps: Tensor) -> None:
+        """Record that a training step has added 0 or 1 to the count."""
+        self.highest, self._known = self.highest + 1, (steps, steps._version)
+
+    def offsets(self, largest: int, steps: Tensor) -> Tensor:
+        """Return the top and left offsets, each from 0 to ``largest - 1``, as a tensor on the device of ``steps``."""
+        if generator := shared_generator():
+            return _sample_offsets(largest, generator).to(steps.device, non_blocking=True)
+        table = self._table(largest, steps.device)
+        return table.index_select(0, (steps - self.lowest).view(1) % len(table))[0]
+
+    def _table(self, largest: int, device: torch.device) -> Tensor:
+        parts = [self._tables[largest]] if largest in self._tables else []
+        end = self.lowest + sum(map(len, parts))
+        if end <= self.highest:
+            seeds, generator = range(end, self.highest + _TABLE_GROWTH), torch.Generator()
+            new = torch.stack([_sample_offsets(largest, generator.manual_seed(seed)) for seed in seeds])
+            self._tables[largest] = torch.cat((*parts, new.to(device, non_blocking=True)))
+        return self._tables[largest]
+
+
+def _sample_offsets(largest: int, generator: torch.Generator | None) -> Tensor:
+    # The device is explicit, because some trainers make a GPU the default device.
+    return torch.randint(largest, (2,), generator=generator, device='cpu')

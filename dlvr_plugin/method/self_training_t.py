@@ -1,5 +1,7 @@
 """A module that bundles the loss network with its optimizer, so that a loss can train it during the forward pass."""
 
+from collections.abc import Callable
+from functools import partial
 from typing import cast
 
 import torch
@@ -7,7 +9,11 @@ import torch.distributed as dist
 from torch import Tensor, nn
 from torch.optim.adam import adam
 
+from dlvr_plugin.core.versions import has_fused_adam
 from dlvr_plugin.method.loss_network import LossNetT
+from dlvr_plugin.method.random_shift import ShiftByStep, crop
+
+_EPS = 1e-8
 
 
 class SelfTrainingT(nn.Module):
@@ -22,15 +28,16 @@ class SelfTrainingT(nn.Module):
         net_t: The loss network.
         lr: Learning rate.
         betas: Decay rates of Adam's moments.
+        is_shared: If True, all processes of a distributed run train one T. Otherwise, each process trains its own.
     """
 
     exp_avg: Tensor
     exp_avg_sq: Tensor
     steps: Tensor
 
-    def __init__(self, net_t: LossNetT, lr: float, betas: tuple[float, float]) -> None:
+    def __init__(self, net_t: LossNetT, lr: float, betas: tuple[float, float], *, is_shared: bool = True) -> None:
         super().__init__()
-        self.net_t, self.lr, self.betas = net_t, lr, betas
+        self.net_t, self.lr, self.betas, self.is_shared = net_t, lr, betas, is_shared
         for norm in net_t.modules():
             if isinstance(norm, nn.BatchNorm3d):
                 norm.track_running_stats = False
@@ -40,49 +47,82 @@ class SelfTrainingT(nn.Module):
         self.register_buffer('exp_avg_sq', torch.zeros(size))
         self.register_buffer('steps', torch.zeros((), dtype=torch.int64))
         self.is_synchronized = False
+        self._shift = ShiftByStep()
+
+    def __setstate__(self, state: dict[str, object]) -> None:
+        super().__setstate__({'is_shared': True, **state, '_shift': ShiftByStep()})  # 0.4 pickled neither
+
+    @property
+    def is_untrained(self) -> bool:
+        """True if T has not attempted a training step."""
+        self._shift.follow(self.steps)
+        return self._shift.highest == 0
 
     def synchronize(self) -> None:
         """Broadcast the weights and optimizer state from rank 0 to all processes on the first call only."""
-        if not self.is_synchronized and _world_size() > 1:
+        if not self.is_synchronized and self._world_size() > 1:
             for tensor in self.state_dict().values():
                 dist.broadcast(tensor, 0)
-            self.is_synchronized = True
+            self.is_synchronized, self._shift = True, ShiftByStep()
 
-    def learn(self, loss: Tensor) -> None:
-        """Average the gradients across processes and take an Adam step. Skip the step if they are not finite."""
+    def next_crop(self, largest: int) -> Callable[[Tensor], Tensor]:
+        """Return a function that removes ``largest`` rows and columns, at the random offset of the next step."""
+        if largest == 0:
+            return lambda clip: clip
+        self._shift.follow(self.steps)
+        return partial(crop, offsets=self._shift.offsets(largest, self.steps), largest=largest)
+
+    def learn(self, loss: Tensor, *, retain_graph: bool = False) -> None:
+        """Average the gradients across processes and take an Adam step, unless they are zero or not finite."""
         parameters: list[Tensor] = list(self.net_t.parameters())
-        gradients = [each.contiguous() for each in torch.autograd.grad(loss, parameters)]
-        if _world_size() > 1:
+        gradients = [each.contiguous() for each in torch.autograd.grad(loss, parameters, retain_graph=retain_graph)]
+        if self._world_size() > 1:
             flat = nn.utils.parameters_to_vector(gradients)
             dist.all_reduce(flat)
-            gradients = _split_like(flat / _world_size(), parameters)
+            gradients = _split_like(flat / self._world_size(), parameters)
         # The norm also overflows for finite gradients whose squares would corrupt the second moment.
-        if not torch.stack([each.flatten().dot(each.flatten()) for each in gradients]).sum().isfinite():
-            return
+        norm = torch.stack([each.flatten().dot(each.flatten()) for each in gradients]).sum()
+        is_usable = norm.isfinite() & (norm > 0)  # stays a tensor, because a Python condition would wait for the GPU
+        self._shift.follow(self.steps)
         with torch.no_grad():
-            adam(
-                parameters,
-                gradients,
-                _split_like(self.exp_avg, parameters),
-                _split_like(self.exp_avg_sq, parameters),
-                [],
-                [self.steps.float() for _ in parameters],
-                fused=self.steps.device.type in ('cpu', 'cuda'),
-                amsgrad=False,
-                beta1=self.betas[0],
-                beta2=self.betas[1],
-                lr=self.lr,
-                weight_decay=0.0,
-                eps=1e-8,
-                maximize=False,
-            )
-            self.steps += 1
+            update = self._fused_adam if has_fused_adam(self.steps.device) else self._plain_adam
+            update(parameters, gradients, is_usable)
+            self.steps.add_(is_usable)
+        self._shift.advance(self.steps)
+
+    def _fused_adam(self, parameters: list[Tensor], gradients: list[Tensor], is_usable: Tensor) -> None:
+        adam(
+            parameters,
+            gradients,
+            _split_like(self.exp_avg, parameters),
+            _split_like(self.exp_avg_sq, parameters),
+            [],
+            [self.steps.float() for _ in parameters],
+            fused=True,
+            found_inf=(~is_usable).float(),
+            amsgrad=False,
+            beta1=self.betas[0],
+            beta2=self.betas[1],
+            lr=self.lr,
+            weight_decay=0.0,
+            eps=_EPS,
+            maximize=False,
+        )
+
+    def _plain_adam(self, parameters: list[Tensor], gradients: list[Tensor], is_usable: Tensor) -> None:
+        """Take the same step without the fused kernel. PyTorch's other Adam implementations cannot skip a step."""
+        gradient = nn.utils.parameters_to_vector(gradients).masked_fill(~is_usable, 0)
+        self.exp_avg.lerp_(gradient, (1 - self.betas[0]) * is_usable.float())
+        self.exp_avg_sq.lerp_(gradient.square(), (1 - self.betas[1]) * is_usable.float())
+        first, second = (1 - beta ** (self.steps.float() + 1) for beta in self.betas)
+        change = self.exp_avg * (self.lr * is_usable / first) / ((self.exp_avg_sq / second).sqrt() + _EPS)
+        for parameter, part in zip(parameters, _split_like(change, parameters), strict=True):
+            parameter.sub_(part)
+
+    def _world_size(self) -> int:
+        return dist.get_world_size() if self.is_shared and dist.is_available() and dist.is_initialized() else 1
 
 
 def _split_like(flat: Tensor, parameters: list[Tensor]) -> list[Tensor]:
     parts = cast(list[Tensor], flat.split([each.numel() for each in parameters]))
     return [part.view_as(each) for part, each in zip(parts, parameters, strict=True)]
-
-
-def _world_size() -> int:
-    return dist.get_world_size() if dist.is_available() and dist.is_initialized() else 1

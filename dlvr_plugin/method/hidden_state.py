@@ -1,0 +1,110 @@
+"""A base class that saves and loads a self-training network with its owner, but hides it from training wrappers.
+
+An optimizer, an EMA or ``model.apply(init)`` must not change T. DDP must not overwrite its optimizer state, and FSDP or
+``model.half()`` must not shard or round it. T is therefore not a submodule. Checkpoint tools, however, look up every
+key of ``state_dict()`` as an attribute path, so each tensor can be found by name.
+"""
+
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, ClassVar
+
+import torch
+from torch import Tensor, nn
+
+from dlvr_plugin.method.loss_network import LossNetT
+from dlvr_plugin.method.self_training_t import SelfTrainingT
+
+
+class SelfTrainingLoss(nn.Module):
+    """A module whose state is a ``SelfTrainingT``. Subclasses define ``_build_network`` and call ``_set_learner``."""
+
+    trains_itself: ClassVar = True  # BasicSR's training states then include state_dict()
+    learner: SelfTrainingT
+    _build_network: Callable[[], LossNetT]
+
+    @property
+    def net_t(self) -> LossNetT:
+        """The loss network T."""
+        return self.learner.net_t
+
+    @property
+    def lr(self) -> float:
+        """The learning rate of T."""
+        return self.learner.lr
+
+    @lr.setter
+    def lr(self, lr: float) -> None:
+        self.learner.lr = lr
+
+    def _set_learner(self, learner: SelfTrainingT) -> None:
+        buffers = _BuffersWithHidden(self._buffers)
+        buffers.hidden = learner._buffers
+        vars(self).update(learner=learner, _buffers=buffers)  # setattr would register a submodule
+
+    def _move_learner(self, device: torch.device) -> None:
+        """Move T to a device in float32. If T was constructed on the meta device, initialize it first."""
+        with torch.inference_mode(False):  # weights that are created in inference mode could never be trained
+            if device.type != 'meta' and any(each.is_meta for each in self.learner.parameters()):
+                old = self.learner
+                self._set_learner(SelfTrainingT(self._build_network(), old.lr, old.betas, is_shared=old.is_shared))
+            self.learner.to(device, torch.float32)
+
+    def _apply(self, fn: Callable[[Tensor], Tensor], *args: Any, **kwargs: Any) -> Any:
+        """Follow ``to`` and ``to_empty`` to another device, but keep the values, data type and memory format."""
+        self._move_learner(fn(self.learner.exp_avg.new_empty(0)).device)
+        return super()._apply(fn, *args, **kwargs)
+
+    def named_buffers(
+        self, prefix: str = '', recurse: bool = True, *args: Any, **kwargs: Any
+    ) -> Iterator[tuple[str, Tensor]]:
+        """Yield the buffers. With ``recurse=False``, as ``torch.distributed.checkpoint`` calls it, include T."""
+        yield from super().named_buffers(prefix, recurse, *args, **kwargs)
+        if not recurse:
+            yield from self.learner.state_dict(prefix=prefix and f'{prefix}.', keep_vars=True).items()
+
+    def _save_to_state_dict(self, destination: dict[str, Any], prefix: str, keep_vars: bool) -> None:
+        super()._save_to_state_dict(destination, prefix, keep_vars)
+        destination.update(self.learner.state_dict(prefix=prefix, keep_vars=keep_vars))
+
+    def _load_from_state_dict(
+        self,
+        state_dict: dict[str, Any],
+        prefix: str,
+        local_metadata: dict[str, Any],
+        strict: bool,
+        missing_keys: list[str],
+        unexpected_keys: list[str],
+        error_msgs: list[str],
+    ) -> None:
+        names = self.learner.state_dict()
+        own = {name: state_dict[prefix + name] for name in names if prefix + name in state_dict}
+        missing_keys.extend(prefix + name for name in names if name not in own)
+        # A subclass may have parameters and buffers of its own. Checkpoints of 0.4 do not contain them.
+        others = {key: value for key, value in state_dict.items() if key.removeprefix(prefix) not in own}
+        super()._load_from_state_dict(others, prefix, local_metadata, strict, [], unexpected_keys, error_msgs)
+        if any(value.shape != names[name].shape for name, value in own.items()):
+            error_msgs.append(f'The saved {type(self).__name__} has a different value of start or num_channels.')
+        elif own:
+            self._load_learner(own, is_assigned=local_metadata.get('assign_to_params_buffers', False))
+
+    def _load_learner(self, state: Mapping[str, Tensor], *, is_assigned: bool) -> None:
+        # The values are copied even with assign=True, because training would otherwise change the caller's tensors.
+        if is_assigned or any(each.is_meta for each in self.learner.parameters()):
+            self._move_learner(next(iter(state.values())).device)
+        self.learner.load_state_dict(state, strict=False)
+        self.learner.is_synchronized = False
+
+
+class _BuffersWithHidden(dict[str, Tensor | None]):
+    """A module's buffers, plus hidden buffers that can be read and replaced by name but are not listed."""
+
+    hidden: dict[str, Tensor | None] = {}  # noqa: RUF012  empty while the instance is being unpickled
+
+    def __contains__(self, name: object) -> bool:
+        return name in self.hidden or super().__contains__(name)
+
+    def __missing__(self, name: str) -> Tensor | None:
+        return self.hidden[name]
+
+    def __setitem__(self, name: str, value: Tensor | None) -> None:
+        dict.__setitem__(self.hidden if name in self.hidden else self, name, value)

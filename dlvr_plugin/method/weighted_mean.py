@@ -1,0 +1,24 @@
+"""The weighted mean of a loss map, split into the contribution of each sample."""
+
+import torch
+from torch import Tensor
+
+_TINY = torch.finfo(torch.float32).tiny
+
+
+def weighted_mean(values: Tensor, weight: Tensor) -> Tensor:
+    """Return one value per sample, whose mean is the weighted mean of all values, or 0 if all weights are 0.
+
+    Args:
+        values: Tensor (B, ...).
+        weight: Non-negative weights (B, ...), to whose shape ``values`` is broadcast.
+
+    >>> weighted_mean(torch.tensor([[1.0, 3.0], [5.0, 7.0]]), torch.tensor([[1.0, 1.0], [2.0, 0.0]]))
+    tensor([2., 5.])
+    """
+    return (values * normalized(weight)).flatten(1).mean(1)
+
+
+def normalized(weight: Tensor, dim: int | None = None) -> Tensor:
+    """Scale non-negative weights to a mean of 1, overall or along a dimension. Weights that are all 0 stay 0."""
+    return weight / (weight.mean() if dim is None else weight.mean(dim, keepdim=True)).clamp_min(_TINY)
