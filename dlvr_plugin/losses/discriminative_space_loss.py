@@ -1,17 +1,19 @@
 """A perceptual loss that uses a pretrained, frozen loss network and works with any BasicSR model."""
 
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import fields, replace
 from typing import Annotated, Any
 
 from torch import Tensor, nn
 
 from dlvr_plugin.core.basicsr_api import get_logger
-from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, FieldsOf, check_arguments
-from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, FieldsOf, annotations_of, check_arguments
+from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.core.registries import ARCH_REGISTRY, LOSS_REGISTRY, register_in
 from dlvr_plugin.method.bundled_t import BUNDLED_T, CLASSIFIER_CHANNELS
 from dlvr_plugin.method.feature_matching import FeatureMatching, total_loss
+from dlvr_plugin.method.huber import Weight
+from dlvr_plugin.method.inputs import check_order
 from dlvr_plugin.method.loss_network import LossNetT
 from dlvr_plugin.method.random_shift import shift_at_random
 from dlvr_plugin.weights.checkpoint import load_weights
@@ -26,6 +28,7 @@ class DiscriminativeSpaceLoss(nn.Module):
     The loss works with any BasicSR model. T uses its running batch norm statistics and is never updated.
 
     Args:
+        loss_weight: Weight of the loss.
         path: Path to a checkpoint of T (``net_t_*.pth``), or None for the bundled T, which was trained for 4x
             super-resolution on photographs.
         param_key: Key of the weights in the checkpoint, or None if the file is a plain state dict.
@@ -42,16 +45,20 @@ class DiscriminativeSpaceLoss(nn.Module):
     Source: Equation 6 of the paper, without the pixel term.
     """
 
+    loss_weight = 1.0  # for modules that 0.4 pickled
+
     def __init__(
         self,
         *,
+        loss_weight: Weight = 1.0,
         path: str | None = None,
         param_key: str | None = 'params',
         random_shift: Annotated[int, NOT_NEGATIVE] = 0,
         network_t: Annotated[Mapping[str, Any], Built('network')] | None = None,
         **matching: Annotated[Any, FieldsOf(FeatureMatching)],
     ) -> None:
-        check_arguments(DiscriminativeSpaceLoss, {'random_shift': random_shift})
+        check_arguments(DiscriminativeSpaceLoss, {'loss_weight': loss_weight, 'random_shift': random_shift})
+        _check_names(matching)
         super().__init__()
         if path is None and network_t:
             raise InvalidValueError('network_t requires a checkpoint to load. Set path, or remove network_t.')
@@ -63,7 +70,7 @@ class DiscriminativeSpaceLoss(nn.Module):
         load_weights(self.net_t, BUNDLED_T if path is None else path, param_key=param_key)
         self.net_t.requires_grad_(False).eval()
         self.matching = FeatureMatching(**matching, num_layers=self.net_t.num_layers)
-        self.random_shift = random_shift
+        self.loss_weight, self.random_shift = loss_weight, random_shift
         self.said_no_window = False
 
     def train(self, mode: bool = True) -> 'DiscriminativeSpaceLoss':
@@ -82,7 +89,11 @@ class DiscriminativeSpaceLoss(nn.Module):
 
         Returns:
             The tuple ``(loss, None)``. BasicSR expects a style loss as the second item, and this loss has none.
+
+        Raises:
+            InvalidValueError: If only ``gt`` requires a gradient, which means that the arguments are swapped.
         """
+        check_order('DiscriminativeSpaceLoss', output, gt)
         if gt.dim() == 4:  # (B, C, H, W) -> (B, 1, C, H, W)
             output, gt = output.unsqueeze(1), gt.unsqueeze(1)
         if gt.shape[2] == 1 and getattr(self.net_t, 'num_in_ch', None) == 3:  # grayscale as three equal channels
@@ -92,7 +103,7 @@ class DiscriminativeSpaceLoss(nn.Module):
             self._log_no_window_once(gt.shape[1])
             matching = replace(matching, radius=0)
         output, gt = shift_at_random((output, gt), self.random_shift)
-        return total_loss(*matching(self.net_t.extract(output), self.net_t.extract(gt))), None
+        return self.loss_weight * total_loss(*matching(self.net_t.extract(output), self.net_t.extract(gt))), None
 
     def _log_no_window_once(self, num_frame: int) -> None:
         if not self.said_no_window:
@@ -101,3 +112,10 @@ class DiscriminativeSpaceLoss(nn.Module):
                 f'{2 * self.matching.radius + 1} frames per sample, but the model provides {num_frame}.'
             )
             self.said_no_window = True
+
+
+def _check_names(matching: Mapping[str, Any]) -> None:
+    known = {*annotations_of(DiscriminativeSpaceLoss), *(field.name for field in fields(FeatureMatching))}
+    known -= {'matching', 'num_layers'}
+    if unknown := sorted(set(matching) - known):
+        raise InvalidTypeError(f'DiscriminativeSpaceLoss has no argument {unknown[0]}. Use {", ".join(sorted(known))}.')

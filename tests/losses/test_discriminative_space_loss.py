@@ -74,3 +74,23 @@ def test_bundled_loss_network_penalizes_blur_more_than_brightness_shift():
     assert loss(blurred, gt)[0] > 2 * loss(gt + (blurred - gt).abs().mean(), gt)[0] > 0
     with pytest.raises(InvalidValueError, match='network_t.*path'):
         build_loss({'type': 'DiscriminativeSpaceLoss', 'network_t': {'type': 'LossNetT'}})
+
+
+def test_loss_weight_scales_the_loss_and_can_be_changed():
+    output, gt = torch.rand(2, 1, 3, 32, 32)
+    unit, _ = build_loss({'type': 'DiscriminativeSpaceLoss'})(output, gt)
+    loss = build_loss({'type': 'DiscriminativeSpaceLoss', 'loss_weight': 0.5})
+    assert loss(output, gt)[0] == unit / 2
+    loss.loss_weight = 0.25
+    assert loss(output, gt)[0] == unit / 4
+
+
+def test_swapped_arguments_are_rejected():
+    output, gt = torch.rand(1, 3, 32, 32, requires_grad=True), torch.rand(1, 3, 32, 32)
+    with pytest.raises(InvalidValueError, match='swapped'):
+        build_loss({'type': 'DiscriminativeSpaceLoss'})(gt, output)
+
+
+def test_unknown_argument_is_rejected_with_the_valid_ones():
+    with pytest.raises(TypeError, match=r'DiscriminativeSpaceLoss .*weigth.*content_weight'):
+        build_loss({'type': 'DiscriminativeSpaceLoss', 'weigth': 0.5})
