@@ -4,9 +4,9 @@ Shapes: (h, w) is the size of the low-quality frames, and (H, W) = (s * h, s * w
 """
 
 from collections.abc import Callable
-from functools import reduce
 from typing import NamedTuple
 
+import cv2
 import torch
 import torch.nn.functional as F
 from torch import Tensor
@@ -20,6 +20,7 @@ _FOLLOWED = 0.5  # fraction of the change in the input that is applied to the hi
 _FLAT, _TEXTURED = 0.002, 2.5
 _MAX_GAIN = 2
 _LARGE_SIDE = 600
+_MOST_OPENCV_SIDE = 2**15 - 2
 # Compression changes a held frame by a fraction of the local contrast, and by a few code values per block beyond that.
 _REPEAT_BLOCK, _REPEAT_RINGING, _REPEAT_NOISE = 4, 0.25, 3 / 255
 _CELL, _REGION = 8, 8  # compression noise is correlated within cells of 8x8 pixels; a region has 8x8 cells
@@ -67,7 +68,7 @@ def steady_step(
         return restored, FilterState(frame, frame, restored, frame.new_ones(()))
     scale = restored.shape[-1] // frame.shape[-1]
     flow = _flow(frame, state.reference)
-    aligned = warp(state.reference, flow, mode='bicubic')
+    aligned = _warp(state.reference, flow)
     change, contrast = frame - aligned, _contrast(frame)
     # Aliasing makes fine texture differ between frames, so the tolerance grows with the contrast. The lower of both
     # contrasts keeps it small where an object or a subtitle appears or disappears.
@@ -75,10 +76,10 @@ def steady_step(
     confidence = torch.exp(-_box(_gray(change.square())) / tolerance.square())
     # Until the strength is reached, all frames of the scene have the same weight.
     weight = confidence * (state.num_frames / (state.num_frames + 1)).clamp(max=strength)
-    history = warp(state.result, _upsample(scale * flow, scale), mode='bicubic')
+    history = _warp(state.result, _upsample(scale * flow, scale))
     limit = _upsample(_FLAT + _TEXTURED * contrast, scale)
     correction = history.add_(_upsample(_FOLLOWED * change, scale)).sub_(restored).clamp_(-limit, limit)
-    blended = correction.mul_(_upsample(weight, scale)).add_(restored)
+    blended = torch.addcmul(restored, correction, _upsample(weight, scale), out=correction)
     result = _match_detail(blended, restored, scale).clamp_(0, 1)
     return result, FilterState(frame, frame - (1 - _FOLLOWED) * weight * change, result, state.num_frames + 1)
 
@@ -145,10 +146,10 @@ def _energy(detail: Tensor, scale: int) -> Tensor:
     return _box(_pool(detail.square(), scale)) + 1e-6
 
 
-# Sums of slices are several times faster than avg_pool2d on a CPU.
 def _pool(maps: Tensor, size: int) -> Tensor:
-    rows = reduce(torch.add, (maps[..., start::size, :] for start in range(size)))
-    return reduce(torch.add, (rows[..., start::size] for start in range(size))) / size**2
+    if not _suits_opencv(maps):
+        return F.avg_pool2d(maps, size)
+    return _resize(maps, (maps.shape[-2] // size, maps.shape[-1] // size), cv2.INTER_AREA)
 
 
 def _box(maps: Tensor) -> Tensor:
@@ -158,4 +159,31 @@ def _box(maps: Tensor) -> Tensor:
 
 
 def _upsample(maps: Tensor, factor: int) -> Tensor:
-    return maps if factor == 1 else F.interpolate(maps, scale_factor=float(factor), mode='bilinear')
+    if factor == 1:
+        return maps
+    if not _suits_opencv(maps):
+        return F.interpolate(maps, scale_factor=float(factor), mode='bilinear')
+    return _resize(maps, (maps.shape[-2] * factor, maps.shape[-1] * factor), cv2.INTER_LINEAR)
+
+
+def _warp(frame: Tensor, flow: Tensor) -> Tensor:
+    if not _suits_opencv(frame):
+        return warp(frame, flow, mode='bicubic')
+    height, width = frame.shape[-2:]
+    across, down = (flow[0, 0] + torch.arange(width)).numpy(), (flow[0, 1] + torch.arange(height)[:, None]).numpy()
+    result = frame.new_empty(frame.shape)
+    for plane, target in zip(frame[0].detach().numpy(), result[0].numpy(), strict=True):
+        cv2.remap(plane, across, down, cv2.INTER_CUBIC, target, cv2.BORDER_REPLICATE)
+    return result
+
+
+def _resize(maps: Tensor, size: tuple[int, int], interpolation: int) -> Tensor:
+    result = maps.new_empty(*maps.shape[:2], *size)
+    for plane, target in zip(maps[0].detach().numpy(), result[0].numpy(), strict=True):
+        cv2.resize(plane, size[::-1], target, interpolation=interpolation)
+    return result
+
+
+def _suits_opencv(maps: Tensor) -> bool:
+    """Return True if OpenCV can resample a tensor, which is about three times as fast as PyTorch on a CPU."""
+    return maps.is_cpu and maps.dtype == torch.float32 and len(maps) == 1 and max(maps.shape) <= _MOST_OPENCV_SIDE
