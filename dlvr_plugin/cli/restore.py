@@ -184,8 +184,8 @@ def _add_network(group: argparse._ArgumentGroup) -> None:
         '--engine',
         choices=('auto', 'torch', 'openvino', 'winograd'),
         default='auto',
-        help='inference backend; winograd speeds up wide convolutions on a CPU; auto selects it with --steady if it is '
-        'faster, then OpenVINO if it is installed and faster, then PyTorch (default: auto)',
+        help='inference backend; on a CPU, auto selects winograd for wide convolutions if the CPU has only AVX2, and '
+        'openvino for long jobs if it is installed and wins a short timing (default: auto)',
     )
     group.add_argument(
         '--padding',

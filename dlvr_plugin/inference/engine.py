@@ -28,7 +28,6 @@ from dlvr_plugin.inference import openvino_backend, winograd
 from dlvr_plugin.inference.feature_cache import WindowCache
 from dlvr_plugin.inference.loading import LoadedGenerator
 from dlvr_plugin.inference.onnx_network import OnnxNetwork
-from dlvr_plugin.inference.openvino_backend import OpenVinoNetwork
 from dlvr_plugin.inference.padding import crop_result, pad_frames
 from dlvr_plugin.inference.repeats import SkipRepeats
 from dlvr_plugin.inference.strategies import (
@@ -134,48 +133,45 @@ class Engine:
         engine._skips_repeats = False
         return engine
 
+    def likely_fastest(self) -> Runtime:
+        """Return the backend that is usually the fastest for this kind of network on this machine."""
+        if self._fits('winograd') and winograd.is_faster(self._net):
+            return 'winograd'
+        # OpenVINO was slower than PyTorch for wide convolutions, with both AVX2 and AVX-512.
+        gains = self._fits('openvino') and not (self.spec.prefers_torch or winograd.is_wide(self._net))
+        return 'openvino' if gains and openvino_backend.is_installed() else 'torch'
+
+    def _fits(self, runtime: Runtime) -> bool:
+        is_plain_cpu = self.options.device == 'cpu' and not (self.options.autocast or self.options.compiled)
+        return is_plain_cpu and (self.way == 'frames' or (self.way, runtime) == ('steps', 'openvino'))
+
     def _use_runtime(self) -> None:
-        if self._uses_winograd():
+        runtime = self.likely_fastest() if self.options.runtime == 'auto' else self.options.runtime
+        if runtime == 'torch':
+            return
+        if not self._fits(runtime):
+            raise InvalidValueError(
+                f'Cannot run {self.spec.arch} on {self.options.device} with --engine {runtime}. It only supports '
+                f'single-image{" and recurrent" if runtime == "openvino" else ""} networks on a CPU, without --bf16, '
+                '--fp16 or --compile. Use --engine torch instead.'
+            )
+        if runtime == 'winograd':
+            if not winograd.is_available():
+                raise InvalidValueError(
+                    f'--engine winograd requires NNPACK, which PyTorch {torch.__version__} does not provide on this '
+                    'machine. It is missing from Windows builds, and from Linux builds since 2.16. Use --engine auto, '
+                    'or on Linux install torch==2.14.1.'
+                )
             self._forward = self._guarded(winograd.with_winograd(self._net))
-        elif network := self._find_openvino(self._generator):
-            self._forward, self._step = network.restore, network.step
-
-    @property
-    def _is_plain_cpu(self) -> bool:
-        return self.options.device == 'cpu' and not (self.options.autocast or self.options.compiled)
-
-    def _uses_winograd(self) -> bool:
-        fits = self.way == 'frames' and self._is_plain_cpu
-        if self.options.runtime != 'winograd':
-            # It rounds differently, so it is not the default for commands whose output earlier versions define.
-            return self.options.runtime == 'auto' and fits and self.options.steady > 0 and winograd.is_faster(self._net)
-        if not (fits and winograd.is_available()):
-            raise InvalidValueError(
-                f'Cannot run {self.spec.arch} on {self.options.device} with --engine winograd. It only supports '
-                'single-image networks on CPU, without --bf16, --fp16 or --compile, and requires a PyTorch build with '
-                'NNPACK, which Windows builds do not include. Use --engine auto instead.'
-            )
-        return True
-
-    def _find_openvino(self, generator: LoadedGenerator) -> OpenVinoNetwork | None:
-        options = self.options
-        fits = self.way in ('frames', 'steps') and self._is_plain_cpu
-        gains = fits and not self.spec.prefers_torch and openvino_backend.is_installed()
-        if options.runtime == 'torch' or (options.runtime == 'auto' and not gains):
-            return None
-        if not fits:
-            raise InvalidValueError(
-                f'Cannot run {self.spec.arch} on {options.device} with OpenVINO. The OpenVINO backend only supports '
-                'single-image and recurrent networks on CPU, without --bf16, --fp16 or --compile. Use --engine torch '
-                'instead.'
-            )
+            return
         try:
-            return openvino_backend.make(generator)
+            network = openvino_backend.make(self._generator)
         except UserError as problem:
-            if options.runtime == 'openvino':
+            if self.options.runtime == 'openvino':
                 raise
             get_logger().info(f'Falling back to PyTorch: {problem}')
-            return None
+        else:
+            self._forward, self._step = network.restore, network.step
 
     def restorer(self, size: tuple[int, int]) -> SceneRestorer:
         """Return the inference strategy for frames of size (h, w). Frames larger than the tile size are tiled."""

@@ -1,4 +1,4 @@
-"""The OpenVINO inference backend, which runs convolutions on CPUs faster than PyTorch."""
+"""The OpenVINO inference backend, which runs narrow convolutions on many CPUs faster than PyTorch."""
 
 import functools
 import importlib.util

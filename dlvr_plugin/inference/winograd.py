@@ -22,17 +22,15 @@ def is_available() -> bool:
     return hasattr(torch, '_nnpack_spatial_convolution') and torch.backends.nnpack.is_available()
 
 
-def is_faster(net: nn.Module) -> bool:
-    """Return True if Winograd convolutions are known to be the fastest way to run a network on this CPU.
-
-    NNPACK does not use AVX-512. The choice is not timed, because a resumed job must make the same choice.
-    """
+def is_wide(net: nn.Module) -> bool:
+    """Return True if most weights of a network belong to wide 3x3 convolutions."""
     suitable = sum(each.numel() for each in net.parameters() if _is_suitable(each))
-    return (
-        suitable > _MIN_FRACTION * sum(each.numel() for each in net.parameters())
-        and torch.backends.cpu.get_cpu_capability() == 'AVX2'
-        and is_available()
-    )
+    return suitable > _MIN_FRACTION * sum(each.numel() for each in net.parameters())
+
+
+def is_faster(net: nn.Module) -> bool:
+    """Return True if Winograd convolutions are known to be faster on this CPU. NNPACK does not use AVX-512."""
+    return is_wide(net) and torch.backends.cpu.get_cpu_capability() == 'AVX2' and is_available()
 
 
 def with_winograd(function: Callable[..., Any]) -> Callable[..., Any]:

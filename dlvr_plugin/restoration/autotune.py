@@ -1,4 +1,4 @@
-"""Profiles the first frames of a video to choose tile settings and to estimate speed and chunking error."""
+"""Profiles the first frames of a video to choose the backend and tiles, and to estimate speed and chunking error."""
 
 import math
 import time
@@ -11,9 +11,9 @@ import numpy as np
 import torch
 
 from dlvr_plugin.core.basicsr_api import get_logger
-from dlvr_plugin.core.errors import NonFiniteOutputError
+from dlvr_plugin.core.errors import NonFiniteOutputError, UserError
 from dlvr_plugin.core.platforms import available_memory, measure_added_memory
-from dlvr_plugin.inference.engine import Engine
+from dlvr_plugin.inference.engine import Engine, Runtime
 from dlvr_plugin.inference.strategies import ScenePart, difference_of_chunks
 from dlvr_plugin.inference.tiling import ALIGNMENT
 from dlvr_plugin.restoration.scan import Scan
@@ -25,6 +25,33 @@ _MEMORY_FRACTION = 0.7  # fraction of the free memory to use
 _OVERLAPS, _CENTER, _LARGEST_OVERLAP = (16, 32, 48), 32, 64
 _NEGLIGIBLE = 1.0  # in gray levels out of 255
 _CHUNK_PROBE = 96  # size of the crop on which chunked and whole-clip inference are compared
+# Starting OpenVINO takes several seconds, so it is only tried for jobs that are expected to take much longer.
+_OPENVINO_PIXELS, _OPENVINO_SECONDS = 10**6, 60
+_CLEAR_GAIN = 0.85  # timings are noisy, and a crop is not the whole frame
+
+
+def choose_runtime(engine: Engine, source: FrameSource, scan: Scan) -> Runtime:
+    """Return the backend for ``--engine auto``. OpenVINO's speed varies by network and CPU, so it is timed."""
+    runtime, num_frames = engine.likely_fastest(), len(scan.times)
+    if runtime != 'openvino':
+        return runtime
+    if num_frames * math.prod(scan.size) < _OPENVINO_PIXELS:
+        return 'torch'
+    seconds = measure_seconds(engine, source, scan)
+    if num_frames * seconds < _OPENVINO_SECONDS:
+        return 'torch'
+    other = with_runtime(engine, runtime)
+    is_faster = other.options.runtime == runtime and measure_seconds(other, source, scan) < _CLEAR_GAIN * seconds
+    return runtime if is_faster else 'torch'
+
+
+def with_runtime(engine: Engine, runtime: Runtime) -> Engine:
+    """Switch a PyTorch engine to an automatically chosen backend, or return it unchanged if that is not possible."""
+    try:
+        return engine.configured(tile=engine.options.tile, tile_overlap=engine.options.tile_overlap, runtime=runtime)
+    except UserError as problem:
+        get_logger().info(f'Falling back to PyTorch: {problem}')
+        return engine
 
 
 def choose_tiles(

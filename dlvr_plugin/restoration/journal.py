@@ -21,6 +21,7 @@ from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
 from dlvr_plugin.core.filesystem.regular_files import read_json, read_regular, read_text
 from dlvr_plugin.core.filesystem.removal import is_temporary, remove_own
 from dlvr_plugin.core.platforms import IS_WINDOWS, relative_path
+from dlvr_plugin.inference.engine import Runtime
 from dlvr_plugin.inference.strategies import SavedState
 from dlvr_plugin.restoration.scan import PartOfScan, Scan
 from dlvr_plugin.restoration.segments import Segment
@@ -60,6 +61,7 @@ class Plan(Scan):
     # Plans up to version 0.3 keep odd --outscale sizes and a fixed HDR peak, so that all their segments match.
     has_old_output: bool = True
     colors: str | None = None  # see ``VideoSegments.colors``; None without a video, and up to version 0.4
+    runtime: Runtime = 'auto'  # the backend that started the job, because backends round differently
 
     @property
     def num_frames(self) -> int:

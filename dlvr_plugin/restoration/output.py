@@ -88,7 +88,8 @@ class VideoSegments:
         self.encoding = _encoding(info, size, options)
         self._unconverted = info_for_encoding(info, self.encoding)
         self._kept = check_container(self._unconverted, target, self.encoding, size=size, without=self.without)
-        self.info = find_colors(info, target, self.encoding, size)
+        # The standard encoders treat all sizes alike, and a small trial is faster.
+        self.info = find_colors(info, target, self.encoding, _ANY_SIZE if self.encoding.codec in SHORT_NAMES else size)
         is_deep = source.info is None and next(source.read()).image.dtype == np.uint16
         self._losses = describe_losses(replace(info, bit_depth=16) if is_deep else info, self.encoding)
         if_even = _encoding(info, _ANY_SIZE, options)

@@ -18,7 +18,7 @@ from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
 from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.inference.engine import Engine
 from dlvr_plugin.inference.loading import LoadedModel
-from dlvr_plugin.restoration.autotune import choose_tiles, measure_chunks, measure_seconds
+from dlvr_plugin.restoration.autotune import choose_runtime, choose_tiles, measure_chunks, measure_seconds, with_runtime
 from dlvr_plugin.restoration.job import VideoRestoration, as_displayed, log_target_size, parameters_of, result_size
 from dlvr_plugin.restoration.journal import Plan, RestoreJournal, take_over
 from dlvr_plugin.restoration.old_jobs import read_as_planned
@@ -32,7 +32,6 @@ from dlvr_plugin.restoration.workers import work_in_processes
 
 _WAIT_SECONDS = 1.0
 _LONG_PIXELS = 2 * 10**7  # total pixels (ten 1080p frames) below which no time estimate is logged
-_MIN_OPENVINO_PIXELS = 10**6  # total pixels above which OpenVINO's speedup outweighs its startup time
 
 
 def restore_video(job: VideoRestoration, model: LoadedModel, *, devices: Sequence[str], share: tuple[int, int]) -> str:
@@ -103,8 +102,12 @@ def _run(
 ) -> None:
     """Restore the unfinished segments. If out of memory, retry with smaller tiles unless the user set a tile size."""
     runtime = job.options.engine.runtime
-    if runtime == 'auto' and results.plan.num_frames * math.prod(results.plan.size) < _MIN_OPENVINO_PIXELS:
-        runtime = 'torch'
+    if runtime == 'auto' and set(devices) == {'cpu'}:
+        planned = results.plan.runtime
+        engine = with_runtime(
+            engine, choose_runtime(engine, job.source, results.plan) if planned == 'auto' else planned
+        )
+    runtime = engine.options.runtime if runtime == 'auto' else runtime
     while True:
         plan = results.plan
         try:
@@ -277,6 +280,7 @@ def _make_plan(job: VideoRestoration, engine: Engine, parameters: dict[str, Any]
         tile_overlap=overlap,
         has_old_times=False,
         has_old_output=False,
+        runtime=choose_runtime(engine, source, scan) if options.engine.runtime == 'auto' else options.engine.runtime,
     )
 
 

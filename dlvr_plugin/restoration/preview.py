@@ -22,10 +22,10 @@ from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import check_not_input
 from dlvr_plugin.core.filesystem.removal import Proof, foreign_files, is_plain_file, is_temporary, remove_own
 from dlvr_plugin.core.filesystem.stamps import has_stamp
-from dlvr_plugin.inference.engine import Engine, resize, to_image, to_tensor
+from dlvr_plugin.inference.engine import Engine, EngineOptions, resize, to_image, to_tensor
 from dlvr_plugin.inference.loading import LoadedModel
 from dlvr_plugin.inference.strategies import ScenePart
-from dlvr_plugin.restoration.autotune import choose_tiles, measure_seconds
+from dlvr_plugin.restoration.autotune import choose_tiles, measure_seconds, with_runtime
 from dlvr_plugin.restoration.disk_usage import (
     DiskUsage,
     bytes_per_frame,
@@ -131,7 +131,7 @@ def write_preview(
     is_own = _check_folder(folder, source)
     source.log_warnings()
     part = _part(source, options)
-    engine = Engine(model.generator, replace(options.engine, device=device))
+    engine = _make_engine(model, replace(options.engine, device=device))
     previews: list[PreviewFrame] = []
     given = next(source.read()).image.shape[:2]
     size = result_size(given, engine, options, source=source)
@@ -180,6 +180,14 @@ def write_preview(
         previews[-1] = previews[-1]._replace(disk_usage=_report_usage(source, total_usage(samples, num_frames), folder))
         on_frame(previews)
     return previews
+
+
+def _make_engine(model: LoadedModel, options: EngineOptions) -> Engine:
+    """Create the engine. It only uses OpenVINO on request, because a few frames do not repay its start-up."""
+    if options.runtime != 'auto':
+        return Engine(model.generator, options)
+    engine = Engine(model.generator, replace(options, runtime='torch'))
+    return with_runtime(engine, 'winograd') if engine.likely_fastest() == 'winograd' else engine
 
 
 def _try_video(

@@ -3,6 +3,7 @@
 import importlib.util
 import json
 from pathlib import Path
+from types import SimpleNamespace
 
 import av
 import cv2
@@ -11,16 +12,17 @@ import pytest
 import torch
 
 from dlvr_plugin.cli.main import main
+from dlvr_plugin.inference import openvino_backend
 from dlvr_plugin.inference.bundled_models import find_model
 from dlvr_plugin.inference.engine import Engine, to_image, to_tensor
 from dlvr_plugin.inference.loading import load_generator
-from dlvr_plugin.restoration import job
+from dlvr_plugin.restoration import autotune, job, pipeline
 from dlvr_plugin.restoration.scan import find_scenes
 from dlvr_plugin.restoration.sources import VideoSource
 from dlvr_plugin.video.interlacing import find_interlacing
 from dlvr_plugin.video.probe import probe_video
 from tests.cli.test_restore_command import write_frames, write_model, write_video
-from tests.restoration.videos import moving_images
+from tests.restoration.videos import moving_images, tiny_generator
 from tests.video.ffmpeg_videos import ffmpeg, make_video, pictures
 
 
@@ -243,3 +245,18 @@ def test_subtitle_that_spans_the_start_is_shown_for_its_remaining_time(restore, 
     ffmpeg('-i', 'long.mp4', '-i', 'a.srt', '-c', 'copy', 'long.mkv')
     assert restore(f'long.mkv --start 0.2s -o {name}') == 0
     assert ffmpeg('-i', name, '-f', 'srt', '-').split() == b'1 00:00:00,000 --> 00:00:00,120 Hello'.split()
+
+
+@pytest.mark.parametrize(('seconds', 'expected'), [(50, 'openvino'), (95, 'torch')])
+def test_auto_engine_follows_the_timing_and_keeps_its_choice_on_resume(restore, monkeypatch, seconds, expected):
+    timings, used = {'torch': 100, 'openvino': seconds}, []
+    network = SimpleNamespace(restore=tiny_generator('SRVGGNetCompact').net.requires_grad_(False), step=None)
+    monkeypatch.setattr(openvino_backend, 'is_installed', lambda: True)
+    monkeypatch.setattr(openvino_backend, 'make', lambda _: network)
+    monkeypatch.setattr(autotune, '_OPENVINO_PIXELS', 0)
+    monkeypatch.setattr(autotune, 'measure_seconds', lambda engine, *_: timings[engine.options.runtime])
+    monkeypatch.setattr(pipeline, '_log_estimate', lambda _, __, engine, *___: used.append(engine.options.runtime))
+    assert restore('film.mp4 --segment 1 --share 1/2') == 0
+    timings['openvino'] = 145 - seconds
+    assert restore('film.mp4 --segment 1') == 0
+    assert used == [expected] * 2

@@ -1,5 +1,7 @@
 """Tests that the OpenVINO backend matches PyTorch."""
 
+from unittest.mock import Mock
+
 import pytest
 import torch
 
@@ -74,7 +76,7 @@ def test_unsupported_network_falls_back_to_pytorch_only_in_auto_mode():
 
 def test_auto_runtime_uses_pytorch_if_openvino_would_be_slower(monkeypatch):
     made = []
-    monkeypatch.setattr(openvino_backend, 'make', lambda generator: made.append(generator.spec.arch))
+    monkeypatch.setattr(openvino_backend, 'make', lambda generator: made.append(generator.spec.arch) or Mock())
     for name, runtime in (('SteadyNet', 'auto'), ('RRN', 'auto'), ('SteadyNet', 'openvino')):
         Engine(tiny_generator(name), EngineOptions(runtime=runtime))
     assert made == ['RRN', 'SteadyNet']

@@ -46,3 +46,20 @@ def test_convolution_arguments_are_respected(options):
 def test_recurrent_network_is_rejected():
     with pytest.raises(InvalidValueError, match='RRN.*--engine winograd'):
         Engine(tiny_generator('RRN'), EngineOptions(runtime='winograd'))
+
+
+def test_missing_nnpack_is_named_with_the_pytorch_version(monkeypatch):
+    monkeypatch.setattr(winograd, 'is_available', lambda: False)
+    with pytest.raises(InvalidValueError, match='NNPACK.*Linux') as caught:
+        Engine(wide_generator(), EngineOptions(runtime='winograd'))
+    assert torch.__version__ in str(caught.value)
+
+
+@pytest.mark.parametrize(
+    ('cpu', 'has_nnpack', 'expected'), [('AVX2', True, 'winograd'), ('AVX2', False, 'torch'), ('AVX512', True, 'torch')]
+)
+def test_wide_network_never_gets_openvino(monkeypatch, cpu, has_nnpack, expected):
+    monkeypatch.setattr(torch.backends.cpu, 'get_cpu_capability', lambda: cpu)
+    monkeypatch.setattr(winograd, 'is_available', lambda: has_nnpack)
+    monkeypatch.setattr('dlvr_plugin.inference.openvino_backend.is_installed', lambda: True)
+    assert Engine(wide_generator()).likely_fastest() == expected

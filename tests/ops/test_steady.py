@@ -97,3 +97,11 @@ def test_compression_noise_is_a_repeat_but_a_small_real_change_is_not():
     with_dot[20:22, 90:92] = 255
     assert not is_repeat(to_tensor(with_dot), to_tensor(image))
     assert not is_repeat(to_tensor(subtitle(1)), to_tensor(image))
+
+
+@pytest.mark.parametrize('scale', [2, 3, 4])
+def test_opencv_path_matches_the_pytorch_path_for_other_devices(monkeypatch, scale):
+    frames = [to_tensor(image) for image in moving_images(4, (31, 45))]
+    fast = filtered(frames, lambda frame: upscale(frame, scale))
+    monkeypatch.setattr('dlvr_plugin.ops.steady._suits_opencv', lambda _: False)
+    assert 0 < (fast - filtered(frames, lambda frame: upscale(frame, scale))).abs().max() < 1 / 255

@@ -87,7 +87,7 @@ def test_encoder_that_changes_colors_or_pads_frames_is_rejected(sources, tmp_pat
 
     monkeypatch.setattr(VideoWriter, '_add_stream', add_padded_stream)
     with pytest.raises(InvalidValueError, match='256x128 pixels into 256x130'):
-        encode(sources['bt709'], tmp_path)
+        encode(sources['bt709'], tmp_path, codec='mpeg4')
 
 
 def test_hardware_failure_shows_warnings_and_the_size_limit(sources, tmp_path, monkeypatch):
