@@ -20,8 +20,8 @@ REQUIREMENTS = [
     'lmdb>=3',  # lmdb.verify
     'lpips==0.1.4',  # pinned, so that results are comparable
     'matplotlib>=3.10',  # Artist.get_figure(root=...), interpolation 'auto'
-    'numpy>=1.24.4',
-    'opencv-python>=4.8.0.76',
+    'numpy>=2',  # required by this OpenCV
+    'opencv-python>=4.13.0.90',  # applies the EXIF orientation of WebP images
     'pillow>=10.1',
     'psutil>=5.9',
     'pydantic>=2.7',  # option validation
