@@ -41,3 +41,11 @@ FieldMode = Literal['double', 'telecine']
 
 DEFAULT_STEADY_STRENGTH = 0.8
 """The default strength of flicker removal."""
+
+VIDEO_SUFFIXES = (
+    '.mp4', '.mkv', '.mov', '.avi', '.webm', '.m4v', '.mpg', '.mpeg', '.ts', '.wmv', '.flv', '.y4m',
+    '.mts', '.m2ts', '.m2t', '.tod', '.mod', '.vob', '.vro', '.m1v', '.m2v', '.mpv',  # camcorders, discs, TV recordings
+    '.3gp', '.3g2', '.qt', '.f4v', '.divx', '.asf', '.ogv', '.rm', '.rmvb', '.wtv', '.dv', '.mxf', '.gif', '.apng',
+    '.nut', '.ivf', '.obu', '.h264', '.264', '.hevc', '.h265', '.265',
+)  # fmt: skip
+"""The lowercase file extensions of all formats that ``video.probe.open_video`` supports."""

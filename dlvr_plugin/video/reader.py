@@ -11,19 +11,12 @@ import cv2
 import numpy as np
 from av.video.frame import VideoFrame
 
+from dlvr_plugin.core.choices import VIDEO_SUFFIXES as VIDEO_SUFFIXES
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.video.color import FrameDecoder
 from dlvr_plugin.video.decoder import ALLOW_CUT, FieldOrder, OnCut, decode_video
 from dlvr_plugin.video.fields import FieldConversion
 from dlvr_plugin.video.probe import Untagged, VideoInfo, announced_rate, open_video, probe_video
-
-VIDEO_SUFFIXES = (
-    '.mp4', '.mkv', '.mov', '.avi', '.webm', '.m4v', '.mpg', '.mpeg', '.ts', '.wmv', '.flv', '.y4m',
-    '.mts', '.m2ts', '.m2t', '.tod', '.mod', '.vob', '.vro', '.m1v', '.m2v', '.mpv',  # camcorders, discs, TV recordings
-    '.3gp', '.3g2', '.qt', '.f4v', '.divx', '.asf', '.ogv', '.rm', '.rmvb', '.wtv', '.dv', '.mxf', '.gif', '.apng',
-    '.nut', '.ivf', '.obu', '.h264', '.264', '.hevc', '.h265', '.265',
-)  # fmt: skip
-"""The lowercase file extensions of all formats that ``open_video`` supports."""
 
 _VIEW_SIZE = (160, 90)  # the width and height at which frames are compared for scene detection
 _SUDDEN = 1.5  # at a scene cut, the frame difference exceeds the previous difference by this factor
