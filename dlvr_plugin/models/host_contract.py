@@ -4,6 +4,8 @@ A host model must call ``self.cri_perceptual(output, gt)`` in ``optimize_paramet
 several times per iteration.
 """
 
+import inspect
+from collections.abc import Callable
 from typing import Any, Protocol, runtime_checkable
 
 from torch import Tensor
@@ -40,6 +42,48 @@ class HasDiscriminator(Protocol):
 
     net_d_init_iters: int
     """The number of iterations before the first generator update."""
+
+
+def bind_step(
+    step: Callable[..., Any], host: str, args: tuple[Any, ...], kwargs: dict[str, Any]
+) -> tuple[int, Callable[[int], Any]]:
+    """Find the iteration among the arguments of ``optimize_parameters``, to which forks add a scaler or a logger.
+
+    Args:
+        step: The host model's ``optimize_parameters``.
+        host: Class name of the host model.
+        args: The positional arguments that the training script passed.
+        kwargs: The keyword arguments that the training script passed.
+
+    Returns:
+        The iteration, and a function that runs the step with another iteration in its place.
+
+    Raises:
+        InvalidValueError: If the arguments do not match the method or do not include the iteration.
+    """
+    signature = inspect.signature(step)
+    try:
+        bound = signature.bind(*args, **kwargs)
+    except TypeError as error:
+        raise InvalidValueError(
+            f'host_model: {host}.optimize_parameters({", ".join(signature.parameters)}) does not match this training '
+            f"script ({error}). Start the run with the fork's own script."
+        ) from None
+    given: dict[Any, Any] = dict(enumerate(args)) | kwargs
+    names = dict(enumerate(bound.arguments))
+    places = [place for place in given if names.get(place, place) == 'current_iter']
+    places = places or [place for place, value in given.items() if type(value) is int]
+    if len(places) != 1:
+        raise InvalidValueError(
+            f'host_model: {host}.optimize_parameters({", ".join(signature.parameters)}) must take the iteration as '
+            'current_iter. Rename or add that argument, or use the model as model_type with LearnedPerceptualLoss.'
+        )
+
+    def step_at(iteration: int) -> Any:
+        values = {**given, places[0]: iteration}
+        return step(*(values[index] for index in range(len(args))), **{name: values[name] for name in kwargs})
+
+    return given[places[0]], step_at
 
 
 class PerceptualCalls:

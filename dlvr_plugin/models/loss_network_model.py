@@ -19,11 +19,14 @@ from torch.utils.data import DataLoader
 from dlvr_plugin.archs import JointPass
 from dlvr_plugin.archs.spec import find_num_frame
 from dlvr_plugin.core.errors import InvalidValueError, UserError
+from dlvr_plugin.core.names import shorten
+from dlvr_plugin.core.system import is_out_of_memory
+from dlvr_plugin.core.versions import autocast_disabled
 from dlvr_plugin.losses import SequenceLoss, add_up, shift_at_random
 from dlvr_plugin.method.joint_step import joint_step
 from dlvr_plugin.models.generator_output import describe, explain, find_frames
 from dlvr_plugin.models.ground_truth_changes import follow
-from dlvr_plugin.models.host_contract import PerceptualCalls, PicksOutput
+from dlvr_plugin.models.host_contract import PerceptualCalls, PicksOutput, bind_step
 from dlvr_plugin.models.host_models import find_generator_type, find_host_model, host_models
 from dlvr_plugin.models.loss_network_options import LossNetworkOptions, LossNetworkTrainOptions, check_norm
 from dlvr_plugin.models.windows import Window, take_window
@@ -189,7 +192,31 @@ class LossNetworkModel(HostModel):
             self._store_window(data)
         if self.generator_type == 'image' and data['lq'].dim() == 5:
             data['lq'] = data['lq'][:, data['lq'].shape[1] // 2]
-        super().feed_data(data)
+        try:
+            super().feed_data(data)
+        except (ValueError, RuntimeError, IndexError) as error:
+            if not self.is_train or self.has_fitted or isinstance(error, UserError) or is_out_of_memory(error):
+                raise
+            raise InvalidValueError(self._explain_batch(data['lq'], data['gt'], error)) from error
+        gt = vars(self).get('gt')
+        if self.is_train and torch.is_tensor(gt) and gt.dim() == 5 and gt.shape[2] != self.window.gt.shape[-3]:
+            raise InvalidValueError(
+                f'host_model: {self.perceptual_calls.host}.feed_data changes gt from {tuple(self.window.gt.shape)} to '
+                f'{tuple(gt.shape)}, but the loss network requires clips (B, T, C, H, W). Rearrange the clips inside '
+                'network_g, or use the model as model_type with LearnedPerceptualLoss and time_dim: 2.'
+            )
+
+    def _explain_batch(self, lq: Tensor, gt: Tensor, error: Exception) -> str:
+        """Describe a failure of the host model's ``feed_data``, which usually expects another clip layout."""
+        return (
+            f'host_model: {self.perceptual_calls.host}.feed_data fails with "{shorten(str(error), 200)}" on lq '
+            f'{tuple(lq.shape)} and gt {tuple(gt.shape)}, which is the layout for generator_type: '
+            f'{self.generator_type}. '
+        ) + (
+            self._explain_generator(lq, gt)
+            or 'Set generator_type to image, sliding_window or recurrent to match the host model, or use it as '
+            'model_type with LearnedPerceptualLoss.'
+        )
 
     def _store_window(self, data: dict[str, Any]) -> None:
         """Save the ground-truth frames for the loss network, and trim ``data`` to the frames used by the generator."""
@@ -210,16 +237,18 @@ class LossNetworkModel(HostModel):
             get_root_logger().info(f'{self.without_window}, because the dataset returns single ground-truth frames.')
             self.said_no_window = True
 
-    def optimize_parameters(self, current_iter: int) -> None:
+    def optimize_parameters(self, *args: Any, **kwargs: Any) -> None:
         """Update only T during the first ``init_t_iters`` iterations, and both G and T afterward.
 
         Args:
-            current_iter: The iteration, counted from 1.
+            *args: The arguments of the host model's method. In BasicSR, that is ``current_iter``, counted from 1.
+            **kwargs: The same arguments by name.
 
         Raises:
             InvalidValueError: If G does not return restored frames, the host model never calls its perceptual loss, or
                 the host model applies an unsupported transform to the ground truth.
         """
+        current_iter, step_at = bind_step(super().optimize_parameters, self.perceptual_calls.host, args, kwargs)
         self.optimizer_t.zero_grad()
         self.generator_losses, self.sequence_losses, self.log_dict = {}, [], {}
         self.generator_iter, self.t_is_due = current_iter - self.options.init_t_iters, False
@@ -227,7 +256,7 @@ class LossNetworkModel(HostModel):
             if self.generator_iter < 1:
                 self._train_only_t()
             else:
-                super().optimize_parameters(self.generator_iter)
+                step_at(self.generator_iter)
         if self.generator_iter > 0:
             self.perceptual_calls.check(self, self.generator_iter)
         if self.t_is_due:
@@ -244,16 +273,16 @@ class LossNetworkModel(HostModel):
         except UserError:
             raise
         except Exception as error:
-            if not self.has_fitted and (problem := self._explain_generator()):
+            if not self.has_fitted and (problem := self._explain_generator(self.lq, self.gt)):
                 raise InvalidValueError(problem) from error
             raise
         self.has_fitted = True
 
-    def _explain_generator(self) -> str | None:
+    def _explain_generator(self, lq: Tensor, gt: Tensor) -> str | None:
         return explain(
             self.get_bare_model(self.net_g),
-            lq=self.lq,
-            gt=self.gt,
+            lq=lq,
+            gt=gt,
             num_frame=self.num_frame,
             generator_type=self.generator_type,
         )
@@ -279,9 +308,11 @@ class LossNetworkModel(HostModel):
         self.perceptual_calls.seen = True
         self._follow_ground_truth(gt)
         frames = self._frames_of(output, self.window.restored.shape)
-        restored = self.frames_for_t(frames)
+        # A host model's own autocast must not apply: these gradients are computed unscaled, and underflow in float16.
+        frames = frames.to(torch.promote_types(frames.dtype, torch.float32))
         run_t = partial(self._run_t, frames=frames)
-        loss, losses = joint_step(restored, run_t, self.losses_of_g, self._add_gradients_of_t)
+        with autocast_disabled(frames.device):
+            loss, losses = joint_step(self.frames_for_t(frames), run_t, self.losses_of_g, self._add_gradients_of_t)
         self.keep_for_log(losses)
         if self.perceptual_loss is None:
             return loss, None
@@ -361,7 +392,7 @@ class LossNetworkModel(HostModel):
         if len(frames) == 1:
             return frames[0]
         raise InvalidValueError(
-            self._explain_generator()
+            self._explain_generator(self.lq, self.gt)
             or (
                 f'host_model: {self.perceptual_calls.host} passes {describe(output)} to its perceptual loss, but gt '
                 f'has shape {tuple(shape)}. It must pass restored frames with the same shape as gt.'
