@@ -1,6 +1,7 @@
 """Access to the clips and frames of a dataset stored as frame folders or as an LMDB."""
 
 import io
+import os
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -28,6 +29,7 @@ from dlvr_plugin.core.platforms import format_command
 _MOST_HEADERS, _MOST_DECODED = 10_000, 50  # the maximum numbers of frames that are checked before a run
 _HEADER = 2**12  # the number of bytes that are read to parse a record's image header
 _META_LINE = re.compile(r'(?P<name>\S+) (?P<number>\d+) \((?P<height>\d+),(?P<width>\d+)(,\d+)?\)')
+_DOWNLOAD_FOLDER = re.compile(r'^X\d/|/(GT|input)$')
 _LMDB_META_LINE = re.compile(
     r'(?P<key>\S+)\.(?P<suffix>\w+) \((?P<height>\d+),(?P<width>\d+)(,\d+)?\) \d+( (?P<checksum>[0-9a-f]{8}))?'
 )
@@ -107,9 +109,19 @@ class ClipStore:
         return all(len(clip.frames) == 1 for clip in self.clips.values())
 
     def name_images_like(self, known: Iterable[str]) -> None:
-        """Strip a common suffix, such as ``x4`` in DIV2K, from image names so that they match the ``known`` names."""
+        """Rename images, and the clips of an LMDB, so that they match the ``known`` names.
+
+        Images lose a common suffix, such as ``x4`` in DIV2K. LMDB keys are matched without the folders that BasicSR's
+        script includes if it runs on an official download: ``X4/000`` in REDS, or ``scene/input`` in DVD.
+        """
+        known = list(known)
         if self.has_single_images and (suffix := common_suffix(known, list(self.clips))):
             self.clips = {name.removesuffix(suffix): clip for name, clip in self.clips.items()}
+        elif self.is_lmdb and self.clips.keys().isdisjoint(known):
+            partners = {_DOWNLOAD_FOLDER.sub('', name): name for name in known}
+            renamed = {partners.get(_DOWNLOAD_FOLDER.sub('', name), name): clip for name, clip in self.clips.items()}
+            if len(renamed) == len(self.clips):
+                self.clips = renamed
 
     def _check_kind(self) -> None:
         """Raise DataError if the dataset's format (LMDB or folders) does not match ``is_lmdb``."""
@@ -314,18 +326,31 @@ def read_records(root: str | Path) -> Iterator[Record]:
 def read_meta_info(path: str | Path) -> dict[str, tuple[int, tuple[int, int]]]:
     """Parse a meta info file with lines ``clip frames (h,w,c)``, and return the frame count and size (h, w) per clip.
 
+    An LMDB's ``meta_info.txt``, which has one line per frame, is also accepted. It replaces the LMDB's
+    ``meta_info_clips.txt`` if that file does not exist, because BasicSR's script does not write it.
+
     Raises:
         DataError: The file is missing or has a malformed line.
     """
     path = Path(path)
+    if path.name == 'meta_info_clips.txt' and _looks_like_lmdb(path.parent) and not os.path.lexists(path):
+        if not path.parent.is_dir():
+            raise DataError(f'dataroot_gt: {path.parent} {what_is_wrong_with(path.parent, wanted="a folder")}')
+        path = path.with_name('meta_info.txt')
     if path.is_dir() or not path.exists():
         raise DataError(f'meta_info_file: {path} {what_is_wrong_with(path, wanted="a file")}')
-    info = {}
+    info: dict[str, tuple[int, tuple[int, int]]] = {}
     for number, line in read_list(path).items():
-        match = _META_LINE.fullmatch(line)
-        if match is None:
-            raise DataError(f'{path}, line {number}: expected "clip frames (h,w,c)", got {line!r}.')
-        info[match['name']] = (int(match['number']), (int(match['height']), int(match['width'])))
+        if match := _META_LINE.fullmatch(line):
+            clip, length = match['name'], int(match['number'])
+        elif (match := _LMDB_META_LINE.fullmatch(line)) and (clip := match['key'].rpartition('/')[0]):
+            length = info.get(clip, (0,))[0] + 1
+        else:
+            raise DataError(
+                f'{path}, line {number}: expected "clip frames (h,w,c)" or "clip/frame.png (h,w,c) level", got '
+                f'{line!r}.'
+            )
+        info[clip] = (length, (int(match['height']), int(match['width'])))
     return info
 
 

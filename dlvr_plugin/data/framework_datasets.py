@@ -6,12 +6,15 @@ records. These patches add features rather than fix bugs, and are applied by ``i
 
 import functools
 import io
+import os
+import re
 import sys
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 
+from dlvr_plugin.clips.clip_store import format_meta_line, read_meta_info
 from dlvr_plugin.clips.lmdb_records import RawRecord, RecordMap, is_raw, prefetch
 from dlvr_plugin.core.basicsr_api import from_basicsr, is_missing
 from dlvr_plugin.core.errors import DataError
@@ -61,6 +64,8 @@ def _map_lmdb_records() -> None:
         content = self.record_maps[client_key].get(str(filepath).encode())
         if content is None:
             content = original_get(self, filepath, client_key)
+        if content is None:  # BasicSR's script includes this folder of the REDS download in the keys
+            content = original_get(self, f'X4/{filepath}', client_key)
         if content is not None and is_raw(content):
             folder = dict(zip(self._client, self.db_paths, strict=True))[client_key]
             return RawRecord(content, f'key {filepath} of {folder}')
@@ -117,9 +122,14 @@ def _read_edited_lists() -> None:
             return open(path, mode, **kwargs)
         return io.StringIO(''.join(f'{line}\n' for line in read_list(path).values()))
 
+    def open_clip_list(path: Any, mode: str = 'r', **kwargs: Any) -> Any:
+        if os.path.isfile(path) and all(re.fullmatch(r'\S+ \d+ \S+', line) for line in read_list(path).values()):
+            return open_list(path, mode, **kwargs)  # BasicSR ignores the third column, so it need not be a shape
+        return io.StringIO(''.join(format_meta_line(clip, *info) for clip, info in read_meta_info(path).items()))
+
     for name in _META_FILE_READERS:
         if (module := sys.modules.get(f'basicsr.data.{name}')) is not None:
-            vars(module)['open'] = open_list
+            vars(module)['open'] = open_clip_list if name == 'reds_dataset' else open_list
 
 
 def _as_list(images: Any) -> list[np.ndarray]:

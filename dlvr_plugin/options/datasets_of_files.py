@@ -7,6 +7,7 @@ from typing import Any
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.project_root import project_root
 from dlvr_plugin.options.find_problems import check_types, is_training, refuse
+from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
 from dlvr_plugin.options.output_paths import resolve_output_paths
 from dlvr_plugin.options.user_classes import load_classes_of
 from dlvr_plugin.options.yaml_reader import read_file
@@ -25,6 +26,7 @@ def read_datasets(path: Path, imports: Sequence[str] = ()) -> Iterator[tuple[str
     document = read_file(path)
     load_classes_of(document, imports)
     resolve_output_paths(document.value, project_root())
+    find_existing_lmdbs(document.value)
     if not isinstance(document.value.get('datasets'), dict):
         raise DataError(f'{path} is not an option file, because it has no datasets section.')
     opt, problems = check_types(document.value, is_train=is_training(document.value))

@@ -15,6 +15,7 @@ from dlvr_plugin.core.errors import StopRequested
 from dlvr_plugin.options.arguments import DEBUG_FREQ, add_run_arguments, check_launcher
 from dlvr_plugin.options.find_problems import check_options, find_warnings
 from dlvr_plugin.options.given_options import GivenOptions
+from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
 from dlvr_plugin.options.output_paths import resolve_output_paths
 from dlvr_plugin.options.user_classes import load_classes_of
 from dlvr_plugin.options.yaml_reader import Document, force, read_file
@@ -65,7 +66,7 @@ def complete_options(
     Raises:
         OptionsError: The options are invalid.
     """
-    notes = resolve_output_paths(document.value, root)
+    notes = resolve_output_paths(document.value, root) + find_existing_lmdbs(document.value)
     # With a launcher, the launcher determines the number of processes, one per GPU.
     num_gpu = torch.cuda.device_count() if launcher == 'none' else None
     opt = check_options(document, is_train=is_train, num_gpu=num_gpu)
