@@ -1,7 +1,10 @@
-"""A unified reader for clips stored as frame folders, LMDB datasets or video files. Frames must be 8-bit RGB."""
+"""A unified reader for clips stored as frame folders, LMDB datasets or video files. Frames must be 8-bit RGB.
+
+PyAV is imported only for video files, so that the datasets work without it.
+"""
 
 import hashlib
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from itertools import chain, islice
@@ -13,10 +16,10 @@ import numpy as np
 from dlvr_plugin.clips.clip_folders import check_one_kind, common_suffix, list_videos
 from dlvr_plugin.clips.clip_store import IMAGE_SUFFIXES, ClipStore, NoClipsError, by_number, read_records
 from dlvr_plugin.clips.lmdb_records import RawRecord
+from dlvr_plugin.core.choices import VIDEO_SUFFIXES
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import what_is_wrong_with
 from dlvr_plugin.core.filesystem.regular_files import check_name, hash_file
-from dlvr_plugin.video.reader import VIDEO_SUFFIXES, OnCut, count_decodable_frames, read_frame_rate, read_video
 
 ClipKind = Literal['frames', 'videos']
 
@@ -82,10 +85,12 @@ class ClipReader:
         if self._store:
             return len(self._store.clips[clip].frames)
         if clip not in self._num_frames:
+            from dlvr_plugin.video.reader import count_decodable_frames
+
             self._num_frames[clip] = count_decodable_frames(self._videos[clip], on_cut=self._on_cut(clip))
         return self._num_frames[clip]
 
-    def _on_cut(self, clip: str) -> OnCut | None:
+    def _on_cut(self, clip: str) -> Callable[[str], None] | None:
         def remember(problem: str) -> None:
             self.cut_videos[clip] = problem
 
@@ -100,7 +105,11 @@ class ClipReader:
 
     def frame_rate(self, clip: str) -> float | None:
         """Return the frame rate from a video's metadata, or None if the clip is stored as frames."""
-        return None if self._store else read_frame_rate(self._videos[clip])
+        if self._store:
+            return None
+        from dlvr_plugin.video.reader import read_frame_rate
+
+        return read_frame_rate(self._videos[clip])
 
     def hash_files(self, clip: str) -> dict[str, str]:
         """Return the SHA-256 hex digests of a clip's frame files, LMDB records or video file, keyed by name.
@@ -164,6 +173,8 @@ class ClipReader:
             for index in range(start, self.num_frames(clip) if stop is None else stop):
                 yield self._read(self._store, clip, index)
         else:  # videos are always decoded from the beginning
+            from dlvr_plugin.video.reader import read_video
+
             yield from islice(read_video(self._videos[clip], on_cut=self._on_cut(clip)), start, stop)
             if clip in self._digests:
                 self._check_unchanged(clip, 0, hash_file(self._videos[clip]))

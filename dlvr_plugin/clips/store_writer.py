@@ -18,10 +18,10 @@ from typing import Any, get_args
 import cv2
 import lmdb
 import numpy as np
-from basicsr.utils import get_root_logger
 
 from dlvr_plugin.clips.clip_store import Record, by_number, format_meta_line
 from dlvr_plugin.clips.lmdb_records import encode_raw
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import Codec
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import free_name, naming, partial_path, write_atomic
@@ -363,9 +363,9 @@ class StoreWriter:
             try:
                 remove_own(old, proof)
             except FileInUseError:  # the new dataset is already in place
-                get_root_logger().warning(f'The previous dataset is open in another program. Delete {old} later.')
+                get_logger().warning(f'The previous dataset is open in another program. Delete {old} later.')
         else:
-            get_root_logger().warning(
+            get_logger().warning(
                 f'The previous dataset at {self.target} contains files that are not recognized as output of this '
                 f'program, so it was renamed to {old}. Delete it when you no longer need it.'
             )

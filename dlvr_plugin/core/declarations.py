@@ -62,16 +62,16 @@ BLOCKS = Range(minimum=0, maximum=1000)  # for the number of consecutive blocks 
 
 @dataclass(frozen=True)
 class Length(_GroupedMetadata):
-    """The minimum length of a list or a string."""
+    """The valid length of a list or a string."""
 
     minimum: int
+    maximum: int | None = None
 
     def __iter__(self) -> Iterator[Any]:
-        """Yield the minimum length as a pydantic constraint."""
-        from annotated_types import MinLen
+        """Yield the bounds as pydantic constraints."""
+        from annotated_types import Len
 
-        if self.minimum:
-            yield MinLen(self.minimum)
+        return iter(Len(self.minimum, self.maximum))
 
     @property
     def words(self) -> str:

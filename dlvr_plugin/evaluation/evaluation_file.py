@@ -7,10 +7,9 @@ from itertools import product
 from pathlib import Path
 from typing import Annotated, Any, cast
 
-from annotated_types import Len
 from typing_extensions import NotRequired, TypedDict  # pydantic only supports typing.TypedDict on Python 3.12+
 
-from dlvr_plugin.core.declarations import Range
+from dlvr_plugin.core.declarations import Length, Range
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.regular_files import read_json
 from dlvr_plugin.evaluation.evaluation_check import read_content
@@ -57,7 +56,7 @@ class ClipEntry(TypedDict):
         sha256: SHA-256 hash of each ground-truth file. Omitted if there is no ground truth.
     """
 
-    size: Annotated[list[Count], Len(2, 2)]
+    size: Annotated[list[Count], Length(2, 2)]
     frames: list[str]
     frame_rate: Annotated[float, Range(minimum=0, below=math.inf)] | None
     sha256: NotRequired[dict[str, str]]
@@ -81,8 +80,8 @@ class ClipResult(TypedDict):
 class Interval(TypedDict):
     """Frame-level and clip-level bootstrap confidence intervals. Each is None if there are too few samples."""
 
-    frames: Annotated[list[Value], Len(2, 2)] | None
-    clips: Annotated[list[Value], Len(2, 2)] | None
+    frames: Annotated[list[Value], Length(2, 2)] | None
+    clips: Annotated[list[Value], Length(2, 2)] | None
 
 
 class MethodEntry(TypedDict):

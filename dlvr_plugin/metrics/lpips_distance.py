@@ -2,7 +2,6 @@
 
 from pathlib import Path
 
-import lpips
 import numpy as np
 import torch
 from torch import Tensor
@@ -54,12 +53,14 @@ class LpipsDistance:
         Raises:
             InvalidValueError: If the image is too small for the backbone.
         """
+        from lpips import normalize_tensor  # absent from a partial installation
+
         check_size(image, _MIN_SIDE, 'LPIPS')
         rgb = torch.from_numpy(np.ascontiguousarray(image[..., ::-1])).to(self.device)
         # (h, w, 3), 0 to 255 -> (1, 3, h, w), -1 to 1
         frame = rgb.permute(2, 0, 1).unsqueeze(0).float() / 127.5 - 1
         layers = self.model.net(self.model.scaling_layer(frame))
-        return [lpips.normalize_tensor(layer) for layer in layers]
+        return [normalize_tensor(layer) for layer in layers]
 
     @torch.no_grad()
     def distance(self, features: Features, features2: Features) -> float:

@@ -5,9 +5,8 @@ import inspect
 import warnings
 from collections.abc import Mapping
 from pathlib import Path
-from typing import NamedTuple, get_args
+from typing import Any, NamedTuple, get_args
 
-import lpips
 import torch
 import torchvision
 from torch import Tensor, nn
@@ -47,7 +46,7 @@ _LINEAR_DIGESTS = {
 class LpipsNetwork(NamedTuple):
     """An LPIPS network together with a description of where its weights were loaded from."""
 
-    model: lpips.LPIPS  # in evaluation mode, with frozen weights
+    model: Any  # lpips.LPIPS in evaluation mode, with frozen weights
     origin: str  # human-readable source of the backbone weights
     is_published: bool
     is_random: bool
@@ -71,6 +70,8 @@ def load_lpips_network(
 
     Source: Zhang et al., The unreasonable effectiveness of deep features as a perceptual metric, and the lpips package.
     """
+    import lpips  # slow to import, and absent from a partial installation
+
     if net not in LPIPS_NETS:
         raise InvalidValueError(f'The LPIPS backbone (net) must be one of {", ".join(LPIPS_NETS)}, got {net!r}.')
     check_one_source('LPIPS', weights, random_weights)
@@ -114,6 +115,6 @@ def _digest_of(weights: Mapping[str, Tensor]) -> str:
 
 def _load_linear_layers(model: nn.Module, net: LpipsNet) -> None:
     """Load the learned LPIPS v0.1 linear layers that ship with the lpips package."""
-    path = Path(inspect.getfile(lpips)).parent / 'weights' / 'v0.1' / f'{net}.pth'
+    path = Path(inspect.getfile(type(model))).parent / 'weights' / 'v0.1' / f'{net}.pth'
     content, _ = read_hashed_checkpoint(path, expected=_LINEAR_DIGESTS[net])
     model.load_state_dict(content, strict=False)

@@ -1,22 +1,25 @@
-"""In-memory encoding and decoding of clips with real video codecs."""
+"""In-memory encoding and decoding of clips with real video codecs.
+
+PyAV is imported on first use, so that the datasets work without it.
+"""
 
 import functools
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from fractions import Fraction
-from typing import Annotated, Literal, get_args
+from typing import TYPE_CHECKING, Annotated, Literal, get_args
 
-import av
 import numpy as np
 import torch
-from av.packet import Packet
 from torch import Tensor
 
 from dlvr_plugin.core.choices import RealisticCodec
 from dlvr_plugin.core.declarations import Range, check_fields
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.video.color import FrameDecoder, FrameEncoder
-from dlvr_plugin.video.encoder import REPRODUCIBLE_X264
+
+if TYPE_CHECKING:
+    from av import VideoCodecContext
+    from av.packet import Packet
 
 FRAME_RATE = 25
 """Frame rate passed to the encoders, in frames per second. Bit rates are computed from it."""
@@ -59,7 +62,7 @@ _FORMATS: dict[RealisticCodec, _Format] = {
         encoder='libx264',
         decoder='h264',
         worst=51,
-        options={'preset': 'veryfast', **REPRODUCIBLE_X264},
+        options={'preset': 'veryfast'},
     ),
     # 'superfast' with sample-adaptive offset (SAO) re-enabled, which is cheap and gives H.265 its typical smoothing.
     # 'cutree' must be off, because it makes x265 overrun its buffers and crash on frames up to 48 pixels wide.
@@ -132,11 +135,13 @@ class VideoCompression:
         clip = torch.from_numpy(np.stack(images)[:, :height, :width])  # (T, H, W, 3)
         return clip.permute(0, 3, 1, 2).contiguous().float().div_(255)
 
-    def encode(self, frames: Tensor) -> list[Packet]:
+    def encode(self, frames: Tensor) -> list['Packet']:
         """Encode frames (T, 3, H, W), RGB in [0, 1].
 
         The last row and column are repeated to reach an even height and width of at least 16 pixels, as codecs require.
         """
+        from dlvr_plugin.video.color import FrameEncoder
+
         height, width = frames.shape[-2:]
         rows, columns = (max(side + side % 2, _MIN_SIDE) for side in (height, width))
         images = frames.detach().permute(0, 2, 3, 1).numpy()
@@ -150,14 +155,18 @@ class VideoCompression:
             packets += encoder.encode(frame)
         return packets + encoder.encode(None)
 
-    def decode(self, packets: Sequence[Packet]) -> list[np.ndarray]:
+    def decode(self, packets: Sequence['Packet']) -> list[np.ndarray]:
         """Decode packets to uint8 RGB images (H, W, 3) in display order."""
+        from dlvr_plugin.video.color import FrameDecoder
+
         decoder = _make_context(_FORMATS[self.codec].decoder, 'r')
         decoder.options = {'flags': '+bitexact'}
         convert = FrameDecoder(matrix=_MATRIX, is_full_range=False, chroma_location=_CHROMA, num_bits=8)
         return [convert(frame) for packet in (*packets, None) for frame in decoder.decode(packet)]
 
-    def _open_encoder(self, height: int, width: int) -> av.VideoCodecContext:
+    def _open_encoder(self, height: int, width: int) -> 'VideoCodecContext':
+        from dlvr_plugin.video.encoder_settings import REPRODUCIBLE_X264
+
         form = _FORMATS[self.codec]
         encoder = _make_context(form.encoder, 'w')
         encoder.height, encoder.width, encoder.pix_fmt = height, width, 'yuv420p'
@@ -165,7 +174,7 @@ class VideoCompression:
         encoder.gop_size = self.gop
         if form.has_b_frames:
             encoder.max_b_frames = self.b_frames
-        options = dict(form.options)
+        options = {**form.options, **(REPRODUCIBLE_X264 if self.codec == 'h264' else {})}
         if self.bits_per_pixel is None:
             encoder.bit_rate = 0
             options |= dict.fromkeys(form.constant, str(self.quality))
@@ -179,7 +188,9 @@ class VideoCompression:
         return encoder
 
 
-def _make_context(name: str, mode: Literal['r', 'w']) -> av.VideoCodecContext:
+def _make_context(name: str, mode: Literal['r', 'w']) -> 'VideoCodecContext':
+    import av
+
     context = av.CodecContext.create(name, mode)
     assert isinstance(context, av.VideoCodecContext)
     context.thread_count = 1  # data loaders already run one process per core
@@ -205,6 +216,8 @@ def check_codec(codec: str, name: str) -> None:
 
 @functools.cache
 def _is_available(codec: RealisticCodec) -> bool:
+    import av
+
     try:
         av.Codec(_FORMATS[codec].encoder, 'w')
         av.Codec(_FORMATS[codec].decoder, 'r')
