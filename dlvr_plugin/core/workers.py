@@ -1,8 +1,11 @@
 """Utilities for worker processes: loading dataset items, exiting with the parent, and handling signals."""
 
+import functools
+import gc
 import multiprocessing
 import os
 import signal
+import sys
 import threading
 from collections.abc import Sized
 from typing import Any
@@ -26,6 +29,8 @@ def load_items(dataset: Dataset[Any], num_workers: int, *, items_per_worker: int
     """
     if not FORKS_WORKERS and isinstance(dataset, Sized):  # starting a worker takes longer than loading a few items
         num_workers = min(num_workers, len(dataset) // items_per_worker)
+    if num_workers and FORKS_WORKERS:
+        _keep_inherited_garbage()
     return DataLoader(
         dataset,
         batch_size=None,
@@ -35,6 +40,17 @@ def load_items(dataset: Dataset[Any], num_workers: int, *, items_per_worker: int
         # Python 3.14 no longer forks by default, and other start methods lose the metrics registered at runtime.
         multiprocessing_context='fork' if num_workers and FORKS_WORKERS else None,
     )
+
+
+@functools.cache
+def _keep_inherited_garbage() -> None:
+    """Stop forked processes from collecting their parent's garbage.
+
+    A closed video decoder remains in a reference cycle. Freeing it in a child would wait forever for its threads, which
+    exist only in the parent.
+    """
+    if sys.platform != 'win32':
+        os.register_at_fork(after_in_child=gc.freeze)
 
 
 def _unchanged(item: Any) -> Any:
