@@ -48,7 +48,7 @@ def main() -> None:
         runs['realesr-general, ncnn'] = (upscale(net, image) for image in images)
     for name in ('footage', 'footage_x2', 'phone'):
         for steady in (DEFAULT_STEADY_STRENGTH, 0.0) if is_steady_by_default(name) else (0.0,):
-            engine = Engine(load_generator(find_model(name)), EngineOptions(steady=steady))
+            engine = Engine(load_generator(find_model(name)), EngineOptions(steady=steady, runtime='auto'))
             runs[name + ', steady' * bool(steady)] = engine.restore(engine.restorer(SIZE), images, part)
     seconds: dict[str, list[float]] = {name: [] for name in runs}
     for _ in images:

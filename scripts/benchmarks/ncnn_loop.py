@@ -1,6 +1,7 @@
 """A plain ncnn loop that decodes, upscales and encodes a video, as a baseline for ``restore_video.py``.
 
-Usage: ncnn_loop.py INPUT OUTPUT MODEL THREADS, where MODEL is the path of the .param and .bin files without a suffix.
+Usage: ncnn_loop.py INPUT OUTPUT MODEL THREADS [HEIGHT], where MODEL is the path of the .param and .bin files without a
+suffix, and HEIGHT is the height that the output is resized to.
 It imports neither PyTorch nor this package, so that it starts as quickly as a dedicated upscaling tool.
 """
 
@@ -28,7 +29,7 @@ def upscale(net: ncnn.Net, image: np.ndarray) -> np.ndarray:
         return np.array(extractor.extract('output')[1])
 
 
-def main(source: str, target: str, model: str, threads: str) -> None:
+def main(source: str, target: str, model: str, threads: str, height: str = '') -> None:
     """Upscale every frame on the CPU, and encode the result with the default settings of ``dlvr restore``."""
     net = load(model, int(threads))
     with av.open(source) as reader, av.open(target, 'w') as writer:
@@ -37,7 +38,8 @@ def main(source: str, target: str, model: str, threads: str) -> None:
             restored = upscale(net, frame.to_ndarray(format='rgb24'))
             image = (restored.clip(0, 1) * 255 + 0.5).astype(np.uint8).transpose(1, 2, 0)
             if index == 0:
-                stream.height, stream.width = image.shape[:2]
+                stream.height = int(height or image.shape[0])  # PyAV resizes the frames to the size of the stream
+                stream.width = round(image.shape[1] * stream.height / image.shape[0] / 2) * 2
             writer.mux(stream.encode(av.VideoFrame.from_ndarray(np.ascontiguousarray(image), format='rgb24')))
         writer.mux(stream.encode(None))
 

@@ -1,8 +1,9 @@
 """Benchmark whole ``dlvr restore`` commands against a plain ncnn loop, the runtime of video2x and Upscayl.
 
 All variants restore the same video with the same encoder settings, each in its own process, and the time includes
-start-up. They alternate in each round. The network is a Compact model (SRVGGNetCompact, x4) with random weights. The
-ncnn loop is skipped unless the package ncnn is installed.
+start-up. They alternate in each round, and the speedup is in CPU time, which other programs disturb less.
+The network is a Compact model (SRVGGNetCompact, x4) with random weights, and --steady alone selects the default model.
+The ncnn loop is skipped unless the package ncnn is installed.
 """
 
 import argparse
@@ -30,8 +31,9 @@ NCNN = 'ncnn loop'
 VARIANTS = (
     '--model compact.pth --engine torch',
     '--model compact.pth --engine openvino',
-    '--model compact.pth --engine winograd',
+    '--model compact.pth',
     '--model compact.pth --steady',
+    '--steady',
 )
 MEMORY_SIZE, MEMORY_FRAMES = (54, 96), (200, 2000)
 
@@ -72,10 +74,11 @@ def write_compact(folder: Path, num_conv: int) -> None:
     (folder / 'compact.bin').write_bytes(content)
 
 
-def measure(variant: str, folder: Path, threads: int) -> tuple[float, float]:
-    """Restore clip.mp4 in a new process, and return the seconds and the peak memory in MiB."""
+def measure(variant: str, folder: Path, threads: int, height: int | None = None) -> tuple[float, float, float]:
+    """Restore clip.mp4 in a new process, and return the seconds, the peak memory in MiB and the CPU seconds."""
     (folder / 'out.mp4').unlink(missing_ok=True)
     words = ['-m', 'dlvr_plugin.cli', 'restore', 'clip.mp4', '-o', 'out.mp4', '--devices', 'cpu', *shlex.split(variant)]
+    words += ['--height', str(height)] if height else []
     if variant == NCNN:
         words = [
             str(Path(__file__).resolve().with_name('ncnn_loop.py')),
@@ -83,8 +86,10 @@ def measure(variant: str, folder: Path, threads: int) -> tuple[float, float]:
             'out.mp4',
             'compact',
             str(threads),
+            str(height or ''),
         ]
     environment, start, peak = {**os.environ, 'OMP_NUM_THREADS': str(threads)}, time.perf_counter(), 0
+    before = os.times()
     with (folder / 'log.txt').open('w') as log:
         process = psutil.Popen([sys.executable, *words], cwd=folder, env=environment, stdout=log, stderr=log)
         while process.poll() is None:
@@ -93,7 +98,9 @@ def measure(variant: str, folder: Path, threads: int) -> tuple[float, float]:
             time.sleep(0.05)
     if process.returncode:
         raise SystemExit(f'{variant} failed:\n{(folder / "log.txt").read_text()}')
-    return time.perf_counter() - start, peak / 2**20
+    after = os.times()
+    cpu = after.children_user + after.children_system - before.children_user - before.children_system
+    return time.perf_counter() - start, peak / 2**20, cpu or time.perf_counter() - start  # Windows reports 0
 
 
 def main() -> None:
@@ -101,6 +108,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument('--frames', type=positive, default=48, help='length of the video (default: %(default)s)')
     parser.add_argument('--height', type=positive, default=480, help='height of the 16:9 video (default: %(default)s)')
+    parser.add_argument('--output-height', type=positive, help='height of the result (default: four times the input)')
     parser.add_argument('--hold', type=positive, default=1, help='frames per image, 3 for animation (default: 1)')
     parser.add_argument(
         '--num-conv', type=positive, default=16, help='16 as in realesr-anime (default), or 32 as in realesr-general'
@@ -117,7 +125,7 @@ def main() -> None:
         parser.error('This benchmark only supports --device cpu.')
     variants = [*([NCNN] if importlib.util.find_spec('ncnn') else []), *args.variants]
     size = args.height // 2 * 2, round(args.height * 8 / 9) * 2
-    runs: dict[str, list[tuple[float, float]]] = {variant: [] for variant in variants}
+    runs: dict[str, list[tuple[float, float, float]]] = {variant: [] for variant in variants}
     figures: dict[str, object] = {'seconds_and_mib': runs}
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
@@ -125,15 +133,16 @@ def main() -> None:
         make_clip(folder / 'clip.mp4', args.frames, size, hold=args.hold)
         for index in range(args.rounds):
             for variant in variants if index % 2 == 0 else variants[::-1]:
-                runs[variant].append(measure(variant, folder, args.threads))
+                runs[variant].append(measure(variant, folder, args.threads, args.output_height))
         print(
             f'{hardware("cpu")}, {args.threads} threads, {args.rounds} rounds, '
             f'{args.frames} frames of {size[1]}x{size[0]}'
         )
         for variant, each in runs.items():
-            ratios = [first[0] / own[0] for first, own in zip(runs[variants[0]], each, strict=True)]
+            ratios = [first[2] / own[2] for first, own in zip(runs[variants[0]], each, strict=True)]
             print(
-                f'{variant:40} {args.frames / statistics.median(seconds for seconds, _ in each):6.3f} frames/s, '
+                f'{variant:40} {args.frames / statistics.median(run[0] for run in each):6.3f} frames/s, '
+                f'{statistics.median(run[2] for run in each) / args.frames:5.2f} CPU s/frame, '
                 f'speedup {statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f}), '
                 f'{each[-1][1]:.0f} MiB'
             )

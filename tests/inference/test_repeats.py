@@ -79,8 +79,11 @@ def test_motion_is_as_even_as_in_the_input(tmp_path, kind, speed, contrast, brig
         assert np.array_equal(images[index], images[index - 1]) == torch.equal(results[index], results[index - 1])
     expected = steps([image[..., 1].astype(float) for image in images], kind)
     found = steps(255 * torch.nn.functional.avg_pool2d(results, 4)[:, 1].double().numpy(), kind)
-    assert found[3:].std() <= expected[3:].std() + 0.1 * speed
-    assert found[3:].mean() == pytest.approx(expected[3:].mean(), abs=0.2 * speed)
+    # Noise biases the fit toward zero, so the filtered frames may be closer to the true speed than the input.
+    found, expected = found[3:], expected[3:]
+    gain = max(1, found.mean() / max(expected.mean(), 0.2 * speed))
+    assert found.std() <= gain * expected.std() + 0.1 * speed
+    assert expected.mean() - 0.2 * speed <= found.mean() <= max(expected.mean(), speed) + 0.2 * speed
 
 
 def animation(**background):
