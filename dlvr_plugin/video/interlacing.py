@@ -66,7 +66,7 @@ def contradicting_order(info: VideoInfo, flags: Interlacing) -> FieldOrder | Non
     num_wrong, most_combed = 0, 0
     for sample in sample_frames(info, _MORE_PLACES, _FRAMES, nearby=True):
         frames = [frame for frame, _ in sample]
-        orders = [order_of(*pair, is_local=True) for pair in pairwise(map(luma_of, frames))]
+        orders = [_examine(*pair) for pair in pairwise(map(luma_of, frames))]
         votes.update(orders)
         most_combed = max(most_combed, orders.count('tff'), orders.count('bff'))
         for pair, order in zip(pairwise(frames), orders, strict=True):
@@ -110,32 +110,46 @@ def luma_of(frame: VideoFrame | np.ndarray) -> np.ndarray:
     return luma[:, :: -(-luma.shape[1] // _MOST_COLUMNS)].astype(np.float32)
 
 
-def order_of(first: np.ndarray, second: np.ndarray, *, is_local: bool = False) -> FieldOrder | None:
-    """Detect the field order from the luma of two consecutive frames. Return None if they show no clear motion.
+def order_of(first: np.ndarray, second: np.ndarray) -> FieldOrder | None:
+    """Detect the field order from the luma of two consecutive frames. Return None if they are progressive or still.
 
     In top-field-first video, the bottom field of the first frame and the top field of the second frame are adjacent in
-    time. Weaving them produces as much combing as the frames have themselves, and less than weaving the other two
-    fields. In progressive video, both combinations are alike, and differ from the frames themselves. With ``is_local``,
-    one combed region decides the order, which is more sensitive but can be misled by vertical motion.
+    time, so weaving them produces fewer combing artifacts than weaving the other two fields. In progressive video, both
+    combinations produce the same amount of combing.
+    """
+    if len(first) < 4:
+        return None
+    return _less_combed(*(np.abs(np.diff(_weave(*pair), n=2, axis=0)) for pair in ((second, first), (first, second))))
+
+
+def _examine(first: np.ndarray, second: np.ndarray) -> FieldOrder | None:
+    """Like ``order_of``, but one combed region is enough, and progressive motion is told apart from a still scene.
+
+    Two fields of an interlaced frame are as far apart in time as the adjacent fields of two frames, and equally combed.
     """
     if len(first) <= 2 * _MARGIN:
         return None
-    own, tff, bff = _combing(first, second)
+    own = (_combing(first) + _combing(second)) / 2
+    tff, bff = _combing(_weave(second, first)), _combing(_weave(first, second))
     less, more = np.minimum(tff, bff), np.maximum(tff, bff)
     is_combed = (more > 1.5 * less + _VISIBLE / 2) & (np.abs(less - own) < 0.25 * (more - less))
+    if is_combed.any():
+        return _less_combed(tff[is_combed], bff[is_combed])
     is_whole = np.minimum(np.abs(less - own), np.abs(more - own)) > np.maximum(2 * (more - less), 0.3 * own + _VISIBLE)
-    if is_whole.any() and not is_combed.any():
-        return 'progressive'
-    tff, bff = (each[is_combed].sum() if is_local and is_combed.any() else each.sum() for each in (tff, bff))
-    return 'tff' if bff > _ASYMMETRY * tff else 'bff' if tff > _ASYMMETRY * bff else None
+    return 'progressive' if is_whole.any() else _less_combed(tff, bff)
 
 
-def _combing(first: np.ndarray, second: np.ndarray) -> np.ndarray:
-    """Return the combing per region (3, rows, columns): within the frames, and between them in either field order."""
-    maps = []
-    for top, bottom in ((first, first), (second, second), (second, first), (first, second)):
-        woven = top.copy()
-        woven[1::2] = bottom[1::2]
-        comb = np.abs(cv2.sepFilter2D(woven, -1, _ALONG, _ACROSS)[_MARGIN:-_MARGIN])
-        maps.append(cv2.resize(comb, _GRID, interpolation=cv2.INTER_AREA))
-    return np.stack([(maps[0] + maps[1]) / 2, *maps[2:]])
+def _less_combed(tff: np.ndarray, bff: np.ndarray) -> FieldOrder | None:
+    return 'tff' if bff.sum() > _ASYMMETRY * tff.sum() else 'bff' if tff.sum() > _ASYMMETRY * bff.sum() else None
+
+
+def _weave(top: np.ndarray, bottom: np.ndarray) -> np.ndarray:
+    woven = top.copy()
+    woven[1::2] = bottom[1::2]
+    return woven
+
+
+def _combing(luma: np.ndarray) -> np.ndarray:
+    """Return the strength of alternating rows in each region."""
+    comb = np.abs(cv2.sepFilter2D(luma, -1, _ALONG, _ACROSS)[_MARGIN:-_MARGIN])
+    return cv2.resize(comb, _GRID, interpolation=cv2.INTER_AREA)
