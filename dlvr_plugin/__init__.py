@@ -1,24 +1,36 @@
 """BasicSR plugin for video restoration with loss functions that are learned in a discriminative space.
 
-Importing this package, before or after torch, makes ``basicsr`` importable and registers the plugin's architectures,
-datasets, losses, metrics and models. Bug fixes for BasicSR are applied only when a BasicSR script or a ``dlvr`` command
-starts a run, or when a program calls ``host.apply()``.
-
-Registration takes a few seconds, mostly to import PyTorch, so the ``dlvr`` command parses its arguments first.
+Importing this package loads neither PyTorch nor BasicSR. The plugin's architectures, datasets, losses, metrics and
+models are registered when BasicSR is imported, or at once if it already is. See ``basicsr_integration``.
 """
 
+import importlib
+import importlib.util
+from typing import TYPE_CHECKING, Any
+
 import dlvr_plugin._compat.moved  # noqa: F401  must come first, because it affects later imports
-from dlvr_plugin import host
+from dlvr_plugin.basicsr_integration.registration import register, register_with_basicsr
 from dlvr_plugin.core.platforms import enable_mps_fallback
-from dlvr_plugin.core.program import is_dlvr_command, let_threads_sleep
+from dlvr_plugin.core.program import let_threads_sleep
 from dlvr_plugin.core.telemetry import disable_telemetry
 from dlvr_plugin.core.version import __version__
-from dlvr_plugin.registration import is_basicsr_loading, register
+
+if TYPE_CHECKING:
+    from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
+
+__all__ = ['LearnedPerceptualLoss', '__version__', 'host', 'register']
+
+
+def __getattr__(name: str) -> Any:
+    """Import the loss and the subpackages on first use."""
+    if name == 'LearnedPerceptualLoss':
+        return importlib.import_module(f'{__name__}.method.learned_perceptual_loss').LearnedPerceptualLoss
+    if name.isidentifier() and not name.startswith('_') and importlib.util.find_spec(f'{__name__}.{name}'):
+        return importlib.import_module(f'{__name__}.{name}')
+    raise AttributeError(f'module {__name__!r} has no attribute {name!r}', name=name)
+
 
 disable_telemetry()
 let_threads_sleep()
 enable_mps_fallback()
-if not is_dlvr_command() and not is_basicsr_loading():
-    register()
-
-__all__ = ['__version__', 'host', 'register']
+register_with_basicsr()

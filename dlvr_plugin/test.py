@@ -4,7 +4,7 @@ import argparse
 import sys
 from collections.abc import Sequence
 
-from dlvr_plugin import host
+from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.platforms import keep_freed_memory
 from dlvr_plugin.core.project_root import project_root
@@ -35,7 +35,7 @@ def run(args: argparse.Namespace) -> None:
 
 
 def _run(argv: Sequence[str] | None) -> None:
-    host.apply()
+    apply_patches()
     keep_freed_memory()
     with process_group():
         opt, args = parse_options(project_root(), is_train=False, argv=argv)

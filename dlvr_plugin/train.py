@@ -5,12 +5,12 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from dlvr_plugin import host
+from dlvr_plugin.basicsr_integration import apply_patches
+from dlvr_plugin.basicsr_integration.patches import speedups
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.platforms import keep_freed_memory
 from dlvr_plugin.core.project_root import project_root
 from dlvr_plugin.options.parse import parse_options, process_group
-from dlvr_plugin.training import step_features
 from dlvr_plugin.training.loop import train
 
 
@@ -47,8 +47,8 @@ def train_pipeline(root_path: str | Path, argv: Sequence[str] | None = None) -> 
         UserError: The options, data or weights are invalid.
         OSError: A file cannot be read or written.
     """
-    host.apply()
-    step_features.install()
+    apply_patches()
+    speedups.install()
     keep_freed_memory()
     with process_group():
         opt, args = parse_options(root_path, is_train=True, argv=argv)

@@ -22,7 +22,7 @@ API_MODULES = {
     'Datasets and degradations': 'dlvr_plugin.data',
     'Metrics': 'dlvr_plugin.metrics',
 }
-SETUP_FUNCTIONS = {'dlvr_plugin': 'register', 'dlvr_plugin.host': 'apply'}
+SETUP_FUNCTIONS = {'dlvr_plugin': 'register', 'dlvr_plugin.basicsr_integration': 'apply_patches'}
 METHODS = ('forward', 'step', 'extract', '__call__')
 
 

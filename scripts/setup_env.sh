@@ -22,7 +22,7 @@ find_python() {
 
 setup_env() {
   local stamp=.venv/installed extras=${DLVR_EXTRAS:-} constraints=${DLVR_CONSTRAINTS-scripts/constraints.txt} wanted
-  wanted=$(cat setup.py dlvr_plugin/core/version.py dlvr_plugin/basicsr_scripts/import_hook.py \
+  wanted=$(cat setup.py dlvr_plugin/core/version.py dlvr_plugin/basicsr_integration/import_hook.py \
     ${constraints:+"$constraints"} | cksum)
   PYTHON=$PWD/.venv/bin/python
   if is_windows; then PYTHON=$PWD/.venv/Scripts/python.exe; fi

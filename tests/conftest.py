@@ -12,9 +12,9 @@ import numpy as np
 import pytest
 import torch
 
-from dlvr_plugin import host
+from dlvr_plugin.basicsr_integration import apply_patches
+from dlvr_plugin.basicsr_integration.patches import speedups
 from dlvr_plugin.core.program import freeze_objects
-from dlvr_plugin.training import step_features
 
 # Instructions for enabling skipped tests, keyed by a substring of the skip reason.
 _REMEDIES = {
@@ -30,8 +30,8 @@ _REMEDIES = {
 
 # Tests run on the CPU, also in subprocesses. Virtual Macs report an Apple GPU that does not work.
 os.environ.setdefault('DLVR_MPS', '0')
-host.apply()  # as the commands do
-step_features.install()
+apply_patches()  # as the commands do
+speedups.install()
 
 
 def pytest_runtest_setup(item):

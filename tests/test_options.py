@@ -12,7 +12,7 @@ from torchvision.models import vgg
 
 from dlvr_plugin import train as train_command
 from dlvr_plugin.archs import LossNetT
-from dlvr_plugin.host import weight_files
+from dlvr_plugin.basicsr_integration.patches import weight_files
 from tests.conftest import make_clip
 from tests.helpers import REPOSITORY, make_lmdb, make_lq, read_options, write_options
 from tests.options.checking import refusal

@@ -33,7 +33,7 @@ def checkout(tmp_path):
     for name in (
         'setup.py',
         'dlvr_plugin/core/version.py',
-        'dlvr_plugin/basicsr_scripts/import_hook.py',
+        'dlvr_plugin/basicsr_integration/import_hook.py',
         'scripts/setup_env.sh',
         CONSTRAINTS,
     ):

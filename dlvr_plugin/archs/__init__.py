@@ -3,7 +3,7 @@
 This package also describes the input and output shapes that each architecture supports, including BasicSR's.
 """
 
-from dlvr_plugin.archs import framework_specs  # noqa: F401  # registers the specs of BasicSR's architectures
+from dlvr_plugin.archs import basicsr_specs  # noqa: F401  # registers the specs of BasicSR's architectures
 from dlvr_plugin.archs.dbn_arch import DBN
 from dlvr_plugin.archs.enhancenet_arch import EnhanceNet
 from dlvr_plugin.archs.footagenet_arch import FootageNet
@@ -14,10 +14,7 @@ from dlvr_plugin.archs.spec import ArchSpec, NetworkSpec, register_spec, spec_of
 from dlvr_plugin.archs.steadynet_arch import SteadyNet
 from dlvr_plugin.archs.stfan_arch import STFAN
 from dlvr_plugin.archs.strcnn_arch import STRCNN
-from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
 from dlvr_plugin.method.loss_network import JointPass, LossNetT
-
-register_in(ARCH_REGISTRY)(LossNetT)
 
 __all__ = [
     'DBN',

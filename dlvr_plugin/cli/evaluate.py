@@ -109,7 +109,7 @@ def add_parser(commands: Any) -> None:
 
 def _with_metrics(format_help: Callable[[], str]) -> str:
     """Append a table of available metrics to the help text. Metrics are imported lazily to keep startup fast."""
-    from dlvr_plugin.registration import register
+    from dlvr_plugin.basicsr_integration.registration import register
 
     register()
     from dlvr_plugin.metrics import METRICS

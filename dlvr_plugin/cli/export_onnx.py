@@ -6,7 +6,7 @@ import sys
 from importlib.resources import files
 from pathlib import Path
 
-from dlvr_plugin import host
+from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.filesystem.outputs import check_output
@@ -41,7 +41,7 @@ def run(args: argparse.Namespace) -> None:
     import_onnx()
     for path, proof in ((args.onnx, _is_export), (script, _is_unedited_script)):
         check_output(path, proof, force=args.force, inputs=[args.checkpoint, args.opt])
-    host.apply()  # implements deformable convolutions with standard ONNX operators
+    apply_patches()  # implements deformable convolutions with standard ONNX operators
     loaded = load_model(args.checkpoint, option_file=args.opt, imports=args.imports, param_key=args.param_key).generator
     step = OnnxStep(loaded)
     sizes = [args.size] if args.size else [step.traced_at(), step.other_size()]

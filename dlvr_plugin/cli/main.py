@@ -9,6 +9,7 @@ from typing import Any
 
 from dlvr_plugin.cli.command_parser import CommandParser
 from dlvr_plugin.core.platforms import set_up_console
+from dlvr_plugin.core.requirements import explain_missing_package, explain_other_versions
 from dlvr_plugin.core.version import __version__
 from dlvr_plugin.options.arguments import add_run_arguments, missing_input
 
@@ -40,17 +41,20 @@ def main(argv: Sequence[str] | None = None) -> int:
         The exit code: 0 on success, 1 after an error, 2 for invalid arguments, 130 if interrupted, or the code that the
         subcommand returns.
     """
-    set_up_console()
-    args = parse(argv)
-    # This early check only avoids importing PyTorch. If it is already loaded, the command logs the error itself.
-    if 'torch' not in sys.modules and (problem := missing_input(args.parser, args)) is not None:
-        sys.stderr.write(f'ERROR: {problem}\n')
-        return 1
     try:
-        return _run(args)
+        set_up_console()
+        args = parse(argv)
+        # This early check only avoids importing PyTorch. If it is already loaded, the command logs the error itself.
+        if 'torch' in sys.modules or (problem := missing_input(args.parser, args)) is None:
+            return _run(args)
+    except (ImportError, AttributeError) as error:  # during imports; exit_code_of handles later errors
+        if not (problem := explain_missing_package(error) or explain_other_versions()):
+            raise
     except KeyboardInterrupt:  # during imports; exit_code_of handles later interrupts
         sys.stderr.write('Interrupted.\n')
         return _INTERRUPTED
+    sys.stderr.write(f'ERROR: {problem}\n')
+    return 1
 
 
 def parse(argv: Sequence[str] | None = None) -> argparse.Namespace:
@@ -106,7 +110,7 @@ def _add_commands(commands: Any, names: str, group: str = '') -> None:
 def _run(args: argparse.Namespace) -> int:
     if not getattr(args, 'needs_basicsr', True):
         return int(importlib.import_module(args.module).run(args))
-    from dlvr_plugin.registration import register
+    from dlvr_plugin.basicsr_integration.registration import register
 
     register()
     from dlvr_plugin.core.registries import HAS_REGISTRIES

@@ -1,6 +1,8 @@
 """``dlvr register``: load the plugin automatically whenever a program in this environment imports BasicSR."""
 
 import argparse
+import os
+import site
 import sys
 import sysconfig
 from pathlib import Path
@@ -25,14 +27,16 @@ def add_parser(commands: Any) -> None:
 
 def run(args: argparse.Namespace) -> int:
     """Install or remove the import hook that loads the plugin, and print whether it is installed."""
-    from dlvr_plugin.basicsr_scripts.hook_files import hook_state, install_hook, remove_hook
+    from dlvr_plugin.basicsr_integration.hook_files import hook_state, install_hook, remove_hook
 
-    folder = Path(sysconfig.get_path('purelib'))
+    folders = _site_folders()
+    folders = [each for each in folders if hook_state(each) != 'not registered'] or folders[:1]
     try:
-        if args.remove:
-            remove_hook(folder)
-        elif not args.status:
-            install_hook(folder)
+        for folder in folders:
+            if args.remove:
+                remove_hook(folder)
+            elif not args.status:
+                install_hook(folder)
     except OSError as error:
         advice = '' if isinstance(error, FileExistsError) else ' Use a virtual environment that you can write to.'
         sys.stderr.write(f'ERROR: {str(error).rstrip(".")}.{advice}\n')
@@ -45,3 +49,11 @@ def run(args: argparse.Namespace) -> int:
     }[state]
     sys.stdout.write(f'dlvr_plugin is {state} in {folder}. {meaning}\n')
     return 0
+
+
+def _site_folders() -> list[Path]:
+    """Return the folders whose ``.pth`` files Python reads, starting with the one that pip would use for the plugin."""
+    shared, own = Path(sysconfig.get_path('purelib')), Path(site.getusersitepackages())
+    if not site.ENABLE_USER_SITE:
+        return [shared]
+    return [own, shared] if any(own.glob('dlvr[_-]plugin[-.]*')) or not os.access(shared, os.W_OK) else [shared, own]

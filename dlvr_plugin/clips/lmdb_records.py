@@ -4,7 +4,7 @@ The lmdb library touches every page of a requested record, so reading a crop of 
 from disk. This module instead parses the key tree once to find the file offset of each record.
 
 A raw record has the ``.npy`` format: a header with the dtype and shape, followed by the pixels (h, w, 3), BGR, uint8.
-BasicSR's datasets can read raw records as well as PNG records. See ``data.framework_datasets``.
+BasicSR's datasets can read raw records as well as PNG records. See ``basicsr_integration.patches.raw_records``.
 """
 
 import ctypes

@@ -8,6 +8,7 @@ import hashlib
 import importlib
 import inspect
 import logging
+import sys
 from types import CodeType
 from typing import Any, ClassVar, NoReturn
 
@@ -58,9 +59,9 @@ def is_missing(value: Any) -> bool:
 
 
 def get_logger() -> logging.Logger:
-    """Return BasicSR's root logger, or a plain logger named ``basicsr`` if BasicSR does not provide one."""
-    get_root_logger = from_basicsr('utils', 'get_root_logger')
-    logger: logging.Logger = logging.getLogger('basicsr') if is_missing(get_root_logger) else get_root_logger()
+    """Return BasicSR's root logger, or a plain logger named ``basicsr`` if the program has not imported BasicSR."""
+    get_root_logger = getattr(sys.modules.get('basicsr.utils'), 'get_root_logger', None)
+    logger: logging.Logger = get_root_logger() if get_root_logger else logging.getLogger('basicsr')
     return logger
 
 

@@ -15,6 +15,7 @@ from dlvr_plugin.core.machine_errors import explain_machine_error
 from dlvr_plugin.core.names import shorten
 from dlvr_plugin.core.platforms import set_up_console
 from dlvr_plugin.core.project_root import AROUND_PACKAGE
+from dlvr_plugin.core.requirements import explain_missing_package, explain_other_versions
 from dlvr_plugin.core.system import LESS_MEMORY, is_out_of_memory
 from dlvr_plugin.core.workers import describe_dead_worker
 
@@ -63,20 +64,27 @@ def exit_code_of(action: Callable[[], int | None]) -> int:
     except Exception as error:
         if message := describe_dead_worker(error):  # PyTorch raises this error at any point of a command
             get_root_logger().error(f'{message} Resume with --auto_resume.')
-        elif explain_machine_error(error):
+        elif explain_environment(error):
             report_error(error)
         elif is_out_of_memory(error):
             get_root_logger().error(f'Out of memory ({shorten(str(error), 200)}). {LESS_MEMORY}')
+        elif versions := explain_other_versions():
+            report_error(UserError(f'{shorten(repr(error), 200)}. {versions}').with_traceback(error.__traceback__))
         else:
             get_root_logger().critical('Unexpected error. This is a bug, not a problem with your input:', exc_info=True)
     return 1
+
+
+def explain_environment(error: Exception) -> str:
+    """Return the cause and the fix if an error comes from the machine or a missing package, and otherwise ''."""
+    return explain_missing_package(error) or explain_machine_error(error)
 
 
 def report_error(error: Exception) -> None:
     """Log an error as a short message, or with its traceback if ``DLVR_TRACEBACK=1`` is set."""
     name = type(error).__name__
     # An error from a worker process contains the worker's traceback as text. The message is its last part.
-    message = explain_machine_error(error) or str(error).rsplit(f'{name}: ', 1)[-1]
+    message = explain_environment(error) or str(error).rsplit(f'{name}: ', 1)[-1]
     if os.environ.get('DLVR_TRACEBACK') == '1':
         message = ''.join(traceback.format_exception(error))
     message = message.encode(errors='backslashreplace').decode()  # file names are not always valid UTF-8

@@ -1,7 +1,7 @@
 """Access to BasicSR's registries. If a fork registers the same name as the plugin, the fork's class takes precedence.
 
 Some forks, such as NAFNet and Restormer, have no registries. Private registries are used in that case, so that the
-losses and networks can still be imported as plain modules.
+networks can still be imported as plain modules.
 """
 
 import logging
@@ -40,7 +40,7 @@ def register_in(registry: Any) -> Callable[[_Registered], _Registered]:
     def register(definition: Any) -> Any:
         name = definition.__name__
         if name in registry and not is_of_plugin(taken := registry.get(name)) and is_of_plugin(definition):
-            _log_name_of_fork(name, taken)
+            log_name_conflict(name, taken)
         else:
             registry._do_register(name, definition)
         return definition
@@ -49,27 +49,12 @@ def register_in(registry: Any) -> Callable[[_Registered], _Registered]:
 
 
 def _find(name: str) -> Any:
-    """Return a BasicSR registry, patched so that other projects can override the classes registered by the plugin.
-
-    Projects that extend BasicSR, such as HAT, register their classes after the plugin has been loaded.
-    """
     registry = from_basicsr('utils.registry', name)
-    if is_missing(registry):
-        return _PrivateRegistry()
-    do_register = registry._do_register
-
-    def replace_or_register(name: str, obj: Any, *suffix: Any, **options: Any) -> None:
-        has_suffix = any((*suffix, *options.values()))
-        if not has_suffix and is_of_plugin(registry._obj_map.get(name)) and not is_of_plugin(obj):
-            del registry._obj_map[name]
-            _log_name_of_fork(name, obj)
-        do_register(name, obj, *suffix, **options)
-
-    registry._do_register = replace_or_register
-    return registry
+    return _PrivateRegistry() if is_missing(registry) else registry
 
 
-def _log_name_of_fork(name: str, definition: Any) -> None:
+def log_name_conflict(name: str, definition: Any) -> None:
+    """Log that a fork's class is used instead of the plugin's class of the same name."""
     # Avoid get_root_logger, because its first call decides whether the run gets a log file.
     logging.getLogger('basicsr').warning(
         f'dlvr_plugin: {name} from {definition.__module__} overrides the plugin class with the same name.'
@@ -81,4 +66,5 @@ DATASET_REGISTRY = _find('DATASET_REGISTRY')
 LOSS_REGISTRY = _find('LOSS_REGISTRY')
 METRIC_REGISTRY = _find('METRIC_REGISTRY')
 MODEL_REGISTRY = _find('MODEL_REGISTRY')
+REGISTRIES = (ARCH_REGISTRY, DATASET_REGISTRY, LOSS_REGISTRY, METRIC_REGISTRY, MODEL_REGISTRY)
 HAS_REGISTRIES = not isinstance(MODEL_REGISTRY, _PrivateRegistry)

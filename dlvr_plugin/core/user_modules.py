@@ -22,6 +22,7 @@ from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.names import nearest
 
 ENTRY_POINT_GROUP = 'dlvr_plugin.classes'
+_REGISTRY_WRAPPERS = ('dlvr_plugin.core.registries', 'dlvr_plugin.basicsr_integration.patches.name_conflicts')
 _MOST_FRAMES = 8  # the maximum number of traceback frames to show
 
 
@@ -154,7 +155,7 @@ def _name_taken(error: Exception) -> str | None:
     known = getattr(registry, '_obj_map', {})
     if name not in known:
         return None
-    inside = frames[-1].f_globals['__name__'], 'dlvr_plugin.core.registries'  # the latter wraps BasicSR's method
+    inside = frames[-1].f_globals['__name__'], *_REGISTRY_WRAPPERS
     asking = [frame.f_globals.get('__name__') not in inside for frame in frames]
     last = max(index for index, is_outside in enumerate(asking) if is_outside)
     return (

@@ -13,7 +13,7 @@ from dlvr_plugin.core.filesystem.run_folder import RunFolder
 from dlvr_plugin.core.log import log_start, set_up_log
 from dlvr_plugin.core.platforms import format_command
 from dlvr_plugin.core.stop_request import StopRequest
-from dlvr_plugin.data.framework_sets import build_checked_dataset
+from dlvr_plugin.data.dataset_checks import build_checked_dataset
 from dlvr_plugin.evaluation.validation import try_validation, validate
 from dlvr_plugin.evaluation.validation_metrics import load_metrics
 from dlvr_plugin.options.error_context import Refuses, naming_sections

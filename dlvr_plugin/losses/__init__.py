@@ -1,6 +1,8 @@
-"""Loss functions, and the loss classes that are registered with BasicSR."""
+"""Loss functions and loss classes. They import only PyTorch.
 
-from dlvr_plugin.core.registries import LOSS_REGISTRY, register_in
+Every ``nn.Module`` in ``__all__`` is registered when BasicSR is imported.
+"""
+
 from dlvr_plugin.losses.adversarial_loss import GanType, discriminator_lead, discriminator_loss, generator_loss
 from dlvr_plugin.losses.amplitude_loss import AmplitudeLoss
 from dlvr_plugin.losses.discriminative_space_loss import DiscriminativeSpaceLoss
@@ -12,8 +14,6 @@ from dlvr_plugin.method.huber import huber, huber_loss
 from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
 from dlvr_plugin.method.random_shift import shift_at_random
 from dlvr_plugin.method.sequence_loss import SequenceLoss, add_up, sequence_loss
-
-register_in(LOSS_REGISTRY)(LearnedPerceptualLoss)
 
 __all__ = [
     'AmplitudeLoss',

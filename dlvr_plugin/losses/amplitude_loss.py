@@ -8,12 +8,10 @@ from torch import Tensor, nn
 
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.registries import LOSS_REGISTRY, register_in
 
 _PATCH = 32  # patch size in pixels; patches overlap by half
 
 
-@register_in(LOSS_REGISTRY)
 class AmplitudeLoss(nn.Module):
     """Pixel MSE plus the MSE between the Fourier amplitudes of grayscale 32x32 patches, for use as ``pixel_opt``.
 

@@ -9,19 +9,16 @@ from torch import Tensor, nn
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, FieldsOf, annotations_of, check_arguments
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
-from dlvr_plugin.core.registries import ARCH_REGISTRY, LOSS_REGISTRY, register_in
 from dlvr_plugin.method.bundled_t import BUNDLED_T, CLASSIFIER_CHANNELS
 from dlvr_plugin.method.feature_matching import FeatureMatching, total_loss
 from dlvr_plugin.method.huber import Weight
 from dlvr_plugin.method.inputs import check_order
 from dlvr_plugin.method.loss_network import LossNetT
 from dlvr_plugin.method.random_shift import shift_at_random
-from dlvr_plugin.weights.checkpoint import load_weights
 
 _BUNDLED_NETWORK = {'type': 'LossNetT', 'num_feat_classifier': CLASSIFIER_CHANNELS}
 
 
-@register_in(LOSS_REGISTRY)
 class DiscriminativeSpaceLoss(nn.Module):
     """Content and relation matching with a pretrained, frozen loss network T, for use as ``perceptual_opt``.
 
@@ -59,14 +56,13 @@ class DiscriminativeSpaceLoss(nn.Module):
     ) -> None:
         check_arguments(DiscriminativeSpaceLoss, {'loss_weight': loss_weight, 'random_shift': random_shift})
         _check_names(matching)
+        from dlvr_plugin.weights.checkpoint import load_weights  # slow to import
+
         super().__init__()
         if path is None and network_t:
             raise InvalidValueError('network_t requires a checkpoint to load. Set path, or remove network_t.')
-        arguments = dict(_BUNDLED_NETWORK if path is None else network_t or {'type': 'LossNetT'})
-        name = arguments.pop('type')
-        # The registry is empty if BasicSR is not installed.
-        arch: Any = LossNetT if name == 'LossNetT' and name not in ARCH_REGISTRY else ARCH_REGISTRY.get(name)
-        self.net_t = arch(**arguments)
+        arguments: dict[str, Any] = dict(_BUNDLED_NETWORK if path is None else network_t or {'type': 'LossNetT'})
+        self.net_t = _find_arch(arguments.pop('type'))(**arguments)
         load_weights(self.net_t, BUNDLED_T if path is None else path, param_key=param_key)
         self.net_t.requires_grad_(False).eval()
         self.matching = FeatureMatching(**matching, num_layers=self.net_t.num_layers)
@@ -112,6 +108,14 @@ class DiscriminativeSpaceLoss(nn.Module):
                 f'{2 * self.matching.radius + 1} frames per sample, but the model provides {num_frame}.'
             )
             self.said_no_window = True
+
+
+def _find_arch(name: str) -> Any:
+    if name == 'LossNetT':
+        return LossNetT
+    from dlvr_plugin.core.registries import ARCH_REGISTRY  # imports BasicSR
+
+    return ARCH_REGISTRY.get(name)
 
 
 def _check_names(matching: Mapping[str, Any]) -> None:

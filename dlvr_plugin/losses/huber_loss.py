@@ -5,11 +5,9 @@ from typing import Any
 from torch import Tensor, nn
 
 from dlvr_plugin.core.declarations import check_arguments
-from dlvr_plugin.core.registries import LOSS_REGISTRY, register_in
 from dlvr_plugin.method.huber import Delta, Reduction, Weight, huber_loss
 
 
-@register_in(LOSS_REGISTRY)
 class HuberLoss(nn.Module):
     """Huber loss, for use as ``pixel_opt`` in any BasicSR model.
 

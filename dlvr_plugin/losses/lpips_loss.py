@@ -7,11 +7,9 @@ from torch import Tensor, nn
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import LpipsNet
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, check_arguments
-from dlvr_plugin.core.registries import LOSS_REGISTRY, register_in
 from dlvr_plugin.method.random_shift import shift_at_random
 
 
-@register_in(LOSS_REGISTRY)
 class LPIPSLoss(nn.Module):
     """LPIPS (version 0.1) loss, for use as ``perceptual_opt`` in any BasicSR model.
 

@@ -5,7 +5,7 @@ import numpy as np
 from dlvr_plugin.core.choices import DistsSize
 from dlvr_plugin.metrics.dists_network import DISTS_WEIGHTS, DistsDistance
 from dlvr_plugin.metrics.frames import Frame, check_images
-from dlvr_plugin.metrics.spec import How, MetricSpec, for_framework, register
+from dlvr_plugin.metrics.spec import How, MetricSpec, for_basicsr, register
 
 
 def dists(
@@ -40,7 +40,7 @@ def dists(
     return distance.distance(distance.maps(img, size=size), distance.maps(img2, size=size))
 
 
-calculate_dists = for_framework(dists, 'calculate_dists')
+calculate_dists = for_basicsr(dists, 'calculate_dists')
 
 
 def _measure(restored: Frame, truth: Frame, how: How) -> float:

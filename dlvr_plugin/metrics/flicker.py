@@ -10,7 +10,7 @@ import numpy as np
 
 from dlvr_plugin.metrics.flow_estimators import RAFT_WEIGHTS
 from dlvr_plugin.metrics.frames import Frame
-from dlvr_plugin.metrics.spec import How, MetricSpec, for_framework, register
+from dlvr_plugin.metrics.spec import How, MetricSpec, for_basicsr, register
 from dlvr_plugin.metrics.warping_error import measure_along, warping_error, without_raft
 
 
@@ -34,7 +34,7 @@ def flicker(previous_img: np.ndarray, img: np.ndarray, **options: Any) -> float:
     return warping_error(previous_img, img, frames='result', **options)
 
 
-calculate_flicker = for_framework(flicker, 'calculate_flicker', options_of=warping_error, fixed=('frames',))
+calculate_flicker = for_basicsr(flicker, 'calculate_flicker', options_of=warping_error, fixed=('frames',))
 
 
 def _measure(restored: Frame, truth: Frame | None, how: How) -> float:

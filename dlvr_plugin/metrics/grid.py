@@ -12,7 +12,7 @@ import numpy as np
 
 from dlvr_plugin.core.declarations import NOT_NEGATIVE
 from dlvr_plugin.metrics.frames import Frame, check_images, to_grey
-from dlvr_plugin.metrics.spec import How, MetricSpec, NoValueError, for_framework, register
+from dlvr_plugin.metrics.spec import How, MetricSpec, NoValueError, for_basicsr, register
 
 _PERIOD = 16  # pixels: the total stride of T's four layers; also covers upsampling periods of 2, 4 and 8
 _WINDOW = 64  # size of the analysis window in pixels (four periods)
@@ -46,7 +46,7 @@ def grid(img: np.ndarray, img2: np.ndarray, *, crop_border: Annotated[int, NOT_N
     return _grid_percentage(img, crop_border) - _grid_percentage(img2, crop_border)
 
 
-calculate_grid = for_framework(grid, 'calculate_grid')
+calculate_grid = for_basicsr(grid, 'calculate_grid')
 
 
 def _grid_percentage(image: np.ndarray, crop_border: int) -> float:

@@ -8,7 +8,7 @@ from dlvr_plugin.core.choices import LpipsNet
 from dlvr_plugin.core.declarations import NOT_NEGATIVE
 from dlvr_plugin.metrics.frames import Crop, Frame, check_images, crop_slices
 from dlvr_plugin.metrics.lpips_distance import LPIPS_WEIGHTS, Features, LpipsDistance
-from dlvr_plugin.metrics.spec import How, MetricSpec, for_framework, register
+from dlvr_plugin.metrics.spec import How, MetricSpec, for_basicsr, register
 
 LPIPS_SETTINGS = {'net': 'lpips_net', 'crop': 'lpips_crop', 'crop_border': 'crop_border'}
 LPIPS_PACKAGES = ('lpips', 'numpy', 'torch', 'torchvision')
@@ -52,7 +52,7 @@ def lpips(
     return distance(img[inside], img2[inside])
 
 
-calculate_lpips = for_framework(lpips, 'calculate_lpips')
+calculate_lpips = for_basicsr(lpips, 'calculate_lpips')
 
 
 def lpips_features(frame: Frame, how: How) -> Features:

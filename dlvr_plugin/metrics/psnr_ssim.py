@@ -14,7 +14,7 @@ from dlvr_plugin.core.choices import ColorSpace
 from dlvr_plugin.core.declarations import NOT_NEGATIVE
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.metrics.frames import Frame, check_images
-from dlvr_plugin.metrics.spec import How, MetricSpec, for_framework, register
+from dlvr_plugin.metrics.spec import How, MetricSpec, for_basicsr, register
 
 _Y_FROM_BGR = np.array([[24.966, 128.553, 65.481]]) / 255  # ITU-R BT.601, as MATLAB's rgb2ycbcr
 _Y_OFFSET = 16
@@ -159,7 +159,7 @@ def _gaussian_kernel() -> Tensor:
     return torch.from_numpy(cv2.getGaussianKernel(_WINDOW, _SIGMA)[:, 0])
 
 
-def _for_framework(function: Callable[..., float], name: str) -> Callable[..., float]:
+def _for_basicsr(function: Callable[..., float], name: str) -> Callable[..., float]:
     def calculate(
         img: np.ndarray,
         img2: np.ndarray,
@@ -177,11 +177,11 @@ def _for_framework(function: Callable[..., float], name: str) -> Callable[..., f
         """
         return function(img, img2, crop_border=crop_border, color_space='y' if test_y_channel else 'rgb')
 
-    return for_framework(calculate, name)
+    return for_basicsr(calculate, name)
 
 
-calculate_psnr_fast = _for_framework(psnr, 'calculate_psnr_fast')
-calculate_ssim_fast = _for_framework(ssim, 'calculate_ssim_fast')
+calculate_psnr_fast = _for_basicsr(psnr, 'calculate_psnr_fast')
+calculate_ssim_fast = _for_basicsr(ssim, 'calculate_ssim_fast')
 
 
 def _read_options(options: Mapping[str, Any]) -> dict[str, Any]:

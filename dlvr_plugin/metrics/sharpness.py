@@ -11,7 +11,7 @@ import numpy as np
 
 from dlvr_plugin.core.declarations import NOT_NEGATIVE
 from dlvr_plugin.metrics.frames import Frame, check_images, to_grey
-from dlvr_plugin.metrics.spec import How, MetricSpec, NoValueError, for_framework, register
+from dlvr_plugin.metrics.spec import How, MetricSpec, NoValueError, for_basicsr, register
 
 
 def sharpness(img: np.ndarray, *, crop_border: Annotated[int, NOT_NEGATIVE] = 8) -> float:
@@ -46,7 +46,7 @@ def sharpness(img: np.ndarray, *, crop_border: Annotated[int, NOT_NEGATIVE] = 8)
     return float((x**2 + y**2)[border : border + height, border : border + width].mean())
 
 
-calculate_sharpness = for_framework(sharpness, 'calculate_sharpness')
+calculate_sharpness = for_basicsr(sharpness, 'calculate_sharpness')
 
 
 def _measure(restored: Frame, truth: Frame | None, how: How) -> float:

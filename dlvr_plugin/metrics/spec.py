@@ -110,7 +110,7 @@ class MetricSpec:
         return {name: value for name, value in settings.items() if name != 'crop_border' or crops_border}
 
 
-def for_framework(
+def for_basicsr(
     function: _Function, name: str = '', *, options_of: Callable[..., Any] | None = None, fixed: Collection[str] = ()
 ) -> _Function:
     """Wrap a metric function and add it to BasicSR's metric registry, so that option files can refer to it.

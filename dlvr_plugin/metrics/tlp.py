@@ -7,7 +7,7 @@ import numpy as np
 from dlvr_plugin.metrics.frames import Frame, check_images
 from dlvr_plugin.metrics.lpips_distance import LPIPS_WEIGHTS
 from dlvr_plugin.metrics.lpips_metric import LPIPS_PACKAGES, LPIPS_SETTINGS, lpips, lpips_features
-from dlvr_plugin.metrics.spec import How, MetricSpec, for_framework, register
+from dlvr_plugin.metrics.spec import How, MetricSpec, for_basicsr, register
 
 
 def tlp(
@@ -35,7 +35,7 @@ def tlp(
     return abs(lpips(previous_img, img, **options) - lpips(previous_img2, img2, **options))
 
 
-calculate_tlp = for_framework(tlp, 'calculate_tlp', options_of=lpips)
+calculate_tlp = for_basicsr(tlp, 'calculate_tlp', options_of=lpips)
 
 
 def _measure(restored: Frame, truth: Frame, how: How) -> float:

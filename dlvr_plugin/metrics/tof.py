@@ -8,7 +8,7 @@ from dlvr_plugin.core.choices import Crop, FlowNorm
 from dlvr_plugin.core.declarations import NOT_NEGATIVE
 from dlvr_plugin.metrics.frames import Frame, check_images, crop_slices, to_grey
 from dlvr_plugin.metrics.optical_flow import farneback_flow
-from dlvr_plugin.metrics.spec import How, MetricSpec, for_framework, register
+from dlvr_plugin.metrics.spec import How, MetricSpec, for_basicsr, register
 
 _STRIP_ROWS = 64
 
@@ -54,7 +54,7 @@ def tof(
     return flow_distance(*flows, norm=norm, crop=crop, crop_border=crop_border)
 
 
-calculate_tof = for_framework(tof, 'calculate_tof')
+calculate_tof = for_basicsr(tof, 'calculate_tof')
 
 
 def flow_distance(

@@ -11,7 +11,7 @@ from pathlib import Path
 import numpy as np
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.metrics.spec import How, MetricSpec, for_framework, register
+from dlvr_plugin.metrics.spec import How, MetricSpec, for_basicsr, register
 
 
 def vmaf(restored: Iterable[np.ndarray], ground_truth: Iterable[np.ndarray], *, num_threads: int = 1) -> list[float]:
@@ -109,7 +109,7 @@ def find_ffmpeg() -> str:
     raise DataError('VMAF requires an ffmpeg build with libvmaf, but none was found. Run pip install imageio-ffmpeg.')
 
 
-@for_framework
+@for_basicsr
 def calculate_vmaf(img: Sequence[np.ndarray], img2: Sequence[np.ndarray]) -> list[float]:
     """Return the per-frame VMAF between two clips of images (h, w, 3), BGR, uint8. Higher is better."""
     return vmaf(img, img2)

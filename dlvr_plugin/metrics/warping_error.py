@@ -12,7 +12,7 @@ from dlvr_plugin.core.declarations import NOT_NEGATIVE
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.metrics.flow_estimators import RAFT_WEIGHTS, dis_flow
 from dlvr_plugin.metrics.frames import Frame, check_images, crop_slices
-from dlvr_plugin.metrics.spec import How, MetricSpec, NoValueError, for_framework, register
+from dlvr_plugin.metrics.spec import How, MetricSpec, NoValueError, for_basicsr, register
 from dlvr_plugin.ops.flow import warp
 
 _SCALE = 1e3  # applied to the mean squared error of pixel values in [0, 1]
@@ -83,7 +83,7 @@ def warping_error(
     return error_along(previous_img, img, *motion, crop=crop, crop_border=crop_border)
 
 
-calculate_warping_error = for_framework(warping_error, 'calculate_warping_error')
+calculate_warping_error = for_basicsr(warping_error, 'calculate_warping_error')
 
 
 def error_along(

@@ -11,7 +11,7 @@ from typing import Annotated, Literal
 from dlvr_plugin.core.declarations import ANOTHER_ORDER, FREE, NOT_EMPTY, NOT_NEGATIVE, POSITIVE, FolderName, Range
 from dlvr_plugin.core.registries import DATASET_REGISTRY
 from dlvr_plugin.options.declare import BUILT, TEXT, declared_by, section_of
-from dlvr_plugin.options.registered import is_of_host, once_a_registry
+from dlvr_plugin.options.registered import is_of_basicsr, once_a_registry
 from dlvr_plugin.options.sections import Option, Section, Variants, section
 
 _COUNT = Annotated[int, POSITIVE]
@@ -187,7 +187,7 @@ def datasets(phase: str) -> Variants:
             found = section_of(declared, skip=('name', 'type', 'phase', 'scale'))
         else:
             found = Section({}, is_open=True)
-        is_known = not found.is_open or is_of_host(dataset)
+        is_known = not found.is_open or is_of_basicsr(dataset)
         unread = {**found.unread, **(_NO_LONGER_READ if is_known else {})}
         sections[key] = found.with_options(common, elsewhere=derived, unread=unread)
     return Variants(f'dataset_{phase}', sections, 'class name of the dataset')

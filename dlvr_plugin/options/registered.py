@@ -8,7 +8,12 @@ from basicsr.models.lr_scheduler import CosineAnnealingRestartLR, MultiStepResta
 from torch.optim import Adam, AdamW
 
 from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, OnResume, Range, Refused
-from dlvr_plugin.core.registries import ARCH_REGISTRY, DATASET_REGISTRY, LOSS_REGISTRY, METRIC_REGISTRY, MODEL_REGISTRY
+from dlvr_plugin.core.registries import (
+    ARCH_REGISTRY,
+    LOSS_REGISTRY,
+    METRIC_REGISTRY,
+    REGISTRIES,
+)
 from dlvr_plugin.core.typed_values import one_of
 from dlvr_plugin.ops.muon import Muon
 from dlvr_plugin.options.declare import BUILT, section_of
@@ -76,11 +81,10 @@ _Description = TypeVar('_Description')
 def once_a_registry(function: Callable[..., _Description]) -> Callable[..., _Description]:
     """Cache a function's result, and invalidate the cache whenever a new class is added to a BasicSR registry."""
     cached = functools.lru_cache(lambda registered, *args: function(*args))
-    registries = (ARCH_REGISTRY, DATASET_REGISTRY, LOSS_REGISTRY, METRIC_REGISTRY, MODEL_REGISTRY)
 
     @functools.wraps(function)
     def call(*args: Any) -> _Description:
-        return cached(tuple(tuple(registry.keys()) for registry in registries), *args)
+        return cached(tuple(tuple(registry.keys()) for registry in REGISTRIES), *args)
 
     return call
 
@@ -105,7 +109,7 @@ def metrics() -> Variants:
     better = {'better': Option(Literal['higher', 'lower'] | None, 'whether higher or lower values are better')}
     sections = {}
     for name, each in sorted(METRIC_REGISTRY):
-        if is_of_host(each) and name not in _OF_TENSORS:
+        if is_of_basicsr(each) and name not in _OF_TENSORS:
             found = section_of(each, skip=IMAGE_ARGUMENTS, types_of=_METRIC_TYPES)
             unread = [key for key in (*_METRIC_TYPES, 'test_y_channel') if key not in found.options]
             sections[name] = found.with_options(better, unread=dict.fromkeys(unread, name))
@@ -147,7 +151,7 @@ def schedulers() -> Variants:
     return Variants('scheduler', sections, 'class name of the learning rate scheduler')
 
 
-def is_of_host(made: Any) -> bool:
+def is_of_basicsr(made: Any) -> bool:
     """Return True if a class or function is defined in BasicSR."""
     return str(made.__module__).startswith('basicsr.')
 

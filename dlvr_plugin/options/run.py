@@ -10,7 +10,7 @@ from dlvr_plugin.core.registries import MODEL_REGISTRY
 from dlvr_plugin.options.basicsr_datasets import datasets
 from dlvr_plugin.options.basicsr_models import ModelOptions, declared_of, models, options_of
 from dlvr_plugin.options.declare import TEXT, section_of
-from dlvr_plugin.options.registered import is_of_host, metrics, networks, once_a_registry
+from dlvr_plugin.options.registered import is_of_basicsr, metrics, networks, once_a_registry
 from dlvr_plugin.options.run_options import RunOptions
 from dlvr_plugin.options.sections import Option, Section, Variants, section
 from dlvr_plugin.options.validation_options import ValidationOptions
@@ -104,7 +104,7 @@ def _unread(name: str, model: ModelOptions, keys: Iterable[str], options: Iterab
 
     Returns an empty dict for all other models.
     """
-    is_one = model.is_known and name in MODEL_REGISTRY and is_of_host(MODEL_REGISTRY.get(name))
+    is_one = model.is_known and name in MODEL_REGISTRY and is_of_basicsr(MODEL_REGISTRY.get(name))
     return dict.fromkeys(sorted(set(keys) - set(options)), name) if is_one else {}
 
 

@@ -20,7 +20,7 @@ from torch.utils.data import DataLoader, Dataset, Sampler
 from dlvr_plugin.core.errors import InvalidValueError, UserError
 from dlvr_plugin.core.random_state import cpu_states_kept, mix_seeds, seed_cpu, seed_everything, shared_draws
 from dlvr_plugin.core.workers import describe_dead_worker, ignore_stop_signals
-from dlvr_plugin.data.framework_sets import build_checked_dataset
+from dlvr_plugin.data.dataset_checks import build_checked_dataset
 from dlvr_plugin.data.sample_errors import read_sample
 from dlvr_plugin.options.error_context import naming_sections
 from dlvr_plugin.training.protocols import GivenOptions

@@ -125,7 +125,7 @@ def wrap_read_errors(path: str | Path) -> Iterator[None]:
     """Convert the many exception types that checkpoint readers raise into a CheckpointError."""
     try:
         yield
-    except CheckpointError:
+    except (CheckpointError, ModuleNotFoundError):
         raise
     except Exception as error:
         # EINVAL means that corrupt data sent the reader to an invalid offset, so it is not an I/O problem.

@@ -185,8 +185,3 @@ def _newest_complete(opt: dict[str, Any]) -> dict[str, Any] | None:
             'deleted.'
         )
     return None
-
-
-def learned_losses_of(model: Any) -> dict[str, Any]:
-    """Return the model's trainable loss modules, keyed by attribute name. Their state is needed to resume training."""
-    return {name: each for name, each in vars(model).items() if getattr(type(each), 'trains_itself', False)}

@@ -81,9 +81,9 @@ def build_dataset(reader: str, root: Path) -> Any:
         # BasicSR imports this module, which was removed from torchvision, for one function that is not used here.
         sys.modules.setdefault('torchvision.transforms.functional_tensor', functional)
     else:
-        from dlvr_plugin import host
+        from dlvr_plugin.basicsr_integration import apply_patches
 
-        host.apply()
+        apply_patches()
     if name == 'ClipDataset':
         from dlvr_plugin.data import ClipDataset
 

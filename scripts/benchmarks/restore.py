@@ -83,11 +83,11 @@ def restore(run: str, root: Path, device: str) -> float:
     if run == STOCK:
         make_framework_importable()
     else:
-        from dlvr_plugin import host
+        from dlvr_plugin.basicsr_integration import apply_patches
         from dlvr_plugin.core.platforms import keep_freed_memory
         from dlvr_plugin.evaluation.validation import validate
 
-        host.apply()
+        apply_patches()
         keep_freed_memory()
     from basicsr.data import build_dataloader, build_dataset
     from basicsr.models import build_model

@@ -31,7 +31,7 @@ from arguments import add_measurement, positive, write_json
 from stock_step import NETWORK_G, OPTIMIZER, hardware, options, peak_memory, random_batch
 from torch import Tensor, nn
 
-from dlvr_plugin import host  # makes BasicSR importable
+from dlvr_plugin.basicsr_integration import apply_patches
 
 # isort: split
 from basicsr.archs import vgg_arch
@@ -40,10 +40,10 @@ from basicsr.models import build_model
 from basicsr.models.edvr_model import EDVRModel
 
 from dlvr_plugin.archs import LossNetT
+from dlvr_plugin.basicsr_integration.patches import speedups
 from dlvr_plugin.core.platforms import keep_freed_memory
 from dlvr_plugin.losses import FeatureMatching
 from dlvr_plugin.method.loss_network import fake_windows
-from dlvr_plugin.training import step_features
 from dlvr_plugin.training.precision import Precision
 from dlvr_plugin.training.updates import GuardedUpdates
 
@@ -341,8 +341,8 @@ def main() -> None:
     )
     parser.add_argument('--memory-of', choices=NAMES[1:], help=argparse.SUPPRESS)
     args = parser.parse_args()
-    host.apply()
-    step_features.install()
+    apply_patches()
+    speedups.install()
     keep_freed_memory()
     args.batch = args.batch or (32 if args.device == 'cuda' else 2)
     torch.set_num_threads(args.threads)

@@ -6,7 +6,7 @@ from basicsr.archs import build_network
 from basicsr.utils.registry import ARCH_REGISTRY
 from torch import nn
 
-from dlvr_plugin.archs.framework_specs import _SPECS
+from dlvr_plugin.archs.basicsr_specs import _SPECS
 from dlvr_plugin.archs.spec import ArchSpec, find_arch, find_num_frame, register_spec, spec_of
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 

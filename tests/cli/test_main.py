@@ -97,7 +97,7 @@ def test_interrupt_during_imports_exits_without_a_traceback(monkeypatch, capsys)
     def interrupt():
         raise KeyboardInterrupt
 
-    monkeypatch.setattr('dlvr_plugin.registration.register', interrupt)
+    monkeypatch.setattr('dlvr_plugin.basicsr_integration.registration.register', interrupt)
     assert main(['options', 'table']) == 130
     assert capsys.readouterr().err == 'Interrupted.\n'
 

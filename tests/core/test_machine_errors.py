@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 import torch
 
-from dlvr_plugin.basicsr_scripts import script_run
+from dlvr_plugin.basicsr_integration.scripts import script_run
 from dlvr_plugin.core import system
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import InvalidValueError

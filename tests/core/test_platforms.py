@@ -13,11 +13,11 @@ import psutil
 import pytest
 import torch
 
+from dlvr_plugin.basicsr_integration.patches.unicode_paths import UnicodeOpenCV
 from dlvr_plugin.core import platforms, system, workers
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem import folder_lock
 from dlvr_plugin.core.filesystem.regular_files import read_regular
-from dlvr_plugin.host.unicode_paths import UnicodeOpenCV
 
 
 def sharing_violation():

@@ -10,8 +10,8 @@ from basicsr.archs import build_network
 from basicsr.utils.registry import ARCH_REGISTRY
 from torch import nn
 
-from dlvr_plugin import host
 from dlvr_plugin.archs.spec import ArchSpec, spec_of
+from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.version import __version__
 from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
@@ -92,7 +92,7 @@ def restore_in_torch(net, spec, clip):
 @pytest.mark.parametrize('name', [*FAST, *(pytest.param(name, marks=pytest.mark.slow) for name in SLOW)])
 def test_onnx_output_matches_pytorch(tmp_path, name):
     network, sizes = (FAST[name], [(24, 32), (27, 37)]) if name in FAST else (SLOW[name], [(32, 48), (41, 35)])
-    host.apply()
+    apply_patches()
     net, code = export(tmp_path, network)
     assert code == 0
     spec, session = spec_of(network), open_graph(tmp_path / 'net.onnx')

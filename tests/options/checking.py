@@ -5,7 +5,7 @@ from pathlib import Path
 
 import torch
 
-from dlvr_plugin import host
+from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.options.find_problems import find_problems
 from dlvr_plugin.options.problems import OptionsError, dotted
 from dlvr_plugin.options.yaml_reader import Document, read_file
@@ -21,7 +21,7 @@ def lines(opt, *, is_train=True):
 
 def refusal(opt):
     """Return the error message from a dry run of the options, or an empty string if the dry run succeeds."""
-    host.apply()
+    apply_patches()
     try:
         try_run(Document('x.yml', json.loads(json.dumps(opt))), Path('nowhere'))
     except OptionsError as error:

@@ -60,7 +60,7 @@ def add_parser(commands: Any) -> None:
 
 def run(args: argparse.Namespace) -> int:
     """Run the checks, print the findings as a table, and return 1 if there are errors."""
-    from dlvr_plugin import host
+    from dlvr_plugin.basicsr_integration import apply_patches
     from dlvr_plugin.cli.data.set_checks import SetChecks, check_use
     from dlvr_plugin.data.clip_dataset_options import list_roots
 
@@ -77,7 +77,7 @@ def run(args: argparse.Namespace) -> int:
     checks = SetChecks(args.jobs if args.jobs > 1 else 0)
     if args.source.is_file():
         reject_unused(args, 'lq scale meta_info num_frame', 'the dataset settings are read from the option file')
-        host.apply()  # makes BasicSR's datasets report which files they cannot decode
+        apply_patches()  # makes BasicSR's datasets report which files they cannot decode
         checks.check_options(args.source, args.imports)
     else:
         checks.check_set(args.source, list_roots(args.lq), args.scale, args.meta_info)

@@ -91,10 +91,10 @@ def _build_from_file(path: Path, imports: Sequence[str]) -> Any:
     """
     from basicsr.data import build_dataset
 
-    from dlvr_plugin import host
+    from dlvr_plugin.basicsr_integration import apply_patches
     from dlvr_plugin.options.datasets_of_files import read_datasets
 
-    host.apply()
+    apply_patches()
     for phase, scale, dataset in read_datasets(path, imports):
         if phase == 'train':
             return build_dataset({**dataset, 'phase': phase, 'scale': scale})

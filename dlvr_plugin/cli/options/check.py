@@ -35,17 +35,17 @@ def run(args: argparse.Namespace) -> int:
     """Check each file and print its problems. Return 1 if there are any problems, and 0 otherwise."""
     import torch
 
-    from dlvr_plugin import host
+    from dlvr_plugin.basicsr_integration import apply_patches
+    from dlvr_plugin.basicsr_integration.patches import speedups
     from dlvr_plugin.core.project_root import project_root
     from dlvr_plugin.options.find_problems import check_options, find_warnings, is_training
     from dlvr_plugin.options.output_paths import resolve_output_paths
     from dlvr_plugin.options.problems import OptionsError
     from dlvr_plugin.options.user_classes import load_classes_of
     from dlvr_plugin.options.yaml_reader import force, read_file
-    from dlvr_plugin.training import step_features
 
-    host.apply()
-    step_features.install()
+    apply_patches()
+    speedups.install()
     code = 0
     for path in args.files:
         errors: list[OptionsError] = []

@@ -89,11 +89,11 @@ def add_parser(commands: Any) -> None:
 
 def run(args: argparse.Namespace) -> None:
     """Write the option files, and print the commands that run them."""
-    from dlvr_plugin import host
+    from dlvr_plugin.basicsr_integration import apply_patches
+    from dlvr_plugin.basicsr_integration.patches import speedups
     from dlvr_plugin.core.filesystem.outputs import check_output
     from dlvr_plugin.core.project_root import project_root
     from dlvr_plugin.options.write import is_json_schema, write_json_schema
-    from dlvr_plugin.training import step_features
     from dlvr_plugin.training.scaffold.dataset_sections import store_validation
     from dlvr_plugin.training.scaffold.option_files import Clips, check_new, make_texts, write_texts
     from dlvr_plugin.training.scaffold.time_budget import fit_hours
@@ -103,8 +103,8 @@ def run(args: argparse.Namespace) -> None:
     check_output(schema, is_json_schema)
     name = args.name or args.folder.resolve().name
     if args.hours is not None:
-        host.apply()
-        step_features.install()
+        apply_patches()
+        speedups.install()
     degradation = {'degradation': args.degradation, 'preset': args.preset or 'real_esrgan'}
     clips, scale = Clips(args.folder, name, args.gt, args.lq, args.val_clips, **degradation), args.scale
     if args.finetune is not None:

@@ -19,12 +19,12 @@ def add_parser(commands: Any) -> None:
 
 def run(args: argparse.Namespace) -> None:
     """Evaluate the checkpoints of one training run, skipping any that were already evaluated."""
-    from dlvr_plugin import host
+    from dlvr_plugin.basicsr_integration import apply_patches
     from dlvr_plugin.core.platforms import keep_freed_memory
     from dlvr_plugin.sweep.measure_run import measure_run
     from dlvr_plugin.sweep.sweep_folder import read_sweep
 
-    host.apply()
+    apply_patches()
     keep_freed_memory()
     measure_run(read_sweep(args.folder), args.run, _test)
 

@@ -72,7 +72,8 @@ def add_parser(commands: Any) -> None:
 
 def run(args: argparse.Namespace) -> int:
     """Validate the sweep file and execute the unfinished runs. Return 1 if any run failed, and 0 otherwise."""
-    from dlvr_plugin import host
+    from dlvr_plugin.basicsr_integration import apply_patches
+    from dlvr_plugin.basicsr_integration.patches import speedups
     from dlvr_plugin.cli.sweep.arguments import find_sweep
     from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_inside
     from dlvr_plugin.core.project_root import project_root
@@ -87,14 +88,13 @@ def run(args: argparse.Namespace) -> int:
     from dlvr_plugin.sweep.shared_machine import find_gpus, slot_environment
     from dlvr_plugin.sweep.sweep_file import read_sweep_file
     from dlvr_plugin.sweep.sweep_folder import write_sweep
-    from dlvr_plugin.training import step_features
 
     if args.cluster == 'slurm' and args.gpus is not None:
         raise InvalidValueError(
             '--gpus selects local GPUs and is not supported with --cluster slurm. Use --slurm gpus_per_node=1 instead.'
         )
-    host.apply()  # the first step of each run is tested in this process
-    step_features.install()
+    apply_patches()  # the first step of each run is tested in this process
+    speedups.install()
     gpus = find_gpus(args.gpus)
     check_least(args, 1, 'jobs')
     num_slots = args.jobs or max(len(gpus), 1)

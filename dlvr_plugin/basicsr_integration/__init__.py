@@ -1,0 +1,13 @@
+"""Everything that changes or adapts BasicSR. ``docs/basicsr.md`` lists the patches.
+
+- ``import_hook`` and ``hook_files``: loading the plugin when a program imports BasicSR.
+- ``registration``: adding the plugin's classes to BasicSR's registries.
+- ``patches``: one module per subject. ``patch`` is the mechanism that they share.
+- ``scripts``: running the plugin's option files with BasicSR's ``train.py`` and ``test.py``.
+
+Importing this package does not import BasicSR.
+"""
+
+from dlvr_plugin.basicsr_integration.registration import apply_patches, register
+
+__all__ = ['apply_patches', 'register']

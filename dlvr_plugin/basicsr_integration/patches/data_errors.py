@@ -1,0 +1,160 @@
+"""Patches that make BasicSR's datasets fail with an error that names the offending file or LMDB key."""
+
+from pathlib import Path
+from typing import Any
+
+import cv2
+import lmdb
+import numpy as np
+import torch
+
+from dlvr_plugin.basicsr_integration.patch import Function, patches, replace_everywhere
+from dlvr_plugin.basicsr_integration.patches.unicode_paths import UnicodeOpenCV
+from dlvr_plugin.clips.images import decode_image
+from dlvr_plugin.clips.lmdb_records import find_cut
+from dlvr_plugin.core.basicsr_api import from_basicsr
+from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.filesystem.regular_files import check_regular
+
+data_util, reds_dataset = from_basicsr('data.data_util'), from_basicsr('data.reds_dataset')
+PrefetchGenerator = from_basicsr('data.prefetch_dataloader', 'PrefetchGenerator')
+FileClient, LmdbBackend = (from_basicsr('utils.file_client', name) for name in ('FileClient', 'LmdbBackend'))
+img_util = from_basicsr('utils.img_util')
+
+
+class SourcedBytes(bytes):
+    """Bytes that record the file or LMDB key they were read from."""
+
+    source: str = ''
+
+
+@patches(
+    'a missing LMDB key or an empty file returns None or empty bytes instead of raising an error',
+    (FileClient, 'get', '699abf60eca3d966'),
+)
+def _name_source(original: Function, self: Any, filepath: Any, client_key: str = 'default') -> Any:
+    source = str(filepath)
+    if self.backend == 'lmdb':
+        folder = dict(zip(self.client._client, self.client.db_paths, strict=True))[client_key]
+        source = f'key {filepath} of {folder}'
+    elif self.backend == 'disk':
+        check_regular(source)  # BasicSR opens the path directly
+    try:
+        content = original(self, filepath, client_key)
+    except OSError as error:
+        raise DataError(f'{source} cannot be read: {error.strerror}.') from error
+    except lmdb.Error as error:
+        raise DataError(f'{source} cannot be read: {error}.') from error
+    if not content:
+        raise DataError(f'{source} is {"missing" if content is None else "empty"}.')
+    if not isinstance(content, (bytes, memoryview)):  # a raw record already stores its source
+        return content
+    sourced = SourcedBytes(content)
+    sourced.source = source
+    return sourced
+
+
+@patches('reading a truncated LMDB crashes the process', (LmdbBackend, '__init__', 'f6528f3e83539f88'))
+def _reject_truncated(original: Function, self: Any, *args: Any, **kwargs: Any) -> None:
+    paths = args[0] if args else kwargs['db_paths']
+    for root in paths if isinstance(paths, list) else [paths]:
+        check_regular(Path(root) / 'data.mdb')
+    try:
+        original(self, *args, **kwargs)
+    except lmdb.Error as error:
+        raise DataError(f'Cannot open the LMDB: {error}.') from error
+    for env in self._client.values():
+        if problem := find_cut(env, Path(env.path()) / 'data.mdb'):
+            raise DataError(problem)
+
+
+@patches(
+    'an undecodable image causes a NoneType error that does not name the file',
+    (img_util, 'imfrombytes', 'e8db1443d58385a5'),
+    install=replace_everywhere,
+)
+def _name_undecodable(original: Function, content: bytes, flag: Any = 'color', float32: bool = False) -> np.ndarray:
+    if not isinstance(content, (bytes, memoryview)):  # a raw record, which the plugin's dataset patch decodes
+        return original(content, flag, float32)
+    image = decode_image(content, getattr(content, 'source', 'the image'), flag=flag)
+    return image.astype(np.float32) / 255.0 if float32 else image
+
+
+@patches(
+    'errors from the test datasets do not identify the frame that is corrupt or has the wrong size',
+    (data_util, 'read_img_seq', '8ffb859667f313e4'),
+    install=replace_everywhere,
+)
+def _name_odd_frame(original: Function, path: Any, *args: Any, **kwargs: Any) -> torch.Tensor:
+    paths = path if isinstance(path, list) else sorted(data_util.scandir(path, full_path=True))
+    for name in paths:
+        check_regular(name)  # OpenCV opens the path directly
+    try:
+        return original(path, *args, **kwargs)
+    except cv2.error as error:
+        raise DataError(f'Failed to decode a frame in {Path(paths[0]).parent}: {error.err or error}.') from error
+    except (AttributeError, RuntimeError) as error:
+        sizes = {}
+        for name in paths:
+            image = UnicodeOpenCV.imread(name)
+            if image is None:
+                raise DataError(f'{name} cannot be decoded. The file is truncated or corrupt.') from error
+            sizes[name] = image.shape[:2]
+        odd = next((name for name in paths if sizes[name] != sizes[paths[0]]), None)
+        if odd is None:
+            raise
+        raise DataError(f'{odd} has size {sizes[odd]} (h, w), but {paths[0]} has size {sizes[paths[0]]}.') from error
+
+
+@patches(
+    'the REDS datasets check only the size of the first frame',
+    (reds_dataset, 'paired_random_crop', '459dc574dc48749f'),
+)
+def _check_all_sizes(
+    original: Function, img_gts: Any, img_lqs: Any, gt_patch_size: int, scale: int, gt_path: Any = None
+) -> Any:
+    for name, images in (('GT', img_gts), ('LQ', img_lqs)):
+        sizes = [image.shape[:2] for image in images] if isinstance(images, list) else []
+        if len(set(sizes)) > 1:
+            raise DataError(f'The {name} frames in the clip that contains {gt_path} differ in size: {sizes}.')
+    try:
+        return original(img_gts, img_lqs, gt_patch_size, scale, gt_path)
+    except ValueError as error:
+        raise DataError(f'{gt_path}: {" ".join(str(part) for part in error.args)}') from error
+
+
+@patches(
+    'with prefetch_mode cpu, an error in the prefetch thread makes training hang',
+    (PrefetchGenerator, 'run', 'faae2c8597aa922a'),
+)
+def _forward_error(original: Function, self: Any) -> None:
+    self.error = None
+    try:
+        original(self)
+    except Exception as error:  # forward it to the training loop, which is waiting for the next sample
+        self.error = error
+        self.queue.put(None)
+
+
+@patches(
+    'with prefetch_mode cpu, errors in the prefetch thread are not reported',
+    (PrefetchGenerator, '__next__', 'aca1781714747df5'),
+)
+def _raise_error(original: Function, self: Any) -> Any:
+    try:
+        return original(self)
+    except StopIteration:
+        if self.error is not None:
+            raise self.error from None
+        raise
+
+
+PATCHES = (
+    *_name_source,
+    *_reject_truncated,
+    *_name_undecodable,
+    *_name_odd_frame,
+    *_check_all_sizes,
+    *_forward_error,
+    *_raise_error,
+)

@@ -1,0 +1,98 @@
+"""Patches that let BasicSR's process groups, DDP wrapping and validation run on CPUs as well as GPUs."""
+
+import os
+from collections import Counter
+from typing import Any
+
+import torch
+import torch.distributed as dist
+from basicsr.models.base_model import BaseModel
+from basicsr.utils import dist_util
+from torch import nn
+from torch.nn.parallel import DistributedDataParallel
+from torch.utils.data import DataLoader
+
+from dlvr_plugin.basicsr_integration.patch import Function, Patch, patches
+from dlvr_plugin.core.basicsr_api import from_basicsr
+from dlvr_plugin.core.errors import InvalidValueError
+
+VideoBaseModel = from_basicsr('models.video_base_model', 'VideoBaseModel')
+VideoRecurrentModel = from_basicsr('models.video_recurrent_model', 'VideoRecurrentModel')
+
+
+def init_dist_pytorch(backend: str = 'nccl', **kwargs: Any) -> None:
+    """Initialize the process group from the environment variables that torchrun sets.
+
+    Args:
+        backend: The backend to use with GPUs. Without a GPU, gloo is always used.
+        **kwargs: Passed to ``torch.distributed.init_process_group``.
+
+    Raises:
+        InvalidValueError: The process was not started by torchrun, or this node has more processes than GPUs.
+    """
+    missing = [name for name in ('RANK', 'LOCAL_RANK', 'WORLD_SIZE', 'MASTER_ADDR') if name not in os.environ]
+    if missing:
+        raise InvalidValueError(
+            f'--launcher pytorch requires torchrun, but these environment variables are not set: {", ".join(missing)}. '
+            'Use scripts/dist_train.sh, or torchrun --nproc_per_node=N -m dlvr_plugin.train ...'
+        )
+    num_gpus = torch.cuda.device_count()
+    if num_gpus == 0:
+        backend = 'gloo'
+    else:
+        local_rank = int(os.environ['LOCAL_RANK'])
+        if local_rank >= num_gpus:
+            raise InvalidValueError(
+                f'Local rank {local_rank} has no GPU: found only {num_gpus} GPU(s) on this node. Set --nproc_per_node '
+                f'to at most {num_gpus}.'
+            )
+        torch.cuda.set_device(local_rank)
+    dist.init_process_group(backend=backend, **kwargs)
+
+
+@patches('the DDP wrapper requests a CUDA device even on a CPU', (BaseModel, 'model_to_device', 'e3172982283d2c12'))
+def _wrap_on_cpu(original: Function, self: BaseModel, net: nn.Module) -> nn.Module:
+    if self.opt['dist'] and self.device.type == 'cpu':
+        return DistributedDataParallel(
+            net.to(self.device), find_unused_parameters=self.opt.get('find_unused_parameters', False)
+        )
+    return original(self, net)
+
+
+@patches(
+    'validation allocates its metric buffers on CUDA, and only for the first dataset',
+    (VideoBaseModel, 'dist_validation', 'ef63d84273095373'),
+    (VideoRecurrentModel, 'dist_validation', '6c9e45bfd391fb50'),
+)
+def _keep_metrics_on_device(
+    original: Function, self: BaseModel, dataloader: DataLoader, *args: Any, **kwargs: Any
+) -> None:
+    metrics = self.opt['val'].get('metrics')
+    if metrics is not None:  # allocate buffers for this dataset; BasicSR would reuse the first dataset's buffers
+        dataset: Any = dataloader.dataset
+        counts = Counter(dataset.data_info['folder'])
+        self.metric_results = {
+            folder: torch.zeros(number, len(metrics), device=self.device) for folder, number in counts.items()
+        }
+    original(self, dataloader, *args, **kwargs)
+
+
+@patches(
+    'on a CPU, the validation of recurrent models squeezes the model inputs in place',
+    (VideoRecurrentModel, 'feed_data', '9c397e655ee4deaf'),
+)
+def _keep_dimensions(original: Function, self: BaseModel, data: dict[str, Any]) -> None:
+    original(self, data)
+    # On a CPU, these tensors are not copies of the sample, and validation squeezes the sample in place.
+    self.lq = self.lq.view_as(self.lq)
+    if 'gt' in data:
+        self.gt = self.gt.view_as(self.gt)
+
+
+_LAUNCHER = 'the pytorch launcher divides by the GPU count (zero on a CPU) and uses RANK instead of LOCAL_RANK'
+PATCHES = (
+    Patch(_LAUNCHER, dist_util, '_init_dist_pytorch', '221ad79b2125418e', lambda broken: init_dist_pytorch),
+    *_wrap_on_cpu,
+    *_keep_metrics_on_device,
+    *_keep_dimensions,
+)

@@ -1,0 +1,63 @@
+"""Wraps ``save_training_state`` and ``resume_training``, so that self-training losses survive a resume.
+
+The wrappers do not depend on the source of these methods, so they also work in forks that have changed them. They do
+nothing for a model without such a loss.
+"""
+
+import functools
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger
+from dlvr_plugin.core.errors import CheckpointError
+from dlvr_plugin.weights.checkpoint import read_checkpoint, write_checkpoint
+from dlvr_plugin.weights.held_losses import learned_losses_of, loss_states_of
+
+
+def install(model_class: type | None = None) -> None:
+    """Patch a model class, by default ``BaseModel``. Repeated calls have no effect."""
+    model_class = model_class or from_basicsr('models.base_model', 'BaseModel')
+    for name, wrapper in (('save_training_state', _save), ('resume_training', _resume)):
+        original = getattr(model_class, name, None)
+        if original is not None and not getattr(original, 'keeps_loss_states', False):
+            setattr(model_class, name, _wrapped(original, wrapper))
+
+
+def _wrapped(original: Callable[..., Any], wrapper: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(original)
+    def method(*args: Any, **kwargs: Any) -> Any:
+        return wrapper(original, *args, **kwargs)
+
+    vars(method)['keeps_loss_states'] = True
+    return method
+
+
+def _save(original: Callable[..., Any], self: Any, *args: Any, **kwargs: Any) -> Any:
+    if self.opt.get('rank') or not (states := loss_states_of(self)):
+        return original(self, *args, **kwargs)
+    folder = Path(self.opt['path']['training_states'])
+    before = _states_in(folder)
+    result = original(self, *args, **kwargs)
+    for path, _ in _states_in(folder) - before:
+        try:
+            if 'losses' not in (state := read_checkpoint(path)):
+                write_checkpoint(path, {**state, 'losses': states})
+        except CheckpointError as error:
+            get_logger().warning(f'The loss network T was not saved, and will restart if the run resumes: {error}')
+    return result
+
+
+def _states_in(folder: Path) -> set[tuple[Path, int]]:
+    return {(path, path.stat().st_mtime_ns) for path in folder.glob('*.state') if path.is_file()}
+
+
+def _resume(original: Callable[..., Any], self: Any, resume_state: dict[str, Any], *args: Any, **kwargs: Any) -> Any:
+    result = original(self, resume_state, *args, **kwargs)
+    for name, loss in learned_losses_of(self).items():
+        if name in (saved := resume_state.setdefault('losses', {})):
+            loss.load_state_dict(saved[name])
+        else:
+            get_logger().warning(f'The training state does not contain {name}, so its loss network T restarts.')
+            saved[name] = loss.state_dict()  # a subclass's wrapper must not repeat the warning
+    return result

@@ -1,0 +1,39 @@
+"""Shadows ``open`` in BasicSR's dataset modules, which use it only for meta info files.
+
+BasicSR splits each line at single spaces, so it fails on tabs, blank lines and byte order marks. Its REDS datasets also
+need a list of clips, which its own LMDB script does not write.
+"""
+
+import io
+import os
+import re
+import sys
+from typing import Any
+
+from dlvr_plugin.clips.clip_store import format_meta_line, read_meta_info
+from dlvr_plugin.core.filesystem.regular_files import read_list
+
+# Only these modules are patched, because modules added by a fork may read other kinds of text files.
+_DATASETS = ('realesrgan', 'realesrgan_paired', 'reds', 'single_image', 'video_test', 'vimeo90k')
+
+
+def install() -> None:
+    """Patch the dataset modules that the installed BasicSR has."""
+    for name in ('data_util', *(f'{each}_dataset' for each in _DATASETS)):
+        if (module := sys.modules.get(f'basicsr.data.{name}')) is not None:
+            vars(module)['open'] = _open_clip_list if name == 'reds_dataset' else _open_list
+
+
+def _open_list(path: Any, mode: str = 'r', **kwargs: Any) -> Any:
+    if mode != 'r':
+        return open(path, mode, **kwargs)
+    return io.StringIO(''.join(f'{line}\n' for line in read_list(path).values()))
+
+
+def _open_clip_list(path: Any, mode: str = 'r', **kwargs: Any) -> Any:
+    # A fork may use the columns after the frame count differently, so a list of clips is passed on unchanged.
+    if mode != 'r' or (
+        os.path.isfile(path) and all(re.match(r'\S+ \d+ \S', line) for line in read_list(path).values())
+    ):
+        return _open_list(path, mode, **kwargs)
+    return io.StringIO(''.join(format_meta_line(clip, *info) for clip, info in read_meta_info(path).items()))

@@ -1,0 +1,60 @@
+"""Patches for numerical bugs in BasicSR: EMA that ignores buffers, and deformable convolutions that crash."""
+
+from typing import Any
+
+import torch
+from basicsr.models.base_model import BaseModel
+from torch import Tensor
+
+from dlvr_plugin.basicsr_integration.patch import Function, Patch, patches
+from dlvr_plugin.core.basicsr_api import from_basicsr
+from dlvr_plugin.ops.deform_conv import modulated_deform_conv
+
+DCNv2Pack = from_basicsr('archs.arch_util', 'DCNv2Pack')
+
+
+def forward_dcn(self: Any, x: Tensor, feat: Tensor) -> Tensor:
+    """Align the features ``x`` (B, C, H, W) using offsets predicted from ``feat``, which has the same shape.
+
+    During training, if the module has a ``largest_offset`` buffer, it tracks the running maximum of the mean absolute
+    offset, in pixels.
+    """
+    # Compute in the dtype of the weights. 16-bit products are 100 times slower on CPUs without native support.
+    out = self.conv_offset(feat).to(self.weight.dtype)
+    num_masks = out.shape[1] // 3
+    offset, mask = out[:, : 2 * num_masks], out[:, 2 * num_masks :].sigmoid()
+    if self.training and hasattr(self, 'largest_offset'):
+        with torch.no_grad():
+            torch.maximum(self.largest_offset, offset.abs().mean(), out=self.largest_offset)
+    with torch.autocast(x.device.type, enabled=False):
+        return modulated_deform_conv(
+            x.to(self.weight.dtype),
+            offset,
+            self.weight,
+            self.bias,
+            self.stride,
+            self.padding,
+            self.dilation,
+            mask,
+        )
+
+
+@patches(
+    'the EMA network never updates its buffers',
+    (BaseModel, 'model_ema', '8b2fa2559e51535d'),
+)
+def _average_buffers(original: Function, self: BaseModel, decay: float = 0.999) -> None:
+    original(self, decay)
+    buffers = dict(self.get_bare_model(self.net_g).named_buffers())
+    for name, buffer in self.net_g_ema.named_buffers():
+        buffer.copy_(buffers[name])
+
+
+_CONVOLUTION = (
+    'the deformable convolution is slow on a CPU, crashes on NaN offsets, synchronizes the device to check the '
+    'offsets, causes a graph break in torch.compile, and does not support 16-bit inputs'
+)
+PATCHES = (
+    *_average_buffers,
+    Patch(_CONVOLUTION, DCNv2Pack, 'forward', '22ab5aed1d7aaade', lambda broken: forward_dcn),
+)

@@ -1,0 +1,96 @@
+"""Wraps ``LmdbBackend``, ``imfrombytes`` and the REDS datasets' crop, so that they read raw (uncompressed) records.
+
+Only the cropped region of a raw frame is copied, and the samples are identical to samples read from PNG records.
+"""
+
+import functools
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+
+from dlvr_plugin.basicsr_integration.patch import replace_everywhere
+from dlvr_plugin.clips.lmdb_records import RawRecord, RecordMap, is_raw, prefetch
+from dlvr_plugin.core.basicsr_api import from_basicsr, is_missing
+from dlvr_plugin.core.errors import DataError
+
+reds_dataset, img_util = from_basicsr('data.reds_dataset'), from_basicsr('utils.img_util')
+LmdbBackend = from_basicsr('utils.file_client', 'LmdbBackend')
+
+
+@functools.cache
+def install() -> None:
+    """Patch the parts that the installed BasicSR has. Repeated calls have no effect."""
+    if not is_missing(LmdbBackend) and hasattr(img_util, 'imfrombytes'):
+        _map_lmdb_records()
+        _decode_raw_records()
+    if hasattr(reds_dataset, 'paired_random_crop'):
+        _convert_after_cropping()
+
+
+def _map_lmdb_records() -> None:
+    original_init, original_get = LmdbBackend.__init__, LmdbBackend.get
+
+    @functools.wraps(original_init)
+    def init(self: Any, *args: Any, **kwargs: Any) -> None:
+        original_init(self, *args, **kwargs)
+        self.record_maps = {name: RecordMap(Path(env.path()) / 'data.mdb') for name, env in self._client.items()}
+
+    @functools.wraps(original_get)
+    def get(self: Any, filepath: Any, client_key: str) -> Any:
+        content = self.record_maps[client_key].get(str(filepath).encode())
+        if content is None:
+            content = original_get(self, filepath, client_key)
+        if content is None:  # BasicSR's script includes this folder of the REDS download in the keys
+            content = original_get(self, f'X4/{filepath}', client_key)
+        if content is not None and is_raw(content):
+            folder = dict(zip(self._client, self.db_paths, strict=True))[client_key]
+            return RawRecord(content, f'key {filepath} of {folder}')
+        if isinstance(content, memoryview):  # a view into the memory-mapped LMDB that is about to be read in full
+            prefetch([np.frombuffer(content, np.uint8)])
+            return bytes(content)
+        return content
+
+    LmdbBackend.__init__, LmdbBackend.get = init, get
+
+
+def _decode_raw_records() -> None:
+    original_imfrombytes = img_util.imfrombytes
+
+    @functools.wraps(original_imfrombytes)
+    def imfrombytes(content: Any, flag: str = 'color', float32: bool = False) -> np.ndarray:
+        if not isinstance(content, RawRecord):
+            return original_imfrombytes(content, flag, float32)
+        if flag == 'grayscale':
+            raise DataError(f'{content.source} is a raw color image. Reading it as {flag} is not supported.')
+        image = content.decode()
+        return _to_float(image) if float32 else image
+
+    replace_everywhere(original_imfrombytes, imfrombytes)
+
+
+def _convert_after_cropping() -> None:
+    """Patch the REDS datasets to convert raw frames to float after cropping instead of before."""
+    original_crop = reds_dataset.paired_random_crop
+
+    @functools.wraps(img_util.imfrombytes)
+    def imfrombytes(content: Any, flag: str = 'color', float32: bool = False) -> np.ndarray:
+        # Look the function up on every call, because it may have been patched in the meantime.
+        return img_util.imfrombytes(content, flag, float32 and not isinstance(content, RawRecord))
+
+    @functools.wraps(original_crop)
+    def paired_random_crop(*args: Any, **kwargs: Any) -> tuple[Any, Any]:
+        crops = original_crop(*args, **kwargs)
+        prefetch([crop for images in crops for crop in _as_list(images) if crop.dtype == np.uint8])
+        gt, lq = ([_to_float(image) for image in _as_list(images)] for images in crops)
+        return gt if isinstance(crops[0], list) else gt[0], lq if isinstance(crops[1], list) else lq[0]
+
+    reds_dataset.imfrombytes, reds_dataset.paired_random_crop = imfrombytes, paired_random_crop
+
+
+def _as_list(images: Any) -> list[np.ndarray]:
+    return images if isinstance(images, list) else [images]
+
+
+def _to_float(image: np.ndarray) -> np.ndarray:
+    return image.astype(np.float32) / 255.0 if image.dtype == np.uint8 else image

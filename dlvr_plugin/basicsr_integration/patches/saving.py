@@ -1,0 +1,130 @@
+"""Patches that save BasicSR checkpoints atomically with their metadata, and load them without executing code."""
+
+from pathlib import Path
+from typing import Any
+
+from basicsr.models.base_model import BaseModel
+from basicsr.utils import get_root_logger
+from basicsr.utils.dist_util import master_only
+from torch import nn
+
+from dlvr_plugin.basicsr_integration.patch import Function, Patch, patches
+from dlvr_plugin.weights.checkpoint import (
+    DESCRIPTION,
+    check_weights,
+    describe_network,
+    key_to_restore_with,
+    read_checkpoint,
+    weights_in,
+    write_checkpoint,
+)
+from dlvr_plugin.weights.held_losses import loss_states_of
+from dlvr_plugin.weights.training_state import best_metrics_of
+
+
+@master_only
+def save_network(
+    self: BaseModel,
+    net: nn.Module | list[nn.Module],
+    net_label: str,
+    current_iter: int | str,
+    param_key: str | list[str] = 'params',
+) -> None:
+    """Save networks atomically in BasicSR's checkpoint format, along with their architecture metadata.
+
+    The file's hash is stored in ``self.saved_networks`` so that it can be included in the training state.
+    """
+    nets = net if isinstance(net, list) else [net]
+    keys = param_key if isinstance(param_key, list) else [param_key]
+    content: dict[str, Any] = {
+        key: {
+            name.removeprefix('module.'): value.cpu() for name, value in self.get_bare_model(each).state_dict().items()
+        }
+        for key, each in zip(keys, nets, strict=True)
+    }
+    if description := describe_network(self.opt, net_label):
+        content[DESCRIPTION] = description
+    name = f'{net_label}_{"latest" if current_iter == -1 else current_iter}.pth'
+    digest = write_checkpoint(Path(self.opt['path']['models']) / name, content)
+    self.saved_networks = {**getattr(self, 'saved_networks', {}), name: digest}
+
+
+@master_only
+def save_training_state(self: BaseModel, epoch: int, current_iter: int) -> None:
+    """Save the training state in BasicSR's format, plus the names and hashes of the matching network files.
+
+    If the training loop has attached a ``run_state`` callback to the model, its return value is also saved.
+    """
+    if current_iter == -1:
+        return
+    networks = getattr(self, 'saved_networks', {})
+    state = {
+        'epoch': epoch,
+        'iter': current_iter,
+        'optimizers': [optimizer.state_dict() for optimizer in self.optimizers],
+        'schedulers': [scheduler.state_dict() for scheduler in self.schedulers],
+        'networks': {name: digest for name, digest in networks.items() if name.endswith(f'_{current_iter}.pth')},
+        'best_metric_results': best_metrics_of(self),
+        **getattr(self, 'run_state', dict)(),
+    }
+    if losses := loss_states_of(self):
+        state['losses'] = losses
+    write_checkpoint(Path(self.opt['path']['training_states']) / f'{current_iter}.state', state)
+
+
+def load_network(
+    self: BaseModel, net: nn.Module, load_path: str | Path, strict: bool = True, param_key: str | None = 'params'
+) -> None:
+    """Load network weights like BasicSR's ``load_network``, but with a concise error message if they do not match.
+
+    At test time, the EMA weights are loaded (as in validation) unless ``path.param_key_g`` is set or
+    ``opt['prefer_ema']`` is false. If the checkpoint has no EMA weights, the EMA network is initialized from the
+    generator weights.
+
+    Raises:
+        CheckpointError: The file cannot be read, is missing ``param_key``, or contains a different network.
+    """
+    letter = next((name[4] for name, each in vars(self).items() if each is net), '*')  # 'g' for net_g and net_g_ema
+    net, content, paths = self.get_bare_model(net), read_checkpoint(load_path), self.opt['path']
+    if not self.is_train and 'param_key_g' not in paths:
+        param_key = _key_to_test(content, load_path, 'params_ema' if self.opt.get('prefer_ema', True) else param_key)
+    elif param_key == 'params_ema' and param_key not in content:
+        param_key = paths.get('param_key_g', 'params')
+    weights = weights_in(content, load_path, param_key)
+    get_root_logger().info(f'Loading {type(net).__name__} model from {load_path}, with param key: [{param_key}].')
+    if strict:
+        option = f'path.strict_load_{letter}'
+        check_weights(weights, net.state_dict(), where=str(load_path), network=type(net).__name__, option=option)
+    else:
+        self._print_different_keys_loading(net, weights, strict)
+    net.load_state_dict(weights, strict=strict)
+
+
+def _key_to_test(content: dict[str, Any], path: str | Path, preferred: str | None) -> str | None:
+    if not {'params', 'params_ema'} <= content.keys():
+        return key_to_restore_with(content, path)
+    get_root_logger().warning(
+        f'{path} contains both params and params_ema (the EMA weights). Testing {preferred}. To choose, set '
+        'path.param_key_g to params or params_ema.'
+    )
+    return preferred
+
+
+@patches('the best metrics are lost when resuming', (BaseModel, 'resume_training', 'bfbdea3b99ef63d7'))
+def _remember_best_metrics(original: Function, self: BaseModel, resume_state: dict[str, Any]) -> None:
+    original(self, resume_state)
+    if resume_state.get('best_metric_results'):
+        self.best_metric_results = resume_state['best_metric_results']
+
+
+_PARTS = 'an interrupted save leaves a partial file, and training continues after a failed save'
+_LOADING = (
+    'an environment variable can make loading execute code, a mismatched checkpoint prints a very long error, tests '
+    'and validation use different weights, and EMA cannot be initialized from published weights'
+)
+PATCHES = (
+    Patch(_PARTS, BaseModel, 'save_network', 'bce5aca626e377e4', lambda broken: save_network),
+    Patch(_PARTS, BaseModel, 'save_training_state', '58fc551a477f37b6', lambda broken: save_training_state),
+    Patch(_LOADING, BaseModel, 'load_network', '719e2df3d186ebc0', lambda broken: load_network),
+    *_remember_best_metrics,
+)

@@ -1,0 +1,163 @@
+"""Decides when the plugin's classes are registered with BasicSR, and when each patch is applied.
+
+``import dlvr_plugin`` imports this module, so everything that needs PyTorch or BasicSR is imported inside a function.
+"""
+
+import logging
+import os
+import sys
+from collections.abc import Callable
+from functools import cache
+from importlib.machinery import ModuleSpec
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from dlvr_plugin.basicsr_integration.import_hook import BasicSRFinder
+from dlvr_plugin.basicsr_integration.patches import moved_names
+from dlvr_plugin.core.platforms import IS_WINDOWS
+from dlvr_plugin.core.program import garbage_collection_paused
+
+if TYPE_CHECKING:
+    from dlvr_plugin.basicsr_integration.patch import Patch
+
+_PATCHED = 'DLVR_PATCH_WORKERS'
+_has_started = False
+
+
+@garbage_collection_paused()
+def register() -> None:
+    """Import BasicSR and register the plugin's classes. Calling it again has no effect.
+
+    This happens automatically when a program has imported both the plugin and BasicSR. Nothing is registered if BasicSR
+    is not installed, or if it is a fork without registries.
+    """
+    global _has_started
+    _has_started = True
+    moved_names.provide_moved_module()
+    from dlvr_plugin.basicsr_integration.patches import loss_states, name_conflicts, script_start
+    from dlvr_plugin.core.registries import HAS_REGISTRIES
+
+    _warn_of_hidden_fork(Path.cwd())
+    loss_states.install()
+    if not HAS_REGISTRIES:
+        return
+    name_conflicts.install()
+    _register_losses()  # first, because they work in every fork
+    from dlvr_plugin import archs, data, metrics, models  # noqa: F401
+    from dlvr_plugin.basicsr_integration.patches import meta_files, raw_records
+
+    moved_names.provide_moved_functions()
+    raw_records.install()
+    meta_files.install()
+    script_start.install()
+    if os.environ.get(_PATCHED) and '--multiprocessing-fork' in sys.orig_argv:  # only forked workers inherit patches
+        fix_bugs()
+
+
+@cache
+def _register_losses() -> None:
+    """Register the classes that cannot register themselves, because their modules must not import BasicSR."""
+    from torch import nn
+
+    from dlvr_plugin import losses
+    from dlvr_plugin.core.registries import ARCH_REGISTRY, LOSS_REGISTRY, register_in
+    from dlvr_plugin.method.loss_network import LossNetT
+
+    register_in(ARCH_REGISTRY)(LossNetT)
+    for each in map(vars(losses).get, losses.__all__):
+        if isinstance(each, type) and issubclass(each, nn.Module):
+            register_in(LOSS_REGISTRY)(each)
+
+
+def bug_fixes() -> tuple['Patch', ...]:
+    """Return the patches for bugs in BasicSR 1.4.2, in the order in which they are applied."""
+    from dlvr_plugin.basicsr_integration.patches import data_errors, devices, numerics, resuming, saving, weight_files
+
+    return tuple(
+        patch for part in (data_errors, devices, numerics, saving, resuming, weight_files) for patch in part.PATCHES
+    )
+
+
+def fix_bugs() -> list['Patch']:
+    """Like ``apply_patches``, but leave the log message to the caller."""
+    from dlvr_plugin.basicsr_integration.patches import torch_load, unicode_paths
+
+    applied = [patch for patch in bug_fixes() if patch.apply()]
+    os.environ[_PATCHED] = '1'
+    torch_load.install()
+    if IS_WINDOWS:
+        unicode_paths.install()
+    return applied
+
+
+def apply_patches() -> list['Patch']:
+    """Fix the known bugs of the installed BasicSR, and return the applied patches. Calling it again has no effect.
+
+    The ``dlvr`` commands and BasicSR's scripts do this when a run starts. Functions that differ from BasicSR 1.4.2 are
+    not patched, and one log line names them.
+    """
+    from dlvr_plugin.basicsr_integration.patch import log_skipped
+
+    applied = fix_bugs()
+    log_skipped()
+    return applied
+
+
+def register_with_basicsr() -> None:
+    """Register the plugin as soon as BasicSR is imported, or at once if it already is."""
+    if sys.modules.get('basicsr') is None:
+        sys.meta_path.insert(0, BasicSRFinder(_import_and_register))
+    else:
+        moved_names.provide_moved_module()
+        _register_after_imports()
+
+
+@garbage_collection_paused()
+def _import_and_register(import_basicsr: Callable[[], None]) -> None:
+    moved_names.provide_moved_module()
+    import_basicsr()
+    _register_after_imports(finished='basicsr')
+
+
+def _register_after_imports(finished: str = '') -> None:
+    """Register now, or when the running imports of BasicSR and the plugin end, to avoid circular imports."""
+    if _has_started:
+        return
+    for name, module in list(sys.modules.items()):
+        if name.startswith(('basicsr.', 'dlvr_plugin.')) or name == 'basicsr' != finished:
+            spec = getattr(module, '__spec__', None)
+            if type(spec) in (ModuleSpec, _RegisteringSpec) and getattr(spec, '_initializing', False):
+                spec.__class__ = _RegisteringSpec
+                return
+    try:
+        register()
+    except Exception as error:  # a program that only uses the loss must still be able to import its BasicSR
+        logging.getLogger('basicsr').warning(
+            f'dlvr_plugin could not be loaded completely: {error!r}. For details, call dlvr_plugin.register().'
+        )
+
+
+class _RegisteringSpec(ModuleSpec):
+    """Detects the end of an import that has already begun, for which Python has no public hook."""
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        super().__setattr__(name, value)
+        if name == '_initializing' and not value and self.name in sys.modules:
+            _register_after_imports()
+
+
+@cache
+def _warn_of_hidden_fork(folder: Path) -> None:
+    """Warn if a local BasicSR fork, next to the script or in the current folder, is shadowed by another install."""
+    used = [Path(each).resolve() for each in getattr(sys.modules.get('basicsr'), '__path__', ())]
+    script_folder = Path(getattr(sys.modules['__main__'], '__file__', None) or '.').resolve().parent
+    forks = [each for each in (script_folder, folder.resolve() / 'basicsr') if each.name == 'basicsr' and each.is_dir()]
+    if not used or not forks or forks[0] in used or not any(forks[0].glob('*.py')):
+        return
+    advice = f'set PYTHONPATH={forks[0].parent} or install the fork with pip install -e'
+    if not (forks[0] / '__init__.py').is_file():
+        advice = f'create the empty file {forks[0] / "__init__.py"}, and {advice}'
+    # Avoid get_root_logger, because its first call determines whether the run gets a log file.
+    logging.getLogger('basicsr').warning(
+        f'dlvr_plugin: {forks[0]} is not used, because BasicSR was imported from {used[0]}. To use your copy, {advice}.'
+    )

@@ -1,0 +1,65 @@
+"""Reports unknown and misplaced loss options under BasicSR's scripts, which do not validate option files.
+
+Forks may build losses in their own way, so an option is only blamed after it has failed or has had no effect.
+"""
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from copy import deepcopy
+from typing import Any, get_origin
+
+from dlvr_plugin.basicsr_integration.scripts.plugin_options import is_mentioned, sections_in, source_of_model
+from dlvr_plugin.core.errors import InvalidValueError, UserError
+from dlvr_plugin.core.names import nearest
+from dlvr_plugin.core.registries import LOSS_REGISTRY, is_of_plugin
+from dlvr_plugin.options.declare import section_of
+from dlvr_plugin.weights.held_losses import modules_of
+
+
+@contextmanager
+def explaining_loss_options(opt: Mapping[str, Any]) -> Iterator[None]:
+    """Context manager that turns a failure to build a loss into an error that names the option."""
+    train = deepcopy(opt.get('train') or {})  # models remove keys while they build
+    try:
+        yield
+    except (TypeError, KeyError, AttributeError) as error:
+        if not isinstance(error, UserError) and (problem := next(_find_causes(train, str(error)), None)):
+            raise InvalidValueError(problem) from error
+        raise
+
+
+def _find_causes(train: Mapping[str, Any], error: str) -> Iterator[str]:
+    for key, section in sections_in(train, 'train'):
+        if (name := section['type']) in LOSS_REGISTRY:
+            known = section_of(LOSS_REGISTRY.get(name)).options
+            for each in section:
+                if each not in ('type', *known) and f"argument '{each}'" in error:
+                    yield f'{key}.{each}: unknown option.{nearest(each, known)} {name} accepts {", ".join(known)}.'
+        elif key.endswith('_opt') and name in error:
+            names = sorted(LOSS_REGISTRY.keys())
+            yield f'{key}.type must be one of {", ".join(names)}, got {name!r}.{nearest(name, names)}'
+    for key in ('pixel_opt', 'perceptual_opt', 'gan_opt'):
+        if (value := train.get(key)) and not (isinstance(value, Mapping) and value.get('type')):
+            yield f'train.{key} must be a section with a type, such as {{type: L1Loss}}, got {value!r:.100}.'
+
+
+def reject_misplaced_losses(opt: Mapping[str, Any], model: Any) -> None:
+    """Raise InvalidValueError if the model has ignored one of the plugin's losses, or cannot use it in its section."""
+    name, source = opt['model_type'], source_of_model(opt)
+    built = {type(each) for _, each in modules_of(model)}
+    for key, section in sections_in(opt):
+        if section['type'] not in LOSS_REGISTRY or not is_of_plugin(loss := LOSS_REGISTRY.get(section['type'])):
+            continue
+        parts = key.split('.')
+        is_read = len(parts) == 2 and parts[0] == 'train' and is_mentioned(parts[1], source)  # it may be built later
+        if loss not in built and not is_read:
+            raise InvalidValueError(
+                f'{key}: {name} does not use this {loss.__name__}. Move it to train.pixel_opt or train.perceptual_opt.'
+            )
+        # Without this check, the error would come after init_t_iters iterations.
+        if key == 'train.pixel_opt' and get_origin(loss.forward.__annotations__.get('return')) is tuple:
+            raise InvalidValueError(f'{key}: {loss.__name__} returns two values. Move it to train.perceptual_opt.')
+    used = getattr(getattr(model, 'options', None), 'section', None)
+    for key, wanted in (('discriminative_opt', 'DiscriminativeSpaceModel'), ('adversarial_opt', 'AdversarialModel')):
+        if (key in opt or (key in opt['train'] and key != used)) and not is_mentioned(key, source):
+            raise InvalidValueError(f'{key} has no effect. It belongs in the train section of model_type: {wanted}.')

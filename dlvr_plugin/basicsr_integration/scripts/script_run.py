@@ -1,0 +1,229 @@
+"""Runtime patches for BasicSR's training and test scripts.
+
+Patches for argument parsing and output paths are always applied. The data loaders and the model are only patched if the
+option file uses the plugin.
+"""
+
+import sys
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from types import FrameType, TracebackType
+from typing import Any
+
+from dlvr_plugin.basicsr_integration.patch import log_skipped, note_skipped
+from dlvr_plugin.basicsr_integration.patches import loss_states, speedups
+from dlvr_plugin.basicsr_integration.registration import bug_fixes, fix_bugs
+from dlvr_plugin.basicsr_integration.scripts.loss_options import explaining_loss_options, reject_misplaced_losses
+from dlvr_plugin.basicsr_integration.scripts.plugin_options import reject_loop_options, types_in, uses_plugin
+from dlvr_plugin.basicsr_integration.scripts.run_folders import (
+    PinnedOptions,
+    accepting_lists_of_roots,
+    apply_given_root,
+    choose_root,
+)
+from dlvr_plugin.basicsr_integration.scripts.seeded_training import SeededTraining
+from dlvr_plugin.core.basicsr_api import get_logger, hash_source, source_of
+from dlvr_plugin.core.command import explain_environment, report_error
+from dlvr_plugin.core.errors import UserError
+from dlvr_plugin.core.user_modules import load_user_classes
+from dlvr_plugin.evaluation.validation import try_validation, validate
+from dlvr_plugin.evaluation.validation_metrics import load_metrics
+from dlvr_plugin.options.arguments import check_launcher
+from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
+from dlvr_plugin.options.output_paths import resolve_output_paths
+from dlvr_plugin.training.loaders import without_racing_thread
+from dlvr_plugin.training.progress import init_wandb_logger
+from dlvr_plugin.training.step_errors import explaining_step_errors
+from dlvr_plugin.weights.training_state import remove_old_states
+
+_STOCK_TRAINING_LOOP = 'daf6515cece632b4'  # train_pipeline in BasicSR 1.4.2 and master
+_ADAPTED = ('build_dataloader', 'build_model', 'init_wandb_logger')
+
+
+def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: FrameType) -> Any:
+    """Parse the options with BasicSR's parser and apply the plugin's patches to the calling script.
+
+    Args:
+        parse: A wrapper around BasicSR's ``parse_options`` that takes the root folder.
+        script_root: The root folder that the script passed to ``parse_options``.
+        pipeline: The stack frame of the function that called ``parse_options``.
+
+    Returns:
+        The return value of ``parse``, which is ``(opt, args)``, or just ``opt`` in older BasicSR versions.
+
+    Raises:
+        InvalidValueError: If a distributed launch is missing ``--launcher``, or an option requires ``dlvr train``.
+    """
+    _shorten_user_errors()
+    # Launchers have passed --local-rank since PyTorch 2.0, but BasicSR accepts only --local_rank.
+    sys.argv[1:] = [
+        word.replace('-rank', '_rank', 1) if word.startswith('--local-rank') else word for word in sys.argv[1:]
+    ]
+    script = pipeline.f_globals
+    _patch_basicsr(script)
+    root = choose_root(script_root)
+    with accepting_lists_of_roots():
+        parsed = parse(str(root))
+    opt, *rest = parsed if isinstance(parsed, tuple) else (parsed,)
+    check_launcher(is_distributed=opt['dist'])
+    if root != Path(script_root):
+        opt = PinnedOptions({**opt, 'root_path': str(root)})
+    if rest:
+        apply_given_root(opt, rest[0].opt, getattr(rest[0], 'force_yml', None) or [])
+    load_user_classes(opt.get('imports') or ())
+    reject_loop_options(opt, source_of(sys.modules.get(script['__name__'])))
+    restore_functions(script)
+    _choose_default_weights(opt)
+    if uses_plugin(opt):
+        notes = resolve_output_paths(opt, root) + find_existing_lmdbs(opt)
+        _ScriptRun(opt, is_stock_loop=hash_source(pipeline.f_code) == _STOCK_TRAINING_LOOP, notes=notes).adapt(script)
+    elif 'build_model' in script:
+        script['build_model'] = _Adapter(_build_plain_model, script['build_model'])
+    return (opt, *rest) if isinstance(parsed, tuple) else opt
+
+
+def build_without_start(build_model: Callable[..., Any], opt: dict[str, Any], pipeline: FrameType) -> Any:
+    """Build the model for older BasicSR scripts, which parse options themselves instead of using ``parse_options``."""
+    if not uses_plugin(opt):
+        return build_model(opt)
+    _choose_default_weights(opt)
+    _shorten_user_errors()
+    _patch_basicsr(pipeline.f_globals)
+    load_user_classes(opt.get('imports') or ())
+    reject_loop_options(opt, source_of(sys.modules.get(pipeline.f_globals['__name__'])))
+    return _ScriptRun(opt, is_stock_loop=False).build_model(build_model, opt)
+
+
+def _choose_default_weights(opt: dict[str, Any]) -> None:
+    """Keep BasicSR's default, ``params``, for test files that would also run without the plugin.
+
+    The metrics are ignored, so that adding one never changes the weights that are tested.
+    """
+    if not opt['is_train']:
+        opt['prefer_ema'] = uses_plugin({**opt, 'val': {**(opt.get('val') or {}), 'metrics': None}})
+
+
+def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any]) -> Any:
+    """Build the model as the script would. Even a file without the plugin's classes may hold a self-training loss."""
+    log_skipped()
+    with explaining_loss_options(opt):
+        model = build(opt)
+    loss_states.install(type(model))  # in case the model overrides saving or resuming
+    return model
+
+
+class _ScriptRun:
+    """Wraps the functions that a BasicSR script calls to build its data loaders and model.
+
+    Args:
+        opt: The parsed options.
+        is_stock_loop: Whether the script uses BasicSR's unmodified training loop. The data sampler is only replaced
+            if this is True.
+        notes: Lines for the log, which does not exist yet.
+    """
+
+    def __init__(self, opt: dict[str, Any], *, is_stock_loop: bool, notes: Sequence[str] = ()) -> None:
+        self._opt, self._is_stock_loop, self._notes = opt, is_stock_loop, notes
+        self._val_loaders: list[Any] = []
+        self._training: SeededTraining | None = None
+
+    def adapt(self, script: dict[str, Any]) -> None:
+        """Wrap the functions that the BasicSR script calls to create its data loaders, model and wandb logger."""
+        for name in filter(script.__contains__, _ADAPTED):
+            script[name] = _Adapter(getattr(self, name), script[name])
+
+    def build_dataloader(self, build: Callable[..., Any], dataset: Any, options: Any, *args: Any, **kwargs: Any) -> Any:
+        if options['phase'] != 'train':
+            self._val_loaders.append(build(dataset, options, *args, **kwargs))
+            return self._val_loaders[-1]
+        if self._is_stock_loop:
+            self._training = SeededTraining(self._opt, dataset, kwargs['sampler'])
+            dataset, kwargs['sampler'] = self._training.dataset, self._training
+            options = without_racing_thread(options)
+        return build(dataset, options, *args, **kwargs)
+
+    def init_wandb_logger(self, _: Callable[..., Any], opt: dict[str, Any]) -> None:
+        init_wandb_logger(opt)
+
+    def build_model(self, build: Callable[..., Any], opt: dict[str, Any]) -> Any:
+        """Build the model, install the plugin's validation loop, and sanity-check each validation set."""
+        for note in self._notes:
+            get_logger().info(note)
+        if opt['is_train'] and not self._is_stock_loop:
+            note_skipped('the training loop (it keeps its own data order, also when it resumes)')
+        if self._is_stock_loop:
+            speedups.install()
+        elif {'AdamW', 'Muon'}.intersection(types_in(opt)):  # otherwise, a fork keeps its own optimizers
+            speedups.add_optimizers()
+        load_metrics(opt.get('val'))
+        model = _build_plain_model(build, opt)
+        model.validation = partial(validate, model)
+        if opt['is_train']:
+            reject_misplaced_losses(opt, model)
+            _explain_first_steps(model)
+        if self._training is not None:
+            self._training.attach(model)
+        if opt['is_train'] and not opt.get('rank') and (keep_last := (opt.get('logger') or {}).get('keep_last')):
+            model.save = partial(_save_and_prune, model.save, opt, int(keep_last))
+        for loader in self._val_loaders if opt.get('val') is not None else ():
+            try_validation(model, loader)
+        return model
+
+
+class _Adapter(partial[Any]):
+    """A ``functools.partial`` subclass that identifies a BasicSR function as patched by the plugin.
+
+    The original function is stored in ``args[0]``, which allows ``restore_functions`` to undo the patch.
+    """
+
+
+def restore_functions(script: dict[str, Any]) -> None:
+    """Restore a script's original functions, in case an earlier run in the same process replaced them."""
+    for name in _ADAPTED:
+        if isinstance(script.get(name), _Adapter):
+            script[name] = script[name].args[0]
+
+
+def _explain_first_steps(model: Any) -> None:
+    """Explain the errors of each training step, until one has succeeded that computes the generator's losses."""
+    step, has_succeeded = model.optimize_parameters, False
+
+    def optimize_parameters(*args: Any, **kwargs: Any) -> Any:
+        nonlocal has_succeeded
+        if has_succeeded:
+            return step(*args, **kwargs)
+        with explaining_step_errors(model) as losses:
+            result = step(*args, **kwargs)
+        has_succeeded = bool(losses.keys() - {'gan_opt'})
+        return result
+
+    model.optimize_parameters = optimize_parameters
+
+
+def _save_and_prune(save: Callable[..., None], opt: dict[str, Any], keep: int, epoch: int, current_iter: int) -> None:
+    save(epoch, current_iter)
+    remove_old_states(opt, keep)
+
+
+def _patch_basicsr(script: dict[str, Any]) -> None:
+    """Apply the bug fixes for BasicSR 1.4.2, skipping any function that a fork has modified."""
+    fix_bugs()
+    # A script that runs as __main__ has its own copy of the functions in basicsr.train.
+    for patch in bug_fixes():
+        if getattr(patch.owner, '__name__', '') == 'basicsr.train' and script['__name__'] in sys.modules:
+            replace(patch, owner=sys.modules[script['__name__']]).apply()
+
+
+def _shorten_user_errors() -> None:
+    """Install an exception hook that prints user errors and machine problems without a traceback, as ``dlvr`` does."""
+
+    def hook(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:
+        if isinstance(error, Exception) and (isinstance(error, UserError) or explain_environment(error)):
+            report_error(error)
+        else:
+            sys.__excepthook__(kind, error, trace)
+
+    if sys.excepthook is sys.__excepthook__:
+        sys.excepthook = hook

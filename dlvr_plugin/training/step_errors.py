@@ -1,0 +1,99 @@
+"""Traces a failed training step back to the option that caused it."""
+
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any
+
+import torch
+from basicsr.models.base_model import BaseModel
+from torch import nn
+
+from dlvr_plugin.core.errors import InvalidValueError, UserError
+from dlvr_plugin.method.scalar_loss import ScalarLoss
+
+_LOSSES = {
+    'cri_pix': 'pixel_opt',
+    'cri_perceptual': 'perceptual_opt',
+    'perceptual_loss': 'perceptual_opt',  # models with a loss network use cri_perceptual for T
+    'cri_gan': 'gan_opt',
+}
+
+
+@contextmanager
+def explaining_step_errors(model: BaseModel) -> Iterator[dict[str, Any]]:
+    """Context manager that raises InvalidValueError if a step fails because its batch, networks and losses conflict.
+
+    Yields:
+        The result of each loss that has been called, keyed by its option name.
+    """
+    results: dict[str, Any] = {}
+    handles = [
+        criterion.register_forward_hook(lambda _, __, result, name=name: results.update({name: result}))
+        for attribute, name in _LOSSES.items()
+        if isinstance(criterion := vars(model).get(attribute), nn.Module)
+    ]
+    try:
+        yield results
+    except UserError:
+        raise
+    except Exception as error:
+        text = str(error)
+        if problem := _explain_results(results, text) or explain_shapes(model) or _explain_error(model, text):
+            raise InvalidValueError(problem) from error
+        raise
+    finally:
+        for handle in handles:
+            handle.remove()
+
+
+def _explain_results(results: Mapping[str, Any], error: str) -> str | None:
+    """Return an error message if any loss returned a value that BasicSR does not accept, or None if all are valid."""
+    for name, result in results.items():
+        if isinstance(result, ScalarLoss):  # valid as both pixel_opt and perceptual_opt
+            continue
+        is_pair = isinstance(result, tuple) and len(result) == 2
+        # Some forks expect a single value here, so the error must also fit.
+        if name == 'perceptual_opt' and not is_pair and re.search('iterat|unpack|scalar', error):
+            return (
+                f'train.{name} must return two values, a perceptual loss and a style loss, as PerceptualLoss and '
+                'DiscriminativeSpaceLoss do. Move a loss that returns a single value to train.pixel_opt.'
+            )
+        if name != 'perceptual_opt' and isinstance(result, tuple):
+            return (
+                f'train.{name} must return a scalar, but this loss returns a perceptual loss and a style loss. Move it '
+                'to train.perceptual_opt.'
+            )
+        values = result if isinstance(result, tuple) else (result,)
+        if any(torch.is_tensor(value) and value.numel() != 1 for value in values):
+            return f'train.{name} must return a scalar. Check its type and reduction options.'
+    return None
+
+
+def _explain_error(model: BaseModel, error: str) -> str | None:
+    """Translate a known PyTorch error into a message that suggests which option to change, or return None."""
+    if 'Expected more than 1 value per channel' in error:
+        return (
+            'datasets.train.batch_size_per_gpu must be at least 2, because a batch norm layer needs more than one '
+            'value per channel. To save memory, reduce gt_size instead.'
+        )
+    lq = vars(model).get('lq')
+    if not (torch.is_tensor(lq) and lq.dim() == 5 and 'conv2d' in error):
+        return None
+    return (
+        f'datasets.train must return single frames, because network_g appears to be a single-image network, but each '
+        f'sample has {lq.shape[1]} frames. Set host_model: SRModel, or set model_type: SRModel and '
+        'datasets.train.num_frame: 1.'
+    )
+
+
+def explain_shapes(model: BaseModel) -> str | None:
+    """Return an error message if a loss compares single frames with clips, or None otherwise."""
+    output, gt = (vars(model).get(name) for name in ('output', 'gt'))
+    if not (torch.is_tensor(output) and torch.is_tensor(gt)) or {output.dim(), gt.dim()} != {4, 5}:
+        return None
+    frames, names = ('the center frame', 'middle') if output.dim() == 4 else ('all frames', 'all')
+    return (
+        f'datasets.train must return the ground truth for {frames} to match the output of network_g: expected '
+        f'{tuple(output.shape)}, got {tuple(gt.shape)}. Set gt_frames: {names}, or use a different dataset.'
+    )

@@ -1,0 +1,107 @@
+"""``dlvr register`` and the import hook that it installs."""
+
+import site
+import sysconfig
+
+import pytest
+
+from dlvr_plugin.basicsr_integration.hook_files import hook_state, install_hook
+from dlvr_plugin.cli.main import main
+from tests.helpers import REPOSITORY
+
+PRINT_STATE = "; import sys; print('plugin loaded:', 'dlvr_plugin' in sys.modules)"
+
+
+@pytest.fixture
+def site_packages(tmp_path, monkeypatch):
+    monkeypatch.setattr(sysconfig, 'get_path', lambda name: str(tmp_path))
+    monkeypatch.setattr(site, 'ENABLE_USER_SITE', False)
+    return tmp_path
+
+
+def test_register_command_can_install_check_and_remove_import_hook(site_packages, capsys):
+    def state(*flags):
+        assert main(['register', *flags]) == 0
+        return capsys.readouterr().out.partition(' is ')[2].partition(' in ')[0]
+
+    assert [state('--status'), state('--remove'), state(), state()] == [*['not registered'] * 2, *['registered'] * 2]
+    with (site_packages / '_dlvr_plugin_hook.py').open('a') as file:
+        file.write('# another version')
+    assert [state('--status'), state(), state('--remove')] == ['outdated', 'registered', 'not registered']
+    assert list(site_packages.iterdir()) == []
+
+
+def test_register_command_does_not_overwrite_unrelated_file(site_packages, capsys):
+    (site_packages / 'dlvr_plugin_hook.pth').write_text('mine')
+    assert [main(['register']), main(['register', '--remove'])] == [1, 0]
+    assert [path.read_text() for path in site_packages.iterdir()] == ['mine']
+
+
+def test_find_spec_for_basicsr_does_not_load_the_plugin(python):
+    code = "import importlib.util, sys; assert importlib.util.find_spec('basicsr'); assert 'torch' not in sys.modules"
+    assert python('-c', code + PRINT_STATE, warm=False) == 'plugin loaded: False\n'
+
+
+@pytest.fixture
+def plain_basicsr(tmp_path):
+    """A stand-in for BasicSR that imports quickly."""
+    (tmp_path / 'plain/basicsr').mkdir(parents=True)
+    (tmp_path / 'plain/basicsr/__init__.py').touch()
+    return tmp_path / 'plain'
+
+
+def test_import_hook_can_be_disabled(python, plain_basicsr):
+    assert python('-c', 'import basicsr' + PRINT_STATE, path=[plain_basicsr], DLVR_REGISTER='0', warm=False).endswith(
+        'False\n'
+    )
+
+
+def test_hook_is_silent_after_the_plugin_is_uninstalled(python, plain_basicsr, tmp_path):
+    """Without the site module, Python finds neither the installed plugin nor the checkout."""
+    code = f'import site, sys; sys.path.remove({str(REPOSITORY)!r}); '
+    code += f'site.addsitedir({str(tmp_path / "site")!r}); assert "_dlvr_plugin_hook" in sys.modules; import basicsr'
+    assert python('-S', '-c', code + PRINT_STATE, path=[plain_basicsr], warm=False) == 'plugin loaded: False\n'
+
+
+def test_broken_plugin_does_not_break_basicsr(python, plain_basicsr):
+    (plain_basicsr / 'dlvr_plugin.py').write_text('import a_missing_dependency')
+    output = python('-c', 'import basicsr' + PRINT_STATE, path=[plain_basicsr], warm=False)
+    assert all(part in output for part in ('a_missing_dependency', 'dlvr register --remove', 'plugin loaded: False'))
+
+
+def test_register_command_uses_the_user_site_of_a_user_installation(site_packages, tmp_path_factory, monkeypatch):
+    user = tmp_path_factory.mktemp('user')
+    (user / 'dlvr_plugin-0.5.0.dist-info').mkdir()
+    monkeypatch.setattr(site, 'ENABLE_USER_SITE', True)
+    monkeypatch.setattr(site, 'getusersitepackages', lambda: str(user))
+    assert main(['register']) == 0
+    assert (hook_state(user), hook_state(site_packages)) == ('registered', 'not registered')
+    install_hook(site_packages)
+    assert main(['register', '--remove']) == 0
+    assert hook_state(user) == hook_state(site_packages) == 'not registered'
+
+
+@pytest.mark.parametrize('first', ['basicsr', 'dlvr_plugin'])
+def test_checkout_in_working_directory_does_not_hide_editable_installation(python, plain_basicsr, tmp_path, first):
+    (tmp_path / 'dlvr_plugin').mkdir()
+    code = f"""
+import site, sys
+from importlib.machinery import PathFinder
+
+class Editable:
+    def find_spec(name, path, target=None):
+        return PathFinder.find_spec(name, [{str(REPOSITORY)!r}]) if name == 'dlvr_plugin' else None
+
+sys.path.remove({str(REPOSITORY)!r})
+sys.meta_path[:] = [each for each in sys.meta_path if 'Editable' not in repr(each)] + [Editable]
+import {first}
+print(sys.modules['dlvr_plugin'].__file__)
+"""
+    assert python('-c', code, path=[plain_basicsr]).strip() == str(REPOSITORY / 'dlvr_plugin/__init__.py')
+
+
+@pytest.mark.slow
+def test_hook_of_version_0_4_still_loads_the_plugin(python, tmp_path):
+    (tmp_path / 'site/_dlvr_plugin_hook.py').write_bytes((REPOSITORY / 'tests/stored/import_hook_0.4.txt').read_bytes())
+    code = "from basicsr.utils.registry import *; print('FRVSRModel' in MODEL_REGISTRY, 'HuberLoss' in LOSS_REGISTRY)"
+    assert python('-c', code) == 'True True\n'

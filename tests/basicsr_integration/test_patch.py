@@ -1,0 +1,82 @@
+"""Applying patches to BasicSR, and detecting the functions that need them."""
+
+import importlib
+import re
+import subprocess
+import sys
+
+from dlvr_plugin.basicsr_integration import apply_patches
+from dlvr_plugin.basicsr_integration.patch import Patch, hash_source, log_skipped
+from dlvr_plugin.basicsr_integration.registration import bug_fixes
+from tests.helpers import REPOSITORY
+
+CODE = """
+import dlvr_plugin
+from basicsr.models.base_model import BaseModel
+from dlvr_plugin.basicsr_integration.patch import hash_source
+
+for repair in dlvr_plugin.host.repairs():
+    function = getattr(repair.owner, repair.name)
+    assert hash_source(function) == repair.source and not hasattr(function, '_patch_of_dlvr_plugin')
+for name in ('get_optimizer', 'reduce_loss_dict', 'get_current_log'):
+    assert getattr(BaseModel, name).__module__ == 'basicsr.models.base_model'
+print(*(repair.place for repair in dlvr_plugin.host.apply()))
+"""
+
+
+def test_all_patches_apply_to_basicsr_1_4_2():
+    command = [sys.executable, '-W', 'error::FutureWarning', '-c', CODE]
+    done = subprocess.run(command, capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+    made = done.stdout.split()
+    assert made == [repair.place for repair in bug_fixes()]
+    assert len(made) == 27
+    assert len({(repair.place, repair.defect) for repair in bug_fixes()}) == len(made)
+
+
+def test_patches_are_applied_only_once():
+    assert apply_patches() == []
+
+
+class Fork:
+    def broken(self):
+        return 'broken'
+
+    def of_another_version(self):
+        return 'other'
+
+
+def repair_of(name, source):
+    return Patch('is broken', Fork, name, source, build=lambda broken: lambda self: f'no longer {broken(self)}')
+
+
+def test_function_is_patched_if_its_source_hash_matches():
+    repair = repair_of('broken', hash_source(Fork.broken))
+    assert repair.apply()
+    assert Fork().broken() == 'no longer broken'
+    assert not repair.apply()
+    assert Fork().broken() == 'no longer broken'
+
+
+def test_modified_function_is_skipped_and_logged_once(host_log):
+    for _ in range(2):
+        assert not repair_of('of_another_version', hash_source(Fork.broken)).apply()
+        log_skipped()
+    assert Fork().of_another_version() == 'other'
+    assert ['Fork.of_another_version' in line for line in host_log] == [True]
+
+
+def test_docs_list_every_patch():
+    page = (REPOSITORY / 'docs/basicsr.md').read_text(encoding='utf-8')
+    rows = dict(re.findall(r'^\| `((?:patches|scripts)/\w+)` \|(.*)$', page, re.MULTILINE))
+    modules = (REPOSITORY / 'dlvr_plugin/basicsr_integration').glob('*/[a-z]*.py')
+    assert rows.keys() == {f'{path.parent.name}/{path.stem}' for path in modules} - {'scripts/plugin_options'}
+    for name, row in rows.items():
+        module = importlib.import_module(f'dlvr_plugin.basicsr_integration.{name.replace("/", ".")}')
+        for patch in getattr(module, 'PATCHES', ()):
+            assert patch in bug_fixes()
+            assert f'`{patch.owner.__name__ if patch.name.startswith("__") else patch.name}`' in row, patch.place
+
+
+def test_source_hash_is_empty_if_source_code_is_unavailable():
+    assert hash_source(len) == ''
