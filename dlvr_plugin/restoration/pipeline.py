@@ -70,8 +70,8 @@ def restore_video(job: VideoRestoration, model: LoadedModel, *, devices: Sequenc
         size, video = unrounded, _video(job, unrounded)
     if video is not None and video.keep_colors(plan.colors):
         get_logger().warning(
-            f'{job.targets.video}: this job was started with {video.colors}-range colors, which the output cannot '
-            f'signal, so players may show them wrongly. To start over with correct colors, delete {journal.folder}.'
+            f'{job.targets.video}: this job was started with {video.colors}-range colors, which the output may not '
+            f'signal, so players can show them wrongly. To start over with verified colors, delete {journal.folder}.'
         )
 
     # Run.
