@@ -116,3 +116,19 @@ def test_shift_follows_the_step_count_across_skipped_steps_and_long_runs():
     assert state['steps'] == 133
     expected, _ = reference({key: state[key] for key in order}, output[:, None], target[:, None])
     assert_near(criterion(output, target), expected, 1e-4)
+
+
+@pytest.mark.parametrize('in_place', [True, False])
+def test_shift_follows_a_step_count_that_is_changed_during_a_run(in_place):
+    criterion, state, (output, target) = LearnedPerceptualLoss(), state_of_0_4(5000), pair()
+    criterion.load_state_dict(state_of_0_4(0))
+    criterion(output, target)
+    if in_place:
+        criterion.load_state_dict(state)
+    else:  # as accelerate does; the new tensor has been modified as often as the old one
+        criterion.learner.load_state_dict({key: state[key] for key in state if key != 'steps'}, strict=False)
+        steps = state['steps'].clone()
+        while steps._version < criterion.steps._version:
+            steps.add_(0)
+        criterion._buffers['steps'] = steps
+    assert_near(criterion(output, target), reference(state, output[:, None], target[:, None])[0].mean(), 1e-4)

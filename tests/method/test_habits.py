@@ -86,6 +86,17 @@ def test_eval_mode_warns_once_if_the_loss_network_is_random():
     assert warnings_of(trained.eval(), pair()) == warnings_of(loaded, pair()) == []
 
 
+def test_eval_mode_does_not_warn_for_the_pretrained_network():
+    pytest.importorskip('safetensors')
+    assert warnings_of(seeded_loss(start='bundled').eval(), pair()) == []
+
+
+def test_autocast_does_not_change_the_result():
+    with torch.autocast('cpu', torch.bfloat16):
+        found = seeded_loss()(*pair())
+    assert found == seeded_loss()(*pair())
+
+
 @pytest.mark.parametrize(('black', 'white'), [(0, 255), (-1, 1), (0, 1 / 16), (1000, 5000)])
 def test_balance_against_l1_is_the_same_in_every_range(black, white):
     unit, scaled = pair(), [black + each * (white - black) for each in pair()]
@@ -164,6 +175,15 @@ def test_changing_an_attribute_equals_passing_the_argument(name, kind):
     setattr(criterion, name, 0.125)
     batch = pair(1, 3, 3, 20, 20)
     assert_same(step(criterion, *batch), step(seeded_loss(**{name: 0.125}), *batch))
+
+
+def test_loss_weight_can_be_assigned_in_the_constructor_of_a_model():
+    class Trainer:
+        def __init__(self):
+            self.criterion = seeded_loss()
+            self.criterion.loss_weight = 0.25
+
+    assert Trainer().criterion(*pair()) == seeded_loss()(*pair()) / 4
 
 
 def test_loss_weight_scales_the_value_and_the_gradient():

@@ -6,6 +6,7 @@ import torch
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.core.shared_generator import sharing
 from dlvr_plugin.method.grid_penalty import grid_penalty
+from dlvr_plugin.method.inputs import as_clips
 from tests.method.calls import assert_near, assert_same, pair, seeded_loss, state_of, step
 
 pytestmark = pytest.mark.filterwarnings('error:LearnedPerceptualLoss')
@@ -147,3 +148,30 @@ def test_grid_penalty_does_not_mistake_a_periodic_mask_for_a_grid():
 def test_invalid_weight_is_rejected_by_name(weight, error):
     with pytest.raises(error, match='weight'):
         seeded_loss()(*pair(), weight=weight)
+
+
+def test_grid_period_selects_the_penalized_pattern():
+    _, target = pair()
+    batch = (target + torch.tensor([0.03, 0, -0.03]).repeat(12), target)
+    penalty = seeded_loss(grid_period=3)(*batch) - seeded_loss(grid_weight=0)(*batch)
+    assert penalty.item() == pytest.approx(10 * 0.02, rel=1e-3)
+
+
+def test_weights_of_all_channels_count():
+    output, target = pair()
+    gradient = step(seeded_loss(grid_weight=0), output, target, torch.tensor([0.0, 1, 1]).view(1, 3, 1, 1))['gradient']
+    assert (gradient.abs().sum((0, 2, 3)) > 0).tolist() == [False, True, True]
+
+
+def test_masked_pixels_are_filled_with_the_mean_of_their_channel():
+    target = torch.tensor([[1.0, 3, float('nan')], [10, 20, 60]]).view(1, 2, 1, 3)
+    clips = as_clips(torch.zeros(1, 2, 1, 3), target, target.isfinite(), time_dim=1, value_range=(0, 1))
+    assert clips.target.flatten().tolist() == [1, 3, 2, 10, 20, 60]
+    assert clips.output.flatten().tolist() == [0, 0, 2, 0, 0, 0]
+
+
+def test_mostly_masked_data_is_not_reported_as_low_in_contrast():
+    criterion, (output, target) = seeded_loss(), pair(1, 3, 20, 20)
+    with torch.no_grad():
+        losses = [criterion(output, target, target[:, :1] < 0.01) for _ in range(21)]  # a warning is an error here
+    assert losses[0] == losses[-1] > 0

@@ -115,6 +115,16 @@ def test_loss_on_the_meta_device_is_initialized_without_a_checkpoint(start, is_m
     assert criterion(*pair()) == expected
 
 
+@needs_torch_2_1
+def test_loss_that_is_first_used_in_inference_mode_can_be_trained():
+    with torch.device('meta'):
+        criterion = LearnedPerceptualLoss()
+    with torch.inference_mode():
+        criterion(*pair())
+    criterion(*pair()).backward()
+    assert criterion.steps == 1
+
+
 @pytest.mark.parametrize('is_empty', [True, False])
 def test_accelerate_loads_the_state(is_empty, tmp_path):
     accelerate = pytest.importorskip('accelerate')
@@ -140,6 +150,9 @@ def check_ddp(rank):
         model(source * (float('nan') if (index, rank) == (1, 1) else 1), target).backward()
         model.zero_grad()
     assert model.module.criterion.steps == 2
+    assert_same(*states_of_ranks(model.module.criterion))
+    model.module.criterion.load_state_dict(LearnedPerceptualLoss().state_dict())  # differs between the processes
+    model(*pair(seed=rank)).backward()
     assert_same(*states_of_ranks(model.module.criterion))
     shared, single = seeded_loss(), seeded_loss(synchronize=False)
     shared(*pair()), single(*pair())
