@@ -1,0 +1,55 @@
+# Fine-tune the published IMDN on photographs with the learned perceptual loss and with the usual baselines.
+# Download the weights: python scripts/fetch_published.py imdn
+# Prepare the dataset: python scripts/benchmarks/split_photos.py PHOTOS datasets/photos
+# Compare the checkpoints with scripts/benchmarks/judge.py. DISTS and LPIPS with VGG16 favor the two VGG baselines.
+name: photos_IMDN
+base: options/published/train_IMDN_photos.yml
+seeds: [0]
+reference: L1 700
+
+cases:
+  L1 700: {}
+  Learned 700:
+    options:
+      train.perceptual_opt: &learned {type: LearnedPerceptualLoss}
+  L1 3000:
+    options: &long
+      train.total_iter: 3000
+      train.scheduler.periods: [3000]
+      logger.save_checkpoint_freq: 500
+  Learned 3000:
+    options:
+      <<: *long
+      train.optim_g.lr: !!float 4e-4
+      train.perceptual_opt: *learned
+  Paper 3000:
+    options:
+      <<: *long
+      model_type: DiscriminativeSpaceModel
+      host_model: SRModel
+      network_t: {type: LossNetT}
+      train.init_t_iters: 1000
+      train.total_iter: 4000
+      train.optim_t: &adam {type: Adam, lr: !!float 1e-4, betas: [0.9, 0.99]}
+      train.scheduler_t: {type: MultiStepLR, milestones: [1000000], gamma: 0.5}
+      train.pixel_opt: {type: HuberLoss, delta: 0.01}
+      train.discriminative_opt: {radius: 0, random_shift: 16}
+  VGG 3000:  # Real-ESRGAN's layer weights, at the last convolution of each block of VGG16
+    options: &vgg
+      <<: *long
+      train.perceptual_opt:
+        type: PerceptualLoss
+        vgg_type: vgg16
+        layer_weights: {conv1_2: 0.1, conv2_2: 0.1, conv3_3: 1, conv4_3: 1, conv5_3: 1}
+  VGG and GAN 3000:  # Real-ESRGAN's discriminator and adversarial weight
+    options:
+      <<: *vgg
+      model_type: SRGANModel
+      network_d: {type: UNetDiscriminatorSN, num_in_ch: 3, num_feat: 64}
+      train.optim_d: *adam
+      train.gan_opt: {type: GANLoss, gan_type: vanilla, loss_weight: 0.1}
+
+measure:
+  test: options/published/test_IMDN_photos.yml
+  metrics: [psnr]
+  protocol: {skip_frames: 0}

@@ -1,0 +1,215 @@
+"""Compare single-image super-resolution checkpoints with several metrics, contact sheets and blind pairs.
+
+Each ground-truth image gives one central crop, which is downscaled with bicubic interpolation and restored. The first
+method is the reference. If the metrics improve and the blind rating does not, the result is not better.
+
+Give a rater only the folder OUT/pairs. Save the answers as lines such as "001.png left" (or right, or tie), and run the
+same command again with --answers. Scores are cached in OUT, so only new checkpoints are scored.
+"""
+
+import argparse
+import hashlib
+import json
+import re
+import sys
+from collections import Counter, defaultdict
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+import numpy as np
+import torch
+from judge_images import Crops, blind_pairs, contact_sheet, draw_curves
+from judge_scores import DECIMALS, Scorer, chroma_noise
+from scipy import stats
+
+from dlvr_plugin.clips.images import decode_image, image_bytes
+from dlvr_plugin.core.command import exit_code_of
+from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.filesystem.outputs import write_outputs
+from dlvr_plugin.core.progress_bar import progress_bar
+from dlvr_plugin.inference.loading import load_model
+from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
+
+SIZE = 192  # of a crop, in pixels
+_MARGIN = 24  # restored around the crop, so that it has no border effects
+_ROWS = 4  # per contact sheet
+
+Scores = dict[str, dict[str, float]]  # by crop and metric
+
+
+def read_crops(paths: Sequence[Path]) -> dict[str, np.ndarray]:
+    """Return the central crop of each image, with its margin. A folder stands for the images under it."""
+    crops, side = {}, SIZE + 2 * _MARGIN
+    for path in paths:
+        files = sorted(each for each in path.rglob('*') if each.suffix.lower() in ('.jpg', '.jpeg', '.png'))
+        if path.is_dir() and not files:
+            raise DataError(f'{path} contains no JPEG or PNG images. Pass images, or the folder that contains them.')
+        for file in files or [path]:
+            image = decode_image(file.read_bytes(), str(file))
+            top, left = ((each - side) // 2 for each in image.shape[:2])
+            if min(top, left) < 0:
+                raise DataError(f'{file} is {image.shape[1]}x{image.shape[0]}. Use images of at least {side}x{side}.')
+            crops[f'{len(crops) + 1} {file.stem}'] = image[top : top + side, left : left + side]
+    return crops
+
+
+def checkpoints_of(path: Path) -> dict[int, Path]:
+    """Return the generator checkpoints of an experiment folder by iteration. A single file counts as iteration 0."""
+    if not path.is_dir():
+        return {0: path}
+    found = {int(m[1]): each for each in path.glob('models/*') if (m := re.fullmatch(r'net_g_(\d+)\.pth', each.name))}
+    if not found:
+        raise DataError(f'{path} contains no models/net_g_ITERATION.pth. Pass an experiment folder or a checkpoint.')
+    return dict(sorted(found.items()))
+
+
+@torch.no_grad()
+def restore(checkpoint: Path, truths: Crops, scale: int, option_file: Path | None) -> dict[str, np.ndarray]:
+    """Downscale and restore each crop with a checkpoint's EMA weights, and remove the margin."""
+    net, restored = load_model(checkpoint, option_file=option_file).generator.net, {}
+    for name, truth in truths.items():
+        rgb = torch.from_numpy(truth[..., ::-1].copy()).permute(2, 0, 1)[None] / 255
+        output = net(round_to_eight_bits(bicubic_downsample(rgb, scale)))
+        if output.shape != rgb.shape:
+            raise DataError(f'{checkpoint} does not upscale images by {scale}. Pass its factor with --scale.')
+        restored[name] = _inner((255 * output[0].clamp(0, 1)).round().byte().permute(1, 2, 0).numpy()[..., ::-1])
+    return restored
+
+
+def _inner(image: np.ndarray) -> np.ndarray:
+    return np.ascontiguousarray(image[_MARGIN:-_MARGIN, _MARGIN:-_MARGIN])
+
+
+def score(truths: Crops, results: Mapping[Path, Crops], args: argparse.Namespace) -> dict[Path, Scores]:
+    """Score each crop of each checkpoint. The cache is keyed by content, and is saved after each crop."""
+    file, scorer = args.out / 'cache.json', None
+    cache = json.loads(file.read_bytes()) if file.exists() else {}
+    weights = repr((args.lpips_weights, args.vgg_weights)).encode()
+    scores: dict[Path, Scores] = defaultdict(dict)
+    for name, truth in progress_bar(truths.items(), desc='Scoring', unit='crop'):
+        keys = {
+            path: hashlib.sha256(weights + truth.tobytes() + crops[name].tobytes()).hexdigest()
+            for path, crops in results.items()
+        }
+        if new := {key: results[path][name] for path, key in keys.items() if key not in cache}:
+            scorer = scorer or Scorer(alexnet=args.lpips_weights, vgg16=args.vgg_weights)
+            cache.update(zip(new, scorer(truth, list(new.values())), strict=True))
+            write_outputs({file: json.dumps(cache).encode()})
+        for path, key in keys.items():
+            scores[path][name] = cache[key]
+    return scores
+
+
+def mean_over_crops(scores: Scores) -> dict[str, float]:
+    """Return the mean of each metric."""
+    return {metric: float(np.mean([each[metric] for each in scores.values()])) for metric in DECIMALS}
+
+
+def table(methods: Mapping[str, Sequence[Mapping[str, float]]]) -> str:
+    """Format the mean scores of each method's runs as Markdown, with 95% Student intervals over the runs."""
+    lines = [['Method', 'Runs', *DECIMALS], ['---'] * (2 + len(DECIMALS))]
+    for method, runs in methods.items():
+        lines.append([re.sub(r'([^\w ,.])', r'\\\1', method), str(len(runs))])
+        for metric, decimals in DECIMALS.items():
+            values, interval = [run[metric] for run in runs], ''
+            if len(runs) > 1:
+                interval = f' ± {stats.t.ppf(0.975, len(runs) - 1) * stats.sem(values):.{decimals}f}'
+            lines[-1].append(f'{np.mean(values):.{decimals}f}{interval}')
+    return ''.join(f'| {" | ".join(line)} |\n' for line in lines)
+
+
+def tally(answers: Path, keys: Mapping[str, Mapping[str, str]], reference: str) -> str:
+    """Return how often each method was preferred to the reference."""
+    counts: dict[str, Counter[str]] = defaultdict(Counter)
+    remaining = dict(keys)
+    for line in filter(str.strip, answers.read_text(encoding='utf-8-sig').splitlines()):
+        pair, side, *_ = *re.findall(r'[\w.]+', line.lower()), '', ''
+        if pair not in remaining or side not in ('left', 'right', 'tie'):
+            raise DataError(f'{answers} has the line {line!r}. List each pair once, followed by left, right or tie.')
+        key = remaining.pop(pair)
+        method = key['left'] if key['right'] == reference else key['right']
+        counts[method]['tie' if side == 'tie' else 'won' if key[side] == method else 'lost'] += 1
+    return ''.join(
+        f'{method} against {reference}: {each["won"]} won, {each["lost"]} lost, {each["tie"]} tied.\n'
+        for method, each in sorted(counts.items())
+    )
+
+
+def judge(args: argparse.Namespace) -> None:
+    """Write the table, curves, contact sheets and blind pairs, and print the table."""
+    runs: dict[str, list[dict[int, Path]]] = defaultdict(list)
+    for method, path in args.methods:
+        found = checkpoints_of(path)
+        runs[method].append(found if args.curves else dict([max(found.items())]))
+    padded = read_crops(args.gt)
+    truths = {name: _inner(each) for name, each in padded.items()}
+    paths = list(dict.fromkeys(path for each in runs.values() for run in each for path in run.values()))
+    results = {path: restore(path, padded, args.scale, args.opt) for path in progress_bar(paths, desc='Restoring')}
+    (args.out / 'pairs').mkdir(parents=True, exist_ok=True)
+    scores = score(truths, results, args)
+    curves = {m: [{i: mean_over_crops(scores[p]) for i, p in run.items()} for run in each] for m, each in runs.items()}
+    text = table({method: [run[max(run)] for run in each] for method, each in curves.items()})
+    text += (
+        f'\n{len(truths)} crops. Chroma of the ground truth: {np.mean([*map(chroma_noise, truths.values())]):.2f}.\n'
+    )
+
+    shown = {method: each[0][max(each[0])] for method, each in runs.items()}  # the end of each method's first run
+    images, (reference, *others) = {method: results[path] for method, path in shown.items()}, shown
+    rise = {
+        n: max(scores[shown[m]][n]['DISTS'] for m in others or shown) - scores[shown[reference]][n]['DISTS']
+        for n in truths
+    }
+    worst_first = sorted(truths, key=lambda name: -rise[name])
+    drawn = {
+        f'sheet_{start // _ROWS + 1}.png': contact_sheet(
+            {**images, 'Ground truth': truths}, worst_first[start : start + _ROWS]
+        )
+        for start in range(0, len(truths), _ROWS)
+    }
+    pairs = {f'{number:03d}.png': pair for number, pair in enumerate(blind_pairs(images, reference), 1)}
+    drawn |= {f'pairs/{name}': image for name, (image, _) in pairs.items()}
+    keys = {name: key for name, (_, key) in pairs.items()}
+    files = {name: image_bytes(Path(name), image) for name, image in drawn.items()}
+    files['key.json'] = json.dumps(keys, indent=1).encode()
+    if args.answers:
+        if not (args.out / 'key.json').exists() or (args.out / 'key.json').read_bytes() != files['key.json']:
+            raise DataError(
+                f'{args.out} has no pairs for these methods. Repeat the command that wrote the rated pairs.'
+            )
+        text += '\n' + tally(args.answers, keys, reference)
+    files |= {'table.md': text.encode()} | ({'curves.png': draw_curves(curves)} if args.curves else {})
+    write_outputs({args.out / name: content for name, content in files.items()}, sync=False)
+    print(f'{text}\nsheet_1.png in {args.out} shows the worst crops. The blind rating uses {len(pairs)} pairs.')
+
+
+def _method(text: str) -> tuple[str, Path]:
+    name, _, path = text.partition('=')
+    if not name or not path:
+        raise argparse.ArgumentTypeError(f'expected NAME=PATH, got {text}.')
+    return name, Path(path)
+
+
+def main() -> int:
+    """Parse the arguments and run the comparison."""
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument(
+        'methods',
+        nargs='+',
+        type=_method,
+        metavar='NAME=PATH',
+        help='a checkpoint or an experiment folder; repeat a name for several seeds',
+    )
+    parser.add_argument('--gt', type=Path, nargs='+', required=True, help='ground-truth images, or folders of images')
+    parser.add_argument('--out', type=Path, required=True, help='output folder')
+    parser.add_argument('--scale', type=int, choices=(2, 3, 4), default=4, help='upscaling factor (default: 4)')
+    parser.add_argument('--curves', action='store_true', help='plot all checkpoints of each experiment folder')
+    parser.add_argument('--answers', type=Path, help="a rater's answers for the pairs in the output folder")
+    parser.add_argument('--lpips-weights', type=Path, help="AlexNet weights (default: download torchvision's)")
+    parser.add_argument('--vgg-weights', type=Path, help="VGG16 weights (default: download torchvision's)")
+    parser.add_argument('--opt', type=Path, help='option file with the network_g and imports of the checkpoints')
+    args = parser.parse_args()
+    return exit_code_of(lambda: judge(args))
+
+
+if __name__ == '__main__':
+    sys.exit(main())

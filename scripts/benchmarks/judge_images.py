@@ -1,0 +1,67 @@
+"""The contact sheets, curves and blind pairs of judge.py. Images are BGR uint8 arrays (h, w, 3)."""
+
+import io
+import random
+from collections.abc import Mapping, Sequence
+
+import numpy as np
+from matplotlib.figure import Figure
+
+from dlvr_plugin.clips.images import draw_label, line_up
+
+Crops = Mapping[str, np.ndarray]
+
+
+def zoomed(image: np.ndarray, zoom: int) -> np.ndarray:
+    """Magnify an image by repeating its pixels, which hides no artifacts."""
+    return image.repeat(zoom, 0).repeat(zoom, 1)
+
+
+def contact_sheet(methods: Mapping[str, Crops], names: Sequence[str], zoom: int = 2) -> np.ndarray:
+    """Draw one row per named crop, with one labeled column per method."""
+
+    def labeled(text: str, image: np.ndarray) -> np.ndarray:
+        label = draw_label(text)[:, : image.shape[1]]
+        return np.vstack((np.pad(label, ((0, 0), (0, image.shape[1] - label.shape[1]), (0, 0)), 'edge'), image))
+
+    rows = (
+        [labeled(f'{method}: {name}', zoomed(crops[name], zoom)) for method, crops in methods.items()] for name in names
+    )
+    return np.vstack([line_up(row) for row in rows])
+
+
+def blind_pairs(methods: Mapping[str, Crops], reference: str, seed: int = 0) -> list[tuple[np.ndarray, dict[str, str]]]:
+    """Pair each crop of each method with the reference, at 100% above 200%, without labels and in random order.
+
+    Each method is on the left in half of its pairs, so a rater's preference for one side cancels out.
+
+    Returns:
+        Each image with its key, which names the crop and the methods on the left and the right.
+    """
+    rng, pairs = random.Random(seed), []
+    for method in (each for each in methods if each != reference):
+        for index, name in enumerate(rng.sample(list(methods[method]), len(methods[method]))):
+            left, right = (method, reference) if index % 2 else (reference, method)
+            halves = []
+            for image in (methods[left][name], methods[right][name]):
+                margin = image.shape[1] // 2
+                small = np.pad(image, ((0, 8), (margin, image.shape[1] - margin), (0, 0)), constant_values=255)
+                halves.append(np.vstack((small, zoomed(image, 2))))
+            pairs.append((line_up(halves), {'crop': name, 'left': left, 'right': right}))
+    rng.shuffle(pairs)
+    return pairs
+
+
+def draw_curves(curves: Mapping[str, Sequence[Mapping[int, Mapping[str, float]]]]) -> bytes:
+    """Plot DISTS and LPIPS over the iterations of each run of each method, and return a PNG file."""
+    figure, file = Figure(figsize=(10, 4), layout='constrained'), io.BytesIO()
+    for axes, metric in zip(figure.subplots(1, 2), ('DISTS', 'LPIPS'), strict=True):
+        for index, (method, runs) in enumerate(curves.items()):
+            for number, run in enumerate(runs):
+                values = [scores[metric] for scores in run.values()]
+                axes.plot(list(run), values, 'o-', color=f'C{index}', label=None if number else method)
+        axes.set(xlabel='Iteration', ylabel=metric)
+    for text in figure.axes[0].legend().get_texts():
+        text.set_parse_math(False)
+    figure.savefig(file, format='png')
+    return file.getvalue()

@@ -1,0 +1,61 @@
+"""The metrics of judge.py. They have different blind spots, so no single one decides."""
+
+from pathlib import Path
+
+import cv2
+import numpy as np
+import torch
+
+from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.metrics.dists_network import DistsDistance
+from dlvr_plugin.metrics.grid import grid
+from dlvr_plugin.metrics.lpips_distance import LpipsDistance
+from dlvr_plugin.metrics.psnr_ssim import psnr
+
+DECIMALS = {'DISTS': 4, 'LPIPS': 4, 'LPIPS-VGG': 4, 'DINOv2': 4, 'PSNR': 2, 'Grid': 2, 'Chroma': 2}
+_DINO = 'facebook/dinov2-small'
+_PATCH = 14  # pixels
+
+
+def chroma_noise(image: np.ndarray) -> float:
+    """Return the RMS of the high-passed Cb and Cr of a BGR uint8 image, in code values. Colored specks raise it."""
+    chroma = cv2.cvtColor(image.astype(np.float32), cv2.COLOR_BGR2YCrCb)[..., 1:]
+    return float(np.sqrt(np.mean((chroma - cv2.GaussianBlur(chroma, (0, 0), 1.0)) ** 2)))
+
+
+class Scorer:
+    """Computes all metrics of a crop. A weights argument of None downloads torchvision's file on first use."""
+
+    def __init__(self, *, alexnet: Path | None, vgg16: Path | None) -> None:
+        try:
+            from transformers import AutoModel
+        except ModuleNotFoundError as error:
+            raise DataError('The DINOv2 distance requires transformers. Run pip install transformers.') from error
+        self.dists = DistsDistance(weights=vgg16)
+        self.lpips, self.lpips_vgg = LpipsDistance('alex', weights=alexnet), LpipsDistance('vgg', weights=vgg16)
+        self.dino = AutoModel.from_pretrained(_DINO).eval()
+
+    def __call__(self, truth: np.ndarray, restored: list[np.ndarray]) -> list[dict[str, float]]:
+        """Score several restorations of one ground-truth crop. All images are BGR uint8 arrays (h, w, 3)."""
+        maps, token = self.dists.maps(truth), self._class_token(truth)
+        alex, vgg = self.lpips.features(truth), self.lpips_vgg.features(truth)
+        return [
+            {
+                'DISTS': self.dists.distance(self.dists.maps(image), maps),
+                'LPIPS': self.lpips.distance(self.lpips.features(image), alex),
+                'LPIPS-VGG': self.lpips_vgg.distance(self.lpips_vgg.features(image), vgg),
+                'DINOv2': 1 - torch.cosine_similarity(self._class_token(image), token).item(),
+                'PSNR': psnr(image, truth),
+                'Grid': grid(image, truth),
+                'Chroma': chroma_noise(image),
+            }
+            for image in restored
+        ]
+
+    @torch.no_grad()
+    def _class_token(self, image: np.ndarray) -> torch.Tensor:
+        # The image is cropped to whole patches, because resizing would hide the finest artifacts.
+        height, width = (side - side % _PATCH for side in image.shape[:2])
+        rgb = torch.from_numpy(image[:height, :width, ::-1].copy()) / 255
+        normalized = (rgb - torch.tensor([0.485, 0.456, 0.406])) / torch.tensor([0.229, 0.224, 0.225])
+        return self.dino(pixel_values=normalized.permute(2, 0, 1)[None]).pooler_output

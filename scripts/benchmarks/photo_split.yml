@@ -1,0 +1,52 @@
+# The photographs that are held out from training. Choose settings on val, and only report on test.
+# Half are from COCO. The others are from the GB82 image set, Wikimedia Commons and Linux wallpaper collections.
+val:
+  - budgie_blue-periwinkle.jpg
+  - budgie_lake-sherburne.jpg
+  - budgie_singaporean-cityscape.jpg
+  - coco_000000005001.jpg
+  - coco_000000063047.jpg
+  - coco_000000100238.jpg
+  - coco_000000174375.jpg
+  - coco_000000211825.jpg
+  - coco_000000261732.jpg
+  - coco_000000313588.jpg
+  - coco_000000361142.jpg
+  - coco_000000393226.jpg
+  - coco_000000448076.jpg
+  - coco_000000491525.jpg
+  - coco_000000542423.jpg
+  - commons_akc_Cathedral_of_Saint_Cecilia_of_Albi_-_7095_-_Altar_and_choir.jpg
+  - elementary_Pablo_Garcia_Saldana.jpg
+  - fedora_morning-at-sea.jpg
+  - gb82_baby-lossless.jpg
+  - gb82_girl-lossless.jpg
+  - gb82_night-lossless.jpg
+  - gb82_reflect-lossless.jpg
+  - lomiri_Picture_0B_by_freespace.jpg
+  - lomiri_life_by_Aitzol_Berasategi.jpg
+test:
+  - budgie_casa-mila.jpg
+  - budgie_perched-osprey.jpg
+  - budgie_the-spices-of-life.jpg
+  - coco_000000030213.jpg
+  - coco_000000080932.jpg
+  - coco_000000140203.jpg
+  - coco_000000193674.jpg
+  - coco_000000236426.jpg
+  - coco_000000281759.jpg
+  - coco_000000341921.jpg
+  - coco_000000374545.jpg
+  - coco_000000414510.jpg
+  - coco_000000472623.jpg
+  - coco_000000519208.jpg
+  - coco_000000571264.jpg
+  - elementary_Jay_Ruzesky.jpg
+  - elementary_Rob_Bye.jpg
+  - fedora_phare-du-petit-minou.jpg
+  - gb82_city-lossless.jpg
+  - gb82_guitar-lossless.jpg
+  - gb82_path-lossless.jpg
+  - gb82_sumac-lossless.jpg
+  - lomiri_Wine_by_Jakkub_Mede.jpg
+  - lomiri_seeding_by_Clements_Engelhardt.jpg

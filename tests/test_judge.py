@@ -1,0 +1,64 @@
+"""The parts of ``scripts/benchmarks/judge.py`` that an experiment's conclusion depends on."""
+
+import importlib
+
+import numpy as np
+import pytest
+import yaml
+
+from dlvr_plugin.core.errors import DataError
+from tests.helpers import REPOSITORY
+
+BENCHMARKS = REPOSITORY / 'scripts/benchmarks'
+
+
+@pytest.fixture
+def judge(monkeypatch):
+    monkeypatch.syspath_prepend(BENCHMARKS)
+    return importlib.import_module('judge')
+
+
+def test_blind_pairs_are_balanced_and_the_tally_recovers_the_preference(judge, tmp_path):
+    levels = {'reference': 100, 'brighter': 200, 'darker': 50}
+    methods = {
+        name: {str(crop): np.full((8, 8, 3), level, np.uint8) for crop in range(6)} for name, level in levels.items()
+    }
+    pairs = {f'{number}.png': pair for number, pair in enumerate(judge.blind_pairs(methods, 'reference'))}
+    keys = {name: key for name, (_, key) in pairs.items()}
+    assert sum(key['left'] == 'brighter' for key in keys.values()) == 3
+    answers = tmp_path / 'answers.txt'
+    lines = (
+        f'{name}: {"Left" if image[-1, 0, 0] > image[-1, -1, 0] else "right"}' for name, (image, _) in pairs.items()
+    )
+    answers.write_text('\r\n'.join(lines), encoding='utf-8-sig')
+    assert judge.tally(answers, keys, 'reference').splitlines() == [
+        'brighter against reference: 6 won, 0 lost, 0 tied.',
+        'darker against reference: 0 won, 6 lost, 0 tied.',
+    ]
+    for wrong in ('0.png both', '99.png left', '0.png left\n0.png left'):
+        answers.write_text(wrong)
+        with pytest.raises(DataError, match=wrong[:5]):
+            judge.tally(answers, keys, 'reference')
+
+
+def test_table_has_student_intervals_over_runs(judge):
+    runs = [dict.fromkeys(judge.DECIMALS, value) for value in (1.0, 2.0, 3.0)]
+    assert '| a\\|b | 3 | 2.0000 ± 2.4841 |' in judge.table({'a|b': runs})  # 4.3027 / sqrt(3)
+
+
+def test_chroma_noise_ignores_gray_noise(judge):
+    noise = np.random.default_rng(0).integers(118, 139, (64, 64, 3), np.uint8)
+    assert judge.chroma_noise(noise[..., :1].repeat(3, 2)) == pytest.approx(0, abs=1e-3)
+    assert judge.chroma_noise(noise) > 3
+
+
+def test_split_holds_out_the_listed_photographs(judge, tmp_path):
+    split = importlib.import_module('split_photos').split
+    parts = yaml.safe_load((BENCHMARKS / 'photo_split.yml').read_bytes())
+    with pytest.raises(DataError, match='missing 48'):
+        split(tmp_path, tmp_path / 'out')
+    for name in (*parts['val'], *parts['test'], 'other.jpg'):
+        (tmp_path / name).write_text(name)
+    split(tmp_path, tmp_path / 'out')
+    for part, names in (parts | {'train': ['other.jpg']}).items():
+        assert {each.read_text() for each in (tmp_path / 'out' / part).rglob('*.jpg')} == set(names)
