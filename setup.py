@@ -24,7 +24,7 @@ REQUIREMENTS = [
     'opencv-python>=4.13.0.90',  # applies the EXIF orientation of WebP images
     'pillow>=10.1',
     'psutil>=5.9',
-    'pydantic>=2.7',  # option validation
+    'pydantic>=2.11',  # option validation; older versions generate a different JSON Schema
     'pyyaml>=6.0.1',
     'safetensors>=0.4.3',
     # BasicSR installs TensorBoard as tb-nightly, which imports pkg_resources, removed in setuptools 82. Do not add
@@ -90,6 +90,7 @@ setup(
         'test': [
             *DOCS,
             'DISTS-pytorch',
+            'accelerate',
             'choix',
             'httpx',
             'hypothesis',

@@ -89,7 +89,7 @@ def test_infinite_output_is_not_hidden():
 
 
 def test_compression_noise_is_a_repeat_but_a_small_real_change_is_not():
-    image = subtitle(0)
+    image = cv2.GaussianBlur(subtitle(0), (0, 0), 0.7)  # only OpenCV 5 draws text with antialiasing
     compressed = cv2.imdecode(cv2.imencode('.jpg', image, [cv2.IMWRITE_JPEG_QUALITY, 95])[1], cv2.IMREAD_COLOR)
     assert (compressed != image).any()
     assert is_repeat(to_tensor(compressed), to_tensor(image))

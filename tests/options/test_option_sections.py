@@ -15,6 +15,7 @@ from basicsr.utils.registry import ARCH_REGISTRY, DATASET_REGISTRY, MODEL_REGIST
 
 from dlvr_plugin.core.declarations import NOT_EMPTY, FieldsOf, FolderName, NoOption, Range
 from dlvr_plugin.core.typed_values import check_type, json_schema_of, words_for
+from dlvr_plugin.ops.muon import Muon
 from dlvr_plugin.options.declare import TEXT, section_of
 from dlvr_plugin.options.find_problems import find_problems
 from dlvr_plugin.options.problems import Problem
@@ -154,7 +155,8 @@ def test_kwargs_schema_is_derived_from_dataclass_fields():
 
 def test_optimizer_options_exist_in_pytorch():
     for name, section in optimizers().sections.items():
-        assert set(section.options) <= set(inspect.signature(getattr(torch.optim, name)).parameters)
+        built = Muon if name == 'Muon' else getattr(torch.optim, name)  # older PyTorch versions have no Muon
+        assert set(section.options) <= set(inspect.signature(built).parameters)
 
 
 def problems_of(opt):
