@@ -9,14 +9,17 @@ With ``use_reentrant=True``, the first run has gradients disabled, so only the s
 
 from collections import deque
 from collections.abc import Callable, Sequence
+from contextlib import nullcontext
 from weakref import WeakKeyDictionary
 
 import torch
 from torch import Tensor, nn
+from torch.utils._python_dispatch import _get_current_dispatch_mode, _pop_mode_temporarily
 
 from dlvr_plugin.method.call_stack import callers
 from dlvr_plugin.method.joint_step import with_gradient
 
+_CHECKPOINT = 'torch.utils.checkpoint'
 _REMEMBERED_CALLS = 1024  # far more than a training step makes before its backward pass
 _SAMPLES = 64  # values per input that identify a call
 
@@ -33,6 +36,13 @@ def compute_once(owner: nn.Module, compute: Callable[[], Tensor], inputs: Sequen
     """
     if not torch.is_grad_enabled():
         return compute()
+    # Selective checkpointing requires the same operators in both runs, so it must not see any of these.
+    is_selective = type(_get_current_dispatch_mode()).__module__ == _CHECKPOINT
+    with _pop_mode_temporarily() if is_selective else nullcontext():
+        return _compute_or_repeat(owner, compute, inputs)
+
+
+def _compute_or_repeat(owner: nn.Module, compute: Callable[[], Tensor], inputs: Sequence[Tensor]) -> Tensor:
     results, samples = _results.setdefault(owner, deque(maxlen=_REMEMBERED_CALLS)), _sample(inputs)
     # Only the innermost hooks apply, so these hide the saved tensors from the checkpoint.
     with torch.autograd.graph.saved_tensors_hooks(Tensor.detach, lambda tensor: tensor):
@@ -46,7 +56,7 @@ def compute_once(owner: nn.Module, compute: Callable[[], Tensor], inputs: Sequen
 
 def _is_recomputing() -> bool:
     return any(
-        module == 'torch.utils.checkpoint' and frame.f_code.co_name.startswith(('unpack', 'recompute'))
+        module == _CHECKPOINT and frame.f_code.co_name.startswith(('unpack', 'recompute'))
         for module, frame in callers()
     )
 

@@ -75,6 +75,20 @@ def test_several_checkpointed_calls_can_share_one_backward_pass():
     assert_same(run(lambda *args: checkpoint(*args, use_reentrant=False)), run(lambda f, *args: f(*args)))
 
 
+@pytest.mark.skipif(torch.__version__ < '2.4', reason='requires selective checkpointing')
+@pytest.mark.filterwarnings('ignore::FutureWarning')
+def test_selective_checkpointing_gives_the_same_gradient_and_steps():
+    def run(wrap):
+        criterion, net, (output, target) = seeded_loss(), torch.nn.Conv2d(3, 3, 1), pair()
+        wrap(lambda x: criterion(net(x), target) + net(x.flip(-1)).square().mean(), output).backward()
+        return output.grad, state_of(criterion)
+
+    def contexts():
+        return torch.utils.checkpoint.create_selective_checkpoint_contexts([torch.ops.aten.convolution.default])
+
+    assert_same(run(lambda *args: checkpoint(*args, use_reentrant=False, context_fn=contexts)), run(lambda f, x: f(x)))
+
+
 def test_eval_mode_warns_once_if_the_loss_network_is_random():
     (message,) = warnings_of(seeded_loss().eval(), pair(), pair())
     assert 'train()' in message
