@@ -21,7 +21,7 @@ def is_out_of_memory(error: BaseException | None) -> bool:
     for cause in with_causes(error):
         # PyTorch's CPU allocator, cuDNN and cuBLAS raise a plain RuntimeError.
         is_plain = isinstance(cause, RuntimeError) and _OUT_OF_MEMORY.search(str(cause)) is not None
-        if is_plain or isinstance(cause, (torch.OutOfMemoryError, MemoryError)):
+        if is_plain or isinstance(cause, (torch.cuda.OutOfMemoryError, MemoryError)):
             return True
     return False
 

@@ -30,6 +30,11 @@ def has_pydantic() -> bool:
     return _release(str(VERSION)) >= (2, 7)
 
 
+def loads_weights_only() -> bool:
+    """Return True if ``torch.load`` restricts unpickling by default, and can read training states that way."""
+    return _TORCH >= (2, 6)
+
+
 def has_fused_adam(device: torch.device) -> bool:
     """Return True if PyTorch has an Adam kernel for the device that can skip a step without synchronizing."""
     return _TORCH >= (2, 4) and device.type in ('cpu', 'cuda')

@@ -9,12 +9,14 @@ import errno
 import hashlib
 import io
 import json
+import pickle
 import shutil
 import struct
 import zipfile
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any, BinaryIO
 
 import torch
@@ -28,6 +30,7 @@ from dlvr_plugin.core.filesystem.stamps import has_stamp
 from dlvr_plugin.core.names import shorten
 from dlvr_plugin.core.typed_values import plain
 from dlvr_plugin.core.version import __version__
+from dlvr_plugin.core.versions import loads_weights_only
 from dlvr_plugin.weights.legacy_format import MAX_STORAGES, convert_to_zip, is_legacy
 
 DESCRIPTION = 'description'  # key of the description in a checkpoint, and in the metadata of a safetensors file
@@ -35,6 +38,7 @@ DESCRIPTION = 'description'  # key of the description in a checkpoint, and in th
 _SAFETENSORS = '.safetensors'
 # State dict keys in order of preference, including the names that other frameworks use.
 _STATE_DICT_KEYS = ('params_ema', 'params', 'params-ema', 'state_dict', 'model_state_dict', 'model', 'net')
+_STATE_GLOBALS = ('collections.Counter', 'collections.OrderedDict', 'torch._utils._rebuild_tensor_v2')
 
 _ZIP_SIGNATURE = b'PK\3\4'
 _LOCAL_HEADER = struct.Struct('<4s22xHH')  # signature, then the lengths of name and extra field
@@ -147,10 +151,31 @@ def _read_open(file: BinaryIO, path: Path) -> dict[str, Any]:
         else:  # PyTorch would try its own legacy loaders, which executed code before 2.6
             raise zipfile.BadZipFile('unknown format')
         file.seek(0)
-        content = torch.load(file, map_location='cpu', weights_only=True)
+        content = _load(file)
     if not isinstance(content, dict):
         raise CheckpointError(f'{path} is not a checkpoint: it contains {_name_kind(content)} instead of a dict.')
     return content
+
+
+def _load(file: BinaryIO) -> Any:
+    try:
+        return torch.load(file, map_location='cpu', weights_only=True)
+    except (pickle.UnpicklingError, TypeError):  # before 1.13, the argument does not exist
+        if loads_weights_only():
+            raise
+    # The restricted loader of older versions rejects a scheduler's Counter, and in 1.13 even a float.
+    file.seek(0)
+    module = SimpleNamespace(__name__='pickle', Unpickler=_StateUnpickler)
+    return torch.load(file, map_location='cpu', pickle_module=module)
+
+
+class _StateUnpickler(pickle.Unpickler):
+    """Unpickles only tensors and plain containers. ``torch.load`` resolves the storage types itself."""
+
+    def find_class(self, module: str, name: str) -> Any:
+        if f'{module}.{name}' not in _STATE_GLOBALS:
+            raise pickle.UnpicklingError(f'{module}.{name} is not allowed')
+        return super().find_class(module, name)
 
 
 def _read_safetensors(path: Path) -> dict[str, Any]:

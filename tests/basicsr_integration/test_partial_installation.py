@@ -1,15 +1,21 @@
 """After ``pip install --no-deps`` next to BasicSR, the losses train, and missing packages are named."""
 
+import pickle
 import runpy
+from collections import Counter
 from importlib import metadata
 from unittest.mock import Mock
 
 import pytest
 import setuptools
+import torch
 from packaging.requirements import Requirement
 
-from dlvr_plugin.core import requirements
+from dlvr_plugin.core import requirements, versions
 from dlvr_plugin.core.command import exit_code_of
+from dlvr_plugin.core.errors import CheckpointError
+from dlvr_plugin.core.system import is_out_of_memory
+from dlvr_plugin.weights.checkpoint import read_checkpoint
 from tests.basicsr_integration.test_learned_loss import stock_options
 from tests.basicsr_integration.test_scripts import weights_in
 from tests.helpers import REPOSITORY, write_options
@@ -17,7 +23,9 @@ from tests.training.runs import assert_equal, go_back_to
 
 # Runs a module as if the packages that BasicSR does not require were not installed.
 WITHOUT = """
-import runpy, sys
+import pickle
+import runpy
+from collections import Counter, sys
 from importlib.machinery import PathFinder
 absent = 'av pydantic annotated_types psutil safetensors lpips spandrel matplotlib {more}'.split()
 for name in [name for name in sys.modules if name.partition('.')[0] in absent]:
@@ -80,3 +88,25 @@ def test_every_requirement_is_known(monkeypatch):
     runpy.run_path(str(REPOSITORY / 'setup.py'))
     names = {Requirement(each).name for each in found['install_requires']}
     assert set(requirements.PACKAGES.values()) == names - {'setuptools'}
+
+
+def test_training_state_is_read_without_running_code_in_older_pytorch(tmp_path, monkeypatch):
+    def load(*args, weights_only=False, **options):
+        if weights_only:
+            raise pickle.UnpicklingError('Unsupported class collections.Counter')
+        return torch_load(*args, weights_only=False, **options)
+
+    torch_load, state = torch.load, {'milestones': Counter([5]), 'lr': 0.1, 'step': torch.tensor(2.0)}
+    monkeypatch.setattr(torch, 'load', load)
+    monkeypatch.setattr(versions, '_TORCH', (2, 1))
+    monkeypatch.delenv('TORCH_FORCE_WEIGHTS_ONLY_LOAD', raising=False)
+    torch.save(state, tmp_path / '2.state')
+    assert read_checkpoint(tmp_path / '2.state') == state
+    torch.save({'call': print}, tmp_path / '2.state')
+    with pytest.raises(CheckpointError):
+        read_checkpoint(tmp_path / '2.state')
+
+
+def test_errors_are_classified_in_older_pytorch(monkeypatch):
+    monkeypatch.delattr(torch, 'OutOfMemoryError')
+    assert not is_out_of_memory(ValueError())

@@ -8,6 +8,7 @@ from typing import Any
 
 import torch
 
+from dlvr_plugin.core.versions import loads_weights_only
 from dlvr_plugin.weights.checkpoint import wrap_read_errors
 from dlvr_plugin.weights.legacy_format import convert_to_zip, is_legacy
 
@@ -17,7 +18,8 @@ _TRUE = ('1', 'y', 'yes', 'true')  # as in torch.load
 @functools.cache
 def install() -> None:
     """Make weights-only calls of ``torch.load`` accept the legacy format. Repeated calls have no effect."""
-    torch.load = torch.serialization.load = _accepting_legacy_files(torch.load)
+    if loads_weights_only():  # older versions read that format themselves
+        torch.load = torch.serialization.load = _accepting_legacy_files(torch.load)
 
 
 def _accepting_legacy_files(torch_load: Callable[..., Any]) -> Callable[..., Any]:
