@@ -330,7 +330,7 @@ def read_meta_info(path: str | Path) -> dict[str, tuple[int, tuple[int, int]]]:
     ``meta_info_clips.txt`` if that file does not exist, because BasicSR's script does not write it.
 
     Raises:
-        DataError: The file is missing or has a malformed line.
+        DataError: The file is missing, is empty or has a malformed line.
     """
     path = Path(path)
     if path.name == 'meta_info_clips.txt' and _looks_like_lmdb(path.parent) and not os.path.lexists(path):
@@ -351,6 +351,8 @@ def read_meta_info(path: str | Path) -> dict[str, tuple[int, tuple[int, int]]]:
                 f'{line!r}.'
             )
         info[clip] = (length, (int(match['height']), int(match['width'])))
+    if not info:
+        raise DataError(f'{path} is empty. Expected one line "clip frames (h,w,c)" per clip.')
     return info
 
 

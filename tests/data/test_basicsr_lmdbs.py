@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import pytest
+from basicsr.data.reds_dataset import REDSRecurrentDataset
 from basicsr.utils import scandir
 from basicsr.utils.lmdb_util import make_lmdb_from_imgs
 
@@ -71,3 +72,11 @@ def test_frame_list_is_accepted_as_meta_info_file(reds):
     path.write_text('0001.png (48,48,3) 1\n')  # single images
     with pytest.raises(DataError, match='line 1'):
         read_meta_info(path)
+
+
+@pytest.mark.parametrize(('text', 'message'), [('\n', 'is empty'), ('001 100\n', 'line 1')])
+def test_reds_dataset_reports_an_unusable_clip_list(tmp_path, text, message):
+    (tmp_path / 'clips.txt').write_text(text)
+    options = {'dataroot_gt': 'a', 'dataroot_lq': 'b', 'num_frame': 5, 'meta_info_file': str(tmp_path / 'clips.txt')}
+    with pytest.raises(DataError, match=message):
+        REDSRecurrentDataset(options)

@@ -31,9 +31,8 @@ def _open_list(path: Any, mode: str = 'r', **kwargs: Any) -> Any:
 
 
 def _open_clip_list(path: Any, mode: str = 'r', **kwargs: Any) -> Any:
+    lines = read_list(path).values() if mode == 'r' and os.path.isfile(path) else ()
     # A fork may use the columns after the frame count differently, so a list of clips is passed on unchanged.
-    if mode != 'r' or (
-        os.path.isfile(path) and all(re.match(r'\S+ \d+ \S', line) for line in read_list(path).values())
-    ):
+    if mode != 'r' or (lines and all(re.match(r'\S+ \d+ \S', line) for line in lines)):
         return _open_list(path, mode, **kwargs)
     return io.StringIO(''.join(format_meta_line(clip, *info) for clip, info in read_meta_info(path).items()))
