@@ -68,11 +68,11 @@ def test_modified_function_is_skipped_and_logged_once(host_log):
 
 def test_docs_list_every_patch():
     page = (REPOSITORY / 'docs/basicsr.md').read_text(encoding='utf-8')
-    rows = dict(re.findall(r'^\| `((?:patches|scripts)/\w+)` \|(.*)$', page, re.MULTILINE))
+    rows = dict(re.findall(r'^\| `((?:patches|scripts)\.\w+)` \|(.*)$', page, re.MULTILINE))
     modules = (REPOSITORY / 'dlvr_plugin/basicsr_integration').glob('*/[a-z]*.py')
-    assert rows.keys() == {f'{path.parent.name}/{path.stem}' for path in modules} - {'scripts/plugin_options'}
+    assert rows.keys() == {f'{path.parent.name}.{path.stem}' for path in modules} - {'scripts.plugin_options'}
     for name, row in rows.items():
-        module = importlib.import_module(f'dlvr_plugin.basicsr_integration.{name.replace("/", ".")}')
+        module = importlib.import_module(f'dlvr_plugin.basicsr_integration.{name}')
         for patch in getattr(module, 'PATCHES', ()):
             assert patch in bug_fixes()
             assert f'`{patch.owner.__name__ if patch.name.startswith("__") else patch.name}`' in row, patch.place
