@@ -23,9 +23,7 @@ from tests.training.runs import assert_equal, go_back_to
 
 # Runs a module as if the packages that BasicSR does not require were not installed.
 WITHOUT = """
-import pickle
-import runpy
-from collections import Counter, sys
+import runpy, sys
 from importlib.machinery import PathFinder
 absent = 'av pydantic annotated_types psutil safetensors lpips spandrel matplotlib {more}'.split()
 for name in [name for name in sys.modules if name.partition('.')[0] in absent]:

@@ -101,8 +101,8 @@ def _choose_default_weights(opt: dict[str, Any]) -> None:
 
     The metrics are ignored, so that adding one never changes the weights that are tested.
     """
-    if not opt['is_train']:
-        opt['prefer_ema'] = uses_plugin({**opt, 'val': {**(opt.get('val') or {}), 'metrics': None}})
+    if not opt['is_train'] and not uses_plugin({**opt, 'val': {**(opt.get('val') or {}), 'metrics': None}}):
+        opt['prefer_ema'] = False
 
 
 def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any]) -> Any:
