@@ -173,7 +173,7 @@ def test_masked_pixels_are_filled_with_the_mean_of_their_channel():
 def test_mostly_masked_data_is_not_reported_as_low_in_contrast():
     weight = torch.zeros(1, 1, 20, 20)
     weight[..., 8:10, 8:11] = 1
-    criterion, (output, target) = seeded_loss(), pair(1, 3, 20, 20)
+    criterion, (output, target) = seeded_loss(), pair(1, 1, 20, 20)
     with torch.no_grad():
         losses = [criterion(output, target, weight) for _ in range(21)]  # a warning is an error here
     assert losses[0] == losses[-1] > 0
