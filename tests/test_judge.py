@@ -2,6 +2,7 @@
 
 import importlib
 
+import cv2
 import numpy as np
 import pytest
 import yaml
@@ -58,7 +59,9 @@ def test_split_holds_out_the_listed_photographs(judge, tmp_path):
     with pytest.raises(DataError, match='missing 48'):
         split(tmp_path, tmp_path / 'out')
     for name in (*parts['val'], *parts['test'], 'other.jpg'):
-        (tmp_path / name).write_text(name)
+        cv2.imwrite(str(tmp_path / name), np.zeros((11, 13, 3), np.uint8))
     split(tmp_path, tmp_path / 'out')
     for part, names in (parts | {'train': ['other.jpg']}).items():
-        assert {each.read_text() for each in (tmp_path / 'out' / part).rglob('*.jpg')} == set(names)
+        files = [each for each in (tmp_path / 'out' / part).rglob('*') if each.is_file()]
+        assert {f'{each.stem}.jpg' for each in files} == set(names)
+        assert {cv2.imread(str(each)).shape for each in files} == {(11, 13, 3) if part == 'train' else (8, 12, 3)}
