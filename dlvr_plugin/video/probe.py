@@ -164,6 +164,9 @@ def open_video(path: str | Path) -> Iterator[tuple[InputContainer, VideoStream]]
         stream = stream if stream in streams else next(iter(streams), None)
         if not isinstance(stream, VideoStream) or stream.codec_context is None:
             raise DataError(f'{path} cannot be opened as a video: no decodable video stream was found.')
+        # Older versions of torchvision enable PyAV's log. A decoder thread that logs needs the GIL, which PyAV holds
+        # while it frees the decoder and waits for that thread.
+        av.logging.set_level(None)
         stream.thread_type = 'AUTO'
         yield container, stream
 

@@ -4,6 +4,7 @@ import itertools
 from fractions import Fraction
 
 import av
+import av.logging
 import numpy as np
 import pytest
 
@@ -206,6 +207,13 @@ def test_decoder_detects_corrupt_frame_mid_stream(tmp_path):
 def ffmpeg_position(path, index):
     with av.open(str(path)) as container:
         return [packet.pos for packet in container.demux(video=0) if packet.size][index]
+
+
+def test_decoder_threads_do_not_call_the_python_logger(tmp_path):
+    """With the logger enabled, freeing a decoder that is still working can deadlock."""
+    path = make_video(tmp_path / 'a.mp4', pictures(6, (64, 96)))
+    av.logging.set_level(av.logging.ERROR)  # as importing torchvision 0.21 does
+    assert {av.logging.get_level() for _ in read_frames(path)} == {None}
 
 
 def test_interlaced_video_is_rejected_unless_deinterlaced(tmp_path):
