@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from dlvr_plugin.core.errors import UserError
+from dlvr_plugin.core.machine_errors import explain_machine_error
 from dlvr_plugin.core.platforms import ctrl_c_hidden_from_children
 from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.core.user_modules import load_user_classes
@@ -93,8 +94,11 @@ def _work(
     except (UserError, OSError) as error:
         messages.put(error)
     except Exception as error:
-        if not is_out_of_memory(error):
+        if is_out_of_memory(error):
+            messages.put(MemoryError(str(error)))
+        elif problem := explain_machine_error(error):
+            messages.put(UserError(problem))
+        else:
             raise
-        messages.put(MemoryError(str(error)))
     else:
         messages.put(None)
