@@ -67,7 +67,8 @@ def test_double_rate_matches_ffmpeg(tmp_path: Path, name: str, rate: str, order:
     reference = tmp_path / 'reference.nut'
     ffmpeg('-i', str(path), '-vf', f'bwdif=send_field:{order},setfield=prog', '-c:v', 'ffv1', str(reference))
     expected = [each.image for each in VideoSource(reference).read()]
-    assert np.array_equal([each.image[..., 1] for each in frames], [each[..., 1] for each in expected])
+    inner = np.s_[4:-4, :, 1]  # FFmpeg versions differ in the outermost rows
+    assert np.array_equal([each.image[inner] for each in frames], [each[inner] for each in expected])
 
 
 @pytest.mark.parametrize(('mode', 'rate'), [(None, 25), ('double', 50)])
