@@ -4,6 +4,7 @@ A server imports only third-party libraries and forks for each command. BasicSR 
 command itself, from its own ``PYTHONPATH``. Tests of interpreter startup pass ``warm=False``.
 """
 
+import atexit
 import functools
 import gc
 import importlib
@@ -50,6 +51,8 @@ def _next_job():
     for name in PRELOADED:
         importlib.import_module(name)
     gc.freeze()
+    if 'triton' in sys.modules:  # it reports frozen objects as leaks at exit
+        atexit.register(gc.unfreeze)
     for line in sys.stdin:
         if (child := os.fork()) == 0:
             return json.loads(line)
