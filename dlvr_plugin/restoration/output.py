@@ -16,7 +16,7 @@ from dlvr_plugin.clips.png_metadata import to_srgb, write_png
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import Kind
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.filesystem.files import make_folder, partial_path, write_atomic
+from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.filesystem.outputs import move_aside
 from dlvr_plugin.core.filesystem.removal import remove_own
 from dlvr_plugin.core.filesystem.stamps import has_stamp, has_video_stamp, stamp_video
@@ -306,9 +306,10 @@ class Results:
 
     def discard_parts(self, segments: Iterable[Segment]) -> None:
         """Delete the partial segment files that a terminated process left behind."""
-        if self._video is not None:
-            for segment in segments:
-                remove_own(partial_path(self._part(segment)))
+        prefixes = tuple(f'.{segment.number:06d}.' for segment in segments)  # videos, states and completion markers
+        for path in self.journal.folder.glob('.*.partial'):
+            if path.name.startswith(prefixes):
+                remove_own(path)
 
     def __enter__(self) -> 'Results':
         return self
