@@ -18,7 +18,7 @@ from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.evaluation.protocol import Protocol
 from dlvr_plugin.metrics import METRICS, MetricSpec
 from dlvr_plugin.metrics.frames import Frame, check_images
-from dlvr_plugin.metrics.spec import How, NoValueError
+from dlvr_plugin.metrics.spec import MetricContext, NoValueError
 from dlvr_plugin.metrics.weights import MetricNetwork
 
 Named = Callable[[str], str]  # maps a metric name to a description of the value for error messages
@@ -30,7 +30,7 @@ class Measurement:
 
     name: str
     spec: MetricSpec
-    how: How
+    how: MetricContext
 
     @property
     def is_on_device(self) -> bool:
@@ -58,8 +58,8 @@ def measurements_of(
     for name in metrics:
         spec = protocol.specify(METRICS[name])
         network = (networks or {}).get(spec.weights.name) if spec.weights else None
-        how = How(protocol.settings_of(spec), network, device)
-        found[name] = Measurement(name, spec, how)
+        context = MetricContext(protocol.settings_of(spec), network, device)
+        found[name] = Measurement(name, spec, context)
     return found
 
 

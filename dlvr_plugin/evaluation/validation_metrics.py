@@ -19,7 +19,7 @@ from dlvr_plugin.evaluation.measuring import Measurement
 from dlvr_plugin.evaluation.protocol import Protocol, format_protocol
 from dlvr_plugin.metrics import METRICS, MetricSpec
 from dlvr_plugin.metrics.frames import Frame, crop_slices
-from dlvr_plugin.metrics.spec import IMAGE_ARGUMENTS, Direction, How
+from dlvr_plugin.metrics.spec import IMAGE_ARGUMENTS, Direction, MetricContext
 from dlvr_plugin.options.validation_options import ValidationOptions
 
 
@@ -52,11 +52,11 @@ def measurement_of(name: str, options: Mapping[str, Any]) -> Measurement:
     """
     spec, arguments = find_spec(options), _arguments(options)
     if spec.function is None:
-        return Measurement(name, spec, How(arguments))
+        return Measurement(name, spec, MetricContext(arguments))
     settings = _settings(spec, arguments)
     spec = spec.under(settings)
     network = spec.weights.load(**spec.weights.taken_of(_all_options(spec, arguments))) if spec.weights else None
-    return Measurement(name, spec, How(settings, network))
+    return Measurement(name, spec, MetricContext(settings, network))
 
 
 def load_metrics(val: Mapping[str, Any] | None) -> dict[str, Measurement]:
@@ -145,22 +145,27 @@ def _spec_of_function(name: str, function: Callable[..., Any]) -> MetricSpec:
     )
 
 
-def _call_with_frames(function: Callable[..., Any], restored: Frame, truth: Frame | None, how: How) -> float:
+def _call_with_frames(
+    function: Callable[..., Any], restored: Frame, truth: Frame | None, context: MetricContext
+) -> float:
     images = {'img': restored.image, 'img2': truth.image if truth else None}
     # Reject an empty crop here, because BasicSR's metrics do not check for it.
-    crop_slices(restored.image.shape, 'border', how.settings.get('crop_border', 0))
+    crop_slices(restored.image.shape, 'border', context.settings.get('crop_border', 0))
     if restored.previous is not None:
         previous_truth = truth.previous if truth else None
         images['previous_img'] = restored.previous.image
         images['previous_img2'] = previous_truth.image if previous_truth else None
-    return function(**_accepted_images(function, images), **how.settings)
+    return function(**_accepted_images(function, images), **context.settings)
 
 
 def _call_with_clips(
-    function: Callable[..., Any], restored: Iterable[np.ndarray], truth: Iterable[np.ndarray] | None, how: How
+    function: Callable[..., Any],
+    restored: Iterable[np.ndarray],
+    truth: Iterable[np.ndarray] | None,
+    context: MetricContext,
 ) -> list[float]:
     images = {'img': list(restored), 'img2': None if truth is None else list(truth)}
-    return function(**_accepted_images(function, images), **how.settings)
+    return function(**_accepted_images(function, images), **context.settings)
 
 
 def _accepted_images(function: Callable[..., Any], images: Mapping[str, Any]) -> dict[str, Any]:

@@ -31,10 +31,11 @@ from dlvr_plugin.metrics.consistency import consistency
 from dlvr_plugin.metrics.grid import grid
 
 # isort: on
-from dlvr_plugin.metrics.spec import METRICS, MetricSpec, register
+from dlvr_plugin.metrics.spec import METRICS, MetricContext, MetricSpec, register
 
 __all__ = [
     'METRICS',
+    'MetricContext',
     'MetricSpec',
     'consistency',
     'dists',

@@ -12,7 +12,7 @@ from torch import Tensor
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.metrics.frames import Frame, check_images
-from dlvr_plugin.metrics.spec import How, MetricSpec, register
+from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, register
 from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
 
 
@@ -63,7 +63,7 @@ def _to_frame(image: np.ndarray) -> Tensor:
     return torch.from_numpy(image).permute(2, 0, 1).float()  # (h, w, 3) -> (3, h, w)
 
 
-def _measure(restored: Frame, lq: Frame, how: How) -> float:
+def _measure(restored: Frame, lq: Frame, context: MetricContext) -> float:
     return consistency(restored.image, lq.image)
 
 

@@ -5,7 +5,7 @@ import numpy as np
 from dlvr_plugin.core.choices import DistsSize
 from dlvr_plugin.metrics.dists_network import DISTS_WEIGHTS, DistsDistance
 from dlvr_plugin.metrics.frames import Frame, check_images
-from dlvr_plugin.metrics.spec import How, MetricSpec, for_basicsr, register
+from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, for_basicsr, register
 
 
 def dists(
@@ -43,9 +43,9 @@ def dists(
 calculate_dists = for_basicsr(dists, 'calculate_dists')
 
 
-def _measure(restored: Frame, truth: Frame, how: How) -> float:
-    distance: DistsDistance = how.network
-    size = how.settings['size']
+def _measure(restored: Frame, truth: Frame, context: MetricContext) -> float:
+    distance: DistsDistance = context.network
+    size = context.settings['size']
     # Shared by all methods, but freed after this frame because the maps take hundreds of bytes per pixel.
     gt_maps = truth.once((_measure, id(distance), size), lambda: distance.maps(truth.image, size=size), of_pair=True)
     return distance.distance(distance.maps(restored.image, size=size), gt_maps)

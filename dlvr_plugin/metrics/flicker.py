@@ -10,7 +10,7 @@ import numpy as np
 
 from dlvr_plugin.metrics.flow_estimators import RAFT_WEIGHTS
 from dlvr_plugin.metrics.frames import Frame
-from dlvr_plugin.metrics.spec import How, MetricSpec, for_basicsr, register
+from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, for_basicsr, register
 from dlvr_plugin.metrics.warping_error import measure_along, warping_error, without_raft
 
 
@@ -37,8 +37,8 @@ def flicker(previous_img: np.ndarray, img: np.ndarray, **options: Any) -> float:
 calculate_flicker = for_basicsr(flicker, 'calculate_flicker', options_of=warping_error, fixed=('frames',))
 
 
-def _measure(restored: Frame, truth: Frame | None, how: How) -> float:
-    return measure_along(restored, restored, how)
+def _measure(restored: Frame, truth: Frame | None, context: MetricContext) -> float:
+    return measure_along(restored, restored, context)
 
 
 register(

@@ -12,7 +12,7 @@ import numpy as np
 
 from dlvr_plugin.core.declarations import NOT_NEGATIVE
 from dlvr_plugin.metrics.frames import Frame, check_images, to_grey
-from dlvr_plugin.metrics.spec import How, MetricSpec, NoValueError, for_basicsr, register
+from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, NoValueError, for_basicsr, register
 
 _PERIOD = 16  # pixels: the total stride of T's four layers; also covers upsampling periods of 2, 4 and 8
 _WINDOW = 64  # size of the analysis window in pixels (four periods)
@@ -90,8 +90,8 @@ def _hann() -> np.ndarray:
     return np.outer(line, line)
 
 
-def _measure(restored: Frame, truth: Frame, how: How) -> float:
-    return _cached_percentage(restored, **how.settings) - _cached_percentage(truth, **how.settings)
+def _measure(restored: Frame, truth: Frame, context: MetricContext) -> float:
+    return _cached_percentage(restored, **context.settings) - _cached_percentage(truth, **context.settings)
 
 
 def _cached_percentage(frame: Frame, *, crop_border: int = 8) -> float:

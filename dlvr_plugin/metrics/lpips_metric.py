@@ -8,7 +8,7 @@ from dlvr_plugin.core.choices import LpipsNet
 from dlvr_plugin.core.declarations import NOT_NEGATIVE
 from dlvr_plugin.metrics.frames import Crop, Frame, check_images, crop_slices
 from dlvr_plugin.metrics.lpips_distance import LPIPS_WEIGHTS, Features, LpipsDistance
-from dlvr_plugin.metrics.spec import How, MetricSpec, for_basicsr, register
+from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, for_basicsr, register
 
 LPIPS_SETTINGS = {'net': 'lpips_net', 'crop': 'lpips_crop', 'crop_border': 'crop_border'}
 LPIPS_PACKAGES = ('lpips', 'numpy', 'torch', 'torchvision')
@@ -55,7 +55,7 @@ def lpips(
 calculate_lpips = for_basicsr(lpips, 'calculate_lpips')
 
 
-def lpips_features(frame: Frame, how: How) -> Features:
+def lpips_features(frame: Frame, how: MetricContext) -> Features:
     """Return the LPIPS features of a frame, computing them on first use."""
     distance: LpipsDistance = how.network
     crop, crop_border = how.settings['crop'], how.settings['crop_border']
@@ -66,8 +66,8 @@ def lpips_features(frame: Frame, how: How) -> Features:
     return frame.once((lpips_features, id(distance), crop, crop_border), compute)
 
 
-def _measure(restored: Frame, truth: Frame, how: How) -> float:
-    return how.network.distance(lpips_features(restored, how), lpips_features(truth, how))
+def _measure(restored: Frame, truth: Frame, context: MetricContext) -> float:
+    return context.network.distance(lpips_features(restored, context), lpips_features(truth, context))
 
 
 register(

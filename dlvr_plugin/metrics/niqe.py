@@ -7,7 +7,7 @@ import numpy as np
 
 from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.metrics.frames import Frame, check_images
-from dlvr_plugin.metrics.spec import How, MetricSpec, NoValueError, register
+from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, NoValueError, register
 
 calculate_niqe = from_basicsr('metrics', 'calculate_niqe')
 
@@ -45,8 +45,8 @@ def _read_options(options: Mapping[str, Any]) -> dict[str, Any]:
     return {'crop_border': options['crop_border'], 'convert_to': options['convert_to']}
 
 
-def _measure(restored: Frame, truth: Frame | None, how: How) -> float:
-    return niqe(restored.image, **how.settings)
+def _measure(restored: Frame, truth: Frame | None, context: MetricContext) -> float:
+    return niqe(restored.image, **context.settings)
 
 
 register(

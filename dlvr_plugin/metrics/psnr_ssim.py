@@ -14,7 +14,7 @@ from dlvr_plugin.core.choices import ColorSpace
 from dlvr_plugin.core.declarations import NOT_NEGATIVE
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.metrics.frames import Frame, check_images
-from dlvr_plugin.metrics.spec import How, MetricSpec, for_basicsr, register
+from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, for_basicsr, register
 
 _Y_FROM_BGR = np.array([[24.966, 128.553, 65.481]]) / 255  # ITU-R BT.601, as MATLAB's rgb2ycbcr
 _Y_OFFSET = 16
@@ -189,12 +189,16 @@ def _read_options(options: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _measure(
-    image_metric: Callable[..., float], batch_metric: Callable[..., Tensor], restored: Frame, truth: Frame, how: How
+    image_metric: Callable[..., float],
+    batch_metric: Callable[..., Tensor],
+    restored: Frame,
+    truth: Frame,
+    context: MetricContext,
 ) -> float:
-    settings = {'color_space': 'y', **how.settings}
-    if how.device is None:  # the NumPy version is faster on the CPU
+    settings = {'color_space': 'y', **context.settings}
+    if context.device is None:  # the NumPy version is faster on the CPU
         return image_metric(restored.image, truth.image, **settings)
-    return float(batch_metric(_to_batch(restored, how.device), _to_batch(truth, how.device), **settings))
+    return float(batch_metric(_to_batch(restored, context.device), _to_batch(truth, context.device), **settings))
 
 
 def _to_batch(frame: Frame, device: torch.device) -> Tensor:

@@ -11,7 +11,7 @@ import numpy as np
 
 from dlvr_plugin.core.declarations import NOT_NEGATIVE
 from dlvr_plugin.metrics.frames import Frame, check_images, to_grey
-from dlvr_plugin.metrics.spec import How, MetricSpec, NoValueError, for_basicsr, register
+from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, NoValueError, for_basicsr, register
 
 
 def sharpness(img: np.ndarray, *, crop_border: Annotated[int, NOT_NEGATIVE] = 8) -> float:
@@ -49,8 +49,8 @@ def sharpness(img: np.ndarray, *, crop_border: Annotated[int, NOT_NEGATIVE] = 8)
 calculate_sharpness = for_basicsr(sharpness, 'calculate_sharpness')
 
 
-def _measure(restored: Frame, truth: Frame | None, how: How) -> float:
-    return sharpness(restored.image, **how.settings)
+def _measure(restored: Frame, truth: Frame | None, context: MetricContext) -> float:
+    return sharpness(restored.image, **context.settings)
 
 
 register(

@@ -31,12 +31,22 @@ class NoValueError(InvalidValueError):
 
 
 @dataclass(frozen=True)
-class How:
-    """The settings, network and device used to compute a metric."""
+class MetricContext:
+    """The settings, network and device that ``MetricSpec.measure`` receives.
 
-    settings: Mapping[str, Any] = field(default_factory=dict)  # keyed by the names in ``MetricSpec.settings``
-    network: Any = None  # the network loaded by ``MetricSpec.weights``, if the metric needs one
-    device: torch.device | None = None  # GPU for metrics that support one, or None; a network has its own device
+    Attributes:
+        settings: Values of the metric's settings, keyed by the names in ``MetricSpec.settings``.
+        network: The network loaded by ``MetricSpec.weights``, or None if the metric has no weights.
+        device: GPU for metrics that support one, or None. A network has its own device.
+    """
+
+    settings: Mapping[str, Any] = field(default_factory=dict)
+    network: Any = None
+    device: torch.device | None = None
+
+
+How = MetricContext
+"""The name of ``MetricContext`` up to version 0.4."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -51,15 +61,15 @@ class MetricSpec:
         summary: One-line description for the help text.
         direction: Whether 'higher' or 'lower' values are better.
         decimals: Number of decimal places shown in tables.
-        measure: Function that takes the restored ``Frame``, the ground-truth ``Frame`` and a ``How``, and returns the
-            value. If ``looks_at`` is 'clip', it takes the restored images, the ground-truth images and a ``How``, and
-            returns one value per frame.
+        measure: Function that takes the restored ``Frame``, the ground-truth ``Frame`` and a ``MetricContext``, and
+            returns the value. If ``looks_at`` is 'clip', it takes the restored images, the ground-truth images and a
+            ``MetricContext``, and returns one value per frame.
         unit: Unit of the values, or an empty string.
         aspect: Category of the metric, such as distortion or motion. Trade-off plots show a distortion metric against
             a metric from another category.
         looks_at: Temporal extent: 'frame', 'previous' (the current and previous frames, so the first frame has no
             value), or 'clip'.
-        settings: Mapping from each setting name in ``How`` to the protocol key that provides it.
+        settings: Mapping from each setting name in ``MetricContext`` to the protocol key that provides it.
         version: Version of the implementation. Increment it whenever the values change, to invalidate cached results.
         packages: Python packages whose versions can affect the values.
         tool_versions: Functions that return the versions of external programs that can affect the values, by name.

@@ -7,7 +7,7 @@ import numpy as np
 from dlvr_plugin.metrics.frames import Frame, check_images
 from dlvr_plugin.metrics.lpips_distance import LPIPS_WEIGHTS
 from dlvr_plugin.metrics.lpips_metric import LPIPS_PACKAGES, LPIPS_SETTINGS, lpips, lpips_features
-from dlvr_plugin.metrics.spec import How, MetricSpec, for_basicsr, register
+from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, for_basicsr, register
 
 
 def tlp(
@@ -38,14 +38,14 @@ def tlp(
 calculate_tlp = for_basicsr(tlp, 'calculate_tlp', options_of=lpips)
 
 
-def _measure(restored: Frame, truth: Frame, how: How) -> float:
-    return abs(_change_to(restored, how) - _change_to(truth, how))
+def _measure(restored: Frame, truth: Frame, context: MetricContext) -> float:
+    return abs(_change_to(restored, context) - _change_to(truth, context))
 
 
-def _change_to(frame: Frame, how: How) -> float:
+def _change_to(frame: Frame, context: MetricContext) -> float:
     """Return the LPIPS distance between a frame and the previous frame."""
     assert frame.previous is not None
-    return how.network.distance(lpips_features(frame.previous, how), lpips_features(frame, how))
+    return context.network.distance(lpips_features(frame.previous, context), lpips_features(frame, context))
 
 
 register(

@@ -8,7 +8,7 @@ from dlvr_plugin.core.choices import Crop, FlowNorm
 from dlvr_plugin.core.declarations import NOT_NEGATIVE
 from dlvr_plugin.metrics.frames import Frame, check_images, crop_slices, to_grey
 from dlvr_plugin.metrics.optical_flow import farneback_flow
-from dlvr_plugin.metrics.spec import How, MetricSpec, for_basicsr, register
+from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, for_basicsr, register
 
 _STRIP_ROWS = 64
 
@@ -86,9 +86,9 @@ def flow_distance(
     return total / (height * width)
 
 
-def _measure(restored: Frame, truth: Frame, how: How) -> float:
+def _measure(restored: Frame, truth: Frame, context: MetricContext) -> float:
     true_flow = _flow_to(truth)  # computed first, because all methods share it
-    return flow_distance(_flow_to(restored), true_flow, **how.settings)
+    return flow_distance(_flow_to(restored), true_flow, **context.settings)
 
 
 def _flow_to(frame: Frame) -> np.ndarray:

@@ -11,7 +11,7 @@ from pathlib import Path
 import numpy as np
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.metrics.spec import How, MetricSpec, for_basicsr, register
+from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, for_basicsr, register
 
 
 def vmaf(restored: Iterable[np.ndarray], ground_truth: Iterable[np.ndarray], *, num_threads: int = 1) -> list[float]:
@@ -118,7 +118,7 @@ def calculate_vmaf(img: Sequence[np.ndarray], img2: Sequence[np.ndarray]) -> lis
 calculate_vmaf.takes_clip = True  # type: ignore[attr-defined]
 
 
-def _measure(restored: Iterable[np.ndarray], truth: Iterable[np.ndarray], how: How) -> list[float]:
+def _measure(restored: Iterable[np.ndarray], truth: Iterable[np.ndarray], context: MetricContext) -> list[float]:
     return vmaf(restored, truth)
 
 

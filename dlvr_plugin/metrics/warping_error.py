@@ -12,7 +12,7 @@ from dlvr_plugin.core.declarations import NOT_NEGATIVE
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.metrics.flow_estimators import RAFT_WEIGHTS, dis_flow
 from dlvr_plugin.metrics.frames import Frame, check_images, crop_slices
-from dlvr_plugin.metrics.spec import How, MetricSpec, NoValueError, for_basicsr, register
+from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, NoValueError, for_basicsr, register
 from dlvr_plugin.ops.flow import warp
 
 _SCALE = 1e3  # applied to the mean squared error of pixel values in [0, 1]
@@ -162,13 +162,13 @@ def _motion_between(before: np.ndarray, after: np.ndarray, estimate: Estimator, 
     return forward, visible_pixels(forward, estimate(after, before), mask=mask)
 
 
-def _measure(restored: Frame, truth: Frame | None, how: How) -> float:
-    followed = truth if how.settings['frames'] == 'gt' else restored
+def _measure(restored: Frame, truth: Frame | None, context: MetricContext) -> float:
+    followed = truth if context.settings['frames'] == 'gt' else restored
     assert followed is not None
-    return measure_along(restored, followed, how)
+    return measure_along(restored, followed, context)
 
 
-def measure_along(restored: Frame, followed: Frame, how: How) -> float:
+def measure_along(restored: Frame, followed: Frame, how: MetricContext) -> float:
     """Compute the warping error between a restored frame and the previous restored frame.
 
     Args:

@@ -78,3 +78,10 @@ def test_backbone_rejects_small_frames(function):
     image = np.zeros((31, 128, 3), np.uint8)
     with pytest.raises(InvalidValueError, match=r'32x32.*\(31, 128\)'):
         function(image, image, random_weights=True)
+
+
+def test_metric_context_keeps_its_earlier_name():
+    from dlvr_plugin.metrics import MetricContext
+    from dlvr_plugin.metrics.spec import How
+
+    assert How is MetricContext
