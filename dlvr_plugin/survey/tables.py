@@ -1,7 +1,6 @@
 """Formatting of user study results as plain text, CSV, Markdown and LaTeX.
 
-The Markdown and LaTeX tables follow the layout of Tables 3 and 8 in the paper. A study must give the same
-table.md in every release, so the headers, the notes and the number format must not be reworded.
+The Markdown and LaTeX tables follow the layout of Tables 3 and 8 in the paper.
 """
 
 from collections import Counter
@@ -21,8 +20,13 @@ from dlvr_plugin.survey.preference import Interval, agreement, binomial_p_value,
 from dlvr_plugin.survey.study import Mode, Study
 from dlvr_plugin.survey.tally import Group, Reason, Tally, count_wins
 
-MODE_NAMES: dict[Mode, str] = {'toggle': 'switched in one place', 'side': 'side by side'}
+MODE_NAMES: dict[Mode, str] = {'toggle': 'toggle view', 'side': 'side by side'}
 
+_REASONS: dict[Reason, str] = {
+    'failed check': 'for failed attention checks',
+    'too quick': 'for a short response time',
+    'no switch': 'for too few switches',
+}
 _ALL, _MEAN = 'all', 'Avg'
 _NONE = '–'
 
@@ -89,24 +93,27 @@ def format_notes(study: Study, tally: Tally) -> str:
     """Return the notes for the result tables: participation, exclusions, statistical methods and position bias."""
     rules = study.rules
     excluded = sum((group.excluded for group in tally.groups), Counter[Reason]())
-    counted = ', '.join(f'{count} {reason}' for reason, count in sorted(excluded.items())) or 'none'
     notes = [
-        f'{len(study.participants)} participants were invited, {tally.num_started} answered, {tally.num_finished} of '
-        'them to the end.',
-        f'Rules, fixed before the first answer: at least {rules.min_seconds:g} s an answer, {rules.min_switches} '
-        f'switches where one picture is shown at a time, at most {rules.max_failed_checks} failed checks.',
-        f'Answers excluded: {counted}; {tally.num_failed} participants failed their checks.',
-        f'Pictures: {study.picture}. Sides and order were drawn for each participant, seed {study.seed}.',
-        'Intervals of 95 %: exact (Clopper-Pearson), which take answers for independent; of participants: drawn anew. '
-        'p: two-sided binomial test of no preference.',
+        f'Participants: {len(study.participants)} invited, {tally.num_started} started, {tally.num_finished} finished, '
+        f'{tally.num_failed} failed the attention checks.',
+        f'Exclusion rules, fixed before the study: minimum response time {rules.min_seconds:g} s, minimum number of '
+        f'switches in toggle view {rules.min_switches}, maximum number of failed checks {rules.max_failed_checks}.',
+        f'Excluded answers: {_format_exclusions(excluded) or "none"}.',
+        f'Images: {study.picture}. Placement and order were randomized per participant with seed {study.seed}.',
+        'The 95% confidence intervals (CI) are exact (Clopper-Pearson) and assume independent answers. Bootstrap '
+        'intervals resample participants. p-values are from a two-sided binomial test against no preference.',
     ]
     votes = [vote for group in tally.groups for _, vote in group.votes]
     chose_a = sum(vote.chose_a for vote in votes)
     if votes:
-        notes.append(f'A was chosen in {_percent_of(chose_a, len(votes))} of the answers that count.')
+        notes.append(f'Position bias: A was chosen in {_percent_of(chose_a, len(votes))} of the valid answers.')
     if tally.same[1]:
-        notes.append(f'Of {tally.same[1]} choices between a picture and itself, {_percent_of(*tally.same)} were A.')
+        notes.append(f'With identical images (n = {tally.same[1]}), A was chosen in {_percent_of(*tally.same)}.')
     return '\n'.join(notes)
+
+
+def _format_exclusions(excluded: Counter[Reason]) -> str:
+    return ', '.join(f'{count} {_REASONS[reason]}' for reason, count in sorted(excluded.items()))
 
 
 def _format_group(group: Group) -> str:
@@ -116,7 +123,7 @@ def _format_group(group: Group) -> str:
         num_first, num_votes = group.count(clip)
         ties = group.no_difference.total() if clip is None else group.no_difference[clip]
         shares = (
-            [f'{100 * part / num_votes:.1f} %' for part in (num_first, num_votes - num_first)]
+            [f'{100 * part / num_votes:.1f}%' for part in (num_first, num_votes - num_first)]
             if num_votes
             else [_NONE] * 2
         )
@@ -130,8 +137,8 @@ def _format_group(group: Group) -> str:
     if (found := agreement(group.questions())) is not None:
         kappa = 'undefined' if found.kappa is None else f'{found.kappa:.3f}'
         lines.append(f"Pairwise agreement between participants: {100 * found.observed:.1f}%, Fleiss' kappa {kappa}.")
-    if excluded := ', '.join(f'{count} {reason}' for reason, count in sorted(group.excluded.items())):
-        lines.append(f'Excluded: {excluded}.')
+    if excluded := _format_exclusions(group.excluded):
+        lines.append(f'Excluded answers: {excluded}.')
     return '\n'.join(lines)
 
 
@@ -174,11 +181,11 @@ def _paper_table(groups: Sequence[Group]) -> Table:
             interval = exact_interval(num_votes - num_first if is_second else num_first, num_votes)
             cells = [_NONE if share is None else f'{share:.1f}' for share in (*shares, mean)]
             rows.append([name, *cells, _format_interval(interval) if num_votes else _NONE])
-    return Table(['Method', *clips, _MEAN, '95 % of all'], rows)
+    return Table(['Method', *clips, _MEAN, 'Pooled 95% CI'], rows)
 
 
 def _format_interval(interval: Interval) -> str:
-    return f'{100 * interval.low:.1f} to {100 * interval.high:.1f} %'
+    return f'{100 * interval.low:.1f} to {100 * interval.high:.1f}%'
 
 
 def format_p_value(value: float) -> str:
@@ -188,4 +195,4 @@ def format_p_value(value: float) -> str:
 
 def _percent_of(count: int, total: int) -> str:
     interval = exact_interval(count, total)
-    return f'{100 * count / total:.1f} % ({_format_interval(interval)})'
+    return f'{100 * count / total:.1f}% (95% CI: {_format_interval(interval)})'

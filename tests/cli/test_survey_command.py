@@ -29,7 +29,7 @@ def test_survey_make_and_table_commands_run_end_to_end(evaluation, tmp_path, cap
     assert re.search(r'10%.* 104 ', '\n'.join(host_log))
     assert re.search(r'120 answers \(±9\.3%, enough\).* 60 answers \(±13\.2%, too few\)', '\n'.join(host_log))
     assert main(['survey', 'table', str(study)]) == 0
-    assert re.search('30 participants .* 0 answered', capsys.readouterr().out)
+    assert re.search('30 invited.* 0 started', capsys.readouterr().out)
     written = {path.name for path in (study / 'table').glob('[!.]*')}
     assert written == {'table.md', 'table.tex', 'answers.csv', 'preferences.png', 'preferences.pdf'}
 

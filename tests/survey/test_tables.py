@@ -31,7 +31,7 @@ def test_markdown_matches_layout_of_paper_table_8(table_8):
     lines = format_markdown(study, tally).splitlines()
     rows = [[cell.strip() for cell in line.strip('|').split('|')] for line in lines if line.startswith('|')]
     assert rows[0][:-1] == ['Method', *DVD, 'Avg']
-    assert rows[0][-1].startswith('95 %')
+    assert '95%' in rows[0][-1]
     assert [row[0] for row in rows[2:]] == ['Ours(OVD)', 'OVD', 'Ours(STFAN)', 'STFAN']
     for (pair, shares), first in zip(TABLE_8.items(), (2, 4), strict=True):
         ours, theirs = ([float(cell) for cell in row[1:-1]] for row in rows[first : first + 2])
@@ -46,7 +46,7 @@ def test_latex_numbers_match_markdown(table_8):
     study, _, tally = table_8
     numbers = re.findall(r'\d+\.\d', format_latex(study, tally).split('\\hline', 1)[1])
     assert numbers == re.findall(r'\d+\.\d', ''.join(format_markdown(study, tally).split('\n\n')[1]))
-    assert r'95 \%' in format_latex(study, tally)
+    assert r'95\%' in format_latex(study, tally)
     lines = [line for line in format_latex(study, tally).splitlines() if not line.startswith('%')]
     assert not [line for line in lines if re.search(r'(?<!\\)%', line)]
 
@@ -55,8 +55,8 @@ def test_terminal_output_includes_all_statistics(table_8):
     study, _, tally = table_8
     text = format_text(study, tally)
     num_first, num_votes = tally.groups[0].count('0003')
-    assert re.search(rf'0003 +{num_votes} +0 +{100 * num_first / num_votes:.1f} % +\d+\.\d to \d+\.\d %', text)
-    for part in ('< 0.0001', 'over participants', "Fleiss' kappa", '30 participants', 'seed 0'):
+    assert re.search(rf'0003 +{num_votes} +0 +{100 * num_first / num_votes:.1f}% +\d+\.\d to \d+\.\d%', text)
+    for part in ('< 0.0001', 'over participants', "Fleiss' kappa", '30 invited', 'seed 0'):
         assert part in text
     assert 'Bradley-Terry' not in text  # each method is compared with only one other method
 
@@ -75,7 +75,7 @@ def test_tables_handle_study_without_answers():
     tally = count_answers(study, [])
     assert 'walk  0' in format_text(study, tally)
     assert '–' in format_markdown(study, tally)
-    assert ' 0 answered' in format_latex(study, tally)
+    assert ' 0 started' in format_latex(study, tally)
 
 
 def test_csv_has_one_row_per_answer():
