@@ -24,6 +24,14 @@ GROUND_TRUTH = 'GT'
 INPUT, ENLARGED_INPUT = 'Input', 'Input (bicubic)'
 """Names of the low-quality input at its original and upscaled size. Reserved if the evaluation has an input."""
 
+_REWORDED = {  # text in the files of versions up to 0.4, and its current wording
+    'pixels a frame': 'pixels per frame',
+    'weights or a program are missing; dlvr evaluate says which': (
+        'missing weights or program; see the log of dlvr evaluate'
+    ),
+    'frames without any difference, which the means leave out': 'identical frames, which are excluded from the means',
+}
+
 
 Count = Annotated[int, Range(minimum=1, maximum=2**31 - 1)]
 Value = Annotated[float, Range(minimum=-math.inf)]
@@ -157,8 +165,17 @@ def _mark_infinities(value: Any) -> Any:
     return _INFINITY if isinstance(value, float) and math.isinf(value) else value
 
 
+def update_wording(text: str) -> str:
+    """Replace stored units and notes with their current wording."""
+    for old, new in _REWORDED.items():
+        text = text.replace(old, new)
+    return text
+
+
 def read_evaluation(folder: str | Path) -> Evaluation:
     """Read the ``metrics.json`` file from an output folder of ``dlvr evaluate --out``.
+
+    Units and notes get their current wording, so that results from different versions remain comparable.
 
     Raises:
         DataError: If the file is missing, is not a regular file, is corrupt, has invalid content, or has a different
@@ -181,6 +198,10 @@ def read_evaluation(folder: str | Path) -> Evaluation:
         check_evaluation(content)
     except DataError as error:
         raise DataError(f'{path} is corrupt or has been modified: {error}. Run dlvr evaluate again.') from error
+    for metric in content['metrics'].values():
+        metric['unit'] = update_wording(metric['unit'])
+    if isinstance(note := content['protocol'].get('not_measured'), str):
+        content['protocol']['not_measured'] = update_wording(note)
     return cast(Evaluation, content)
 
 

@@ -24,6 +24,7 @@ from dlvr_plugin.evaluation.evaluation_file import (
     MethodEntry,
     MetricEntry,
     check_method_names,
+    update_wording,
 )
 from dlvr_plugin.evaluation.journal import Journal, digest_of, value_key, versions_of_metric, versions_of_packages
 from dlvr_plugin.evaluation.measuring import exact_convolutions, measurements_of
@@ -273,7 +274,8 @@ class EvaluationRun:
         label = spec.label
         if spec.weights and not (network := self.networks[spec.weights.name]).is_published:
             label += ' (random weights)' if network.is_random else ' (weights not published)'
-        return {'label': label, 'direction': spec.direction, 'decimals': spec.decimals, 'unit': spec.unit}
+        unit = update_wording(spec.unit)
+        return {'label': label, 'direction': spec.direction, 'decimals': spec.decimals, 'unit': unit}
 
     def _clip_entry(self, clip: str) -> ClipEntry:
         num_frames = self.reference.clips.num_frames(clip)
@@ -296,7 +298,7 @@ class EvaluationRun:
         if self.not_measured:
             labels = ', '.join(METRICS[name].label for name in self.not_measured)
             # The reasons are only logged, because they contain local paths and this file may be shared.
-            described['not_measured'] = f'{labels} (weights or a program are missing; dlvr evaluate says which)'
+            described['not_measured'] = f'{labels} (missing weights or program; see the log of dlvr evaluate)'
         if self._cut_videos:
             described['cut_videos'] = '; '.join(self._cut_videos)
         return described

@@ -4,7 +4,7 @@ from pathlib import Path
 
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.outputs import check_output, has_manifest, write_outputs
-from dlvr_plugin.evaluation.evaluation_file import FILE_NAME, Evaluation, format_json, read_evaluation
+from dlvr_plugin.evaluation.evaluation_file import FILE_NAME, Evaluation, format_json, read_evaluation, update_wording
 from dlvr_plugin.report.evaluation_tables import format_csv, format_latex, format_markdown
 
 _FORMATS = {'metrics.csv': format_csv, 'table.md': format_markdown, 'table.tex': format_latex, FILE_NAME: format_json}
@@ -31,7 +31,7 @@ def write_evaluation(folder: Path, evaluation: Evaluation) -> None:
     older = _unlisted_files(folder)
     write_outputs(
         _contents(folder, evaluation),
-        proof=lambda path: path.read_bytes() == older.get(path),
+        proof=lambda path: update_wording(path.read_bytes().decode(errors='replace')).encode() == older.get(path),
         keep_aside=bool(older),
     )
 

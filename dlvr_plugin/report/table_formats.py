@@ -48,11 +48,8 @@ def describe_infinite(evaluation: Evaluation) -> list[str]:
             if count and math.isfinite(entry['mean'][name]):
                 counts.append(f'{method} {count} of {len(values)}')
         if counts:
-            # Tables without a manifest are recognized by regenerating them, so this wording must not change.
-            lines.append(
-                f'{metric["label"]} is infinite for frames without any difference, which the means leave out: '
-                f'{", ".join(counts)}.'
-            )
+            label, excluded = metric['label'], ', '.join(counts)
+            lines.append(f'{label} is infinite for identical frames, which are excluded from the means: {excluded}.')
     return lines
 
 
