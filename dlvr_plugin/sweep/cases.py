@@ -3,7 +3,7 @@
 import itertools
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -49,6 +49,7 @@ class _CaseSource:
     changes: tuple[Changes, ...]
     test: str
     result_of: str | None = None
+    label: str | None = None
 
 
 def make_plan(file: SweepFile, root: Path, *, lpips_random_weights: bool = False) -> Plan:
@@ -83,9 +84,11 @@ class _Planner:
         self._reject_debug_name(self._name, ('name',))
         for name in self._value['before']:
             self._before[name] = self._plan_before(name)
-        sources = list(self._sources())
-        cases = [self._plan_case(source) for source in sources]
+        cases = [replace(self._plan_case(source), label=source.label) for source in self._sources()]
         names = [case.name for case in cases]
+        for case in cases:
+            if any(case.label in (other.name, other.title) for other in cases if other is not case):
+                raise self._error(('cases',), f'the label {case.label!r} is also the name or label of another case.')
         reference = self._value.get('reference') or names[0]
         if reference not in names:
             hint = nearest(reference, names) or f' Available cases: {", ".join(names)}.'
@@ -112,14 +115,17 @@ class _Planner:
                 'and checkpointing. Choose another name.',
             )
 
-    def _slug(self, name: str, key: KeyPath) -> str:
-        """Convert a case name to a unique slug for use in file names."""
+    def _check_name(self, name: str, key: KeyPath) -> None:
         if not name.strip() or not name.isprintable() or len(name) > _LONGEST_NAME or name == GROUND_TRUTH:
             raise self._error(
                 key,
                 f'invalid case name {name!r}. Names must be non-empty, printable and at most {_LONGEST_NAME} '
                 f'characters long. The name {GROUND_TRUTH} is reserved for the ground truth.',
             )
+
+    def _slug(self, name: str, key: KeyPath) -> str:
+        """Convert a case name to a unique slug for use in file names."""
+        self._check_name(name, key)
         self._reject_debug_name(name, key)
         slug = re.sub(r'[^\w.]+', '-', name)[:_LONGEST_SLUG].strip('-.')
         if not slug:
@@ -259,12 +265,15 @@ class _Planner:
         for name, case in (cases or {'': {}}).items():
             base, test = case.get('base', self._value['base']), case.get('test', self._value['measure']['test'])
             own: tuple[Changes, ...] = (*general, ((), ('cases', name, 'options'))) if name else general
+            if (label := case.get('label')) is not None:
+                self._check_name(label, ('cases', name, 'label'))
             if case.get('result_of') is not None:
-                yield _CaseSource(name, base, (), test, case['result_of'])
+                yield _CaseSource(name, base, (), test, case['result_of'], label)
                 continue
             for point in points:
-                parts = [*([name] if name else []), *(label for label, _ in point)]
-                yield _CaseSource(', '.join(parts), base, (*own, *(change for _, change in point)), test)
+                values, changes = [value for value, _ in point], (*own, *(change for _, change in point))
+                full_name = ', '.join([name, *values] if name else values)
+                yield _CaseSource(full_name, base, changes, test, label=label and ', '.join([label, *values]))
 
     def _points(self, axis: Any, values: Any) -> Iterator[tuple[str, Changes]]:
         if isinstance(values, dict):

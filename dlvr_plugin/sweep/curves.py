@@ -42,7 +42,7 @@ def read_curves(sweep: Sweep, cases: Sequence[Case], *, totals: bool = False) ->
             else:
                 get_root_logger().warning(f'Skipping {name} because it has not logged any losses yet.')
         if runs:
-            curves[case.name] = stack(runs)
+            curves[case.title] = stack(runs)
     if not curves:
         raise DataError(
             f'No loss logs for sweep {sweep.name} were found in {sweep.root / "tb_logger"}. Either training has not '
@@ -108,12 +108,12 @@ def read_checkpoints(sweep: Sweep, cases: Sequence[Case]) -> dict[str, list[Eval
                 for run, each in zip(runs, iterations, strict=True)
                 if each
             }
-            found[f'{case.name}@{iteration}'] = list(of_runs.values())
+            found[f'{case.title}@{iteration}'] = list(of_runs.values())
             names |= of_runs
         last = {run.name: sweep.metrics_file(run) for run in runs if not shared and sweep.metrics_file(run).exists()}
         if last:
             of_runs = {run: read_measured(file) for run, file in last.items()}
-            found[case.name] = list(of_runs.values())
+            found[case.title] = list(of_runs.values())
             names |= of_runs
     if names:
         check_alike(sweep, names)

@@ -48,7 +48,7 @@ class SweepResults:
     """The evaluation results of a sweep, all computed with the same settings."""
 
     sweep: Sweep
-    cases: Mapping[str, CaseResults]  # all cases, in sweep order
+    cases: Mapping[str, CaseResults]  # all cases by title, in sweep order
     protocol: Mapping[str, Any]
     metrics: Mapping[str, MetricEntry]
     clips: Sequence[str]
@@ -64,7 +64,8 @@ def read_results(sweep: Sweep) -> SweepResults:
     cases = {}
     for case in sweep.cases:
         files = {run.name: sweep.metrics_file(run) for run in case.runs.values()}
-        cases[case.name] = CaseResults(case, {run: read_measured(file) for run, file in files.items() if file.exists()})
+        measured = {run: read_measured(file) for run, file in files.items() if file.exists()}
+        cases[case.title] = CaseResults(case, measured)
     evaluations = {run: each for case in cases.values() for run, each in case.evaluations.items()}
     if not evaluations:
         raise DataError(

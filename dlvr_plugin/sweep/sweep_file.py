@@ -58,6 +58,7 @@ def _section() -> Section:
     )
     case = Section(
         {
+            'label': Option(TEXT, 'text that tables, plots and reports show instead of the name of the case'),
             'base': Option(TEXT, 'training option file for this case, if different from the default'),
             'options': _CHANGES,
             'result_of': Option(TEXT, 'prerequisite run to evaluate instead of training a new model'),

@@ -54,6 +54,12 @@ class Case:
     name: str  # any single line of text
     slug: str  # version of the name used in file names
     runs: Mapping[int, Run]  # keyed by seed; a shared run appears under every seed
+    label: str | None = None
+
+    @property
+    def title(self) -> str:
+        """The text shown in tables, plots and reports: the label if there is one, otherwise the name."""
+        return self.label or self.name
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -85,6 +91,11 @@ class Sweep:
     def folder(self) -> Path:
         """The sweep folder, ``sweeps/NAME``."""
         return self.root / 'sweeps' / self.name
+
+    @property
+    def named_cases(self) -> dict[str, Case]:
+        """The cases, keyed by both their names and their labels."""
+        return {each: case for case in self.cases for each in (case.name, case.title)}
 
     def runs(self) -> Iterator[tuple[Case, Run]]:
         """Yield a (case, run) pair for each distinct run, in dependency order."""
@@ -172,7 +183,8 @@ def write_sweep(sweep: Sweep) -> None:
 
 
 def _case_to_json(case: Case) -> dict[str, Any]:
-    return {'name': case.name, 'slug': case.slug, 'runs': {str(seed): run.name for seed, run in case.runs.items()}}
+    runs = {str(seed): run.name for seed, run in case.runs.items()}
+    return {'name': case.name, 'label': case.label, 'slug': case.slug, 'runs': runs}
 
 
 def _run_to_json(run: Run) -> dict[str, Any]:
@@ -186,6 +198,7 @@ def _from_json(content: Mapping[str, Any], root: Path) -> Sweep:
         return tuple(
             Case(
                 name=str(each['name']),
+                label=str(each['label']) if each.get('label') else None,
                 slug=str(each['slug']),
                 runs={int(seed): runs[name] for seed, name in each['runs'].items()},
             )

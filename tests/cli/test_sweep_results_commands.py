@@ -2,11 +2,13 @@
 
 import json
 import re
+from dataclasses import replace
 
 import pytest
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.evaluation.evaluation_file import read_evaluation
+from dlvr_plugin.sweep.sweep_folder import write_sweep
 from tests.report.conftest import METHODS, evaluation_folder  # noqa: F401
 from tests.sweep.made_sweeps import add_measured, make_sweep
 from tests.sweep.test_curves import write_scalars
@@ -103,6 +105,27 @@ def test_curves_skips_tradeoff_plot_if_evaluation_settings_differ(tmp_path, monk
     assert files_of(sweep.folder / 'figures') == ['curves.pdf', 'curves.png']
     assert re.search('tradeoff.*made_case0_seed0 and made_case0_seed1', ' '.join(host_log))
     assert main(['sweep', 'curves', 'made', '--x', 'psnr']) == 1
+
+
+@pytest.mark.parametrize('case', ['y', 'Second'])
+def test_labels_are_shown_and_select_cases_like_names(sweep, case, capsys):
+    write_sweep(replace(sweep, cases=(sweep.cases[0], replace(sweep.cases[1], label='Second'))))
+    assert main(['sweep', 'table', 'made', '--reference', case]) == 0
+    table = capsys.readouterr().out
+    assert 'Difference from Second' in table
+    assert not re.search(r'\by\b', table)
+    assert main(['sweep', 'curves', 'made', '--cases', case, '--dpi', '40']) == 0
+
+
+def test_sweep_report_accepts_names_of_labeled_cases(sweep, evaluation_folder):  # noqa: F811
+    write_sweep(replace(sweep, cases=(sweep.cases[0], replace(sweep.cases[1], label="Paper's method"))))
+    evaluation = read_evaluation(evaluation_folder)
+    for method, case in zip(METHODS, sweep.cases, strict=False):
+        methods = {case.name: evaluation['methods'][method]}
+        for run in case.runs.values():
+            sweep.metrics_file(run).write_text(json.dumps({**evaluation, 'methods': methods}))
+    assert main(['sweep', 'report', 'made', '--pairs', 'y:x']) == 0
+    assert 's method vs. x: ' in (sweep.folder / 'report/index.html').read_text(encoding='utf-8')
 
 
 def test_sweep_report_includes_all_configurations(sweep, evaluation_folder, tmp_path):  # noqa: F811

@@ -1,3 +1,5 @@
+from dataclasses import replace
+
 import pytest
 
 from dlvr_plugin.core.errors import InvalidValueError, UserError
@@ -173,3 +175,18 @@ def test_name_conflict_with_existing_experiment_raises_error(clip_root):
     mark_started(clip_root)
     with pytest.raises(InvalidValueError, match='tiny_Ours_seed0 already exists'):
         join_recorded(plan_of(clip_root).sweep)
+
+
+def test_labels_change_neither_names_nor_runs(clip_root):
+    axes = {'train.total_iter': [3, 4]}
+    plain = plan_of(clip_root, cases={'Pretrained': {'result_of': 'pretrain'}, 'Ours': {}}, axes=axes, reference=None)
+    cases = {'Pretrained': {'result_of': 'pretrain', 'label': 'Start'}, 'Ours': {'label': 'Learned'}}
+    sweep = plan_of(clip_root, cases=cases, axes=axes, reference=None).sweep
+    assert [case.title for case in sweep.cases] == ['Start', 'Learned, total_iter=3', 'Learned, total_iter=4']
+    assert [replace(case, label=None) for case in sweep.cases] == list(plain.sweep.cases)
+
+
+@pytest.mark.parametrize('label', ['Other', 'Taken', 'GT', 'two\nlines'])
+def test_ambiguous_or_invalid_label_is_rejected(clip_root, label):
+    with pytest.raises(OptionsError, match='label'):
+        plan_of(clip_root, cases={'Ours': {'label': label}, 'Other': {'label': 'Taken'}})

@@ -27,14 +27,14 @@ def find_sweep(text: str) -> Sweep:
 
 
 def check_case(sweep: Sweep, name: str, argument: str) -> str:
-    """Return ``name`` unchanged, or raise InvalidValueError if the sweep has no configuration with that name."""
-    names = [case.name for case in sweep.cases]
-    if name not in names:
+    """Return the title of the case with the given name or label, or raise InvalidValueError if there is none."""
+    cases = sweep.named_cases
+    if name not in cases:
         raise InvalidValueError(
-            f'{argument}: sweep {sweep.name} has no case {name!r}. Available cases: {", ".join(names)}.'
-            f'{nearest(name, names)}'
+            f'{argument}: sweep {sweep.name} has no case {name!r}. Available cases: '
+            f'{", ".join(case.title for case in sweep.cases)}.{nearest(name, cases)}'
         )
-    return name
+    return cases[name].title
 
 
 def _read_named(name: str) -> Sweep:

@@ -58,7 +58,7 @@ def run(args: argparse.Namespace) -> None:
     check_least(args, 1, 'dpi')
     sweep = find_sweep(args.sweep)
     names = [check_case(sweep, name, '--cases') for name in args.cases or ()]
-    cases = [case for case in sweep.cases if not names or case.name in names]
+    cases = [case for case in sweep.cases if not names or case.title in names]
     figures = {'curves': _draw_losses(args, sweep, cases), **_draw_checkpoints(args, sweep, cases)}
     out = args.out or sweep.folder / 'figures'
     make_folder(out)

@@ -31,5 +31,8 @@ def run(args: argparse.Namespace) -> None:
     sweep = find_sweep(args.sweep)
     seed = sweep.seeds[0] if args.seed is None else args.seed
     evaluation = combine(read_results(sweep), seed)
+    cases = sweep.named_cases
+    pairs = {f'{one}:{other}': f'{cases[one].title}:{cases[other].title}' for one in cases for other in cases}
+    args.pairs = [pairs.get(each, each) for each in args.pairs or ()]
     out = args.out or sweep.folder / 'report'
     write_page(evaluation, out, args, title=f'Sweep {sweep.name}, seed {seed}')

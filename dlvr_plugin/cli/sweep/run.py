@@ -137,12 +137,12 @@ def _choose(plan: 'Plan', names: Sequence[str] | None) -> 'list[tuple[Case, Run]
     runs = list(plan.sweep.runs())
     if names is None:
         return runs
-    known = [case.name for case in plan.sweep.cases]
+    known = plan.sweep.named_cases
     for name in names:
         if name not in known:
             hint = nearest(name, known) or f' Available cases: {", ".join(known)}.'
             raise InvalidValueError(f'--only: unknown case {name!r}.{hint}')
-    wanted = {run.name for case in plan.sweep.cases if case.name in names for run in case.runs.values()}
+    wanted = {run.name for name in names for run in known[name].runs.values()}
     for _, run in reversed(runs):
         if run.name in wanted:
             wanted.update(run.needs)
