@@ -22,12 +22,15 @@ options:
 
 cases:
   As published:
+    label: No fine-tuning
     result_of: as_published
   In the discriminative space:
+    label: Paper's method
     options: &after_init_T
       path.pretrain_network_t: '{init_T}/models/net_t_750.pth'
       train.init_t_iters: 0
   From the T of the package:
+    label: Paper's method, bundled start
     options:
       path.pretrain_network_t: dlvr_plugin/losses/bundled_t.safetensors
       network_t.num_feat_classifier: 64
@@ -45,43 +48,54 @@ cases:
     base: *learned
     options: {train.perceptual_opt.grid_weight: 0}
   In both spaces:  # the small LPIPS weight gives both losses gradients of similar size
+    label: Paper's method + LPIPS loss
     options:
       <<: *after_init_T
       train.perceptual_opt: {type: LPIPSLoss, loss_weight: 0.002, net: squeeze, weights: ~}
   By the pixel loss:
+    label: Pixel loss
     base: options/published/train_IMDN_LPIPS.yml
     options: {train.perceptual_opt: ~}
   By MDF:
+    label: MDF loss
     base: options/published/train_IMDN_LPIPS.yml
     options:
       imports: [options/published/imdn.py, options/published/mdf.py]
       train.perceptual_opt: {type: MDFLoss, path: experiments/pretrained_models/mdf_sisr.pth}
   By VGG:
+    label: VGG16 loss
     base: options/published/train_IMDN_LPIPS.yml
     options:
       train.perceptual_opt: &vgg {type: PerceptualLoss, vgg_type: vgg16, layer_weights: {conv5_3: 1}}
   By VGG, shifted:
+    label: VGG16 loss, random shifts
     base: options/published/train_IMDN_LPIPS.yml
     options: &shifted_vgg
       imports: [options/published/imdn.py, options/published/shifted_vgg.py]
       train.perceptual_opt: {<<: *vgg, type: ShiftedPerceptualLoss}
   By LPIPS:
+    label: LPIPS loss
     base: options/published/train_IMDN_LPIPS.yml
   By LPIPS, shifted:
+    label: LPIPS loss, random shifts
     base: options/published/train_IMDN_LPIPS.yml
     options: {train.perceptual_opt.random_shift: 16}
   By LPIPS, with Muon:
+    label: LPIPS loss, Muon
     base: options/published/train_IMDN_LPIPS.yml
     options: {train.optim_g: *muon}
   By the T of the package, frozen:
+    label: Frozen bundled T
     base: options/published/train_IMDN_LPIPS.yml
     options:
       train.perceptual_opt: {type: DiscriminativeSpaceLoss, random_shift: 16}
       train.pixel_opt.loss_weight: 10.0  # colors drift with a weight of 1
   Against T, with LPIPS:
+    label: Adversarial + LPIPS loss
     base: options/published/train_IMDN_Adversarial.yml
     options: *after_init_T
   Against T, with VGG:
+    label: Adversarial + VGG16 loss
     base: options/published/train_IMDN_Adversarial.yml
     options: {<<: [*after_init_T, *shifted_vgg]}
 

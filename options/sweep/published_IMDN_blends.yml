@@ -12,14 +12,19 @@ options: {train.total_iter: 1, train.init_t_iters: 0, train.optim_g.lr: 0, train
 
 cases:
   In the discriminative space@0.9:
+    label: Paper's method@0.9
     options: {path.pretrain_network_g: 'experiments/blends/In-the-discriminative-space_0.9_{seed}.pth'}
   By LPIPS@0.8:
+    label: LPIPS loss@0.8
     options: {path.pretrain_network_g: 'experiments/blends/By-LPIPS_0.8_{seed}.pth'}
   By LPIPS@0.9:
+    label: LPIPS loss@0.9
     options: {path.pretrain_network_g: 'experiments/blends/By-LPIPS_0.9_{seed}.pth'}
   Against T, with LPIPS@0.7:
+    label: Adversarial + LPIPS loss@0.7
     options: {path.pretrain_network_g: 'experiments/blends/Against-T-with-LPIPS_0.7_{seed}.pth'}
   Against T, with LPIPS@0.8:
+    label: Adversarial + LPIPS loss@0.8
     options: {path.pretrain_network_g: 'experiments/blends/Against-T-with-LPIPS_0.8_{seed}.pth'}
 
 measure:

@@ -19,15 +19,19 @@ before:
 
 cases:
   As published:
+    label: No fine-tuning
     result_of: as_published
   In the discriminative space:
+    label: Paper's method
     options: &after_init_T
       path.pretrain_network_t: '{init_T}/models/net_t_300.pth'
       train.init_t_iters: 0
       train.total_iter: 700
   The same, from all frames:
+    label: Paper's method, all frames
     options: {<<: *after_init_T, train.discriminative_opt.edge_frames: true}
   From the T of the package:
+    label: Bundled start, 300 iterations
     options: &from_package
       path.pretrain_network_t: dlvr_plugin/losses/bundled_t.safetensors
       network_t.num_feat_classifier: 64
@@ -41,6 +45,7 @@ cases:
       train.ema_decay: 0.9
       datasets.train: {num_frame: 6, batch_size_per_gpu: 2}
   The same, longer and sharper:
+    label: Bundled start, 700 iterations
     options: &longer
       <<: *from_package
       train.optim_g: {type: Muon, lr: !!float 5e-4}
@@ -49,6 +54,7 @@ cases:
       train.scheduler.periods: [700]
       train.ema_decay: 0.99
   By the pixel loss:  # T has no effect on this case, so it is kept small to save time
+    label: Pixel loss
     options:
       <<: *longer
       path.pretrain_network_t: ~
