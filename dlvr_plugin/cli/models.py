@@ -6,11 +6,18 @@ import sys
 from typing import Any
 
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError, UserError
-from dlvr_plugin.inference.bundled_models import DEFAULT_MODEL, DESCRIPTIONS, bundled_models, suggest_model
+from dlvr_plugin.inference.bundled_models import (
+    DEFAULT_MODEL,
+    DEFAULT_X2_MODEL,
+    DESCRIPTIONS,
+    bundled_models,
+    suggest_model,
+)
 from dlvr_plugin.inference.named_models import NAMED_MODELS, NamedModel, fetch_model
 
 _HEADERS = ('Name', 'Scale', 'Size', 'License', 'Author', 'Status')
 _WRONG_FILE = 'wrong file'
+_BUNDLED_STATUS = {DEFAULT_MODEL: 'bundled, default', DEFAULT_X2_MODEL: 'bundled'}
 
 
 def add_parser(commands: Any) -> None:
@@ -68,7 +75,7 @@ def _listing() -> str:
     rows, purposes = [], []
     files = bundled_models()
     for name, (scale, purpose) in DESCRIPTIONS.items():
-        status = 'bundled, default' if name == DEFAULT_MODEL else 'bundled'
+        status = _BUNDLED_STATUS.get(name, 'bundled, legacy')
         rows.append((name, f'{scale}x', _megabytes(files[name].stat().st_size), 'Apache-2.0', 'dlvr_plugin', status))
         purposes.append(purpose)
     for name, model in NAMED_MODELS.items():

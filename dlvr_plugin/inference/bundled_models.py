@@ -20,8 +20,8 @@ DESCRIPTIONS = {
     'footage_x2': (2, 'The same for 720p and 1080p. The default for outputs of up to 2x.'),
     'phone': (4, 'Compressed video. Recurrent. Adds synthetic grain, which can form a mosaic.'),
     'photographs': (4, 'Clean video without noise or compression. Recurrent, with little flicker.'),
-    'phone_edsr': (4, 'Compressed video. Single-image, with smoother faces than phone.'),
-    'photographs_edsr': (4, 'Clean frames without noise or compression. Single-image.'),
+    'phone_edsr': (4, 'The phone model of version 0.2. Single-image.'),
+    'photographs_edsr': (4, 'The photographs model of version 0.2. Single-image.'),
 }
 """The scale and purpose (at most 76 characters) of each bundled model, in the order that ``dlvr models`` lists them."""
 
