@@ -1,9 +1,11 @@
 """Backward compatibility tests: files created by earlier releases with ``make.py`` can still be loaded and resumed."""
 
 import json
+import math
 import os
 import re
 import tarfile
+from hashlib import sha256
 from pathlib import Path
 
 import cv2
@@ -14,6 +16,10 @@ import torch
 from dlvr_plugin import train
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.clips.clip_store import ClipStore
+from dlvr_plugin.core.filesystem.outputs import MANIFEST
+from dlvr_plugin.evaluation.evaluation_file import format_json, read_evaluation
+from dlvr_plugin.report.evaluation_folder import write_evaluation
+from dlvr_plugin.report.evaluation_tables import format_csv, format_markdown
 from dlvr_plugin.sweep.cases import make_plan
 from dlvr_plugin.sweep.measure_run import measure_run
 from dlvr_plugin.sweep.recorded_runs import join_recorded
@@ -24,14 +30,18 @@ HERE = Path(__file__).parent
 CLIP = [f'{index:08d}.png' for index in range(4)]
 
 
-@pytest.fixture(params=['0.1.0', '0.2.0'])
+@pytest.fixture(params=['0.1.0', '0.2.0', '0.4.0'])
 def release(request, tmp_path, monkeypatch):
     """Extract the archive of a release into the working directory and return the version number."""
     with tarfile.open(HERE / f'{request.param}.tar.xz') as archive:
         archive.extractall(tmp_path, filter='data')
     for path in tmp_path.rglob('*'):
         if path.suffix in ('.json', '.yml'):
-            path.write_bytes(path.read_bytes().replace(PLACE.as_posix().encode(), tmp_path.as_posix().encode()))
+            old = path.read_bytes()
+            new = old.replace(PLACE.as_posix().encode(), tmp_path.as_posix().encode())
+            path.write_bytes(new)
+            if (manifest := path.with_name(MANIFEST)).exists():  # a new path must not count as a user's edit
+                manifest.write_text(manifest.read_text().replace(sha256(old).hexdigest(), sha256(new).hexdigest()))
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
     return request.param
@@ -66,6 +76,28 @@ def test_old_evaluation_results_can_be_loaded_and_reproduced(release):
     after = json.loads(Path('evaluation/metrics.json').read_text())['methods']
     for method, found in before.items():
         assert after[method]['mean'] == pytest.approx(found['mean'], abs=1e-5)  # tOF version 3 rounds differently
+    assert not list(Path('evaluation').glob('*_kept*'))
+
+
+@pytest.mark.parametrize('release', ['0.2.0'], indirect=True)
+def test_table_with_an_old_note_is_recognized_but_an_edited_one_is_kept(release):
+    note = 'frames without any difference, which the means leave out'
+    evaluation = json.loads(Path('evaluation/metrics.json').read_text())
+    evaluation['methods']['ours']['clips']['a']['frames']['ssim'][0] = math.inf
+    evaluation['protocol']['not_measured'] = 'VMAF (weights or a program are missing; dlvr evaluate says which)'
+    Path('evaluation/metrics.json').write_bytes(format_json(evaluation).encode())
+    table = re.sub('(?<=is infinite for )[^:]+', note, format_markdown(evaluation))
+    assert note in table
+    Path('evaluation/table.md').write_bytes(table.encode())
+    Path('evaluation/metrics.csv').write_bytes(format_csv(evaluation).encode())
+    Path('evaluation/table.tex').write_text('edited')
+    write_evaluation(Path('evaluation'), read_evaluation('evaluation'))
+    assert {path.name for path in Path('evaluation').glob('*_kept*')} == {'table_kept.tex'}
+    assert not re.search('leave out|says which', Path('evaluation/table.md').read_text(encoding='utf-8'))
+
+
+def test_old_units_are_read_with_their_current_wording(release):
+    assert read_evaluation('evaluation')['metrics']['tof']['unit'] == 'pixels per frame'
 
 
 def test_legacy_checkpoint_loads_and_restore_job_resumes(release):
@@ -78,12 +110,22 @@ def test_legacy_checkpoint_loads_and_restore_job_resumes(release):
     assert cv2.imread(f'restored/{CLIP[0]}').any() == (release == '0.1.0')
 
 
-@pytest.mark.parametrize('release', ['0.2.0'], indirect=True)
+@pytest.mark.parametrize('release', ['0.2.0', '0.4.0'], indirect=True)
 def test_finished_sweep_from_older_release_is_not_rerun(release, capsys):
     assert main(['sweep', 'run', 'sweep.yml', '--dry-run']) == 0
     assert '0 of 1 runs' in capsys.readouterr().out
     assert main(['sweep', 'table', 'sweep']) == 0
     assert 'Ours  1     12.' in capsys.readouterr().out
+
+
+@pytest.mark.parametrize('release', ['0.4.0'], indirect=True)
+def test_adding_a_label_to_a_finished_sweep_repeats_nothing(release, capsys):
+    Path('sweep.yml').write_text(Path('sweep.yml').read_text().replace('Ours: {}', 'Ours: {label: Learned}'))
+    assert main(['sweep', 'run', 'sweep.yml', '--only', 'Learned', '--dry-run']) == 0
+    assert '0 of 1 runs' in capsys.readouterr().out
+    assert main(['sweep', 'run', 'sweep.yml']) == 0
+    assert main(['sweep', 'table', 'sweep']) == 0
+    assert 'Learned  1     12.' in capsys.readouterr().out
 
 
 @pytest.mark.parametrize('release', ['0.2.0'], indirect=True)
@@ -101,10 +143,10 @@ def test_legacy_sweep_evaluates_non_ema_weights(release):
         measure_run(sweep, 'sweep_Ours_seed0', restore)
 
 
-@pytest.mark.parametrize('release', ['0.2.0'], indirect=True)
+@pytest.mark.parametrize('release', ['0.2.0', '0.4.0'], indirect=True)
 def test_legacy_user_study_can_be_resumed(release, capsys):
     for answered in (1, 2):
         assert main(['survey', 'table', 'study']) == 0
-        assert re.search(rf'\b2 participants\D+{answered}\b', capsys.readouterr().out)
+        assert re.search(rf'\b2 invited\D+{answered}\b', capsys.readouterr().out)
         if answered == 1:
             answer_all(Path('study'), 1)
