@@ -25,7 +25,7 @@ _REMEDIES = {
     'ffmpeg': "pip install --editable '.[vmaf]'",
     'GPU': 'use a machine with an NVIDIA GPU',
     'root': 'use a non-root user',
-    'clips': 'put the clips at the path in this message',
+    'DLVR_TEST_DATA': 'see "Test data" in .github/CONTRIBUTING.md',
 }
 
 # Tests run on the CPU, also in subprocesses. Virtual Macs report an Apple GPU that does not work.

@@ -10,6 +10,7 @@ from typing import Any
 
 import cv2
 import numpy as np
+import pytest
 import torch
 import yaml
 from basicsr.data import build_dataset
@@ -23,9 +24,18 @@ from dlvr_plugin.data.preparation.items import Processing
 from tests.conftest import make_clip
 
 REPOSITORY = Path(__file__).resolve().parents[1]
+TEST_DATA = Path(os.environ.get('DLVR_TEST_DATA', '')).resolve()
+VID4 = TEST_DATA / 'data/vid4/GT'
 OPTION_FILES = sorted(
     path for kind in ('demo', 'train', 'test') for path in (REPOSITORY / 'options' / kind).rglob('*.yml')
 )
+
+
+def needs_data(*paths: Path) -> pytest.MarkDecorator:
+    """Return a mark that skips a test unless all ``paths`` exist in the folder that ``DLVR_TEST_DATA`` names."""
+    missing = [path for path in paths if not (os.environ.get('DLVR_TEST_DATA') and path.exists())]
+    names = ', '.join(path.relative_to(TEST_DATA).as_posix() for path in missing)
+    return pytest.mark.skipif(bool(missing), reason=f'requires {names} in the folder that DLVR_TEST_DATA names')
 
 
 def read_options(path: Path) -> dict[str, Any]:

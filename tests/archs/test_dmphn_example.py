@@ -8,9 +8,9 @@ from basicsr.utils.registry import ARCH_REGISTRY
 from safetensors.torch import load_file
 
 from tests.archs.fingerprints import assert_fingerprint, frames
-from tests.helpers import REPOSITORY
+from tests.helpers import REPOSITORY, TEST_DATA, needs_data
 
-WEIGHTS = REPOSITORY.parent / 'shared/weights/dmphn_1_2_4_fp16.safetensors'
+WEIGHTS = TEST_DATA / 'weights/dmphn_1_2_4_fp16.safetensors'
 
 
 @pytest.fixture
@@ -19,7 +19,7 @@ def example(monkeypatch):
     return runpy.run_path(str(REPOSITORY / 'options/published/dmphn.py'))
 
 
-@pytest.mark.skipif(not WEIGHTS.exists(), reason='requires the DMPHN weights in ../shared/weights')
+@needs_data(WEIGHTS)
 def test_output_matches_the_published_network(example):
     net = example['DMPHN']()
     net.load_state_dict(load_file(WEIGHTS))

@@ -21,15 +21,11 @@ from dlvr_plugin.inference.engine import Engine, to_image
 from dlvr_plugin.inference.loading import load_generator
 from dlvr_plugin.weights.lpips_network import load_lpips_network
 from tests.cli.test_restore_command import read_frames, write_frames
-from tests.helpers import REPOSITORY
+from tests.helpers import TEST_DATA, VID4, needs_data
 from tests.inference.test_engine import restored
 
-SHARED = REPOSITORY.parent / 'shared'
-VID4, ALEXNET = SHARED / 'data' / 'vid4' / 'GT', SHARED / 'weights' / 'alexnet_features.pth'
-
-
-needs_vid4 = pytest.mark.skipif(not VID4.is_dir(), reason='requires the Vid4 clips in ../shared/data/vid4')
-needs_lpips = pytest.mark.skipif(not ALEXNET.exists(), reason='requires the LPIPS weights in ../shared/weights')
+ALEXNET = TEST_DATA / 'weights/alexnet_features.pth'
+needs_vid4, needs_lpips = needs_data(VID4), needs_data(ALEXNET)
 
 
 @functools.cache

@@ -10,9 +10,9 @@ from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.metrics.lpips_distance import LPIPS_WEIGHTS, LpipsDistance
 from dlvr_plugin.metrics.weights import load_network
 from dlvr_plugin.weights.lpips_network import LPIPS_NETS
-from tests.helpers import REPOSITORY, Payload
+from tests.helpers import TEST_DATA, Payload, needs_data
 
-PUBLISHED = REPOSITORY.parent / 'shared' / 'weights'
+PUBLISHED = TEST_DATA / 'weights'
 BACKBONES = {
     'alex': torchvision.models.alexnet,
     'vgg': torchvision.models.vgg16,
@@ -131,7 +131,7 @@ def test_loading_cached_weights_does_not_execute_pickled_code(cache, tmp_path):
 
 
 @pytest.mark.parametrize(('net', 'file'), [('alex', 'alexnet_features.pth'), ('squeeze', 'squeezenet_features.pth')])
-@pytest.mark.skipif(not PUBLISHED.is_dir(), reason='the published weights in ../shared are not available')
+@needs_data(PUBLISHED / 'alexnet_features.pth', PUBLISHED / 'squeezenet_features.pth')
 def test_official_lpips_weights_are_recognized_by_content(net, file, tmp_path):
     weights = torch.load(PUBLISHED / file)
     assert LpipsDistance(net, weights=PUBLISHED / file).is_published

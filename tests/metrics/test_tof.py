@@ -1,12 +1,9 @@
-from pathlib import Path
-
 import cv2
 import numpy as np
 import pytest
 
 from dlvr_plugin.metrics.tof import crop_slices, flow_distance, tof
-
-VID4 = Path(__file__).resolve().parents[3] / 'shared' / 'data' / 'vid4' / 'GT'
+from tests.helpers import VID4, needs_data
 
 
 def constant_flow(x, y, size=(64, 80)):
@@ -37,7 +34,7 @@ def test_tof_of_static_output_equals_gt_flow_magnitude(moving):
     assert tof(truth[0], truth[1], truth[0], truth[1]) == 0
 
 
-@pytest.mark.skipif(not VID4.is_dir(), reason='the Vid4 clips are not available')
+@needs_data(VID4)
 def test_tof_matches_reference_on_real_frames():
     for clip in ('calendar', 'city'):
         truth = [cv2.imread(str(path)) for path in sorted((VID4 / clip).iterdir())[10:13]]
