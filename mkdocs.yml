@@ -42,6 +42,7 @@ nav:
       - cli.md
       - options.md
       - api.md
+      - restore_reference.md
       - public.md
       - files.md
       - troubleshooting.md
