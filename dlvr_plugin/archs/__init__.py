@@ -15,6 +15,7 @@ from dlvr_plugin.archs.steadynet_arch import SteadyNet
 from dlvr_plugin.archs.stfan_arch import STFAN
 from dlvr_plugin.archs.strcnn_arch import STRCNN
 from dlvr_plugin.method.loss_network import JointPass, LossNetT
+from dlvr_plugin.method.texture_network import TextureNetT
 
 __all__ = [
     'DBN',
@@ -30,6 +31,7 @@ __all__ = [
     'NetworkSpec',
     'SpandrelNet',
     'SteadyNet',
+    'TextureNetT',
     'register_spec',
     'spec_of',
 ]

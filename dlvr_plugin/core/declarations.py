@@ -242,7 +242,10 @@ def check_value(name: str, value: Any, annotation: Any) -> None:
 def _check_without_pydantic(value: Any, annotation: Any, place: tuple[int, ...] = ()) -> None:
     """Check the numbers, choices and lists that the losses declare, for environments that have only PyTorch."""
     kind = get_args(annotation)[0] if markers_of(annotation) else annotation
-    if get_origin(kind) is Sequence and isinstance(value, (list, tuple)):
+    if type(None) in get_args(kind):
+        if value is not None:
+            _check_without_pydantic(value, get_args(kind)[0], place)
+    elif get_origin(kind) is Sequence and isinstance(value, (list, tuple)):
         for index, entry in enumerate(value):
             _check_without_pydantic(entry, get_args(kind)[0], (*place, index))
     elif get_origin(kind) is Literal and value not in get_args(kind):

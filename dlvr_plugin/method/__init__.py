@@ -7,6 +7,7 @@ Read the modules in this order:
 3. ``feature_matching``: the content and relation losses that train the generator (equations 2 to 6).
 4. ``joint_step``: one pass of T that provides the gradients of both networks.
 5. ``learned_perceptual_loss``: the step as one ``nn.Module``.
+6. ``texture_network`` and ``texture_terms``: that module's default recipe, which departs from the paper.
 
 The remaining modules fit that module into any training loop: ``inputs`` and ``input_monitor`` handle its arguments,
 ``self_training_t`` and ``hidden_state`` its state, and ``recomputation`` handles activation checkpointing.

@@ -45,9 +45,13 @@ class SelfTrainingLoss(nn.Module):
         """Move T to a device in float32. If T was constructed on the meta device, initialize it first."""
         with torch.inference_mode(False):  # weights that are created in inference mode could never be trained
             if device.type != 'meta' and any(each.is_meta for each in self.learner.parameters()):
-                old = self.learner
-                self._set_learner(SelfTrainingT(self._build_network(), old.lr, old.betas, is_shared=old.is_shared))
+                self._restart_learner()
             self.learner.to(device, torch.float32)
+
+    def _restart_learner(self) -> None:
+        """Replace T with a new network, and keep the settings of its optimizer."""
+        old = self.learner
+        self._set_learner(SelfTrainingT(self._build_network(), old.lr, old.betas, is_shared=old.is_shared))
 
     def _apply(self, fn: Callable[[Tensor], Tensor], *args: Any, **kwargs: Any) -> Any:
         """Follow ``to`` and ``to_empty`` to another device, but keep the values, data type and memory format."""
@@ -83,7 +87,9 @@ class SelfTrainingLoss(nn.Module):
         others = {key: value for key, value in state_dict.items() if key.removeprefix(prefix) not in own}
         super()._load_from_state_dict(others, prefix, local_metadata, strict, [], unexpected_keys, error_msgs)
         if any(value.shape != names[name].shape for name, value in own.items()):
-            error_msgs.append(f'The saved {type(self).__name__} has a different value of start or num_channels.')
+            error_msgs.append(
+                f'The saved {type(self).__name__} has a different value of recipe, start or num_channels.'
+            )
         elif own:
             self._load_learner(own, is_assigned=local_metadata.get('assign_to_params_buffers', False))
 

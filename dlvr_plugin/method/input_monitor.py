@@ -84,12 +84,11 @@ class InputMonitor:
         if lowest < -0.25 or highest > 2:
             self.warn('range', f'{found}. Set value_range, for example to (-1, 1) or (0, 255).')
         elif lowest < highest < _DARK or (len(self._moments) >= _CALLS_FOR_CONTRAST and 0 < deviation < _FLAT):
-            # T normalizes its input, so its gradient grows as the contrast falls. The gradient of L1 does not.
             center, half = black + mean * (white - black), 2 * deviation * (white - black)
             self.warn(
                 'range',
-                f'{found}, with low contrast. On such data, the loss outweighs the pixel loss. If these batches are '
-                f'typical, set value_range to the range of most values, about ({center - half:.3g}, '
+                f'{found}, with low contrast. The loss is calibrated for data that fills the range. If these batches '
+                f'are typical, set value_range to the range of most values, about ({center - half:.3g}, '
                 f'{center + half:.3g}).',
             )
 

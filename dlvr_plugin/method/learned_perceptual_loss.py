@@ -26,14 +26,18 @@ from dlvr_plugin.method.scalar_loss import ScalarLoss as ScalarLoss  # files tha
 from dlvr_plugin.method.scalar_loss import as_scalar_loss
 from dlvr_plugin.method.self_training_t import SelfTrainingT
 from dlvr_plugin.method.sequence_loss import sequence_loss
+from dlvr_plugin.method.texture_network import TextureNetT
+from dlvr_plugin.method.texture_terms import detail_contrast, fidelity_loss, fidelity_scale
 
 MATCHING_SCALE = 50.0
 """The scale of the matching losses, chosen so that ``loss_weight=1`` pairs well with an L1 loss of weight 1."""
 
 _BETAS = (0.9, 0.99)
+_LAYERS = {'texture': (2, 3), 'pointwise': (1, 2, 3, 4)}
+_FIRST_KERNEL = 'net_t.extractor.0.conv.weight'  # 7x7 in LossNetT, and 3x3 in TextureNetT
 
 RANDOM_T_CHANNELS = (32, 64, 128, 256)
-"""The channel counts of a randomly initialized T. They are half the paper's, which is about three times faster."""
+"""The channel counts of the pointwise recipe's random T. They are half the paper's, and about three times faster."""
 
 
 class LearnedPerceptualLoss(SelfTrainingLoss):
@@ -42,13 +46,19 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
     In training mode with gradients enabled, each call also takes one optimizer step for T. T is excluded from
     ``parameters()``, so the caller's optimizer, EMA and DDP wrapper ignore it. T runs in float32 on the same device as
     the input. ``state_dict()`` contains T, its optimizer state and its step count. The attributes
-    ``loss_weight``, ``grid_weight``, ``relation_weight`` and ``lr`` can be changed during a run.
+    ``loss_weight``, ``fidelity_weight``, ``grid_weight``, ``relation_weight`` and ``lr`` can be changed during a run.
 
     Args:
         loss_weight: Weight of the loss. A weight of 1 pairs well with an L1 loss of weight 1.
-        start: Initial weights of T: 'random', or 'bundled' for a network with twice as many channels, pretrained on
-            photographs. The bundled network produces more texture on clean input, but adds noise on compressed input.
-        layers: Indices of the layers of T whose features are matched, each between 1 and 4.
+        recipe: 'texture' matches local means of the features of ``TextureNetT``. 'pointwise' matches the features of
+            ``LossNetT`` at each position, as version 0.4 did. The default is 'texture', unless ``layers`` is set,
+            ``start`` is 'bundled', or a state of the pointwise recipe is loaded.
+        fidelity_weight: Weight of the texture recipe's local RMS error. Higher values give a cleaner, softer result
+            with a higher PSNR, and lower values give more texture. The pointwise recipe does not have this term.
+        start: Initial weights of T: 'random', or 'bundled' for a ``LossNetT`` that was pretrained on photographs. The
+            bundled network requires the pointwise recipe, and adds noise on compressed input.
+        layers: Indices of the layers of T whose features are matched. The default is 2 and 3 of the texture recipe's
+            three layers, and all four layers of the pointwise recipe.
         lr: Learning rate of T.
         grid_weight: Weight of the penalty on grid artifacts, or 0 to disable it.
         grid_period: Period of the penalized grid artifacts in pixels. For scale factors other than 1, 2 and 4, set it
@@ -69,7 +79,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         InvalidValueError: If an argument is out of range.
         InvalidTypeError: If an argument has the wrong type.
 
-    Source: Equations 1 to 4 of the paper. The grid penalty is not part of the paper.
+    Source: Equations 1 to 4 of the paper. The texture recipe and the grid penalty are not part of the paper.
     """
 
     loss_weight = LossWeight()
@@ -79,8 +89,10 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         self,
         *,
         loss_weight: Weight = 1.0,
+        recipe: Literal['texture', 'pointwise'] | None = None,
+        fidelity_weight: Weight = 1.0,
         start: Literal['random', 'bundled'] = 'random',
-        layers: Annotated[Sequence[Annotated[int, POSITIVE]], NOT_EMPTY] = (1, 2, 3, 4),
+        layers: Annotated[Sequence[Annotated[int, POSITIVE]], NOT_EMPTY] | None = None,
         lr: Weight = 4e-4,
         grid_weight: Weight = 10.0,
         grid_period: Annotated[int, POSITIVE] = 4,
@@ -95,6 +107,15 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
     ) -> None:
         check_arguments(LearnedPerceptualLoss, locals())
         super().__init__()
+        self._is_recipe_open = recipe is None and layers is None and start == 'random'
+        self.recipe = recipe or ('texture' if self._is_recipe_open else 'pointwise')
+        if start == 'bundled' and self.recipe == 'texture':
+            raise InvalidValueError("start='bundled' requires recipe='pointwise', got 'texture'. Remove one of them.")
+        if fidelity_weight != 1 and self.recipe == 'pointwise':
+            raise InvalidValueError(
+                f'fidelity_weight={fidelity_weight} has no effect in the pointwise recipe. Remove it, or set '
+                "recipe='texture'."
+            )
         if start == 'bundled' and num_channels not in accepted_channels(3):
             raise InvalidValueError(
                 f"start='bundled' requires RGB or grayscale, got num_channels={num_channels}. Use start='random'."
@@ -106,13 +127,21 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         if grid_period > MIN_SIZE:
             raise InvalidValueError(f'grid_period must be at most {MIN_SIZE}, got {grid_period}.')
         self.loss_weight, self.grid_weight, self.grid_period = loss_weight, grid_weight, grid_period
-        self.matching = FeatureMatching(layers=layers, radius=radius, relation_weight=relation_weight)
+        self.fidelity_weight = fidelity_weight
         self.random_shift, self.value_range, self.reduction = random_shift, tuple(value_range), reduction
         self.start, self.num_channels, self.time_dim = start, num_channels, time_dim
         self._monitor = InputMonitor()
         self._set_learner(SelfTrainingT(self._build_network(), lr, _BETAS, is_shared=synchronize).float())
+        self.matching = FeatureMatching(
+            layers=_LAYERS[self.recipe] if layers is None else layers,
+            radius=radius,
+            relation_weight=relation_weight,
+            num_layers=self.net_t.num_layers,
+        )
 
     def _build_network(self) -> LossNetT:
+        if self.recipe == 'texture':
+            return TextureNetT(num_in_ch=self.num_channels)
         if self.start == 'random':
             return LossNetT(
                 num_in_ch=self.num_channels, num_feat=RANDOM_T_CHANNELS, num_feat_classifier=CLASSIFIER_CHANNELS
@@ -128,8 +157,22 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         """Unpickle the module, with defaults for the attributes that 0.4 did not have."""
         is_random = state['learner'].net_t.extractor[0].conv.out_channels == RANDOM_T_CHANNELS[0]
         added = {'start': 'random' if is_random else 'bundled', 'num_channels': 3, 'time_dim': 1, 'reduction': 'mean'}
+        added |= {'recipe': 'pointwise', '_is_recipe_open': False, 'fidelity_weight': 1.0}
         super().__setstate__({**added, '_monitor': InputMonitor(), **state})
         self._set_learner(self.learner)
+
+    def _load_from_state_dict(self, state_dict: dict[str, Any], prefix: str, *args: Any, **kwargs: Any) -> None:
+        """Adopt the recipe of the saved state unless the caller chose one, so that a resumed run keeps its loss."""
+        kernel = state_dict.get(prefix + _FIRST_KERNEL)
+        saved = self.recipe if kernel is None else 'pointwise' if kernel.shape[-1] == 7 else 'texture'
+        if self._is_recipe_open and saved != self.recipe:
+            self.recipe, device = saved, self.learner.steps.device
+            # The new weights are overwritten, so creating them must not change the caller's random numbers.
+            with torch.random.fork_rng([]), torch.inference_mode(False):
+                self._restart_learner()
+            self._move_learner(device)
+            self.matching = replace(self.matching, layers=_LAYERS[self.recipe], num_layers=self.net_t.num_layers)
+        super()._load_from_state_dict(state_dict, prefix, *args, **kwargs)
 
     @property
     def relation_weight(self) -> float:
@@ -185,6 +228,11 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
 
     def _compute(self, clips: Clips) -> Tensor:
         loss = MATCHING_SCALE * self._match(clips)
+        if self.recipe == 'texture':
+            loss = loss * detail_contrast(clips.target, clips.weight)
+            loss = loss + self.fidelity_weight * fidelity_scale(self.learner.steps) * self._reduce(
+                fidelity_loss(*clips)
+            )
         if self.grid_weight:
             grid = grid_penalty(clips.output, clips.target, self.grid_period, clips.weight)
             loss = loss + self.grid_weight * self._reduce(grid)
@@ -201,7 +249,8 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         matching = self.matching if has_window else replace(self.matching, radius=0)
         if is_learning:
             learner.synchronize()
-        crop = learner.next_crop(min(self.random_shift, min(clips.target.shape[-2:]) - MIN_SIZE) if is_learning else 0)
+        shift = min(self.random_shift, min(clips.target.shape[-2:]) - MIN_SIZE) if is_learning else 0
+        crop = learner.next_crop(shift, flip=self.recipe == 'texture')  # flips prevent hatching in one direction
         weight = None if clips.weight is None else crop(clips.weight.mean(2, keepdim=True))
 
         def run_t(restored: Tensor) -> JointPass:

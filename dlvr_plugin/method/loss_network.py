@@ -40,27 +40,33 @@ class JointPass(NamedTuple):
 
 
 class SpatialBlock(nn.Module):
-    """An optional LeakyReLU, a (1, k, k) convolution with stride (1, 2, 2), and batch norm.
+    """An optional LeakyReLU, a (1, k, k) convolution with stride (1, s, s), and batch norm.
 
     The kernel has no temporal extent, so it is applied per frame as a 2D convolution, which is faster and gives the
     same result. The weight keeps its 5D shape. The convolution has no bias, because batch norm would cancel it.
     """
 
     def __init__(
-        self, num_in_ch: int, num_out_ch: int, kernel_size: int, negative_slope: float | None, norm: Norm
+        self,
+        num_in_ch: int,
+        num_out_ch: int,
+        kernel_size: int,
+        negative_slope: float | None,
+        norm: Norm,
+        stride: int = 2,
     ) -> None:
         super().__init__()
         self.negative_slope = negative_slope
         padding = kernel_size // 2
         self.conv = nn.Conv3d(
-            num_in_ch, num_out_ch, (1, kernel_size, kernel_size), (1, 2, 2), (0, padding, padding), bias=False
+            num_in_ch, num_out_ch, (1, kernel_size, kernel_size), (1, stride, stride), (0, padding, padding), bias=False
         )
         self.norm = nn.SyncBatchNorm(num_out_ch) if norm == 'sync' else nn.BatchNorm3d(num_out_ch)
 
     def forward(self, *clips: Tensor) -> Tensor:
         """Apply the block to several clips, computing batch norm statistics over all of them.
 
-        Each clip has shape (B, T_i, C_in, H, W), and the output has shape (B, sum(T_i), C_out, H/2, W/2). Passing the
+        Each clip has shape (B, T_i, C_in, H, W), and the output has shape (B, sum(T_i), C_out, H/s, W/s). Passing the
         clips separately avoids computing input gradients for clips that do not require them.
         """
         parts = [self._convolve(clip) for clip in clips]
@@ -74,6 +80,8 @@ class SpatialBlock(nn.Module):
             clip = F.leaky_relu(clip, self.negative_slope)
         weight = self.conv.weight.squeeze(2)  # (C_out, C_in, 1, k, k) -> (C_out, C_in, k, k)
         frames = clip.flatten(0, 1)  # (B, T, C, H, W) -> (B*T, C, H, W)
+        if self.conv.stride[-1] == 1:  # on large maps, this layout is much faster; the next blocks inherit it
+            frames = frames.to(memory_format=torch.channels_last)
         features = F.conv2d(frames, weight, stride=self.conv.stride[1:], padding=self.conv.padding[1:])
         return features.unflatten(0, clip.shape[:2])
 
@@ -166,10 +174,17 @@ class LossNetT(nn.Module):
         clips = clips if clip is None else (*clips, clip)
         for each in clips:
             self._check(each)
+        return self._features(clips)
+
+    def _features(self, clips: Sequence[Tensor]) -> tuple[Tensor, ...]:
         features: list[Tensor] = []
         for block in self.extractor:
             features.append(block(features[-1]) if features else block(*clips))
         return tuple(features)
+
+    def _matched(self, features: tuple[Tensor, ...]) -> tuple[Tensor, ...]:
+        """Return the part of the features that the generator has to match."""
+        return features
 
     def _check(self, clip: Tensor) -> None:
         if clip.dim() != 5:
@@ -289,13 +304,14 @@ class LossNetT(nn.Module):
                 )
             real = self.extract(windows(ground_truth, radius))
             faked = self.extract(fake_windows(ground_truth, generated, radius))
-            middle = tuple(feature[:, radius : radius + 1] for feature in faked)
-            return JointPass(real, middle, self.classify(real[-1]), self.classify(faked[-1]))
+            middle = tuple(feature[:, radius : radius + 1] for feature in self._matched(faked))
+            return JointPass(self._matched(real), middle, self.classify(real[-1]), self.classify(faked[-1]))
         if bn_statistics != 'joint':
             raise InvalidValueError(f'bn_statistics must be joint or per_sequence, got {bn_statistics!r}.')
         features = self.extract(ground_truth, generated)
-        gt_features = tuple(feature[:, :num_gt] for feature in features)
-        gen_features = tuple(feature[:, num_gt:] for feature in features)
+        matched = self._matched(features)
+        gt_features = tuple(feature[:, :num_gt] for feature in matched)
+        gen_features = tuple(feature[:, num_gt:] for feature in matched)
         # Sequences overlap, so the classifier's first convolution is computed once per frame and shared.
         gt_taps, gen_taps = self._taps(features[-1]).split((num_gt, num_gen), dim=1)
         skipped = (num_gen - num_fake) // 2

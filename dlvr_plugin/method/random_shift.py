@@ -43,11 +43,18 @@ def shift_at_random(clips: Sequence[Tensor], largest: int, generator: torch.Gene
     return [clip[..., top : top + height - largest, left : left + width - largest] for clip in clips]
 
 
-def crop(clip: Tensor, offsets: Tensor, largest: int) -> Tensor:
-    """Remove ``largest`` rows and columns from a clip (..., H, W), without reading the two offsets from the device."""
-    top, left = offsets
-    rows, columns = (torch.arange(side - largest, device=clip.device) for side in clip.shape[-2:])
-    indices = ((top + rows)[:, None] * clip.shape[-1] + left + columns).flatten()
+def crop(clip: Tensor, offsets: Tensor, largest: int, *, flip: bool = False) -> Tensor:
+    """Remove ``largest`` rows and columns from a clip (..., H, W), without reading the two offsets from the device.
+
+    With ``flip``, an axis is also reversed if its offset is in the upper half of the range.
+    """
+
+    def positions(side: int, offset: Tensor) -> Tensor:
+        kept = offset + torch.arange(side - largest, device=clip.device)
+        return kept.where(2 * offset < largest, kept.flip(0)) if flip else kept
+
+    rows, columns = map(positions, clip.shape[-2:], offsets)
+    indices = (rows[:, None] * clip.shape[-1] + columns).flatten()
     return clip.flatten(-2).gather(-1, indices.expand(*clip.shape[:-2], -1)).unflatten(-1, (len(rows), len(columns)))
 
 

@@ -65,12 +65,12 @@ class SelfTrainingT(nn.Module):
                 dist.broadcast(tensor, 0)
             self.is_synchronized, self._shift = True, ShiftByStep()
 
-    def next_crop(self, largest: int) -> Callable[[Tensor], Tensor]:
+    def next_crop(self, largest: int, *, flip: bool = False) -> Callable[[Tensor], Tensor]:
         """Return a function that removes ``largest`` rows and columns, at the random offset of the next step."""
         if largest == 0:
             return lambda clip: clip
         self._shift.follow(self.steps)
-        return partial(crop, offsets=self._shift.offsets(largest, self.steps), largest=largest)
+        return partial(crop, offsets=self._shift.offsets(largest, self.steps), largest=largest, flip=flip)
 
     def learn(self, loss: Tensor, *, retain_graph: bool = False) -> None:
         """Average the gradients across processes and take an Adam step, unless they are zero or not finite."""

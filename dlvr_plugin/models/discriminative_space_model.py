@@ -69,7 +69,7 @@ class DiscriminativeSpaceOptions(LossNetworkOptions):
         own = [*_SHARED, 'edge_frames']
         cls.refuse_unknown(given, [*_MATCHING_KEYS, *own])
         values = {name: given.pop(name) for name in own if name in given}
-        num_feat = opt['network_t'].get('num_feat', (64, 128, 256, 512))
+        num_feat = opt['network_t'].get('num_feat', range(3 if opt['network_t'].get('type') == 'TextureNetT' else 4))
         # A num_feat that is not a sequence belongs to another network class, which is rejected when T is built.
         num_layers = len(num_feat) if isinstance(num_feat, Sequence) else 1
         given.setdefault('layers', tuple(range(1, num_layers + 1)))

@@ -30,6 +30,7 @@ feature extractor. In YAML, `~` means none. `dlvr options check FILE` validates 
 language server can complete keys from `options/schema.json`.
 """
 _TITLE = 'Options of a training run or a test'
+_LOSS_NETWORKS = ('LossNetT', 'TextureNetT')
 _TOP_LEVEL = ('imports', 'generator_type', 'deterministic')
 
 Table = tuple[str, Mapping[str, Option]]  # title and rows
@@ -116,7 +117,7 @@ def _chapters() -> dict[str, list[Table]]:
     return {
         'The method': [
             *reversed(models.pop('DiscriminativeSpaceModel')),
-            ('`network_t`, `type: LossNetT`', section_of(archs.pop('LossNetT')).options),
+            *((f'`network_t`, `type: {name}`', section_of(archs.pop(name)).options) for name in _LOSS_NETWORKS),
             ('Top-level options', {name: top[name] for name in ('host_model', *_TOP_LEVEL)}),
         ],
         'Losses': [

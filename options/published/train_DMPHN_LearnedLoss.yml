@@ -55,6 +55,7 @@ train:
     loss_weight: 1.0
   perceptual_opt:
     type: LearnedPerceptualLoss
+    recipe: pointwise  # the settings below were chosen for this recipe
     loss_weight: 1.5
     lr: !!float 1e-4  # chosen on validation clips; the default costs more PSNR
     grid_weight: 0  # this network does not upscale

@@ -7,21 +7,47 @@ base: options/published/train_IMDN_photos.yml
 seeds: [0]
 reference: L1 700
 
+options:
+  train.amp: bf16  # set it to ~ on a CPU without bfloat16 instructions
+  train.channels_last: true
+
 cases:
   L1 700: {}
-  Learned 700:
+  Texture 700:
     options:
-      train.perceptual_opt: &learned {type: LearnedPerceptualLoss}
+      train.perceptual_opt: &texture {type: LearnedPerceptualLoss}
+  Pointwise 700:
+    options:
+      train.perceptual_opt: &pointwise {type: LearnedPerceptualLoss, recipe: pointwise}
+  No fidelity 700:
+    options:
+      train.perceptual_opt: {<<: *texture, fidelity_weight: 0}
+  No grid penalty 700:
+    options:
+      train.perceptual_opt: {<<: *texture, grid_weight: 0}
+  Random T 700:
+    options:
+      train.perceptual_opt: {<<: *texture, lr: 0}
   L1 3000:
     options: &long
       train.total_iter: 3000
       train.scheduler.periods: [3000]
       logger.save_checkpoint_freq: 500
-  Learned 3000:
-    options:
+  Texture 3000:
+    options: &fast
       <<: *long
       train.optim_g.lr: !!float 4e-4
-      train.perceptual_opt: *learned
+      train.perceptual_opt: *texture
+  Pointwise 3000:
+    options:
+      <<: *fast
+      train.perceptual_opt: *pointwise
+  Texture 10000:
+    options:
+      <<: *fast
+      train.total_iter: 10000
+      train.scheduler.periods: [10000]
+      logger.save_checkpoint_freq: 1000
   Paper 3000:
     options:
       <<: *long

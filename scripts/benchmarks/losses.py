@@ -51,6 +51,7 @@ def vgg19() -> nn.Module:
 
 LOSSES: dict[str, Callable[[], nn.Module]] = {
     'LearnedPerceptualLoss': LearnedPerceptualLoss,
+    'Its pointwise recipe': lambda: LearnedPerceptualLoss(recipe='pointwise'),
     'VGG19': vgg19,
     'LPIPS, AlexNet': lambda: LPIPSLoss(net='alex', random_weights=True),
     'LPIPS, VGG16': lambda: LPIPSLoss(net='vgg', random_weights=True),

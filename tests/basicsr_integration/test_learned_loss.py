@@ -104,3 +104,16 @@ def test_real_esrgan_model_trains_with_the_learned_loss(clip_root, monkeypatch, 
     criterion, key = (model.cri_pix, 'l_g_pix') if slot == 'pixel_opt' else (model.cri_perceptual, 'l_g_percep')
     assert criterion.state_dict()['steps'] == 1
     assert model.get_current_log()[key] > 0
+
+
+@pytest.mark.parametrize('statistics', ['joint', 'per_sequence'])
+def test_option_files_can_select_the_texture_network(clip_root, statistics):
+    opt = as_built(tiny_options(clip_root)) | {'network_t': {'type': 'TextureNetT'}}
+    opt['train'].update(init_t_iters=0, discriminative_opt={'bn_statistics': statistics})
+    model = build_model(opt)
+    before = torch.nn.utils.parameters_to_vector(model.net_t.parameters())
+    model.feed_data({'lq': torch.rand(2, 3, 3, 8, 8), 'gt': torch.rand(2, 3, 3, 32, 32)})
+    model.optimize_parameters(1)
+    assert model.options.matching.layers == (1, 2, 3)
+    assert model.get_current_log()['l_g_content'] > model.get_current_log()['l_g_relation'] > 0
+    assert not torch.equal(before, torch.nn.utils.parameters_to_vector(model.net_t.parameters()))

@@ -181,7 +181,7 @@ class WeightedByTrainer(LearnedPerceptualLoss):
 
 
 @pytest.mark.parametrize('kind', [LearnedPerceptualLoss, WithL1])
-@pytest.mark.parametrize('name', ['loss_weight', 'grid_weight', 'relation_weight', 'lr'])
+@pytest.mark.parametrize('name', ['loss_weight', 'fidelity_weight', 'grid_weight', 'relation_weight', 'lr'])
 def test_changing_an_attribute_equals_passing_the_argument(name, kind):
     torch.manual_seed(0)
     criterion = kind(**{name: 0.5})

@@ -48,7 +48,13 @@ def test_error_message_includes_unsupported_input_shape(shape):
     'options',
     [
         {'start': 'vgg'},
+        {'recipe': 0.4},
+        {'recipe': 'texture', 'start': 'bundled'},
+        {'fidelity_weight': -1.0},
+        {'fidelity_weight': 2.0, 'recipe': 'pointwise'},
         {'layers': [5]},
+        {'layers': [1.0]},
+        {'layers': [4], 'recipe': 'texture'},
         {'value_range': (1, 0)},
         {'lr': -1.0},
         {'lr': '1e-4'},

@@ -7,6 +7,7 @@ from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.core.shared_generator import sharing
 from dlvr_plugin.method.grid_penalty import grid_penalty
 from dlvr_plugin.method.inputs import as_clips
+from dlvr_plugin.method.texture_terms import detail_contrast
 from tests.method.calls import assert_near, assert_same, pair, seeded_loss, state_of, step
 
 pytestmark = pytest.mark.filterwarnings('error:LearnedPerceptualLoss')
@@ -104,23 +105,38 @@ def test_sample_weights_give_the_weighted_mean():
     assert_near(found, seeded_loss(reduction='none')(*batch) * weight / weight.mean())
 
 
-def test_gradient_follows_the_weight_of_a_region():
+@pytest.mark.parametrize(('recipe', 'tolerance'), [('pointwise', 0.1), ('texture', 0.15)])
+def test_gradient_follows_the_weight_of_a_region(recipe, tolerance):
     weight = torch.ones(1, 1, 1, 160)
     weight[..., 80:] = 4
     batch = pair(1, 3, 48, 160)
-    found, plain = (step(seeded_loss(grid_weight=0), *batch, each)['gradient'] for each in (weight, None))
+    found, plain = (step(seeded_loss(recipe=recipe, grid_weight=0), *batch, each)['gradient'] for each in (weight, None))
     left, right = (found[..., part].norm() / plain[..., part].norm() for part in (slice(16, 56), slice(104, 144)))
-    assert (left.item(), right.item()) == pytest.approx((0.4, 1.6), rel=0.15)
+    assert (left.item(), right.item()) == pytest.approx((0.4, 1.6), abs=tolerance)  # batch norm couples them
 
 
 def test_mask_and_frames_are_cropped_at_the_same_offset():
-    (output, target), criterion = pair(), seeded_loss(grid_weight=0)
+    (output, target), criterion = pair(), seeded_loss(recipe='pointwise', grid_weight=0)
     top, left = torch.randint(16, (2,), generator=torch.Generator().manual_seed(5))
     batch = (output, target, target[:, :1] ** 4)
     with sharing(torch.Generator().manual_seed(5)):
         found = criterion(*batch)
     cropped = (each[..., top : top + 20, left : left + 20] for each in batch)
-    assert_near(found, seeded_loss(grid_weight=0, random_shift=0)(*cropped), 1e-5)
+    assert_near(found, seeded_loss(recipe='pointwise', grid_weight=0, random_shift=0)(*cropped), 1e-5)
+
+
+def test_mask_and_frames_are_flipped_together():
+    (output, target), options = pair(), {'grid_weight': 0, 'fidelity_weight': 0}
+    top, left = torch.randint(16, (2,), generator=torch.Generator().manual_seed(0))
+    assert min(top, left) >= 8
+    batch = (output, target, target[:, :1] ** 4)
+    cropped = [each[..., top : top + 20, left : left + 20].flip(-2, -1) for each in batch]
+    found, expected = seeded_loss(**options)(*batch), seeded_loss(**options, random_shift=0)(*cropped)
+    assert_near(found / detail_contrast(*batch_as_clips(batch)), expected / detail_contrast(*batch_as_clips(cropped)))
+
+
+def batch_as_clips(batch):
+    return as_clips(*batch, time_dim=1, value_range=(0, 1))[1:]
 
 
 def test_relation_loss_ignores_a_masked_neighbor():

@@ -64,10 +64,11 @@ def test_copy_of_the_module_is_independent_and_continues_exactly(duplicate):
 
 
 def test_module_that_0_4_pickled_continues_exactly():
-    model = trained_model()
+    model = trained_model(recipe='pointwise')
     old = copy.deepcopy(model)
-    for name in ('start', 'num_channels', 'time_dim', 'reduction', '_monitor'):
+    for name in ('start', 'num_channels', 'time_dim', 'reduction', '_monitor', 'recipe', 'fidelity_weight'):
         del vars(old.criterion)[name]
+    del old.criterion._is_recipe_open
     del old.criterion.learner.is_shared, old.criterion.learner._shift
     vars(old.criterion)['_buffers'] = {}
     assert_continue_alike(model, pickle.loads(pickle.dumps(old)))
@@ -76,6 +77,24 @@ def test_module_that_0_4_pickled_continues_exactly():
 def test_load_state_dict_rejects_the_state_of_another_network():
     with pytest.raises(RuntimeError, match='start or num_channels'):
         LearnedPerceptualLoss(num_channels=4).load_state_dict(LearnedPerceptualLoss().state_dict())
+
+
+def test_saved_state_selects_the_recipe_and_keeps_the_arguments():
+    resumed = Model(lr=1e-3, relation_weight=0)
+    for recipe in ('pointwise', 'texture'):
+        model = trained_model(recipe=recipe, lr=1e-3, relation_weight=0)
+        random_state = torch.get_rng_state()
+        with torch.inference_mode():
+            resumed.load_state_dict(model.state_dict())
+        assert torch.equal(random_state, torch.get_rng_state())
+        assert (resumed.criterion.recipe, resumed.criterion.relation_weight) == (recipe, 0)
+        assert_continue_alike(model, resumed)
+
+
+@pytest.mark.parametrize(('chosen', 'saved'), [('texture', 'pointwise'), ('pointwise', 'texture')])
+def test_chosen_recipe_rejects_the_state_of_the_other_recipe(chosen, saved):
+    with pytest.raises(RuntimeError, match='recipe'):
+        LearnedPerceptualLoss(recipe=chosen).load_state_dict(LearnedPerceptualLoss(recipe=saved).state_dict())
 
 
 def test_checkpoint_from_before_the_loss_was_added_loads_as_documented():
@@ -91,8 +110,9 @@ needs_torch_2_1 = pytest.mark.skipif(torch.__version__ < '2.1', reason='requires
 
 @needs_torch_2_1
 @pytest.mark.parametrize('assign', [True, False])
-def test_model_on_the_meta_device_loads_and_continues(assign):
-    model = trained_model(lr=1e-3)
+@pytest.mark.parametrize('recipe', ['texture', 'pointwise'])
+def test_model_on_the_meta_device_loads_and_continues(assign, recipe):
+    model = trained_model(lr=1e-3, recipe=recipe)
     with torch.device('meta'):
         resumed = Model(lr=1e-3)
     assert resumed.criterion.exp_avg.is_meta

@@ -60,7 +60,7 @@ train:
     loss_weight: 1.0
   perceptual_opt:
     type: LearnedPerceptualLoss
-    loss_weight: 1.0  # lower values give a smoother result
+    fidelity_weight: 1.0  # higher values give a smoother result, and lower values more texture
     grid_period: $grid_period
 
 val:

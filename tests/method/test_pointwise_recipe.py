@@ -1,4 +1,4 @@
-"""Compares the default ``LearnedPerceptualLoss`` with an implementation that shares no code or constant with it."""
+"""Compares the pointwise recipe, which 0.4 used, with an implementation that shares no code or constant with it."""
 
 import pytest
 import torch
@@ -108,7 +108,7 @@ def test_relation_loss_matches_the_reference():
 
 
 def test_shift_follows_the_step_count_across_skipped_steps_and_long_runs():
-    criterion = seeded_loss()
+    criterion = seeded_loss(recipe='pointwise')
     for seed in range(135):
         output, target = pair(1, 3, 36, 36, seed=seed)
         criterion(output * (float('nan') if seed in (1, 50) else 1), target)
