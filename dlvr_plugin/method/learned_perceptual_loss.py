@@ -157,8 +157,8 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         """Unpickle the module, with defaults for the attributes that 0.4 did not have."""
         is_random = state['learner'].net_t.extractor[0].conv.out_channels == RANDOM_T_CHANNELS[0]
         added = {'start': 'random' if is_random else 'bundled', 'num_channels': 3, 'time_dim': 1, 'reduction': 'mean'}
-        added |= {'recipe': 'pointwise', '_is_recipe_open': False, 'fidelity_weight': 1.0}
-        super().__setstate__({**added, '_monitor': InputMonitor(), **state})
+        recipe = {'recipe': 'pointwise', '_is_recipe_open': False, 'fidelity_weight': 1.0}
+        super().__setstate__({**added, **recipe, '_monitor': InputMonitor(), **state})
         self._set_learner(self.learner)
 
     def _load_from_state_dict(self, state_dict: dict[str, Any], prefix: str, *args: Any, **kwargs: Any) -> None:

@@ -110,7 +110,9 @@ def test_gradient_follows_the_weight_of_a_region(recipe, tolerance):
     weight = torch.ones(1, 1, 1, 160)
     weight[..., 80:] = 4
     batch = pair(1, 3, 48, 160)
-    found, plain = (step(seeded_loss(recipe=recipe, grid_weight=0), *batch, each)['gradient'] for each in (weight, None))
+    found, plain = (
+        step(seeded_loss(recipe=recipe, grid_weight=0), *batch, each)['gradient'] for each in (weight, None)
+    )
     left, right = (found[..., part].norm() / plain[..., part].norm() for part in (slice(16, 56), slice(104, 144)))
     assert (left.item(), right.item()) == pytest.approx((0.4, 1.6), abs=tolerance)  # batch norm couples them
 
