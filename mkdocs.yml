@@ -22,6 +22,7 @@ nav:
       - platforms.md
       - how_it_works.md
       - results.md
+      - ablations.md
   - Training:
       - learned_loss.md
       - data.md
