@@ -26,7 +26,7 @@ def checkpoint(case: str, iteration: int) -> str:
 
 FIGURES: dict[str, tuple[list[str], dict[str, str | None]]] = {
     'teaser.png': (
-        ['budgie_perched-osprey', 'gb82_path-lossless'],
+        ['gb82_sumac-lossless', 'gb82_path-lossless'],
         {
             'Pretrained IMDN': PUBLISHED,
             'L1, 3,000 iterations': checkpoint('L1', 3000),
