@@ -99,7 +99,11 @@ class DiscriminativeSpaceLoss(nn.Module):
             self._log_no_window_once(gt.shape[1])
             matching = replace(matching, radius=0)
         output, gt = shift_at_random((output, gt), self.random_shift)
-        return self.loss_weight * total_loss(*matching(self.net_t.extract(output), self.net_t.extract(gt))), None
+        return self.loss_weight * total_loss(*matching(self._features(output), self._features(gt))), None
+
+    def _features(self, clip: Tensor) -> tuple[Tensor, ...]:
+        features = self.net_t.extract(clip)  # a user's own network may define only this method
+        return self.net_t.matched_features(features) if isinstance(self.net_t, LossNetT) else features
 
     def _log_no_window_once(self, num_frame: int) -> None:
         if not self.said_no_window:

@@ -222,6 +222,12 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
                 'is in eval() mode, so its loss network stays random and does not improve the generator. Unlike LPIPS, '
                 'this loss must be in train() mode during training. For validation, use torch.no_grad().',
             )
+        if self.recipe == 'pointwise' and self.fidelity_weight != 1:
+            self._monitor.warn(
+                'fidelity',
+                f'ignores fidelity_weight={self.fidelity_weight}, because it uses the pointwise recipe, for example '
+                "after loading a state of version 0.4. Remove the weight, or start a new loss with recipe='texture'.",
+            )
         if weight is None and self.reduction == 'none':
             clips = clips._replace(weight=torch.ones_like(clips.target))
         return Clips(*(each if each is None else each.expand(-1, -1, self.net_t.num_in_ch, -1, -1) for each in clips))  # type: ignore[arg-type]

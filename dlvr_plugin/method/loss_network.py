@@ -182,8 +182,8 @@ class LossNetT(nn.Module):
             features.append(block(features[-1]) if features else block(*clips))
         return tuple(features)
 
-    def _matched(self, features: tuple[Tensor, ...]) -> tuple[Tensor, ...]:
-        """Return the part of the features that the generator has to match."""
+    def matched_features(self, features: tuple[Tensor, ...]) -> tuple[Tensor, ...]:
+        """Convert the result of ``extract`` to the values that the generator has to match."""
         return features
 
     def _check(self, clip: Tensor) -> None:
@@ -304,12 +304,12 @@ class LossNetT(nn.Module):
                 )
             real = self.extract(windows(ground_truth, radius))
             faked = self.extract(fake_windows(ground_truth, generated, radius))
-            middle = tuple(feature[:, radius : radius + 1] for feature in self._matched(faked))
-            return JointPass(self._matched(real), middle, self.classify(real[-1]), self.classify(faked[-1]))
+            middle = tuple(feature[:, radius : radius + 1] for feature in self.matched_features(faked))
+            return JointPass(self.matched_features(real), middle, self.classify(real[-1]), self.classify(faked[-1]))
         if bn_statistics != 'joint':
             raise InvalidValueError(f'bn_statistics must be joint or per_sequence, got {bn_statistics!r}.')
         features = self.extract(ground_truth, generated)
-        matched = self._matched(features)
+        matched = self.matched_features(features)
         gt_features = tuple(feature[:, :num_gt] for feature in matched)
         gen_features = tuple(feature[:, num_gt:] for feature in matched)
         # Sequences overlap, so the classifier's first convolution is computed once per frame and shared.

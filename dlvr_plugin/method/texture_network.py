@@ -11,6 +11,7 @@ from dlvr_plugin.core.declarations import NOT_EMPTY, NOT_NEGATIVE, check_argumen
 from dlvr_plugin.method.local_filters import fine_detail, local_mean
 from dlvr_plugin.method.loss_network import Channels, LossNetT, Norm, SpatialBlock
 
+TEXTURE_CHANNELS = (24, 48, 64)
 _STRIDE = 8  # of the local means, in pixels; each one covers 16x16 pixels
 
 
@@ -40,7 +41,7 @@ class TextureNetT(LossNetT):
         self,
         *,
         num_in_ch: Channels = 3,
-        num_feat: Annotated[Sequence[Channels], NOT_EMPTY] = (24, 48, 64),
+        num_feat: Annotated[Sequence[Channels], NOT_EMPTY] = TEXTURE_CHANNELS,
         num_feat_classifier: Channels = 64,
         negative_slope: Annotated[float, NOT_NEGATIVE] = 0.1,
         norm: Norm = 'batch',
@@ -68,5 +69,6 @@ class TextureNetT(LossNetT):
             maps.append(F.leaky_relu(block(maps[-1]), self.negative_slope))
         return tuple(maps[1:])
 
-    def _matched(self, features: tuple[Tensor, ...]) -> tuple[Tensor, ...]:
+    def matched_features(self, features: tuple[Tensor, ...]) -> tuple[Tensor, ...]:
+        """Average the result of ``extract`` over windows of 16x16 pixels."""
         return tuple(local_mean(each, max(_STRIDE >> index, 1)) for index, each in enumerate(features))

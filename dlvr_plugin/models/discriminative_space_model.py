@@ -11,6 +11,7 @@ from dlvr_plugin.core.declarations import FieldsOf, NoOption
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.core.registries import MODEL_REGISTRY, register_in
 from dlvr_plugin.losses import FeatureMatching, SequenceLoss, sequence_loss
+from dlvr_plugin.method.texture_network import TEXTURE_CHANNELS
 from dlvr_plugin.models.host_models import GeneratorType
 from dlvr_plugin.models.loss_network_model import LossNetworkModel
 from dlvr_plugin.models.loss_network_options import LossNetworkOptions
@@ -69,7 +70,8 @@ class DiscriminativeSpaceOptions(LossNetworkOptions):
         own = [*_SHARED, 'edge_frames']
         cls.refuse_unknown(given, [*_MATCHING_KEYS, *own])
         values = {name: given.pop(name) for name in own if name in given}
-        num_feat = opt['network_t'].get('num_feat', range(3 if opt['network_t'].get('type') == 'TextureNetT' else 4))
+        is_texture = opt['network_t'].get('type') == 'TextureNetT'
+        num_feat = opt['network_t'].get('num_feat', TEXTURE_CHANNELS if is_texture else range(4))
         # A num_feat that is not a sequence belongs to another network class, which is rejected when T is built.
         num_layers = len(num_feat) if isinstance(num_feat, Sequence) else 1
         given.setdefault('layers', tuple(range(1, num_layers + 1)))

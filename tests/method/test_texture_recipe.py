@@ -4,7 +4,9 @@ import pytest
 import torch
 import torch.nn.functional as F
 
+from dlvr_plugin.losses import DiscriminativeSpaceLoss
 from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
+from dlvr_plugin.method.texture_network import TextureNetT
 from dlvr_plugin.method.texture_terms import fidelity_loss
 from tests.method.calls import assert_near, assert_same, pair, seeded_loss, state_of, step
 from tests.method.test_pointwise_recipe import huber
@@ -132,3 +134,19 @@ def test_fidelity_loss_prefers_grain_to_cracks_with_the_same_l1_error():
     grain, cracks = zeros + 0.05, zeros + torch.tensor([0.2, 0, 0, 0]).repeat(8)
     assert fidelity_loss(grain, zeros).item() == pytest.approx(0.049, abs=1e-4)
     assert fidelity_loss(cracks, zeros).item() == pytest.approx(0.099, abs=1e-4)
+
+
+def test_fidelity_weight_warns_if_a_loaded_state_selects_the_pointwise_recipe():
+    criterion = LearnedPerceptualLoss(fidelity_weight=3)
+    criterion.load_state_dict(LearnedPerceptualLoss(recipe='pointwise').state_dict())
+    with pytest.warns(UserWarning, match='ignores fidelity_weight=3.*pointwise recipe'):
+        criterion(torch.rand(1, 3, 32, 32), torch.rand(1, 3, 32, 32))
+
+
+def test_frozen_loss_matches_local_means_of_a_texture_network(tmp_path):
+    net = TextureNetT().eval()
+    torch.save({'params': net.state_dict()}, tmp_path / 'net_t.pth')
+    criterion = DiscriminativeSpaceLoss(path=str(tmp_path / 'net_t.pth'), network_t={'type': 'TextureNetT'}, layers=[2])
+    output, target = torch.rand(2, 1, 1, 3, 32, 48)
+    means = [window_means(net.extract(clip)[1], 8) for clip in (output, target)]
+    torch.testing.assert_close(criterion(output, target)[0], huber(*means).mean(), rtol=1e-4, atol=0)
