@@ -28,6 +28,33 @@ cases:
   Random T 700:
     options:
       train.perceptual_opt: {<<: *texture, lr: 0}
+  All layers 700:
+    options:
+      train.perceptual_opt: {<<: *texture, recipe: texture, layers: [1, 2, 3]}
+  No local means 700:
+    options:
+      imports: &ablated [options/published/imdn.py, scripts/benchmarks/ablated_loss.py]
+      train.perceptual_opt: {type: AblatedLoss, without: local_means}
+  No high-pass 700:
+    options:
+      imports: *ablated
+      train.perceptual_opt: {type: AblatedLoss, without: high_pass}
+  Half resolution 700:
+    options:
+      imports: *ablated
+      train.perceptual_opt: {type: AblatedLoss, without: full_resolution}
+  Color 700:
+    options:
+      imports: *ablated
+      train.perceptual_opt: {type: AblatedLoss, without: gray}
+  No flips 700:
+    options:
+      imports: *ablated
+      train.perceptual_opt: {type: AblatedLoss, without: flips}
+  No contrast 700:
+    options:
+      imports: *ablated
+      train.perceptual_opt: {type: AblatedLoss, without: contrast}
   L1 3000:
     options: &long
       train.total_iter: 3000
@@ -38,6 +65,11 @@ cases:
       <<: *long
       train.optim_g.lr: !!float 4e-4
       train.perceptual_opt: *texture
+  No decay 3000:
+    options:
+      <<: *fast
+      imports: *ablated
+      train.perceptual_opt: {type: AblatedLoss, without: decay}
   Pointwise 3000:
     options:
       <<: *fast
@@ -48,6 +80,12 @@ cases:
       train.total_iter: 10000
       train.scheduler.periods: [10000]
       logger.save_checkpoint_freq: 1000
+  Texture 30000:
+    options:
+      <<: *fast
+      train.total_iter: 30000
+      train.scheduler.periods: [30000]
+      logger.save_checkpoint_freq: 2500
   Paper 3000:
     options:
       <<: *long
@@ -63,15 +101,16 @@ cases:
   VGG 3000:  # Real-ESRGAN's layer weights, at the last convolution of each block of VGG16
     options: &vgg
       <<: *long
+      imports: [options/published/imdn.py, scripts/benchmarks/bf16_baselines.py]
       train.perceptual_opt:
-        type: PerceptualLoss
+        type: Bf16PerceptualLoss
         vgg_type: vgg16
         layer_weights: {conv1_2: 0.1, conv2_2: 0.1, conv3_3: 1, conv4_3: 1, conv5_3: 1}
   VGG and GAN 3000:  # Real-ESRGAN's discriminator and adversarial weight
     options:
       <<: *vgg
       model_type: SRGANModel
-      network_d: {type: UNetDiscriminatorSN, num_in_ch: 3, num_feat: 64}
+      network_d: {type: Bf16UNetDiscriminator, num_in_ch: 3, num_feat: 64}
       train.optim_d: *adam
       train.gan_opt: {type: GANLoss, gan_type: vanilla, loss_weight: 0.1}
 
