@@ -22,6 +22,7 @@ from torch import Tensor, nn
 from dlvr_plugin.archs import NetworkSpec
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
 from dlvr_plugin.inference.loading import LoadedGenerator
+from dlvr_plugin.inference.onnx_session import session_options
 
 OPSET = 17
 _CHANNELS = 3
@@ -295,9 +296,7 @@ def check_graph(step: OnnxStep, graph: bytes, sizes: list[Size]) -> float:
         CheckpointError: The difference exceeds ``LARGEST_DIFFERENCE``, or the graph fails to run.
     """
     _, onnxruntime = import_onnx()
-    options = onnxruntime.SessionOptions()
-    options.log_severity_level = 4  # failures are reported below
-    session = onnxruntime.InferenceSession(graph, options, providers=['CPUExecutionProvider'])
+    session = onnxruntime.InferenceSession(graph, session_options(), providers=['CPUExecutionProvider'])
 
     def run(inputs: Sequence[np.ndarray]) -> Sequence[np.ndarray]:
         return list(session.run(None, dict(zip(step.input_names, inputs, strict=True))))

@@ -150,13 +150,18 @@ def _open_on(path: Path, device: str) -> Any:
     return session
 
 
-def _create(path: Path, device: str) -> Any:
-    runtime = _import_runtime()
-    kind, _, index = device.partition(':')
-    options = runtime.SessionOptions()
+def session_options() -> Any:
+    """Return session options that use PyTorch's number of threads. By default, a thread is pinned to every core."""
+    options = _import_runtime().SessionOptions()
     options.log_severity_level = 4  # failures are raised, and some are expected while the graph is probed
     options.intra_op_num_threads = torch.get_num_threads()
     options.add_session_config_entry('session.intra_op.allow_spinning', '0')  # the video encoder needs the cores
+    return options
+
+
+def _create(path: Path, device: str) -> Any:
+    runtime, options = _import_runtime(), session_options()
+    kind, _, index = device.partition(':')
     options.enable_cpu_mem_arena = False  # an arena would hide allocations from the measurement that sizes the tiles
     options.enable_mem_pattern = False  # DirectML does not support it
     settings = {'device_id': index} if index else {}

@@ -43,6 +43,7 @@ class OpenVinoNetwork:
         self._step = OnnxStep(generator)
         core = _core()
         settings = {'INFERENCE_NUM_THREADS': torch.get_num_threads(), 'INFERENCE_PRECISION_HINT': 'f32'}
+        settings['ENABLE_CPU_PINNING'] = False  # every process would pin its threads to the same cores
         graph: Any = core.compile_model(core.read_model(build_graph(self._step, None)), 'CPU', settings)
         self._request = graph.create_infer_request()
         self._zeros: tuple[Size, list[Tensor]] | None = None  # the cached initial state and its frame size

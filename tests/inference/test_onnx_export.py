@@ -14,6 +14,7 @@ from dlvr_plugin.archs.spec import ArchSpec, spec_of
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.version import __version__
+from dlvr_plugin.inference.onnx_session import session_options
 from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
 from tests.archs.test_generators import GENERATORS
 from tests.archs.test_spec import EDVR, IMAGE, RRDB, SWINIR
@@ -55,7 +56,7 @@ def export(tmp_path, network, *words):
 
 
 def open_graph(path):
-    return onnxruntime.InferenceSession(str(path), providers=['CPUExecutionProvider'])
+    return onnxruntime.InferenceSession(str(path), session_options(), providers=['CPUExecutionProvider'])
 
 
 def windows_of(clip, num_frame):
