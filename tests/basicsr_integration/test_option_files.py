@@ -41,6 +41,7 @@ def test_basicsr_scripts_accept_bundled_option_files(prepare, reds, pipeline, tm
             make_clip(tmp_path / 'GT/000', 3, (144, 144))
             make_clip(tmp_path / 'X4/000', 3, (36, 36))
             opt['datasets']['test'].update(dataroot_gt=str(tmp_path / 'GT'), dataroot_lq=str(tmp_path / 'X4'))
+            opt['datasets']['test'].pop('degradation', None)
         with pytest.raises(ReadyError):
             pipeline(opt, root=reds)
 
