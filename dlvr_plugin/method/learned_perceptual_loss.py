@@ -3,12 +3,13 @@
 import math
 from collections.abc import Sequence
 from dataclasses import replace
+from numbers import Real
 from typing import Annotated, Any, Literal
 
 import torch
 from torch import Tensor
 
-from dlvr_plugin.core.declarations import CHANNELS, NOT_EMPTY, NOT_NEGATIVE, POSITIVE, check_arguments
+from dlvr_plugin.core.declarations import CHANNELS, NOT_EMPTY, NOT_NEGATIVE, POSITIVE, check_arguments, check_value
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.versions import autocast_disabled, uncompiled
 from dlvr_plugin.method.bundled_t import BUNDLED_T, CLASSIFIER_CHANNELS
@@ -152,6 +153,13 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         if not next(net_t.parameters()).is_meta:
             load_weights(net_t, BUNDLED_T)
         return net_t
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        """Reject a schedule that leaves the valid range, because a negative weight would reward the error."""
+        # traiNNer-redux gives a negative loss_weight a meaning, and checking a tensor would wait for the GPU.
+        if name in ('fidelity_weight', 'grid_weight', 'lr') and isinstance(value, Real):
+            check_value(name, float(value), Weight)
+        super().__setattr__(name, value)
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         """Unpickle the module, with defaults for the attributes that 0.4 did not have."""

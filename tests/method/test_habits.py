@@ -191,6 +191,15 @@ def test_changing_an_attribute_equals_passing_the_argument(name, kind):
     assert_same(step(criterion, *batch), step(seeded_loss(**{name: 0.125}), *batch))
 
 
+@pytest.mark.parametrize('value', [-1, float('nan'), float('inf')])
+@pytest.mark.parametrize('name', ['fidelity_weight', 'grid_weight', 'relation_weight', 'lr'])
+def test_assigning_an_invalid_weight_raises_and_keeps_the_old_value(name, value):
+    criterion = LearnedPerceptualLoss(**{name: 0.5})
+    with pytest.raises(ValueError, match=f'{name} must be a .*number'):
+        setattr(criterion, name, value)
+    assert getattr(criterion, name) == 0.5
+
+
 def test_loss_weight_can_be_assigned_in_the_constructor_of_a_model():
     class Trainer:
         def __init__(self):
