@@ -53,6 +53,18 @@ def test_chroma_noise_ignores_gray_noise(judge):
     assert judge.chroma_noise(noise) > 3
 
 
+def test_color_drift_ignores_noise_and_finds_a_cast(judge):
+    color_drift = importlib.import_module('judge_scores').color_drift
+    truth = np.random.default_rng(0).integers(50, 200, (8, 8, 3), np.uint8)
+    assert color_drift(truth[::-1], truth) == 0
+    assert color_drift(truth - np.uint8([1, 3, 0]), truth) == 3
+
+
+def test_crops_alternate_between_the_last_checkpoints_of_all_runs(judge):
+    runs = [{1: 'a1', 10: 'a10'}, {10: 'b10'}]
+    assert judge.alternate(runs, 'xyz') == {'x': 'a10', 'y': 'b10', 'z': 'a10'}
+
+
 def test_split_holds_out_the_listed_photographs(judge, tmp_path):
     split = importlib.import_module('split_photos').split
     parts = yaml.safe_load((BENCHMARKS / 'photo_split.yml').read_bytes())

@@ -3,17 +3,19 @@
 Each ground-truth image gives one central crop, which is downscaled with bicubic interpolation and restored. The first
 method is the reference. If the metrics improve and the blind rating does not, the result is not better.
 
+Raters can clearly prefer one seed of a recipe to another, so the images of a method alternate between its runs.
 Give a rater only the folder OUT/pairs. Save the answers as lines such as "001.png left" (or right, or tie), and run the
 same command again with --answers. Scores are cached in OUT, so only new checkpoints are scored.
 """
 
 import argparse
 import hashlib
+import itertools
 import json
 import re
 import sys
 from collections import Counter, defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
 import numpy as np
@@ -84,11 +86,11 @@ def score(truths: Crops, results: Mapping[Path, Crops], args: argparse.Namespace
     """Score each crop of each checkpoint. The cache is keyed by content, and is saved after each crop."""
     file, scorer = args.out / 'cache.json', None
     cache = json.loads(file.read_bytes()) if file.exists() else {}
-    weights = repr((args.lpips_weights, args.vgg_weights)).encode()
+    settings = repr((args.lpips_weights, args.vgg_weights, *DECIMALS)).encode()
     scores: dict[Path, Scores] = defaultdict(dict)
     for name, truth in progress_bar(truths.items(), desc='Scoring', unit='crop'):
         keys = {
-            path: hashlib.sha256(weights + truth.tobytes() + crops[name].tobytes()).hexdigest()
+            path: hashlib.sha256(settings + truth.tobytes() + crops[name].tobytes()).hexdigest()
             for path, crops in results.items()
         }
         if new := {key: results[path][name] for path, key in keys.items() if key not in cache}:
@@ -116,6 +118,11 @@ def table(methods: Mapping[str, Sequence[Mapping[str, float]]]) -> str:
                 interval = f' ± {stats.t.ppf(0.975, len(runs) - 1) * stats.sem(values):.{decimals}f}'
             lines[-1].append(f'{np.mean(values):.{decimals}f}{interval}')
     return ''.join(f'| {" | ".join(line)} |\n' for line in lines)
+
+
+def alternate(runs: Sequence[Mapping[int, Path]], crops: Iterable[str]) -> dict[str, Path]:
+    """Assign the last checkpoint of one run to each crop, in turn."""
+    return dict(zip(crops, itertools.cycle(run[max(run)] for run in runs)))
 
 
 def tally(answers: Path, keys: Mapping[str, Mapping[str, str]], reference: str) -> str:
@@ -153,10 +160,11 @@ def judge(args: argparse.Namespace) -> None:
         f'\n{len(truths)} crops. Chroma of the ground truth: {np.mean([*map(chroma_noise, truths.values())]):.2f}.\n'
     )
 
-    shown = {method: each[0][max(each[0])] for method, each in runs.items()}  # the end of each method's first run
-    images, (reference, *others) = {method: results[path] for method, path in shown.items()}, shown
+    shown = {method: alternate(each, truths) for method, each in runs.items()}
+    images = {method: {name: results[path][name] for name, path in each.items()} for method, each in shown.items()}
+    reference, *others = shown
     rise = {
-        n: max(scores[shown[m]][n]['DISTS'] for m in others or shown) - scores[shown[reference]][n]['DISTS']
+        n: max(scores[shown[m][n]][n]['DISTS'] for m in others or shown) - scores[shown[reference][n]][n]['DISTS']
         for n in truths
     }
     worst_first = sorted(truths, key=lambda name: -rise[name])

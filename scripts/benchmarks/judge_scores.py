@@ -12,7 +12,7 @@ from dlvr_plugin.metrics.grid import grid
 from dlvr_plugin.metrics.lpips_distance import LpipsDistance
 from dlvr_plugin.metrics.psnr_ssim import psnr
 
-DECIMALS = {'DISTS': 4, 'LPIPS': 4, 'LPIPS-VGG': 4, 'DINOv2': 4, 'PSNR': 2, 'Grid': 2, 'Chroma': 2}
+DECIMALS = {'DISTS': 4, 'LPIPS': 4, 'LPIPS-VGG': 4, 'DINOv2': 4, 'PSNR': 2, 'Grid': 2, 'Chroma': 2, 'Drift': 2}
 _DINO = 'facebook/dinov2-small'
 _PATCH = 14  # pixels
 
@@ -21,6 +21,11 @@ def chroma_noise(image: np.ndarray) -> float:
     """Return the RMS of the high-passed Cb and Cr of a BGR uint8 image, in code values. Colored specks raise it."""
     chroma = cv2.cvtColor(image.astype(np.float32), cv2.COLOR_BGR2YCrCb)[..., 1:]
     return float(np.sqrt(np.mean((chroma - cv2.GaussianBlur(chroma, (0, 0), 1.0)) ** 2)))
+
+
+def color_drift(image: np.ndarray, truth: np.ndarray) -> float:
+    """Return the largest difference between the channel means of two uint8 images, in code values."""
+    return float(np.abs(image.mean((0, 1)) - truth.mean((0, 1))).max())
 
 
 class Scorer:
@@ -48,6 +53,7 @@ class Scorer:
                 'PSNR': psnr(image, truth),
                 'Grid': grid(image, truth),
                 'Chroma': chroma_noise(image),
+                'Drift': color_drift(image, truth),
             }
             for image in restored
         ]
