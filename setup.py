@@ -67,6 +67,7 @@ setup(
     packages=find_packages(include=['dlvr_plugin', 'dlvr_plugin.*']),
     package_data={
         'dlvr_plugin.losses': ['*.safetensors'],
+        'dlvr_plugin.method.recipes': ['*.pth'],
         'dlvr_plugin.training.scaffold': ['templates/*'],
         'dlvr_plugin.report': ['page/*'],
         'dlvr_plugin.inference': ['bundled/*.safetensors', 'templates/*'],

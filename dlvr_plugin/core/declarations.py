@@ -240,7 +240,7 @@ def check_value(name: str, value: Any, annotation: Any) -> None:
 
 
 def _check_without_pydantic(value: Any, annotation: Any, place: tuple[int, ...] = ()) -> None:
-    """Check the numbers, choices and lists that the losses declare, for environments that have only PyTorch."""
+    """Check the numbers, strings, choices and lists that the losses declare, using only the standard library."""
     kind = get_args(annotation)[0] if markers_of(annotation) else annotation
     if type(None) in get_args(kind):
         if value is not None:
@@ -250,6 +250,8 @@ def _check_without_pydantic(value: Any, annotation: Any, place: tuple[int, ...] 
             _check_without_pydantic(entry, get_args(kind)[0], (*place, index))
     elif get_origin(kind) is Literal and value not in get_args(kind):
         raise MismatchError(value, annotation, place, is_of_type=True)
+    elif kind is str and not isinstance(value, str):
+        raise MismatchError(value, annotation, place, is_of_type=False)
     elif kind in (bool, int, float):
         is_of_type = isinstance(value, (int, kind)) and isinstance(value, bool) == (kind is bool)
         if not is_of_type or not all(

@@ -4,6 +4,7 @@ import math
 from collections.abc import Sequence
 from dataclasses import replace
 from numbers import Real
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
 
 import torch
@@ -35,8 +36,9 @@ _BETAS = (0.9, 0.99)
 
 if TYPE_CHECKING:
     _RecipeArgument = builtin.RecipeName | Recipe
-else:  # the annotation also declares the option, and an option file can only name a recipe
-    _RecipeArgument = builtin.RecipeName
+    _BackboneArgument = str | Path
+else:  # the annotations also declare the options, and an option file contains only text
+    _RecipeArgument, _BackboneArgument = builtin.RecipeName, str
 
 
 class LearnedPerceptualLoss(SelfTrainingLoss):
@@ -51,16 +53,18 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
 
     Args:
         loss_weight: Weight of the loss. A weight of 1 pairs well with an L1 loss of weight 1.
-        recipe: 'texture' matches local means of the features of ``TextureNetT``. 'pointwise' matches the features of
-            ``LossNetT`` at each position, as version 0.4 did. The default is 'texture', unless ``layers`` is set,
-            ``start`` is 'bundled', or a state of the pointwise recipe is loaded. In Python, a ``Recipe`` also works.
-        fidelity_weight: Factor for the weight of the texture recipe's local RMS error, which falls from 5 to 1.5 during
-            the first 2,000 calls. Higher values give a cleaner, softer result with a higher PSNR, and lower values give
-            more texture. The pointwise recipe does not have this term.
+        recipe: The loss network: learned heads on a frozen ResNet ('backbone'), ``TextureNetT`` ('texture'), or the
+            paper's ``LossNetT`` ('pointwise'). The default is 'backbone' for RGB and grayscale, 'texture' for other
+            channel counts, and 'pointwise' if ``layers`` is set or ``start`` is 'bundled'. If no argument selects a
+            recipe, a loaded state does. In Python, a ``Recipe`` also works.
+        backbone: Frozen network of the backbone recipe: 'bundled' for a distilled ResNet-18, 'resnet18' to download the
+            original (47 MB), or the path of its weights.
+        fidelity_weight: Factor for the weight of the local RMS error. Higher values give a cleaner, softer result with
+            a higher PSNR, and lower values give more texture. The pointwise recipe does not have this term.
         start: Initial weights of T: 'random', or 'bundled' for a ``LossNetT`` that was pretrained on photographs. The
             bundled network requires the pointwise recipe, and adds noise on compressed input.
         layers: Indices of the layers of T whose features are matched. The default is 2 and 3 of the texture recipe's
-            three layers, and all four layers of the pointwise recipe.
+            three layers, and all four layers of the other recipes.
         lr: Learning rate of T.
         grid_weight: Weight of the penalty on grid artifacts, or 0 to disable it.
         grid_period: Period of the penalized grid artifacts in pixels. Periods that divide it are also penalized, so
@@ -80,20 +84,24 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
     Raises:
         InvalidValueError: If an argument is out of range.
         InvalidTypeError: If an argument has the wrong type.
+        CheckpointError: If ``backbone`` is a file that does not contain a ResNet-18.
+        DataError: If the backbone cannot be downloaded.
 
-    Source: Equations 1 to 4 of the paper. The texture recipe and the grid penalty are not part of the paper.
+    Source: Equations 1 to 4 of the paper. The backbone and texture recipes and the grid penalty are not part of it.
     """
 
     loss_weight = LossWeight()
     trainer_applies_weight: ClassVar[bool | None] = None
     scale: float  # the factor that the loss applies
     _custom_recipe: Recipe | None = None  # built-in recipes are looked up by name, so pickles do not contain them
+    _backbone = 'bundled'  # for pickles of earlier releases
 
     def __init__(
         self,
         *,
         loss_weight: Weight = 1.0,
         recipe: _RecipeArgument | None = None,
+        backbone: _BackboneArgument = 'bundled',
         fidelity_weight: Weight = 1.0,
         start: Literal['random', 'bundled'] = 'random',
         layers: Annotated[Sequence[Annotated[int, POSITIVE]], NOT_EMPTY] | None = None,
@@ -109,26 +117,18 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         time_dim: Literal[1, 2] = 1,
         synchronize: bool = True,
     ) -> None:
+        backbone = str(backbone) if isinstance(backbone, Path) else backbone
         check_arguments(LearnedPerceptualLoss, {**locals(), 'recipe': None if isinstance(recipe, Recipe) else recipe})
         super().__init__()
-        self._is_recipe_open = recipe is None and layers is None and start == 'random'
+        self._is_recipe_open = (recipe, layers, start, backbone) == (None, None, 'random', 'bundled')
+        self._backbone = backbone
         if isinstance(recipe, Recipe):
             self.recipe, self._custom_recipe = recipe.name, recipe
+        elif self._is_recipe_open:
+            self.recipe = builtin.default_recipe(num_channels).name
         else:  # layers and start are older than the recipes, and refer to the paper's network
-            self.recipe = recipe or (builtin.DEFAULT if self._is_recipe_open else builtin.POINTWISE).name
-        if start == 'bundled' and self._recipe.pretrained is None:
-            raise InvalidValueError(
-                f"start='bundled' requires recipe='pointwise', got {self.recipe!r}. Remove one of them."
-            )
-        if fidelity_weight != 1 and 'fidelity' not in self._recipe.terms:
-            raise InvalidValueError(
-                f'fidelity_weight={fidelity_weight} has no effect in the {self.recipe} recipe. Remove it, or set '
-                "recipe='texture'."
-            )
-        if start == 'bundled' and num_channels not in accepted_channels(3):
-            raise InvalidValueError(
-                f"start='bundled' requires RGB or grayscale, got num_channels={num_channels}. Use start='random'."
-            )
+            self.recipe = recipe or (builtin.POINTWISE if backbone == 'bundled' else builtin.BACKBONE).name
+        self._check_recipe(backbone, start, fidelity_weight, num_channels)
         if len(value_range) != 2 or not -math.inf < value_range[0] < value_range[1] < math.inf:
             raise InvalidValueError(
                 f'value_range must be two finite numbers (black, white) with black < white, got {value_range!r}.'
@@ -155,6 +155,31 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
             num_layers=self.net_t.num_layers,
         )
 
+    def _check_recipe(self, backbone: str, start: str, fidelity_weight: float, num_channels: int) -> None:
+        """Reject the arguments that the selected recipe would ignore or does not support."""
+        if backbone != 'bundled' and not self._recipe.has_backbone:
+            raise InvalidValueError(
+                f"backbone={backbone!r} requires recipe='backbone', got {self.recipe!r}. Remove one of them."
+            )
+        if not self._recipe.accepts(num_channels):
+            raise InvalidValueError(
+                f'The {self.recipe} recipe requires RGB or grayscale, got num_channels={num_channels}. Remove the '
+                'arguments recipe and backbone.'
+            )
+        if start == 'bundled' and self._recipe.pretrained is None:
+            raise InvalidValueError(
+                f"start='bundled' requires recipe='pointwise', got {self.recipe!r}. Remove one of them."
+            )
+        if fidelity_weight != 1 and 'fidelity' not in self._recipe.terms:
+            raise InvalidValueError(
+                f'fidelity_weight={fidelity_weight} has no effect in the {self.recipe} recipe. Remove it, or choose '
+                'another recipe.'
+            )
+        if start == 'bundled' and num_channels not in accepted_channels(3):
+            raise InvalidValueError(
+                f"start='bundled' requires RGB or grayscale, got num_channels={num_channels}. Use start='random'."
+            )
+
     @property
     def _recipe(self) -> Recipe:
         return self._custom_recipe or builtin.RECIPES[self.recipe]
@@ -163,11 +188,12 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         recipe = self._custom_recipe or builtin.RECIPES[name]
         if self.start == 'bundled' and recipe.pretrained is not None:
             return recipe.pretrained()
-        return recipe.network(num_in_ch=self.num_channels)
+        options = {'backbone': self._backbone} if recipe.has_backbone else {}
+        return recipe.network(num_in_ch=self.num_channels, **options)
 
     def _can_adopt(self, name: str) -> bool:
         """Return True unless the caller chose the recipe, so that a resumed run keeps the loss that it started with."""
-        return self._is_recipe_open and name in builtin.RECIPES
+        return self._is_recipe_open and name in builtin.RECIPES and builtin.RECIPES[name].accepts(self.num_channels)
 
     def _adopt(self, name: str) -> None:
         self.recipe = name
@@ -242,7 +268,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
             self._monitor.warn(
                 'fidelity',
                 f'ignores fidelity_weight={self.fidelity_weight}, because it uses the {self.recipe} recipe, '
-                "possibly from a loaded state. Remove the weight, or start a new loss with recipe='texture'.",
+                'possibly from a loaded state. Remove the weight, or start a new loss with another recipe.',
             )
         return Clips(*(each if each is None else each.expand(-1, -1, self.net_t.num_in_ch, -1, -1) for each in clips))  # type: ignore[arg-type]
 
@@ -297,7 +323,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
 
         def train_t(joint: JointPass) -> None:
             if is_learning:
-                counted = None if mask is None else logit_mask(mask, joint.real_logits, matching.radius)
+                counted = None if mask is None else logit_mask(mask, joint.real_logits)
                 learner.learn(
                     sequence_loss(joint.real_logits, joint.fake_logits, counted).total, retain_graph=per_sample
                 )

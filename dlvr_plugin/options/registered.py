@@ -41,7 +41,7 @@ _LOSS_TYPES: dict[str, dict[str, Any]] = {
     'MultiScaleGANLoss': {'gan_type': _GAN_TYPE},
     'PerceptualLoss': {'layer_weights': section(_LAYERS), 'vgg_type': _VGG, 'criterion': _CRITERION},
 }
-_SHAPE_T = ('recipe', 'start', 'num_channels', 'layers')  # the options that shape the state of a self-training loss
+_SHAPE_T = ('recipe', 'backbone', 'start', 'num_channels', 'layers')  # these shape the state of a self-training loss
 _OTHER_T = OnResume(note='T restarts if the saved T no longer fits; if no option selects a recipe, the saved one stays')
 _METRIC_TYPES: dict[str, Any] = {
     'crop_border': Annotated[int, NOT_NEGATIVE],

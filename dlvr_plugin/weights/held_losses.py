@@ -88,8 +88,8 @@ def restore_losses(model: Any, states: Mapping[str, Mapping[str, Tensor]]) -> No
                 cause = re.split(r'(?<=\.) ', ' '.join(lines))[0]  # the advice that follows is for Python code
                 logger.warning(
                     f'{_option_of(path)} does not match the training state, so its loss network T restarts. '
-                    f'{cause}{" " * bool(cause)}To keep the saved T, restore the earlier recipe, start, num_channels '
-                    'and layers, and resume from this state under a new name.'
+                    f'{cause}{" " * bool(cause)}To keep the saved T, restore the earlier recipe, backbone, start, '
+                    'num_channels and layers, and resume from this state under a new name.'
                 )
         _log_recipe(model, path, loss, configured)
 
@@ -113,6 +113,8 @@ def _log_recipe(model: Any, path: str, loss: Any, configured: str | None) -> Non
         reason = f'as {type(model).__name__} built it'
     elif section.get('recipe'):
         reason = 'because recipe is set'
+    elif section.get('backbone', 'bundled') != 'bundled':
+        reason = f'with backbone: {section["backbone"]}'
     elif section.get('layers') or section.get('start') == 'bundled':
         reason = f'because {"layers" if section.get("layers") else "start: bundled"} selects it'
     else:

@@ -40,7 +40,11 @@ def cache_folder() -> Path:
 
 def cached_path(url: str) -> Path:
     """Return the path at which torch.hub caches the file downloaded from ``url``."""
-    return cache_folder() / Path(urlparse(url).path).name
+    path = Path(urlparse(url).path)
+    # On the Hugging Face Hub, all models have this file name, in OWNER/MODEL/resolve/COMMIT.
+    return cache_folder() / (
+        f'{path.parts[-4]}.safetensors' if path.match('*/resolve/*/model.safetensors') else path.name
+    )
 
 
 def published_digest(url: str) -> str:

@@ -15,7 +15,7 @@ cases:
   L1 700: {}
   Texture 700:
     options:
-      train.perceptual_opt: &texture {type: LearnedPerceptualLoss}
+      train.perceptual_opt: &texture {type: LearnedPerceptualLoss, recipe: texture}
   Pointwise 700:
     options:
       train.perceptual_opt: &pointwise {type: LearnedPerceptualLoss, recipe: pointwise}
@@ -30,7 +30,7 @@ cases:
       train.perceptual_opt: {<<: *texture, lr: 0}
   All layers 700:
     options:
-      train.perceptual_opt: {<<: *texture, recipe: texture, layers: [1, 2, 3]}
+      train.perceptual_opt: {<<: *texture, layers: [1, 2, 3]}
   No local means 700:
     options:
       imports: &ablated [options/published/imdn.py, scripts/benchmarks/ablated_loss.py]

@@ -32,7 +32,7 @@ cases:
   L1: {}
   Texture:
     options:
-      train.perceptual_opt: &texture {type: LearnedPerceptualLoss}
+      train.perceptual_opt: &texture {type: LearnedPerceptualLoss, recipe: texture}
   VGG and GAN:  # Real-ESRGAN's recipe, as in photos_IMDN.yml
     options: &gan
       imports: [options/published/imdn.py, scripts/benchmarks/bf16_baselines.py]

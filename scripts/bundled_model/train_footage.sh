@@ -25,7 +25,7 @@ train footage 13000
 train footage_x2 4000 "$(after footage)" path:{strict_load_g=false,param_key_g=params_ema} scale=2 network_g:upscale=2 \
   datasets:train:{seed=1,gt_size=160} train:optim_g:lr=0.002
 train footage_tuned 17500 "$(after footage)" path:param_key_g=params_ema train:{optim_g:lr=0.0015,ema_decay=0.995} \
-  'train:perceptual_opt={type: LearnedPerceptualLoss, fidelity_weight: 0.3}' \
+  'train:perceptual_opt={type: LearnedPerceptualLoss, recipe: texture, fidelity_weight: 0.3}' \
   datasets:train:{seed=2,gt_size=128,graphics=0.03} 'datasets:train:sources={photographs: 0.3, teacher: 0.55, drawings: 0.15}'
 # The fine-tuned model frays outlines and has too much grain. Blending it with footage reduces both.
 mkdir -p experiments/footage_sharp/models

@@ -13,11 +13,13 @@ only_simulated = pytest.mark.skipif(IS_REAL, reason='inspects the simulation')
 CASES = {  # the arguments of the loss, the shape of the input, and whether it is masked
     'images': ({}, (2, 3, 64, 64), False),
     'gray': ({}, (2, 1, 64, 64), False),
-    'one channel': ({'num_channels': 1}, (2, 1, 64, 64), False),
+    'one channel': ({'num_channels': 1, 'recipe': 'texture'}, (2, 1, 64, 64), False),
     'clips': ({}, (1, 4, 3, 48, 48), False),
     'masked images': ({}, (2, 3, 64, 64), True),
     'masked clips': ({}, (1, 3, 3, 48, 48), True),
     'per sample': ({'reduction': 'none'}, (2, 3, 64, 64), False),
+    'texture': ({'recipe': 'texture'}, (1, 4, 3, 48, 48), False),
+    'masked texture': ({'recipe': 'texture'}, (2, 3, 64, 64), True),
     'pointwise': ({'recipe': 'pointwise'}, (2, 3, 64, 64), False),
     'masked pointwise': ({'recipe': 'pointwise'}, (2, 3, 64, 64), True),
 }

@@ -50,6 +50,10 @@ def test_error_message_includes_unsupported_input_shape(shape):
         {'start': 'vgg'},
         {'recipe': 0.4},
         {'recipe': 'texture', 'start': 'bundled'},
+        {'backbone': None},
+        {'backbone': 'resnet18', 'recipe': 'texture'},
+        {'num_channels': 4, 'backbone': 'resnet18'},
+        {'num_channels': 4, 'recipe': 'backbone'},
         {'fidelity_weight': -1.0},
         {'fidelity_weight': 2.0, 'recipe': 'pointwise'},
         {'layers': [5]},
@@ -121,7 +125,7 @@ def test_amp_channels_last_and_compile_preserve_gradients(options):
     (expected, _), (found, state) = train(), train(**options)
     assert (found - expected).norm() < 0.05 * expected.norm()
     assert state['steps'] == 1
-    assert state['net_t.extractor.0.conv.weight'].dtype == torch.float32
+    assert state['net_t.extractor.0.conv1.weight'].dtype == torch.float32
 
 
 def test_gradients_accumulate_and_loss_network_steps_once_per_call():

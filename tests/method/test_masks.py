@@ -8,8 +8,9 @@ from dlvr_plugin.method._runtime.masks import fill_holes
 from tests.method.calls import assert_near, seeded_loss, step
 
 pytestmark = pytest.mark.filterwarnings('error:LearnedPerceptualLoss')
-recipes = pytest.mark.parametrize('recipe', ['texture', 'pointwise'])
-ONLY_MATCHING = {'texture': {'fidelity_weight': 0, 'grid_weight': 0}, 'pointwise': {'grid_weight': 0}}
+recipes = pytest.mark.parametrize('recipe', ['backbone', 'texture', 'pointwise'])
+ONLY_MATCHING = {name: {'fidelity_weight': 0, 'grid_weight': 0} for name in ('backbone', 'texture')}
+ONLY_MATCHING['pointwise'] = {'grid_weight': 0}
 
 
 def blurred_pair(*shape):
@@ -106,10 +107,12 @@ def test_scattered_masked_pixels_hardly_change_the_matching(recipe, share, chann
     assert strength(found) == pytest.approx(strength(expected), rel=0.1)
 
 
-def test_large_hole_does_not_change_the_strength():
+@pytest.mark.parametrize(('recipe', 'tolerance'), [('backbone', 0.2), ('texture', 0.1)])
+def test_large_hole_hardly_changes_the_strength(recipe, tolerance):
     batch, mask = blurred_pair(2, 3, 128, 128), F.pad(torch.zeros(1, 1, 64, 64), (32, 32, 32, 32), value=1)
-    found, expected = (step(seeded_loss(**ONLY_MATCHING['texture']), *batch, each) for each in (mask, None))
-    assert strength(found)[:2] == pytest.approx(strength(expected)[:2], rel=0.1)
+    options = {'recipe': recipe, **ONLY_MATCHING[recipe]}
+    found, expected = (step(seeded_loss(**options), *batch, each) for each in (mask, None))
+    assert strength(found)[:2] == pytest.approx(strength(expected)[:2], rel=tolerance)
 
 
 def test_small_holes_are_interpolated_and_large_regions_are_zeroed():

@@ -7,7 +7,6 @@ from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.core.shared_generator import sharing
 from dlvr_plugin.method._runtime.inputs import as_clips
 from dlvr_plugin.method.recipes.grid_penalty import grid_penalty
-from dlvr_plugin.method.recipes.texture_terms import detail_contrast
 from tests.method.calls import assert_near, assert_same, pair, seeded_loss, state_of, step
 
 pytestmark = pytest.mark.filterwarnings('error:LearnedPerceptualLoss')
@@ -15,14 +14,16 @@ pytestmark = pytest.mark.filterwarnings('error:LearnedPerceptualLoss')
 
 @pytest.mark.parametrize('shape', [(2, 1, 24, 24), (2, 2, 24, 24), (2, 4, 24, 24), (1, 3, 13, 24, 24)])
 def test_every_channel_reaches_the_loss_network(shape):
-    found = step(seeded_loss(num_channels=shape[-3], grid_weight=0), *pair(*shape))
+    found = step(seeded_loss(recipe='texture', num_channels=shape[-3], grid_weight=0), *pair(*shape))
     assert found['net_t.extractor.0.conv.weight'].shape[1] == shape[-3]
     assert (found['gradient'].abs().sum((-1, -2)) > 0).all()
 
 
 def test_grayscale_equals_three_equal_channels():
     gray = pair(2, 1, 36, 36)
-    assert_same(seeded_loss()(*gray) + 0, seeded_loss()(*(each.repeat(1, 3, 1, 1) for each in gray)) + 0)
+    expected = seeded_loss()(*(each.repeat(1, 3, 1, 1) for each in gray)) + 0
+    for channels in (3, 1):
+        assert_same(seeded_loss(num_channels=channels)(*gray) + 0, expected)
 
 
 def test_time_dim_2_equals_the_transposed_clip():
@@ -105,7 +106,7 @@ def test_sample_weights_give_the_weighted_mean():
     assert_near(found, seeded_loss(reduction='none')(*batch) * weight / weight.mean())
 
 
-@pytest.mark.parametrize(('recipe', 'tolerance'), [('pointwise', 0.1), ('texture', 0.15)])
+@pytest.mark.parametrize(('recipe', 'tolerance'), [('pointwise', 0.1), ('texture', 0.15), ('backbone', 0.15)])
 def test_gradient_follows_the_weight_of_a_region(recipe, tolerance):
     weight = torch.ones(1, 1, 1, 160)
     weight[..., 80:] = 4
@@ -134,11 +135,7 @@ def test_mask_and_frames_are_flipped_together():
     batch = (output, target, target[:, :1] ** 4)
     cropped = [each[..., top : top + 20, left : left + 20].flip(-2, -1) for each in batch]
     found, expected = seeded_loss(**options)(*batch), seeded_loss(**options, random_shift=0)(*cropped)
-    assert_near(found / detail_contrast(*batch_as_clips(batch)), expected / detail_contrast(*batch_as_clips(cropped)))
-
-
-def batch_as_clips(batch):
-    return as_clips(*batch, time_dim=1, value_range=(0, 1))[1:]
+    assert_near(found, expected)
 
 
 def test_relation_loss_ignores_a_masked_neighbor():

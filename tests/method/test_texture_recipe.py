@@ -1,4 +1,4 @@
-"""Compares the default ``LearnedPerceptualLoss`` with an implementation that shares no code or constant with it."""
+"""Compares the texture recipe with an implementation that shares no code or constant with it."""
 
 import pytest
 import torch
@@ -73,9 +73,9 @@ def reference(state, output, target, fidelity, relation_weight):
         ((2, 3, 3, 40, 40), 123_456, 1.5),
     ],
 )
-def test_default_loss_matches_the_reference(shape, steps, fidelity, reduction):
+def test_loss_matches_the_reference(shape, steps, fidelity, reduction):
     relation_weight = 1000 if shape[1] > 1 else 1  # by default, the relation loss is too small to compare
-    criterion = seeded_loss(reduction=reduction, relation_weight=relation_weight)
+    criterion = seeded_loss(recipe='texture', reduction=reduction, relation_weight=relation_weight)
     criterion.steps.fill_(steps)
     (output, target), before = pair(*shape), state_of(criterion)
     expected, gradient_of_t = reference(before, output, target, fidelity, relation_weight)
@@ -88,31 +88,35 @@ def test_default_loss_matches_the_reference(shape, steps, fidelity, reduction):
 @pytest.mark.parametrize(
     ('options', 'recipe'),
     [
-        ({}, 'texture'),
+        ({}, 'backbone'),
+        ({'num_channels': 1, 'fidelity_weight': 2}, 'backbone'),
+        ({'recipe': 'backbone', 'layers': [1]}, 'backbone'),
         ({'lr': 1e-4, 'num_channels': 4}, 'texture'),
         ({'recipe': 'texture', 'layers': [1]}, 'texture'),
         ({'layers': [1, 2]}, 'pointwise'),
         ({'start': 'bundled'}, 'pointwise'),
     ],
 )
-def test_arguments_that_refer_to_the_papers_network_select_the_pointwise_recipe(options, recipe):
+def test_arguments_select_the_recipe(options, recipe):
     assert LearnedPerceptualLoss(**options).recipe == recipe
 
 
-def test_identical_images_give_zero_loss_and_gradient():
+@pytest.mark.parametrize('recipe', ['backbone', 'texture'])
+def test_identical_images_give_zero_loss_and_gradient(recipe):
     for target in (pair()[1], torch.full((1, 3, 20, 20), 0.5)):
-        found = step(seeded_loss(), target, target)
+        found = step(seeded_loss(recipe=recipe), target, target)
         assert found['loss'].abs() < 1e-7
         assert found['gradient'].abs().max() < 1e-7
 
 
 def test_gradient_does_not_depend_on_the_contrast():
-    found, expected = step(seeded_loss(), *(0.4 + each / 4 for each in pair())), step(seeded_loss(), *pair())
+    found = step(seeded_loss(recipe='texture'), *(0.4 + each / 4 for each in pair()))
+    expected = step(seeded_loss(recipe='texture'), *pair())
     assert found['gradient'].norm() / expected['gradient'].norm() == pytest.approx(1, abs=0.05)
 
 
 def test_matching_asks_for_no_color_change():
-    gradient = step(seeded_loss(fidelity_weight=0, grid_weight=0), *pair())['gradient']
+    gradient = step(seeded_loss(recipe='texture', fidelity_weight=0, grid_weight=0), *pair())['gradient']
     assert gradient.abs().sum() > 0
     assert_same(gradient, gradient[:, :1].expand_as(gradient))
 
@@ -125,7 +129,10 @@ def test_misplaced_texture_is_closer_than_no_texture():
         return seeded_loss(grid_weight=0, **options)(output, target)
 
     flat = torch.full_like(target, 0.5)
-    assert distance(other, fidelity_weight=0) < 0.6 * distance(flat, fidelity_weight=0)
+    for recipe in ('backbone', 'texture'):
+        assert distance(other, recipe=recipe, fidelity_weight=0) < 0.6 * distance(
+            flat, recipe=recipe, fidelity_weight=0
+        )
     assert distance(other, recipe='pointwise') > 0.9 * distance(flat, recipe='pointwise')
 
 

@@ -11,7 +11,7 @@ from typing import Any, ClassVar
 import torch
 from torch import Tensor, nn
 
-from dlvr_plugin.method._runtime.saved_recipe import describe, name_tensor, saved_recipe
+from dlvr_plugin.method._runtime.saved_recipe import describe, name_tensor, saved_backbone, saved_recipe
 from dlvr_plugin.method._runtime.self_training_t import SelfTrainingT
 from dlvr_plugin.method.paper.loss_network import LossNetT
 
@@ -115,7 +115,8 @@ class SelfTrainingLoss(nn.Module):
         names = learner.state_dict()
         own = {name: saved[name] for name in names if name in saved}
         has_recipe = recipe == self.recipe or learner is not self.learner
-        if not has_recipe or any(getattr(value, 'shape', None) != names[name].shape for name, value in own.items()):
+        fits = has_recipe and saved_backbone(saved) in (None, saved_backbone(names))
+        if not fits or any(getattr(value, 'shape', None) != names[name].shape for name, value in own.items()):
             error_msgs.append(self._mismatch(describe(recipe, saved)))
             return
         missing_keys.extend(prefix + name for name in names if name not in own)

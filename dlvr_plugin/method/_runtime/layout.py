@@ -26,15 +26,16 @@ def safe_layout(tensor: Tensor) -> Tensor:
 
 
 def average_pool(clip: Tensor, size: int, *, stride: int, padding: int = 0, ceil_mode: bool = False) -> Tensor:
-    """Average each frame of a clip (B, T, C, H, W) over square windows. Padding does not count toward the averages.
+    """Average each frame of a clip (..., C, H, W) over square windows. Padding does not count toward the averages.
 
     With ``ceil_mode``, the windows must be adjacent and unpadded, and the last ones may be incomplete.
     """
-    frames = clip.flatten(0, 1)
+    frames = clip.flatten(0, -4)
     if frames.device.type != 'cpu':
         frames = standard_layout(frames)
     if ceil_mode and frames.device.type not in _MATURE:  # wrong on MPS before PyTorch 2.9 (pytorch/pytorch#161011)
         extra = (0, -frames.shape[-1] % stride, 0, -frames.shape[-2] % stride)
         total, count = (F.avg_pool2d(F.pad(each, extra), size) for each in (frames, torch.ones_like(frames[:1, :1])))
-        return (total / count).unflatten(0, clip.shape[:2])
-    return F.avg_pool2d(frames, size, stride, padding, ceil_mode, count_include_pad=False).unflatten(0, clip.shape[:2])
+        return (total / count).unflatten(0, clip.shape[:-3])
+    pooled = F.avg_pool2d(frames, size, stride, padding, ceil_mode, count_include_pad=False)
+    return pooled.unflatten(0, clip.shape[:-3])

@@ -33,7 +33,9 @@ def weight_at(weight: Tensor, features: Tensor) -> Tensor:
     return weight
 
 
-def masked_batch_norm(features: Tensor, mask: Tensor, norm: nn.BatchNorm3d | nn.SyncBatchNorm) -> Tensor:
+def masked_batch_norm(
+    features: Tensor, mask: Tensor, norm: nn.BatchNorm2d | nn.BatchNorm3d | nn.SyncBatchNorm
+) -> Tensor:
     """Normalize features (B, T, C, h, w) with the batch statistics of the unmasked values, and zero the others."""
     mask, per_channel = mask_at(mask, features), (0, 1, 3, 4)
     share = normalized(mask)

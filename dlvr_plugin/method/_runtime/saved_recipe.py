@@ -15,6 +15,7 @@ from dlvr_plugin.method.recipes.builtin import POINTWISE, RANDOM_T_CHANNELS, TEX
 from dlvr_plugin.method.recipes.recipe import LONGEST_NAME
 
 _FIRST_KERNEL = 'net_t.extractor.0.conv.weight'
+_STEM, _SECOND_BLOCK = 'net_t.backbone.stem.weight', 'net_t.backbone.layers.0.1.conv1.weight'
 _BY_KERNEL_SIZE = {3: TEXTURE.name, 7: POINTWISE.name}
 
 
@@ -33,10 +34,17 @@ def saved_recipe(state: Mapping[str, Any]) -> str | None:
     return _BY_KERNEL_SIZE.get(shape[-1]) if shape else None
 
 
+def saved_backbone(state: Mapping[str, Any]) -> str | None:
+    """Return 'bundled' or 'resnet18', depending on the depth of the backbone in a state, or None if it has none."""
+    return None if _STEM not in state else 'resnet18' if _SECOND_BLOCK in state else 'bundled'
+
+
 def describe(recipe: str, state: Mapping[str, Any]) -> str:
     """Return the arguments of the loss that a state fits, such as ``recipe='texture', num_channels=4``."""
     arguments = [f'recipe={recipe!r}']
-    if shape := _kernel_shape(state):
+    if backbone := saved_backbone(state):
+        arguments.append(f'backbone={backbone!r}, num_channels=3 or 1')
+    elif shape := _kernel_shape(state):
         if recipe == POINTWISE.name:
             arguments.append(f'start={"random" if shape[0] == RANDOM_T_CHANNELS[0] else "bundled"!r}')
         arguments.append(f'num_channels={"3 or 1" if (recipe, shape[1]) == (TEXTURE.name, 1) else shape[1]}')

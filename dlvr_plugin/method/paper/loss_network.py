@@ -337,8 +337,9 @@ class LossNetT(nn.Module):
         return JointPass(gt_features, gen_features, *self._logits(sequences).chunk(2))
 
 
-def logit_mask(mask: Tensor, logits: Tensor, radius: int) -> Tensor:
+def logit_mask(mask: Tensor, logits: Tensor) -> Tensor:
     """Return the mask of a joint pass's logits. A sequence counts only where its center frame does."""
+    radius = logits.shape[2] // 2
     sequences = windows(mask_at(mask, logits), radius)
     return (sequences * sequences[:, radius : radius + 1]).transpose(1, 2)
 

@@ -4,11 +4,17 @@ from functools import partial
 from typing import Literal
 
 from dlvr_plugin.method.paper.loss_network import LossNetT
+from dlvr_plugin.method.recipes.backbone_network import BackboneNetT
 from dlvr_plugin.method.recipes.bundled_t import CLASSIFIER_CHANNELS, bundled_network
 from dlvr_plugin.method.recipes.grid_penalty import grid_penalty
 from dlvr_plugin.method.recipes.recipe import Recipe, Term
 from dlvr_plugin.method.recipes.texture_network import TextureNetT
-from dlvr_plugin.method.recipes.texture_terms import detail_contrast, fidelity_loss, fidelity_scale
+from dlvr_plugin.method.recipes.texture_terms import (
+    detail_contrast,
+    fidelity_loss,
+    fidelity_scale,
+    final_fidelity_scale,
+)
 
 MATCHING_SCALE = 50.0
 """The scale of the matching losses, chosen so that ``loss_weight=1`` pairs well with an L1 loss of weight 1."""
@@ -37,6 +43,20 @@ TEXTURE = Recipe(
     terms={'fidelity': Term(function=fidelity_loss, schedule=fidelity_scale), 'grid': GRID},
 )
 
-RecipeName = Literal['texture', 'pointwise']
-RECIPES = {recipe.name: recipe for recipe in (TEXTURE, POINTWISE)}
-DEFAULT = TEXTURE
+BACKBONE = Recipe(
+    name='backbone',
+    network=BackboneNetT,
+    has_backbone=True,
+    layers=(1, 2, 3, 4),
+    flips=True,
+    matching_scale=MATCHING_SCALE,
+    terms={'fidelity': Term(function=fidelity_loss, schedule=final_fidelity_scale), 'grid': GRID},
+)
+
+RecipeName = Literal['backbone', 'texture', 'pointwise']
+RECIPES = {recipe.name: recipe for recipe in (BACKBONE, TEXTURE, POINTWISE)}
+
+
+def default_recipe(num_channels: int) -> Recipe:
+    """Return the best recipe for a number of input channels."""
+    return BACKBONE if BACKBONE.accepts(num_channels) else TEXTURE

@@ -1,6 +1,6 @@
 """Box filters that separate a frame or a feature map into local means and fine detail.
 
-Both treat the pixels at which ``mask`` is 0 like the outside of the frame. The mask must broadcast to the clip.
+All treat the pixels at which ``mask`` is 0 like the outside of the frame. The mask must broadcast to the clip.
 """
 
 from functools import partial
@@ -9,6 +9,17 @@ from torch import Tensor
 
 from dlvr_plugin.method._runtime.layout import average_pool
 from dlvr_plugin.method._runtime.weighted_mean import ratio
+
+
+def block_mean(clip: Tensor, size: int, mask: Tensor | None = None) -> Tensor:
+    """Average frames (N, C, H, W) or clips over adjacent square blocks. The last blocks may be smaller.
+
+    >>> import torch
+    >>> block_mean(torch.arange(5.0).view(1, 1, 1, 5), 2).flatten()
+    tensor([0.5000, 2.5000, 4.0000])
+    """
+    blocks = partial(average_pool, size=size, stride=size, ceil_mode=True)
+    return blocks(clip) if mask is None else ratio(blocks(clip * mask), blocks(mask))
 
 
 def local_mean(clip: Tensor, stride: int, mask: Tensor | None = None) -> Tensor:

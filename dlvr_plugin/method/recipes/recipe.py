@@ -37,6 +37,7 @@ class Recipe:
     Attributes:
         name: Identifies the recipe in saved states and in the log.
         network: Builds T with random weights, given the keyword ``num_in_ch``.
+        has_backbone: If True, ``network`` also gets the keyword ``backbone``, and accepts only RGB and grayscale.
         pretrained: Builds T for ``start='bundled'``, or None if the recipe has no pretrained T.
         layers: The layers that are matched by default, numbered from 1.
         flips: If True, T's input is flipped at random, in addition to the random shift.
@@ -50,6 +51,7 @@ class Recipe:
 
     name: str
     network: Callable[..., LossNetT]
+    has_backbone: bool = False
     pretrained: Callable[[], LossNetT] | None = None
     layers: tuple[int, ...]
     flips: bool = False
@@ -60,3 +62,7 @@ class Recipe:
     def __post_init__(self) -> None:
         if not 0 < len(self.name.encode()) <= LONGEST_NAME:
             raise InvalidValueError(f'The name of a recipe must have 1 to {LONGEST_NAME} bytes, got {self.name!r}.')
+
+    def accepts(self, num_channels: int) -> bool:
+        """Return True if T can be built for this number of input channels."""
+        return not self.has_backbone or num_channels in (1, 3)

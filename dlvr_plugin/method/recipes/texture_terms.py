@@ -1,4 +1,4 @@
-"""The two terms that balance feature matching in the texture recipe. Neither is part of the paper."""
+"""The terms that balance the matching of local texture. They are not part of the paper."""
 
 from torch import Tensor
 
@@ -48,6 +48,11 @@ def fidelity_scale(steps: Tensor) -> Tensor:
     Later, that weight would smooth the texture away.
     """
     return 5.0 - 3.5 * (steps / 1000 - 1).clamp(0, 1)
+
+
+def final_fidelity_scale(steps: Tensor) -> float:
+    """Return the last weight of ``fidelity_scale`` from the first step on, for a T that does not cause cracks."""
+    return 1.5
 
 
 def _root(squares: Tensor) -> Tensor:

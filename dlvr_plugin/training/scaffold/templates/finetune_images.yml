@@ -60,7 +60,7 @@ train:
     loss_weight: 1.0
   perceptual_opt:
     type: LearnedPerceptualLoss
-    fidelity_weight: 1.0  # higher values give a smoother result, and lower values more texture
+    fidelity_weight: 1.0  # higher values, such as 10, give a smoother result with a higher PSNR
     grid_period: $grid_period
 
 val:
