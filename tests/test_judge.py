@@ -1,6 +1,9 @@
 """The parts of ``scripts/benchmarks/judge.py`` that an experiment's conclusion depends on."""
 
 import importlib
+import sys
+from functools import partial
+from types import SimpleNamespace
 
 import cv2
 import numpy as np
@@ -45,7 +48,7 @@ def test_blind_pairs_are_balanced_and_the_tally_recovers_the_preference(judge, t
 
 def test_table_has_student_intervals_over_runs(judge):
     runs = [dict.fromkeys(judge.DECIMALS, value) for value in (1.0, 2.0, 3.0)]
-    assert '| a\\|b | 3 | 2.0000 ± 2.4841 |' in judge.table({'a|b': runs})  # 4.3027 / sqrt(3)
+    assert '| a\\|b | 3 | 2.0000 ± 2.4841 |' in judge.markdown_table({'a|b': runs}, judge.DECIMALS)  # 4.3027 / sqrt(3)
 
 
 def test_chroma_noise_ignores_gray_noise(judge):
@@ -115,3 +118,36 @@ def test_split_holds_out_the_listed_photographs(judge, tmp_path):
         files = [each for each in (tmp_path / 'out' / part).rglob('*') if each.is_file()]
         assert {f'{each.stem}.jpg' for each in files} == set(names)
         assert {cv2.imread(str(each)).shape for each in files} == {(11, 13, 3) if part == 'train' else (8, 12, 3)}
+
+
+def test_training_time_ignores_a_slow_phase(judge, tmp_path):
+    line = '[run] epoch: 0, iter:   1,000, lr: 4e-04 | l_pix: 0.02 | {} s/iter (data 0.060), 5.4 samples/s, 0:10 left\n'
+    (tmp_path / 'train_run_1.log').write_text(line.format(0.5) + line.format(9.0))
+    (tmp_path / 'train_run_2.log').write_text(line.format(0.6))
+    assert judge.training_minutes(tmp_path, 3000) == pytest.approx(30)
+    assert np.isnan(judge.training_minutes(tmp_path / 'net_g.pth', 0))
+
+
+def test_whole_images_uses_the_usual_protocol_and_scores_each_checkpoint_once(judge, tmp_path, monkeypatch, capsys):
+    from basicsr.metrics import calculate_psnr
+    from basicsr.utils.matlab_functions import imresize
+
+    script, loaded = importlib.import_module('whole_images'), []
+
+    def load_model(path, option_file):
+        net = torch.nn.Upsample(scale_factor=4)
+        net.register_forward_hook(lambda *args: loaded.append(path))
+        return SimpleNamespace(generator=SimpleNamespace(net=net))
+
+    monkeypatch.setattr(script, 'load_model', load_model)
+    for name in ('DistsDistance', 'LpipsDistance'):
+        monkeypatch.setattr(script, name, partial(getattr(script, name), random_weights=True))
+    truth = cv2.blur(np.random.default_rng(0).integers(0, 256, (66, 71, 3), np.uint8), (3, 3))
+    cv2.imwrite(str(tmp_path / 'a.png'), truth)
+    (tmp_path / 'net.pth').write_bytes(b'weights')
+    arguments = [f'Nearest={tmp_path / "net.pth"}', '--gt', str(tmp_path), '--out', str(tmp_path / 'out')]
+    monkeypatch.setattr(sys, 'argv', ['whole_images.py', *arguments, '--device', 'cpu'])
+    assert (script.main(), script.main(), len(loaded)) == (0, 0, 1)
+    restored = (255 * imresize(truth[:64, :68] / 255, 1 / 4)).round().repeat(4, 0).repeat(4, 1)
+    expected = calculate_psnr(restored, truth[:64, :68], 4, test_y_channel=True)
+    assert capsys.readouterr().out.endswith(f'| {expected:.2f} |  |\n')

@@ -1,27 +1,45 @@
-# Fine-tune PCARN-M's published L1 weights on clean photographs. docs/results.md lists the commands that download the
-# images and weights, and that compare the checkpoints with the GAN weights of its authors.
+# Fine-tune PCARN-M's published L1 weights on clean photographs. scripts/benchmarks/against_gan.sh downloads the images
+# and weights, trains the case "Ours 3000", and compares it with the GAN weights of PCARN-M's authors.
 name: clean_PCARN
 base: options/published/train_PCARN_clean.yml
 seeds: [0]
+reference: L1
 
 options:
-  imports: [options/published/pcarn.py, scripts/benchmarks/backbone_loss.py]
   train.channels_last: true
 
 cases:
   L1: {}
+  Ours:
+    options:
+      train.perceptual_opt: &ours {type: LearnedPerceptualLoss}
+  ResNet-18:
+    options:
+      train.perceptual_opt: {<<: *ours, backbone: resnet18}
   Texture:
     options:
-      train.perceptual_opt: {type: LearnedPerceptualLoss, recipe: texture}
-  Backbone:
+      train.perceptual_opt: {<<: *ours, recipe: texture}
+  Learned only:
     options:
-      train.perceptual_opt: &backbone {type: BackboneLoss}
-  No fine branch:
+      imports: &rivals [options/published/pcarn.py, scripts/benchmarks/backbone_rivals.py]
+      train.perceptual_opt: {type: PartialBackboneLoss, only: learned}
+  Frozen only:
+    options: &frozen
+      imports: *rivals
+      train.perceptual_opt: {type: PartialBackboneLoss, only: frozen}
+  Frozen and PatchGAN:  # Real-ESRGAN's adversarial weight
     options:
-      train.perceptual_opt: {<<: *backbone, fine: 0}
-  Frozen features only:
+      <<: *frozen
+      model_type: SRGANModel
+      network_d: {type: PatchGAN}
+      train.optim_d: {type: Adam, lr: !!float 4e-4, betas: [0.9, 0.99]}
+      train.gan_opt: {type: GANLoss, gan_type: vanilla, loss_weight: 0.1}
+  Ours 3000:
     options:
-      train.perceptual_opt: {<<: *backbone, fine: 0, frozen: [0.14, 0.14, 0.14, 0.14], heads: [0, 0, 0, 0]}
+      train.perceptual_opt: *ours
+      train.total_iter: 3000
+      train.scheduler.periods: [3000]
+      logger.save_checkpoint_freq: 500
 
 measure:
   test: options/published/test_PCARN_clean.yml

@@ -23,8 +23,8 @@ from pathlib import Path
 import numpy as np
 import torch
 from judge_images import Crops, blind_pairs, contact_sheet, draw_curves
+from judge_runs import checkpoints_of, markdown_table, named_path, training_minutes
 from judge_scores import CACHED, DECIMALS, Scorer, chroma_noise, flat_noise, overshoot
-from scipy import stats
 from torch import Tensor
 
 from dlvr_plugin.clips.images import decode_image, image_bytes
@@ -91,16 +91,6 @@ def _tensor(image: np.ndarray) -> Tensor:
     return torch.from_numpy(image[..., ::-1].copy()).permute(2, 0, 1)[None] / 255
 
 
-def checkpoints_of(path: Path) -> dict[int, Path]:
-    """Return the generator checkpoints of an experiment folder by iteration. A single file counts as iteration 0."""
-    if not path.is_dir():
-        return {0: path}
-    found = {int(m[1]): each for each in path.glob('models/*') if (m := re.fullmatch(r'net_g_(\d+)\.pth', each.name))}
-    if not found:
-        raise DataError(f'{path} contains no models/net_g_ITERATION.pth. Pass an experiment folder or a checkpoint.')
-    return dict(sorted(found.items()))
-
-
 @torch.no_grad()
 def restore(checkpoint: Path, inputs: Mapping[str, Tensor], scale: int, option_file: Path | None) -> Crops:
     """Restore each input with a checkpoint's EMA weights, and remove the margin."""
@@ -146,19 +136,6 @@ def mean_over_crops(scores: Scores) -> dict[str, float]:
     return {metric: float(np.nanmean([each[metric] for each in scores.values()])) for metric in DECIMALS}
 
 
-def table(methods: Mapping[str, Sequence[Mapping[str, float]]]) -> str:
-    """Format the mean scores of each method's runs as Markdown, with 95% Student intervals over the runs."""
-    lines = [['Method', 'Runs', *DECIMALS], ['---'] * (2 + len(DECIMALS))]
-    for method, runs in methods.items():
-        lines.append([re.sub(r'([^\w ,.])', r'\\\1', method), str(len(runs))])
-        for metric, decimals in DECIMALS.items():
-            values, interval = [run[metric] for run in runs], ''
-            if len(runs) > 1:
-                interval = f' ± {stats.t.ppf(0.975, len(runs) - 1) * stats.sem(values):.{decimals}f}'
-            lines[-1].append(f'{np.mean(values):.{decimals}f}{interval}')
-    return ''.join(f'| {" | ".join(line)} |\n' for line in lines)
-
-
 def alternate(runs: Sequence[Mapping[int, Path]], crops: Iterable[str]) -> dict[str, Path]:
     """Assign the last checkpoint of one run to each crop, in turn."""
     return dict(zip(crops, itertools.cycle(run[max(run)] for run in runs)))
@@ -195,8 +172,14 @@ def judge(args: argparse.Namespace) -> None:
     results = {path: restore(path, inputs, args.scale, args.opt) for path in progress_bar(paths, desc='Restoring')}
     (args.out / 'pairs').mkdir(parents=True, exist_ok=True)
     scores = score(truths, results, args)
-    curves = {m: [{i: mean_over_crops(scores[p]) for i, p in run.items()} for run in each] for m, each in runs.items()}
-    text = table({method: [run[max(run)] for run in each] for method, each in curves.items()})
+    curves = {
+        method: [
+            {i: mean_over_crops(scores[p]) | {'Minutes': training_minutes(p.parent.parent, i)} for i, p in run.items()}
+            for run in each
+        ]
+        for method, each in runs.items()
+    }
+    text = markdown_table({method: [run[max(run)] for run in each] for method, each in curves.items()}, DECIMALS)
     text += (
         f'\n{len(truths)} crops. Chroma of the ground truth: {np.mean([*map(chroma_noise, truths.values())]):.2f}.\n'
     )
@@ -238,20 +221,13 @@ def judge(args: argparse.Namespace) -> None:
     print(f'{text}\nsheet_1.png in {args.out} shows the worst crops. The blind rating uses {len(pairs)} pairs.')
 
 
-def _method(text: str) -> tuple[str, Path]:
-    name, _, path = text.partition('=')
-    if not name or not path:
-        raise argparse.ArgumentTypeError(f'expected NAME=PATH, got {text}.')
-    return name, Path(path)
-
-
 def main() -> int:
     """Parse the arguments and run the comparison."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument(
         'methods',
         nargs='+',
-        type=_method,
+        type=named_path,
         metavar='NAME=PATH',
         help='a checkpoint or an experiment folder; repeat a name for several seeds',
     )

@@ -1,0 +1,52 @@
+"""The checkpoints and training times of the runs that judge.py and whole_images.py compare, and their tables."""
+
+import argparse
+import re
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+import numpy as np
+from scipy import stats
+
+from dlvr_plugin.core.errors import DataError
+
+
+def named_path(text: str) -> tuple[str, Path]:
+    """Parse the argument NAME=PATH."""
+    name, _, path = text.partition('=')
+    if not name or not path:
+        raise argparse.ArgumentTypeError(f'expected NAME=PATH, got {text}.')
+    return name, Path(path)
+
+
+def checkpoints_of(path: Path) -> dict[int, Path]:
+    """Return the generator checkpoints of an experiment folder by iteration. A single file counts as iteration 0."""
+    if not path.is_dir():
+        return {0: path}
+    found = {int(m[1]): each for each in path.glob('models/*') if (m := re.fullmatch(r'net_g_(\d+)\.pth', each.name))}
+    if not found:
+        raise DataError(f'{path} contains no models/net_g_ITERATION.pth. Pass an experiment folder or a checkpoint.')
+    return dict(sorted(found.items()))
+
+
+def training_minutes(path: Path, iteration: int) -> float:
+    """Return the time that an experiment needs to reach an iteration, from the log of ``dlvr train``, or else NaN.
+
+    It is based on the median speed, so interruptions and other programs on the machine hardly affect it.
+    """
+    logs = (each.read_text(encoding='utf-8', errors='replace') for each in path.glob('train_*.log'))
+    seconds = [float(each) for log in logs for each in re.findall(r'\| ([\d.]+) s/iter', log)]
+    return iteration * float(np.median(seconds)) / 60 if seconds else float('nan')
+
+
+def markdown_table(methods: Mapping[str, Sequence[Mapping[str, float]]], decimals: Mapping[str, int]) -> str:
+    """Format the mean scores of each method's runs as Markdown, with 95% Student intervals over the runs."""
+    lines = [['Method', 'Runs', *decimals], ['---'] * (2 + len(decimals))]
+    for method, runs in methods.items():
+        lines.append([re.sub(r'([^\w ,.+])', r'\\\1', method), str(len(runs))])
+        for metric, digits in decimals.items():
+            values, interval = [run[metric] for run in runs], ''
+            if len(runs) > 1:
+                interval = f' ± {stats.t.ppf(0.975, len(runs) - 1) * stats.sem(values):.{digits}f}'
+            lines[-1].append('' if np.isnan(values).any() else f'{np.mean(values):.{digits}f}{interval}')
+    return ''.join(f'| {" | ".join(line)} |\n' for line in lines)
