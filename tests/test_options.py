@@ -120,8 +120,9 @@ def add_basicsr_layout(root):
     reds = root / 'datasets/REDS'
     for clip in ('000', '001'):
         (reds / 'train_sharp_bicubic' / clip).symlink_to(reds / 'train_sharp_bicubic/X4' / clip)
-    make_clip(root / 'datasets/REDS4/GT/000', 3, (144, 144))
-    make_lq(root / 'datasets/REDS4/GT', root / 'datasets/REDS4/sharp_bicubic')
+    make_clip(root / 'datasets/REDS4/GT/000', 5, (144, 144))
+    for name in ('sharp_bicubic', 'BIx4'):
+        make_lq(root / 'datasets/REDS4/GT', root / 'datasets/REDS4' / name)
     make_clip(root / 'datasets/DF2K/images', 1, (64, 64))
     for path, text in {
         'basicsr/data/meta_info/meta_info_REDS_GT.txt': '000 100 (144,144,3)\n001 100 (144,144,3)\n',
@@ -228,6 +229,18 @@ def test_later_stage_chooses_its_weights_if_the_earlier_stage_saves_ema_weights(
     run = Path(paths.get('pretrain_network_g') or '').parent.parent.name
     if any(read_options(each)['train'].get('ema_decay') for each in OPTIONS.glob(f'train/*/{run}.yml')):
         assert paths.get('param_key_g') == ('params' if 'pretrain_' in name else 'params_ema')
+
+
+@pytest.mark.parametrize('name', TRAIN_FILES)
+def test_no_run_is_evaluated_on_clips_of_reds_that_it_was_trained_on(name):
+    opt = read_options(OPTIONS / name)
+    partition, weights = opt['datasets']['train'].get('val_partition'), str(opt['path'].get('pretrain_network_g'))
+    if 'pretrained_models' in weights and 'REDS' in weights:
+        assert partition == 'REDS4'
+    tests = [read_options(OPTIONS / each) for each in TEST_FILES]
+    runs = [opt, *(each for each in tests if f'/{opt["name"]}/' in str(each['path'].get('pretrain_network_g')))]
+    held_out = {data['name'] for run in runs for phase, data in run['datasets'].items() if phase != 'train'}
+    assert {'REDS4': 'REDSofficial', 'official': 'REDS4'}.get(partition) not in held_out
 
 
 @pytest.mark.parametrize('model', ['EDVRModel', 'VideoRecurrentModel', 'RealESRGANModel'])

@@ -65,7 +65,7 @@ def flow_distance(
     Args:
         flow: First flow field (h, w, 2).
         flow2: Second flow field (h, w, 2).
-        norm: 'euclidean' for the L2 norm, as in TecoGAN's script and the paper, or 'absolute' for the L1 norm.
+        norm: 'euclidean' for the L2 norm, as in TecoGAN's script, or 'absolute' for the L1 norm.
         crop: Region to evaluate. See ``crop_slices``.
         crop_border: Number of pixels to crop from each edge if crop is 'border'.
 

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../schema.json
-# Test BasicVSR (x4) on the validation clips of REDS.
+# Test BasicVSR (x4) on REDS4, the only clips of REDS that BasicSR's official weights were not trained on.
 name: test_BasicVSR_x4_SR_REDS
 model_type: VideoRecurrentModel
 scale: 4
@@ -8,10 +8,10 @@ manual_seed: 0
 
 datasets:
   test:
-    name: REDSofficial
+    name: REDS4
     type: VideoRecurrentTestDataset
-    dataroot_gt: datasets/REDS/val_sharp
-    dataroot_lq: datasets/REDS/val_sharp_bicubic/X4
+    dataroot_gt: datasets/REDS4/GT
+    dataroot_lq: datasets/REDS4/BIx4
     io_backend:
       type: disk
     cache_data: true

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune BasicVSR (x4), a recurrent network, on REDS in the discriminative space.
-# Validation is disabled because BasicSR would load all clips into memory (35 GB for REDS). Use the test file instead.
+# Validation is disabled because BasicSR would keep all clips in memory. Use the test file instead.
 name: train_BasicVSR_x4_SR_REDS_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: VideoRecurrentModel
@@ -15,7 +15,7 @@ datasets:
     dataroot_gt: datasets/REDS/train_sharp.lmdb
     dataroot_lq: datasets/REDS/train_sharp_bicubic_X4.lmdb
     meta_info_file: datasets/REDS/train_sharp.lmdb/meta_info_clips.txt
-    val_partition: official  # clips 240 to 269 are for validation
+    val_partition: REDS4  # the official weights were trained on all other clips
     test_mode: false
     io_backend:
       type: lmdb

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../schema.json
-# Fine-tune EDVR-M (x4) on REDS in the discriminative space, with the paper's settings (section 4.1).
+# Fine-tune EDVR-M (x4) on REDS in the discriminative space, with the paper's schedule (section 4.1).
 name: train_EDVR_M_x4_SR_REDS_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel
@@ -61,7 +61,7 @@ network_t:
   norm: batch  # batch, frozen, or sync (synchronized across processes, GPU only)
 
 path:
-  # Alternatively, use BasicSR's pretrained weights.
+  # BasicSR's official weights were trained on val_sharp. To start from them, use the REDS4 version of this file.
   pretrain_network_g: experiments/pretrain_EDVR_M_x4_SR_REDS/models/net_g_latest.pth
   param_key_g: params_ema  # the weights that validation and dlvr test use
   strict_load_g: true

@@ -1,0 +1,140 @@
+"""Fine-tune BasicSR's official EDVR-M with the paper's method, and print the results next to the paper's Table 2.
+
+Run it after dlvr register, in the folder that contains datasets/REDS and datasets/REDS4 (see docs/train.md). If
+datasets/Vid4 exists, it is also tested. The script downloads the EDVR and LPIPS weights. An interrupted run resumes.
+"""
+
+import argparse
+import os
+import socket
+import subprocess
+import sys
+from collections.abc import Mapping
+from http.client import HTTPException
+from pathlib import Path
+
+import torch
+
+from dlvr_plugin.core.command import exit_code_of
+from dlvr_plugin.core.errors import DataError, UserError
+from dlvr_plugin.core.filesystem.files import make_folder
+from dlvr_plugin.evaluation.evaluation_file import read_evaluation
+from dlvr_plugin.weights.checkpoint import read_hashed_checkpoint
+
+OPTIONS = Path(__file__).resolve().parents[1] / 'options'
+RUN = 'train_EDVR_M_x4_SR_REDS4_DiscriminativeSpace'
+OFFICIAL = Path('experiments/pretrained_models/EDVR/EDVR_M_x4_SR_REDS_official-32075921.pth')
+URL = 'https://drive.usercontent.google.com/download?id=1dd6aFj-5w2v08VJTq5mS9OFsD-wALYD6&export=download&confirm=t'
+DECIMALS = {'lpips': 4, 'tof': 4, 'psnr': 2, 'ssim': 4}
+PAPER = {  # Table 2, in the order of DECIMALS
+    'REDS4': {'pretrained': (0.2036, 3.4420, 30.88, 0.8653), 'fine-tuned': (0.1302, 2.8532, 29.81, 0.8447)},
+    'Vid4': {'pretrained': (0.2354, 0.0545, 25.86, 0.8080), 'fine-tuned': (0.1581, 0.0568, 25.13, 0.7832)},
+}
+NOTE = (
+    "The paper's REDS rows are for val_sharp, on which the official weights were trained, and the paper does not name "
+    'its EDVR variant. Compare the changes, not the absolute values.'
+)
+
+
+def fetch(url: str, path: Path) -> Path:
+    """Download weights unless the file exists, and verify the SHA-256 prefix that ends its name."""
+    digest = path.stem.rpartition('-')[2]
+    if not path.exists():
+        make_folder(path.parent)
+        try:
+            torch.hub.download_url_to_file(url, str(path), hash_prefix=digest)
+        except (OSError, HTTPException, RuntimeError) as error:
+            raise DataError(
+                f"Failed to download {path.name} ({error}). Download it from BasicSR's model zoo to {path.parent}."
+            ) from error
+    read_hashed_checkpoint(path, expected=digest)
+    return path
+
+
+def python(*arguments: object) -> None:
+    """Run a module with this interpreter, and print its output to stderr."""
+    command = [sys.executable, '-m', *map(str, arguments)]
+    print('$', *command, file=sys.stderr, flush=True)
+    environment = {**os.environ, 'DLVR_ROOT': os.getcwd()}
+    if code := subprocess.run(command, stdout=sys.stderr, env=environment, check=False).returncode:
+        raise UserError(f'The last command failed with exit code {code}. Fix its error, and run this script again.')
+
+
+def train(weights: Path, args: argparse.Namespace) -> Path:
+    """Fine-tune with BasicSR's script unless the run is complete, and return the final checkpoint."""
+    checkpoint = Path(f'experiments/{RUN}/models/net_g_latest.pth')
+    if checkpoint.exists():
+        print(f'{checkpoint} exists, so training is skipped. To train again, move that experiment.', file=sys.stderr)
+    else:
+        launcher = ('torch.distributed.run', '--standalone', f'--nproc_per_node={args.processes}', '-m')
+        options = ('-opt', OPTIONS / f'train/EDVR/{RUN}.yml', '--launcher', 'pytorch', '--auto_resume')
+        python(
+            *launcher, 'basicsr.train', *options, '--force_yml', f'path:pretrain_network_g={weights}', *args.force_yml
+        )
+    return checkpoint
+
+
+def evaluate(dataset: str, checkpoints: Mapping[str, Path], flags: list[str]) -> dict[str, tuple[float, ...]]:
+    """Test the checkpoints with BasicSR's script, and return their scores under the paper's protocol."""
+    results, out = [], Path(f'results/paper_{dataset}')
+    for method, checkpoint in checkpoints.items():
+        name = f'{out.name}_{method}'
+        changes = f'name={name}', f'path:pretrain_network_g={checkpoint}', 'path:param_key_g=params', 'val:metrics=~'
+        python('basicsr.test', '-opt', OPTIONS / f'test/EDVR/test_EDVR_M_x4_SR_{dataset}.yml', '--force_yml', *changes)
+        results.append(f'{method}=results/{name}/visualization/{dataset}')
+    inputs = ('--gt', f'datasets/{dataset}/GT', '--results', *results)
+    python('dlvr_plugin.cli', 'evaluate', *inputs, '--metrics', *DECIMALS, '--out', out, *flags)
+    methods = read_evaluation(out)['methods']
+    return {method: tuple(methods[method]['mean'][metric] for metric in DECIMALS) for method in checkpoints}
+
+
+def table(found: Mapping[str, Mapping[str, tuple[float, ...]]]) -> str:
+    """Format the scores on each test set as Markdown, with the paper's values in parentheses."""
+
+    def cells(scores: Mapping[str, tuple[float, ...]]) -> dict[str, list[str]]:
+        rows = {k: [f'{x:.{n}f}' for x, n in zip(v, DECIMALS.values(), strict=True)] for k, v in scores.items()}
+        change = [
+            f'{new - old:+.2f} dB' if metric == 'psnr' else f'{new / old - 1:+.1%}' if old else '-'
+            for metric, old, new in zip(DECIMALS, scores['pretrained'], scores['fine-tuned'], strict=True)
+        ]
+        return rows | {'change': change}
+
+    lines = [['Test set', 'EDVR', 'LPIPS', 'tOF', 'PSNR', 'SSIM'], ['---'] * 6]
+    for dataset, scores in found.items():
+        paper = cells(PAPER[dataset])
+        for row, ours in cells(scores).items():
+            lines.append([dataset, row, *(f'{a} ({b})' for a, b in zip(ours, paper[row], strict=True))])
+    return ''.join(f'| {" | ".join(line)} |\n' for line in lines)
+
+
+def reproduce(args: argparse.Namespace) -> None:
+    """Run all steps and print the table."""
+    if not all(Path('datasets/REDS4', part).is_dir() for part in ('GT', 'BIx4')):
+        raise DataError(
+            'datasets/REDS4/GT or BIx4 is missing. Put REDS in datasets/REDS, and run prepare_reds.sh and '
+            'prepare_reds4.sh from scripts/data_preparation.'
+        )
+    pretrained = args.weights or fetch(URL, OFFICIAL)
+    checkpoints = {'pretrained': pretrained, 'fine-tuned': train(pretrained, args)}
+    flags = ['--lpips-weights', str(args.lpips_weights)] if args.lpips_weights else []
+    found = {name: evaluate(name, checkpoints, flags) for name in PAPER if Path('datasets', name, 'BIx4').is_dir()}
+    print(f"\n{table(found)}\nParentheses contain the paper's values. {NOTE}")
+
+
+def main() -> int:
+    """Parse the arguments and run the reproduction."""
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    gpus = max(torch.cuda.device_count(), 1)
+    parser.add_argument('--processes', type=int, default=gpus, help='training processes (default: one per GPU)')
+    parser.add_argument('--weights', type=Path, help='EDVR-M weights to start from (default: download the official)')
+    parser.add_argument('--lpips-weights', type=Path, help="AlexNet weights (default: download torchvision's)")
+    parser.add_argument(
+        '--force_yml', nargs='+', default=[], metavar='KEY=VALUE', help='changes to the training options'
+    )
+    args = parser.parse_args()
+    socket.setdefaulttimeout(30)  # torch.hub has no timeout of its own
+    return exit_code_of(lambda: reproduce(args))
+
+
+if __name__ == '__main__':
+    sys.exit(main())

@@ -1,0 +1,61 @@
+"""``scripts/reproduce_paper.py`` runs from the pretrained weights to the table, on a tiny stand-in for REDS."""
+
+import hashlib
+
+import cv2
+import numpy as np
+import pytest
+import torch
+import torchvision
+from basicsr.archs import build_network
+
+from dlvr_plugin.core.errors import UserError
+from scripts import reproduce_paper
+from tests.conftest import make_clip
+from tests.helpers import REPOSITORY, make_lmdb, make_lq, read_options
+
+
+def test_table_has_the_changes_that_the_paper_reports():
+    ours = {'pretrained': (0.2, 2.0, 30.0, 0.8), 'fine-tuned': (0.1, 2.2, 29.5, 0.8)}
+    *_, tuned, change = reproduce_paper.table({'Vid4': ours}).splitlines()
+    assert tuned == '| Vid4 | fine-tuned | 0.1000 (0.1581) | 2.2000 (0.0568) | 29.50 (25.13) | 0.8000 (0.7832) |'
+    assert change == '| Vid4 | change | -50.0% (-32.8%) | +10.0% (+4.2%) | -0.50 dB (-0.73 dB) | +0.0% (-3.1%) |'
+
+
+def test_download_is_verified_and_an_existing_file_is_not_replaced(tmp_path):
+    torch.save({'params': {}}, source := tmp_path / 'published.pth')
+    target = tmp_path / 'models' / f'net-{hashlib.sha256(source.read_bytes()).hexdigest()[:8]}.pth'
+    with pytest.raises(UserError, match='model zoo'):
+        reproduce_paper.fetch(source.as_uri(), target.with_name('net-00000000.pth'))
+    reproduce_paper.fetch(source.as_uri(), target)
+    assert list(target.parent.iterdir()) == [target]
+    target.write_bytes(b'edited')
+    with pytest.raises(UserError, match='SHA-256'):
+        reproduce_paper.fetch(source.as_uri(), target)
+    assert target.read_bytes() == b'edited'
+
+
+@pytest.mark.slow
+def test_script_trains_tests_and_prints_the_table(tmp_path, python):
+    reds, reds4 = tmp_path / 'datasets/REDS', tmp_path / 'datasets/REDS4'
+    for clip in ('000', '001'):
+        make_clip(reds / 'train_sharp' / clip, 100, (48, 48), seed=int(clip))
+    make_clip(reds4 / 'GT/000', 6, (64, 64))
+    make_lq(reds / 'train_sharp', reds / 'X4'), make_lq(reds4 / 'GT', reds4 / 'BIx4')
+    make_lmdb(reds / 'train_sharp', reds / 'train_sharp.lmdb')
+    make_lmdb(reds / 'X4', reds / 'train_sharp_bicubic_X4.lmdb')
+    network = read_options(REPOSITORY / f'options/train/EDVR/{reproduce_paper.RUN}.yml')['network_g']
+    torch.save({'params': build_network(network).state_dict()}, tmp_path / 'edvr.pth')
+    torch.save(torchvision.models.alexnet().features.state_dict(prefix='features.'), tmp_path / 'alexnet.pth')
+    changes = ['train:init_t_iters=1', 'train:total_iter=2', 'train:optim_g:lr=0.001', 'logger:use_tb_logger=false']
+    changes += [f'datasets:train:{each}' for each in ('gt_size=48', 'batch_size_per_gpu=1', 'num_worker_per_gpu=0')]
+    flags = ['--weights', 'edvr.pth', '--lpips-weights', 'alexnet.pth', '--force_yml', *changes]
+    output = python(REPOSITORY / 'scripts/reproduce_paper.py', *flags, GLOO_SOCKET_IFNAME='lo')
+    assert 'Number of train images: 100\n' in output  # clip 000 is held out
+    rows = {line.split(' | ')[1]: line.split(' | ')[4] for line in output.splitlines() if '| REDS4' in line}
+    assert rows['pretrained'] != rows['fine-tuned']
+    for method, paper in (('pretrained', '30.88'), ('fine-tuned', '29.81')):
+        results = sorted((tmp_path / f'results/paper_REDS4_{method}/visualization/REDS4/000').glob('*.png'))
+        pairs = list(zip(results, sorted((reds4 / 'GT/000').glob('*.png')), strict=True))[2:-2]
+        psnr = np.mean([cv2.PSNR(*(cv2.imread(str(each))[8:-8, 8:-8] for each in pair)) for pair in pairs])
+        assert rows[method] == f'{psnr:.2f} ({paper})'
