@@ -63,6 +63,7 @@ train:
     loss_weight: 1.0
   perceptual_opt:
     type: LearnedPerceptualLoss
+    recipe: texture  # the demo's schedule was chosen for this recipe
 
 logger:
   print_freq: 50

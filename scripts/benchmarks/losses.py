@@ -1,6 +1,6 @@
 """Benchmark the time and peak memory of perceptual losses.
 
-Each call includes the backward pass and, for trainable losses, the update of the loss network. All networks have random
+Each call includes the backward pass and, for trainable losses, the update of the loss network. The baselines have random
 weights, which does not affect the cost. The losses are timed in turn in one process. The reported memory is the peak
 size of all PyTorch tensors, including the weights and optimizer state of the loss.
 """
@@ -51,6 +51,7 @@ def vgg19() -> nn.Module:
 
 LOSSES: dict[str, Callable[[], nn.Module]] = {
     'LearnedPerceptualLoss': LearnedPerceptualLoss,
+    'Its texture recipe': lambda: LearnedPerceptualLoss(recipe='texture'),
     'Its pointwise recipe': lambda: LearnedPerceptualLoss(recipe='pointwise'),
     'VGG19': vgg19,
     'LPIPS, AlexNet': lambda: LPIPSLoss(net='alex', random_weights=True),

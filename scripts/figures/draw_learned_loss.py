@@ -1,6 +1,6 @@
-"""Generate teaser.png and training_run.png from the runs of options/sweep/photos_IMDN.yml.
+"""Generate teaser.png from the run of scripts/benchmarks/against_gan.sh.
 
-The figures show central crops of held-out CC0 photographs at 200% zoom. docs/photo_credits.csv lists their authors.
+The figure shows central crops of held-out CC0 photographs at 200% zoom. docs/photo_credits.csv lists their authors.
 """
 
 import argparse
@@ -16,32 +16,12 @@ from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
 
 ROOT = Path(__file__).resolve().parents[2]
 SIZE, MARGIN, ZOOM = 128, 56, 2
-PUBLISHED = 'pretrained_models/imdn_x4.pth'
-
-
-def checkpoint(case: str, iteration: int) -> str:
-    """Return the path of a checkpoint of the sweep, relative to the experiments folder."""
-    return f'photos_IMDN_{case}-{iteration}_seed0/models/net_g_{iteration}.pth'
-
-
-FIGURES: dict[str, tuple[list[str], dict[str, str | None]]] = {
-    'teaser.png': (
-        ['gb82_sumac-lossless', 'gb82_path-lossless'],
-        {
-            'Pretrained IMDN': PUBLISHED,
-            'L1, 3,000 iterations': checkpoint('L1', 3000),
-            'L1 + our loss, 3,000 it.': checkpoint('Texture', 3000),
-            'Ground truth': None,
-        },
-    ),
-    'training_run.png': (
-        ['budgie_casa-mila', 'gb82_sumac-lossless'],
-        {
-            'Pretrained IMDN': PUBLISHED,
-            **{f'{length:,} iterations': checkpoint('Texture', length) for length in (700, 3000, 10000)},
-            'Ground truth': None,
-        },
-    ),
+PHOTOS = ('gb82_sumac-lossless', 'gb82_path-lossless')
+METHODS = {
+    'Published, L1': 'pretrained_models/pcarn_m_l1_x4.pth',
+    'Published, VGG + GAN': 'pretrained_models/pcarn_m_gan_x4.pth',
+    'L1 + our loss, 3,000 it.': 'clean_PCARN_Ours-3000_seed0/models/net_g_3000.pth',
+    'Ground truth': None,
 }
 
 
@@ -52,7 +32,7 @@ def panel(photo: Path, weights: Path | None) -> np.ndarray:
     top, left = ((each - side) // 2 for each in image.shape[:2])
     image = image[top : top + side, left : left + side]
     if weights:
-        net = load_model(weights, option_file=ROOT / 'options/published/train_IMDN_photos.yml').generator.net
+        net = load_model(weights, option_file=ROOT / 'options/published/train_PCARN_clean.yml').generator.net
         rgb = torch.from_numpy(image[..., ::-1].copy()).permute(2, 0, 1)[None] / 255
         output = net(round_to_eight_bits(bicubic_downsample(rgb, 4)))[0]
         image = (255 * output.clamp(0, 1)).round().byte().permute(1, 2, 0).numpy()[..., ::-1]
@@ -60,18 +40,17 @@ def panel(photo: Path, weights: Path | None) -> np.ndarray:
 
 
 def main() -> None:
-    """Write both figures to docs/images."""
+    """Write the figure to docs/images."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('--root', type=Path, default=ROOT, help='folder that contains datasets and experiments')
     root = parser.parse_args().root
-    for file, (photos, methods) in FIGURES.items():
-        paths, columns = [root / f'datasets/photos/test/{name}/{name}.png' for name in photos], []
-        for title, weights in methods.items():
-            label = draw_label(title)
-            label = np.pad(label, ((0, 0), (0, SIZE * ZOOM - label.shape[1]), (0, 0)), 'edge')
-            panels = [panel(path, root / 'experiments' / weights if weights else None) for path in paths]
-            columns.append(np.vstack([label, *panels]))
-        cv2.imwrite(str(ROOT / 'docs/images' / file), line_up(columns), [cv2.IMWRITE_PNG_COMPRESSION, 9])
+    paths, columns = [root / f'datasets/clean_photos/val/{name}.png' for name in PHOTOS], []
+    for title, weights in METHODS.items():
+        label = draw_label(title)
+        label = np.pad(label, ((0, 0), (0, SIZE * ZOOM - label.shape[1]), (0, 0)), 'edge')
+        panels = [panel(path, root / 'experiments' / weights if weights else None) for path in paths]
+        columns.append(np.vstack([label, *panels]))
+    cv2.imwrite(str(ROOT / 'docs/images/teaser.png'), line_up(columns), [cv2.IMWRITE_PNG_COMPRESSION, 9])
 
 
 if __name__ == '__main__':

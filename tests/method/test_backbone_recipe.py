@@ -51,13 +51,13 @@ def reference(net, state, output, target, relation_weight):
     stages = lambda x: net.bn1(net.conv1(x)).relu(), lambda x: net.layer1(net.maxpool(x)), net.layer2, net.layer3
     pairs = [(t, n) for t in range(frames) for n in (t - 1, t + 1) if 0 <= n < frames]
     loss = loss_t = 0
-    for index, (stage, block, weight) in enumerate(zip(stages, (4, 2, 1, 1), (0.9, 0.9, 1.3, 1.3), strict=True)):
+    for index, (stage, block, weight) in enumerate(zip(stages, (8, 4, 2, 1), (1.2, 1.6, 1.6, 1.6), strict=True)):
         x, head = stage(x), weights[6 * index : 6 * index + 6]
         first = F.leaky_relu(F.batch_norm(F.conv2d(x, head[0]), None, None, *head[1:3], training=True), 0.1)
         second = F.conv2d(first, head[3], None, 1 if index else 2, 1)
-        second = block_means(F.leaky_relu(F.batch_norm(second, None, None, *head[4:], True), 0.1), min(block, 2))
+        second = block_means(F.leaky_relu(F.batch_norm(second, None, None, *head[4:], True), 0.1), min(block, 4))
         frozen = weight * block_means(x, block) / x.chunk(2)[0].detach().square().mean().sqrt()
-        maps = (frozen, 0.3 * block_means(first, block), 0.3 * second)
+        maps = (frozen, 0.4 * block_means(first, block), 0.4 * second)
         total = sum(each.shape[1] for each in maps)
         real, fake = torch.cat([each * total / each.shape[1] for each in maps], 1).unflatten(0, (2, batch, frames))
         real = real.detach()
@@ -66,7 +66,7 @@ def reference(net, state, output, target, relation_weight):
             relation = huber(huber(fake[:, t], real[:, n]), huber(real[:, t], real[:, n]))
             loss = loss + relation_weight * 50 / 4 * relation.flatten(1).mean(1) / len(pairs)
         logits = F.conv2d(maps[2] * total / second.shape[1], *weights[24 + 2 * index : 26 + 2 * index])
-        real, fake = block_means(logits, 2 if index < 3 else 1).chunk(2)
+        real, fake = logits.chunk(2)
         loss_t = loss_t - (F.logsigmoid(real).mean() + F.logsigmoid(-fake).mean()) / 4
     loss = loss + 1.5 * ((window_means((output - target) ** 2, 8) + 1e-6).sqrt() - 1e-3).flatten(1).mean(1)
     return loss, torch.cat([each.flatten() for each in torch.autograd.grad(loss_t, weights, retain_graph=True)])
@@ -107,7 +107,7 @@ def test_heads_learn_to_detect_blur_and_the_backbone_does_not_change():
 def test_network_has_the_methods_of_the_papers_network():
     net_t, (output, target) = seeded_loss().net_t, pair(2, 3, 3, 32, 48)
     features = net_t.extract(target, output)
-    assert [each.shape[-2:] for each in features] == [(4, 6), (4, 6), (4, 6), (2, 3)]
+    assert [each.shape[-2:] for each in features] == 4 * [(2, 3)]
     assert_near(net_t.classify(features[-1])[:, 0, 3:], net_t(target, output).fake_logits[:, 3].reshape(2, 3, 2, 3))
 
 

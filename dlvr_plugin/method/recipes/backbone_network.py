@@ -15,7 +15,7 @@ from dlvr_plugin.method.recipes.backbone import STRIDES, WIDTHS, load_backbone
 from dlvr_plugin.method.recipes.local_filters import block_mean
 
 _HEAD_WIDTHS = (24, 48, 48, 48)
-_BLOCK = 8  # pixels; the random shift moves the blocks, so they do not need to overlap
+_BLOCK = 16  # pixels; the random shift moves the blocks, so they do not need to overlap
 _SLOPE = 0.1
 
 
@@ -24,7 +24,7 @@ class BackboneNetT(LossNetT):
 
     The frozen features describe natural texture, but on their own they give a soft result. The heads learn the faults
     that the generator currently has on the user's data, but on their own they give a painted one. Layer j of T is the
-    concatenation of stage j and of its head's two feature maps, averaged over blocks of at least 8x8 pixels.
+    concatenation of stage j and of its head's two feature maps, averaged over blocks of 16x16 pixels.
 
     Args:
         num_in_ch: 3, or 1 if the caller repeats a gray channel. The input always has three channels.
@@ -40,8 +40,8 @@ class BackboneNetT(LossNetT):
         *,
         num_in_ch: int = 3,
         backbone: str | Path = 'bundled',
-        frozen_weights: Sequence[float] = (0.9, 0.9, 1.3, 1.3),
-        learned_weight: float = 0.3,
+        frozen_weights: Sequence[float] = (1.2, 1.6, 1.6, 1.6),
+        learned_weight: float = 0.4,
     ) -> None:
         nn.Module.__init__(self)  # it has none of the paper's layers
         self.num_in_ch, self.norm = 3, 'batch'
@@ -94,8 +94,7 @@ class BackboneNetT(LossNetT):
         """
         mask = None if mask is None else mask.flatten(0, 1).repeat(2, 1, 1, 1)
         layers = self._layers((ground_truth.flatten(0, 1), generated.flatten(0, 1)), mask)
-        *fine, coarse = map(self._logits_of, layers, range(len(layers)))
-        logits = torch.cat((_pooled(torch.cat(fine, dim=1), _BLOCK, mask, STRIDES[-1]), coarse), dim=1)
+        logits = torch.cat([self._logits_of(each, index) for index, each in enumerate(layers)], dim=1)
         real, restored = (tuple(each.unflatten(0, (2, *generated.shape[:2]))[i] for each in layers) for i in (0, 1))
         return JointPass(real, restored, *logits.unsqueeze(2).chunk(2))
 
@@ -120,10 +119,10 @@ def _activated(features: Tensor, norm: nn.BatchNorm2d, mask: Tensor | None) -> T
     return F.leaky_relu(features, _SLOPE, inplace=True)
 
 
-def _pooled(features: Tensor, stride: int, mask: Tensor | None, block: int = _BLOCK) -> Tensor:
-    if stride >= block:
+def _pooled(features: Tensor, stride: int, mask: Tensor | None) -> Tensor:
+    if stride == _BLOCK:
         return features
-    return block_mean(features, block // stride, None if mask is None else mask_at(mask, features))
+    return block_mean(features, _BLOCK // stride, None if mask is None else mask_at(mask, features))
 
 
 def _inverse_rms(features: Tensor, mask: Tensor | None) -> Tensor:
