@@ -9,7 +9,7 @@ models=experiments/pretrained_models run=experiments/clean_PCARN_Ours-3000
 python scripts/benchmarks/clean_photos.py datasets/clean_photos
 python scripts/fetch_published.py pcarn_m_l1
 python scripts/fetch_published.py pcarn_m_gan
-dlvr sweep run options/sweep/clean_PCARN.yml --only 'Ours 3000' --force_yml 'seeds=[0,1,2]'
+dlvr sweep run options/sweep/clean_PCARN.yml --only 'Ours 3000'
 python scripts/benchmarks/whole_images.py "Published, L1=$models/pcarn_m_l1_x4.pth" \
-  "Published, VGG + GAN=$models/pcarn_m_gan_x4.pth" "L1 + LearnedPerceptualLoss=${run}_seed"{0,1,2} \
+  "Published, VGG + GAN=$models/pcarn_m_gan_x4.pth" "L1 + LearnedPerceptualLoss=${run}_seed0" \
   --opt options/published/train_PCARN_clean.yml --gt datasets/clean_photos/{Set14,Urban100} --out results/against_gan "$@"

@@ -1,8 +1,8 @@
 """Benchmark the time and peak memory of perceptual losses.
 
-Each call includes the backward pass and, for trainable losses, the update of the loss network. The baselines have random
-weights, which does not affect the cost. The losses are timed in turn in one process. The reported memory is the peak
-size of all PyTorch tensors, including the weights and optimizer state of the loss.
+Each call includes the backward pass and, for trainable losses, the update of the loss network. The baselines have
+random weights, which does not affect the cost. The losses are timed in turn in one process. The reported memory is the
+peak size of all PyTorch tensors, including the weights and optimizer state of the loss.
 """
 
 import argparse
