@@ -23,7 +23,7 @@ from pathlib import Path
 import numpy as np
 import torch
 from judge_images import Crops, blind_pairs, contact_sheet, draw_curves
-from judge_runs import checkpoints_of, markdown_table, named_path, training_minutes
+from judge_runs import checkpoints_of, comparison_parser, markdown_table, training_minutes
 from judge_scores import CACHED, DECIMALS, Scorer, chroma_noise, flat_noise, overshoot
 from torch import Tensor
 
@@ -223,16 +223,8 @@ def judge(args: argparse.Namespace) -> None:
 
 def main() -> int:
     """Parse the arguments and run the comparison."""
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument(
-        'methods',
-        nargs='+',
-        type=named_path,
-        metavar='NAME=PATH',
-        help='a checkpoint or an experiment folder; repeat a name for several seeds',
-    )
+    parser = comparison_parser(__doc__)
     parser.add_argument('--gt', type=Path, nargs='+', required=True, help='ground-truth images, or folders of images')
-    parser.add_argument('--out', type=Path, required=True, help='output folder')
     parser.add_argument('--scale', type=int, choices=(2, 3, 4), default=4, help='upscaling factor (default: 4)')
     parser.add_argument('--preset', help='realistic degradation preset, such as web (default: bicubic downsampling)')
     parser.add_argument(
@@ -240,9 +232,6 @@ def main() -> int:
     )
     parser.add_argument('--curves', action='store_true', help='plot all checkpoints of each experiment folder')
     parser.add_argument('--answers', type=Path, help="a rater's answers for the pairs in the output folder")
-    parser.add_argument('--lpips-weights', type=Path, help="AlexNet weights (default: download torchvision's)")
-    parser.add_argument('--vgg-weights', type=Path, help="VGG16 weights (default: download torchvision's)")
-    parser.add_argument('--opt', type=Path, help='option file with the network_g and imports of the checkpoints')
     args = parser.parse_args()
     return exit_code_of(lambda: judge(args))
 

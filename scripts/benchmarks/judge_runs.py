@@ -1,4 +1,4 @@
-"""The checkpoints and training times of the runs that judge.py and whole_images.py compare, and their tables."""
+"""The arguments, checkpoints, training times and tables that judge.py and whole_images.py share."""
 
 import argparse
 import re
@@ -11,8 +11,24 @@ from scipy import stats
 from dlvr_plugin.core.errors import DataError
 
 
-def named_path(text: str) -> tuple[str, Path]:
-    """Parse the argument NAME=PATH."""
+def comparison_parser(description: str) -> argparse.ArgumentParser:
+    """Return a parser for the methods to compare, the output folder and the weights of the metrics."""
+    parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument(
+        'methods',
+        nargs='+',
+        type=_named_path,
+        metavar='NAME=PATH',
+        help='a checkpoint or an experiment folder; repeat a name for several seeds',
+    )
+    parser.add_argument('--out', type=Path, required=True, help='output folder')
+    parser.add_argument('--opt', type=Path, help='option file with the network_g and imports of the checkpoints')
+    parser.add_argument('--lpips-weights', type=Path, help="AlexNet weights (default: download torchvision's)")
+    parser.add_argument('--vgg-weights', type=Path, help="VGG16 weights (default: download torchvision's)")
+    return parser
+
+
+def _named_path(text: str) -> tuple[str, Path]:
     name, _, path = text.partition('=')
     if not name or not path:
         raise argparse.ArgumentTypeError(f'expected NAME=PATH, got {text}.')

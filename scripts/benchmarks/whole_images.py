@@ -14,7 +14,7 @@ from pathlib import Path
 
 import numpy as np
 import torch
-from judge_runs import checkpoints_of, markdown_table, named_path, training_minutes
+from judge_runs import checkpoints_of, comparison_parser, markdown_table, training_minutes
 from torch import nn
 
 from dlvr_plugin.clips.images import decode_image
@@ -99,19 +99,8 @@ def compare(args: argparse.Namespace) -> None:
 
 def main() -> int:
     """Parse the arguments and run the comparison."""
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument(
-        'methods',
-        nargs='+',
-        type=named_path,
-        metavar='NAME=PATH',
-        help='a checkpoint or an experiment folder; repeat a name for several seeds',
-    )
+    parser = comparison_parser(__doc__)
     parser.add_argument('--gt', type=Path, nargs='+', required=True, help='one folder of PNG images per test set')
-    parser.add_argument('--out', type=Path, required=True, help='output folder')
-    parser.add_argument('--opt', type=Path, help='option file with the network_g and imports of the checkpoints')
-    parser.add_argument('--lpips-weights', type=Path, help="AlexNet weights (default: download torchvision's)")
-    parser.add_argument('--vgg-weights', type=Path, help="VGG16 weights (default: download torchvision's)")
     device = 'cuda' if torch.cuda.is_available() else 'cpu'
     parser.add_argument('--device', default=device, help='PyTorch device (default: cuda if available)')
     args = parser.parse_args()
