@@ -151,3 +151,13 @@ def test_whole_images_uses_the_usual_protocol_and_scores_each_checkpoint_once(ju
     restored = (255 * imresize(truth[:64, :68] / 255, 1 / 4)).round().repeat(4, 0).repeat(4, 1)
     expected = calculate_psnr(restored, truth[:64, :68], 4, test_y_channel=True)
     assert capsys.readouterr().out.endswith(f'| {expected:.2f} |  |\n')
+
+
+def test_whole_images_omits_no_image_or_test_set(judge, tmp_path):
+    images_by_folder = importlib.import_module('whole_images').images_by_folder
+    (folder := tmp_path / 'GT').mkdir()
+    for name in ('a.PNG', 'b.bmp', '._a.png', 'notes.txt'):
+        (folder / name).touch()
+    assert images_by_folder([folder]) == {'GT': [folder / 'a.PNG', folder / 'b.bmp']}
+    with pytest.raises(DataError, match='named GT'):
+        images_by_folder([folder, tmp_path / 'other/GT'])

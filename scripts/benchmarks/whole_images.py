@@ -30,6 +30,7 @@ from dlvr_plugin.metrics.psnr_ssim import psnr
 from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
 
 SCALE = 4
+_SUFFIXES = ('.bmp', '.jpeg', '.jpg', '.png')
 DECIMALS = {'DISTS': 3, 'LPIPS': 3, 'PSNR': 2}
 
 
@@ -74,11 +75,25 @@ class Scorer:
         return {path: self.cache[key] for path, key in keys.items()}
 
 
+def images_by_folder(folders: Sequence[Path]) -> dict[str, list[Path]]:
+    """Return the images of each test set, keyed by the name of its folder.
+
+    Raises:
+        DataError: If a folder contains no images, or two folders have the same name.
+    """
+    images: dict[str, list[Path]] = {}
+    for folder in folders:
+        if folder.name in images:
+            raise DataError(f'Two test sets are named {folder.name}, which labels their columns. Rename {folder}.')
+        images[folder.name] = sorted(each for each in folder.glob('[!.]*') if each.suffix.lower() in _SUFFIXES)
+        if not images[folder.name]:
+            raise DataError(f'{folder} contains no images. Run scripts/benchmarks/clean_photos.py first.')
+    return images
+
+
 def compare(args: argparse.Namespace) -> None:
     """Score the last checkpoint of each run on each folder, and print and save the table."""
-    images = {folder.name: sorted(folder.glob('*.png')) for folder in args.gt}
-    if empty := [folder for folder in args.gt if not images[folder.name]]:
-        raise DataError(f'{empty[0]} contains no PNG images. Run scripts/benchmarks/clean_photos.py first.')
+    images = images_by_folder(args.gt)
     rows: dict[str, list[dict[str, float]]] = defaultdict(list)
     runs = []
     for method, path in args.methods:
@@ -100,7 +115,7 @@ def compare(args: argparse.Namespace) -> None:
 def main() -> int:
     """Parse the arguments and run the comparison."""
     parser = comparison_parser(__doc__)
-    parser.add_argument('--gt', type=Path, nargs='+', required=True, help='one folder of PNG images per test set')
+    parser.add_argument('--gt', type=Path, nargs='+', required=True, help='one folder of images per test set')
     device = 'cuda' if torch.cuda.is_available() else 'cpu'
     parser.add_argument('--device', default=device, help='PyTorch device (default: cuda if available)')
     args = parser.parse_args()
