@@ -16,9 +16,10 @@ from pathlib import Path
 import torch
 
 from dlvr_plugin.core.command import exit_code_of
-from dlvr_plugin.core.errors import DataError, UserError
+from dlvr_plugin.core.errors import DataError, InvalidValueError, UserError
 from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.evaluation.evaluation_file import read_evaluation
+from dlvr_plugin.metrics.lpips_distance import LpipsDistance
 from dlvr_plugin.weights.checkpoint import read_hashed_checkpoint
 
 OPTIONS = Path(__file__).resolve().parents[1] / 'options'
@@ -64,7 +65,11 @@ def train(weights: Path, args: argparse.Namespace) -> Path:
     """Fine-tune with BasicSR's script unless the run is complete, and return the final checkpoint."""
     checkpoint = Path(f'experiments/{RUN}/models/net_g_latest.pth')
     if checkpoint.exists():
-        print(f'{checkpoint} exists, so training is skipped. To train again, move that experiment.', file=sys.stderr)
+        print(
+            f'{checkpoint} exists, so training is skipped, even if --weights or --force_yml have changed. To train '
+            'again, move that experiment.',
+            file=sys.stderr,
+        )
     else:
         launcher = ('torch.distributed.run', '--standalone', f'--nproc_per_node={args.processes}', '-m')
         options = ('-opt', OPTIONS / f'train/EDVR/{RUN}.yml', '--launcher', 'pytorch', '--auto_resume')
@@ -114,6 +119,9 @@ def reproduce(args: argparse.Namespace) -> None:
             'datasets/REDS4/GT or BIx4 is missing. Put REDS in datasets/REDS, and run prepare_reds.sh and '
             'prepare_reds4.sh from scripts/data_preparation.'
         )
+    if args.processes < 1:
+        raise InvalidValueError(f'--processes must be at least 1, got {args.processes}.')
+    LpipsDistance('alex', weights=args.lpips_weights)  # missing weights must not fail only after hours of training
     pretrained = args.weights or fetch(URL, OFFICIAL)
     checkpoints = {'pretrained': pretrained, 'fine-tuned': train(pretrained, args)}
     flags = ['--lpips-weights', str(args.lpips_weights)] if args.lpips_weights else []

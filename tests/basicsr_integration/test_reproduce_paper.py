@@ -1,5 +1,6 @@
 """``scripts/reproduce_paper.py`` runs from the pretrained weights to the table, on a tiny stand-in for REDS."""
 
+import argparse
 import hashlib
 
 import cv2
@@ -33,6 +34,16 @@ def test_download_is_verified_and_an_existing_file_is_not_replaced(tmp_path):
     with pytest.raises(UserError, match='SHA-256'):
         reproduce_paper.fetch(source.as_uri(), target)
     assert target.read_bytes() == b'edited'
+
+
+@pytest.mark.parametrize(('processes', 'message'), [(0, '--processes'), (1, 'missing.pth')])
+def test_wrong_arguments_are_rejected_before_training(tmp_path, monkeypatch, processes, message):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.delattr(reproduce_paper, 'train')
+    for part in ('GT', 'BIx4'):
+        (tmp_path / 'datasets/REDS4' / part).mkdir(parents=True)
+    with pytest.raises(UserError, match=message):
+        reproduce_paper.reproduce(argparse.Namespace(processes=processes, lpips_weights=tmp_path / 'missing.pth'))
 
 
 @pytest.mark.slow
