@@ -49,3 +49,5 @@ def test_student_is_trained_and_loads_as_a_backbone(script, tmp_path, monkeypatc
     assert torch.equal(student['conv1.weight'], teacher['conv1.weight'].half())
     assert not torch.equal(student['layer1.0.conv1.weight'], teacher['layer1.0.conv1.weight'].half())
     LearnedPerceptualLoss(backbone=paths['output']).load_state_dict(LearnedPerceptualLoss().state_dict())
+    with pytest.raises(DataError, match="'steps': '2'.*'steps': '1'"):
+        script.distill(argparse.Namespace(**paths, restorer=None, opt=None, crops=2, steps=1))

@@ -123,8 +123,14 @@ def distill(args: argparse.Namespace) -> None:
     pairs = restored_pairs(shippable_photos(args.photos, 'train'), restorer, args.crops, rng)
     optimizer = torch.optim.AdamW(student.parameters(), _LR, betas=(0.9, 0.99), fused=True)
     state_file, start = args.output.with_name(f'{args.output.name}.state'), 0
+    settings = {name: str(getattr(args, name)) for name in ('photos', 'teacher', 'restorer', 'crops', 'steps')}
     if state_file.exists():
         state = read_checkpoint(state_file)
+        if state.get('settings') != settings:
+            raise DataError(
+                f'{state_file} belongs to a run with the arguments {state.get("settings")}, not {settings}. Restore '
+                'them, or choose another output file.'
+            )
         student.load_state_dict(state['student'])
         optimizer.load_state_dict(state['optimizer'])
         start = state['step']
@@ -139,7 +145,7 @@ def distill(args: argparse.Namespace) -> None:
         optimizer.step()
         if step % 500 == 0 or step == args.steps:
             state = {'student': student.state_dict(), 'optimizer': optimizer.state_dict(), 'step': step}
-            write_checkpoint(state_file, state)
+            write_checkpoint(state_file, state | {'settings': settings})
             with torch.no_grad():
                 left = errors(student.eval(), teacher, held_out).numpy().round(3).T
             print(f'Step {step}: unexplained variance {left[0]}, and {left[1]} of differences.', flush=True)
