@@ -27,7 +27,7 @@ from dlvr_plugin.method.paper.feature_matching import FeatureMatching
 from dlvr_plugin.method.paper.huber import Weight
 from dlvr_plugin.method.paper.joint_step import joint_step
 from dlvr_plugin.method.paper.loss_network import JointPass, LossNetT, logit_mask
-from dlvr_plugin.method.paper.sequence_loss import sequence_loss
+from dlvr_plugin.method.paper.sequence_loss import cross_entropies
 from dlvr_plugin.method.recipes import builtin
 from dlvr_plugin.method.recipes.random_shift import crop_alike, crop_unmasked
 from dlvr_plugin.method.recipes.recipe import Recipe
@@ -324,9 +324,8 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         def train_t(joint: JointPass) -> None:
             if is_learning:
                 counted = None if mask is None else logit_mask(mask, joint.real_logits)
-                learner.learn(
-                    sequence_loss(joint.real_logits, joint.fake_logits, counted).total, retain_graph=per_sample
-                )
+                real, fake = cross_entropies(joint.real_logits, joint.fake_logits, counted)
+                learner.learn(real + fake, retain_graph=per_sample)
 
         if not torch.is_grad_enabled():
             return torch.stack([*losses_of_g(run_t(output)).values()]).sum(0)

@@ -117,3 +117,8 @@ def operators_and_waits(case):
 @pytest.mark.parametrize('case', ['images', 'masked clips'])
 def test_call_waits_once_while_values_are_checked_and_never_later(on_gpu, case):
     assert [waits for _, waits in on_gpu(operators_and_waits, case)] == [1, 0]
+
+
+@only_simulated
+def test_call_on_images_dispatches_at_most_400_operators(on_gpu):
+    assert on_gpu(operators_and_waits, 'images')[1][0] <= 400

@@ -94,7 +94,8 @@ def as_clips(
     def as_clip(frames: Tensor) -> Tensor:
         return frames.float().movedim(time_dim, 1) if frames.dim() == 5 else frames.float().unsqueeze(1)
 
-    output, target = ((as_clip(each) - black) / (white - black) for each in (output, target.detach()))
+    output, target = as_clip(output), as_clip(target.detach())
+    output, target = ((each - black if black else each) / (white - black) for each in (output, target))
     if weight is None:
         return Clips(output, target, None)
     weight = as_clip(weight.detach()).expand_as(target)

@@ -46,16 +46,20 @@ def sequence_loss(real_logits: Tensor, fake_logits: Tensor, mask: Tensor | None 
     """
     with torch.no_grad():
         acc_real, acc_fake = (real_logits > 0), (fake_logits < 0)
+    return SequenceLoss(
+        *cross_entropies(real_logits, fake_logits, mask),
+        acc_real=acc_real.to(real_logits.dtype).mean(),
+        acc_fake=acc_fake.to(fake_logits.dtype).mean(),
+    )
+
+
+def cross_entropies(real_logits: Tensor, fake_logits: Tensor, mask: Tensor | None = None) -> tuple[Tensor, Tensor]:
+    """Return the real and fake losses of ``sequence_loss``, without the cost of the accuracies."""
     real = F.softplus(-real_logits)  # -log sigmoid(x)
     fake = F.softplus(fake_logits)  # -log (1 - sigmoid(x))
     if mask is not None:
         real, fake = weighted_mean(real, mask), weighted_mean(fake, mask)
-    return SequenceLoss(
-        real=real.mean(),
-        fake=fake.mean(),
-        acc_real=acc_real.to(real_logits.dtype).mean(),
-        acc_fake=acc_fake.to(fake_logits.dtype).mean(),
-    )
+    return real.mean(), fake.mean()
 
 
 def add_up(losses: Sequence[SequenceLoss]) -> SequenceLoss:
