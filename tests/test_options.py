@@ -1,5 +1,6 @@
 """Every bundled option file runs with its own paths, networks and losses, for a few iterations on small crops."""
 
+import re
 import shutil
 from pathlib import Path
 
@@ -32,10 +33,13 @@ def test_every_generator_has_option_files():
     assert {Path(name).stem.split('_')[0] for name in DEMO_FILES} >= {'1', 'TecoGAN', 'STFAN', 'OVD', 'DBN'}
 
 
-@pytest.mark.parametrize('name', TRAIN_FILES + TEST_FILES + DEMO_FILES)
-def test_run_name_matches_the_file_name(name):
-    stem = Path(name).stem
-    assert read_options(OPTIONS / name)['name'] == (f'demo_{stem}' if name in DEMO_FILES else stem)
+def test_each_run_has_its_own_folder_and_later_stages_read_from_an_earlier_one():
+    runs = [read_options(OPTIONS / name) for name in TRAIN_FILES + TEST_FILES + DEMO_FILES]
+    names = {opt['name'] for opt in runs}
+    assert len(names) == len(runs)
+    sources = {Path(path).parts[1] for opt in runs if (path := opt['path'].get('pretrain_network_g'))}
+    renamed = re.findall(r'--force_yml name=(\w+)', (REPOSITORY / 'docs/generators.md').read_text(encoding='utf-8'))
+    assert sources - names - set(renamed) == {'pretrained_models', 'demo'}
 
 
 @pytest.mark.parametrize(

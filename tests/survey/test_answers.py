@@ -1,4 +1,5 @@
 import sqlite3
+from contextlib import closing
 
 import pytest
 
@@ -43,9 +44,14 @@ def test_add_all_is_atomic(store):
     assert len(store.read()) == 2
 
 
-def test_database_uses_wal_and_full_sync(store):
-    assert store._connection.execute('PRAGMA journal_mode').fetchone() == ('wal',)
-    assert store._connection.execute('PRAGMA synchronous').fetchone() == (2,)  # FULL
+def test_answer_is_stored_while_another_program_reads_the_database(store):
+    token = store.study.participants[0].token
+    with closing(sqlite3.connect(store.path)) as reader:
+        reader.execute('BEGIN')
+        reader.execute('SELECT * FROM sqlite_master').fetchall()
+        assert store.add(token, answer(0)) == 'stored'
+    assert len(store.read()) == 1
+    assert store._connection.execute('PRAGMA synchronous').fetchone() == (2,)  # a test cannot cut the power
 
 
 @pytest.mark.parametrize('content', [None, b'', b'no database' * 100])

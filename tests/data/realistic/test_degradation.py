@@ -38,11 +38,14 @@ def test_degraded_frames_stay_correlated_with_source(preset):
 
 @pytest.mark.parametrize('scale', [1, 2, 3, 4])
 @pytest.mark.parametrize(('num_frames', 'height', 'width'), [(1, 96, 72), (3, 96, 72), (2, 24, 12), (2, 48, 48)])
-def test_degradation_handles_various_scales_and_input_sizes(scale, num_frames, height, width):
-    frames, rng = clip(num_frames, 96, 96)[..., :height, :width], random.Random(0)
+def test_degradation_keeps_the_color_at_various_scales_and_input_sizes(scale, num_frames, height, width):
+    color, rng = torch.tensor([0.2, 0.5, 0.8]), random.Random(0)
+    frames = color.view(3, 1, 1) + 0.1 * (clip(num_frames, 96, 96)[..., :height, :width] - 0.5)
     for _ in range(3):
         lq = make(scale=scale, preset='real_basicvsr').draw(rng, num_frames=num_frames)(frames)
         assert lq.shape == (num_frames, 3, height // scale, width // scale)
+        assert ((lq >= 0) & (lq <= 1)).all()
+        torch.testing.assert_close(lq.mean((2, 3)), color.expand(num_frames, 3), atol=0.1, rtol=0)  # noisy
 
 
 def test_degradation_only_resizes_when_all_stages_are_disabled():
