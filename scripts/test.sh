@@ -14,5 +14,6 @@ source scripts/setup_env.sh
 # Most slow tests fork processes or send POSIX signals, so Windows runs only the fast tests.
 selection='slow or not slow'
 if is_windows; then selection='not slow'; fi
-# Two single-threaded workers are the fastest setup on two CPU cores.
-OMP_NUM_THREADS=1 "$PYTHON" -m pytest -q -m "$selection" --numprocesses 2 --dist loadfile --durations=10 "$@"
+# One single-threaded worker per core is the fastest setup. More than eight would mainly use more memory.
+OMP_NUM_THREADS=1 "$PYTHON" -m pytest -q -m "$selection" --numprocesses auto --maxprocesses 8 --dist loadfile \
+  --durations=10 --junitxml=build/tests.xml "$@"
