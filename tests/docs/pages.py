@@ -6,7 +6,9 @@ from pathlib import Path
 
 from tests.helpers import REPOSITORY
 
-PAGES = sorted([REPOSITORY / 'README.md', *REPOSITORY.glob('.github/*.md'), *REPOSITORY.glob('docs/*.md')])
+PAGES = sorted(
+    page for folder in ('.', '.github', 'docs', 'options', 'scripts') for page in REPOSITORY.glob(f'{folder}/*.md')
+)
 LANGUAGES = ('bash', 'yaml', 'python', 'text', 'bibtex')
 
 _FENCE = re.compile(r'^( *)```(\w*)\n(.*?)^\1```$', re.DOTALL | re.MULTILINE)
