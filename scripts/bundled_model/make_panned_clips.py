@@ -13,10 +13,8 @@ from dlvr_plugin.core.filesystem.files import atomic_folder
 from dlvr_plugin.data.preparation.build import write_clip
 from dlvr_plugin.data.preparation.demo_clips import Motion, render_clip
 
-SIZE, NUM_FRAMES = (256, 320), 5
 
-
-def make_clips(photos: Path, target: Path) -> None:
+def make_clips(photos: Path, target: Path, num_frames: int, size: tuple[int, int]) -> None:
     """Write clips that pan, roll and zoom. A third of them have a moving foreground object."""
     with atomic_folder(target) as partial:
         for number, photograph in enumerate(tqdm(load_photographs(photos), unit='clip', disable=None)):
@@ -28,12 +26,16 @@ def make_clips(photos: Path, target: Path) -> None:
                 foreground=None if number % 3 else tuple(random.normal(0, 1.2, 2)),
             )
             blue_first = np.ascontiguousarray(photograph[..., ::-1])
-            write_clip(partial / f'{number:05d}', render_clip(blue_first, motion, num_frames=NUM_FRAMES, size=SIZE))
+            write_clip(partial / f'{number:05d}', render_clip(blue_first, motion, num_frames=num_frames, size=size))
 
 
 if __name__ == '__main__':
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('photos', type=Path, help='folder of photographs')
     parser.add_argument('target', type=Path, help='output folder')
+    parser.add_argument('--frames', type=int, default=5, help='length of each clip')
+    parser.add_argument('--size', type=int, nargs=2, default=(256, 320), metavar=('HEIGHT', 'WIDTH'))
     args = parser.parse_args()
-    sys.exit(exit_code_of(lambda: make_clips(args.photos, args.target)))
+    if min(args.frames, *args.size) < 1:
+        parser.error(f'--frames and --size must be positive, got {args.frames} and {args.size}.')
+    sys.exit(exit_code_of(lambda: make_clips(args.photos, args.target, args.frames, tuple(args.size))))

@@ -1,0 +1,96 @@
+"""Fine-tune BasicVSR's reconstruction layers on cached propagation features, which is several times faster.
+
+With frozen propagation, the features of a clip never change. They also come from the whole clip, so a sample of one
+frame still contains the information of its neighbors. scripts/benchmarks/cache_basicvsr.py writes the cache.
+"""
+
+import random
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import torch
+import torch.nn.functional as F
+from basicsr.archs.arch_util import flow_warp
+from basicsr.archs.basicvsr_arch import BasicVSR
+from basicsr.utils.registry import ARCH_REGISTRY, DATASET_REGISTRY
+from torch import Tensor
+from torch.utils.data import Dataset
+
+from dlvr_plugin.core.errors import DataError
+
+SCALE = 4
+FEATURES, FRAMES = 'features.npy', 'gt.npy'
+
+
+@ARCH_REGISTRY.register()
+class CachedBasicVSR(BasicVSR):
+    """BasicVSR that takes the result of ``propagate`` as its input. The checkpoints also load as ``BasicVSR``."""
+
+    def __init__(self, num_feat: int = 64, num_block: int = 30) -> None:
+        super().__init__(num_feat, num_block)
+        for part in (self.spynet, self.backward_trunk, self.forward_trunk):
+            part.requires_grad_(False)
+
+    @torch.no_grad()
+    def propagate(self, clip: Tensor) -> Tensor:
+        """Concatenate a clip (T, 3, h, w) with its backward and forward features, giving (T, 3 + 2 * C, h, w)."""
+        forward_flows, backward_flows = (each[0].permute(0, 2, 3, 1) for each in self.get_flow(clip[None]))
+        backward = _recur(self.backward_trunk, clip.flip(0), backward_flows.flip(0), self.num_feat).flip(0)
+        return torch.cat((clip, backward, _recur(self.forward_trunk, clip, forward_flows, self.num_feat)), dim=1)
+
+    def forward(self, x: Tensor) -> Tensor:
+        """Reconstruct clips (B, T, 3, 4h, 4w) from features (B, T, 3 + 2 * C, h, w)."""
+        frames = _fastest_layout(x.flatten(0, 1))
+        out = self.lrelu(self.fusion(frames[:, 3:]))
+        for conv in (self.upconv1, self.upconv2):
+            out = self.lrelu(self.pixel_shuffle(conv(out)))
+        out = self.conv_last(self.lrelu(self.conv_hr(out)))
+        base = F.interpolate(frames[:, :3], scale_factor=SCALE, mode='bilinear', align_corners=False)
+        return (out + base).unflatten(0, x.shape[:2])
+
+
+def _recur(trunk: torch.nn.Module, clip: Tensor, flows: Tensor, num_feat: int) -> Tensor:
+    states: list[Tensor] = []
+    for frame, flow in zip(clip, (None, *flows), strict=True):
+        state = frame.new_zeros(1, num_feat, *frame.shape[1:]) if flow is None else flow_warp(states[-1], flow[None])
+        states.append(trunk(_fastest_layout(torch.cat((frame[None], state), dim=1))))
+    return torch.cat(states)
+
+
+def _fastest_layout(frames: Tensor) -> Tensor:
+    return frames.contiguous(memory_format=torch.channels_last) if frames.device.type == 'cpu' else frames
+
+
+@DATASET_REGISTRY.register()
+class CachedBasicVSRDataset(Dataset):
+    """Random crops of ``num_frame`` frames and ``gt_size`` pixels from the cache in ``dataroot_gt``.
+
+    There are no flips or rotations, because the features of a flipped clip are not the flipped features.
+    """
+
+    def __init__(self, opt: dict[str, Any]) -> None:
+        self.opt = opt
+        self.clips = sorted(path.parent for path in Path(opt['dataroot_gt']).glob(f'[!.]*/{FEATURES}'))
+        if not self.clips:
+            raise DataError(
+                f'{opt["dataroot_gt"]} contains no cached clips. Run scripts/benchmarks/cache_basicvsr.py first.'
+            )
+
+    def __len__(self) -> int:
+        return len(self.clips)
+
+    def __getitem__(self, index: int) -> dict[str, Tensor]:
+        features, frames = (np.load(self.clips[index] / name, mmap_mode='r') for name in (FEATURES, FRAMES))
+        sizes = (self.opt['num_frame'], *[self.opt['gt_size'] // SCALE] * 2)
+        if any(size > length for size, length in zip(sizes, features.shape, strict=False)):
+            raise DataError(
+                f'{self.clips[index]} has the shape {frames.shape[:3]}, which is too small for num_frame='
+                f'{self.opt["num_frame"]} and gt_size={self.opt["gt_size"]}. Reduce these options.'
+            )
+        starts = [random.randint(0, length - size) for size, length in zip(sizes, features.shape, strict=False)]
+        time, *area = (slice(start, start + size) for start, size in zip(starts, sizes, strict=True))
+        lq = features[time, area[0], area[1]]
+        gt = frames[(time, *(slice(SCALE * each.start, SCALE * each.stop) for each in area))]
+        lq, gt = (torch.from_numpy(each.astype(np.float32)).permute(0, 3, 1, 2) for each in (lq, gt))
+        return {'lq': lq, 'gt': gt / 255}
