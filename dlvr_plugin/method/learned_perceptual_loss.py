@@ -69,7 +69,8 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         grid_weight: Weight of the penalty on grid artifacts, or 0 to disable it.
         grid_period: Period of the penalized grid artifacts in pixels. Periods that divide it are also penalized, so
             the default covers the scale factors 1, 2 and 4. For other factors, set it to the factor.
-        relation_weight: Weight of the relation loss relative to the content loss. It applies only to clips.
+        relation_weight: Weight of the relation loss relative to the content loss. It applies only to clips. The
+            backbone recipe skips it for weights up to 1, at which it has no effect.
         radius: Number of neighboring frames on each side that the relation loss uses.
         random_shift: Number of rows and columns to crop from the input at a random offset. The value is reduced
             automatically for small frames.
@@ -225,12 +226,16 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
     def relation_weight(self, weight: float) -> None:
         self.matching = replace(self.matching, relation_weight=weight)
 
+    @property
+    def _has_relation(self) -> bool:
+        return self.relation_weight > self._recipe.negligible_relation
+
     def forward(self, output: Tensor, target: Tensor, weight: Tensor | None = None) -> Tensor:
         """Compute the loss and, in training mode, update T.
 
         Args:
-            output: Restored images (B, C, H, W) or clips (B, T, C, H, W), of at least 17x17 pixels. Clips with at
-                least ``2 * radius + 1`` frames also get the relation loss.
+            output: Restored images (B, C, H, W) or clips (B, T, C, H, W), of at least 17x17 pixels. The relation loss
+                requires clips with at least ``2 * radius + 1`` frames.
             target: Ground truth of the same shape. It gets no gradient.
             weight: Mask or non-negative pixel weights of the same shape, in which any dimension may have size 1. Pixels
                 with weight 0 are ignored and may be NaN.
@@ -256,7 +261,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         """Convert the arguments for T, and report anything that makes the loss less effective."""
         clips = as_clips(output, target, weight, time_dim=self.time_dim, value_range=self.value_range)
         self._monitor.check_values(clips, weight, self.value_range, self.time_dim)
-        if self.relation_weight and clips.target.shape[1] <= 2 * self.matching.radius:
+        if self._has_relation and clips.target.shape[1] <= 2 * self.matching.radius:
             self._monitor.report_no_relation(output, target, clips.target.shape[1], self.matching)
         if not self.training and clips.output.requires_grad and self.start == 'random' and self.learner.is_untrained:
             self._monitor.warn(
@@ -308,14 +313,15 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         """Return the content and relation losses (equations 2 to 4), and train T on the same pass (equation 1)."""
         learner, is_learning = self.learner, self.training and torch.is_grad_enabled()
         per_sample, has_window = self.reduction == 'none', clips.target.shape[1] > 2 * self.matching.radius
-        matching = self.matching if has_window else replace(self.matching, radius=0)
+        radius = self.matching.radius if has_window else 0
+        matching = self.matching if radius and self._has_relation else replace(self.matching, radius=0)
         if is_learning:
             learner.synchronize()
         output, target, weight = self._view(clips, is_masked, is_learning)
         mask = weight.sign() if is_masked and weight is not None else None
 
         def run_t(restored: Tensor) -> JointPass:
-            return learner.net_t(target, restored, radius=matching.radius, fake='mixed', mask=mask)
+            return learner.net_t(target, restored, radius=radius, fake='mixed', mask=mask)
 
         def losses_of_g(joint: JointPass) -> dict[str, Tensor]:
             losses = matching.by_name(joint.gen_features, joint.gt_features, edge_frames=True, weight=weight)

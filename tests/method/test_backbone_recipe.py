@@ -94,6 +94,13 @@ def test_loss_matches_the_reference(shape, steps, reduction, blocks, resnet18_fi
     assert_near(criterion.exp_avg, 0.1 * gradient_of_t, 1e-2)
 
 
+def test_default_relation_loss_is_skipped_because_it_is_negligible():
+    batch = blurred_pair(1, 4, 3, 64, 64)
+    none, default, computed = (step(seeded_loss(relation_weight=each), *batch)['gradient'] for each in (0, 1, 1.001))
+    assert torch.equal(default, none)
+    assert 0 < (computed - none).norm() < 0.02 * none.norm()
+
+
 def test_heads_learn_to_detect_blur_and_the_backbone_does_not_change():
     criterion, (output, target) = seeded_loss(lr=1e-2), blurred_pair(2, 1, 3, 48, 48)
     before = state_of(criterion.net_t.backbone)

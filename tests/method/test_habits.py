@@ -169,17 +169,19 @@ def test_occasional_black_dark_or_flat_batch_does_not_warn():
 
 def test_flattened_clips_warn_once():
     flat = [each.view(-1, 3, 20, 20) for each in pair(2, 3, 3, 20, 20)]
-    (message,) = warnings_of(seeded_loss(), flat, flat)
+    assert warnings_of(seeded_loss(), flat) == []  # the default recipe skips the relation loss anyway
+    (message,) = warnings_of(seeded_loss(recipe='texture'), flat, flat)
     assert 'relation' in message
     assert '(2, 3, 3, 20, 20)' in message
-    assert warnings_of(seeded_loss(relation_weight=0), flat) == []
-    assert warnings_of(seeded_loss(), [each[0] for each in pair(2, 3, 3, 20, 20)]) == []  # one of several batches
+    assert warnings_of(seeded_loss(recipe='texture', relation_weight=0), flat) == []
+    one_of_several = [each[0] for each in pair(2, 3, 3, 20, 20)]
+    assert warnings_of(seeded_loss(recipe='texture'), one_of_several) == []
 
 
 def test_images_are_logged_once_and_warn_if_the_relation_weight_was_set(caplog, monkeypatch):
     monkeypatch.setattr(logging.getLogger('basicsr'), 'propagate', True)
     with caplog.at_level(logging.INFO, 'basicsr'):
-        assert warnings_of(seeded_loss(), pair(), pair()) == []
+        assert warnings_of(seeded_loss(recipe='texture'), pair(), pair()) == []
         assert len(warnings_of(seeded_loss(relation_weight=1000), pair(), pair(1, 2, 3, 20, 20))) == 1
     assert ['relation' in each.getMessage() for each in set(caplog.records)] == [True]
 

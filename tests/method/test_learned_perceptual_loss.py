@@ -28,13 +28,15 @@ def test_loss_is_scalar_and_backpropagates_to_every_frame(shape):
     assert (output.grad.abs().sum((-1, -2)) > 0).all()
 
 
-def test_relation_loss_applies_only_to_clips():
+@pytest.mark.parametrize(('recipe', 'weight'), [('texture', 1.0), ('pointwise', 1.0), ('backbone', 2.0)])
+@pytest.mark.filterwarnings('ignore:.*omits the relation loss')
+def test_relation_loss_applies_only_to_clips(recipe, weight):
     def loss(shape, weight):
         torch.manual_seed(0)
-        return LearnedPerceptualLoss(relation_weight=weight)(*pair(*shape))
+        return LearnedPerceptualLoss(recipe=recipe, relation_weight=weight)(*pair(*shape))
 
-    assert loss((1, 3, 3, 32, 32), 1.0) > loss((1, 3, 3, 32, 32), 0.0)
-    assert loss((3, 3, 32, 32), 1.0) == loss((3, 3, 32, 32), 0.0)
+    assert loss((1, 3, 3, 32, 32), weight) > loss((1, 3, 3, 32, 32), 0.0)
+    assert loss((3, 3, 32, 32), weight) == loss((3, 3, 32, 32), 0.0)
 
 
 @pytest.mark.parametrize('shape', [(3, 32, 32), (1, 4, 32, 32), (1, 3, 16, 32), (0, 3, 32, 32)])

@@ -50,6 +50,7 @@ BACKBONE = Recipe(
     layers=(1, 2, 3, 4),
     flips=True,
     matching_scale=MATCHING_SCALE,
+    negligible_relation=1.0,  # at this weight, it has less than 1% of the gradient
     terms={'fidelity': Term(function=fidelity_loss, schedule=final_fidelity_scale), 'grid': GRID},
 )
 

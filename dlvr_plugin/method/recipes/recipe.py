@@ -42,6 +42,7 @@ class Recipe:
         layers: The layers that are matched by default, numbered from 1.
         flips: If True, T's input is flipped at random, in addition to the random shift.
         matching_scale: The weight of the content and relation losses beside an L1 loss of weight 1.
+        negligible_relation: The relation loss is computed only if ``relation_weight`` is above this value.
         batch_scale: Returns a second factor for these losses, given the target clips and their pixel weights or None.
         terms: The other terms. The term NAME is weighted by the loss's attribute ``NAME_weight``, or by 1.
 
@@ -56,6 +57,7 @@ class Recipe:
     layers: tuple[int, ...]
     flips: bool = False
     matching_scale: float
+    negligible_relation: float = 0.0
     batch_scale: Callable[[Tensor, Tensor | None], Tensor] | None = None
     terms: Mapping[str, Term] = field(default_factory=dict)
 
