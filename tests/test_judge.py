@@ -161,3 +161,27 @@ def test_whole_images_omits_no_image_or_test_set(judge, tmp_path):
     assert images_by_folder([folder]) == {'GT': [folder / 'a.PNG', folder / 'b.bmp']}
     with pytest.raises(DataError, match='named GT'):
         images_by_folder([folder, tmp_path / 'other/GT'])
+
+
+def test_clip_pairs_show_the_same_place_and_alternate_between_seeds(judge, tmp_path, monkeypatch, capsys):
+    script = importlib.import_module('judge_clips')
+    frames = np.random.default_rng(0).integers(0, 200, (4, 200, 192, 3), np.uint8)
+    for name, offset in {'base': 0, 'seed0': 10, 'seed1': 20}.items():
+        (tmp_path / name / 'a').mkdir(parents=True)
+        for index, frame in enumerate(frames):
+            cv2.imwrite(str(tmp_path / f'{name}/a/{index}.png'), frame + offset)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, 'argv', ['judge_clips.py', 'Base=base', 'Ours=seed0', 'Ours=seed1', '--out', 'out'])
+    assert script.main() == 0
+    differences = {}
+    for path in sorted((tmp_path / 'out/pairs').glob('*.png')):
+        bottom = cv2.imread(str(path))[-384:].astype(int)
+        (differences[path.name],) = np.unique(bottom[:, :384] - bottom[:, -384:])
+    assert sorted(map(abs, differences.values())) == [10, 10, 20]
+    lines = (f'{name} {"left" if difference > 0 else "right"}\n' for name, difference in differences.items())
+    (tmp_path / 'answers.txt').write_text(''.join(lines))
+    monkeypatch.setattr(sys, 'argv', [*sys.argv, '--answers', 'answers.txt'])
+    assert script.main() == 0
+    assert 'Ours against Base: 3 won, 0 lost' in capsys.readouterr().out
+    (tmp_path / 'seed1/a/3.png').unlink()
+    assert script.main() == 1

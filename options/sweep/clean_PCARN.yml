@@ -1,5 +1,5 @@
 # Fine-tune PCARN-M's published L1 weights on clean photographs. scripts/benchmarks/against_gan.sh downloads the images
-# and weights, trains the case "Ours 3000", and compares it with the GAN weights of PCARN-M's authors.
+# and weights, trains the last two cases, and compares them with the GAN weights of PCARN-M's authors.
 name: clean_PCARN
 base: options/published/train_PCARN_clean.yml
 seeds: [0]
@@ -34,12 +34,15 @@ cases:
       network_d: {type: PatchGAN}
       train.optim_d: {type: Adam, lr: !!float 4e-4, betas: [0.9, 0.99]}
       train.gan_opt: {type: GANLoss, gan_type: vanilla, loss_weight: 0.1}
-  Ours 3000:
-    options:
-      train.perceptual_opt: *ours
+  L1 3000:
+    options: &longer
       train.total_iter: 3000
       train.scheduler.periods: [3000]
       logger.save_checkpoint_freq: 500
+  Ours 3000:
+    options:
+      <<: *longer
+      train.perceptual_opt: *ours
 
 measure:
   test: options/published/test_PCARN_clean.yml

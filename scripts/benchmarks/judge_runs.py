@@ -1,4 +1,4 @@
-"""The arguments, checkpoints, training times and tables that judge.py and whole_images.py share."""
+"""The arguments, checkpoints, training times and tables that the comparison scripts share."""
 
 import argparse
 import re
@@ -14,18 +14,18 @@ from dlvr_plugin.core.errors import DataError
 def comparison_parser(description: str) -> argparse.ArgumentParser:
     """Return a parser for the methods to compare, the output folder and the weights of the metrics."""
     parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument(
-        'methods',
-        nargs='+',
-        type=_named_path,
-        metavar='NAME=PATH',
-        help='a checkpoint or an experiment folder; repeat a name for several seeds',
-    )
-    parser.add_argument('--out', type=Path, required=True, help='output folder')
+    add_methods(parser, 'a checkpoint or an experiment folder')
     parser.add_argument('--opt', type=Path, help='option file with the network_g and imports of the checkpoints')
     parser.add_argument('--lpips-weights', type=Path, help="AlexNet weights (default: download torchvision's)")
     parser.add_argument('--vgg-weights', type=Path, help="VGG16 weights (default: download torchvision's)")
     return parser
+
+
+def add_methods(parser: argparse.ArgumentParser, kind: str) -> None:
+    """Add the methods to compare, each a path of the given kind, and the output folder."""
+    text = f'{kind}; repeat a name for several seeds'
+    parser.add_argument('methods', nargs='+', type=_named_path, metavar='NAME=PATH', help=text)
+    parser.add_argument('--out', type=Path, required=True, help='output folder')
 
 
 def _named_path(text: str) -> tuple[str, Path]:
