@@ -63,7 +63,6 @@ train:
     loss_weight: 1.0
   perceptual_opt:
     type: LearnedPerceptualLoss
-    recipe: texture  # the demo's schedule was chosen for this recipe
 
 logger:
   print_freq: 50
