@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain DBN with a pixel loss and a short schedule (minutes instead of days). See docs/results.md for results.
+# Pretrain DBN with a pixel loss and a short schedule (minutes instead of days).
 # Next step: train_DBN_small_DiscriminativeSpace.yml.
 # Prepare the training datasets:
 #   dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3

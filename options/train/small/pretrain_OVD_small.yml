@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain STRCNN (the OVD network) with a pixel loss. Takes 1.5 hours. See docs/results.md for results.
+# Pretrain STRCNN (the OVD network) with a pixel loss. Takes 1.5 hours.
 # Next step: train_OVD_small_DiscriminativeSpace.yml.
 # Prepare the training datasets:
 #   dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3
