@@ -23,7 +23,7 @@ class BackboneNetT(LossNetT):
     """A loss network T with one small classifier head on each stage of a frozen ResNet.
 
     The frozen features describe natural texture, but on their own they give a soft result. The heads learn the faults
-    that the generator currently has on the user's data, but on their own they give a painted one. Layer j of T is the
+    that the generator currently has on the user's data, which makes the result sharp. Layer j of T is the
     concatenation of stage j and of its head's two feature maps, averaged over blocks of 16x16 pixels.
 
     Args:
