@@ -4,6 +4,7 @@ import re
 import shutil
 from pathlib import Path
 
+import numpy as np
 import pytest
 import torch
 from basicsr.archs import build_network
@@ -115,6 +116,9 @@ def reds(tmp_path_factory):
     }.items():
         (demo / name).symlink_to(folder / target)
     (demo / 'meta_info_demo_val_GT.txt').write_text('000 5 (64,64,3)\n')
+    (cached := root / 'datasets/clean_clips_cache/000').mkdir(parents=True)
+    np.save(cached / 'features.npy', np.zeros((1, 36, 36, 131), np.float16))
+    np.save(cached / 'gt.npy', np.zeros((1, 144, 144, 3), np.uint8))
     add_basicsr_layout(root)
     return root
 
