@@ -2,6 +2,7 @@
 
 With frozen propagation, the features of a clip never change. They also come from the whole clip, so a sample of one
 frame still contains the information of its neighbors. scripts/benchmarks/cache_basicvsr.py writes the cache.
+To use a checkpoint with dlvr restore, pass this file to --import.
 """
 
 import random
@@ -17,6 +18,7 @@ from basicsr.utils.registry import ARCH_REGISTRY, DATASET_REGISTRY
 from torch import Tensor
 from torch.utils.data import Dataset
 
+from dlvr_plugin.archs import ArchSpec
 from dlvr_plugin.core.errors import DataError
 
 SCALE = 4
@@ -25,7 +27,9 @@ FEATURES, FRAMES = 'features.npy', 'gt.npy'
 
 @ARCH_REGISTRY.register()
 class CachedBasicVSR(BasicVSR):
-    """BasicVSR that takes the result of ``propagate`` as its input. The checkpoints also load as ``BasicVSR``."""
+    """BasicVSR that also accepts the result of ``propagate`` as its input. The weights also load as ``BasicVSR``."""
+
+    spec = ArchSpec(takes='clip', gives='clip', scale=SCALE, is_recurrent=True)  # features have no smallest size
 
     def __init__(self, num_feat: int = 64, num_block: int = 30) -> None:
         super().__init__(num_feat, num_block)
@@ -40,7 +44,9 @@ class CachedBasicVSR(BasicVSR):
         return torch.cat((clip, backward, _recur(self.forward_trunk, clip, forward_flows, self.num_feat)), dim=1)
 
     def forward(self, x: Tensor) -> Tensor:
-        """Reconstruct clips (B, T, 3, 4h, 4w) from features (B, T, 3 + 2 * C, h, w)."""
+        """Reconstruct clips (B, T, 3, 4h, 4w) from features (B, T, 3 + 2 * C, h, w), or from RGB clips."""
+        if x.shape[2] == 3:
+            return super().forward(x)
         frames = _fastest_layout(x.flatten(0, 1))
         out = self.lrelu(self.fusion(frames[:, 3:]))
         for conv in (self.upconv1, self.upconv2):

@@ -44,6 +44,7 @@ def test_reconstruction_from_the_features_equals_basicvsr(script):
     reference.load_state_dict(net.state_dict())
     with torch.no_grad():
         torch.testing.assert_close(net(net.propagate(clip)[None]), reference(clip[None]), atol=1e-3, rtol=1e-3)
+        assert torch.equal(net(clip[None]), reference(clip[None]))  # as in dlvr restore
 
 
 @pytest.mark.slow
