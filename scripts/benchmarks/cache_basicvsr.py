@@ -32,7 +32,10 @@ def cache_clips(weights: Path, clips: Path, target: Path) -> None:
     except RuntimeError as error:
         raise CheckpointError(f"{weights} does not contain BasicSR's BasicVSR. Pass its official weights.") from error
     reader = ClipReader(clips)
-    for name in tqdm([name for name in reader.names if not (target / name).exists()], unit='clip', disable=None):
+    names = [name for name in reader.names if not (target / name).exists()]
+    if kept := len(reader.names) - len(names):
+        print(f'Skipping {kept} clips that are already in {target}. If the clips or weights changed, use a new folder.')
+    for name in tqdm(names, unit='clip', disable=None):
         frames = np.stack(list(reader.read_frames(name)))[..., ::-1]
         height, width = (side - side % SCALE for side in frames.shape[1:3])
         if len(frames) < 2 or min(height, width) < SMALLEST:
