@@ -5,7 +5,8 @@ import importlib
 import inspect
 import re
 import textwrap
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Collection, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -23,7 +24,14 @@ API_MODULES = {
     'Metrics': 'dlvr_plugin.metrics',
 }
 SETUP_FUNCTIONS = {'dlvr_plugin': 'register', 'dlvr_plugin.basicsr_integration': 'apply_patches'}
+MAIN_LOSS = 'LearnedPerceptualLoss'
 METHODS = ('forward', 'step', 'extract', '__call__')
+# The introduction of the API reference states these errors once.
+USUAL_ERRORS = (
+    'InvalidValueError: If an argument is out of range.',
+    'InvalidTypeError: If an argument has the wrong type.',
+)
+MIN_SHARING_COMMANDS = 3  # a flag that this many commands have in common is described once
 
 
 def escape(text: str) -> str:
@@ -53,51 +61,79 @@ def argument_name(action: argparse.Action) -> str:
     return ' '.join([', '.join(action.option_strings), '' if action.nargs == 0 else value]).strip()
 
 
-def format_command(summary: str, parser: argparse.ArgumentParser) -> Iterator[str]:
-    """Yield the Markdown paragraphs that document a CLI command."""
-    yield f'## {parser.prog}'
-    yield escape(' '.join((parser.description or f'{summary[0].upper()}{summary[1:]}.').split()))
+def rows_of(parser: argparse.ArgumentParser) -> Iterator[tuple[argparse.Action, str]]:
+    """Yield each visible argument of a command, with its table row."""
     formatter = parser._get_formatter()
-    rows = ['| Argument | Description |', '|---|---|']
     for action in (action for group in parser._action_groups for action in group._group_actions):
         if action.help != argparse.SUPPRESS and not isinstance(action, argparse._HelpAction):
             text = escape(formatter._expand_help(action)) if action.help else ''
             required = ' (required)' if action.required and action.option_strings else ''
             cells = (f'<code>{argument_name(action)}</code>{required}', text)
-            rows.append('| ' + ' | '.join(cell.replace('|', '&#124;') for cell in cells) + ' |')
-    if len(rows) > 2:
-        yield '\n'.join(rows)
+            yield action, '| ' + ' | '.join(cell.replace('|', '&#124;') for cell in cells) + ' |'
+
+
+def format_table(rows: Collection[str]) -> str:
+    """Return a table of arguments, or an empty string if there are none."""
+    return '\n'.join(['| Argument | Description |', '|---|---|', *rows]) if rows else ''
+
+
+def format_command(summary: str, parser: argparse.ArgumentParser, shared: Collection[str]) -> Iterator[str]:
+    """Yield the Markdown paragraphs that document a CLI command. Rows in ``shared`` are only referred to."""
+    yield f'## {parser.prog}'
+    yield escape(' '.join((parser.description or f'{summary[0].upper()}{summary[1:]}.').split()))
+    yield format_table([row for _, row in rows_of(parser) if row not in shared])
+    if flags := [f'`{action.option_strings[-1]}`' for action, row in rows_of(parser) if row in shared]:
+        yield f'[Shared flags](#shared-flags): {", ".join(flags)}.'
 
 
 def format_cli() -> str:
     """Return the command reference."""
     commands = list(commands_of(build_parser()))
     index = [f'| [`{each.prog}`](#{each.prog.replace(" ", "-")}) | {escape(text)} |' for text, each in commands]
+    optional = Counter(row for _, each in commands for action, row in rows_of(each) if not _is_required(action))
+    shared = sorted(row for row, count in optional.items() if count >= MIN_SHARING_COMMANDS)
     parts = [
         '# Command reference',
         NOTICE.format('help texts'),
         'Every command also accepts `--help`. `python -m dlvr_plugin.cli` is equivalent to `dlvr`.',
         '\n'.join(['| Command | Purpose |', '|---|---|', *index]),
-        *(part for command in commands for part in format_command(*command)),
+        *(part for command in commands for part in format_command(*command, shared)),
+        '## Shared flags',
+        format_table(shared),
     ]
-    return '\n\n'.join(parts) + '\n'
+    return '\n\n'.join(filter(None, parts)) + '\n'
 
 
-def format_docstring(definition: Any) -> Iterator[str]:
-    """Convert a Google-style docstring to Markdown, yielding one paragraph at a time."""
+def _is_required(action: argparse.Action) -> bool:
+    return action.required or not action.option_strings
+
+
+def format_docstring(definition: Any, options_anchor: str | None = None) -> Iterator[str]:
+    """Convert a Google-style docstring to Markdown paragraphs. With an anchor, a link replaces the arguments."""
     for paragraph in re.split(r'\n\n(?! )', inspect.getdoc(definition) or ''):
         title, _, body = paragraph.partition('\n')
-        if re.fullmatch(r'(Args|Attributes|Raises|Returns|Yields):', title):
-            items = [' '.join(item.split()) for item in re.split(r'\n(?=\S)', textwrap.dedent(body))]
+        if title == 'Args:' and options_anchor:
+            yield f'**Args:** See the [option reference](options.md#{options_anchor}).'
+        elif re.fullmatch(r'(Args|Attributes|Raises|Returns|Yields):', title):
+            items = [escape(re.sub(r'^(\**\w+):', r'`\1`:', item)) for item in _items(body) if item not in USUAL_ERRORS]
             if title in ('Returns:', 'Yields:'):
-                yield f'**{title}** {escape(" ".join(items))}'
-            else:
+                yield f'**{title}** {escape(" ".join(_items(body)))}'
+            elif len(items) == 1:
+                yield f'**{title}** {items[0]}'
+            elif items:
                 yield f'**{title}**'
-                yield '\n'.join('- ' + escape(re.sub(r'^(\**\w+):', r'`\1`:', item)) for item in items)
+                yield '\n'.join(f'- {item}' for item in items)
         elif '>>>' in paragraph:
             yield f'```text\n{textwrap.dedent(body) if title.startswith("Example") else paragraph}\n```'
+        elif paragraph.startswith('- '):
+            yield '\n'.join(map(escape, _items(paragraph)))
         else:
             yield escape(' '.join(paragraph.split()))
+
+
+def _items(text: str) -> list[str]:
+    """Split a list whose continuation lines are indented, and put each item on one line."""
+    return [' '.join(item.split()) for item in re.split(r'\n(?=\S)', textwrap.dedent(text))]
 
 
 def format_signature(name: str, definition: Any) -> str:
@@ -111,11 +147,15 @@ def format_signature(name: str, definition: Any) -> str:
     return f'```text\n{textwrap.fill(call, 90, subsequent_indent="    ")}\n```'
 
 
-def format_definition(name: str, definition: Any) -> Iterator[str]:
-    """Yield the Markdown paragraphs that document a class or a function."""
+def format_definition(name: str, definition: Any, options: str = '') -> Iterator[str]:
+    """Yield the Markdown paragraphs that document a class or a function, given the option reference."""
     yield f'### {name}'
     yield format_signature(name, definition)
-    yield from format_docstring(definition)
+    # The option reference already lists the arguments of registered classes, with their ranges. Only the main loss is
+    # mostly used from Python.
+    section = re.search(f'^## `\\*?(network_[gt]|_opt)`, `type: {name}`$', options, re.MULTILINE)
+    anchor = f'{section[1]}-type-{name.lower()}' if section and name != MAIN_LOSS else None
+    yield from format_docstring(definition, anchor)
     for method in METHODS if inspect.isclass(definition) else ():
         if callable(vars(definition).get(method)):
             yield format_signature(f'{name}.{method}', vars(definition)[method])
@@ -130,14 +170,17 @@ def format_api() -> str:
         'These names are [stable across versions](public.md). G is the generator, and T is the loss network, which '
         'consists of the feature extractor F and the classifier C. In shapes, B is the batch size, T the number of '
         'frames, and C the number of channels. The input size of G is (h, w), and its output size is (H, W).',
+        'Constructors raise `InvalidValueError` if an argument is out of range, and `InvalidTypeError` if it has the '
+        'wrong type.',
     ]
+    options = format_reference()
     for heading, name in API_MODULES.items():
         module = importlib.import_module(name)
         parts += [f'## {heading}', f'Import these names from `{name}`.']
-        for export in sorted(module.__all__, key=lambda export: export != 'LearnedPerceptualLoss'):
+        for export in sorted(module.__all__, key=lambda export: export != MAIN_LOSS):
             definition = getattr(module, export)
             if inspect.isclass(definition) or inspect.isfunction(definition):
-                parts += format_definition(export, definition)
+                parts += format_definition(export, definition, options)
     parts.append('## Setup')
     for name, export in SETUP_FUNCTIONS.items():
         parts += format_definition(f'{name}.{export}', getattr(importlib.import_module(name), export))

@@ -71,6 +71,9 @@ def test_command_reference_lists_every_command_and_flag():
             r'^## (.+?)\n(.*?)(?=^## |\Z)', (REPOSITORY / 'docs/cli.md').read_text(encoding='utf-8'), re.M | re.S
         )
     )
+    shared = sections.pop('Shared flags')
+    referred = ' '.join(line for text in sections.values() for line in text.splitlines() if '#shared-flags' in line)
+    assert set(spans_of(referred)) == set(re.findall(r'<code>(--[\w-]+)', shared))
     assert set(sections) == {name for name in PARSERS if not any(other.startswith(f'{name} ') for other in PARSERS)}
     for name, text in sections.items():
         assert [flag for flag in re.findall(r'--[a-z][\w-]*', PARSERS[name].format_usage()) if flag not in text] == []
