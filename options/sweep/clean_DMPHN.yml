@@ -1,0 +1,31 @@
+# Fine-tune the published DMPHN on camera shake, with L1 and with the default learned perceptual loss.
+# scripts/benchmarks/on_deblurring.sh renders the clips, trains, and evaluates the restored frames.
+name: clean_DMPHN
+base: options/published/train_DMPHN_LearnedLoss.yml
+seeds: [0]
+reference: L1
+
+options:
+  datasets.train.dataroot_gt: datasets/clean_clips
+  datasets.train.io_backend: {type: disk}
+  train.channels_last: true
+  train.ema_decay: 0.98
+  train.optim_g.lr: !!float 1e-4
+  train.warmup_iter: 20
+  train.perceptual_opt: ~
+  logger.use_tb_logger: false
+
+cases:
+  L1: {}
+  Ours:
+    options:
+      train.perceptual_opt: {type: LearnedPerceptualLoss}
+
+measure:
+  test: options/published/test_DMPHN.yml
+  options:
+    datasets.test.dataroot_gt: datasets/clean_shake
+    datasets.test.dataroot_lq: datasets/clean_shake_blurred
+    val: {skip_frames: 0, metrics: ~}
+  metrics: [psnr]
+  protocol: {skip_frames: 0}
