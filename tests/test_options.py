@@ -39,7 +39,8 @@ def test_each_run_has_its_own_folder_and_later_stages_read_from_an_earlier_one()
     names = {opt['name'] for opt in runs}
     assert len(names) == len(runs)
     sources = {Path(path).parts[1] for opt in runs if (path := opt['path'].get('pretrain_network_g'))}
-    renamed = re.findall(r'--force_yml name=(\w+)', (REPOSITORY / 'docs/generators.md').read_text(encoding='utf-8'))
+    comments = ''.join((OPTIONS / name).read_text(encoding='utf-8') for name in TRAIN_FILES)
+    renamed = re.findall(r'--force_yml name=(\w+)', comments)
     assert sources - names - set(renamed) == {'pretrained_models', 'demo'}
 
 
