@@ -19,4 +19,5 @@ dlvr data prepare datasets/clean_val_clips datasets/clean_shake --degradation re
   --scale 1 --lq-target datasets/clean_shake_blurred
 dlvr sweep run options/sweep/clean_DMPHN.yml
 dlvr evaluate --gt datasets/clean_shake --metrics dists lpips psnr tof --skip-frames 0 --out results/on_deblurring \
-  --results L1=results/clean_DMPHN_L1_seed0/visualization/clips Ours=results/clean_DMPHN_Ours_seed0/visualization/clips "$@"
+  --results L1=results/clean_DMPHN_L1_seed0/visualization/clips \
+  Ours=results/clean_DMPHN_Ours_seed0/visualization/clips "$@"
