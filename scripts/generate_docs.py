@@ -151,8 +151,8 @@ def format_definition(name: str, definition: Any, options: str = '') -> Iterator
     """Yield the Markdown paragraphs that document a class or a function, given the option reference."""
     yield f'### {name}'
     yield format_signature(name, definition)
-    # The option reference already lists the arguments of registered classes, with their ranges. Only the main loss is
-    # mostly used from Python.
+    # The option reference already lists the arguments of registered classes, with their ranges. The main loss keeps
+    # its own list, because it is mostly used from Python.
     section = re.search(f'^## `\\*?(network_[gt]|_opt)`, `type: {name}`$', options, re.MULTILINE)
     anchor = f'{section[1]}-type-{name.lower()}' if section and name != MAIN_LOSS else None
     yield from format_docstring(definition, anchor)
