@@ -118,8 +118,10 @@ def reds(tmp_path_factory):
         (demo / name).symlink_to(folder / target)
     (demo / 'meta_info_demo_val_GT.txt').write_text('000 5 (64,64,3)\n')
     (cached := root / 'datasets/clean_clips_cache/000').mkdir(parents=True)
-    np.save(cached / 'features.npy', np.zeros((1, 36, 36, 131), np.float16))
-    np.save(cached / 'gt.npy', np.zeros((1, 144, 144, 3), np.uint8))
+    np.save(cached / 'features.npy', np.zeros((3, 36, 36, 131), np.float16))
+    np.save(cached / 'gt.npy', np.zeros((3, 144, 144, 3), np.uint8))
+    np.save(cached / 'restored.npy', np.zeros((3, 144, 144, 3), np.float16))
+    (root / 'datasets/paper_clips_cache').symlink_to(cached.parent)
     add_basicsr_layout(root)
     return root
 
@@ -170,6 +172,8 @@ def prepare(reds, monkeypatch):
             weights(opt['network_g']['spynet_path'], dict(SpyNet().named_parameters()))
         if opt['path'].get('pretrain_network_g'):
             weights(opt['path']['pretrain_network_g'], build_network(opt['network_g']).state_dict())
+        if opt['path'].get('pretrain_network_t'):
+            weights(opt['path']['pretrain_network_t'], build_network(opt['network_t']).state_dict())
         if opt.get('train', {}).get('perceptual_opt', {}).get('type') == 'LPIPSLoss':  # avoid downloading weights
             opt['train']['perceptual_opt']['random_weights'] = True
         if opt.get('train', {}).get('perceptual_opt', {}).get('type') == 'PerceptualLoss':

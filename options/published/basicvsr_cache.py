@@ -22,7 +22,7 @@ from dlvr_plugin.archs import ArchSpec
 from dlvr_plugin.core.errors import DataError
 
 SCALE = 4
-FEATURES, FRAMES = 'features.npy', 'gt.npy'
+FEATURES, FRAMES, RESTORED = 'features.npy', 'gt.npy', 'restored.npy'
 
 
 @ARCH_REGISTRY.register()
@@ -44,7 +44,12 @@ class CachedBasicVSR(BasicVSR):
         return torch.cat((clip, backward, _recur(self.forward_trunk, clip, forward_flows, self.num_feat)), dim=1)
 
     def forward(self, x: Tensor) -> Tensor:
-        """Reconstruct clips (B, T, 3, 4h, 4w) from features (B, T, 3 + 2 * C, h, w), or from RGB clips."""
+        """Reconstruct clips (B, T, 3, 4h, 4w) from features (B, T, 3 + 2 * C, h, w), or from RGB clips.
+
+        Features without the dimension T give single frames.
+        """
+        if x.dim() == 4:
+            return self.forward(x[:, None])[:, 0]
         if x.shape[2] == 3:
             return super().forward(x)
         frames = _fastest_layout(x.flatten(0, 1))
@@ -54,6 +59,19 @@ class CachedBasicVSR(BasicVSR):
         out = self.conv_last(self.lrelu(self.conv_hr(out)))
         base = F.interpolate(frames[:, :3], scale_factor=SCALE, mode='bilinear', align_corners=False)
         return (out + base).unflatten(0, x.shape[:2])
+
+
+@ARCH_REGISTRY.register()
+class AlreadyRestored(torch.nn.Module):
+    """Return the input. With cached outputs, this replaces the frozen generator while only T is trained."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.gain = torch.nn.Parameter(torch.ones(()))  # BasicSR's optimizer requires a parameter
+
+    def forward(self, x: Tensor) -> Tensor:
+        """Return the frames (B, 3, H, W) unchanged."""
+        return x * self.gain
 
 
 def _recur(trunk: torch.nn.Module, clip: Tensor, flows: Tensor, num_feat: int) -> Tensor:
@@ -72,7 +90,9 @@ def _fastest_layout(frames: Tensor) -> Tensor:
 class CachedBasicVSRDataset(Dataset):
     """Random crops of ``num_frame`` frames and ``gt_size`` pixels from the cache in ``dataroot_gt``.
 
-    There are no flips or rotations, because the features of a flipped clip are not the flipped features.
+    There are no flips or rotations, because the features of a flipped clip are not the flipped features. With
+    ``restored: true``, the inputs are the generator's cached outputs. With ``by_length: true``, a clip is drawn once
+    per possible first frame, so that long clips count more.
     """
 
     def __init__(self, opt: dict[str, Any]) -> None:
@@ -82,6 +102,11 @@ class CachedBasicVSRDataset(Dataset):
             raise DataError(
                 f'{opt["dataroot_gt"]} contains no cached clips. Run scripts/benchmarks/cache_basicvsr.py first.'
             )
+        if opt.get('restored') and (missing := [clip for clip in self.clips if not (clip / RESTORED).exists()]):
+            raise DataError(f'{missing[0]} has no {RESTORED}. Run scripts/benchmarks/cache_basicvsr.py --restored.')
+        if opt.get('by_length'):
+            lengths = {clip: len(np.load(clip / FRAMES, mmap_mode='r')) for clip in self.clips}
+            self.clips = [clip for clip in self.clips for _ in range(max(lengths[clip] - opt['num_frame'], 0) + 1)]
 
     def __len__(self) -> int:
         return len(self.clips)
@@ -96,7 +121,9 @@ class CachedBasicVSRDataset(Dataset):
             )
         starts = [random.randint(0, length - size) for size, length in zip(sizes, features.shape, strict=False)]
         time, *area = (slice(start, start + size) for start, size in zip(starts, sizes, strict=True))
-        lq = features[time, area[0], area[1]]
-        gt = frames[(time, *(slice(SCALE * each.start, SCALE * each.stop) for each in area))]
+        large = (time, *(slice(SCALE * each.start, SCALE * each.stop) for each in area))
+        lq, gt = features[time, area[0], area[1]], frames[large]
+        if self.opt.get('restored'):
+            lq = np.load(self.clips[index] / RESTORED, mmap_mode='r')[large]
         lq, gt = (torch.from_numpy(each.astype(np.float32)).permute(0, 3, 1, 2) for each in (lq, gt))
         return {'lq': lq, 'gt': gt / 255}

@@ -4,6 +4,7 @@ The cache takes 19 bytes per ground-truth pixel. It is valid only for models wit
 """
 
 import argparse
+import io
 import sys
 from pathlib import Path
 
@@ -14,17 +15,17 @@ from tqdm import tqdm
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import CheckpointError, DataError
-from dlvr_plugin.core.filesystem.files import atomic_folder
+from dlvr_plugin.core.filesystem.files import atomic_folder, write_atomic
 from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
 from dlvr_plugin.weights.checkpoint import read_weights
 
 sys.path.append(str(Path(__file__).parents[2] / 'options' / 'published'))
-from basicvsr_cache import FEATURES, FRAMES, SCALE, CachedBasicVSR
+from basicvsr_cache import FEATURES, FRAMES, RESTORED, SCALE, CachedBasicVSR
 
 SMALLEST = 33 * SCALE  # the flow network requires inputs larger than 32 pixels
 
 
-def cache_clips(weights: Path, clips: Path, target: Path) -> None:
+def cache_clips(weights: Path, clips: Path, target: Path, *, restored: bool = False) -> None:
     """Downsample each clip with the bicubic kernel, and save its features and its RGB frames with channels last."""
     net, device = CachedBasicVSR(), 'cuda' if torch.cuda.is_available() else 'cpu'
     try:
@@ -49,6 +50,18 @@ def cache_clips(weights: Path, clips: Path, target: Path) -> None:
         with atomic_folder(target / name) as partial:
             np.save(partial / FEATURES, features.cpu().numpy())
             np.save(partial / FRAMES, frames)
+    if restored:
+        _cache_outputs(net.to(device), [target / name for name in reader.names], device)
+
+
+@torch.no_grad()
+def _cache_outputs(net: CachedBasicVSR, folders: list[Path], device: str) -> None:
+    for folder in tqdm([each for each in folders if not (each / RESTORED).exists()], unit='clip', disable=None):
+        features = torch.from_numpy(np.load(folder / FEATURES)).permute(0, 3, 1, 2)
+        frames = torch.cat([net(frame[None].to(device).float()).half().cpu() for frame in features])
+        content = io.BytesIO()
+        np.save(content, frames.permute(0, 2, 3, 1).contiguous().numpy())
+        write_atomic(folder / RESTORED, content.getvalue(), sync=False)
 
 
 if __name__ == '__main__':
@@ -56,5 +69,6 @@ if __name__ == '__main__':
     parser.add_argument('weights', type=Path, help='checkpoint of BasicVSR')
     parser.add_argument('clips', type=Path, help='ground-truth clips')
     parser.add_argument('target', type=Path, help='output folder')
+    parser.add_argument('--restored', action='store_true', help='also cache the outputs, in 6 more bytes per pixel')
     args = parser.parse_args()
-    sys.exit(exit_code_of(lambda: cache_clips(args.weights, args.clips, args.target)))
+    sys.exit(exit_code_of(lambda: cache_clips(args.weights, args.clips, args.target, restored=args.restored)))

@@ -45,6 +45,7 @@ def test_reconstruction_from_the_features_equals_basicvsr(script):
     with torch.no_grad():
         torch.testing.assert_close(net(net.propagate(clip)[None]), reference(clip[None]), atol=1e-3, rtol=1e-3)
         assert torch.equal(net(clip[None]), reference(clip[None]))  # as in dlvr restore
+        torch.testing.assert_close(net(net.propagate(clip)), reference(clip[None])[0], atol=1e-3, rtol=1e-3)
 
 
 @pytest.mark.slow
@@ -63,6 +64,23 @@ def test_samples_are_aligned_and_a_second_run_adds_only_new_clips(script, weight
         torch.testing.assert_close(sample['lq'][:, :3, 2:-2, 2:-2], expected[..., 2:-2, 2:-2], atol=1e-3, rtol=0)
     with pytest.raises(DataError, match='num_frame=3'):
         dataset(tmp_path / 'cache', num_frame=3, gt_size=64)[1]
+
+
+@pytest.mark.slow
+def test_cached_outputs_are_crops_of_basicvsr_and_long_clips_count_more(script, weights, tmp_path):
+    make_clip(tmp_path / 'clips/a', 3, (132, 140))
+    make_clip(tmp_path / 'clips/b', 2, (132, 132))
+    script.cache_clips(weights, tmp_path / 'clips', tmp_path / 'cache')
+    with pytest.raises(DataError, match='--restored'):
+        dataset(tmp_path / 'cache', restored=True)
+    script.cache_clips(weights, tmp_path / 'clips', tmp_path / 'cache', restored=True)
+    samples = dataset(tmp_path / 'cache', num_frame=2, gt_size=132, restored=True, by_length=True)
+    assert [clip.name for clip in samples.clips] == ['a', 'a', 'b']
+    sample, reference = samples[2], BasicVSR(num_block=30)
+    reference.load_state_dict(torch.load(weights, weights_only=True)['params'])
+    with torch.no_grad():
+        expected = reference(round_to_eight_bits(bicubic_downsample(sample['gt']))[None])[0]
+    torch.testing.assert_close(sample['lq'], expected, atol=2e-3, rtol=0)
 
 
 def test_unusable_input_is_rejected(script, weights, tmp_path):
