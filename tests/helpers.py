@@ -3,6 +3,7 @@
 import builtins
 import io
 import os
+import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -193,3 +194,8 @@ class Payload:
 
     def __reduce__(self) -> tuple[Any, ...]:
         return builtins.open, (str(self.path), 'w')
+
+
+def split_command(command):
+    """Split a command that the plugin printed. The backslashes in Windows paths are not escape characters."""
+    return shlex.split(command.replace('\\', '\\\\') if os.name == 'nt' else command)

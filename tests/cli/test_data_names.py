@@ -1,7 +1,6 @@
 """Tests that every command reads whatever ``dlvr data prepare`` writes, whatever the clips and frames are named."""
 
 import re
-import shlex
 import shutil
 
 import cv2
@@ -20,7 +19,7 @@ from dlvr_plugin.data.preparation.items import safe_name
 from dlvr_plugin.restoration.discovery import find_sources
 from tests.cli.test_data_commands import check, prepare
 from tests.conftest import make_clip
-from tests.helpers import make_lmdb, write_video
+from tests.helpers import make_lmdb, split_command, write_video
 
 # Characters that are valid in file names on every platform.
 TEXT = st.text("ab_- .,()[]{}#%&'+=@$\xa0\u3000\ufeffé\u0301Яあ影🎬", max_size=6)
@@ -154,7 +153,7 @@ def test_prepare_finds_and_names_videos_as_restore_does(videos, host_log):
 def test_commands_that_require_frames_name_the_conversion(videos, host_log, capsys, source, command):
     assert main([*command.split(), source]) == 1
     advice = re.search('first: dlvr (.*)', '\n'.join([*host_log, capsys.readouterr().out]))[1]
-    assert main([*shlex.split(advice), '--jobs', '1']) == 0
+    assert main([*split_command(advice), '--jobs', '1']) == 0
 
 
 def test_advice_for_paired_videos_works(videos, host_log):

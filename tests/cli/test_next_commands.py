@@ -1,7 +1,6 @@
 """Runs the "Next:" commands that training, testing, evaluation and user studies print."""
 
 import re
-import shlex
 import shutil
 
 import cv2
@@ -10,7 +9,7 @@ import pytest
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.evaluation.evaluation_file import read_evaluation
 from tests.conftest import make_clip
-from tests.helpers import make_lq, tiny_options, write_options, write_video
+from tests.helpers import make_lq, split_command, tiny_options, write_options, write_video
 from tests.survey.helpers import PAIR, write_evaluation
 
 
@@ -28,7 +27,7 @@ def take_commands(log):
     """Return the arguments of each suggested command, and clear the log."""
     lines = re.findall('Next: dlvr (.*)', '\n'.join(log))
     log.clear()
-    return [shlex.split(line.replace('\\', '\\\\')) for line in lines]  # Windows paths have no escape characters
+    return [split_command(line) for line in lines]
 
 
 def run_test(root, *datasets, name='net', scale=2, **val):

@@ -1,7 +1,5 @@
 """Runs the commands that ``dlvr data prepare`` and ``dlvr options new`` suggest."""
 
-import shlex
-import sys
 from pathlib import Path
 
 import pytest
@@ -9,7 +7,7 @@ import pytest
 from dlvr_plugin.cli.main import main
 from tests.cli.test_data_commands import prepare
 from tests.conftest import make_clip, make_clips
-from tests.helpers import read_options
+from tests.helpers import read_options, split_command
 
 
 @pytest.fixture(autouse=True)
@@ -20,7 +18,7 @@ def _clips(tmp_path, monkeypatch):
 
 
 def words_of(command):
-    return shlex.split(command.replace('\\', '\\\\') if sys.platform == 'win32' else command)[1:]
+    return split_command(command)[1:]
 
 
 def suggested(log):

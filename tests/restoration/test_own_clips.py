@@ -1,14 +1,12 @@
 """End-to-end tests for restoring custom clips with the test command and evaluating the output."""
 
-import shlex
-
 import cv2
 import pytest
 
 from dlvr_plugin import test as test_command
 from dlvr_plugin.cli.main import main
 from tests.conftest import make_clip
-from tests.helpers import write_options, write_video
+from tests.helpers import split_command, write_options, write_video
 from tests.inference.test_padding import EDVR
 from tests.options.test_clip_sets import own_clips
 
@@ -32,7 +30,7 @@ def test_video_of_arbitrary_size_is_restored_and_evaluated(clip_root, tmp_path, 
     assert [path.name for path in pictures] == [f'{index:08d}_own.png' for index in range(3)]
     assert {cv2.imread(str(path)).shape for path in pictures} == {(248, 440, 3)}
     command = next(line.partition('Next: dlvr ')[2] for line in host_log if 'Next: dlvr ' in line)
-    assert main([*shlex.split(command), '--metrics', 'flicker', '--skip-frames', '0']) == 0
+    assert main([*split_command(command), '--metrics', 'flicker', '--skip-frames', '0']) == 0
     assert (tmp_path / 'root/results/own/evaluation/metrics.json').is_file()
 
 
@@ -44,5 +42,5 @@ def test_suggested_evaluate_command_succeeds(clip_root, tmp_path, monkeypatch, h
     opt['datasets']['test'][key] = clips
     assert test_command.main(['-opt', str(write_options(opt, tmp_path / 'own.yml'))]) == 0
     command = next(line.partition('Next: dlvr ')[2] for line in host_log if 'Next: dlvr ' in line)
-    words = shlex.split(command.replace('\\', '\\\\'))  # backslashes in Windows paths are not escape characters
+    words = split_command(command)
     assert main([*words, '--metrics', 'psnr']) == 0
