@@ -170,10 +170,8 @@ def prepare(reds, monkeypatch):
         if opt['network_g'].get('spynet_path'):
             # BasicSR loads the weights before it adds the buffers.
             weights(opt['network_g']['spynet_path'], dict(SpyNet().named_parameters()))
-        if opt['path'].get('pretrain_network_g'):
-            weights(opt['path']['pretrain_network_g'], build_network(opt['network_g']).state_dict())
-        if opt['path'].get('pretrain_network_t'):
-            weights(opt['path']['pretrain_network_t'], build_network(opt['network_t']).state_dict())
+        for key in [each for each in ('network_g', 'network_t') if opt['path'].get(f'pretrain_{each}')]:
+            weights(opt['path'][f'pretrain_{key}'], build_network(opt[key]).state_dict())
         if opt.get('train', {}).get('perceptual_opt', {}).get('type') == 'LPIPSLoss':  # avoid downloading weights
             opt['train']['perceptual_opt']['random_weights'] = True
         if opt.get('train', {}).get('perceptual_opt', {}).get('type') == 'PerceptualLoss':
