@@ -47,9 +47,8 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
     In training mode with gradients enabled, each call also takes one optimizer step for T. T is excluded from
     ``parameters()``, so the caller's optimizer, EMA and DDP wrapper ignore it. T runs in float32 on the same device as
     the input. ``state_dict()`` contains T, its optimizer state and its step count. The attributes
-    ``loss_weight``, ``fidelity_weight``, ``grid_weight``, ``relation_weight`` and ``lr`` can be changed during a run.
-    For a trainer that multiplies the result by ``loss_weight`` itself, set ``trainer_applies_weight = True`` in a
-    subclass.
+    ``lr`` and ``*_weight`` can be changed during a run. For a trainer that multiplies the result by ``loss_weight``
+    itself, set ``trainer_applies_weight = True`` in a subclass.
 
     Args:
         loss_weight: Weight of the loss. A weight of 1 pairs well with an L1 loss of weight 1.
@@ -69,6 +68,8 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         grid_weight: Weight of the penalty on grid artifacts, or 0 to disable it.
         grid_period: Period of the penalized grid artifacts in pixels. Periods that divide it are also penalized, so
             the default covers the scale factors 1, 2 and 4. For other factors, set it to the factor.
+        excess_weight: Weight of the penalty on fine detail that the target lacks. Set it to 20 for deblurring, or
+            against a fine checkerboard.
         relation_weight: Weight of the relation loss relative to the content loss. It applies only to clips. The
             backbone recipe skips it for weights up to 1, at which it has no effect.
         radius: Number of neighboring frames on each side that the relation loss uses.
@@ -88,7 +89,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         CheckpointError: If ``backbone`` is a file that does not contain a ResNet-18.
         DataError: If the backbone cannot be downloaded.
 
-    Source: Equations 1 to 4 of the paper. The backbone and texture recipes and the grid penalty are not part of it.
+    Source: Equations 1 to 4 of the paper. The backbone and texture recipes and the penalties are not part of it.
     """
 
     loss_weight = LossWeight()
@@ -96,6 +97,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
     scale: float  # the factor that the loss applies
     _custom_recipe: Recipe | None = None  # built-in recipes are looked up by name, so pickles do not contain them
     _backbone = 'bundled'  # for pickles of earlier releases
+    excess_weight = 0.0  # likewise
 
     def __init__(
         self,
@@ -109,6 +111,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         lr: Weight = 4e-4,
         grid_weight: Weight = 10.0,
         grid_period: Annotated[int, POSITIVE] = 4,
+        excess_weight: Weight = 0.0,
         relation_weight: Weight = 1.0,
         radius: Annotated[int, NOT_NEGATIVE] = 1,
         random_shift: Annotated[int, NOT_NEGATIVE] = 16,
@@ -137,7 +140,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         if grid_period > MIN_SIZE:
             raise InvalidValueError(f'grid_period must be at most {MIN_SIZE}, got {grid_period}.')
         self.loss_weight, self.grid_weight, self.grid_period = loss_weight, grid_weight, grid_period
-        self.fidelity_weight = fidelity_weight
+        self.fidelity_weight, self.excess_weight = fidelity_weight, excess_weight
         self.random_shift, self.value_range, self.reduction = random_shift, tuple(value_range), reduction
         self.start, self.num_channels, self.time_dim = start, num_channels, time_dim
         self._monitor = InputMonitor()
@@ -203,7 +206,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
     def __setattr__(self, name: str, value: Any) -> None:
         """Reject a schedule that leaves the valid range, because a negative weight would reward the error."""
         # traiNNer-redux gives a negative loss_weight a meaning, and checking a tensor would wait for the GPU.
-        if name in ('fidelity_weight', 'grid_weight', 'lr') and isinstance(value, Real):
+        if name in ('fidelity_weight', 'grid_weight', 'excess_weight', 'lr') and isinstance(value, Real):
             check_value(name, float(value), Weight)
         super().__setattr__(name, value)
 

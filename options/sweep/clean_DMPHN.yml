@@ -1,8 +1,8 @@
-# Fine-tune the published DMPHN on camera shake, with L1 and with the default learned perceptual loss.
+# Fine-tune the published DMPHN on camera shake, with L1 and with the learned perceptual loss.
 # scripts/benchmarks/on_deblurring.sh renders the clips, trains, and evaluates the restored frames.
 name: clean_DMPHN
 base: options/published/train_DMPHN_LearnedLoss.yml
-seeds: [0]
+seeds: [0, 1, 2]
 reference: L1
 
 options:
@@ -20,6 +20,9 @@ cases:
   Ours:
     options:
       train.perceptual_opt: {type: LearnedPerceptualLoss}
+  Excess:  # between the weights 10 and 40, which were rated alike on clips of the training photographs
+    options:
+      train.perceptual_opt: {type: LearnedPerceptualLoss, excess_weight: 20}
 
 measure:
   test: options/published/test_DMPHN.yml

@@ -13,6 +13,9 @@ cases:
   Ours:
     options:
       train.perceptual_opt: &ours {type: LearnedPerceptualLoss}
+  Excess:
+    options:
+      train.perceptual_opt: {<<: *ours, excess_weight: 20}
   ResNet-18:
     options:
       train.perceptual_opt: {<<: *ours, backbone: resnet18}

@@ -18,6 +18,7 @@ CASES = {  # the arguments of the loss, the shape of the input, and whether it i
     'masked images': ({}, (2, 3, 64, 64), True),
     'masked clips': ({}, (1, 3, 3, 48, 48), True),
     'per sample': ({'reduction': 'none'}, (2, 3, 64, 64), False),
+    'excess': ({'excess_weight': 20.0}, (2, 3, 64, 64), True),
     'texture': ({'recipe': 'texture'}, (1, 4, 3, 48, 48), False),
     'masked texture': ({'recipe': 'texture'}, (2, 3, 64, 64), True),
     'pointwise': ({'recipe': 'pointwise'}, (2, 3, 64, 64), False),

@@ -218,7 +218,7 @@ def test_changing_an_attribute_equals_passing_the_argument(name, kind):
 
 
 @pytest.mark.parametrize('value', [-1, float('nan'), float('inf')])
-@pytest.mark.parametrize('name', ['fidelity_weight', 'grid_weight', 'relation_weight', 'lr'])
+@pytest.mark.parametrize('name', ['fidelity_weight', 'grid_weight', 'excess_weight', 'relation_weight', 'lr'])
 def test_assigning_an_invalid_weight_raises_and_keeps_the_old_value(name, value):
     criterion = LearnedPerceptualLoss(**{name: 0.5})
     with pytest.raises(ValueError, match=f'{name} must be a .*number'):

@@ -6,6 +6,7 @@ from typing import Literal
 from dlvr_plugin.method.paper.loss_network import LossNetT
 from dlvr_plugin.method.recipes.backbone_network import BackboneNetT
 from dlvr_plugin.method.recipes.bundled_t import CLASSIFIER_CHANNELS, bundled_network
+from dlvr_plugin.method.recipes.excess_penalty import excess_penalty
 from dlvr_plugin.method.recipes.grid_penalty import grid_penalty
 from dlvr_plugin.method.recipes.recipe import Recipe, Term
 from dlvr_plugin.method.recipes.texture_network import TextureNetT
@@ -23,6 +24,7 @@ RANDOM_T_CHANNELS = (32, 64, 128, 256)
 """The channel counts of the pointwise recipe's random T. They are half the paper's, and about three times faster."""
 
 GRID = Term(function=grid_penalty, arguments={'period': 'grid_period'})
+EXCESS = Term(function=excess_penalty)
 
 POINTWISE = Recipe(
     name='pointwise',
@@ -30,7 +32,7 @@ POINTWISE = Recipe(
     pretrained=bundled_network,
     layers=(1, 2, 3, 4),
     matching_scale=MATCHING_SCALE,
-    terms={'grid': GRID},
+    terms={'grid': GRID, 'excess': EXCESS},
 )
 
 TEXTURE = Recipe(
@@ -40,7 +42,7 @@ TEXTURE = Recipe(
     flips=True,  # they prevent hatching in one direction
     matching_scale=MATCHING_SCALE,
     batch_scale=detail_contrast,
-    terms={'fidelity': Term(function=fidelity_loss, schedule=fidelity_scale), 'grid': GRID},
+    terms={'fidelity': Term(function=fidelity_loss, schedule=fidelity_scale), 'grid': GRID, 'excess': EXCESS},
 )
 
 BACKBONE = Recipe(
@@ -51,7 +53,7 @@ BACKBONE = Recipe(
     flips=True,
     matching_scale=MATCHING_SCALE,
     negligible_relation=1.0,  # at this weight, it has less than 1% of the gradient
-    terms={'fidelity': Term(function=fidelity_loss, schedule=final_fidelity_scale), 'grid': GRID},
+    terms={'fidelity': Term(function=fidelity_loss, schedule=final_fidelity_scale), 'grid': GRID, 'excess': EXCESS},
 )
 
 RecipeName = Literal['backbone', 'texture', 'pointwise']
