@@ -45,6 +45,7 @@ def stand_in_for_slurm(folder, monkeypatch, script):
     monkeypatch.setenv('PATH', str(folder), prepend=os.pathsep)
 
 
+@pytest.mark.posix('shell scripts')
 def test_sbatch_error_is_reported(tmp_path, monkeypatch):
     message = 'Batch job submission failed: Invalid partition name specified'
     stand_in_for_slurm(tmp_path, monkeypatch, f'echo "sbatch: error: {message}" >&2\nexit 1')
@@ -55,6 +56,7 @@ def test_sbatch_error_is_reported(tmp_path, monkeypatch):
         start(case, run, 0)
 
 
+@pytest.mark.posix('shell scripts')
 @pytest.mark.parametrize(
     ('parameters', 'seconds'),
     [(['timeout_min=600'], 300), (['timeout_min=4'], 120), (['timeout_min=600', 'signal_delay_s=20'], 20)],
@@ -83,6 +85,7 @@ class SavesWhenStopped:
         self.code = STOPPED
 
 
+@pytest.mark.posix('signals')
 def test_preempted_job_waits_to_be_requeued(tmp_path, monkeypatch, capfd):
     """If the job returned during the grace period, submitit would treat it as finished although SLURM requeues it."""
     monkeypatch.setattr(cluster, 'RunProcess', SavesWhenStopped)
