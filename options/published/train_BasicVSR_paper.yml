@@ -1,6 +1,9 @@
 # yaml-language-server: $schema=../schema.json
 # Fine-tune the reconstruction layers of BasicSR's official BasicVSR (x4) with the method and schedule of section 4.1 of
 # the paper, on cached features. This is for CPUs. On a GPU, start from options/train/BasicVSR.
+# Cache each folder of training clips, and train T first:
+#   python scripts/benchmarks/cache_basicvsr.py WEIGHTS CLIPS datasets/paper_clips_cache --restored
+#   python -m basicsr.train -opt options/published/train_BasicVSR_paper_T.yml --auto_resume
 name: train_BasicVSR_paper
 imports: [options/published/basicvsr_cache.py]
 model_type: DiscriminativeSpaceModel
@@ -31,7 +34,7 @@ network_t:
 
 path:
   pretrain_network_g: experiments/pretrained_models/BasicVSR/BasicVSR_Vimeo90K_BIx4-2a29695a.pth
-  pretrain_network_t: experiments/train_BasicVSR_paper_T/models/net_t_100000.pth  # see train_BasicVSR_paper_T.yml
+  pretrain_network_t: experiments/train_BasicVSR_paper_T/models/net_t_100000.pth
 
 train:
   optim_g:

@@ -18,6 +18,7 @@ film datasets/clean_photos/val datasets/clean_val_clips --frames 2 --size 192 19
 dlvr data prepare datasets/clean_val_clips datasets/clean_shake --degradation realistic --preset camera_shake \
   --scale 1 --lq-target datasets/clean_shake_blurred
 dlvr sweep run options/sweep/clean_DMPHN.yml
+results=()
+for run in {L1,Ours,Excess}_seed{0,1,2}; do results+=("$run=results/clean_DMPHN_$run/visualization/clips"); done
 dlvr evaluate --gt datasets/clean_shake --metrics dists lpips psnr tof --skip-frames 0 --out results/on_deblurring \
-  --results L1=results/clean_DMPHN_L1_seed0/visualization/clips \
-  Ours=results/clean_DMPHN_Ours_seed0/visualization/clips "$@"
+  --results "${results[@]}" "$@"
