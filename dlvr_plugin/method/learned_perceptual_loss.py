@@ -132,7 +132,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
             self.recipe = builtin.default_recipe(num_channels).name
         else:  # layers and start are older than the recipes, and refer to the paper's network
             self.recipe = recipe or (builtin.POINTWISE if backbone == 'bundled' else builtin.BACKBONE).name
-        self._check_recipe(backbone, start, fidelity_weight, num_channels)
+        self._check_recipe(backbone, start, fidelity_weight, excess_weight, num_channels)
         if len(value_range) != 2 or not -math.inf < value_range[0] < value_range[1] < math.inf:
             raise InvalidValueError(
                 f'value_range must be two finite numbers (black, white) with black < white, got {value_range!r}.'
@@ -159,7 +159,9 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
             num_layers=self.net_t.num_layers,
         )
 
-    def _check_recipe(self, backbone: str, start: str, fidelity_weight: float, num_channels: int) -> None:
+    def _check_recipe(
+        self, backbone: str, start: str, fidelity_weight: float, excess_weight: float, num_channels: int
+    ) -> None:
         """Reject the arguments that the selected recipe would ignore or does not support."""
         if backbone != 'bundled' and not self._recipe.has_backbone:
             raise InvalidValueError(
@@ -174,11 +176,12 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
             raise InvalidValueError(
                 f"start='bundled' requires recipe='pointwise', got {self.recipe!r}. Remove one of them."
             )
-        if fidelity_weight != 1 and 'fidelity' not in self._recipe.terms:
-            raise InvalidValueError(
-                f'fidelity_weight={fidelity_weight} has no effect in the {self.recipe} recipe. Remove it, or choose '
-                'another recipe.'
-            )
+        for term, weight, default in (('fidelity', fidelity_weight, 1), ('excess', excess_weight, 0)):
+            if weight != default and term not in self._recipe.terms:
+                raise InvalidValueError(
+                    f'{term}_weight={weight} has no effect in the {self.recipe} recipe. Remove it, or choose another '
+                    'recipe.'
+                )
         if start == 'bundled' and num_channels not in accepted_channels(3):
             raise InvalidValueError(
                 f"start='bundled' requires RGB or grayscale, got num_channels={num_channels}. Use start='random'."

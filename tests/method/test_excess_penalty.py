@@ -1,11 +1,13 @@
 """The penalty on excess detail, against NumPy and against signals with a known spectrum."""
 
 import itertools
+from dataclasses import replace
 
 import numpy as np
 import pytest
 import torch
 
+from dlvr_plugin.method.recipes.builtin import BACKBONE
 from dlvr_plugin.method.recipes.excess_penalty import excess_penalty
 from dlvr_plugin.method.recipes.grid_penalty import grid_penalty
 from tests.method.calls import assert_near, pair, seeded_loss, step
@@ -78,3 +80,8 @@ def test_excess_weight_adds_the_penalty(recipe, reduction):
     expected = 9 * excess_penalty(output.requires_grad_()[:, None], target[:, None]).mean()
     assert_near(found['loss'] - without['loss'], expected)
     assert_near(found['gradient'] - without['gradient'], torch.autograd.grad(expected, output)[0])
+
+
+def test_recipe_without_the_term_rejects_its_weight():
+    with pytest.raises(ValueError, match='excess_weight=20 has no effect in the plain recipe'):
+        seeded_loss(recipe=replace(BACKBONE, name='plain', terms={}), excess_weight=20)
