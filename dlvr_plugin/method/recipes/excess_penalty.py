@@ -24,8 +24,8 @@ def excess_penalty(output: Tensor, target: Tensor, weight: Tensor | None = None)
         target: Ground truth of the same shape.
         weight: Non-negative pixel weights of the same shape.
     """
-    height, width = (_taper(side, output) for side in output.shape[-2:])
-    window = height[:, None] * width
+    vertical, horizontal = (_taper(side, output) for side in output.shape[-2:])
+    window = vertical[:, None] * horizontal
     if weight is not None:
         window = window * normalized(weight).sqrt()
     window = normalized(window.square().flatten(-2), -1).sqrt().view_as(window)
@@ -37,7 +37,7 @@ def excess_penalty(output: Tensor, target: Tensor, weight: Tensor | None = None)
 
 
 def _amplitudes(frames: Tensor, window: Tensor, rows: Tensor, columns: Tensor) -> Tensor:
-    """Return the RMS amplitude of each band. For white noise, it equals the standard deviation."""
+    """Return the RMS amplitudes (..., 16, 16) of frames (..., H, W). White noise gives its standard deviation."""
     mean = (frames * window.square()).mean((-2, -1), keepdim=True)
     spectrum = torch.view_as_real(torch.fft.fft2((frames - mean) * window, norm='ortho'))
     return (rows.T @ spectrum.square().sum(-1) @ columns + _SMALLEST_AMPLITUDE**2).sqrt()
