@@ -27,9 +27,20 @@ SETUP_FUNCTIONS = {'dlvr_plugin': 'register', 'dlvr_plugin.basicsr_integration':
 MAIN_LOSS = 'LearnedPerceptualLoss'
 METHODS = ('forward', 'step', 'extract', '__call__')
 # The introduction of the API reference states these errors once.
-USUAL_ERRORS = (
-    'InvalidValueError: If an argument is out of range.',
-    'InvalidTypeError: If an argument has the wrong type.',
+USUAL_ERRORS = re.compile(
+    r'InvalidTypeError: If an? \w+ has the wrong type\.'
+    r'|InvalidValueError: (If an?|An) \w+ is out of range\.'
+    r'|InvalidValueError: If the \w+ has the wrong number of dimensions( or channels|, channels or frames)'
+    r'(, or is empty|, or does not match the size of ``state``)?\.'
+    r'|InvalidValueError: If the images? (is not a|differ in size or are not) uint8 arrays? \(h, w, 3\)\.'
+)
+# The section on metrics describes these arguments once.
+USUAL_ARGUMENTS = (
+    'img: Restored image (h, w, 3), BGR, uint8.',
+    'img2: Ground-truth image of the same size.',
+    'previous_img: Restored frame t-1, (h, w, 3), BGR, uint8.',
+    'previous_img2: Ground-truth frame t-1.',
+    'crop_border: Number of pixels to crop from each edge.',
 )
 MIN_SHARING_COMMANDS = 3  # a flag that this many commands have in common is described once
 
@@ -115,7 +126,8 @@ def format_docstring(definition: Any, options_anchor: str | None = None) -> Iter
         if title == 'Args:' and options_anchor:
             yield f'**Args:** See the [option reference](options.md#{options_anchor}).'
         elif re.fullmatch(r'(Args|Attributes|Raises|Returns|Yields):', title):
-            items = [escape(re.sub(r'^(\**\w+):', r'`\1`:', item)) for item in _items(body) if item not in USUAL_ERRORS]
+            own = (item for item in _items(body) if item not in USUAL_ARGUMENTS and not USUAL_ERRORS.fullmatch(item))
+            items = [_format_item(item) for item in own]
             if title in ('Returns:', 'Yields:'):
                 yield f'**{title}** {escape(" ".join(_items(body)))}'
             elif len(items) == 1:
@@ -129,6 +141,10 @@ def format_docstring(definition: Any, options_anchor: str | None = None) -> Iter
             yield '\n'.join(map(escape, _items(paragraph)))
         else:
             yield escape(' '.join(paragraph.split()))
+
+
+def _format_item(item: str) -> str:
+    return escape(re.sub(r'^(\**\w+):', r'`\1`:', item))
 
 
 def _items(text: str) -> list[str]:
@@ -170,13 +186,18 @@ def format_api() -> str:
         'These names are [stable across versions](public.md). G is the generator, and T is the loss network, which '
         'consists of the feature extractor F and the classifier C. In shapes, B is the batch size, T the number of '
         'frames, and C the number of channels. The input size of G is (h, w), and its output size is (H, W).',
-        'Constructors raise `InvalidValueError` if an argument is out of range, and `InvalidTypeError` if it has the '
-        'wrong type.',
+        'An argument that is out of range, and an image, clip or state of the wrong shape, raise `InvalidValueError`. '
+        'A constructor argument of the wrong type raises `InvalidTypeError`.',
     ]
     options = format_reference()
     for heading, name in API_MODULES.items():
         module = importlib.import_module(name)
         parts += [f'## {heading}', f'Import these names from `{name}`.']
+        if heading == 'Metrics':
+            parts += [
+                'The functions share these arguments:',
+                '\n'.join(f'- {_format_item(x)}' for x in USUAL_ARGUMENTS),
+            ]
         for export in sorted(module.__all__, key=lambda export: export != MAIN_LOSS):
             definition = getattr(module, export)
             if inspect.isclass(definition) or inspect.isfunction(definition):

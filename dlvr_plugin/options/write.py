@@ -69,16 +69,24 @@ def format_reference() -> str:
     """Return the option reference as Markdown. Options shared by multiple sections are documented only once."""
     parts = [_INTRODUCTION]
     written: dict[str, dict[str, str]] = {}  # the rows of each table, by title and key
+    twins: set[tuple[str, str]] = set()  # titles of identical tables
     for tables in _chapters().values():
         titles: dict[tuple[tuple[str, str], ...], dict[str, None]] = defaultdict(dict)  # of identical tables
         for title, options in tables:
             if options and title not in written:
                 titles[tuple((name, _format_row(name, option)) for name, option in options.items())][title] = None
         for rows, (title, *others) in titles.items():
+            # If "a.b" and "a.c" have the same options, so do their subsections.
+            others = [each for each in others if (_parent(title), _parent(each)) not in twins]
+            twins |= {(title, each) for each in titles[rows]}
             also = f'These options also apply to {"; ".join(others)}.\n\n' if others else ''
             parts.append(f'## {title}\n\n{also}{_format_table(dict(rows), written)}')
             written[title] = dict(rows)
     return '\n'.join(parts)
+
+
+def _parent(title: str) -> str:
+    return title.rpartition('.')[0] + '`'
 
 
 def write_json_schema(path: Path) -> None:
@@ -183,14 +191,11 @@ def _format_row(name: str, option: Option) -> str:
 
 
 def _format_table(rows: Mapping[str, str], written: Mapping[str, Mapping[str, str]]) -> str:
-    """Format options as a Markdown table.
-
-    Rows are replaced with a cross-reference if most of them already appear in an earlier table.
-    """
+    """Format options as a Markdown table. Rows that repeat an earlier table become a cross-reference."""
     shared = {title: [name for name in rows if other.get(name) == rows[name]] for title, other in written.items()}
     source = max(shared, key=lambda title: len(shared[title]), default='')
     same = shared.get(source, [])
-    if len(same) < len(rows) and (len(same) < 3 or 2 * len(same) < len(rows)):
+    if len(same) < len(rows) and len(same) < 3:
         same = []
     parts = [f'Same as in {source}: {", ".join(f"`{name}`" for name in same)}.\n'] if same else []
     if own := [row for name, row in rows.items() if name not in same]:

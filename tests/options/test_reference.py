@@ -42,3 +42,10 @@ def test_documented_defaults_and_ranges_match_the_code():
     assert list(rows) == [name for name in ClipDataset.Options.__annotations__ if name != 'scale']
     assert rows['gt_size'][0] == 'required'
     assert rows['interval_list'][0] == '`[1]`'
+
+
+def test_identical_sections_are_named_only_at_their_outermost_level():
+    page = PAGE.read_text(encoding='utf-8')
+    assert 'also apply to `degradation.second`.' in page
+    assert 'also apply to `degradation.last.jpeg`.' in page
+    assert '`degradation.second.' not in page
