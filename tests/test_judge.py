@@ -83,6 +83,14 @@ def test_overshoot_measures_sharpening_and_ignores_new_detail(judge):
     assert np.isnan(judge.overshoot(reference, image(0 * fine)))
 
 
+def test_phase_variation_finds_the_pixel_grid_of_the_input(judge):
+    noise = np.random.default_rng(0).integers(0, 256, (256, 256, 3), np.uint8)
+    assert judge.phase_variation([noise], 4) < 2
+    # In blocks of 4x4 pixels, two phases have all the energy, so the deviation equals the mean.
+    assert judge.phase_variation([noise.repeat(4, 0).repeat(4, 1)], 4) == pytest.approx(100, abs=0.1)
+    assert np.isnan(judge.phase_variation([np.zeros_like(noise)], 4))
+
+
 def test_crops_alternate_between_the_last_checkpoints_of_all_runs(judge):
     runs = [{1: 'a1', 10: 'a10'}, {10: 'b10'}]
     assert judge.alternate(runs, 'xyz') == {'x': 'a10', 'y': 'b10', 'z': 'a10'}

@@ -24,7 +24,7 @@ import numpy as np
 import torch
 from judge_images import Crops, blind_pairs, contact_sheet, draw_curves
 from judge_runs import checkpoints_of, comparison_parser, markdown_table, training_minutes
-from judge_scores import CACHED, DECIMALS, Scorer, chroma_noise, flat_noise, overshoot
+from judge_scores import CACHED, DECIMALS, Scorer, chroma_noise, flat_noise, overshoot, phase_variation
 from torch import Tensor
 
 from dlvr_plugin.clips.images import decode_image, image_bytes
@@ -205,6 +205,8 @@ def judge(args: argparse.Namespace) -> None:
         }
         for start in range(0, len(footage), _ROWS):
             drawn[f'footage_{start // _ROWS + 1}.png'] = contact_sheet(images, list(footage)[start : start + _ROWS])
+        grids = (f'{method} {phase_variation(crops.values(), args.scale):.1f}%' for method, crops in images.items())
+        text += f'Variation between the sub-pixel phases on the footage: {", ".join(grids)}.\n'
     pairs = {f'{number:03d}.png': pair for number, pair in enumerate(blind_pairs(images, reference), 1)}
     drawn |= {f'pairs/{name}': image for name, (image, _) in pairs.items()}
     keys = {name: key for name, (_, key) in pairs.items()}

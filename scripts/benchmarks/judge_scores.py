@@ -1,5 +1,6 @@
 """The metrics of judge.py. They have different blind spots, so no single one decides."""
 
+from collections.abc import Iterable
 from pathlib import Path
 
 import cv2
@@ -48,6 +49,20 @@ def overshoot(image: np.ndarray, reference: np.ndarray) -> float:
     band, window = (frequency >= 1 / 4) & (frequency <= 1 / 2.7), np.outer(np.hanning(height), np.hanning(width))
     found, base = (np.fft.fft2((each - each.mean()) * window)[band] for each in map(_gray, (image, reference)))
     return float(np.vdot(base, found).real / energy) if (energy := np.vdot(base, base).real) > 1e-3 else float('nan')
+
+
+def phase_variation(images: Iterable[np.ndarray], scale: int) -> float:
+    """Return how visible the input's pixel grid is in BGR uint8 images, in percent. It needs no ground truth.
+
+    The energy of second differences is averaged for each of the ``scale`` sub-pixel phases, along rows and along
+    columns. The result is the standard deviation over the phases, relative to their mean, or NaN for flat images.
+    """
+    energies = []
+    for gray in map(_gray, images):
+        squares = (np.diff(each, 2) ** 2 for each in (gray, gray.T))
+        energies.append([[each[:, phase::scale].mean() for phase in range(scale)] for each in squares])
+    energy = np.mean(energies, axis=0)
+    return float(100 * np.mean(energy.std(1) / energy.mean(1))) if energy.mean(1).all() else float('nan')
 
 
 def _gray(image: np.ndarray) -> np.ndarray:
