@@ -68,8 +68,8 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         grid_weight: Weight of the penalty on grid artifacts, or 0 to disable it.
         grid_period: Period of the penalized grid artifacts in pixels. Periods that divide it are also penalized, so
             the default covers the scale factors 1, 2 and 4. For other factors, set it to the factor.
-        excess_weight: Weight of the penalty on fine detail that the target lacks. Set it to 20 for deblurring, or
-            against a fine checkerboard.
+        excess_weight: Weight of the penalty on fine detail that the target lacks. Set it to 20 for blurred or
+            compressed input.
         relation_weight: Weight of the relation loss relative to the content loss. It applies only to clips. The
             backbone recipe skips it for weights up to 1, at which it has no effect.
         radius: Number of neighboring frames on each side that the relation loss uses.

@@ -1,0 +1,28 @@
+# Fine-tune two GAN-trained models with the learned perceptual loss, with the photographs and settings of clean_PCARN.yml.
+# scripts/benchmarks/on_footage.sh downloads the weights, trains, and compares the results with their starting points.
+name: from_GAN
+base: options/published/train_PCARN_clean.yml
+seeds: [0]
+
+options:
+  train.channels_last: true
+  train.perceptual_opt: {type: LearnedPerceptualLoss}
+  train.total_iter: 2000
+  train.scheduler.periods: [2000]
+  logger.save_checkpoint_freq: 500
+
+cases:
+  PCARN:
+    options:
+      path.pretrain_network_g: experiments/pretrained_models/pcarn_m_gan_x4.pth
+  Real-ESRGAN:
+    options:
+      network_g: {type: SRVGGNetCompact, num_conv: 32}
+      path.pretrain_network_g: experiments/pretrained_models/realesr-general-wdn-x4v3.pth
+      datasets.train.degradation: {type: realistic, preset: web}
+      train.perceptual_opt.excess_weight: 20
+
+measure:  # only a check on bicubic input
+  test: options/published/test_PCARN_clean.yml
+  metrics: [psnr]
+  protocol: {skip_frames: 0}
