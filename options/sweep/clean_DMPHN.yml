@@ -23,6 +23,18 @@ cases:
   Excess:  # between the weights 10 and 40, which were rated alike on clips of the training photographs
     options:
       train.perceptual_opt: {type: LearnedPerceptualLoss, excess_weight: 20}
+  Paper:  # the paper's method with ten times its learning rate, 500 iterations of only T, and 500 alternating ones
+    options:
+      model_type: DiscriminativeSpaceModel
+      host_model: SRModel
+      network_t: {type: LossNetT}
+      datasets.train.num_frame: 3
+      datasets.train.gt_frames: all
+      train.init_t_iters: 500
+      train.total_iter: 1000
+      train.optim_t: {type: Adam, lr: !!float 1e-4, betas: [0.9, 0.99]}
+      train.scheduler_t: {type: MultiStepLR, milestones: [1000000], gamma: 0.5}
+      train.pixel_opt: {type: HuberLoss, delta: 0.01}
 
 measure:
   test: options/published/test_DMPHN.yml

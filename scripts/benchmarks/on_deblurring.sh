@@ -17,8 +17,11 @@ film datasets/clean_photos/train datasets/clean_clips --frames 7 --size 176 176 
 film datasets/clean_photos/val datasets/clean_val_clips --frames 2 --size 192 192
 dlvr data prepare datasets/clean_val_clips datasets/clean_shake --degradation realistic --preset camera_shake \
   --scale 1 --lq-target datasets/clean_shake_blurred
-dlvr sweep run options/sweep/clean_DMPHN.yml
+dlvr sweep run options/sweep/clean_DMPHN.yml --only L1 Excess
+dlvr sweep run options/sweep/clean_DMPHN.yml --only Ours Paper --force_yml 'seeds=[0]'
 results=()
-for run in {L1,Ours,Excess}_seed{0,1,2}; do results+=("$run=results/clean_DMPHN_$run/visualization/clips"); done
+for run in {L1,Excess}_seed{0,1,2} {Ours,Paper}_seed0; do
+  results+=("$run=results/clean_DMPHN_$run/visualization/clips")
+done
 dlvr evaluate --gt datasets/clean_shake --metrics dists lpips psnr tof --skip-frames 0 --out results/on_deblurring \
   --results "${results[@]}" "$@"
