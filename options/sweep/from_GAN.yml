@@ -16,11 +16,16 @@ cases:
     options:
       path.pretrain_network_g: experiments/pretrained_models/pcarn_m_gan_x4.pth
   Real-ESRGAN:
-    options:
+    options: &real_esrgan
       network_g: {type: SRVGGNetCompact, num_conv: 32}
       path.pretrain_network_g: experiments/pretrained_models/realesr-general-wdn-x4v3.pth
       datasets.train.degradation: {type: realistic, preset: web}
       train.perceptual_opt.excess_weight: 20
+  Real-ESRGAN slow:
+    options:
+      <<: *real_esrgan
+      train.optim_g.lr: !!float 4e-5
+      train.scheduler.eta_min: !!float 4e-6
 
 measure:  # only a check on bicubic input
   test: options/published/test_PCARN_clean.yml

@@ -37,8 +37,9 @@ case $task in
       --opt options/published/train_PCARN_clean.yml
     ;;
   realesr)
-    dlvr sweep run options/sweep/from_GAN.yml --only Real-ESRGAN
-    judge GAN=$wdn Excess=experiments/from_GAN_Real-ESRGAN_seed0 --preset web
+    dlvr sweep run options/sweep/from_GAN.yml --only Real-ESRGAN 'Real-ESRGAN slow'
+    runs=experiments/from_GAN_Real-ESRGAN
+    judge GAN=$wdn Excess=${runs}_seed0 Slow=${runs}-slow_seed0 --preset web
     ;;
   default)
     # Only these sources have licenses that allow shipping the weights.
