@@ -1,6 +1,7 @@
 """The parts of ``scripts/benchmarks/judge.py`` that an experiment's conclusion depends on."""
 
 import importlib
+import subprocess
 import sys
 from functools import partial
 from types import SimpleNamespace
@@ -193,3 +194,11 @@ def test_clip_pairs_show_the_same_place_and_alternate_between_seeds(judge, tmp_p
     assert 'Ours against Base: 3 won, 0 lost' in capsys.readouterr().out
     (tmp_path / 'seed1/a/3.png').unlink()
     assert script.main() == 1
+
+
+@pytest.mark.posix('shell')
+def test_footage_script_rejects_a_missing_video_before_it_trains(tmp_path):
+    words = ['bash', BENCHMARKS / 'on_footage.sh', 'compressed', '--footage', 'my clip.mp4']
+    result = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, timeout=20, check=False)
+    assert (result.returncode, result.stdout) == (2, '')
+    assert 'my clip.mp4' in result.stderr

@@ -3,11 +3,23 @@
 # Usage: bash scripts/benchmarks/on_footage.sh {compressed,pcarn,realesr,default} [FLAGS OF judge.py]
 # It downloads the photographs and all weights, and requires transformers. An interrupted run resumes.
 set -euo pipefail
-task=${1:-} flags=("${@:2}")
+task=${1:-} flags=()
 case $task in
   compressed | pcarn | realesr | default) ;;
+  -h | --help) sed -n '2,4s/^# //p' "$0" && exit ;;
   *) echo "Expected compressed, pcarn, realesr or default as the first argument, got '$task'." >&2 && exit 2 ;;
 esac
+# judge.py runs last, from the root of the checkout. Resolve its input files before training starts.
+flag=''
+for word in "${@:2}"; do
+  if [[ $word == -* ]]; then
+    flag=$word
+  elif [[ $flag =~ ^--(footage|answers|lpips-weights|vgg-weights)$ ]]; then
+    if [ ! -f "$word" ]; then echo "$flag expects files, but '$word' is not a file. Check the path." >&2 && exit 2; fi
+    word=$(realpath -- "$word")
+  fi
+  flags+=("$word")
+done
 cd "$(dirname "$0")/../.."
 python -c 'import importlib.util as u; exit(None if u.find_spec("transformers") else "Run pip install transformers.")'
 models=experiments/pretrained_models wdn=experiments/pretrained_models/realesr-general-wdn-x4v3.pth
