@@ -195,7 +195,7 @@ def format_api() -> str:
         parts += [f'## {heading}', f'Import these names from `{name}`.']
         if heading == 'Metrics':
             parts += [
-                'The functions share these arguments:',
+                'Several functions share these arguments:',
                 '\n'.join(f'- {_format_item(x)}' for x in USUAL_ARGUMENTS),
             ]
         for export in sorted(module.__all__, key=lambda export: export != MAIN_LOSS):
