@@ -2,15 +2,16 @@
 
 import importlib
 import re
-import subprocess
-import sys
 
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.basicsr_integration.bug_fixes import bug_fixes
 from dlvr_plugin.basicsr_integration.patch import Patch, hash_source, log_skipped
 from tests.helpers import REPOSITORY
+from tests.warm_python import run_python
 
 CODE = """
+import warnings
+warnings.simplefilter('error', FutureWarning)
 import dlvr_plugin
 from basicsr.models.base_model import BaseModel
 from dlvr_plugin.basicsr_integration.patch import hash_source
@@ -25,8 +26,7 @@ print(*(repair.place for repair in dlvr_plugin.host.apply()))
 
 
 def test_all_patches_apply_to_basicsr_1_4_2():
-    command = [sys.executable, '-W', 'error::FutureWarning', '-c', CODE]
-    done = subprocess.run(command, capture_output=True, text=True)
+    done = run_python(['-c', CODE])
     assert done.returncode == 0, done.stderr
     made = done.stdout.split()
     assert made == [repair.place for repair in bug_fixes()]

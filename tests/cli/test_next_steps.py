@@ -66,6 +66,7 @@ def test_all_suggested_commands_run_in_order(host_log, capsys):
     (words,) = suggested(host_log)
     assert main([*words[:2], 'my options', '--name', 'mine', *words[3:]]) == 0
     short = ['--force_yml', 'train:total_iter=2', 'datasets:train:num_worker_per_gpu=0']
+    short += ['datasets:train:batch_size_per_gpu=1']
     check, pretrain, train, test = map(words_of, capsys.readouterr().out.splitlines()[1:])
     for command in (check, [*pretrain, *short], [*train, *short, 'train:init_t_iters=1'], test):
         assert main(command) == 0, command

@@ -1,5 +1,6 @@
 """A checkpoint writer equivalent to TensorFlow's BundleWriter, based only on the format specification."""
 
+import functools
 import struct
 from pathlib import Path
 
@@ -7,6 +8,7 @@ import numpy as np
 from tensorboard.compat.tensorflow_stub.pywrap_tensorflow import masked_crc32c
 
 _TYPES = {'float32': 1, 'float64': 2, 'int32': 3, 'int64': 9, 'float16': 19}
+_checksum = functools.cache(masked_crc32c)  # pure Python, and tests write the same tensors several times
 
 
 def varint(number: int) -> bytes:
@@ -27,7 +29,7 @@ def field(number: int, value) -> bytes:
 def entry(array: np.ndarray, offset: int) -> bytes:
     shape = b''.join(field(2, field(1, side)) for side in array.shape)
     message = field(1, _TYPES[array.dtype.name]) + field(2, shape) + field(4, offset) + field(5, array.nbytes)
-    return message + varint(6 << 3 | 5) + struct.pack('<I', masked_crc32c(array.tobytes()))
+    return message + varint(6 << 3 | 5) + struct.pack('<I', _checksum(array.tobytes()))
 
 
 def block(pairs, restart_interval=16) -> bytes:

@@ -1,6 +1,3 @@
-import subprocess
-import sys
-
 import cv2
 import numpy as np
 import pytest
@@ -8,6 +5,7 @@ import pytest
 from dlvr_plugin.data.preparation.build import make_demo_clips
 from dlvr_plugin.data.preparation.demo_clips import DEMO_CLIPS, Motion, load_photograph, render_clip
 from tests.helpers import REPOSITORY
+from tests.warm_python import run_python
 
 
 @pytest.mark.parametrize('pan', [(1.5, 0.0), (-0.5, 2.0)])
@@ -47,11 +45,11 @@ def test_demo_clips_use_reds_layout(tmp_path):
 
 
 def test_texture_script_writes_three_moving_clips_and_rejects_unused_flags(tmp_path):
-    command = [sys.executable, REPOSITORY / 'scripts/data_preparation/make_demo_clips.py', '--textures', tmp_path / 'x']
-    refused = subprocess.run([*command, '--num_frames', '5'], capture_output=True, text=True, check=False)
+    command = [REPOSITORY / 'scripts/data_preparation/make_demo_clips.py', '--textures', tmp_path / 'x']
+    refused = run_python([*command, '--num_frames', '5'])
     assert (refused.returncode, list(tmp_path.iterdir())) == (2, [])
     assert 'no effect with --textures' in refused.stderr
-    subprocess.run(command, check=True)
+    assert run_python(command).returncode == 0
     for name in ('fur', 'grass', 'gravel'):
         frames = [cv2.imread(str(path)) for path in sorted((tmp_path / 'x' / name).glob('*.png'))]
         assert np.shape(frames) == (20, 128, 256, 3)
