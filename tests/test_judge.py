@@ -1,6 +1,7 @@
 """The parts of ``scripts/benchmarks/judge.py`` that an experiment's conclusion depends on."""
 
 import importlib
+import re
 import subprocess
 import sys
 from functools import partial
@@ -50,6 +51,14 @@ def test_blind_pairs_are_balanced_and_the_tally_recovers_the_preference(judge, t
 def test_table_has_student_intervals_over_runs(judge):
     runs = [dict.fromkeys(judge.DECIMALS, value) for value in (1.0, 2.0, 3.0)]
     assert '| a\\|b | 3 | 2.0000 ± 2.4841 |' in judge.markdown_table({'a|b': runs}, judge.DECIMALS)  # 4.3027 / sqrt(3)
+
+
+def test_change_has_a_paired_interval_over_crops(judge):
+    old = np.random.default_rng(0).uniform(0.1, 0.5, 400)
+    assert judge.paired_change(0.8 * old, old) == '-20.0% (-20.0 to -20.0)'
+    # The standard error is 0.2 / sqrt(400), which is 1% of the reference.
+    change, low, high = map(float, re.findall(r'[+-][\d.]+', judge.paired_change([0.7, 1.1] * 200, [1.0] * 400)))
+    assert (change, low, high) == pytest.approx((-10, -11.96, -8.04), abs=0.11)
 
 
 def test_chroma_noise_ignores_gray_noise(judge):
@@ -197,8 +206,9 @@ def test_clip_pairs_show_the_same_place_and_alternate_between_seeds(judge, tmp_p
 
 
 @pytest.mark.posix('shell')
-def test_footage_script_rejects_a_missing_video_before_it_trains(tmp_path):
-    words = ['bash', BENCHMARKS / 'on_footage.sh', 'compressed', '--footage', 'my clip.mp4']
+@pytest.mark.parametrize('flags', [['--footage', 'my clip.mp4'], ['--fotage']])
+def test_footage_script_rejects_wrong_arguments_before_it_trains(tmp_path, flags):
+    words = ['bash', BENCHMARKS / 'on_footage.sh', 'compressed', *flags]
     result = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, timeout=20, check=False)
     assert (result.returncode, result.stdout) == (2, '')
-    assert 'my clip.mp4' in result.stderr
+    assert flags[-1] in result.stderr

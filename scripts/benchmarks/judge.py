@@ -23,7 +23,7 @@ from pathlib import Path
 import numpy as np
 import torch
 from judge_images import Crops, blind_pairs, contact_sheet, draw_curves
-from judge_runs import checkpoints_of, comparison_parser, markdown_table, training_minutes
+from judge_runs import checkpoints_of, comparison_parser, markdown_table, paired_change, training_minutes
 from judge_scores import CACHED, DECIMALS, Scorer, chroma_noise, flat_noise, overshoot, phase_variation
 from torch import Tensor
 
@@ -187,6 +187,9 @@ def judge(args: argparse.Namespace) -> None:
     shown = {method: alternate(each, truths) for method, each in runs.items()}
     images = {method: {name: results[path][name] for name, path in each.items()} for method, each in shown.items()}
     reference, *others = shown
+    for method, metric in itertools.product(others if len(truths) > 1 else (), ('DISTS', 'LPIPS')):
+        new, old = ([scores[path][name][metric] for name, path in shown[each].items()] for each in (method, reference))
+        text += f'{metric} of {method} against {reference}, 95% interval over crops: {paired_change(new, old)}.\n'
     rise = {
         n: max(scores[shown[m][n]][n]['DISTS'] for m in others or shown) - scores[shown[reference][n]][n]['DISTS']
         for n in truths

@@ -55,6 +55,18 @@ def training_minutes(path: Path, iteration: int) -> float:
     return iteration * float(np.median(seconds)) / 60 if seconds else float('nan')
 
 
+def paired_change(values: Sequence[float], reference: Sequence[float]) -> str:
+    """Format the relative change of the mean, with a 95% bootstrap interval over the paired images."""
+
+    def change(new: np.ndarray, old: np.ndarray) -> np.ndarray:
+        return 100 * (new.mean(-1) / old.mean(-1) - 1)
+
+    samples = np.array([values, reference])
+    draws = samples[:, np.random.default_rng(0).integers(0, len(values), (10_000, len(values)))]
+    low, high = np.quantile(change(*draws), (0.025, 0.975))
+    return f'{change(*samples):+.1f}% ({low:+.1f} to {high:+.1f})'
+
+
 def markdown_table(methods: Mapping[str, Sequence[Mapping[str, float]]], decimals: Mapping[str, int]) -> str:
     """Format the mean scores of each method's runs as Markdown, with 95% Student intervals over the runs."""
     lines = [['Method', 'Runs', *decimals], ['---'] * (2 + len(decimals))]

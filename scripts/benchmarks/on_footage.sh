@@ -1,21 +1,24 @@
 #!/usr/bin/env bash
 # Fine-tune IMDN for compressed video, a GAN model, or the default model of dlvr restore, and print the table.
-# Usage: bash scripts/benchmarks/on_footage.sh {compressed,pcarn,realesr,default} [FLAGS OF judge.py]
+# Usage: bash scripts/benchmarks/on_footage.sh {compressed,gan,pcarn,realesr,default} [FLAGS OF judge.py]
 # It downloads the photographs and all weights, and requires transformers. An interrupted run resumes.
 set -euo pipefail
 task=${1:-} flags=()
 case $task in
-  compressed | pcarn | realesr | default) ;;
+  compressed | gan | pcarn | realesr | default) ;;
   -h | --help) sed -n '2,4s/^# //p' "$0" && exit ;;
-  *) echo "Expected compressed, pcarn, realesr or default as the first argument, got '$task'." >&2 && exit 2 ;;
+  *) echo "Expected compressed, gan, pcarn, realesr or default as the first argument, got '$task'." >&2 && exit 2 ;;
 esac
 # judge.py runs last, from the root of the checkout. Resolve its input files before training starts.
 flag=''
 for word in "${@:2}"; do
   if [[ $word == -* ]]; then
     flag=$word
-  elif [[ $flag =~ ^--(footage|answers|lpips-weights|vgg-weights)$ ]]; then
-    if [ ! -f "$word" ]; then echo "$flag expects files, but '$word' is not a file. Check the path." >&2 && exit 2; fi
+    if [[ ! $flag =~ ^--(footage|answers|lpips-weights|vgg-weights|curves)$ ]]; then
+      echo "Expected --footage, --answers, --lpips-weights, --vgg-weights or --curves, got '$flag'." >&2 && exit 2
+    fi
+  else
+    if [[ ! -f $word || ! $flag ]]; then echo "Expected a file after ${flag:-a flag}, got '$word'. Check the path." >&2 && exit 2; fi
     word=$(realpath -- "$word")
   fi
   flags+=("$word")
@@ -40,6 +43,13 @@ case $task in
     dlvr sweep run options/sweep/compressed_IMDN.yml --only L1 Ours Excess
     runs=experiments/compressed_IMDN
     judge L1=${runs}_L1_seed0 Ours=${runs}_Ours_seed0 Excess=${runs}_Excess_seed0 \
+      --opt options/published/train_IMDN_photos.yml --preset web
+    ;;
+  gan)  # the same task, against a GAN with the same schedule
+    python scripts/fetch_published.py imdn
+    dlvr sweep run options/sweep/compressed_IMDN.yml --only 'VGG and GAN' Ours Excess
+    runs=experiments/compressed_IMDN
+    judge GAN=${runs}_VGG-and-GAN_seed0 Ours=${runs}_Ours_seed0 Excess=${runs}_Excess_seed0 \
       --opt options/published/train_IMDN_photos.yml --preset web
     ;;
   pcarn)
