@@ -13,7 +13,7 @@ datasets:
     type: ClipDataset
     dataroot_gt: datasets/demo/train_sharp.lmdb
     dataroot_lq: datasets/demo/train_sharp_bicubic_X4.lmdb
-    exclude_clips: ['000']
+    exclude_clips: ['000', '005', '007']  # with the last two, gravel dominates and fur gets cracks
     io_backend:
       type: lmdb
 
@@ -49,7 +49,7 @@ train:
   ema_decay: 0.98
   optim_g:
     type: Adam
-    lr: !!float 1e-3
+    lr: !!float 4e-4
     betas: [0.9, 0.99]
   scheduler:
     type: CosineAnnealingRestartLR
