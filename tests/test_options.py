@@ -15,6 +15,7 @@ from torchvision.models import vgg
 from dlvr_plugin import train as train_command
 from dlvr_plugin.archs import LossNetT
 from dlvr_plugin.basicsr_integration.patches import weight_files
+from dlvr_plugin.data.preparation.demo_clips import DEMO_CLIPS
 from tests.conftest import make_clip
 from tests.helpers import REPOSITORY, make_lmdb, make_lq, read_options, write_options
 from tests.options.checking import refusal
@@ -109,9 +110,12 @@ def reds(tmp_path_factory):
         (root / 'datasets' / name).symlink_to(root / 'datasets/DVD/test' / part)
     demo = root / 'datasets' / 'demo'
     (demo / 'train_sharp_bicubic').mkdir(parents=True)
+    for clip in DEMO_CLIPS:
+        make_clip(demo / 'GT' / clip, 7, (144, 144), seed=int(clip))
+    make_lq(demo / 'GT', demo / 'X4')
+    make_lmdb(demo / 'GT', demo / 'train_sharp.lmdb')
+    make_lmdb(demo / 'X4', demo / 'train_sharp_bicubic_X4.lmdb')
     for name, target in {
-        'train_sharp.lmdb': 'train_sharp.lmdb',
-        'train_sharp_bicubic_X4.lmdb': 'train_sharp_bicubic_X4.lmdb',
         'train_sharp': 'val_sharp',
         'train_sharp_bicubic/X4': 'val_sharp_bicubic/X4',
     }.items():
