@@ -34,7 +34,7 @@ step() {  # step TITLE LOG COMMAND...: run a command, log its full output, and s
   local title=$1 log=$logs/$2
   shift 2
   printf '\n== %s\n' "$title"
-  if ! "$@" > >(tee "$log" | grep --line-buffered -E 'iter:|# psnr|# ssim|# tof|frames (of|from)|ERROR') 2>&1; then
+  if ! "$@" > >(tee "$log" | grep --line-buffered -E ' iter:|# psnr|# ssim|# tof|frames (of|from)|ERROR') 2>&1; then
     printf 'This step failed. The full output is in %s. Last lines:\n' "$log" >&2
     tail -n 15 "$log" >&2
     return 1
