@@ -15,6 +15,10 @@ cases:
   PCARN:
     options:
       path.pretrain_network_g: experiments/pretrained_models/pcarn_m_gan_x4.pth
+  PCARN L1:
+    options:
+      path.pretrain_network_g: experiments/pretrained_models/pcarn_m_gan_x4.pth
+      train.perceptual_opt: ~
   Real-ESRGAN:
     options: &real_esrgan
       network_g: {type: SRVGGNetCompact, num_conv: 32}
@@ -24,6 +28,14 @@ cases:
   Real-ESRGAN slow:
     options:
       <<: *real_esrgan
+      train.optim_g.lr: !!float 4e-5
+      train.scheduler.eta_min: !!float 4e-6
+  Real-ESRGAN L1:
+    options:
+      network_g: {type: SRVGGNetCompact, num_conv: 32}
+      path.pretrain_network_g: experiments/pretrained_models/realesr-general-wdn-x4v3.pth
+      datasets.train.degradation: {type: realistic, preset: web}
+      train.perceptual_opt: ~
       train.optim_g.lr: !!float 4e-5
       train.scheduler.eta_min: !!float 4e-6
 

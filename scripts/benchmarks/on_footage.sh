@@ -54,14 +54,14 @@ case $task in
     ;;
   pcarn)
     python scripts/fetch_published.py pcarn_m_gan
-    dlvr sweep run options/sweep/from_GAN.yml --only PCARN
-    judge GAN=$models/pcarn_m_gan_x4.pth Ours=experiments/from_GAN_PCARN_seed0 \
+    dlvr sweep run options/sweep/from_GAN.yml --only PCARN 'PCARN L1'
+    judge GAN=$models/pcarn_m_gan_x4.pth Ours=experiments/from_GAN_PCARN_seed0 L1=experiments/from_GAN_PCARN-L1_seed0 \
       --opt options/published/train_PCARN_clean.yml
     ;;
   realesr)
-    dlvr sweep run options/sweep/from_GAN.yml --only Real-ESRGAN 'Real-ESRGAN slow'
+    dlvr sweep run options/sweep/from_GAN.yml --only Real-ESRGAN 'Real-ESRGAN slow' 'Real-ESRGAN L1'
     runs=experiments/from_GAN_Real-ESRGAN
-    judge GAN=$wdn Excess=${runs}_seed0 Slow=${runs}-slow_seed0 --preset web
+    judge GAN=$wdn Excess=${runs}_seed0 Slow=${runs}-slow_seed0 L1=${runs}-L1_seed0 --preset web
     ;;
   default)
     # Only these sources have licenses that allow shipping the weights.
