@@ -108,6 +108,18 @@ def reds(tmp_path_factory):
         'shake_test_blurred': 'input',
     }.items():
         (root / 'datasets' / name).symlink_to(root / 'datasets/DVD/test' / part)
+    (cached := root / 'datasets/clean_clips_cache/000').mkdir(parents=True)
+    np.save(cached / 'features.npy', np.zeros((3, 36, 36, 131), np.float16))
+    np.save(cached / 'gt.npy', np.zeros((3, 144, 144, 3), np.uint8))
+    np.save(cached / 'restored.npy', np.zeros((3, 144, 144, 3), np.float16))
+    (root / 'datasets/paper_clips_cache').symlink_to(cached.parent)
+    add_demo_layout(root)
+    add_basicsr_layout(root)
+    return root
+
+
+def add_demo_layout(root):
+    """Add the paths that the demo's option files use."""
     demo = root / 'datasets' / 'demo'
     (demo / 'train_sharp_bicubic').mkdir(parents=True)
     for clip in DEMO_CLIPS:
@@ -119,15 +131,8 @@ def reds(tmp_path_factory):
         'train_sharp': 'val_sharp',
         'train_sharp_bicubic/X4': 'val_sharp_bicubic/X4',
     }.items():
-        (demo / name).symlink_to(folder / target)
+        (demo / name).symlink_to(root / 'datasets/REDS' / target)
     (demo / 'meta_info_demo_val_GT.txt').write_text('000 5 (64,64,3)\n')
-    (cached := root / 'datasets/clean_clips_cache/000').mkdir(parents=True)
-    np.save(cached / 'features.npy', np.zeros((3, 36, 36, 131), np.float16))
-    np.save(cached / 'gt.npy', np.zeros((3, 144, 144, 3), np.uint8))
-    np.save(cached / 'restored.npy', np.zeros((3, 144, 144, 3), np.float16))
-    (root / 'datasets/paper_clips_cache').symlink_to(cached.parent)
-    add_basicsr_layout(root)
-    return root
 
 
 def add_basicsr_layout(root):
