@@ -18,7 +18,8 @@ for word in "${@:2}"; do
       echo "Expected --footage, --answers, --lpips-weights, --vgg-weights or --curves, got '$flag'." >&2 && exit 2
     fi
   else
-    if [[ ! -f $word || ! $flag ]]; then echo "Expected a file after ${flag:-a flag}, got '$word'. Check the path." >&2 && exit 2; fi
+    if [ -z "$flag" ]; then echo "'$word' has no flag. Pass videos after --footage." >&2 && exit 2; fi
+    if [ ! -f "$word" ]; then echo "$flag expects files, but '$word' is not a file. Check the path." >&2 && exit 2; fi
     word=$(realpath -- "$word")
   fi
   flags+=("$word")
