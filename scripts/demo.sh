@@ -51,7 +51,8 @@ if [ ! -d $textures ]; then "$PYTHON" scripts/data_preparation/make_demo_clips.p
 step 'Adapt the pretrained EDVR (x4) to these clips with a pixel loss: 100 iterations' 1_pretrain.log \
   "$PYTHON" -m basicsr.train -opt options/demo/1_pretrain.yml --force_yml "manual_seed=$seed"
 step 'Fine-tune it with L1 and LearnedPerceptualLoss: 1,000 iterations' 2_learned_loss.log \
-  "$PYTHON" -m basicsr.train -opt options/demo/2_learned_loss.yml --force_yml "manual_seed=$seed"
+  "$PYTHON" -m basicsr.train -opt options/demo/2_learned_loss.yml --force_yml "manual_seed=$seed" \
+  'datasets:train:exclude_clips=["000","005","007"]'
 step 'Restore the test clips with the pretrained EDVR' 3_test_pretrained.log \
   "$PYTHON" -m basicsr.test -opt options/demo/3_test_textures.yml --force_yml name=demo_3_test_pretrained \
   path:pretrain_network_g=experiments/demo_1_pretrain/models/net_g_latest.pth path:param_key_g=params

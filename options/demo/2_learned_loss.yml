@@ -13,7 +13,7 @@ datasets:
     type: ClipDataset
     dataroot_gt: datasets/demo/train_sharp.lmdb
     dataroot_lq: datasets/demo/train_sharp_bicubic_X4.lmdb
-    exclude_clips: ['000', '005', '007']  # with the last two, gravel dominates and fur gets cracks
+    exclude_clips: ['000']  # demo.sh also excludes 005 and 007; otherwise, gravel dominates and fur gets cracks
     io_backend:
       type: lmdb
 
