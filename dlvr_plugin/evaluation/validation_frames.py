@@ -159,7 +159,8 @@ def _restore(
         result = smooth(lq, result, is_first=first + offset == 0)
         truth = None if truths is None else tensor2img(truths[offset])
         number, count = (first + offset, num_frames) if clip else (index, num_frames)
-        yield RestoredFrame(clip, number, count, name, tensor2img(result), truth, tensor2img(lq), is_needed)
+        shown = lq[:, : 3 if lq.shape[1] >= 3 else 1]  # an input can have more channels, such as a noise map
+        yield RestoredFrame(clip, number, count, name, tensor2img(result), truth, tensor2img(shown), is_needed)
 
 
 def _run_model(

@@ -329,6 +329,22 @@ def test_validation_supports_single_image_datasets(tmp_path, host_log):
     assert any(f'# psnr: {np.mean(values):.4f}' in message for message in host_log)
 
 
+@pytest.mark.parametrize(('inputs', 'outputs', 'shown'), [(1, 1, [0] * 3), (2, 1, [0] * 3), (6, 3, [0, 1, 2])])
+def test_validation_supports_any_number_of_input_channels(tmp_path, inputs, outputs, shown):
+    class Channels(Images):
+        def __getitem__(self, index):
+            lq = (torch.arange(1.0, inputs + 1) * 10 / 255).view(-1, 1, 1).repeat(1, 16, 24)
+            return {**super().__getitem__(index), 'lq': lq, 'gt': torch.full((outputs, 32, 48), 0.2)}
+
+    metrics = {'psnr': {'type': 'calculate_psnr', 'crop_border': 0}}
+    model, writer = make_model(tmp_path, 'SRModel', metrics=metrics, picture_clips='all'), Writer()
+    model.net_g = torch.nn.Sequential(torch.nn.Conv2d(inputs, outputs, 1), torch.nn.Upsample(scale_factor=2))
+    torch.nn.init.zeros_(model.net_g[0].weight), torch.nn.init.constant_(model.net_g[0].bias, 0.4)
+    validate(model, DataLoader(Channels()), 7, writer, True)
+    assert model.metric_results == {'psnr': pytest.approx(20 * math.log10(1 / 0.2))}
+    assert writer.images['images/images/', 7][0, 0].tolist() == [10 * (channel + 1) for channel in shown]
+
+
 def test_metric_failure_raises_data_error(tmp_path):
     with pytest.raises(DataError, match='val.metrics.tof .*clips.*single images'):
         validate(make_model(tmp_path, 'SRModel'), DataLoader(Images()), 1, None)
