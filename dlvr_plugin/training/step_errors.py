@@ -79,9 +79,14 @@ def _explain_error(model: BaseModel, error: str) -> str | None:
             'datasets.train.batch_size_per_gpu must be at least 2, because a batch norm layer needs more than one '
             'value per channel. To save memory, reduce gt_size instead.'
         )
-    lq = vars(model).get('lq')
+    lq, output = (vars(model).get(name) for name in ('lq', 'output'))
     if not (torch.is_tensor(lq) and lq.dim() == 5 and 'conv2d' in error):
         return None
+    if torch.is_tensor(output) and output.dim() == 5:
+        return (
+            f'network_g returns clips {tuple(output.shape)}, but a loss or a discriminator accepts only single frames. '
+            'Use VideoRecurrentGANModel, which splits the clips, or a loss for clips such as LPIPSLoss.'
+        )
     return (
         f'datasets.train must return single frames, because network_g appears to be a single-image network, but each '
         f'sample has {lq.shape[1]} frames. Set host_model: SRModel, or set model_type: SRModel and '
