@@ -108,14 +108,21 @@ def reds(tmp_path_factory):
         'shake_test_blurred': 'input',
     }.items():
         (root / 'datasets' / name).symlink_to(root / 'datasets/DVD/test' / part)
+    add_basicvsr_caches(root)
+    add_demo_layout(root)
+    add_basicsr_layout(root)
+    return root
+
+
+def add_basicvsr_caches(root):
+    """Add the paths that the BasicVSR files in options/published use."""
     (cached := root / 'datasets/clean_clips_cache/000').mkdir(parents=True)
     np.save(cached / 'features.npy', np.zeros((3, 36, 36, 131), np.float16))
     np.save(cached / 'gt.npy', np.zeros((3, 144, 144, 3), np.uint8))
     np.save(cached / 'restored.npy', np.zeros((3, 144, 144, 3), np.float16))
-    (root / 'datasets/paper_clips_cache').symlink_to(cached.parent)
-    add_demo_layout(root)
-    add_basicsr_layout(root)
-    return root
+    for name in ('paper_clips_cache', 'Vid4_cache'):
+        (root / 'datasets' / name).symlink_to(cached.parent)
+    (root / 'datasets/clean_clips_long').symlink_to(root / 'datasets/REDS/train_sharp')
 
 
 def add_demo_layout(root):

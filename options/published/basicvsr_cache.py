@@ -6,6 +6,7 @@ To use a checkpoint with dlvr restore, pass this file to --import.
 """
 
 import random
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +21,7 @@ from torch.utils.data import Dataset
 
 from dlvr_plugin.archs import ArchSpec
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.data.clip_test_dataset import ClipTestDataset, ClipTestOptions
 
 SCALE = 4
 FEATURES, FRAMES, RESTORED = 'features.npy', 'gt.npy', 'restored.npy'
@@ -44,12 +46,7 @@ class CachedBasicVSR(BasicVSR):
         return torch.cat((clip, backward, _recur(self.forward_trunk, clip, forward_flows, self.num_feat)), dim=1)
 
     def forward(self, x: Tensor) -> Tensor:
-        """Reconstruct clips (B, T, 3, 4h, 4w) from features (B, T, 3 + 2 * C, h, w), or from RGB clips.
-
-        Features without the dimension T give single frames.
-        """
-        if x.dim() == 4:
-            return self.forward(x[:, None])[:, 0]
+        """Reconstruct clips (B, T, 3, 4h, 4w) from features (B, T, 3 + 2 * C, h, w), or from RGB clips."""
         if x.shape[2] == 3:
             return super().forward(x)
         frames = _fastest_layout(x.flatten(0, 1))
@@ -59,6 +56,19 @@ class CachedBasicVSR(BasicVSR):
         out = self.conv_last(self.lrelu(self.conv_hr(out)))
         base = F.interpolate(frames[:, :3], scale_factor=SCALE, mode='bilinear', align_corners=False)
         return (out + base).unflatten(0, x.shape[:2])
+
+
+@ARCH_REGISTRY.register()
+class CachedBasicVSRFrame(CachedBasicVSR):
+    """``CachedBasicVSR`` as a single-image network, so that training restores only the center frame of a window."""
+
+    spec = ArchSpec(takes='frame', gives='frame', scale=SCALE)
+
+    def forward(self, x: Tensor) -> Tensor:
+        """Reconstruct frames (B, 3, 4h, 4w) from features (B, 3 + 2 * C, h, w)."""
+        if x.shape[-3] == 3:
+            raise DataError('CachedBasicVSRFrame requires cached features, got RGB. Load its weights as BasicVSR.')
+        return super().forward(x[:, None] if x.dim() == 4 else x)[:, 0]
 
 
 @ARCH_REGISTRY.register()
@@ -127,3 +137,33 @@ class CachedBasicVSRDataset(Dataset):
             lq = np.load(self.clips[index] / RESTORED, mmap_mode='r')[large]
         lq, gt = (torch.from_numpy(each.astype(np.float32)).permute(0, 3, 1, 2) for each in (lq, gt))
         return {'lq': lq, 'gt': gt / 255}
+
+
+@dataclass(frozen=True, kw_only=True)
+class CachedTestOptions(ClipTestOptions):
+    """The options of ``ClipTestDataset``, and the folder with the cache of ``dataroot_gt``."""
+
+    cache: str
+
+
+@DATASET_REGISTRY.register()
+class CachedBasicVSRTestDataset(ClipTestDataset):
+    """The single frames of ``ClipTestDataset``, with their cached features as the input."""
+
+    Options = CachedTestOptions
+
+    def __init__(self, opt: dict[str, Any]) -> None:
+        super().__init__({**opt, 'num_frame': 1})
+        self.files = {clip: Path(opt['cache'], clip, FEATURES) for clip in self.folders}
+        for clip, file in self.files.items():
+            length = self.data_info['folder'].count(clip)
+            if not file.exists() or len(np.load(file, mmap_mode='r')) != length:
+                raise DataError(
+                    f'{file} does not contain the {length} frames of clip {clip}. Cache {opt["dataroot_gt"]} with '
+                    'scripts/benchmarks/cache_basicvsr.py.'
+                )
+
+    def __getitem__(self, index: int) -> dict[str, Any]:
+        sample = super().__getitem__(index)
+        features = np.load(self.files[sample['folder']], mmap_mode='r')[int(sample['idx'].split('/')[0])]
+        return {**sample, 'lq': torch.from_numpy(features.astype(np.float32)).permute(2, 0, 1)}

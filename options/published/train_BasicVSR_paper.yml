@@ -7,7 +7,7 @@
 name: train_BasicVSR_paper
 imports: [options/published/basicvsr_cache.py]
 model_type: DiscriminativeSpaceModel
-host_model: SRModel  # restores only the center frame of a window, whose features already contain the whole clip
+host_model: SRModel
 scale: 4
 num_gpu: auto
 manual_seed: 0
@@ -27,7 +27,7 @@ datasets:
     dataset_enlarge_ratio: 20
 
 network_g:
-  type: CachedBasicVSR
+  type: CachedBasicVSRFrame  # restores the center frame of a window, whose features already contain the whole clip
 
 network_t:
   type: LossNetT
@@ -56,6 +56,6 @@ train:
     delta: 0.01
 
 logger:
-  print_freq: 500
+  print_freq: 20
   save_checkpoint_freq: 2500
-  use_tb_logger: false
+  use_tb_logger: true

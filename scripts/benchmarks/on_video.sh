@@ -1,34 +1,78 @@
 #!/usr/bin/env bash
-# Fine-tune BasicVSR with BasicSR's own scripts, and print the table for Vid4. Interrupted training resumes.
-# Usage: bash scripts/benchmarks/on_video.sh [FLAGS OF dlvr evaluate]
+# Fine-tune the official BasicVSR, and print the table for Vid4. Interrupted training resumes.
+# Usage: bash scripts/benchmarks/on_video.sh {loss,whole,paper} [FLAGS OF dlvr evaluate]
 # It requires Vid4 and the official weights, and downloads the photographs and the weights of the metrics.
 set -euo pipefail
+task=${1:-} flags=("${@:2}") results=()
+case $task in
+  loss | whole | paper) ;;
+  -h | --help) sed -n '2,4s/^# //p' "$0" && exit ;;
+  *) echo "Expected loss, whole or paper as the first argument, got '$task'." >&2 && exit 2 ;;
+esac
 cd "$(dirname "$0")/../.."
 export DLVR_NEXT=0  # this script runs the next steps itself
-official=experiments/pretrained_models/BasicVSR/BasicVSR_Vimeo90K_BIx4-2a29695a.pth clips=datasets/clean_clips results=()
-for required in $official datasets/Vid4/GT; do
+official=experiments/pretrained_models/BasicVSR/BasicVSR_Vimeo90K_BIx4-2a29695a.pth vid4=datasets/Vid4/GT
+for required in $official $vid4; do
   if [ ! -e $required ]; then echo "$required is missing. See the section BasicVSR in docs/results.md." >&2 && exit 1; fi
 done
 
-restore() {  # restore NAME CHECKPOINT KEY
+film() {  # film PART FOLDER FRAMES
+  if [ ! -d "$2" ]; then
+    python scripts/bundled_model/make_panned_clips.py "datasets/clean_photos/$1" "$2" \
+      --frames "$3" --size 176 176 --speeds 1 1 0.05
+  fi
+}
+cache() { python scripts/benchmarks/cache_basicvsr.py $official "$@"; }
+train() { python -m basicsr.train -opt "options/published/train_BasicVSR_$1.yml" --auto_resume "${@:2}"; }
+restore() {  # restore NAME CHECKPOINT KEY [OPTIONS]
   python -m basicsr.test -opt options/published/test_BasicVSR.yml \
-    --force_yml "name=test_BasicVSR_$1" "path:pretrain_network_g=$2" "path:param_key_g=$3"
+    --force_yml "name=test_BasicVSR_$1" "path:pretrain_network_g=$2" "path:param_key_g=$3" "${@:4}"
   results+=("$1=results/test_BasicVSR_$1/visualization/clips")
 }
-fine_tune() {  # fine_tune NAME OPTION
-  python -m basicsr.train -opt options/published/train_BasicVSR_clean.yml --auto_resume \
-    --force_yml "name=clean_BasicVSR_$1" "$2"
-  restore "$1" "experiments/clean_BasicVSR_$1/models/net_g_1000.pth" params_ema
+evaluate() {  # evaluate NAME GT FLAGS: compare the results since the last call
+  dlvr evaluate --gt "$2" --results "${results[@]}" --out "results/on_video/$1" "${@:3}" "${flags[@]}"
+  results=()
 }
 
 python scripts/benchmarks/clean_photos.py datasets/clean_photos
-if [ ! -d $clips ]; then
-  python scripts/bundled_model/make_panned_clips.py datasets/clean_photos/train $clips \
-    --frames 7 --size 176 176 --speeds 1 1 0.05
-fi
-python scripts/benchmarks/cache_basicvsr.py $official $clips ${clips}_cache
-restore official $official params
-fine_tune L1 'train:perceptual_opt=~'
-for seed in 0 1 2; do fine_tune seed$seed manual_seed=$seed; done
-dlvr evaluate --gt datasets/Vid4/GT --results "${results[@]}" --metrics dists lpips psnr tof tlp grid \
-  --out results/on_video "$@"
+case $task in
+  loss)
+    film train datasets/clean_clips 7
+    cache datasets/clean_clips datasets/clean_clips_cache
+    fine_tune() {  # fine_tune NAME OPTION
+      train clean --force_yml "name=clean_BasicVSR_$1" "$2"
+      restore "$1" "experiments/clean_BasicVSR_$1/models/net_g_1000.pth" params_ema
+    }
+    restore official $official params
+    fine_tune L1 'train:perceptual_opt=~'
+    for seed in 0 1 2; do fine_tune seed$seed manual_seed=$seed; done
+    ;;
+  whole)
+    film train datasets/clean_clips_long 15
+    film val datasets/clean_val_long 120
+    train whole
+    train whole --force_yml name=train_BasicVSR_whole_pixel 'train:perceptual_opt=~'
+    restore_all() {  # restore_all SUFFIX [OPTIONS]
+      restore "official$1" $official params "${@:2}"
+      for name in whole_pixel whole; do
+        restore "$name$1" experiments/train_BasicVSR_$name/models/net_g_500.pth params_ema "${@:2}"
+      done
+    }
+    restore_all _long datasets:test:dataroot_gt=datasets/clean_val_long \
+      "datasets:test:clips=['00000','00010','00020','00030','00040']"
+    evaluate long datasets/clean_val_long --metrics lpips psnr --clips 000{0..4}0
+    restore_all ''
+    ;;
+  paper)  # to add real footage, cache it into the same folder first
+    film train datasets/clean_clips 7
+    cache datasets/clean_clips datasets/paper_clips_cache --restored
+    cache $vid4 datasets/Vid4_cache
+    train paper_T
+    dlvr sweep run options/sweep/paper_BasicVSR.yml --jobs 2
+    dlvr sweep table paper_BasicVSR
+    dlvr sweep curves paper_BasicVSR --totals --cases Ours Adv+VGG
+    restore official $official params
+    for name in L1 Adv-VGG Ours; do results+=("$name=results/paper_BasicVSR_${name}_seed0/visualization/clips"); done
+    ;;
+esac
+evaluate "$task" $vid4 --metrics dists lpips psnr tof tlp grid

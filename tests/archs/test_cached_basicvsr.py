@@ -45,7 +45,11 @@ def test_reconstruction_from_the_features_equals_basicvsr(script):
     with torch.no_grad():
         torch.testing.assert_close(net(net.propagate(clip)[None]), reference(clip[None]), atol=1e-3, rtol=1e-3)
         assert torch.equal(net(clip[None]), reference(clip[None]))  # as in dlvr restore
-        torch.testing.assert_close(net(net.propagate(clip)), reference(clip[None])[0], atol=1e-3, rtol=1e-3)
+        single = sys.modules['basicvsr_cache'].CachedBasicVSRFrame(num_block=1)
+        single.load_state_dict(net.state_dict())
+        torch.testing.assert_close(single(net.propagate(clip)), reference(clip[None])[0], atol=1e-3, rtol=1e-3)
+        with pytest.raises(DataError, match='as BasicVSR'):
+            single(clip)
 
 
 @pytest.mark.slow
@@ -64,6 +68,16 @@ def test_samples_are_aligned_and_a_second_run_adds_only_new_clips(script, weight
         torch.testing.assert_close(sample['lq'][:, :3, 2:-2, 2:-2], expected[..., 2:-2, 2:-2], atol=1e-3, rtol=0)
     with pytest.raises(DataError, match='num_frame=3'):
         dataset(tmp_path / 'cache', num_frame=3, gt_size=64)[1]
+    test_set = sys.modules['basicvsr_cache'].CachedBasicVSRTestDataset
+    options = {'dataroot_gt': tmp_path / 'clips', 'cache': tmp_path / 'cache', 'scale': 4}
+    frames = test_set(options)
+    assert len(frames) == 5
+    for sample in (frames[2], frames[4]):
+        expected = round_to_eight_bits(bicubic_downsample(sample['gt'][None]))[0]
+        torch.testing.assert_close(sample['lq'][:3], expected, atol=1e-3, rtol=0)
+    make_clip(tmp_path / 'clips/c', 2, (132, 132))
+    with pytest.raises(DataError, match='2 frames of clip c'):
+        test_set(options)
 
 
 @pytest.mark.slow
