@@ -2,7 +2,7 @@
 
 With frozen propagation, the features of a clip never change. They also come from the whole clip, so a sample of one
 frame still contains the information of its neighbors. scripts/benchmarks/cache_basicvsr.py writes the cache.
-To use a checkpoint with dlvr restore, pass this file to --import.
+To use a checkpoint of CachedBasicVSR with dlvr restore, pass this file to --import.
 """
 
 import random

@@ -58,7 +58,7 @@ def cache_clips(weights: Path, clips: Path, target: Path, *, restored: bool = Fa
 def _cache_outputs(net: CachedBasicVSR, folders: list[Path], device: str) -> None:
     for folder in tqdm([each for each in folders if not (each / RESTORED).exists()], unit='clip', disable=None):
         features = torch.from_numpy(np.load(folder / FEATURES)).permute(0, 3, 1, 2)
-        frames = torch.cat([net(frame[None].to(device).float()).half().cpu() for frame in features])
+        frames = torch.cat([net(frame[None, None].to(device).float())[0].half().cpu() for frame in features])
         content = io.BytesIO()
         np.save(content, frames.permute(0, 2, 3, 1).contiguous().numpy())
         write_atomic(folder / RESTORED, content.getvalue(), sync=False)
