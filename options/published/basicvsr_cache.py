@@ -92,6 +92,13 @@ def _recur(trunk: torch.nn.Module, clip: Tensor, flows: Tensor, num_feat: int) -
     return torch.cat(states)
 
 
+def _open(file: Path) -> np.ndarray:
+    try:
+        return np.load(file, mmap_mode='r')
+    except (ValueError, EOFError) as error:
+        raise DataError(f'{file} is truncated or corrupt. Delete its folder, and cache the clips again.') from error
+
+
 def _fastest_layout(frames: Tensor) -> Tensor:
     return frames.contiguous(memory_format=torch.channels_last) if frames.device.type == 'cpu' else frames
 
@@ -115,14 +122,14 @@ class CachedBasicVSRDataset(Dataset):
         if opt.get('restored') and (missing := [clip for clip in self.clips if not (clip / RESTORED).exists()]):
             raise DataError(f'{missing[0]} has no {RESTORED}. Run scripts/benchmarks/cache_basicvsr.py --restored.')
         if opt.get('by_length'):
-            lengths = {clip: len(np.load(clip / FRAMES, mmap_mode='r')) for clip in self.clips}
+            lengths = {clip: len(_open(clip / FRAMES)) for clip in self.clips}
             self.clips = [clip for clip in self.clips for _ in range(max(lengths[clip] - opt['num_frame'], 0) + 1)]
 
     def __len__(self) -> int:
         return len(self.clips)
 
     def __getitem__(self, index: int) -> dict[str, Tensor]:
-        features, frames = (np.load(self.clips[index] / name, mmap_mode='r') for name in (FEATURES, FRAMES))
+        features, frames = (_open(self.clips[index] / name) for name in (FEATURES, FRAMES))
         sizes = (self.opt['num_frame'], *[self.opt['gt_size'] // SCALE] * 2)
         if any(size > length for size, length in zip(sizes, features.shape, strict=False)):
             raise DataError(
@@ -134,7 +141,7 @@ class CachedBasicVSRDataset(Dataset):
         large = (time, *(slice(SCALE * each.start, SCALE * each.stop) for each in area))
         lq, gt = features[time, area[0], area[1]], frames[large]
         if self.opt.get('restored'):
-            lq = np.load(self.clips[index] / RESTORED, mmap_mode='r')[large]
+            lq = _open(self.clips[index] / RESTORED)[large]
         lq, gt = (torch.from_numpy(each.astype(np.float32)).permute(0, 3, 1, 2) for each in (lq, gt))
         return {'lq': lq, 'gt': gt / 255}
 
@@ -157,7 +164,7 @@ class CachedBasicVSRTestDataset(ClipTestDataset):
         self.files = {clip: Path(opt['cache'], clip, FEATURES) for clip in self.folders}
         for clip, file in self.files.items():
             length = self.data_info['folder'].count(clip)
-            if not file.exists() or len(np.load(file, mmap_mode='r')) != length:
+            if not file.exists() or len(_open(file)) != length:
                 raise DataError(
                     f'{file} does not contain the {length} frames of clip {clip}. Cache {opt["dataroot_gt"]} with '
                     'scripts/benchmarks/cache_basicvsr.py.'
@@ -165,5 +172,5 @@ class CachedBasicVSRTestDataset(ClipTestDataset):
 
     def __getitem__(self, index: int) -> dict[str, Any]:
         sample = super().__getitem__(index)
-        features = np.load(self.files[sample['folder']], mmap_mode='r')[int(sample['idx'].split('/')[0])]
+        features = _open(self.files[sample['folder']])[int(sample['idx'].split('/')[0])]
         return {**sample, 'lq': torch.from_numpy(features.astype(np.float32)).permute(2, 0, 1)}

@@ -78,6 +78,10 @@ def test_samples_are_aligned_and_a_second_run_adds_only_new_clips(script, weight
     make_clip(tmp_path / 'clips/c', 2, (132, 132))
     with pytest.raises(DataError, match='2 frames of clip c'):
         test_set(options)
+    features = tmp_path / 'cache/a/features.npy'
+    features.write_bytes(features.read_bytes()[:1000])
+    with pytest.raises(DataError, match=r'features\.npy is truncated'):
+        test_set(options)
 
 
 @pytest.mark.slow
