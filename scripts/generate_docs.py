@@ -30,9 +30,26 @@ METHODS = ('forward', 'step', 'extract', '__call__')
 USUAL_ERRORS = re.compile(
     r'InvalidTypeError: If an? \w+ has the wrong type\.'
     r'|InvalidValueError: (If an?|An) \w+ is out of range\.'
+    r'|InvalidValueError: If `+norm`+ is unknown or an argument is out of range\.'
     r'|InvalidValueError: If the \w+ has the wrong number of dimensions( or channels|, channels or frames)'
     r'(, or is empty|, or does not match the size of ``state``)?\.'
     r'|InvalidValueError: If the images? (is not a|differ in size or are not) uint8 arrays? \(h, w, 3\)\.'
+    r'|DataError: If the weights cannot be downloaded\.'
+    r'|CheckpointError: If the weights are (corrupt or belong to a different network|missing or corrupt)\.'
+)
+# The section on architectures states the inputs and outputs of generators once.
+GENERATOR_CONTRACT = (
+    'Unless stated otherwise, a generator takes low-quality RGB frames in \\[0, 1], and returns restored frames '
+    'approximately in that range. `forward` maps (B, C, h, w) to (B, C, H, W), or a `clip` (B, T, C, h, w) to '
+    '(B, T, C, H, W). `step` restores the next frame of a clip, and returns it with the state for the next step. '
+    '`state` is None for the first frame.'
+)
+USUAL_FRAMES = re.compile(
+    r'(clip|frame|x): (The )?(low-quality|blurry) (frames?|images) \(B, (T, )?[C3], [hH], [wW]\), RGB in \[0, 1\]\.'
+    r'|(The )?restored (frames?|images) \(B, (T, )?[C3], [^)]+\), approximately in \[0, 1\]'
+    r'(, and the state for the next step)?\.'
+    r'|state: State returned by the previous step, or None for the first frame\.',
+    re.IGNORECASE,
 )
 # The section on metrics describes these arguments once.
 USUAL_ARGUMENTS = (
@@ -40,8 +57,11 @@ USUAL_ARGUMENTS = (
     'img2: Ground-truth image of the same size.',
     'previous_img: Restored frame t-1, (h, w, 3), BGR, uint8.',
     'previous_img2: Ground-truth frame t-1.',
+    "crop: Region to evaluate: the whole frame ('none'), the frame without its border ('border'), or TecoGAN's center "
+    "crop ('tecogan').",
     'crop_border: Number of pixels to crop from each edge.',
 )
+USUAL_IN_TEMPORAL_METRICS = ('img: Restored frame t.', 'img2: Ground-truth frame t.')
 MIN_SHARING_COMMANDS = 3  # a flag that this many commands have in common is described once
 
 
@@ -126,11 +146,9 @@ def format_docstring(definition: Any, options_anchor: str | None = None) -> Iter
         if title == 'Args:' and options_anchor:
             yield f'**Args:** See the [option reference](options.md#{options_anchor}).'
         elif re.fullmatch(r'(Args|Attributes|Raises|Returns|Yields):', title):
-            own = (item for item in _items(body) if item not in USUAL_ARGUMENTS and not USUAL_ERRORS.fullmatch(item))
-            items = [_format_item(item) for item in own]
-            if title in ('Returns:', 'Yields:'):
-                yield f'**{title}** {escape(" ".join(_items(body)))}'
-            elif len(items) == 1:
+            found = [' '.join(_items(body))] if title in ('Returns:', 'Yields:') else _items(body)
+            items = [_format_item(item) for item in found if not _is_usual(item)]
+            if len(items) == 1:
                 yield f'**{title}** {items[0]}'
             elif items:
                 yield f'**{title}**'
@@ -141,6 +159,12 @@ def format_docstring(definition: Any, options_anchor: str | None = None) -> Iter
             yield '\n'.join(map(escape, _items(paragraph)))
         else:
             yield escape(' '.join(paragraph.split()))
+
+
+def _is_usual(item: str) -> bool:
+    """Return True for a docstring item that the page states once for a whole section."""
+    is_listed = item in (*USUAL_ARGUMENTS, *USUAL_IN_TEMPORAL_METRICS)
+    return is_listed or any(pattern.fullmatch(item) for pattern in (USUAL_ERRORS, USUAL_FRAMES))
 
 
 def _format_item(item: str) -> str:
@@ -187,15 +211,19 @@ def format_api() -> str:
         'consists of the feature extractor F and the classifier C. In shapes, B is the batch size, T the number of '
         'frames, and C the number of channels. The input size of G is (h, w), and its output size is (H, W).',
         'An argument that is out of range, and an image, clip or state of the wrong shape, raise `InvalidValueError`. '
-        'A constructor argument of the wrong type raises `InvalidTypeError`.',
+        'A constructor argument of the wrong type raises `InvalidTypeError`. Metrics and `LPIPSLoss` raise '
+        '`DataError` if their weights cannot be downloaded, and `CheckpointError` if they are missing, corrupt or for '
+        'another network.',
     ]
     options = format_reference()
     for heading, name in API_MODULES.items():
         module = importlib.import_module(name)
         parts += [f'## {heading}', f'Import these names from `{name}`.']
+        if heading == 'Architectures':
+            parts.append(GENERATOR_CONTRACT)
         if heading == 'Metrics':
             parts += [
-                'Several functions share these arguments:',
+                'Several functions share these arguments. In temporal metrics, `img` and `img2` are frame t.',
                 '\n'.join(f'- {_format_item(x)}' for x in USUAL_ARGUMENTS),
             ]
         for export in sorted(module.__all__, key=lambda export: export != MAIN_LOSS):

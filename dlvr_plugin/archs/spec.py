@@ -141,22 +141,8 @@ class ArchSpec:
 class NetworkSpec:
     """Input/output specification of a configured network: an ``ArchSpec`` resolved for specific arguments.
 
-    Attributes:
-        arch: Architecture name.
-        takes: Input type: 'frame', 'window' or 'clip'.
-        gives: Output type: 'frame' or 'clip'.
-        scale: Upscaling factor, or None if the arguments do not determine it.
-        num_frame: Number of frames per window. None unless ``takes`` is 'window' and the arguments determine it.
-        multiple: Required divisor of the input height and width.
-        smallest: Minimum input height and width.
-        min_frames: Minimum clip length.
-        is_recurrent: Whether the network has a hidden state.
-        step: Name of the method that restores the next frame, or None.
-        first_state: Name of the method that builds the initial state, or None if the initial state is all zeros.
-        step_frames: Number of input frames per step.
-        parts: Two-stage form of a sliding-window network, or None.
-        channels_last: Whether the network accepts channels-last input.
-        prefers_torch: Whether to run the network with PyTorch unless OpenVINO is explicitly requested.
+    It has the attributes of ``ArchSpec``, and the architecture's name in ``arch``. ``scale`` and ``num_frame`` are None
+    if the arguments do not determine them.
     """
 
     arch: str

@@ -89,16 +89,17 @@ def test_site_builds_in_strict_mode(tmp_path):
     assert '$$' not in method
 
 
-def test_evaluation_page_lists_all_metrics_and_protocol_defaults():
+def test_pages_list_all_metrics_and_protocol_defaults():
     text = (REPOSITORY / 'docs/evaluate.md').read_text(encoding='utf-8')
     rows = re.findall(r'^\| (`.+?) \|.*\| (higher|lower) \|', text, re.MULTILINE)
     directions = {name: better for names, better in rows for name in spans_of(names)}
     assert directions == {name: spec.direction for name, spec in METRICS.items()}
-    defaults = asdict(Protocol())
-    del defaults['lpips_net']  # documented with the metric
-    rows = re.findall(r'^\| (`--.+?) \| `?(\w+)`? \|', text, re.MULTILINE)
-    shown = {flag[2:].replace('-', '_'): value for flags, value in rows for flag in spans_of(flags)}
-    assert shown == {name: str(value) for name, value in defaults.items()}
+    defaults = {name: str(value) for name, value in asdict(Protocol()).items()}
+    assert f'{defaults["skip_frames"]} frames at each end' in text
+    assert f'{defaults["color_space"].upper()} without a border of {defaults["crop_border"]} pixels' in text
+    flags = (REPOSITORY / 'docs/cli.md').read_text(encoding='utf-8').partition('## dlvr evaluate')[2].partition('##')[0]
+    rows = re.findall(r'<code>--([\w-]+).*\(default: (\w+)\) \|', flags)
+    assert defaults.items() <= {flag.replace('-', '_'): value for flag, value in rows}.items()
 
 
 def test_public_names_exist():
