@@ -30,6 +30,9 @@ _REMEDIES = {
 
 # Tests run on the CPU, also in subprocesses. Virtual Macs report an Apple GPU that does not work.
 os.environ.setdefault('DLVR_MPS', '0')
+if sys.platform == 'linux':
+    # Syncing takes a tenth of the suite's time. It matters only if the system crashes, not if a test kills a process.
+    os.fsync = os.fstat
 apply_patches()  # as the commands do
 speedups.install()
 
