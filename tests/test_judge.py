@@ -205,10 +205,36 @@ def test_clip_pairs_show_the_same_place_and_alternate_between_seeds(judge, tmp_p
     assert script.main() == 1
 
 
+SCRIPTS = [['against_gan.sh'], ['on_deblurring.sh'], ['on_video.sh', 'loss'], ['on_footage.sh', 'compressed']]
+
+
+def run_bash(folder, *words):
+    return subprocess.run(['bash', *words], cwd=folder, capture_output=True, text=True, timeout=20, check=False)
+
+
 @pytest.mark.posix('shell')
-@pytest.mark.parametrize('flags', [['--footage', 'my clip.mp4'], ['--fotage']])
-def test_footage_script_rejects_wrong_arguments_before_it_trains(tmp_path, flags):
-    words = ['bash', BENCHMARKS / 'on_footage.sh', 'compressed', *flags]
-    result = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, timeout=20, check=False)
+@pytest.mark.parametrize('script', SCRIPTS, ids=lambda words: words[0])
+@pytest.mark.parametrize('flags', [['--lpips-weights', 'my file.pth'], ['--lpips-weights'], ['--fotage'], ['clip.mp4']])
+def test_benchmark_script_rejects_wrong_arguments_before_it_trains(tmp_path, script, flags):
+    result = run_bash(tmp_path, BENCHMARKS / script[0], *script[1:], *flags)
     assert (result.returncode, result.stdout) == (2, '')
     assert flags[-1] in result.stderr
+
+
+@pytest.mark.posix('shell')
+@pytest.mark.parametrize('script', SCRIPTS, ids=lambda words: words[0])
+def test_benchmark_script_prints_its_usage(tmp_path, script):
+    result = run_bash(tmp_path, BENCHMARKS / script[0], '--help')
+    assert result.returncode == 0
+    assert f'Usage: bash scripts/benchmarks/{script[0]}' in result.stdout
+    assert '--lpips-weights' in result.stdout
+
+
+@pytest.mark.posix('shell')
+def test_benchmark_flags_resolve_only_files(tmp_path):
+    for name in ('my clip.mp4', 'cpu'):
+        (tmp_path / name).touch()
+    code = 'source "$0"; read_flags "--footage --curves --device" "$@"; printf "%s\\n" "${flags[@]}"'
+    words = ['--curves', '--footage', 'my clip.mp4', str(tmp_path / 'cpu'), '--device', 'cpu']
+    found = run_bash(tmp_path, '-c', code, BENCHMARKS / 'read_flags.sh', *words).stdout.splitlines()
+    assert found == [*words[:2], str(tmp_path / 'my clip.mp4'), *words[3:]]

@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
 # Fine-tune DMPHN on camera shake with and without LearnedPerceptualLoss, and print the table. Interrupted runs resume.
-# Usage: bash scripts/benchmarks/on_deblurring.sh [FLAGS OF dlvr evaluate]
+# Usage: bash scripts/benchmarks/on_deblurring.sh [FLAGS]
 # It requires DMPHN's weights, and downloads the photographs and the weights of the metrics.
 set -euo pipefail
+source "$(dirname "$0")/read_flags.sh"
+read_flags '--lpips-weights --dists-weights --device --jobs' "$@"
 cd "$(dirname "$0")/../.."
 export DLVR_NEXT=0  # this script runs the next steps itself
 weights=experiments/pretrained_models/dmphn.safetensors
@@ -24,4 +26,4 @@ for run in {L1,Excess}_seed{0,1,2} {Ours,Paper}_seed0; do
   results+=("$run=results/clean_DMPHN_$run/visualization/clips")
 done
 dlvr evaluate --gt datasets/clean_shake --metrics dists lpips psnr tof --skip-frames 0 --out results/on_deblurring \
-  --results "${results[@]}" "$@"
+  --results "${results[@]}" ${flags[@]+"${flags[@]}"}

@@ -1,35 +1,22 @@
 #!/usr/bin/env bash
 # Fine-tune IMDN for compressed video, a GAN model, or the default model of dlvr restore, and print the table.
-# Usage: bash scripts/benchmarks/on_footage.sh {compressed,gan,pcarn,realesr,default} [FLAGS OF judge.py]
+# Usage: bash scripts/benchmarks/on_footage.sh {compressed,gan,pcarn,realesr,default} [FLAGS]
 # It downloads the photographs and all weights, and requires transformers. An interrupted run resumes.
 set -euo pipefail
-task=${1:-} flags=()
+task=${1:-}
 case $task in
   compressed | gan | pcarn | realesr | default) ;;
-  -h | --help) sed -n '2,4s/^# //p' "$0" && exit ;;
+  -h | --help) set -- "$task" --help ;;
   *) echo "Expected compressed, gan, pcarn, realesr or default as the first argument, got '$task'." >&2 && exit 2 ;;
 esac
-# judge.py runs last, from the root of the checkout. Resolve its input files before training starts.
-flag=''
-for word in "${@:2}"; do
-  if [[ $word == -* ]]; then
-    flag=$word
-    if [[ ! $flag =~ ^--(footage|answers|lpips-weights|vgg-weights|curves)$ ]]; then
-      echo "Expected --footage, --answers, --lpips-weights, --vgg-weights or --curves, got '$flag'." >&2 && exit 2
-    fi
-  else
-    if [ -z "$flag" ]; then echo "'$word' has no flag. Pass videos after --footage." >&2 && exit 2; fi
-    if [ ! -f "$word" ]; then echo "$flag expects files, but '$word' is not a file. Check the path." >&2 && exit 2; fi
-    word=$(realpath -- "$word")
-  fi
-  flags+=("$word")
-done
+source "$(dirname "$0")/read_flags.sh"
+read_flags '--footage --answers --lpips-weights --vgg-weights --curves' "${@:2}"
 cd "$(dirname "$0")/../.."
 python -c 'import importlib.util as u; exit(None if u.find_spec("transformers") else "Run pip install transformers.")'
 models=experiments/pretrained_models wdn=experiments/pretrained_models/realesr-general-wdn-x4v3.pth
 
 judge() {
-  python scripts/benchmarks/judge.py "$@" --gt datasets/clean_photos/val --out "results/on_footage/$task" "${flags[@]}"
+  python scripts/benchmarks/judge.py "$@" --gt datasets/clean_photos/val --out "results/on_footage/$task" ${flags[@]+"${flags[@]}"}
 }
 
 python scripts/benchmarks/clean_photos.py datasets/clean_photos

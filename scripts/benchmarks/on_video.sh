@@ -1,14 +1,16 @@
 #!/usr/bin/env bash
 # Fine-tune the official BasicVSR, and print the table for Vid4. Interrupted training resumes.
-# Usage: bash scripts/benchmarks/on_video.sh {loss,whole,paper} [FLAGS OF dlvr evaluate]
+# Usage: bash scripts/benchmarks/on_video.sh {loss,whole,paper} [FLAGS]
 # It requires Vid4 and the official weights, and downloads the photographs and the weights of the metrics.
 set -euo pipefail
-task=${1:-} flags=("${@:2}") results=()
+task=${1:-} results=()
 case $task in
   loss | whole | paper) ;;
-  -h | --help) sed -n '2,4s/^# //p' "$0" && exit ;;
+  -h | --help) set -- "$task" --help ;;
   *) echo "Expected loss, whole or paper as the first argument, got '$task'." >&2 && exit 2 ;;
 esac
+source "$(dirname "$0")/read_flags.sh"
+read_flags '--lpips-weights --dists-weights --device --jobs' "${@:2}"
 cd "$(dirname "$0")/../.."
 export DLVR_NEXT=0  # this script runs the next steps itself
 official=experiments/pretrained_models/BasicVSR/BasicVSR_Vimeo90K_BIx4-2a29695a.pth vid4=datasets/Vid4/GT
@@ -30,7 +32,7 @@ restore() {  # restore NAME CHECKPOINT KEY [OPTIONS]
   results+=("$1=results/test_BasicVSR_$1/visualization/clips")
 }
 evaluate() {  # evaluate NAME GT FLAGS: compare the results since the last call
-  dlvr evaluate --gt "$2" --results "${results[@]}" --out "results/on_video/$1" "${@:3}" "${flags[@]}"
+  dlvr evaluate --gt "$2" --results "${results[@]}" --out "results/on_video/$1" "${@:3}" ${flags[@]+"${flags[@]}"}
   results=()
 }
 
@@ -68,7 +70,11 @@ case $task in
     cache datasets/clean_clips datasets/paper_clips_cache --restored
     cache $vid4 datasets/Vid4_cache
     train paper_T
-    dlvr sweep run options/sweep/paper_BasicVSR.yml --jobs 2
+    sweep=(options/sweep/paper_BasicVSR.yml --jobs 2)
+    for ((index = 0; index < ${#flags[@]}; index += 2)); do
+      if [ "${flags[index]}" = --lpips-weights ]; then sweep+=(--force_yml "measure:lpips_weights=${flags[index + 1]}"); fi
+    done
+    dlvr sweep run "${sweep[@]}"
     dlvr sweep table paper_BasicVSR
     dlvr sweep curves paper_BasicVSR --totals --cases Ours Adv+VGG
     restore official $official params
