@@ -1,6 +1,7 @@
 """Evaluation of a sweep run: runs inference on the test set, then computes the ``dlvr evaluate`` metrics."""
 
 import copy
+import filecmp
 import math
 import re
 from collections.abc import Callable
@@ -56,9 +57,23 @@ def measure_run(sweep: Sweep, name: str, restore: Callable[[Path], object]) -> N
     folder = sweep.metrics_file(run).parent
     with FolderLock(lock_inside(folder), folder):
         for iteration in checkpoints_to_measure(sweep, run):
-            if not has_stage(sweep, case, run, iteration, 'measured'):
+            if has_stage(sweep, case, run, iteration, 'measured'):
+                continue
+            if iteration is not None and _is_final(sweep, run, iteration):
+                target = sweep.metrics_file(run, iteration)
+                target.parent.mkdir(exist_ok=True)
+                write_atomic(target, sweep.metrics_file(run).read_bytes())
+                mark_stage(sweep, case, run, iteration, 'measured')
+            else:
                 _restore(sweep, case, run, iteration, restore)
                 _measure(sweep, case, run, iteration)
+
+
+def _is_final(sweep: Sweep, run: Run, iteration: int) -> bool:
+    """Return True if a numbered checkpoint is a copy of the final one, which has already been evaluated."""
+    paths = (test_options(sweep, run, each)['path']['pretrain_network_g'] for each in (None, iteration))
+    final, numbered = (sweep.root / path for path in paths)
+    return final.is_file() and filecmp.cmp(final, numbered, shallow=False)
 
 
 def _restore(sweep: Sweep, case: Case, run: Run, iteration: int | None, restore: Callable[[Path], object]) -> None:

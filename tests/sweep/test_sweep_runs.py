@@ -155,6 +155,19 @@ def test_sweep_evaluates_each_run_exactly_once(undisturbed):
     assert changed == ['sweep.json']  # no work is repeated
 
 
+def test_all_checkpoints_are_evaluated_and_the_final_one_only_once(clips, undisturbed, tmp_path):
+    shutil.copy(write_tiny_sweep(clips, seeds=[0]), tmp_path / 'sweep.yml')
+    flags = ('--only', 'Ours', '--force_yml', 'measure:checkpoints=all')
+    assert finish(start(tmp_path, *flags)) == 0, (tmp_path / 'out.txt').read_text()
+    folder = tmp_path / 'sweeps' / NAME
+    files = [folder / f'measured/tiny_Ours_seed0/{iteration}/metrics.json' for iteration in (2, 4, 6)]
+    means = [json.loads(file.read_text())['methods']['Ours']['mean'] for file in files]
+    assert len({mean['psnr'] for mean in means}) == 3
+    assert means[-1] == values_in(undisturbed)['tiny_Ours_seed0'][1]
+    restored = sorted(path.stem for path in folder.glob('options/test/tiny_Ours*'))
+    assert restored == ['tiny_Ours_seed0', 'tiny_Ours_seed0_2', 'tiny_Ours_seed0_4']
+
+
 def test_sweep_evaluates_a_flat_folder_of_images(clips, tmp_path):
     (tmp_path / 'photos').mkdir()
     for name, clip in (('baby', '000'), ('bird', '001')):
