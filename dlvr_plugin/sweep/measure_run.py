@@ -56,10 +56,11 @@ def measure_run(sweep: Sweep, name: str, restore: Callable[[Path], object]) -> N
     case, run = found[0]
     folder = sweep.metrics_file(run).parent
     with FolderLock(lock_inside(folder), folder):
-        for iteration in checkpoints_to_measure(sweep, run):
+        iterations = checkpoints_to_measure(sweep, run)
+        for iteration in iterations:
             if has_stage(sweep, case, run, iteration, 'measured'):
                 continue
-            if iteration is not None and _is_final(sweep, run, iteration):
+            if iteration is not None and iteration == iterations[-1] and _is_copy_of_final(sweep, run, iteration):
                 target = sweep.metrics_file(run, iteration)
                 target.parent.mkdir(exist_ok=True)
                 write_atomic(target, sweep.metrics_file(run).read_bytes())
@@ -69,7 +70,7 @@ def measure_run(sweep: Sweep, name: str, restore: Callable[[Path], object]) -> N
                 _measure(sweep, case, run, iteration)
 
 
-def _is_final(sweep: Sweep, run: Run, iteration: int) -> bool:
+def _is_copy_of_final(sweep: Sweep, run: Run, iteration: int) -> bool:
     """Return True if a numbered checkpoint is a copy of the final one, which has already been evaluated."""
     paths = (test_options(sweep, run, each)['path']['pretrain_network_g'] for each in (None, iteration))
     final, numbered = (sweep.root / path for path in paths)

@@ -166,6 +166,12 @@ def test_all_checkpoints_are_evaluated_and_the_final_one_only_once(clips, undist
     assert means[-1] == values_in(undisturbed)['tiny_Ours_seed0'][1]
     restored = sorted(path.stem for path in folder.glob('options/test/tiny_Ours*'))
     assert restored == ['tiny_Ours_seed0', 'tiny_Ours_seed0_2', 'tiny_Ours_seed0_4']
+    # The stored final scores do not apply to an earlier checkpoint that a user copies over the final one.
+    models = tmp_path / 'experiments/tiny_Ours_seed0/models'
+    shutil.copy(models / 'net_g_2.pth', models / 'net_g_latest.pth')
+    files[0].unlink()
+    assert finish(start(tmp_path, *flags)) == 0, (tmp_path / 'out.txt').read_text()
+    assert json.loads(files[0].read_text())['methods']['Ours']['mean'] == means[0]
 
 
 def test_sweep_evaluates_a_flat_folder_of_images(clips, tmp_path):
