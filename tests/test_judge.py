@@ -222,6 +222,15 @@ def test_benchmark_script_rejects_wrong_arguments_before_it_trains(tmp_path, scr
 
 
 @pytest.mark.posix('shell')
+@pytest.mark.parametrize(('flag', 'value'), [('--jobs', '-1'), ('--jobs', 'many'), ('--device', 'gpu')])
+def test_benchmark_script_rejects_invalid_values_before_it_trains(tmp_path, flag, value):
+    result = run_bash(tmp_path, BENCHMARKS / 'on_video.sh', 'loss', flag, value)
+    assert result.returncode == 2
+    assert flag in result.stderr
+    assert value in result.stderr
+
+
+@pytest.mark.posix('shell')
 @pytest.mark.parametrize('script', SCRIPTS, ids=lambda words: words[0])
 def test_benchmark_script_prints_its_usage(tmp_path, script):
     result = run_bash(tmp_path, BENCHMARKS / script[0], '--help')
