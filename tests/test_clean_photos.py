@@ -12,7 +12,7 @@ import yaml
 from basicsr.utils.matlab_functions import imresize
 
 from dlvr_plugin.core.errors import DataError
-from scripts.benchmarks.clean_photos import MANIFEST, build, photos_of
+from scripts.benchmarks.clean_photos import MANIFEST, build, photos_of, prepare
 
 
 @pytest.fixture
@@ -46,6 +46,15 @@ def test_images_are_prepared_and_a_second_run_downloads_nothing(manifest, host, 
     assert np.array_equal(cv2.imread(str(tmp_path / 'out/val/whole_c.png')), second[:32, :48])
     (tmp_path / 'served/owner').rename(tmp_path / 'gone')
     assert build(manifest, tmp_path / 'out', host) == digest
+
+
+def test_downscaling_equals_integer_arithmetic_so_that_all_cpus_prepare_the_same_pixels():
+    image = np.random.default_rng(0).integers(0, 256, (400, 400, 3), np.uint8)
+    kernel = np.array([-3, -9, 29, 111, 111, 29, -9, -3])  # MATLAB's bicubic kernel for a factor of 2, times 256
+    total = np.pad(image.astype(np.int64), ((3, 3), (3, 3), (0, 0)), mode='symmetric')
+    for axis in (0, 1):
+        total = np.lib.stride_tricks.sliding_window_view(total, 8, axis).take(range(0, 400, 2), axis) @ kernel
+    assert np.array_equal(prepare(image, 2, 0), (total / 256**2).clip(0, 255).round())
 
 
 def test_wrong_or_missing_download_is_rejected_and_the_run_resumes(manifest, host, tmp_path):

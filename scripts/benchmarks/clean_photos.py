@@ -26,7 +26,7 @@ from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.progress_bar import progress_bar
-from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
+from dlvr_plugin.ops.resize import bicubic_downsample
 
 MANIFEST = Path(__file__).with_suffix('.yml')
 HOST = 'https://raw.githubusercontent.com'
@@ -85,13 +85,12 @@ def prepare(image: np.ndarray, downscale: int, blur: float) -> np.ndarray:
     Downscaling removes sensor noise and JPEG artifacts. ``blur`` is the standard deviation of a Gaussian in pixels.
     """
     height, width = (side - side % (downscale * _SCALE) for side in image.shape[:2])
-    pixels = torch.from_numpy(image[:height, :width]).permute(2, 0, 1).double() / 255
-    if downscale > 1:
-        pixels = bicubic_downsample(pixels, downscale)
-    pixels = pixels.permute(1, 2, 0).contiguous()
+    # Downscaling integers by 2 or 4 is exact in float64, so ties are rounded the same way on every CPU.
+    planes = bicubic_downsample(torch.from_numpy(image[:height, :width]).permute(2, 0, 1).double(), downscale)
+    pixels = planes.permute(1, 2, 0).contiguous().numpy()
     if blur:
-        pixels = torch.from_numpy(cv2.GaussianBlur(pixels.numpy(), (5, 5), blur))
-    return (255 * round_to_eight_bits(pixels)).round().byte().numpy()
+        pixels = cv2.GaussianBlur(pixels, (5, 5), blur)
+    return pixels.clip(0, 255).round().astype(np.uint8)
 
 
 def build(manifest: Mapping[str, Any], target: Path, host: str = HOST) -> str:
@@ -127,7 +126,7 @@ def main() -> int:
         manifest = yaml.safe_load(MANIFEST.read_bytes())
         found = build(manifest['sources'], args.target, args.mirror)
         if found == manifest['pixels']:
-            print(f'{args.target} is complete, and identical to the images behind the published results.')
+            print(f'{args.target} is complete, and its pixels have the expected hash.')
         else:
             print(
                 f'{args.target} is complete. Its pixels have the hash {found} instead of {manifest["pixels"]}, '

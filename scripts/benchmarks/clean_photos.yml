@@ -1,7 +1,7 @@
 # The images that clean_photos.py downloads, with their SHA-256 hashes. Each folder is OWNER/REPOSITORY/COMMIT/PATH on
 # GitHub. A texture loss copies the noise of its ground truth, so photographs with much fine grain are blurred
 # slightly. Those that stay noisy, and blurred or nearly empty ones, are not listed.
-pixels: '6acf60247dda7dc6'  # the hash of the prepared images
+pixels: 'd13f21ceecbcdf14'  # the hash of the prepared images
 sources:
   cid22:
     folder: imazen/codec-corpus/55decfe826d350815e3af3b5ac69b882fb2943d3/CID22/CID22-512
