@@ -149,6 +149,13 @@ def test_inline_code_refers_to_existing_files_flags_and_options(page):
                 assert f'"{key}"' in schema, f'{_name(page)}: {span} is not an option'
 
 
+def test_option_files_and_scripts_refer_to_existing_files():
+    patterns = ('options/**/*.yml', 'options/**/*.py', 'scripts/**/*.py', 'scripts/**/*.sh')
+    for file in (file for pattern in patterns for file in REPOSITORY.glob(pattern)):
+        for path in re.findall(r'\b(?:scripts|options|docs)/[\w/-]+\.(?:py|sh|yml|md)\b', file.read_text('utf-8')):
+            assert (REPOSITORY / path).exists(), f'{file}: {path} does not exist'
+
+
 @pytest.mark.parametrize('block', [block for block in BLOCKS if block.language == 'bash'], ids=str)
 def test_commands_are_accepted(block):
     """Check that the programs, files, subcommands and flags exist, even in blocks that are not run."""
