@@ -27,7 +27,7 @@ network_g:
   type: AlreadyRestored
 
 network_t:
-  type: LossNetT
+  type: SlicedLossNetT
 
 path:
   pretrain_network_g: ~
