@@ -19,7 +19,7 @@ from basicsr.utils.registry import ARCH_REGISTRY, DATASET_REGISTRY
 from torch import Tensor
 from torch.utils.data import Dataset
 
-from dlvr_plugin.archs import ArchSpec, LossNetT
+from dlvr_plugin.archs import ArchSpec
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data.clip_test_dataset import ClipTestDataset, ClipTestOptions
 
@@ -82,19 +82,6 @@ class AlreadyRestored(torch.nn.Module):
     def forward(self, x: Tensor) -> Tensor:
         """Return the frames (B, 3, H, W) unchanged."""
         return x * self.gain
-
-
-@ARCH_REGISTRY.register()
-class SlicedLossNetT(LossNetT):
-    """``LossNetT`` with the same results and checkpoints, but faster on a CPU with batches of one clip.
-
-    The classifier's 3D kernel is stored as three 2D kernels, so that no step has to reorder it or its gradient.
-    """
-
-    def __init__(self) -> None:
-        super().__init__()
-        weight = self.classifier[1].weight
-        weight.data = weight.data.movedim(2, 0).contiguous().movedim(0, 2)
 
 
 def _recur(trunk: torch.nn.Module, clip: Tensor, flows: Tensor, num_feat: int) -> Tensor:

@@ -30,7 +30,7 @@ network_g:
   type: CachedBasicVSRFrame  # restores the center frame of a window, whose features already contain the whole clip
 
 network_t:
-  type: SlicedLossNetT
+  type: LossNetT
 
 path:
   pretrain_network_g: experiments/pretrained_models/BasicVSR/BasicVSR_Vimeo90K_BIx4-2a29695a.pth

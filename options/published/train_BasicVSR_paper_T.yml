@@ -27,7 +27,7 @@ network_g:
   type: AlreadyRestored
 
 network_t:
-  type: SlicedLossNetT
+  type: LossNetT
 
 path:
   pretrain_network_g: ~

@@ -1,7 +1,6 @@
 """Tests for the cached BasicVSR features in options/published, against BasicSR's own network."""
 
 import importlib
-import io
 import random
 import sys
 
@@ -10,7 +9,6 @@ import torch
 from basicsr.archs.basicvsr_arch import BasicVSR
 from basicsr.utils.registry import ARCH_REGISTRY, DATASET_REGISTRY
 
-from dlvr_plugin.archs import LossNetT
 from dlvr_plugin.core.errors import CheckpointError, DataError
 from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
 from tests.conftest import make_clip
@@ -52,25 +50,6 @@ def test_reconstruction_from_the_features_equals_basicvsr(script):
         torch.testing.assert_close(single(net.propagate(clip)), reference(clip[None])[0], atol=1e-3, rtol=1e-3)
         with pytest.raises(DataError, match='as BasicVSR'):
             single(clip)
-
-
-def test_the_sliced_loss_network_trains_and_resumes_like_the_plain_one(script):
-    def train(cls, saved=None):
-        torch.manual_seed(0)
-        net, clip = cls(), torch.rand(1, 4, 3, 32, 32)
-        optimizer = torch.optim.Adam(net.parameters(), 1e-3, fused=torch.__version__ >= '2.4')
-        for part, state in zip((net, optimizer), saved or (), strict=False):
-            part.load_state_dict(state)
-        joint = net(clip[:, :3], clip[:, 3:])
-        (joint.fake_logits - joint.real_logits).mean().backward()
-        optimizer.step()
-        torch.save((net.state_dict(), optimizer.state_dict()), file := io.BytesIO())
-        return torch.load(io.BytesIO(file.getvalue()))
-
-    sliced = sys.modules['basicvsr_cache'].SlicedLossNetT
-    assert sliced().classifier[1].weight.movedim(2, 0).is_contiguous()
-    (actual, _), (expected, _) = (train(cls, train(cls)) for cls in (sliced, LossNetT))
-    torch.testing.assert_close(actual, expected, rtol=0, atol=1e-6)
 
 
 @pytest.mark.slow
