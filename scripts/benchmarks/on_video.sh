@@ -41,13 +41,14 @@ case $task in
   loss)
     film train datasets/clean_clips 7
     cache datasets/clean_clips datasets/clean_clips_cache
-    fine_tune() {  # fine_tune NAME OPTION
-      train clean --force_yml "name=clean_BasicVSR_$1" "$2"
-      restore "$1" "experiments/clean_BasicVSR_$1/models/net_g_1000.pth" params_ema
+    fine_tune() {  # fine_tune NAME ITERATIONS OPTION
+      train clean --force_yml "name=clean_BasicVSR_$1" "train:total_iter=$2" "train:scheduler:periods=[$2]" "$3"
+      restore "$1" "experiments/clean_BasicVSR_$1/models/net_g_$2.pth" params_ema
     }
     restore official $official params
-    fine_tune L1 'train:perceptual_opt=~'
-    for seed in 0 1 2; do fine_tune seed$seed manual_seed=$seed; done
+    fine_tune L1 1000 'train:perceptual_opt=~'
+    for seed in 0 1 2; do fine_tune seed$seed 1000 manual_seed=$seed; done
+    fine_tune long 3000 manual_seed=0
     ;;
   whole)
     film train datasets/clean_clips_long 15
