@@ -55,9 +55,10 @@ case $task in
     film val datasets/clean_val_long 120
     train whole
     train whole --force_yml name=train_BasicVSR_whole_pixel 'train:perceptual_opt=~'
+    train whole --force_yml name=train_BasicVSR_whole_low train:optim_g:lr=0.000025
     restore_all() {  # restore_all SUFFIX [OPTIONS]
       restore "official$1" $official params "${@:2}"
-      for name in whole_pixel whole; do
+      for name in whole_pixel whole whole_low; do
         restore "$name$1" experiments/train_BasicVSR_$name/models/net_g_500.pth params_ema "${@:2}"
       done
     }

@@ -2,8 +2,8 @@
 # Fine-tune the official BasicVSR (x4) on REDS with LearnedPerceptualLoss, using BasicSR's own VideoRecurrentModel.
 # Only the lines marked CHANGED differ from BasicSR's train_BasicVSR_REDS.yml (Apache-2.0).
 # The paths are relative to a checkout of BasicSR. Its learning rate and schedule were not tuned for this loss.
-# A short run of it looked worse than training only the reconstruction layers (docs/results.md). Look at the
-# validation images, and check the result on long clips, because a recurrent network can become unstable.
+# Short runs at this rate and at 2.5e-5 looked worse than training only the reconstruction layers (docs/results.md).
+# Look at the validation images, and check the result on long clips, because a recurrent network can become unstable.
 name: train_BasicVSR_REDS_LearnedLoss  # CHANGED
 model_type: VideoRecurrentModel
 scale: 4
