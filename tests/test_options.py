@@ -173,11 +173,11 @@ def prepare(reds, monkeypatch):
         else:
             torch.save({'params': state, 'params_ema': state}, path)
 
-    def put_random_vgg19():
-        """Give the perceptual loss a random VGG19 instead of downloading the published weights."""
+    def put_random_vgg(name):
+        """Give the perceptual loss a random VGG instead of downloading the published weights."""
         net = torch.nn.Module()
-        net.features = vgg.make_layers(vgg.cfgs['E'])
-        monkeypatch.setattr(vgg, 'vgg19', lambda weights: net)
+        net.features = vgg.make_layers(vgg.cfgs[{'vgg16': 'D', 'vgg19': 'E'}[name]])
+        monkeypatch.setattr(vgg, name, lambda weights: net)
         monkeypatch.setattr(weight_files, 'read_published', lambda url: net.state_dict())
 
     def read(name):
@@ -191,7 +191,7 @@ def prepare(reds, monkeypatch):
         if opt.get('train', {}).get('perceptual_opt', {}).get('type') == 'LPIPSLoss':  # avoid downloading weights
             opt['train']['perceptual_opt']['random_weights'] = True
         if opt.get('train', {}).get('perceptual_opt', {}).get('type') == 'PerceptualLoss':
-            put_random_vgg19()
+            put_random_vgg(opt['train']['perceptual_opt'].get('vgg_type', 'vgg19'))
         if (loss := opt.get('train', {}).get('perceptual_opt')) and loss['type'] == 'DiscriminativeSpaceLoss':
             weights(opt['train']['perceptual_opt']['path'], LossNetT().state_dict())
         return opt

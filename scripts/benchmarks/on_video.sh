@@ -49,6 +49,8 @@ case $task in
     fine_tune L1 1000 'train:perceptual_opt=~'
     for seed in 0 1 2; do fine_tune seed$seed 1000 manual_seed=$seed; done
     fine_tune long 3000 manual_seed=0
+    train clean_GAN
+    restore GAN experiments/train_BasicVSR_clean_GAN/models/net_g_2000.pth params_ema
     ;;
   whole)
     film train datasets/clean_clips_long 15
