@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Fine-tune the official BasicVSR, and print the table for Vid4. Interrupted training resumes.
-# Usage: bash scripts/benchmarks/on_video.sh {loss,whole,paper} [FLAGS]
+# Usage: bash scripts/benchmarks/on_video.sh {loss,gan,whole,paper} [FLAGS]
 # It requires Vid4 and the official weights, and downloads the photographs and the weights of the metrics.
 set -euo pipefail
 task=${1:-} results=()
 case $task in
-  loss | whole | paper) ;;
+  loss | gan | whole | paper) ;;
   -h | --help) set -- "$task" --help ;;
-  *) echo "Expected loss, whole or paper as the first argument, got '$task'." >&2 && exit 2 ;;
+  *) echo "Expected loss, gan, whole or paper as the first argument, got '$task'." >&2 && exit 2 ;;
 esac
 source "$(dirname "$0")/read_flags.sh"
 read_flags '--lpips-weights --dists-weights --device --jobs' "${@:2}"
@@ -31,6 +31,10 @@ restore() {  # restore NAME CHECKPOINT KEY [OPTIONS]
     --force_yml "name=test_BasicVSR_$1" "path:pretrain_network_g=$2" "path:param_key_g=$3" "${@:4}"
   results+=("$1=results/test_BasicVSR_$1/visualization/clips")
 }
+fine_tune() {  # fine_tune NAME ITERATIONS OPTION
+  train clean --force_yml "name=clean_BasicVSR_$1" "train:total_iter=$2" "train:scheduler:periods=[$2]" "$3"
+  restore "$1" "experiments/clean_BasicVSR_$1/models/net_g_$2.pth" params_ema
+}
 evaluate() {  # evaluate NAME GT FLAGS: compare the results since the last call
   dlvr evaluate --gt "$2" --results "${results[@]}" --out "results/on_video/$1" "${@:3}" ${flags[@]+"${flags[@]}"}
   results=()
@@ -41,16 +45,18 @@ case $task in
   loss)
     film train datasets/clean_clips 7
     cache datasets/clean_clips datasets/clean_clips_cache
-    fine_tune() {  # fine_tune NAME ITERATIONS OPTION
-      train clean --force_yml "name=clean_BasicVSR_$1" "train:total_iter=$2" "train:scheduler:periods=[$2]" "$3"
-      restore "$1" "experiments/clean_BasicVSR_$1/models/net_g_$2.pth" params_ema
-    }
     restore official $official params
     fine_tune L1 1000 'train:perceptual_opt=~'
     for seed in 0 1 2; do fine_tune seed$seed 1000 manual_seed=$seed; done
     fine_tune long 3000 manual_seed=0
+    ;;
+  gan)
+    film train datasets/clean_clips 7
+    cache datasets/clean_clips datasets/clean_clips_cache
     train clean_GAN
     restore GAN experiments/train_BasicVSR_clean_GAN/models/net_g_2000.pth params_ema
+    fine_tune seed0 1000 manual_seed=0
+    python scripts/benchmarks/judge_clips.py "${results[@]/#seed0=/Ours=}" --out results/on_video/gan_blind
     ;;
   whole)
     film train datasets/clean_clips_long 15
