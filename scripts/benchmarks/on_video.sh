@@ -57,6 +57,9 @@ case $task in
     restore GAN experiments/train_BasicVSR_clean_GAN/models/net_g_2000.pth params_ema
     fine_tune seed0 1000 manual_seed=0
     python scripts/benchmarks/judge_clips.py "${results[@]/#seed0=/Ours=}" --out results/on_video/gan_blind
+    restore official $official params
+    python scripts/benchmarks/judge_clips.py "${results[2]/#official=/Official=}" "${results[0]}" \
+      --out results/on_video/gan_control_blind
     ;;
   whole)
     film train datasets/clean_clips_long 15
