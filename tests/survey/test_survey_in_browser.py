@@ -102,8 +102,8 @@ def test_clips_play_in_sync(serve, visit):
     clip = CLIPS.index(visitor.comparison(0).clip)
     owners = [METHODS.index(running.study.pairs[0][side != visitor.first_side(0)]) for side in 'ab']
     found = []
-    for _ in range(20):
-        visitor.page.wait_for_timeout(150)
+    for delay in range(10, 260, 12):  # a fixed delay can match the clip's 250 ms loop, and always show the same frame
+        visitor.page.wait_for_timeout(delay)
         boxes = visitor.page.evaluate(
             '["a", "b"].map((side) => document.querySelector(`#pane-${side} img`).getBoundingClientRect().toJSON())'
         )
