@@ -26,10 +26,11 @@ film() {  # film PART FOLDER FRAMES
 }
 cache() { python scripts/benchmarks/cache_basicvsr.py $official "$@"; }
 train() { python -m basicsr.train -opt "options/published/train_BasicVSR_$1.yml" --auto_resume "${@:2}"; }
+frames() { echo "results/test_BasicVSR_$1/visualization/clips"; }
 restore() {  # restore NAME CHECKPOINT KEY [OPTIONS]
   python -m basicsr.test -opt options/published/test_BasicVSR.yml \
     --force_yml "name=test_BasicVSR_$1" "path:pretrain_network_g=$2" "path:param_key_g=$3" "${@:4}"
-  results+=("$1=results/test_BasicVSR_$1/visualization/clips")
+  results+=("$1=$(frames "$1")")
 }
 fine_tune() {  # fine_tune NAME ITERATIONS OPTION
   train clean --force_yml "name=clean_BasicVSR_$1" "train:total_iter=$2" "train:scheduler:periods=[$2]" "$3"
@@ -56,10 +57,10 @@ case $task in
     train clean_GAN
     restore GAN experiments/train_BasicVSR_clean_GAN/models/net_g_2000.pth params_ema
     fine_tune seed0 1000 manual_seed=0
-    python scripts/benchmarks/judge_clips.py "${results[@]/#seed0=/Ours=}" --out results/on_video/gan_blind
     restore official $official params
-    python scripts/benchmarks/judge_clips.py "${results[2]/#official=/Official=}" "${results[0]}" \
-      --out results/on_video/gan_control_blind
+    judge=scripts/benchmarks/judge_clips.py
+    python $judge "GAN=$(frames GAN)" "Ours=$(frames seed0)" --out results/on_video/gan_blind
+    python $judge "Official=$(frames official)" "GAN=$(frames GAN)" --out results/on_video/gan_control_blind
     ;;
   whole)
     film train datasets/clean_clips_long 15
