@@ -42,6 +42,8 @@ def test_blind_pairs_are_balanced_and_the_tally_recovers_the_preference(judge, t
         'brighter against reference: 6 won, 0 lost, 0 tied.',
         'darker against reference: 0 won, 6 lost, 0 tied.',
     ]
+    answers.write_text('0.png left\n1.png tie\n')
+    assert '10 of 12' in judge.tally(answers, keys, 'reference')
     for wrong in ('0.png both', '99.png left', '0.png left\n0.png left'):
         answers.write_text(wrong)
         with pytest.raises(DataError, match=wrong[:5]):

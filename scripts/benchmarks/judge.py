@@ -152,7 +152,8 @@ def tally(answers: Path, keys: Mapping[str, Mapping[str, str]], reference: str) 
         key = remaining.pop(pair)
         method = key['left'] if key['right'] == reference else key['right']
         counts[method]['tie' if side == 'tie' else 'won' if key[side] == method else 'lost'] += 1
-    return ''.join(
+    missing = f'Warning: {answers} has no answer for {len(remaining)} of {len(keys)} pairs.\n' if remaining else ''
+    return missing + ''.join(
         f'{method} against {reference}: {each["won"]} won, {each["lost"]} lost, {each["tie"]} tied.\n'
         for method, each in sorted(counts.items())
     )
