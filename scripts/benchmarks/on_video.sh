@@ -26,7 +26,13 @@ film() {  # film PART FOLDER FRAMES
 }
 cache() { python scripts/benchmarks/cache_basicvsr.py $official "$@"; }
 train() { python -m basicsr.train -opt "options/published/train_BasicVSR_$1.yml" --auto_resume "${@:2}"; }
-frames() { echo "results/test_BasicVSR_$1/visualization/clips"; }
+frames() {  # frames NAME: the names that start with paper_ are cases of the sweep
+  if [[ $1 == paper_* ]]; then local run=paper_BasicVSR_${1#paper_}_seed0; else local run=test_BasicVSR_$1; fi
+  echo "results/$run/visualization/clips"
+}
+blind() {  # blind FOLDER REFERENCE NAME: write pairs for a rater
+  python scripts/benchmarks/judge_clips.py "$2=$(frames "$2")" "$3=$(frames "$3")" --out "results/on_video/$1"
+}
 restore() {  # restore NAME CHECKPOINT KEY [OPTIONS]
   python -m basicsr.test -opt options/published/test_BasicVSR.yml \
     --force_yml "name=test_BasicVSR_$1" "path:pretrain_network_g=$2" "path:param_key_g=$3" "${@:4}"
@@ -58,9 +64,8 @@ case $task in
     restore GAN experiments/train_BasicVSR_clean_GAN/models/net_g_2000.pth params_ema
     fine_tune seed0 1000 manual_seed=0
     restore official $official params
-    judge=scripts/benchmarks/judge_clips.py
-    python $judge "GAN=$(frames GAN)" "Ours=$(frames seed0)" --out results/on_video/gan_blind
-    python $judge "Official=$(frames official)" "GAN=$(frames GAN)" --out results/on_video/gan_control_blind
+    blind gan_blind GAN seed0
+    blind gan_control_blind official GAN
     ;;
   whole)
     film train datasets/clean_clips_long 15
@@ -90,9 +95,17 @@ case $task in
     done
     dlvr sweep run "${sweep[@]}"
     dlvr sweep table paper_BasicVSR
-    dlvr sweep curves paper_BasicVSR --totals --cases Ours Adv+VGG
+    python scripts/figures/draw_schedule.py
     restore official $official params
-    for name in L1 Adv-VGG Ours; do results+=("$name=results/paper_BasicVSR_${name}_seed0/visualization/clips"); done
+    for name in paper_{L1,Adv-VGG,Ours}; do results+=("$name=$(frames $name)"); done
+    cache datasets/clean_clips datasets/clean_clips_cache
+    fine_tune seed0 1000 manual_seed=0
+    blind paper_against_official official paper_Ours
+    blind paper_gan_against_official official paper_Adv-VGG
+    blind paper_l1_against_official official paper_L1
+    blind paper_against_paper_gan paper_Adv-VGG paper_Ours
+    blind against_paper paper_Ours seed0
+    blind against_paper_gan paper_Adv-VGG seed0
     ;;
 esac
 evaluate "$task" $vid4 --metrics dists lpips psnr tof tlp grid
