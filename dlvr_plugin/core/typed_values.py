@@ -6,6 +6,7 @@ Traceback (most recent call last):
 dlvr_plugin.core.typed_values.MismatchError: expected an integer, got 2.5 (a number).
 """
 
+import copy
 import dataclasses
 import datetime
 import functools
@@ -110,6 +111,11 @@ def check_type(value: Any, annotation: Any, *, is_converted: bool = True) -> Any
 
 def json_schema_of(annotation: Any) -> dict[str, Any]:
     """Return the JSON Schema of an annotation."""
+    return copy.deepcopy(_json_schema(annotation))
+
+
+@functools.cache
+def _json_schema(annotation: Any) -> dict[str, Any]:
     return _adapter(annotation).json_schema()
 
 

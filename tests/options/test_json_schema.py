@@ -6,6 +6,7 @@ from copy import deepcopy
 import jsonschema
 import pytest
 
+from dlvr_plugin.core.typed_values import json_schema_of
 from dlvr_plugin.options.find_problems import find_problems
 from dlvr_plugin.options.yaml_reader import read_file
 from tests.helpers import OPTION_FILES, REPOSITORY
@@ -105,3 +106,8 @@ def test_json_schema_rejects_missing_required_keys(validator, key):
     opt = read_file(OPTIONS / 'demo/2_discriminative_space.yml').value
     del opt[key]
     assert not validator.is_valid(opt)
+
+
+def test_changing_a_returned_schema_does_not_affect_later_calls():
+    json_schema_of(list[int])['items'].clear()
+    assert json_schema_of(list[int]) == {'type': 'array', 'items': {'type': 'integer'}}
