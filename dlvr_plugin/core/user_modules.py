@@ -97,8 +97,8 @@ def _load_file(path: Path) -> ModuleType:
         what = 'is not a Python file (.py)' if path.exists() else 'does not exist'
         raise UserModuleError(f'{path} {what}. Relative paths are resolved from the current folder, {Path.cwd()}.')
     for module in list(sys.modules.values()):
-        known = Path(getattr(module, '__file__', None) or '')
-        if known.name == file.name and known.resolve() == file:
+        known = str(getattr(module, '__file__', None))
+        if known.endswith(file.name) and Path(known).resolve() == file:
             return module
     is_package = file.name == '__init__.py'
     name, folder = (file.parent.name, file.parent.parent) if is_package else (file.stem, file.parent)
