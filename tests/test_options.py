@@ -1,5 +1,8 @@
 """Every bundled option file runs with its own paths, networks and losses, for a few iterations on small crops."""
 
+import copy
+import functools
+import json
 import re
 import shutil
 from pathlib import Path
@@ -15,6 +18,7 @@ from torchvision.models import vgg
 from dlvr_plugin import train as train_command
 from dlvr_plugin.archs import LossNetT
 from dlvr_plugin.basicsr_integration.patches import weight_files
+from dlvr_plugin.core.random_state import seeded_on_cpu
 from dlvr_plugin.data.preparation.demo_clips import DEMO_CLIPS
 from tests.conftest import make_clip
 from tests.helpers import REPOSITORY, make_lmdb, make_lq, read_options, write_options
@@ -160,6 +164,21 @@ def add_basicsr_layout(root):
         (root / path).write_text(text)
 
 
+@functools.cache
+def random_vgg(name):
+    net = torch.nn.Module()
+    with seeded_on_cpu(0):
+        net.features = vgg.make_layers(vgg.cfgs[{'vgg16': 'D', 'vgg19': 'E'}[name]])
+    return net
+
+
+@functools.lru_cache(maxsize=4)  # consecutive files use the same networks
+def random_weights(network):
+    """Return the weights of a network whose options are given as JSON."""
+    with seeded_on_cpu(0):
+        return build_network(json.loads(network)).state_dict()
+
+
 @pytest.fixture
 def prepare(reds, monkeypatch):
     """Return a function that reads an option file and creates seeded random weights for the paths that it lists."""
@@ -175,19 +194,21 @@ def prepare(reds, monkeypatch):
 
     def put_random_vgg(name):
         """Give the perceptual loss a random VGG instead of downloading the published weights."""
-        net = torch.nn.Module()
-        net.features = vgg.make_layers(vgg.cfgs[{'vgg16': 'D', 'vgg19': 'E'}[name]])
+        net = copy.deepcopy(random_vgg(name))
         monkeypatch.setattr(vgg, name, lambda weights: net)
         monkeypatch.setattr(weight_files, 'read_published', lambda url: net.state_dict())
 
-    def read(name):
+    def read(name, *, shallow=False):
         opt = read_options(OPTIONS / name)
+        if shallow:  # for tests other than the dry runs, which cover the full depth
+            depths = opt['network_g'].keys() & {'num_block', 'num_extract_block', 'num_reconstruct_block'}
+            opt['network_g'].update(dict.fromkeys(depths, 1))
         opt.get('val', {})['skip_frames'] = 0  # the clips are short
         if opt['network_g'].get('spynet_path'):
             # BasicSR loads the weights before it adds the buffers.
             weights(opt['network_g']['spynet_path'], dict(SpyNet().named_parameters()))
         for key in [each for each in ('network_g', 'network_t') if opt['path'].get(f'pretrain_{each}')]:
-            weights(opt['path'][f'pretrain_{key}'], build_network(opt[key]).state_dict())
+            weights(opt['path'][f'pretrain_{key}'], random_weights(json.dumps(opt[key])))
         if opt.get('train', {}).get('perceptual_opt', {}).get('type') == 'LPIPSLoss':  # avoid downloading weights
             opt['train']['perceptual_opt']['random_weights'] = True
         if opt.get('train', {}).get('perceptual_opt', {}).get('type') == 'PerceptualLoss':
@@ -240,7 +261,7 @@ def test_evaluation_option_file_passes_dry_run(prepare, tmp_path, name):
     ],
 )
 def test_training_option_file_runs_and_logs_its_losses(prepare, reds, tmp_path, name, losses, host_log):
-    opt = small_samples(prepare(name), name)
+    opt = small_samples(prepare(name, shallow=True), name)
     opt['train'].update(total_iter=2, **({'init_t_iters': 1} if 'init_t_iters' in opt['train'] else {}))
     opt['logger'].update(print_freq=1, use_tb_logger=False)
     assert train_command.main(['-opt', str(write_options(opt, tmp_path / 'short.yml'))]) == 0

@@ -35,7 +35,7 @@ def test_basicsr_scripts_accept_bundled_option_files(prepare, reds, pipeline, tm
     with forgetting_classes(tmp_path):
         imports = [shutil.copy(REPOSITORY / each, tmp_path) for each in read_options(OPTIONS / name).get('imports', ())]
         load_user_classes(imports)
-        opt = prepare(name) | ({'imports': imports} if imports else {})
+        opt = prepare(name, shallow=not name.startswith('published/')) | ({'imports': imports} if imports else {})
         if 'train' in opt:
             small_samples(opt, name)['logger']['use_tb_logger'] = False
         elif 'BasicVSR' in name:  # its flow network needs frames larger than 32 pixels
@@ -50,7 +50,7 @@ def test_basicsr_scripts_accept_bundled_option_files(prepare, reds, pipeline, tm
 @pytest.mark.slow
 @pytest.mark.parametrize('name', [name for name in FILES if name.startswith('train/') and 'LearnedLoss' in name])
 def test_stock_models_train_with_the_learned_loss(prepare, reds, pipeline, host_log, name):  # noqa: F811
-    opt = small_samples(prepare(name), name)
+    opt = small_samples(prepare(name, shallow=True), name)
     opt['train']['total_iter'] = 2
     opt['logger'].update(print_freq=1, save_checkpoint_freq=2, use_tb_logger=False)
     opt.pop('val', None)
