@@ -4,9 +4,7 @@ A server imports only third-party libraries and forks for each command. BasicSR 
 command itself, from its own ``PYTHONPATH``. Tests of interpreter startup pass ``warm=False``.
 """
 
-import atexit
 import functools
-import gc
 import importlib
 import importlib.util
 import json
@@ -50,9 +48,8 @@ def _next_job():
     del sys.path[0]  # the tests folder
     for name in PRELOADED:
         importlib.import_module(name)
-    gc.freeze()
-    if 'triton' in sys.modules:  # it reports frozen objects as leaks at exit
-        atexit.register(gc.unfreeze)
+    # Loaded by path, because the package itself must remain unimported.
+    runpy.run_path(str(Path(__file__).parents[1] / 'dlvr_plugin/core/program.py'))['freeze_objects']()
     for line in sys.stdin:
         if (child := os.fork()) == 0:
             return json.loads(line)

@@ -33,7 +33,7 @@ def test_peak_memory_of_current_process_is_plausible():
 @pytest.mark.skipif(sys.platform != 'linux', reason='other systems include the memory of the parent process')
 def test_peak_memory_excludes_parent_process():
     held = np.ones(2**30, dtype=np.uint8)
-    code = 'from dlvr_plugin.core.system import peak_memory; print(peak_memory())'
+    code = 'from dlvr_plugin.core.platforms import peak_memory; print(peak_memory())'
     printed = subprocess.run([sys.executable, '-c', code], check=True, capture_output=True, text=True).stdout
     assert float(printed) < 1024 <= peak_memory()
     del held

@@ -3,6 +3,7 @@
 import copy
 import io
 import itertools
+import os
 import pickle
 from contextlib import nullcontext
 
@@ -12,6 +13,7 @@ import torch.distributed as dist
 from torch import nn
 
 from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
+from tests.forkserver import run_two_ranks
 from tests.method.calls import Model, assert_same, pair, seeded_loss, state_of
 
 
@@ -217,6 +219,7 @@ def check_distributed_checkpoint(rank, folder):
 
 
 def run_rank(rank, folder):
+    os.environ['GLOO_SOCKET_IFNAME'] = 'lo'
     torch.set_num_threads(1)
     dist.init_process_group('gloo', init_method=f'file://{folder}/store', rank=rank, world_size=2)
     torch.manual_seed(rank)
@@ -230,7 +233,6 @@ def run_rank(rank, folder):
 
 
 @pytest.mark.slow
-def test_two_processes_with_ddp_uneven_calls_and_fsdp2(tmp_path, monkeypatch):
-    monkeypatch.setenv('GLOO_SOCKET_IFNAME', 'lo')
-    torch.multiprocessing.spawn(run_rank, (tmp_path,), nprocs=2)
+def test_two_processes_with_ddp_uneven_calls_and_fsdp2(tmp_path):
+    run_two_ranks(run_rank, tmp_path)
     assert len(list(tmp_path.glob('finished_*'))) == 2

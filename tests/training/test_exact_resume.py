@@ -53,6 +53,7 @@ def in_bf16(opt):
 def in_fp16(opt):
     """Use fp16, and freeze parts of the generator until the second iteration after the init phase."""
     opt['network_g']['with_tsa'] = True
+    opt['datasets']['train']['batch_size_per_gpu'] = 1  # fp16 convolutions are very slow on a CPU
     opt['train'].update(amp='fp16', tsa_iter=4)
 
 

@@ -9,6 +9,7 @@ from basicsr.models import build_model
 from dlvr_plugin.core.errors import DivergenceError
 from dlvr_plugin.training.precision import Precision
 from dlvr_plugin.training.updates import GuardedUpdates
+from tests.forkserver import run_two_ranks
 from tests.helpers import as_adversarial
 from tests.models.conftest import model_options, sample
 from tests.models.host_classes import options_over, registered
@@ -138,7 +139,7 @@ def test_compiled_networks_match_eager_networks():
 
 @pytest.mark.slow
 def test_processes_stay_synchronized_when_last_batch_skips_step(tmp_path):
-    torch.multiprocessing.spawn(train_in_two, (str(tmp_path),), nprocs=2)
+    run_two_ranks(train_in_two, str(tmp_path))
     one, other = (torch.load(tmp_path / f'{rank}.pth') for rank in range(2))
     assert all(map(torch.equal, one, other))
     torch.manual_seed(0)
