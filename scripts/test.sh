@@ -7,13 +7,14 @@ source scripts/setup_env.sh
 
 "$PYTHON" -m ruff check .
 "$PYTHON" -m ruff format --check --quiet .
-"$PYTHON" -m mypy --platform linux
-"$PYTHON" -m mypy --platform win32 --cache-dir .mypy_cache/win32
+"$PYTHON" -m mypy --platform win32 --cache-dir .mypy_cache/win32 &
+"$PYTHON" -m mypy --platform linux || { wait; exit 1; }
+wait $!
 # Precompile the package. If bytecode caching is disabled, every test subprocess would otherwise compile it again.
 "$PYTHON" -m compileall -q dlvr_plugin
 # Most slow tests fork processes or send POSIX signals, so Windows runs only the fast tests.
 selection='slow or not slow'
 if is_windows; then selection='not slow'; fi
-# One single-threaded worker per core is the fastest setup. More than eight would mainly use more memory.
+# Single-threaded workers are the fastest. More than eight would mainly use more memory.
 OMP_NUM_THREADS=1 "$PYTHON" -m pytest -q -m "$selection" --numprocesses auto --maxprocesses 8 --dist loadfile \
-  --durations=10 --junitxml=build/tests.xml "$@"
+  --no-loadscope-reorder --durations=10 --junitxml=build/tests.xml "$@"

@@ -1,8 +1,10 @@
 """Fixtures and helpers that several test files share."""
 
+import gc
 import logging
 import os
 import random
+import shutil
 import sys
 from collections import Counter
 from pathlib import Path
@@ -14,7 +16,7 @@ import torch
 
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.basicsr_integration.patches import speedups
-from dlvr_plugin.core.program import freeze_objects
+from dlvr_plugin.core.program import freeze_objects, garbage_collection_paused
 
 # Instructions for enabling skipped tests, keyed by a substring of the skip reason.
 _REMEDIES = {
@@ -42,8 +44,31 @@ def pytest_runtest_setup(item):
         pytest.skip(f'requires POSIX {marker.args[0]}')
 
 
-def pytest_collection_finish():
-    freeze_objects()  # otherwise, the garbage collection in each option check would scan all modules and tests
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
+    with garbage_collection_paused():
+        return (yield)
+
+
+@pytest.fixture(scope='module', autouse=True)
+def _frozen_objects():
+    """Keep the garbage collection in each option check from scanning all modules, tests and earlier reports."""
+    gc.collect()
+    freeze_objects()
+
+
+@pytest.hookimpl(wrapper=True, optionalhook=True)
+def pytest_xdist_auto_num_workers():
+    """Use one more worker than cores, because many tests wait for a timer, a lock or a browser."""
+    number = yield
+    return number if 'PYTEST_XDIST_AUTO_NUM_WORKERS' in os.environ else number + 1
+
+
+def pytest_collection_modifyitems(config, items):
+    """In a parallel run, start with the files that have slow tests, so that all workers finish together."""
+    if hasattr(config, 'workerinput'):
+        slow = {item.path for item in items if item.get_closest_marker('slow')}
+        items.sort(key=lambda item: item.path not in slow)
 
 
 def pytest_terminal_summary(terminalreporter):
@@ -91,10 +116,15 @@ def make_clips(root: Path, *, number: int = 3, length: int = 7) -> Path:
     return root
 
 
+@pytest.fixture(scope='session')
+def _original_clips(tmp_path_factory):
+    return make_clips(tmp_path_factory.mktemp('original_clips'))
+
+
 @pytest.fixture
-def clip_root(tmp_path):
+def clip_root(_original_clips, tmp_path):
     """A folder with three 7-frame clips of 64x80 pixels in ``GT``, and their bicubic downscaled versions in ``X4``."""
-    return make_clips(tmp_path)
+    return shutil.copytree(_original_clips, tmp_path, dirs_exist_ok=True)
 
 
 @pytest.fixture
