@@ -164,6 +164,14 @@ def add_basicsr_layout(root):
         (root / path).write_text(text)
 
 
+def save_weights(path, state):
+    Path(path).parent.mkdir(parents=True, exist_ok=True)
+    if path.endswith('.safetensors'):
+        save_file(state, path)
+    else:
+        torch.save({'params': state, 'params_ema': state}, path)
+
+
 @functools.cache
 def random_vgg(name):
     net = torch.nn.Module()
@@ -185,13 +193,6 @@ def prepare(reds, monkeypatch):
     monkeypatch.chdir(reds)
     monkeypatch.setenv('DLVR_ROOT', str(reds))
 
-    def weights(path, state):
-        Path(path).parent.mkdir(parents=True, exist_ok=True)
-        if path.endswith('.safetensors'):
-            save_file(state, path)
-        else:
-            torch.save({'params': state, 'params_ema': state}, path)
-
     def put_random_vgg(name):
         """Give the perceptual loss a random VGG instead of downloading the published weights."""
         net = copy.deepcopy(random_vgg(name))
@@ -206,15 +207,15 @@ def prepare(reds, monkeypatch):
         opt.get('val', {})['skip_frames'] = 0  # the clips are short
         if opt['network_g'].get('spynet_path'):
             # BasicSR loads the weights before it adds the buffers.
-            weights(opt['network_g']['spynet_path'], dict(SpyNet().named_parameters()))
+            save_weights(opt['network_g']['spynet_path'], dict(SpyNet().named_parameters()))
         for key in [each for each in ('network_g', 'network_t') if opt['path'].get(f'pretrain_{each}')]:
-            weights(opt['path'][f'pretrain_{key}'], random_weights(json.dumps(opt[key])))
+            save_weights(opt['path'][f'pretrain_{key}'], random_weights(json.dumps(opt[key])))
         if opt.get('train', {}).get('perceptual_opt', {}).get('type') == 'LPIPSLoss':  # avoid downloading weights
             opt['train']['perceptual_opt']['random_weights'] = True
         if opt.get('train', {}).get('perceptual_opt', {}).get('type') == 'PerceptualLoss':
             put_random_vgg(opt['train']['perceptual_opt'].get('vgg_type', 'vgg19'))
         if (loss := opt.get('train', {}).get('perceptual_opt')) and loss['type'] == 'DiscriminativeSpaceLoss':
-            weights(opt['train']['perceptual_opt']['path'], LossNetT().state_dict())
+            save_weights(opt['train']['perceptual_opt']['path'], LossNetT().state_dict())
         return opt
 
     return read
