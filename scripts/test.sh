@@ -10,8 +10,8 @@ source scripts/setup_env.sh
 "$PYTHON" -m mypy --platform win32 --cache-dir .mypy_cache/win32 &
 "$PYTHON" -m mypy --platform linux || { wait; exit 1; }
 wait $!
-# Precompile the package. If bytecode caching is disabled, every test subprocess would otherwise compile it again.
-"$PYTHON" -m compileall -q dlvr_plugin
+# Precompile the code. If bytecode caching is disabled, every test subprocess would otherwise compile it again.
+"$PYTHON" -m compileall -q dlvr_plugin tests
 # Most slow tests fork processes or send POSIX signals, so Windows runs only the fast tests.
 selection='slow or not slow'
 if is_windows; then selection='not slow'; fi

@@ -12,6 +12,7 @@ PRELOADED = [
     'tests.sweep.test_sweep_runs',
     'tests.survey.test_killed_server',
     'dlvr_plugin.train',
+    'dlvr_plugin.cli.restore_flags',
     'tests.preloaded',
 ]
 if sys.platform != 'win32':

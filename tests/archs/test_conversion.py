@@ -1,5 +1,7 @@
 """Tests that checkpoints from other implementations convert to networks with the same outputs."""
 
+import functools
+
 import numpy as np
 import pytest
 import torch
@@ -8,6 +10,7 @@ from basicsr.archs import build_network
 from dlvr_plugin.archs import STFAN, FRNet
 from dlvr_plugin.archs.conversion import convert
 from dlvr_plugin.core.errors import CheckpointError
+from dlvr_plugin.weights import tensorflow_reader
 from tests.archs.fingerprints import assert_fingerprint, frames, with_formula_weights
 from tests.weights import tensorflow_writer
 
@@ -87,7 +90,9 @@ def test_converted_tf_tecogan_matches_reference_output(tmp_path):
     assert_fingerprint(restored.lr_flow, (1, 2, 2, 16, 24), [1.041809, 0.783729, 2.224041, 0.247217, 0.678679])
 
 
-def test_tf_tecogan_conversion_rejects_mismatched_weights(tmp_path):
+def test_tf_tecogan_conversion_rejects_mismatched_weights(tmp_path, monkeypatch):
+    # The checksums are computed in pure Python, and the four files share almost all variables.
+    monkeypatch.setattr(tensorflow_reader, 'masked_crc32c', functools.cache(tensorflow_reader.masked_crc32c))
     net = FRNet(num_feat=4, num_block=16, tf_semantics=True)
     variables = as_tensorflow(net)
     index = tensorflow_writer.write(tmp_path / 'TecoGAN', variables)
