@@ -187,7 +187,8 @@ def _bytes_per_pixel(engine: Engine, crop: np.ndarray, part: ScenePart) -> float
         added = torch.cuda.max_memory_allocated(device) - before
     else:
         added = measure_added_memory(action, torch.mps.current_allocated_memory if device == 'mps' else None)
-    return max(added, 1) / (crop.shape[0] * crop.shape[1])
+    # Outside Linux, reused memory goes unnoticed. The output needs at least three float32 channels per pixel.
+    return max(added / (crop.shape[0] * crop.shape[1]), 12 * engine.scale**2)
 
 
 def _free_bytes(device: str) -> int:

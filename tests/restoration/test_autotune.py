@@ -62,3 +62,13 @@ def test_choose_tiles_respects_the_requested_size_and_free_memory(source, monkey
     side, overlap = choose_tiles(engine, source, large, tile=None, overlap=8)
     assert 0 < side < 2000
     assert overlap == 8
+
+
+@pytest.mark.parametrize(('gibibytes', 'is_tiled'), [(1, True), (2, False)])
+def test_frames_are_tiled_if_the_probe_measures_no_memory(source, monkeypatch, gibibytes, is_tiled):
+    """One restored frame of 8000x12000 pixels takes 1.07 GiB in float32."""
+    engine, scan = Engine(tiny_generator('SRVGGNetCompact')), scan_video(source)
+    monkeypatch.setattr(autotune, 'measure_added_memory', lambda action, in_use: 0)
+    monkeypatch.setattr(autotune, '_free_bytes', lambda device: gibibytes * 2**30)
+    side, _ = choose_tiles(engine, source, Scan((2000, 3000), scan.scenes, scan.times, 1), tile=None, overlap=8)
+    assert (side > 0) == is_tiled
