@@ -6,7 +6,6 @@ with alternative layer names. Loading the weights never executes code from the d
 
 import argparse
 import hashlib
-import socket
 import sys
 import tempfile
 from collections.abc import Callable, Mapping
@@ -14,13 +13,14 @@ from http.client import HTTPException
 from pathlib import Path
 from typing import NamedTuple
 
-import torch
 from torch import Tensor
 
 from dlvr_plugin.archs.conversion import convert
 from dlvr_plugin.core.errors import CheckpointError, DataError, UserError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
+from dlvr_plugin.method.recipes.backbone import RESNET18_URL
 from dlvr_plugin.weights.checkpoint import checkpoint_bytes, read_weights
+from dlvr_plugin.weights.pretrained import download_file
 
 
 class Published(NamedTuple):
@@ -42,11 +42,15 @@ def read_imdn(path: Path) -> dict[str, Tensor]:
     return weights
 
 
-_RRN = 'https://github.com/MediaTek-NeuroPilot/mai22-real-time-video-sr/raw/HEAD/snapshot/mobile_rrn_64/ckpt-150'
+_RRN = (
+    'https://github.com/MediaTek-NeuroPilot/mai22-real-time-video-sr/raw/f49d6f56f7eb8f86fcbacdb22487f5638766ab87'
+    '/snapshot/mobile_rrn_64/ckpt-150'
+)
+_IMDN = 'https://github.com/ofsoundof/NTIRE2022_ESR/raw/e95ba4a4916bb13d6348f7ee172827e2452e8a31/model_zoo'
 _PCARN = 'https://github.com/nmhkahn/PCARN-pytorch/raw/dde2b7c6f1f26370222468677f992a77095bf62f/checkpoints'
 PUBLISHED = {
     'imdn': Published(
-        ['https://github.com/ofsoundof/NTIRE2022_ESR/raw/HEAD/model_zoo/imdn_baseline.pth'],
+        [f'{_IMDN}/imdn_baseline.pth'],
         read_imdn,
         'c4a2a86cf50ea65a62ef8ab3f9804f9a45a45d07e7dbf75f3035ac91a546ac67',
     ),
@@ -57,7 +61,7 @@ PUBLISHED = {
         [f'{_PCARN}/PCARN-M.pth'], read_weights, 'ea1a9e8bd23d11286ac4b7d1582740360e4262bd691b7e6739c966f1f6827e88'
     ),
     'resnet18': Published(
-        ['https://huggingface.co/timm/resnet18.a1_in1k/resolve/main/model.safetensors'],
+        [RESNET18_URL],
         read_weights,
         'fd91e3155459b3725ac31edbf883df081c234e740863be08dd58f6444ff23aea',
         suffix='',
@@ -80,7 +84,7 @@ def download(urls: list[str], folder: Path) -> Path:
     """Download the files into a folder and return the path of the first file."""
     for url in urls:
         try:
-            torch.hub.download_url_to_file(url, str(folder / Path(url).name))
+            download_file(url, folder / Path(url).name)
         except (OSError, HTTPException) as error:
             raise DataError(
                 f'Failed to download the weights ({error}). Download {" and ".join(urls)} manually and pass the path '
@@ -130,7 +134,6 @@ def main() -> None:
         help='read the weights from this local file instead of downloading them (for TensorFlow, pass the .index file)',
     )
     args = parser.parse_args()
-    socket.setdefaulttimeout(30)  # torch.hub has no timeout of its own
     target = Path(f'experiments/pretrained_models/{args.network}{PUBLISHED[args.network].suffix}.pth')
     try:
         fetch(PUBLISHED[args.network], target, args.file)

@@ -8,6 +8,8 @@ import shutil
 import sys
 from collections import Counter
 from pathlib import Path
+from urllib.error import URLError
+from urllib.parse import urlparse
 
 import cv2
 import numpy as np
@@ -94,6 +96,22 @@ def _seeded():
     random.seed(0)
     np.random.seed(0)
     torch.manual_seed(0)
+
+
+@pytest.fixture(autouse=True)
+def retry_delays():
+    """Keep downloads on this machine, and record the delays between their attempts instead of waiting."""
+    delays, urlopen = [], torch.hub.urlopen
+
+    def open_local(request):
+        if urlparse(request.full_url).hostname not in (None, '127.0.0.1'):
+            raise URLError('the tests are offline')
+        return urlopen(request)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(torch.hub, 'urlopen', open_local)
+        patch.setattr('dlvr_plugin.core.retries.sleep', delays.append)
+        yield delays
 
 
 def make_clip(folder: Path, num_frames: int, size: tuple[int, int], suffix: str = '.png', seed: int = 0) -> None:

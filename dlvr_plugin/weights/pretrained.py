@@ -19,6 +19,7 @@ from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import CheckpointError, DataError, InvalidValueError, UserError
 from dlvr_plugin.core.filesystem.regular_files import hash_open, open_regular
 from dlvr_plugin.core.platforms import rename
+from dlvr_plugin.core.retries import with_retries
 from dlvr_plugin.weights.checkpoint import read_hashed_checkpoint, weights_in
 
 # Full SHA-256 of torchvision and DISTS files. Other files are checked only against the eight digits in their names,
@@ -187,6 +188,12 @@ def check_one_source(label: str, weights: str | Path | None, random_weights: boo
         raise InvalidValueError(f'{label} accepts either a weights file or random weights, not both.')
 
 
+def download_file(url: str, path: Path, digest: str | None = None) -> None:
+    """Download a file with a timeout and retries, if its SHA-256 starts with ``digest``. Raises torch.hub's errors."""
+    with _socket_timeout(_DOWNLOAD_TIMEOUT):
+        with_retries(lambda: torch.hub.download_url_to_file(url, str(path), digest, progress=sys.stderr.isatty()))
+
+
 def _download_if_missing(url: str, digest: str) -> None:
     """Download a file into the cache atomically, if its SHA-256 starts with ``digest``. Existing files are kept."""
     path = cached_path(url)
@@ -202,9 +209,8 @@ def _download_if_missing(url: str, digest: str) -> None:
         ) from error
     try:
         # torch.hub would overwrite a file that appears during the download, and on Windows not even atomically.
-        with staging as folder, _socket_timeout(_DOWNLOAD_TIMEOUT):
-            staged = Path(folder) / path.name
-            torch.hub.download_url_to_file(url, str(staged), hash_prefix=digest, progress=sys.stderr.isatty())
+        with staging as folder:
+            download_file(url, staged := Path(folder) / path.name, digest)
             if not os.path.lexists(path):
                 rename(staged, path)
     except (OSError, HTTPException, RuntimeError) as error:
