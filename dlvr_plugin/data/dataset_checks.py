@@ -4,7 +4,7 @@ BasicSR's datasets compute frame numbers instead of listing files, and pair LQ a
 checks, mismatched data could crash a run after hours, or outputs could be compared with the wrong ground-truth frames.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sized
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +17,7 @@ from dlvr_plugin.core.filesystem.regular_files import check_regular
 from dlvr_plugin.ops.frame_windows import Padding, window_indices
 
 _REDS_LENGTH = 100
+_PATH_KEYS = ('dataroot', 'meta_info')
 _TEST_SET_NAMES = ('vid4', 'reds4', 'redsofficial')
 
 
@@ -28,9 +29,49 @@ def build_checked_dataset(options: Mapping[str, Any]) -> Any:
         InvalidValueError: An option does not match the data.
         Exception: Any error raised by BasicSR's dataset classes.
     """
+    check_layout(options)
+    return build_paired(build_dataset, options)
+
+
+def check_layout(options: Mapping[str, Any]) -> None:
+    """Raise UserError if the files do not have the layout that one of BasicSR's dataset classes expects."""
     if (check := _CHECKS.get(options['type'])) is not None:
         check(options)
-    return build_dataset(options)
+
+
+def pairs_by_position(options: Mapping[str, Any]) -> bool:
+    """Return True for BasicSR's video test datasets, which pair the n-th input folder with the n-th ground truth."""
+    return _CHECKS.get(options.get('type', '')) is _check_test_clips
+
+
+def build_paired(build: Callable[[Mapping[str, Any]], Any], options: Mapping[str, Any]) -> Any:
+    """Build a dataset. Raise DataError if it is an empty test set, or pairs a clip with another clip's ground truth."""
+    if pairs_by_position(options) and options.get('meta_info_file', '') is None:  # BasicSR would try to open None
+        options = {key: value for key, value in options.items() if key != 'meta_info_file'}
+    dataset = build(options)
+    if options.get('phase', 'train') != 'train' and isinstance(dataset, Sized) and not len(dataset):
+        paths = [f'{key} ({value})' for key, value in options.items() if value and key.startswith(_PATH_KEYS)]
+        raise DataError(f'The dataset {options.get("name")} is empty. Check {" and ".join(paths) or "its options"}.')
+    if any(each.__name__ == 'VideoTestDataset' for each in type(dataset).__mro__):
+        _check_partners(getattr(dataset, 'data_info', {}))
+    return dataset
+
+
+def _check_partners(info: Mapping[str, Any]) -> None:
+    """Check the folders that a dataset has paired. Their names may differ consistently, as in city and city_x4."""
+    frames = zip(info.get('lq_path', ()), info.get('gt_path', ()), strict=False)
+    pairs = sorted({(Path(lq).parent, Path(gt).parent) for lq, gt in frames if isinstance(lq, str)})
+    for lq, gt in pairs:
+        if lq.name == gt.name or lq.parent == gt.parent:
+            continue
+        lq_names, gt_names = ({each.name for each in clip.parent.glob('[!.]*') if each.is_dir()} for clip in (lq, gt))
+        has_other_partner = lq.name in gt_names or gt.name in lq_names
+        are_all_renamed = len(lq_names) == len(gt_names) and not lq_names & gt_names
+        if has_other_partner or not (are_all_renamed or lq.name in gt.name or gt.name in lq.name):
+            raise DataError(
+                f'{lq} would be compared with {gt}, because BasicSR pairs clips by position. Give both folders the '
+                'same clips, or list the clips in a meta_info_file.'
+            )
 
 
 def _check_reds(options: Mapping[str, Any]) -> None:
@@ -87,18 +128,26 @@ def _check_test_clips(options: Mapping[str, Any]) -> None:
             'Use type: ClipTestDataset instead.'
         )
     for clip in clips:
-        numbers = {len(store.clips[clip].frames) if clip in store.clips else 0 for store in (gt_store, lq_store)}
-        if len(numbers) > 1 or 0 in numbers:  # if the counts match, the names may differ, for example by a suffix
-            check_pair(gt_store, lq_store, clip)
-        for store in (gt_store, lq_store):
-            for frame in store.clips[clip].frames:
-                check_regular(store.root / frame)  # BasicSR silently skips anything that is not a regular file
+        _check_clip_pair(gt_store, lq_store, clip)
         length = len(gt_store.clips[clip].frames)
         if padding and num_frame % 2 and _pads_beyond(length, num_frame, padding):
             raise InvalidValueError(
                 f'num_frame is too large: clip {clip} has only {length} frames, which is too short for a window of '
                 f'{num_frame} frames with the padding mode {padding}. Reduce num_frame or set padding: replicate.'
             )
+
+
+def _check_clip_pair(gt_store: ClipStore, lq_store: ClipStore, clip: str) -> None:
+    for store in (gt_store, lq_store):
+        if clip not in store.clips:
+            raise DataError(
+                f'Clip {clip} is missing from {store.root}. Add it, or list only the clips to test in a meta_info_file.'
+            )
+        for frame in store.clips[clip].frames:
+            check_regular(store.root / frame)  # BasicSR silently skips anything that is not a regular file
+    # If the counts match, the names may differ, for example by a suffix.
+    if len(gt_store.clips[clip].frames) != len(lq_store.clips[clip].frames):
+        check_pair(gt_store, lq_store, clip)
 
 
 def _check_pair_names(options: Mapping[str, Any]) -> None:
@@ -109,6 +158,9 @@ def _check_pair_names(options: Mapping[str, Any]) -> None:
     if options['io_backend']['type'] != 'disk' or options.get('meta_info_file') or options.get('meta_info'):
         return
     gt_root, lq_root = Path(options['dataroot_gt']), Path(options['dataroot_lq'])
+    for root in (gt_root, lq_root):
+        if not root.is_dir():
+            raise DataError(f'{root} does not exist or is not a folder. Check dataroot_gt and dataroot_lq.')
     template = options.get('filename_tmpl') or '{}'
     partners = {template.format(Path(name).stem) + Path(name).suffix: name for name in scandir(str(gt_root))}
     lq_names = set(scandir(str(lq_root)))

@@ -1,10 +1,12 @@
-"""Both entry points name a missing dataset option, and the dataset class that works without it."""
+"""Both entry points report missing dataset options, and mismatched or empty test sets."""
+
+import shutil
 
 import pytest
 
-from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.errors import DataError, InvalidValueError
 from tests.helpers import video_test_set
-from tests.options.checking import lines
+from tests.options.checking import lines, refusal
 
 
 @pytest.fixture
@@ -43,3 +45,47 @@ def test_advice_for_missing_ground_truth_works(opt, pipeline, tmp_path):
     assert lines(opt, is_train=False) == []
     pipeline(opt)
     assert list((tmp_path / 'results').rglob('*.png'))
+
+
+FAULTS = {
+    'missing input clip': lambda root: shutil.rmtree(root / 'X4/001'),
+    'missing ground-truth clip': lambda root: shutil.rmtree(root / 'GT/000'),
+    'other clip': lambda root: (root / 'X4/002').rename(root / 'X4/003'),
+    'missing frame': lambda root: max((root / 'X4/001').iterdir()).unlink(),
+    'missing folder': lambda root: shutil.rmtree(root / 'X4'),
+    'empty folders': lambda root: [shutil.rmtree(each) for each in list(root.glob('*/00?'))],
+    'empty clips': lambda root: [each.unlink() for each in list(root.glob('*/00?/*'))],
+}
+
+
+@pytest.mark.parametrize('kind', ['VideoTestDataset', 'VideoRecurrentTestDataset'])
+@pytest.mark.parametrize('fault', FAULTS)
+def test_mismatched_or_empty_test_set_gets_the_same_error_from_both_entry_points(opt, pipeline, clip_root, kind, fault):
+    dataset = opt['datasets']['test_1']
+    dataset.update(type=kind, cache_data=True)
+    dataset.pop('meta_info_file', None)
+    FAULTS[fault](clip_root)
+    with pytest.raises(DataError, match='X4|GT') as error:
+        pipeline(opt)
+    assert str(error.value).rstrip('.') in ' '.join(refusal(opt).split())
+
+
+@pytest.mark.parametrize('kind', ['PairedImageDataset', 'SingleImageDataset'])
+def test_empty_image_set_is_rejected(opt, pipeline, tmp_path, kind):
+    (empty := tmp_path / 'nothing').mkdir()
+    roots = dict.fromkeys(['dataroot_lq', 'dataroot_gt'][: 1 + ('Paired' in kind)], str(empty))
+    opt['datasets']['test_1'] = {'name': 'images', 'type': kind, 'io_backend': {'type': 'disk'}, **roots}
+    with pytest.raises(DataError, match='is empty.*nothing'):
+        pipeline(opt)
+    assert 'is empty' in refusal(opt)
+
+
+@pytest.mark.parametrize('suffix', ['', '_x4'])
+def test_script_only_warns_if_the_clips_are_paired_correctly(opt, pipeline, clip_root, tmp_path, host_log, suffix):
+    opt['datasets']['test_1']['meta_info_file'] = opt['val']['metrics'] = None
+    shutil.rmtree(clip_root / 'X4/002')
+    for clip in ('000', '001'):
+        (clip_root / 'X4' / clip).rename(clip_root / f'X4/{clip}{suffix}')
+    pipeline(opt)
+    assert any('is missing from' in line for line in host_log)
+    assert len(list((tmp_path / 'results').rglob('*.png'))) == 14

@@ -1,28 +1,51 @@
-"""Reports missing dataset options under BasicSR's scripts, after the dataset has failed without them."""
+"""Gives BasicSR's scripts the dataset errors of the ``dlvr`` commands.
+
+A fork's dataset may accept other layouts, so the layout is blamed only after the dataset has failed or is unusable.
+"""
 
 import re
 import traceback
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from typing import Any
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidValueError, UserError
+from dlvr_plugin.data.dataset_checks import build_paired, check_layout, pairs_by_position
 from dlvr_plugin.options.problems import advise_on_missing, dotted
 
 
 def build_explained_dataset(
     build: Callable[..., Any], options: Mapping[str, Any], *args: Any, run_options: Mapping[str, Any], **kwargs: Any
 ) -> Any:
-    """Call the script's ``build_dataset``, and raise InvalidValueError if it fails because an option is missing."""
+    """Call the script's ``build_dataset``. Raise UserError for a missing option, or mismatched or empty test data."""
+    is_unused = options.get('phase') != 'train' and run_options.get('val') is None
     try:
-        return build(options, *args, **kwargs)
-    except (KeyError, TypeError, AttributeError, AssertionError) as error:
+        if is_unused:
+            return build(options, *args, **kwargs)
+        dataset = build_paired(lambda section: build(section, *args, **kwargs), options)
+    except (LookupError, TypeError, AttributeError, AssertionError, ValueError, OSError, RuntimeError) as error:
         if isinstance(error, UserError) or not (name := _find_missing(options, error)):
+            if problem := _find_layout_problem(options):
+                raise problem from error
             raise
         phases = (each for each, section in run_options['datasets'].items() if section is options)
         key = ('datasets', str(next(phases, options.get('phase'))), name)
         raise InvalidValueError(
             f'{dotted(key)} is missing, but {options.get("type", "BasicSR")} requires it.{advise_on_missing(key)}'
         ) from error
+    if pairs_by_position(options) and (problem := _find_layout_problem(options)):
+        get_logger().warning(f'{options["name"]}: {problem} Continuing with the clips that BasicSR pairs by position.')
+    return dataset
+
+
+def _find_layout_problem(options: Mapping[str, Any]) -> UserError | None:
+    with suppress(KeyError, TypeError, AttributeError, OSError):  # the check expects validated options
+        try:
+            check_layout(options)
+        except UserError as error:
+            return error
+    return None
 
 
 def _find_missing(options: Mapping[str, Any], error: Exception) -> str | None:
