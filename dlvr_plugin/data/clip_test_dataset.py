@@ -116,6 +116,7 @@ class ClipTestOptions:
             clips to recurrent networks.
         padding: Padding mode for frames beyond the ends of a clip, as in BasicSR's test datasets.
         allow_cut_videos: Whether to accept truncated videos, which have fewer frames than their header specifies.
+        max_frames: Use only this many frames from the start of each clip. None uses all frames.
 
     Raises:
         InvalidValueError: A value is out of range, or neither data root is set.
@@ -130,6 +131,7 @@ class ClipTestOptions:
     num_frame: Annotated[int, Range(minimum=WHOLE_CLIPS)] = WHOLE_CLIPS
     padding: Padding = 'replicate'
     allow_cut_videos: bool = False
+    max_frames: Annotated[int, Range(minimum=1)] | None = None
 
     @classmethod
     def from_options(cls, opt: Mapping[str, Any], where: str) -> 'ClipTestOptions':
@@ -254,6 +256,7 @@ class ClipTestDataset(Dataset):
                 f'{self.name}: clip {clip} has {length} frames in {self._source.reader.root}, but '
                 f'{self._gt.reader.num_frames(clip)} in {self._gt.reader.root}.{self._first_missing(clip)}'
             )
+        length = min(length, self.options.max_frames or length)
         if self.is_windowed and length < self.num_frame:
             reached = {index for frame in range(length) for index in self._window(frame, length)}
             if min(reached) < 0 or max(reached) >= length:
@@ -281,7 +284,7 @@ class ClipTestDataset(Dataset):
         reach = self.num_frame // 2 if self.is_windowed else 0
         for clip, length in self._lengths.items():
             names = self._source.reader.frame_names(clip) or [f'{index:08d}' for index in range(length)]
-            info['lq_path'] += [f'{clip}/{name}.png' for name in names]
+            info['lq_path'] += [f'{clip}/{name}.png' for name in names[:length]]
             info['folder'] += [clip] * length
             info['idx'] += [f'{index}/{length}' for index in range(length)]
             info['border'] += [int(min(index, length - 1 - index) < reach) for index in range(length)]
@@ -331,7 +334,7 @@ class ClipTestDataset(Dataset):
         if self.degradation is None:
             return self._source.read(clip, [frame])[frame]
         if (clip, frame) not in self._degraded:
-            window = self.degradation.window(frame, self._lengths[clip])
+            window = self.degradation.window(frame, self._source.reader.num_frames(clip))
             images = self._source.read(clip, window)
             try:
                 self._degraded[clip, frame] = degrade_images([images[each] for each in window], self.degradation)

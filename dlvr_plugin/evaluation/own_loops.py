@@ -48,7 +48,7 @@ def keeps_own_loop(model: Any, dataset: Any) -> bool:
         return False
     val = model.opt['val']
     options, defaults = vars(ValidationOptions.from_section(val)), vars(ValidationOptions())
-    needs = [f'val.{name}' for name in options if name != 'pbar' and options[name] != defaults[name]]
+    needs = [f'val.{name}' for name in options if name not in ('pbar', 'missing') and options[name] != defaults[name]]
     metrics = (val.get('metrics') or {}).items()
     needs += [f'val.metrics.{name}' for name, metric in metrics if find_spec(metric).looks_at != 'frame']
     takes_clips = isinstance(model, from_basicsr('models.video_base_model', 'VideoBaseModel'))

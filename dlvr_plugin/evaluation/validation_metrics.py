@@ -13,6 +13,7 @@ from typing import Any
 
 import numpy as np
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import DataError, UserError
 from dlvr_plugin.core.registries import METRIC_REGISTRY
 from dlvr_plugin.evaluation.measuring import Measurement
@@ -62,17 +63,24 @@ def measurement_of(name: str, options: Mapping[str, Any]) -> Measurement:
 def load_metrics(val: Mapping[str, Any] | None) -> dict[str, Measurement]:
     """Load all metrics of a ``val`` section and return them by name. Missing weights are downloaded up front.
 
+    With ``missing: leave-out``, an unavailable metric is removed from the section, unless ``keep_best`` needs it.
+
     Raises:
         DataError: If a metric's weights or external program are unavailable.
     """
-    found = {}
-    for name, options in ((val or {}).get('metrics') or {}).items():
+    found, val = {}, val or {}
+    for name, options in list((val.get('metrics') or {}).items()):
         try:
-            found[name] = measurement_of(name, options)
-            if (check_tools := found[name].spec.check_tools) is not None:
+            measurement = measurement_of(name, options)
+            if (check_tools := measurement.spec.check_tools) is not None:
                 check_tools()
+            found[name] = measurement
         except UserError as error:
-            raise DataError(f'val.metrics.{name}: {error}') from error
+            is_needed = options.get('weights') or name == str(val.get('keep_best')).rpartition('/')[2]
+            if val.get('missing') != 'leave-out' or is_needed or not isinstance(error, DataError):
+                raise DataError(f'val.metrics.{name}: {error}') from error
+            get_logger().warning(f'Skipping val.metrics.{name}. {error}')
+            del val['metrics'][name]
     return found
 
 

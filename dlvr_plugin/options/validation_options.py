@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, fields
 from typing import Annotated, Any, Literal
 
-from dlvr_plugin.core.choices import DEFAULT_STEADY_STRENGTH, NanPolicy
+from dlvr_plugin.core.choices import DEFAULT_STEADY_STRENGTH, MissingPolicy, NanPolicy
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, Range, check_fields
 
 
@@ -19,6 +19,7 @@ class ValidationOptions:
         keep_best: Metric that selects the best checkpoint to keep, as METRIC or SET/METRIC.
         pbar: Whether to show a progress bar.
         steady: Flicker removal, as in ``dlvr restore --steady``: true, or a strength between 0 and 1.
+        missing: Whether a metric whose weights cannot be downloaded raises an error, or is skipped with a warning.
     """
 
     skip_frames: Annotated[int, NOT_NEGATIVE] = 0
@@ -27,6 +28,7 @@ class ValidationOptions:
     keep_best: str | None = None
     pbar: bool = True
     steady: bool | Annotated[float, Range(minimum=0, maximum=1)] = False
+    missing: MissingPolicy = 'error'
 
     def __post_init__(self) -> None:
         check_fields(self, 'val')
