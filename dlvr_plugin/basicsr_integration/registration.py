@@ -38,6 +38,10 @@ def register() -> None:
     _warn_of_hidden_fork(Path.cwd())
     loss_states.install()
     if not HAS_REGISTRIES:
+        from dlvr_plugin.basicsr_integration.patches import loss_warnings
+
+        _register_losses()  # in the private registry, which the warnings use
+        loss_warnings.install()
         return
     name_conflicts.install()
     _register_losses()  # first, because they work in every fork

@@ -8,11 +8,13 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.registries import DATASET_REGISTRY, LOSS_REGISTRY, MODEL_REGISTRY, is_of_plugin
-from dlvr_plugin.options.problems import Problem, sections_in, value_at
+from dlvr_plugin.options.problems import Problem, dotted, sections_in, value_at
 
 # The factor by which a pixel loss may outweigh one of the plugin's losses. The factor of a mean is visible in the file.
 _LARGEST_RATIO = {'sum': 100, 'mean': 10_000}
+_PSNR_GRADIENT = 275  # as a multiple of the gradient of L1: 8.7 / RMSE, at 30 dB
 _UNKNOWN_CROP = 64  # pixels; a small guess if the dataset has no gt_size
 # The section in which each model with a loss network has its own loss, and the keys of its weight with their defaults.
 _LOSSES_OF_MODELS = {
@@ -32,19 +34,34 @@ _STOCK_MODELS = (
 _STOCK_SLOTS = ('pixel_opt', 'perceptual_opt', 'ldl_opt', 'warp_opt', 'pingpong_opt')
 
 
+def warn_of_drowned_losses(opt: Mapping[str, Any]) -> None:
+    """Log a warning for each pixel loss that makes one of the plugin's losses ineffective."""
+    for problem in find_drowned_losses(opt):
+        get_logger().warning(f'{dotted(problem.key)} {problem.message}')
+
+
 def find_drowned_losses(opt: Mapping[str, Any]) -> Iterator[Problem]:
     """Yield a warning for each pixel loss that is strong enough to make one of the plugin's losses ineffective."""
     losses = dict(_losses_in(opt))
     victims = dict(_plugin_weights(opt, losses))
-    for key, (_, arguments) in losses.items():
-        if (reduction := str(arguments.get('reduction'))) not in _LARGEST_RATIO:
+    for key, section in sections_in({'train': opt.get('train')}):
+        arguments = losses[key][1] if key in losses else section  # some forks do not register their losses
+        is_psnr, reduction = 'psnr' in section['type'].lower(), str(arguments.get('reduction'))
+        if not is_psnr and reduction not in _LARGEST_RATIO:
             continue
         weight, count = _number(arguments.get('loss_weight')), _values_per_batch(opt) if reduction == 'sum' else 1
-        names = [name for name, each in victims.items() if 0 < each * _LARGEST_RATIO[reduction] < weight * count]
+        limit = _LARGEST_RATIO['sum'] / _PSNR_GRADIENT if is_psnr else _LARGEST_RATIO[reduction]
+        names = [name for name, each in victims.items() if 0 < each * limit < weight * count]
         if not names:
             continue
         effect = f'{" and ".join(names)} will have almost no effect'
-        if reduction == 'sum':
+        if is_psnr:
+            name = 'type'
+            message = (
+                f'is {section["type"]}, whose gradient is about {_PSNR_GRADIENT} times as large as an L1 gradient, so '
+                f'{effect}. Use type: L1Loss with a loss_weight of 1.'
+            )
+        elif reduction == 'sum':
             name = 'reduction'
             message = (
                 f'is sum, so this loss adds up about {count:,} values with loss_weight {weight:g}. The losses of the '

@@ -16,6 +16,7 @@ from torch.optim import Optimizer
 
 from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.errors import DivergenceError
+from dlvr_plugin.ops.offset_warning import LARGE_OFFSET, warn_of_large_offset
 from dlvr_plugin.training.protocols import HasAverage, HasOwnLosses, WatchesOffsets, optimizers_of
 
 DCNv2Pack = from_basicsr('archs.arch_util', 'DCNv2Pack')
@@ -243,12 +244,15 @@ class GuardedUpdates:
             self.offset = torch.stack([dcn.largest_offset for dcn in self._dcns]).max()
             for dcn in self._dcns:
                 dcn.largest_offset.zero_()
+            problems.append(self.offset > LARGE_OFFSET)
             if self.max_offset is not None:
                 problems.append(~(self.offset <= self.max_offset))
         found = torch.stack(problems).to(norm.dtype)
         if dist.is_initialized():
             dist.all_reduce(found, dist.ReduceOp.MAX)
-        bad_loss, bad_gradient, *bad_offset = (value > 0 for value in found.tolist())
+        bad_loss, bad_gradient, large_offset, bad_offset, *_ = (value > 0 for value in (*found.tolist(), 0, 0))
+        if large_offset and self.offset is not None:
+            warn_of_large_offset(self.offset.item())
         if bad_gradient and not bad_loss and scaler is not None and scaler.get_scale() >= 1:
             return  # the loss scale overflowed fp16, and the scaler will reduce it
         name = f'net_{letter}'
@@ -256,7 +260,7 @@ class GuardedUpdates:
             raise DivergenceError(f'a loss is NaN or infinite before the update of {name}')
         if bad_gradient:
             raise DivergenceError(f'the gradient of {name} is NaN or infinite')
-        if any(bad_offset):
+        if bad_offset:
             raise DivergenceError(
                 f'the mean offset of a deformable convolution reached {self.offset:.0f} pixels, which exceeds '
                 f'train.divergence.max_offset ({self.max_offset:g})'

@@ -176,3 +176,13 @@ def test_sliding_window_frame_indices_match_basicsr(padding):
             for num_frame in (1, 3, 5, 7):
                 expected = generate_frame_indices(center, length, num_frame, padding)
                 assert window_indices(center, length, num_frame, padding) == expected
+
+
+@pytest.mark.slow
+def test_fork_without_registries_warns_that_psnr_loss_drowns_the_learned_loss(old_fork, python):
+    (old_fork / '__init__.py').touch()
+    (old_fork / 'models').mkdir()
+    (old_fork / 'models/base_model.py').write_text('class BaseModel:\n    def __init__(self, opt): self.opt = opt')
+    train = {'pixel_opt': {'type': 'PSNRLoss'}, 'perceptual_opt': {'type': 'LearnedPerceptualLoss'}}
+    code = f'import basicsr.losses, basicsr.models.base_model as m; m.BaseModel(dict(is_train=True, train={train}))'
+    assert 'train.pixel_opt.type is PSNRLoss' in python('-c', code, path=[old_fork.parent])

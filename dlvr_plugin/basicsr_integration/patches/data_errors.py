@@ -22,6 +22,10 @@ FileClient, LmdbBackend = (from_basicsr('utils.file_client', name) for name in (
 img_util = from_basicsr('utils.img_util')
 
 
+class UnreadableFileError(DataError, OSError):
+    """Raised for an unreadable file. Some BasicSR datasets catch OSError, log a warning and use another sample."""
+
+
 class SourcedBytes(bytes):
     """Bytes that record the file or LMDB key they were read from."""
 
@@ -38,11 +42,11 @@ def _name_source(original: Function, self: Any, filepath: Any, client_key: str =
         folder = dict(zip(self.client._client, self.client.db_paths, strict=True))[client_key]
         source = f'key {filepath} of {folder}'
     elif self.backend == 'disk':
-        check_regular(source)  # BasicSR opens the path directly
+        check_regular(source, error=UnreadableFileError)  # BasicSR opens the path directly
     try:
         content = original(self, filepath, client_key)
     except OSError as error:
-        raise DataError(f'{source} cannot be read: {error.strerror}.') from error
+        raise UnreadableFileError(f'{source} cannot be read: {error.strerror}.') from error
     except lmdb.Error as error:
         raise DataError(f'{source} cannot be read: {error}.') from error
     if not content:
@@ -52,6 +56,22 @@ def _name_source(original: Function, self: Any, filepath: Any, client_key: str =
     sourced = SourcedBytes(content)
     sourced.source = source
     return sourced
+
+
+@patches(
+    'after repeated read errors, these datasets fail with an unrelated error',
+    (from_basicsr('data.realesrgan_dataset', 'RealESRGANDataset'), '__getitem__', '5d4d0830c605848a'),
+    (from_basicsr('data.ffhq_dataset', 'FFHQDataset'), '__getitem__', '96cc4652bc4c3a5f'),
+)
+def _explain_failed_retries(original: Function, self: Any, index: int) -> Any:
+    path = self.paths[index]
+    try:
+        return original(self, index)
+    except (UnboundLocalError, IndexError) as error:
+        # The index of the replacement can be one too large.
+        if isinstance(error, IndexError) and not isinstance(error.__context__, OSError):
+            raise
+        raise DataError(f'{path} cannot be read, and no replacement was found. Check dataroot_gt.') from error
 
 
 @patches('reading a truncated LMDB crashes the process', (LmdbBackend, '__init__', 'f6528f3e83539f88'))
@@ -151,6 +171,7 @@ def _raise_error(original: Function, self: Any) -> Any:
 
 PATCHES = (
     *_name_source,
+    *_explain_failed_retries,
     *_reject_truncated,
     *_name_undecodable,
     *_name_odd_frame,

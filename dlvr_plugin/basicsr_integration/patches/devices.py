@@ -12,7 +12,7 @@ from torch import nn
 from torch.nn.parallel import DistributedDataParallel
 from torch.utils.data import DataLoader
 
-from dlvr_plugin.basicsr_integration.patch import Function, Patch, patches
+from dlvr_plugin.basicsr_integration.patch import Function, Patch, patches, replace_everywhere
 from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.errors import InvalidValueError
 
@@ -26,7 +26,7 @@ def init_dist_pytorch(backend: str = 'nccl', **kwargs: Any) -> None:
     """Initialize the process group from the environment variables that torchrun sets.
 
     Args:
-        backend: The backend to use with GPUs. Without a GPU, gloo is always used.
+        backend: The backend to use with GPUs. Without a GPU or without NCCL, as on Windows, gloo is used.
         **kwargs: Passed to ``torch.distributed.init_process_group``.
 
     Raises:
@@ -39,9 +39,9 @@ def init_dist_pytorch(backend: str = 'nccl', **kwargs: Any) -> None:
             'Use scripts/dist_train.sh, or torchrun --nproc_per_node=N -m dlvr_plugin.train ...'
         )
     num_gpus = torch.cuda.device_count()
-    if num_gpus == 0:
+    if num_gpus == 0 or (backend == 'nccl' and not dist.is_nccl_available()):
         backend = 'gloo'
-    else:
+    if num_gpus:
         local_rank = int(os.environ['LOCAL_RANK'])
         if local_rank >= num_gpus:
             raise InvalidValueError(
@@ -120,6 +120,15 @@ def _keep_pool_on_cpu(original: Function, self: BaseModel) -> None:
     original(self)
 
 
+@patches(
+    'filter2D fails for a batch that is not contiguous, as after the JPEG compression of Real-ESRGAN on a CPU',
+    (from_basicsr('utils.img_process_util'), 'filter2D', 'c2e60a9359a8ef4a'),
+    install=replace_everywhere,
+)
+def _filter_any_layout(original: Function, img: torch.Tensor, kernel: torch.Tensor) -> torch.Tensor:
+    return original(img.contiguous(), kernel)
+
+
 _LAUNCHER = 'the pytorch launcher divides by the GPU count (zero on a CPU) and uses RANK instead of LOCAL_RANK'
 PATCHES = (
     Patch(_LAUNCHER, dist_util, '_init_dist_pytorch', '221ad79b2125418e', lambda broken: init_dist_pytorch),
@@ -128,4 +137,5 @@ PATCHES = (
     *_keep_dimensions,
     *_keep_filters_on_cpu,
     *_keep_pool_on_cpu,
+    *_filter_any_layout,
 )

@@ -9,15 +9,17 @@ from torch import Tensor
 from dlvr_plugin.basicsr_integration.patch import Function, Patch, patches
 from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.ops.deform_conv import modulated_deform_conv
+from dlvr_plugin.ops.offset_warning import warn_of_large_offset
 
 DCNv2Pack = from_basicsr('archs.arch_util', 'DCNv2Pack')
+_CALLS_PER_CHECK = 100
 
 
 def forward_dcn(self: Any, x: Tensor, feat: Tensor) -> Tensor:
     """Align the features ``x`` (B, C, H, W) using offsets predicted from ``feat``, which has the same shape.
 
     During training, if the module has a ``largest_offset`` buffer, it tracks the running maximum of the mean absolute
-    offset, in pixels.
+    offset, in pixels. Otherwise, large offsets cause a warning.
     """
     # Compute in the dtype of the weights. 16-bit products are 100 times slower on CPUs without native support.
     out = self.conv_offset(feat).to(self.weight.dtype)
@@ -26,6 +28,8 @@ def forward_dcn(self: Any, x: Tensor, feat: Tensor) -> Tensor:
     if self.training and hasattr(self, 'largest_offset'):
         with torch.no_grad():
             torch.maximum(self.largest_offset, offset.abs().mean(), out=self.largest_offset)
+    elif _has_values(offset):
+        _check_offsets(self, offset.detach())
     with torch.autocast(x.device.type, enabled=False):
         return modulated_deform_conv(
             x.to(self.weight.dtype),
@@ -37,6 +41,25 @@ def forward_dcn(self: Any, x: Tensor, feat: Tensor) -> Tensor:
             self.dilation,
             mask,
         )
+
+
+def _has_values(tensor: Tensor) -> bool:
+    """Return False while a graph is compiled or exported."""
+    is_compiling = getattr(getattr(torch, 'compiler', None), 'is_compiling', bool)  # added in PyTorch 2.3
+    return not (is_compiling() or torch.jit.is_tracing() or tensor.is_meta) and type(tensor) is Tensor
+
+
+def _check_offsets(dcn: Any, offset: Tensor) -> None:
+    """Warn about large offsets (B, C, H, W). Reading them stalls a GPU, so training reads their maximum rarely."""
+    largest = offset.abs().mean((1, 2, 3)).max()  # per sample, because a batch can contain all frames of a window
+    if dcn.training and offset.device.type != 'cpu':
+        calls, unread = vars(dcn).get('_unread_offset', (0, None))
+        largest = largest if unread is None else torch.maximum(largest, unread.to(largest))
+        is_due = calls % _CALLS_PER_CHECK == 0
+        dcn._unread_offset = calls + 1, None if is_due else largest
+        if not is_due:
+            return
+    warn_of_large_offset(largest.item())
 
 
 @patches(

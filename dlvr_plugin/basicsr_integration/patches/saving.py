@@ -93,6 +93,8 @@ def load_network(
         param_key = preferred if has_both else key_to_restore_with(content, load_path)
     elif param_key == 'params_ema' and param_key not in content:
         param_key = paths.get('param_key_g', 'params')
+        if param_key != 'params_ema':
+            get_root_logger().info(f'Loading: params_ema does not exist, use {param_key}.')
     is_new_generator = letter == 'g' and param_key == 'params' and not paths.get('resume_state')
     if is_open and has_both and (is_new_generator or not self.is_train):
         get_root_logger().warning(

@@ -9,12 +9,12 @@ from copy import deepcopy
 from typing import Any, get_origin
 
 from dlvr_plugin.basicsr_integration.scripts.plugin_options import is_mentioned, source_of_model
-from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidValueError, UserError
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.registries import LOSS_REGISTRY, is_of_plugin
 from dlvr_plugin.options.declare import section_of
-from dlvr_plugin.options.loss_checks import find_drowned_losses, find_loop_arguments
+from dlvr_plugin.options.loss_checks import find_loop_arguments
+from dlvr_plugin.options.loss_checks import warn_of_drowned_losses as warn_of_drowned_losses
 from dlvr_plugin.options.problems import dotted, sections_in
 from dlvr_plugin.weights.held_losses import modules_of
 
@@ -44,12 +44,6 @@ def _find_causes(train: Mapping[str, Any], error: str) -> Iterator[str]:
     for key in ('pixel_opt', 'perceptual_opt', 'gan_opt'):
         if (value := train.get(key)) and not (isinstance(value, Mapping) and value.get('type')):
             yield f'train.{key} must be a section with a type, such as {{type: L1Loss}}, got {value!r:.100}.'
-
-
-def warn_of_drowned_losses(opt: Mapping[str, Any]) -> None:
-    """Log a warning for each pixel loss that makes one of the plugin's losses ineffective."""
-    for problem in find_drowned_losses(opt):
-        get_logger().warning(f'{dotted(problem.key)} {problem.message}')
 
 
 def reject_misplaced_losses(opt: Mapping[str, Any], model: Any) -> None:
