@@ -4,6 +4,7 @@ This package also describes the input and output shapes that each architecture s
 """
 
 from dlvr_plugin.archs import basicsr_specs  # noqa: F401  # registers the specs of BasicSR's architectures
+from dlvr_plugin.archs.basicvsr_head_arch import BasicVSRHead
 from dlvr_plugin.archs.dbn_arch import DBN
 from dlvr_plugin.archs.enhancenet_arch import EnhanceNet
 from dlvr_plugin.archs.footagenet_arch import FootageNet
@@ -23,6 +24,7 @@ __all__ = [
     'STFAN',
     'STRCNN',
     'ArchSpec',
+    'BasicVSRHead',
     'EnhanceNet',
     'FRNet',
     'FootageNet',

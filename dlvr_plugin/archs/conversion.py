@@ -154,12 +154,28 @@ def _reverse_colors(weight: Tensor, axis: int) -> Tensor:
 def _convert_edvr(path: Path) -> Converted:
     content = read_checkpoint(path)
     weights = weights_in(content, path, 'params_ema' if 'params_ema' in content else 'params')
+    network = describe_edvr(weights)
+    _check(weights, _expected_state(network), path, network)
+    return Converted(network, weights)
+
+
+def describe_basicvsr(weights: Weights) -> Network:
+    """Return the ``network_g`` section for weights of BasicSR's BasicVSR. The caller must check that they fit."""
+    return {
+        'type': 'BasicVSR',
+        'num_feat': _axis_size(weights, 'fusion.weight', 0, default=64),
+        'num_block': _count(weights, r'forward_trunk\.main\.2\.(\d+)\.'),
+    }
+
+
+def describe_edvr(weights: Weights) -> Network:
+    """Return the ``network_g`` section for weights of BasicSR's EDVR. The caller must check that they fit."""
     with_tsa = 'fusion.feat_fusion.weight' in weights
     with_predeblur = 'conv_1x1.weight' in weights
     num_feat = _axis_size(weights, 'upconv1.weight', 1, default=64)
     fused = _axis_size(weights, 'fusion.feat_fusion.weight' if with_tsa else 'fusion.weight', 1, default=5 * num_feat)
     offsets = _axis_size(weights, 'pcd_align.dcn_pack.l1.conv_offset.weight', 0, default=8 * _OFFSETS_PER_GROUP)
-    network = {
+    return {
         'type': 'EDVR',
         'num_in_ch': _axis_size(weights, 'conv_first.weight', 1, default=3),
         'num_feat': num_feat,
@@ -171,8 +187,6 @@ def _convert_edvr(path: Path) -> Converted:
         'with_predeblur': with_predeblur,
         'with_tsa': with_tsa,
     }
-    _check(weights, _expected_state(network), path, network)
-    return Converted(network, weights)
 
 
 def _axis_size(weights: Weights, name: str, axis: int, *, default: int) -> int:

@@ -13,7 +13,7 @@ from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
 from dlvr_plugin.weights.checkpoint import key_to_restore_with, read_checkpoint, weights_in
 
-_EXAMPLE = 'network_g:\n  type: EDVR\n  num_feat: 64'
+_EXAMPLE = 'network_g:\n  type: FRNet\n  num_feat: 64'
 _RED, _GREEN, _BLUE = 0.299, 0.587, 0.114  # BT.601 luma weights
 _SHARED = ('_parameters', '_buffers', '_modules', '_non_persistent_buffers_set')
 
@@ -136,7 +136,8 @@ def _find(weights: Mapping[str, Tensor], path: Path) -> Any:
         raise CheckpointError(
             f'{path} does not specify its network architecture, and spandrel failed to detect it from the weights '
             f'({first or "no tensors found"}). Pass --opt FILE.yml with the option file used for training, or with a '
-            f'file that contains only network_g, for example:\n{_EXAMPLE}'
+            f'file that contains only network_g, for example:\n{_EXAMPLE}\nThe repository has such files in '
+            'options/test, and for IMDN, PCARN-M, RRN and DMPHN in options/published.'
         ) from error
     name, problem = found.architecture.name, ''
     if not isinstance(found, spandrel.ImageModelDescriptor):

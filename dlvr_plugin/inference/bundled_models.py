@@ -45,10 +45,11 @@ def suggest_model(name: str, known: list[str]) -> str:
     return nearest(name, [each for each in known if each.startswith(name)] or known)
 
 
-def find_model(name: str = DEFAULT_MODEL, folder: Path = _BUNDLED) -> Path:
+def find_model(name: str = DEFAULT_MODEL, folder: Path = _BUNDLED, *, flag: str = '--model') -> Path:
     """Return the checkpoint file for a path or a model name, downloading the model if necessary.
 
-    A bundled name takes precedence over an existing path, and an existing path over a downloadable name.
+    A bundled name takes precedence over an existing path, and an existing path over a downloadable name. Errors
+    name the command-line ``flag``.
 
     Raises:
         InvalidValueError: ``name`` is neither a path nor the name of a model.
@@ -64,6 +65,6 @@ def find_model(name: str = DEFAULT_MODEL, folder: Path = _BUNDLED) -> Path:
         return Path(name)  # the checkpoint reader reports a missing or invalid file
     known = [*bundled, *NAMED_MODELS]
     raise InvalidValueError(
-        f'--model {name} is neither a file nor the name of a model.{suggest_model(name, known)} The models are: '
+        f'{flag} {name} is neither a file nor the name of a model.{suggest_model(name, known)} The models are: '
         f'{", ".join(known)}. Run dlvr models for details.'
     )

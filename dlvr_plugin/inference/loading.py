@@ -13,6 +13,7 @@ import torch
 from torch import Tensor, nn
 
 from dlvr_plugin.archs import LossNetT, NetworkSpec, SpandrelNet, spec_of
+from dlvr_plugin.archs.conversion import describe_basicvsr, describe_edvr
 from dlvr_plugin.archs.spec import find_arch
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import CheckpointError
@@ -55,17 +56,22 @@ def check_kind(path: Path) -> None:
 
 
 def section_of(weights: Mapping[str, Tensor]) -> dict[str, Any] | None:
-    """Infer the ``network_g`` options from the state dict of an RGB ``RRDBNet`` or ``SRVGGNetCompact``.
+    """Infer the ``network_g`` options from the state dict of an EDVR, BasicVSR, RRDBNet or SRVGGNetCompact.
 
-    These two architectures are built with BasicSR's classes because generated option files, exports and interrupted
-    jobs refer to those classes. Any other architecture, including a modified version of either one, is left for
-    spandrel to detect.
+    spandrel does not know the first two. The others are built with BasicSR's classes because generated option files,
+    exports and interrupted jobs refer to those classes. Any other architecture, including a modified version of one of
+    these, is left for spandrel to detect.
 
     Returns:
         The options, or None if the parameter names and shapes do not match exactly. Parameter order is ignored.
     """
+    by_layer = {
+        'pcd_align.cas_dcnpack.weight': describe_edvr,
+        'forward_trunk.main.0.weight': describe_basicvsr,
+        'conv_first.weight': _rrdbnet,
+    }
     try:
-        section = _rrdbnet(weights) if 'conv_first.weight' in weights else _compact(weights)
+        section = next((describe for layer, describe in by_layer.items() if layer in weights), _compact)(weights)
     except (KeyError, IndexError):  # a layer is missing, or it is not a convolution
         return None
     arguments = {name: value for name, value in section.items() if name != 'type'}

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 # Fine-tune BasicSR's official BasicVSR (x4), including its propagation layers, with the learned perceptual loss.
-# This is options/train/BasicVSR/train_BasicVSR_REDS_LearnedLoss.yml, reduced for a CPU. docs/results.md has the commands.
+# The result looks worse than the official weights. docs/results.md has the commands.
 name: train_BasicVSR_whole
 model_type: VideoRecurrentModel
 scale: 4
