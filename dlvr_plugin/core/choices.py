@@ -24,6 +24,7 @@ WarpingMask = Literal['consistency', 'ruder']  # forward-backward consistency; r
 WeightedNetwork = Literal['lpips', 'dists', 'raft']  # metric networks that need pretrained weights
 
 Match = Literal['name', 'order']  # pair frames by file name or by position
+TrainingMethod = Literal['learned-loss', 'paper']  # LearnedPerceptualLoss or DiscriminativeSpaceModel
 MissingPolicy = Literal['error', 'leave-out']  # what to do if a metric's weights or program are unavailable
 NanPolicy = Literal['error', 'leave-out']  # what to do with NaN values; leave-out excludes the frame from the means
 

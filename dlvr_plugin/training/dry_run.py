@@ -9,6 +9,7 @@ from typing import Any
 
 from dlvr_plugin.core.log import muted
 from dlvr_plugin.evaluation.test_run import prepare_test
+from dlvr_plugin.evaluation.validation import validate
 from dlvr_plugin.options.find_problems import is_training
 from dlvr_plugin.options.given_options import GivenOptions
 from dlvr_plugin.options.parse import complete_options
@@ -51,6 +52,16 @@ def measure_step(document: Document, root: Path) -> float:
         return max(
             take_first_step(training.model, batch, training.updates, training.total_iter), reading / max(workers, 1)
         )
+
+
+def measure_validation(document: Document, root: Path) -> float:
+    """Measure the duration of one pass over the datasets of a test file in seconds. See ``try_run``."""
+    with muted():
+        model, loaders = prepare_test(*_complete(document, root, is_train=False))
+        start = time.perf_counter()
+        for loader in loaders:
+            validate(model, loader, model.opt['name'], None)
+        return time.perf_counter() - start
 
 
 @contextmanager

@@ -30,6 +30,12 @@ def here(clip_root, monkeypatch):
     return clip_root
 
 
+@pytest.fixture(autouse=True)
+def _negligible_validation(monkeypatch, request):
+    if not request.node.get_closest_marker('slow'):
+        monkeypatch.setattr(time_budget, 'measure_validation', lambda document, root: 1e-6)
+
+
 def test_generated_option_files_are_valid(here, capsys):
     assert main(['options', 'new', 'mine', '--gt', 'GT']) == 0
     assert f'dlvr test -opt {Path("mine/3_test.yml")}' in capsys.readouterr().out
@@ -190,7 +196,7 @@ def test_built_package_includes_the_templates(tmp_path):
     command = [sys.executable, 'setup.py', '-q', 'build_py', '--build-lib', str(tmp_path)]
     subprocess.run(command, cwd=REPOSITORY, check=True, capture_output=True, timeout=100)
     made = {path.name for path in (tmp_path / 'dlvr_plugin/training/scaffold/templates').iterdir()}
-    assert made == {*FILES, 'finetune.yml', 'finetune_images.yml'}
+    assert made == {*FILES, 'finetune.yml', 'learned_loss.yml'}
 
 
 @pytest.mark.parametrize('has_hardware', [True, False])

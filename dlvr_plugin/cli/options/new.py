@@ -4,12 +4,13 @@ import argparse
 import logging
 import math
 import sys
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, get_args
 
 from dlvr_plugin.cli.arguments import LOG
-from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset
+from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset, TrainingMethod
 from dlvr_plugin.core.errors import DataError, InvalidValueError, UserError
 from dlvr_plugin.core.platforms import format_command
 from dlvr_plugin.core.user_modules import add_import_flag
@@ -24,8 +25,8 @@ def add_parser(commands: Any) -> None:
     parser = commands.add_parser(
         'new',
         help='generate option files for a custom dataset',
-        description='Generate three commented option files for a custom dataset: pretraining, training with the '
-        'learned loss, and testing. With --finetune, generate two files that fine-tune and test a pretrained model.',
+        description='Generate three commented option files for a custom dataset: pretraining, fine-tuning '
+        'and testing. With --finetune, generate two files that fine-tune and test a pretrained model.',
     )
     parser.add_argument('folder', type=Path, metavar='DIR', help='output folder for the option files')
     parser.add_argument(
@@ -53,7 +54,8 @@ def add_parser(commands: Any) -> None:
         '--degradation',
         choices=get_args(AnyDegradationType),
         help='degradation used to generate the low-quality frames; required with --finetune unless low-quality frames '
-        'already exist (default: BI, i.e. bicubic downsampling, or motion_blur with --scale 1)',
+        'already exist, or the model is bundled or from Real-ESRGAN '
+        '(default: BI, i.e. bicubic downsampling, or motion_blur with --scale 1)',
     )
     parser.add_argument(
         '--preset', choices=get_args(RealisticPreset), help='preset for --degradation realistic (default: real_esrgan)'
@@ -70,15 +72,24 @@ def add_parser(commands: Any) -> None:
         '--hours',
         type=float,
         metavar='H',
-        help='training time budget in hours; the network size, batch size and number of iterations are chosen based '
-        'on a short benchmark on this machine (default: no time limit; train EDVR-M for 150000 iterations)',
+        help='time budget for training and validation; the network size, batch size and number of iterations are '
+        'chosen based on a short benchmark on this machine (default: no time limit; train EDVR-M for 150000 '
+        'iterations, or fine-tune for 3000 with --method learned-loss, and otherwise for 1450)',
     )
     parser.add_argument(
         '--finetune',
         '--model',
-        type=input_path,
-        metavar='FILE',
-        help='pretrained checkpoint to fine-tune with the learned loss, instead of training from scratch',
+        type=Path,
+        metavar='MODEL',
+        help='pretrained model to fine-tune instead of training from scratch: a checkpoint, or a name from dlvr models',
+    )
+    # Abbreviations keep working, and this one would be ambiguous with --method.
+    parser.add_argument('--m', dest='finetune', type=Path, help=argparse.SUPPRESS)
+    parser.add_argument(
+        '--method',
+        choices=get_args(TrainingMethod),
+        help="fine-tune with LearnedPerceptualLoss (recommended) or with the paper's DiscriminativeSpaceModel, and "
+        "validate with LPIPS (default: the paper's method for clips and the loss for single images, without LPIPS)",
     )
     parser.add_argument(
         '--opt',
@@ -94,10 +105,11 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.basicsr_integration import apply_patches
     from dlvr_plugin.basicsr_integration.patches import speedups
     from dlvr_plugin.clips.folder_contents import reject_videos
+    from dlvr_plugin.core.filesystem.files import free_name, write_atomic
     from dlvr_plugin.core.filesystem.outputs import check_output
     from dlvr_plugin.core.project_root import project_root
     from dlvr_plugin.options.write import is_json_schema, write_json_schema
-    from dlvr_plugin.training.scaffold.dataset_sections import store_validation
+    from dlvr_plugin.training.scaffold.next_steps import list_commands
     from dlvr_plugin.training.scaffold.option_files import Clips, check_new, make_texts, write_texts
     from dlvr_plugin.training.scaffold.time_budget import fit_hours
 
@@ -109,28 +121,33 @@ def run(args: argparse.Namespace) -> None:
     if args.hours is not None:
         apply_patches()
         speedups.install()
-    degradation = {'degradation': args.degradation, 'preset': args.preset or 'real_esrgan'}
-    clips, scale = Clips(args.folder, name, args.gt, args.lq, args.val_clips, **degradation), args.scale
+    choices = {'degradation': args.degradation, 'preset': args.preset or 'real_esrgan', 'method': args.method}
+    clips, scale = Clips(args.folder, name, args.gt, args.lq, args.val_clips, **choices), args.scale
     if args.finetune is not None:
-        texts, scale = _finetune(args, clips)
+        texts = _finetune(args, clips)
     else:
         make = partial(
-            make_texts, args.folder, args.gt, args.lq, name=name, scale=scale, val_clips=args.val_clips, **degradation
+            make_texts, args.folder, args.gt, args.lq, name=name, scale=scale, val_clips=args.val_clips, **choices
         )
         check_new(texts := make())
+        _prepare_data(clips, scale)
         if args.hours is not None:
             texts = make(size=fit_hours(lambda size: make(size=size), args.hours, project_root()))
-    _log_data(clips, scale)
-    store_validation(clips, scale)
     paths = write_texts(texts)
     write_json_schema(schema)
-    commands = ['dlvr options check', *['dlvr train -opt'] * (len(paths) - 1), 'dlvr test -opt']
-    steps = [f'{command} {format_command(path)}' for command, path in zip(commands, [paths[0], *paths], strict=True)]
+    steps, saved = list_commands(paths), ''
+    if args.method:
+        write_atomic(file := free_name(args.folder / 'commands.txt', ''), '\n'.join([*steps, '']).encode())
+        saved = f', and the list below to {file}'
     if problem := _find_data_problem(paths[0]):
         LOG.warning(problem)
     first = 'Fix the problem above, then run' if problem else 'Run'
-    heading = f'Wrote {len(paths)} option files to {args.folder}. {first} these commands in order:'
-    sys.stdout.write('\n'.join([heading, *steps, '']))
+    heading = f'Wrote {len(paths)} option files to {args.folder}{saved}. {first} these commands in order:'
+    notes = (
+        'Replace VIDEO with a low-quality video. The comparison downloads the weights of LPIPS and DISTS once.\n'
+        'Expect a lower LPIPS (better) and a lower PSNR, and look at the frames in the report.'
+    )
+    sys.stdout.write('\n'.join([heading, *steps, notes, '']))
 
 
 def suggest_command(gt: Path, lq: Path | None) -> str:
@@ -199,11 +216,12 @@ def _check_flags(args: argparse.Namespace) -> None:
         raise InvalidValueError('--preset requires --degradation realistic.')
 
 
-def _log_data(clips: 'Clips', scale: int) -> None:
-    """Log the source of the low-quality training frames, warn about common problems, and reject stale data."""
+def _prepare_data(clips: 'Clips', scale: int) -> None:
+    """Log the source of the low-quality frames, report unsuitable or stale data, and save the validation frames."""
     from dlvr_plugin.clips.clip_store import ClipStore
     from dlvr_plugin.clips.dataset_origin import check_ground_truth
     from dlvr_plugin.clips.unrelated_frames import describe_unrelated
+    from dlvr_plugin.training.scaffold.dataset_sections import store_validation
 
     store = ClipStore(clips.gt)
     if lq := clips.stored_lq(scale):
@@ -219,18 +237,23 @@ def _log_data(clips: 'Clips', scale: int) -> None:
             LOG.warning(f'{clips.gt / clip.name} {problem}')
     if len(store.clips) == 1:
         LOG.warning(f'{clips.gt} has only one clip, so validation will use the training data. Add another clip.')
+    store_validation(clips, scale)
 
 
-def _finetune(args: argparse.Namespace, clips: 'Clips') -> tuple[dict[Path, str], int]:
-    """Generate option files for fine-tuning. Return a ``{path: content}`` dict and the model's scale factor."""
+def _finetune(args: argparse.Namespace, clips: 'Clips') -> dict[Path, str]:
+    """Generate option files for fine-tuning. Warn about harmful settings, and return ``{path: content}``."""
     from dlvr_plugin.core.project_root import project_root
+    from dlvr_plugin.inference.bundled_models import find_model
     from dlvr_plugin.inference.loading import check_kind, load_model
+    from dlvr_plugin.options.yaml_reader import read_text
+    from dlvr_plugin.training.scaffold.advice import find_risks, known_degradation
     from dlvr_plugin.training.scaffold.finetune_files import make_finetuning
     from dlvr_plugin.training.scaffold.option_files import check_new
     from dlvr_plugin.training.scaffold.time_budget import fit_length
 
-    check_kind(args.finetune)
-    model = load_model(args.finetune, option_file=args.opt, imports=args.imports)
+    weights = args.finetune if args.finetune.is_file() else find_model(args.finetune.as_posix(), flag='--finetune')
+    check_kind(weights)
+    model = load_model(weights, option_file=args.opt, imports=args.imports)
     generator = model.generator
     if args.scale != 4 and generator.spec is not None and generator.spec.scale != args.scale:
         raise InvalidValueError(
@@ -238,13 +261,19 @@ def _finetune(args: argparse.Namespace, clips: 'Clips') -> tuple[dict[Path, str]
         )
     scale = (generator.spec and generator.spec.scale) or 1
     if generator.spec is not None and args.degradation is None and clips.stored_lq(scale) is None:
-        raise InvalidValueError(
-            f'--finetune requires --degradation or --lq, because {args.finetune} does not record which degradation it '
-            'was trained on. Use BI for bicubic super-resolution, realistic for noisy or compressed input, BD for '
-            'Gaussian blur, or motion_blur for video deblurring.'
-        )
-    make = partial(make_finetuning, clips, args.finetune, generator, imports=list(model.imports))
+        if (known := known_degradation(weights)) is None:
+            raise InvalidValueError(
+                f'--finetune requires --degradation or --lq, because {args.finetune} does not record which degradation '
+                "it was trained on. Use BI for bicubic super-resolution (as in BasicSR's REDS and BIx4 models), "
+                'realistic for noisy or compressed input, BD for Gaussian blur, or motion_blur for video deblurring.'
+            )
+        clips = replace(clips, degradation=known[0], preset=known[1])
+    make = partial(make_finetuning, clips, weights, generator, imports=list(model.imports))
     check_new(texts := make())
-    if args.hours is None:
-        return texts, scale
-    return make(length=fit_length(lambda length: make(length=length), args.hours, project_root())), scale
+    _prepare_data(clips, scale)
+    if args.hours is not None:
+        texts = make(length=fit_length(lambda length: make(length=length), args.hours, project_root(), args.method))
+    path, text = next(iter(texts.items()))
+    for risk in find_risks(read_text(text, str(path)).value, clips, weights, generator):
+        LOG.warning(risk)
+    return texts

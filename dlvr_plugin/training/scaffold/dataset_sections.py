@@ -9,10 +9,12 @@ from pathlib import Path
 
 import yaml
 
-from dlvr_plugin.clips.clip_store import ClipStore
-from dlvr_plugin.clips.images import read_size
-from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset
+from dlvr_plugin.clips.clip_store import ClipStore, check_pair
+from dlvr_plugin.clips.images import image_bytes, read_size
+from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset, TrainingMethod
 from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.core.filesystem.files import make_folder
+from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.data.preparation.build import prepare_store
 from dlvr_plugin.data.preparation.items import Processing
@@ -22,6 +24,16 @@ from dlvr_plugin.data.realistic.stored_copies import StoredCopy
 _LARGEST_CROP = 128  # the crop size in the paper
 _STEP = 16  # EDVR requires ground-truth sizes that are multiples of this, at scale 4 and at scale 1
 _MOST_VALIDATION_IMAGES = 8
+VALIDATION_FRAMES = 30  # per clip
+FEWEST_VALIDATION_FRAMES = 6  # two frames are skipped at each end, and tOF needs two
+# A whole-clip network holds its test clip in memory, so that clip is at most as large as a clip of REDS.
+_TEST_FRAMES, _TEST_PIXELS = 100, 100 * 720 * 1280
+_PERCEPTUAL_METRICS = """\
+  missing: leave-out  # if the LPIPS weights (233 MB) cannot be downloaded, continue without LPIPS
+  metrics:
+    lpips:  # perceptual distance; lower is better, and PSNR is expected to fall with it
+      type: calculate_lpips
+      weights: ~  # or a local copy of torchvision's AlexNet weights"""
 _TEMPORAL_METRICS = '    tof:  # measures flicker and motion errors; lower is better\n      type: calculate_tof\n'
 
 
@@ -38,6 +50,8 @@ class Clips:
         val_clips: Clips or images for validation. Defaults to the last clip or the last few images.
         degradation: Degradation to apply if ``lq`` is None. Defaults to BI (bicubic), or motion_blur at scale 1.
         preset: The preset of the realistic degradation.
+        method: The fine-tuning method. None selects the paper's method for clips and the learned loss for single
+            images, without a metric that needs a download.
     """
 
     folder: Path
@@ -47,6 +61,7 @@ class Clips:
     val_clips: Sequence[str] = ()
     degradation: AnyDegradationType | None = None
     preset: RealisticPreset = 'real_esrgan'
+    method: TrainingMethod | None = None
 
     def degradation_at(self, scale: int) -> AnyDegradationType:
         """Return the configured degradation, or the default degradation for ``scale`` if none is set."""
@@ -67,7 +82,15 @@ class Clips:
         return f'Low-quality frames are generated with the degradation {_degradation_option(self, scale)}, x{scale}.'
 
 
-def values_of_clips(clips: Clips, scale: int, *, step: int = _STEP, smallest: int = 2 * _STEP) -> dict[str, str]:
+def values_of_clips(
+    clips: Clips,
+    scale: int,
+    *,
+    step: int = _STEP,
+    smallest: int = 2 * _STEP,
+    num_frame: int = 1,
+    val_frames: int = VALIDATION_FRAMES,
+) -> dict[str, str]:
     """Return the experiment name and dataset settings to substitute into the option file templates.
 
     Args:
@@ -75,6 +98,8 @@ def values_of_clips(clips: Clips, scale: int, *, step: int = _STEP, smallest: in
         scale: The upscaling factor.
         step: The crop size is rounded down to a multiple of this value.
         smallest: The minimum crop size.
+        num_frame: Number of frames per training sample. Shorter clips are excluded.
+        val_frames: Maximum number of validation frames per clip.
 
     Raises:
         InvalidValueError: The name or the degradation is invalid.
@@ -86,6 +111,10 @@ def values_of_clips(clips: Clips, scale: int, *, step: int = _STEP, smallest: in
             f'{name!r} is not a valid experiment name. Use only letters, digits, periods, hyphens and underscores.'
         )
     store = ClipStore(gt)
+    if clips.method == 'paper' and store.has_single_images:
+        raise InvalidValueError(
+            f'--method paper requires clips, but {gt} contains single images. Use --method learned-loss.'
+        )
     if lq is None:
         _check_degradation(clips.degradation_at(scale), scale, store)
     elif ClipStore(lq).is_lmdb != store.is_lmdb:
@@ -99,13 +128,17 @@ def values_of_clips(clips: Clips, scale: int, *, step: int = _STEP, smallest: in
     crop = min(shortest, max(_LARGEST_CROP, smallest)) // step * step
     if crop < smallest:
         raise DataError(f'Frame height and width must be at least {smallest} pixels, got {shortest}.')
-    too_small = [key for key, side in sides.items() if side < crop]
+    too_small = [key for key, side in sides.items() if side < crop or len(store.clips[key].frames) < num_frame]
+    if len(too_small) == len(sides):  # the dataset then reports the required length
+        too_small = []
     chosen = _choose(store, clips.val_clips, sides)
     held_out = chosen if len(store.clips) > len({*chosen, *too_small}) else []
+    is_long = any(len(store.clips[key].frames) > val_frames for key in chosen)
     option = '~' if lq else _degradation_option(clips, scale)
     values = {
         'folder': clips.folder.as_posix(),
         'name': name,
+        'quoted_name': name if yaml.safe_load(name) == name else _escaped(name),
         'scale': str(scale),
         'gt': quoted_path(gt),
         'lq': quoted_path(lq),
@@ -116,25 +149,59 @@ def values_of_clips(clips: Clips, scale: int, *, step: int = _STEP, smallest: in
         'random_shift': str(max(min(crop - 2 * _STEP, 16), 0)),  # T needs 32 pixels
         'skip_frames': '0' if store.has_single_images else '2',
         'temporal_metrics': '' if store.has_single_images else _TEMPORAL_METRICS,
+        'metrics': _PERCEPTUAL_METRICS if clips.method else '  metrics:',
+        'max_frames': f'    max_frames: {val_frames}  # per clip, to keep validation short\n' * is_long,
         'chosen': f'[{", ".join(map(_escaped, chosen))}]',
     }
     values |= {'val_gt': values['gt'], 'val_lq': values['lq'], 'val_degradation': option}
     if _stores_validation(clips):
         val_gt, val_lq = _validation_roots(clips)
         values |= {'val_gt': quoted_path(val_gt), 'val_lq': quoted_path(val_lq), 'val_degradation': '~', 'chosen': '~'}
+    elif _excerpt_length(store, chosen):
+        val_gt, val_lq = _excerpt_roots(clips)
+        values |= {'val_gt': quoted_path(val_gt), 'val_lq': quoted_path(lq and val_lq)}
     return values
 
 
 def store_validation(clips: Clips, scale: int) -> None:
-    """Save a fixed validation set if the degradation is random, so that metrics are comparable across runs."""
-    if not _stores_validation(clips):
-        return
-    gt, lq = _validation_roots(clips)
-    store = ClipStore(clips.gt)
+    """Save the start of long validation clips, and fixed low-quality frames if the degradation is random."""
+    source, store = clips.gt, ClipStore(clips.gt)
     chosen = _choose(store, clips.val_clips, _shorter_sides(store))
-    degradation = RealisticDegradation.from_options({'preset': clips.preset}, scale=scale)
-    prepare_store(clips.gt, gt, clips=chosen)
-    prepare_store(gt, lq, processing=Processing(codec='png', degradation=StoredCopy(degradation=degradation)))
+    if length := _excerpt_length(store, chosen):
+        source, lq = _excerpt_roots(clips)
+        if stored := clips.stored_lq(scale):
+            lq_store = ClipStore(stored)
+            for name in chosen:
+                check_pair(store, lq_store, name)
+            _write_excerpt(lq_store, chosen, length, lq)
+        _write_excerpt(store, chosen, length, source)
+    if _stores_validation(clips):
+        gt, lq = _validation_roots(clips)
+        degradation = RealisticDegradation.from_options({'preset': clips.preset}, scale=scale)
+        prepare_store(source, gt, clips=chosen)
+        prepare_store(gt, lq, processing=Processing(codec='png', degradation=StoredCopy(degradation=degradation)))
+
+
+def _excerpt_length(store: ClipStore, names: Sequence[str]) -> int | None:
+    """Return the number of frames to test per clip, or None if no clip has more."""
+    chosen = [store.clips[name] for name in names]
+    pixels = max(math.prod(clip.size or read_size(store.root / clip.frames[0])) for clip in chosen)
+    length = max(min(_TEST_FRAMES, _TEST_PIXELS // pixels), FEWEST_VALIDATION_FRAMES)
+    return length if any(len(clip.frames) > length for clip in chosen) else None
+
+
+def _write_excerpt(store: ClipStore, names: Sequence[str], length: int, root: Path) -> None:
+    for name in names:
+        if not (root / name).resolve().is_relative_to(root.resolve()):
+            raise DataError(f'The clip name {name!r} points outside {root}. Choose another clip with --val-clips.')
+        make_folder(root / name)
+        for index in range(min(length, len(store.clips[name].frames))):
+            path = root / name / f'{index:08d}.png'
+            write_outputs({path: image_bytes(path, store.read(store.clips[name], index))}, sync=False)
+
+
+def _excerpt_roots(clips: Clips) -> tuple[Path, Path]:
+    return clips.folder / 'excerpt_gt', clips.folder / 'excerpt_lq'
 
 
 def _stores_validation(clips: Clips) -> bool:
@@ -191,7 +258,8 @@ def _choose(store: ClipStore, val_clips: Sequence[str], sides: Mapping[str, int]
             f'{store.root} does not contain clip {unknown[0]}. Available clips: {shown}.{nearest(unknown[0], known)}'
         )
     if val_clips or not store.has_single_images:
-        return list(val_clips) or list(store.clips)[-1:]
+        usable = [name for name, clip in store.clips.items() if len(clip.frames) >= FEWEST_VALIDATION_FRAMES]
+        return list(val_clips) or (usable or list(store.clips))[-1:]
     least = min(statistics.median_low(sides.values()), _LARGEST_CROP)
     usable = [name for name, side in sides.items() if side >= least]
     return usable[-min(max(len(usable) // 20, 1), _MOST_VALIDATION_IMAGES) :]

@@ -1,4 +1,4 @@
-"""Generates option files that fine-tune a pretrained network with the discriminative-space loss."""
+"""Generates option files that fine-tune a pretrained network with the paper's method or the learned loss."""
 
 import json
 import math
@@ -12,8 +12,15 @@ from dlvr_plugin.archs import NetworkSpec
 from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.inference.loading import LoadedGenerator
-from dlvr_plugin.training.scaffold.dataset_sections import quoted_path
-from dlvr_plugin.training.scaffold.option_files import Clips, fill_in, fill_in_for_images, values_of_clips
+from dlvr_plugin.training.scaffold.advice import GAN_LR, is_gan_model
+from dlvr_plugin.training.scaffold.dataset_sections import VALIDATION_FRAMES, quoted_path
+from dlvr_plugin.training.scaffold.option_files import (
+    Clips,
+    fill_in,
+    fill_in_for_images,
+    fill_in_learned_loss,
+    values_of_clips,
+)
 from dlvr_plugin.weights.checkpoint import key_to_restore_with, read_checkpoint
 
 FILES = ('1_discriminative_space.yml', '2_test.yml')
@@ -21,17 +28,25 @@ _FRAMES_OF_IMAGES, _FRAMES_OF_CLIPS = 3, 7  # frames per sample; T also needs th
 
 
 class Length(NamedTuple):
-    """The length of a fine-tuning run.
+    """The length and the sample size of a fine-tuning run.
 
     Attributes:
         alone: Number of iterations that train only the loss network T.
         together: Number of iterations that train both T and the generator.
         time: The estimated duration, for a comment in the option file.
+        validations: Number of validation runs.
+        val_frames: Maximum number of validation frames per clip.
+        batch_size: Batch size per GPU.
+        num_frame: Number of frames per sample for a whole-clip network.
     """
 
     alone: int = 750
     together: int = 700
     time: str = ''
+    validations: int = 5
+    val_frames: int = VALIDATION_FRAMES
+    batch_size: int = 4
+    num_frame: int = _FRAMES_OF_CLIPS
 
 
 def make_finetuning(
@@ -67,40 +82,65 @@ def make_finetuning(
             f'{clips.gt} contains single images, but {weights} is a checkpoint of a video network. Use video clips or '
             'a single-image network. If the images are the frames of one clip, pass their parent folder.'
         )
-    length, scale = length or Length(), spec.scale or 1
+    uses_loss = clips.method == 'learned-loss'
+    length, scale = length or (Length(0, 3000) if uses_loss else Length()), spec.scale or 1
+    total, first = length.alone + length.together, '1_learned_loss.yml' if uses_loss else FILES[0]
     step = math.lcm(16, scale * spec.multiple)
-    smallest = max(32, scale * spec.padded(1))
-    network = yaml.safe_dump({'network_g': generator.description['network']}, sort_keys=False, allow_unicode=True)
+    smallest = -(-max(32, scale * spec.padded(1)) // step) * step
+    network = dict(generator.description['network'])
+    if clips.method and network['type'] == 'BasicVSR':
+        network['type'] = 'BasicVSRHead'
+        network.pop('spynet_path', None)  # the checkpoint contains the flow network
+    samples = _values_of(spec, length.num_frame, uses_loss=uses_loss or has_images)
+    num_frame = int(samples['num_frame'])
     values = {
-        **values_of_clips(clips, scale, step=step, smallest=-(-smallest // step) * step),
-        **_values_of(spec),
+        **values_of_clips(
+            clips, scale, step=step, smallest=smallest, num_frame=num_frame, val_frames=length.val_frames
+        ),
+        **samples,
+        'batch_size': str(length.batch_size),
+        'tuning_lr': _choose_lr(clips, weights, network['type']),
         'imports': f'imports: {json.dumps(list(imports))}\n' if imports else '',
-        'network_g': network,
+        'network_g': yaml.safe_dump({'network_g': network}, sort_keys=False, allow_unicode=True),
         'weights': quoted_path(weights),
         'param_key': key_to_restore_with(read_checkpoint(weights), weights) or '~',
         'alone': str(length.alone),
         'together': str(length.together),
-        'total': str(length.alone + length.together),
+        'total': str(total),
         'time': length.time,
-        'save_every': str(max((length.alone + length.together) // 5, 1)),
+        'save_every': str(max(total // 5, 1)),
+        'val_freq': str(max(total // length.validations, 1)),
         'average': '  param_key_g: params_ema\n',
-        'trained': f'{clips.name}_1_discriminative_space',
+        'trained': f'{clips.name}_{Path(first).stem}',
         'test': '2_test',
     }
-    if has_images:  # the loss needs no phase in which only T is trained
-        values['together'] = values['total']
-    first = fill_in_for_images(FILES[0], values) if has_images else fill_in('finetune.yml', values)
-    return {
-        clips.folder / FILES[0]: first,
-        clips.folder / FILES[1]: fill_in('3_test.yml', values),
-    }
+    if uses_loss or has_images:  # the loss needs no phase in which only T is trained
+        fill = fill_in_learned_loss if uses_loss else fill_in_for_images
+        text = fill(first, {**values, 'together': str(total)}, clips)
+    else:
+        text = fill_in('finetune.yml', values)
+    return {clips.folder / first: text, clips.folder / FILES[1]: fill_in('3_test.yml', values)}
 
 
-def _values_of(spec: NetworkSpec) -> dict[str, str]:
+def _choose_lr(clips: Clips, weights: Path, arch: str) -> str:
+    """Return the generator's learning rate in the closest experiment of docs/results.md."""
+    if clips.method and is_gan_model(weights):
+        return GAN_LR
+    return '4e-4' if clips.method == 'learned-loss' and arch == 'BasicVSRHead' else '1e-4'
+
+
+def _values_of(spec: NetworkSpec, clip_frames: int, *, uses_loss: bool) -> dict[str, str]:
     """Return the template variables that depend on the network: the BasicSR model type and the frame counts."""
-    model, frames, test_frames = 'VideoBaseModel', spec.num_frame, spec.num_frame
+    model = 'EDVRModel' if uses_loss and spec.arch == 'EDVR' else 'VideoBaseModel'
+    frames = test_frames = spec.num_frame or 1
     if spec.takes == 'frame':
-        model, frames, test_frames = 'SRModel', _FRAMES_OF_IMAGES, 1
+        model, frames = 'SRModel', 1 if uses_loss else _FRAMES_OF_IMAGES
     elif spec.takes == 'clip':
-        model, frames, test_frames = 'VideoRecurrentModel', max(_FRAMES_OF_CLIPS, spec.min_frames), -1
-    return {'host_model': model, 'num_frame': str(frames), 'test_frames': str(test_frames), 'padding': 'replicate'}
+        model, frames, test_frames = 'VideoRecurrentModel', max(clip_frames, spec.min_frames), -1
+    return {
+        'host_model': model,
+        'num_frame': str(frames),
+        'gt_frames': 'all' if spec.gives == 'clip' else 'middle',
+        'test_frames': str(test_frames),
+        'padding': 'replicate',
+    }

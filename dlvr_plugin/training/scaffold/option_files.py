@@ -9,13 +9,15 @@ from pathlib import Path
 from string import Template
 
 from dlvr_plugin.clips.clip_store import ClipStore
-from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset
+from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset, TrainingMethod
 from dlvr_plugin.core.filesystem.files import write_atomic
+from dlvr_plugin.training.scaffold.dataset_sections import VALIDATION_FRAMES
 from dlvr_plugin.training.scaffold.dataset_sections import Clips as Clips
 from dlvr_plugin.training.scaffold.dataset_sections import values_of_clips as values_of_clips
 
 _TEMPLATES = files('dlvr_plugin.training.scaffold') / 'templates'
 FILES = ('1_pretrain.yml', '2_discriminative_space.yml', '3_test.yml')
+_EXCESS = 'excess_weight: 20  # reduces fine patterns if the input is blurred or compressed\n'
 _EDVR = Template("""\
 network_g:  # $network
   type: EDVR
@@ -64,6 +66,7 @@ class Size:
         space_lr: Learning rate of both networks during discriminative-space training.
         validations: Number of validation runs during pretraining.
         num_gpu: The value of ``num_gpu`` in the training files.
+        val_frames: Maximum number of validation frames per clip.
     """
 
     network: str = 'EDVR-M'
@@ -79,6 +82,7 @@ class Size:
     space_lr: str = '1e-5'
     validations: int = 20
     num_gpu: str = 'auto'
+    val_frames: int = VALIDATION_FRAMES
 
     def values(self) -> dict[str, str]:
         """Return the values to substitute into the templates."""
@@ -105,6 +109,7 @@ def make_texts(
     size: Size = Size(),
     degradation: AnyDegradationType | None = None,
     preset: RealisticPreset = 'real_esrgan',
+    method: TrainingMethod | None = None,
 ) -> dict[Path, str]:
     """Generate three commented option files: pretraining, fine-tuning with the learned loss, and testing.
 
@@ -118,6 +123,7 @@ def make_texts(
         size: The generator size and training schedule.
         degradation: The degradation to use if ``lq`` is None.
         preset: The preset of the realistic degradation.
+        method: The method of the second file. See ``Clips``.
 
     Returns:
         A mapping from path to file contents, in the order in which the files are run.
@@ -126,7 +132,7 @@ def make_texts(
         InvalidValueError: The name or the degradation is invalid.
         DataError: The clips are missing or unusable.
     """
-    clips = Clips(folder, name, gt, lq, val_clips, degradation, preset)
+    clips = Clips(folder, name, gt, lq, val_clips, degradation, preset, method)
     has_images = ClipStore(gt).has_single_images
     if has_images:
         network, model, frames, test_frames = _COMPACT, 'SRModel', 1, 1
@@ -134,9 +140,12 @@ def make_texts(
         network, model, frames, test_frames = _EDVR, 'EDVRModel', 5, 5
     else:
         network, model, frames, test_frames = _RRN, 'VideoRecurrentModel', 7, -1
+    second = '2_learned_loss.yml' if method == 'learned-loss' else FILES[1]
     step = math.lcm(16, scale)
     values = {
-        **values_of_clips(clips, scale, step=step, smallest=max(step, 32)),
+        **values_of_clips(
+            clips, scale, step=step, smallest=max(step, 32), num_frame=frames, val_frames=size.val_frames
+        ),
         **size.values(),
         'hr_in': str(scale == 1).lower(),
         'host_model': model,
@@ -146,23 +155,48 @@ def make_texts(
         'padding': 'reflection_circle' if network is _EDVR and scale == 4 else 'replicate',
         'imports': '',
         'average': '',
-        'trained': f'{name}_2_discriminative_space',
+        'trained': f'{name}_{Path(second).stem}',
         'test': '3_test',
     }
     values['network_g'] = network.substitute(values)
-    texts = {folder / file: fill_in(file, values) for file in FILES if not has_images or file != FILES[1]}
-    if has_images:
-        pretrained = f'experiments/{name}_1_pretrain/models/net_g_latest.pth'
-        values |= {'weights': pretrained, 'param_key': 'params_ema', 'together': values['space_iters']}
-        texts[folder / FILES[1]] = fill_in_for_images(FILES[1], values)
+    texts = {folder / file: fill_in(file, values) for file in (FILES[0], FILES[2])}
+    pretrained = f'experiments/{name}_1_pretrain/models/net_g_latest.pth'
+    start = {'weights': pretrained, 'param_key': 'params_ema', 'together': values['space_iters']}
+    if method == 'learned-loss':
+        texts[folder / second] = fill_in_learned_loss(second, values | start, clips)
+    elif has_images:
+        texts[folder / second] = fill_in_for_images(second, values | start, clips)
+    else:
+        texts[folder / second] = fill_in(second, values)
     return dict(sorted(texts.items()))
 
 
-def fill_in_for_images(file: str, values: Mapping[str, str]) -> str:
-    """Return the text of an option file that fine-tunes a network on single images."""
-    scale = int(values['scale'])
-    period = 4 if 4 % scale == 0 else scale
-    return fill_in('finetune_images.yml', {**values, 'step': Path(file).stem, 'grid_period': str(period)})
+def fill_in_for_images(file: str, values: Mapping[str, str], clips: Clips | None = None) -> str:
+    """Return the text of an option file that fine-tunes a network on single images if no method was chosen."""
+    samples = {'num_frame': '1', 'test_frames': '1', 'gt_frames': 'middle', 'batch_size': '4'}
+    run = {'host_model': 'SRModel', 'num_gpu': 'auto', 'precision': '', 'schedule': ''}
+    return fill_in_learned_loss(file, {'val_freq': values['save_every'], **values, **samples, **run}, clips)
+
+
+def fill_in_learned_loss(file: str, values: Mapping[str, str], clips: Clips | None) -> str:
+    """Return the text of an option file that fine-tunes a network with ``LearnedPerceptualLoss``."""
+    scale, excess = int(values['scale']), ''
+    if clips is None or (clips.lq is not None and (scale > 1 or not clips.method)):  # the degradation is unknown
+        excess = f'    # {_EXCESS}'
+    elif scale == 1 or clips.degradation == 'realistic':
+        excess = f'    {_EXCESS}'
+    offsets = '  dcn_lr_mul: 0.25  # keeps the offsets of the deformable convolutions stable\n'
+    defaults = {
+        'step': Path(file).stem,
+        'grid_period': str(4 if 4 % scale == 0 else scale),
+        'excess': excess,
+        'tuning_lr': '1e-4',
+        'num_gpu': 'auto',
+        'precision': '',
+        'schedule': '  warmup_iter: 20\n' + offsets * (values['host_model'] == 'EDVRModel'),
+        'skipped': '  skip_frames: 2  # at each end of a clip, as in the paper\n' * (values['skip_frames'] != '0'),
+    }
+    return fill_in('learned_loss.yml', {**defaults, **values})
 
 
 def fill_in(template: str, values: Mapping[str, str]) -> str:

@@ -4,15 +4,17 @@ import gc
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import torch
 from basicsr.utils import get_root_logger
 
+from dlvr_plugin.core.choices import TrainingMethod
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.system import is_out_of_memory, name_device
 from dlvr_plugin.options.yaml_reader import read_text
-from dlvr_plugin.training.dry_run import measure_step
+from dlvr_plugin.training.dry_run import measure_step, measure_validation
+from dlvr_plugin.training.scaffold.dataset_sections import FEWEST_VALIDATION_FRAMES, VALIDATION_FRAMES
 from dlvr_plugin.training.scaffold.finetune_files import Length
 from dlvr_plugin.training.scaffold.option_files import Size
 
@@ -32,10 +34,22 @@ _MOST_ITERS, _LEAST_ITERS = 600_000, 100
 _LARGEST_BATCH = 32
 # Settings for short runs. After 500 iterations on the demo clips, they reached 23.6 dB, versus 23.3 dB by default.
 _SHORT_RUN_SETTINGS = {'lr': '1e-3', 'ema_decay': '0.99', 'space_lr': '1e-4', 'validations': 5}
-_TRAINING_FRACTION = 0.9  # the rest of the time budget is reserved for validation and saving
+_MOST_LOSS_ITERS = 15_000  # the longest measured run of the learned loss, which gained little after 3,000
+_ENOUGH_TUNING_ITERS = 1000
+_SAVING_FRACTION = 0.05  # of the time budget, for starting and saving
+_VALIDATION_FRACTIONS = 0.05, 0.1  # always reserved, and exceeded only by the shortest possible validation
 _SECONDS = 3600
+_OVER_BUDGET = 'which is longer than --hours'
 
 Texts = Callable[[Size], Mapping[Path, str]]
+
+
+class _Validation(NamedTuple):
+    """The number of validation runs, their frames per clip, and their total duration."""
+
+    runs: int
+    frames: int
+    seconds: float
 
 
 def fit_hours(make_texts: Texts, hours: float, root: Path) -> Size:
@@ -74,6 +88,7 @@ def fit_hours(make_texts: Texts, hours: float, root: Path) -> Size:
         if larger is None or larger.pretrain_iters < Size().pretrain_iters:
             break
         found = larger
+    _log_plan(found.pretrain_iters * 3 // 2, found.time)
     return found
 
 
@@ -83,40 +98,76 @@ def _measured(make_texts: Texts, size: Size, hours: float, root: Path) -> Size |
     Returns:
         A copy of ``size`` with the iteration count set, or None if the benchmark runs out of memory.
     """
-    seconds = []
-    for path, text in list(make_texts(size).items())[:2]:
-        try:
-            seconds.append(_measure(path, text, root))
-        except Exception as error:
-            if not is_out_of_memory(error):
-                raise
-            break
-    if len(seconds) < 2:
-        gc.collect()  # the traceback held the tensors of the failed step
-        torch.cuda.empty_cache()
+    texts = make_texts(size)
+
+    def measure() -> float:
+        first, second = (_measure(path, text, root) for path, text in list(texts.items())[:2])
+        return first + second / 2  # the second stage has half as many iterations
+
+    seconds = _unless_out_of_memory(measure)
+    per_frame = seconds and _unless_out_of_memory(lambda: _measure_frame(texts, root))
+    if seconds is None or per_frame is None:
         return None
-    iters = _count_iterations(hours, seconds[0] + seconds[1] / 2)  # the second stage has half as many iterations
-    faster: dict[str, Any] = _SHORT_RUN_SETTINGS if iters < _FEWEST_ITERS else {}
-    longer = 'longer than ' if iters == _LEAST_ITERS else ''
-    return replace(size, pretrain_iters=iters, time=f'steps 1 and 2 take {longer}{_format_hours(hours)}; ', **faster)
+    faster: dict[str, Any] = _SHORT_RUN_SETTINGS if _count_iterations(hours, seconds, 0) < _FEWEST_ITERS else {}
+    size = replace(size, **faster)
+    validation = _fit_validation(hours, 2 * per_frame, size.validations)  # both stages validate
+    iters = _count_iterations(hours, seconds, validation.seconds)
+    time = f'steps 1 and 2 take {_describe_duration(hours, iters * seconds + validation.seconds)}; '
+    return replace(size, pretrain_iters=iters, time=time, validations=validation.runs, val_frames=validation.frames)
 
 
-def fit_length(make_texts: Callable[[Length], Mapping[Path, str]], hours: float, root: Path) -> Length:
+def fit_length(
+    make_texts: Callable[[Length], Mapping[Path, str]], hours: float, root: Path, method: TrainingMethod | None = None
+) -> Length:
     """Choose the number of fine-tuning iterations that fit in the time budget.
 
-    Only the loss network is trained during the first half of these iterations.
+    With the paper's method, only the loss network is trained during the first half of these iterations.
 
     Args:
         make_texts: Function that generates the option files for a ``Length``. The first file is benchmarked.
         hours: The time budget.
         root: The parent folder of ``experiments``. Nothing is written to it.
+        method: The chosen method. If it is set, a short budget or little memory also results in smaller batches.
 
     Raises:
         UserError: The clips cannot be used for training.
     """
-    path, text = next(iter(make_texts(Length()).items()))
-    half = _count_iterations(hours, _measure(path, text, root)) // 2
-    return Length(half, half, f'takes {_format_hours(hours)}; ')
+
+    def measure(length: Length) -> float:
+        return _measure(*next(iter(make_texts(length).items())), root)
+
+    get_root_logger().info('Benchmarking training and validation.')
+    length = full = Length()
+    texts = make_texts(full)
+    validation = _fit_validation(hours, _measure_frame(texts, root), full.validations)
+    if method:
+        # Short samples are safe only if the recurrence is frozen.
+        is_frozen = read_text([*texts.values()][-1], 'test').value['network_g']['type'] == 'BasicVSRHead'
+        length = Length(batch_size=2, num_frame=3 if is_frozen else full.num_frame)
+    seconds = measure(length)
+    growth = full.batch_size * full.num_frame / (length.batch_size * length.num_frame)
+    has_time = _count_iterations(hours, growth * seconds, validation.seconds) >= _ENOUGH_TUNING_ITERS
+    if method and has_time and (larger := _unless_out_of_memory(lambda: measure(full))):
+        length, seconds = full, larger
+    iters = _count_iterations(hours, seconds, validation.seconds)
+    if method == 'learned-loss':
+        iters = min(iters, _MOST_LOSS_ITERS)
+    time = f'takes {_describe_duration(hours, iters * seconds + validation.seconds)}; '
+    _log_plan(iters, f'the run {time}')
+    return length._replace(
+        alone=iters // 2, together=iters // 2, time=time, validations=validation.runs, val_frames=validation.frames
+    )
+
+
+def _unless_out_of_memory(measure: Callable[[], float]) -> float | None:
+    try:
+        return measure()
+    except Exception as error:
+        if not is_out_of_memory(error):
+            raise
+    gc.collect()  # the traceback held the tensors of the failed step
+    torch.cuda.empty_cache()
+    return None
 
 
 def _measure(path: Path, text: str, root: Path) -> float:
@@ -127,15 +178,46 @@ def _measure(path: Path, text: str, root: Path) -> float:
     return measure_step(document, root)
 
 
-def _count_iterations(hours: float, seconds: float) -> int:
+def _measure_frame(texts: Mapping[Path, str], root: Path) -> float:
+    """Measure the seconds that validation takes for one frame of every clip, using the test file."""
+    path, text = [*texts.items()][-1]
+    document = read_text(text, str(path))
+    opt = document.value
+    # Single images cannot be shortened, so they count as clips of the full length.
+    frames = FEWEST_VALIDATION_FRAMES if opt['val']['skip_frames'] else VALIDATION_FRAMES
+    opt['path'] = {}
+    opt['datasets']['test'].update(max_frames=frames, padding='replicate')
+    opt['val'].update(skip_frames=0, pbar=False)
+    opt['val']['metrics'].get('lpips', {})['random_weights'] = True  # equally fast, and needs no download
+    return measure_validation(document, root) / frames
+
+
+def _fit_validation(hours: float, per_frame: float, runs: int) -> _Validation:
+    """Reduce the number of validation runs, and then their length, until they fit in their part of the budget."""
+    affordable = int(_VALIDATION_FRACTIONS[1] * _SECONDS * hours / per_frame)
+    runs = next(n for n in (20, 10, 5, 2, 1) if n == 1 or n <= min(runs, affordable // VALIDATION_FRAMES))
+    frames = min(max(affordable, FEWEST_VALIDATION_FRAMES), VALIDATION_FRAMES)
+    return _Validation(runs, frames, runs * frames * per_frame)
+
+
+def _count_iterations(hours: float, seconds: float, validation_seconds: float) -> int:
     """Return the number of iterations that fit in the time budget, rounded down to two significant digits."""
-    count = min(max(int(_TRAINING_FRACTION * _SECONDS * hours / seconds), _LEAST_ITERS), _MOST_ITERS)
+    budget = _SECONDS * hours
+    training = (1 - _SAVING_FRACTION) * budget - max(validation_seconds, _VALIDATION_FRACTIONS[0] * budget)
+    count = min(max(int(training / seconds), _LEAST_ITERS), _MOST_ITERS)
     digits = 10 ** (len(str(count)) - 2)
     return count // digits * digits
 
 
-def _format_hours(hours: float) -> str:
-    return f'{hours:g} {"hour" if hours == 1 else "hours"} on this machine'
+def _describe_duration(hours: float, seconds: float) -> str:
+    needed = seconds / _SECONDS
+    amount = f'{needed:.1f} hours' if needed >= 2 else f'{60 * needed:.1f} minutes'
+    return f'about {amount} on this machine' + f', {_OVER_BUDGET} {hours:g}' * (needed > hours)
+
+
+def _log_plan(iters: int, time: str) -> None:
+    log = get_root_logger().warning if _OVER_BUDGET in time else get_root_logger().info
+    log(f'With {iters:,} iterations and validation, {time.rstrip("; ")}.')
 
 
 def _has_bf16() -> bool:

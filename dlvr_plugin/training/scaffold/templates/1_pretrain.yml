@@ -9,12 +9,12 @@ manual_seed: 0  # makes the run reproducible
 
 datasets:
   train:
-    name: $name
+    name: $quoted_name
     type: ClipDataset  # clips of any length and size
     dataroot_gt: $gt
     dataroot_lq: $lq  # stored low-quality frames, or ~ to generate them
     degradation: $degradation  # generates the low-quality frames: BI, BD, motion_blur or realistic
-    exclude_clips: $val_clips  # held out for validation, or smaller than gt_size
+    exclude_clips: $val_clips  # held out for validation, or too small for a sample
     io_backend:
       type: $io_backend  # use lmdb for datasets from `dlvr data prepare`, which load several times faster
 
@@ -31,13 +31,13 @@ datasets:
     dataset_enlarge_ratio: 1
 
   val:
-    name: $name
+    name: $quoted_name
     type: ClipTestDataset  # whole clips from folders, LMDBs or videos
     dataroot_gt: $val_gt
     dataroot_lq: $val_lq
     degradation: $val_degradation
     clips: $chosen  # held out from training
-    num_frame: $test_frames
+${max_frames}    num_frame: $test_frames
     padding: $padding
 
 $network_g
@@ -66,7 +66,7 @@ val:
   val_freq: $val_freq
   save_img: false
   skip_frames: $skip_frames  # frames to ignore at each end of a clip, as in the paper
-  metrics:
+$metrics
     psnr:
       type: calculate_psnr_fast
       crop_border: 8

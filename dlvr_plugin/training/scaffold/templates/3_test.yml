@@ -9,7 +9,7 @@ manual_seed: 0  # makes the run reproducible
 
 datasets:
   test:
-    name: $name
+    name: $quoted_name
     type: ClipTestDataset  # whole clips from folders, LMDBs or videos
     dataroot_gt: $val_gt
     dataroot_lq: $val_lq
@@ -25,7 +25,7 @@ $average
 val:
   save_img: true  # saved to results/${name}_$test
   skip_frames: $skip_frames  # frames to ignore at each end of a clip, as in the paper
-  metrics:
+$metrics
     psnr:
       type: calculate_psnr_fast
       crop_border: 8

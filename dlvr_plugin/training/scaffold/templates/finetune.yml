@@ -10,12 +10,12 @@ manual_seed: 0  # makes the run reproducible
 
 datasets:
   train:
-    name: $name
+    name: $quoted_name
     type: ClipDataset  # clips of any length and size
     dataroot_gt: $gt
     dataroot_lq: $lq  # stored low-quality frames, or ~ to generate them
     degradation: $degradation  # generates the low-quality frames: BI, BD, motion_blur or realistic
-    exclude_clips: $val_clips  # held out for validation, or smaller than gt_size
+    exclude_clips: $val_clips  # held out for validation, or too small for a sample
     io_backend:
       type: $io_backend  # use lmdb for datasets from `dlvr data prepare`, which load several times faster
 
@@ -27,17 +27,17 @@ datasets:
     use_rot: true
 
     num_worker_per_gpu: 2  # data loader workers; at most the number of CPU cores
-    batch_size_per_gpu: 4  # reduce it if you run out of memory
+    batch_size_per_gpu: $batch_size  # reduce it if you run out of memory
     dataset_enlarge_ratio: 1
 
   val:
-    name: $name
+    name: $quoted_name
     type: ClipTestDataset  # whole clips from folders, LMDBs or videos
     dataroot_gt: $val_gt
     dataroot_lq: $val_lq
     degradation: $val_degradation
     clips: $chosen  # held out from training
-    num_frame: $test_frames
+${max_frames}    num_frame: $test_frames
     padding: $padding
 
 $network_g
@@ -53,7 +53,7 @@ train:
   ema_decay: 0.99
   optim_g:
     type: Adam
-    lr: !!float 1e-4
+    lr: !!float $tuning_lr
     betas: [0.9, 0.99]
   optim_t:
     type: Adam
@@ -83,10 +83,10 @@ train:
     random_shift: $random_shift  # prevents grid artifacts; set it to 0 to match the paper
 
 val:
-  val_freq: $save_every
+  val_freq: $val_freq
   save_img: false
   skip_frames: $skip_frames  # frames to ignore at each end of a clip, as in the paper
-  metrics:
+$metrics
     psnr:
       type: calculate_psnr_fast
       crop_border: 8

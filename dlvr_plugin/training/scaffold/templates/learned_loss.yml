@@ -1,41 +1,41 @@
 # yaml-language-server: $$schema=schema.json
-# Fine-tune a single-image network with an L1 loss and the learned perceptual loss.
+# Fine-tune a network with an L1 loss and the learned perceptual loss.
 # dlvr train -opt $folder/$step.yml --auto_resume
 ${imports}name: ${name}_$step
-model_type: SRModel
+model_type: $host_model
 scale: $scale  # upscaling factor
-num_gpu: auto  # 0 for the CPU
+num_gpu: $num_gpu  # 0 for the CPU
 manual_seed: 0  # makes the run reproducible
 
 datasets:
   train:
-    name: $name
-    type: ClipDataset  # also reads single images of any size
+    name: $quoted_name
+    type: ClipDataset  # clips or single images of any size
     dataroot_gt: $gt
     dataroot_lq: $lq  # stored low-quality frames, or ~ to generate them
     degradation: $degradation  # generates the low-quality frames: BI, BD, motion_blur or realistic
-    exclude_clips: $val_clips  # held out for validation, or smaller than gt_size
+    exclude_clips: $val_clips  # held out for validation, or too small for a sample
     io_backend:
       type: $io_backend  # use lmdb for datasets from `dlvr data prepare`, which load several times faster
 
-    num_frame: 1
-    gt_frames: middle
+    num_frame: $num_frame  # frames per sample
+    gt_frames: $gt_frames
     gt_size: $gt_size  # crop size
     use_hflip: true
     use_rot: true
 
     num_worker_per_gpu: 2  # data loader workers; at most the number of CPU cores
-    batch_size_per_gpu: 4  # reduce it if you run out of memory
+    batch_size_per_gpu: $batch_size  # reduce it if you run out of memory
     dataset_enlarge_ratio: 1
 
   val:
-    name: $name
+    name: $quoted_name
     type: ClipTestDataset
     dataroot_gt: $val_gt
     dataroot_lq: $val_lq
     degradation: $val_degradation
     clips: $chosen  # held out from training
-    num_frame: 1
+${max_frames}    num_frame: $test_frames
 
 $network_g
 path:
@@ -44,10 +44,10 @@ path:
   resume_state: ~
 
 train:
-  ema_decay: 0.99
+$precision  ema_decay: 0.99
   optim_g:
     type: Adam
-    lr: !!float 1e-4
+    lr: !!float $tuning_lr
     betas: [0.9, 0.99]
   scheduler:
     type: CosineAnnealingRestartLR
@@ -55,18 +55,18 @@ train:
     restart_weights: [1]
     eta_min: !!float 1e-6
   total_iter: $together  # ${time}keep it equal to the period above
-  pixel_opt:
+$schedule  pixel_opt:
     type: L1Loss
     loss_weight: 1.0
   perceptual_opt:
     type: LearnedPerceptualLoss
     fidelity_weight: 1.0  # higher values, such as 10, give a smoother result with a higher PSNR
     grid_period: $grid_period
-
+$excess
 val:
-  val_freq: $save_every
+  val_freq: $val_freq
   save_img: false
-  metrics:
+$skipped$metrics
     psnr:
       type: calculate_psnr_fast
       crop_border: 8
@@ -75,7 +75,7 @@ val:
       type: calculate_ssim_fast
       crop_border: 8
       test_y_channel: false
-
+$temporal_metrics
 logger:
   print_freq: 100
   save_checkpoint_freq: $save_every

@@ -1,0 +1,64 @@
+"""Applies the findings of docs/results.md to a fine-tuning run: suitable defaults, and warnings about harmful ones."""
+
+import re
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset
+from dlvr_plugin.inference.bundled_models import bundled_models
+from dlvr_plugin.inference.loading import LoadedGenerator
+from dlvr_plugin.training.scaffold.dataset_sections import Clips
+
+GAN_LR = '4e-5'
+"""The learning rate at which a clean GAN model gained grain, but no mosaic."""
+_FEWEST_ITERS = 500  # the shortest runs in the results
+_BUNDLED_INPUTS: dict[str, tuple[AnyDegradationType, RealisticPreset]] = {
+    'footage': ('realistic', 'web'),
+    'phone': ('realistic', 'phone'),
+    'photographs': ('BI', 'real_esrgan'),
+}
+
+
+def is_gan_model(weights: Path) -> bool:
+    """Return True if the file name indicates adversarial training, which checkpoints do not record.
+
+    >>> [is_gan_model(Path(name)) for name in ('BSRGAN.pth', 'realesr-general.pth', 'RealESRNet.pth', 'organ.pth')]
+    [True, True, False, False]
+    """
+    return bool(re.search(r'GAN|(?i:(\b|_|sr|teco)gan(?![a-z])|realesr-)', weights.stem)) and 'PSNR' not in weights.stem
+
+
+def known_degradation(weights: Path) -> tuple[AnyDegradationType, RealisticPreset] | None:
+    """Return the degradation and preset that suit a bundled or Real-ESRGAN model, or None for other models."""
+    if weights in bundled_models().values():
+        return _BUNDLED_INPUTS[weights.stem.partition('_')[0]]
+    return ('realistic', 'real_esrgan') if weights.name.lower().startswith('realesr') else None
+
+
+def find_risks(opt: Mapping[str, Any], clips: Clips, weights: Path, generator: LoadedGenerator) -> Iterator[str]:
+    """Yield a warning for each setting of a generated training file that made the images worse in our experiments."""
+    train, network = opt['train'], opt['network_g']['type']
+    if is_gan_model(weights):
+        lower = f' Lower train.optim_g.lr to {GAN_LR}.' * (train['optim_g']['lr'] > float(GAN_LR))
+        yield (
+            f'{weights.name} appears to be a GAN model. If its results already look clean, keep it: the learned loss '
+            f'added grain to such a model at the rate {GAN_LR}, and a mosaic at 4e-4 (docs/results.md).{lower}'
+        )
+    known, chosen = known_degradation(weights), clips.degradation_at(opt['scale'])
+    if known and known[0] == 'realistic' != chosen and clips.lq is None:
+        yield (
+            f'{weights.name} removes noise and compression, which the degradation {chosen} does not contain. For real '
+            'footage, pass --degradation realistic.'
+        )
+    if generator.spec is not None and generator.spec.is_recurrent and network != 'BasicVSRHead':
+        fix = 'Pass --method to train only the reconstruction layers' if network == 'BasicVSR' else 'Test a long clip'
+        yield (
+            f'This run trains the recurrent layers of {network}. With BasicVSR, short runs of this kind looked worse '
+            f'than the original weights, and short samples made long clips diverge (docs/results.md). {fix}.'
+        )
+    if (iters := train['total_iter'] - train.get('init_t_iters', 0)) < _FEWEST_ITERS:
+        yield (
+            f'The generator is trained for only {iters} iterations. With fewer than {_FEWEST_ITERS}, expect little '
+            'change or a blocky texture. Increase --hours.'
+        )

@@ -1,0 +1,167 @@
+"""``dlvr options new --method``: the settings, the time budget, the warnings and the printed commands."""
+
+from pathlib import Path
+
+import cv2
+import pytest
+import torch
+from basicsr.archs import build_network
+
+from dlvr_plugin.cli.main import main
+from dlvr_plugin.data import ClipTestDataset
+from dlvr_plugin.evaluation.evaluation_file import read_evaluation
+from dlvr_plugin.training.scaffold import dataset_sections, time_budget
+from tests.conftest import make_clip
+from tests.helpers import make_lq, read_options, split_command
+
+LOSS = ('--method', 'learned-loss')
+BI = ('--degradation', 'BI')
+COMPACT = {'type': 'SRVGGNetCompact', 'num_feat': 8, 'num_conv': 1}
+BASICVSR = {'type': 'BasicVSR', 'num_feat': 8, 'num_block': 2}
+EDVR = {'type': 'EDVR', 'num_feat': 8, 'deformable_groups': 2, 'num_extract_block': 1, 'num_reconstruct_block': 2}
+
+
+@pytest.fixture(autouse=True)
+def _clips(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
+    for name, length in {'a': 7, 'b': 8, 'flash': 2}.items():
+        make_clip(tmp_path / 'GT' / name, length, (144, 146), seed=length)
+
+
+def pretrained(network, name='net.pth'):
+    """Save weights without metadata, as their publishers do, and return the flags that fine-tune them."""
+    torch.save({'params': build_network(network).state_dict()}, name)
+    return '--finetune', name
+
+
+def generate(*flags, gt='GT'):
+    """Return the options of the last training file."""
+    assert main(['options', 'new', 'mine', '--gt', gt, *flags]) == 0
+    return read_options(sorted(Path('mine').glob('*.yml'))[-2])
+
+
+@pytest.mark.parametrize('method', ['learned-loss', 'paper'])
+@pytest.mark.parametrize(
+    'network',
+    [BASICVSR, EDVR | {'num_frame': 7, 'with_tsa': False}, EDVR | {'hr_in': True, 'with_predeblur': True}],
+    ids=['BasicVSR', 'EDVR', 'deblurring'],
+)
+def test_basicsr_checkpoint_needs_no_option_file(network, method):
+    opt = generate(
+        *pretrained(network), '--method', method, '--degradation', 'motion_blur' if 'hr_in' in network else 'BI'
+    )
+    assert (network | {'type': network['type'].replace('VSR', 'VSRHead')}).items() <= opt['network_g'].items()
+    assert (
+        (opt['model_type'] == 'DiscriminativeSpaceModel') == (method == 'paper') != ('perceptual_opt' in opt['train'])
+    )
+    assert 'lpips' in opt['val']['metrics']
+    assert (opt['datasets']['val']['clips'], opt['datasets']['train']['exclude_clips']) == (['b'], ['b', 'flash'])
+    file = next(Path('mine').glob('1_*'))
+    smaller = ('batch_size_per_gpu=1', 'num_frame=3' if network is BASICVSR else 'gt_size=64')
+    assert main(['options', 'check', str(file), '--force_yml', *(f'datasets:train:{each}' for each in smaller)]) == 0
+
+
+def test_model_name_selects_its_degradation():
+    opt = generate(*LOSS, '--finetune', 'footage_x2')
+    assert (opt['scale'], opt['datasets']['train']['degradation']['type']) == (2, 'realistic')
+    assert opt['train']['perceptual_opt']['excess_weight'] == 20
+    assert main(['options', 'check', 'mine/1_learned_loss.yml']) == 0
+
+
+def test_existing_file_takes_precedence_over_a_model_name():
+    assert generate(*pretrained(COMPACT, 'footage'), *BI)['path']['pretrain_network_g'] == 'footage'
+
+
+@pytest.mark.parametrize(('degradation', 'weight'), [('BI', None), ('realistic', 20)])
+def test_photographs_get_excess_weight_if_they_are_compressed(degradation, weight):
+    assert generate('--degradation', degradation, gt='GT/a')['train']['perceptual_opt'].get('excess_weight') == weight
+
+
+@pytest.mark.parametrize(
+    ('flags', 'named'),
+    [(['GT', '--finetune', 'fotage'], 'mean footage'), (['GT/a', '--method', 'paper'], 'learned-loss')],
+)
+def test_wrong_choice_is_explained_and_nothing_is_written(host_log, flags, named):
+    assert main(['options', 'new', 'mine', '--gt', *flags]) == 1
+    assert named in host_log[-1]
+    assert not Path('mine').exists()
+
+
+@pytest.mark.parametrize(
+    ('network', 'name', 'flags', 'lr', 'expected'),
+    [
+        (COMPACT, 'net.pth', LOSS, 1e-4, []),
+        (COMPACT, '4x_BSRGAN.pth', LOSS, 4e-5, ['GAN model']),
+        (COMPACT, 'realesr-general-x4v3.pth', (), 1e-4, ['GAN model', 'optim_g.lr', '--degradation realistic']),
+        (BASICVSR, 'net.pth', (), 1e-4, ['recurrent']),
+        (BASICVSR, 'net.pth', LOSS, 4e-4, []),
+    ],
+)
+def test_harmful_setup_causes_a_warning(host_log, network, name, flags, lr, expected):
+    assert generate(*pretrained(network, name), *BI, *flags)['train']['optim_g']['lr'] == lr
+    parts = ('GAN model', 'optim_g.lr', '--degradation realistic', 'recurrent')
+    assert [part for part in parts if part in ' '.join(host_log)] == expected
+
+
+@pytest.mark.parametrize('finetunes', [True, False])
+@pytest.mark.parametrize('per_frame', [0.1, 5, 100])
+def test_validation_is_bounded_and_counts_toward_the_budget(monkeypatch, per_frame, finetunes):
+    def measure(document, root):
+        return per_frame * document.value['datasets']['test']['max_frames']
+
+    monkeypatch.setattr(time_budget, 'measure_step', lambda document, root: 1.0)
+    monkeypatch.setattr(time_budget, 'measure_validation', measure)
+    make_clip(Path('GT/long'), 120, (32, 32))
+    generate(*(pretrained(COMPACT) if finetunes else ()), *BI, '--hours', '1')
+    *stages, test = map(read_options, sorted(Path('mine').glob('*.yml')))
+    seconds = 0
+    for opt in stages:
+        iters, frames = opt['train']['total_iter'], len(ClipTestDataset(opt['datasets']['val'] | {'scale': 4}))
+        assert 6 <= frames <= 30
+        seconds += iters + -(-iters // opt['val']['val_freq']) * frames * per_frame
+    assert 2900 < seconds <= 3600
+    assert len(ClipTestDataset(test['datasets']['test'] | {'scale': 4})) == 100
+
+
+@pytest.mark.parametrize(('hours', 'batch', 'iters'), [('0.001', 2, 100), ('24', 4, 15_000)])
+def test_extreme_budget_is_limited_and_reported(monkeypatch, host_log, hours, batch, iters):
+    monkeypatch.setattr(time_budget, 'measure_step', lambda document, root: 1.0)
+    opt = generate(*pretrained(COMPACT), *BI, *LOSS, '--hours', hours)
+    assert (opt['datasets']['train']['batch_size_per_gpu'], opt['train']['total_iter']) == (batch, iters)
+    assert any('longer than --hours' in line for line in host_log) == (iters == 100)
+
+
+def test_max_frames_keeps_the_first_frames_unchanged():
+    section = {'dataroot_gt': 'GT', 'scale': 1, 'degradation': 'motion_blur'}
+    whole, short = (ClipTestDataset(section | {'max_frames': count}) for count in (None, 3))
+    assert torch.equal(short[1]['lq'], whole[1]['lq'][:3])
+    assert short[1]['lq_path'] == whole[1]['lq_path'][:3]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ('gt', 'flags'),
+    [
+        ('GT', BI),
+        ('GT', ('--lq', 'LQ')),
+        ('GT', ('--degradation', 'realistic')),
+        ('GT/a', BI),
+        ('GT', ('--scale', '2')),
+    ],
+)
+def test_printed_commands_compare_before_and_after_and_restore_a_video(capsys, monkeypatch, gt, flags):
+    monkeypatch.setattr(dataset_sections, '_TEST_FRAMES', 6)
+    make_lq(Path('GT'), Path('LQ'))
+    model = () if '--scale' in flags else pretrained(COMPACT, "it's #1.pth")
+    scale = generate(*model, *LOSS, *flags, '--name', '2024', gt=gt)['scale']
+    commands = [line for line in capsys.readouterr().out.splitlines() if line.startswith('dlvr ')]
+    assert commands == Path('mine/commands.txt').read_text().splitlines()
+    short = ['--force_yml', 'train:total_iter=2', 'datasets:train:gt_size=32', 'datasets:train:num_worker_per_gpu=0']
+    extra = {'options': short, 'train': [*short, 'train:ema_decay=0.1'], 'evaluate': ['--lpips-random-weights']}
+    for command in commands:
+        words = split_command(command.replace('VIDEO', 'LQ/a -o out.mp4'))[1:]
+        assert main([*words, *extra.get(words[0], ())]) == 0, command
+    methods = read_evaluation(Path('results/2024_comparison'))['methods']
+    assert methods['before']['mean']['lpips'] != methods['after']['mean']['lpips']
+    assert cv2.VideoCapture('out.mp4').read()[1].shape == (36 * scale, 36 * scale, 3)
