@@ -33,8 +33,8 @@ DEMO_TRAIN_FILES = [name for name in DEMO_FILES if name not in DEMO_TEST_FILES]
 
 
 def test_every_generator_has_option_files():
-    kinds = {'EDVR', 'BasicVSR', 'EDSR', 'TecoGAN', 'STFAN', 'OVD', 'DBN', 'small'}
-    assert {Path(name).parts[1] for name in TRAIN_FILES} == {*kinds, 'RealESRGAN'}
+    kinds = {'EDVR', 'BasicVSR', 'EDSR', 'TecoGAN', 'STFAN', 'OVD', 'DBN', 'RealESRGAN', 'small'}
+    assert {Path(name).parts[1] for name in TRAIN_FILES} == kinds
     assert {Path(name).parts[1] for name in TEST_FILES} == kinds
     assert {Path(name).stem.split('_')[0] for name in DEMO_FILES} >= {'1', 'TecoGAN', 'STFAN', 'OVD', 'DBN'}
 
@@ -114,7 +114,7 @@ def reds(tmp_path_factory):
         (root / 'datasets' / name).symlink_to(root / 'datasets/DVD/test' / part)
     add_basicvsr_caches(root)
     add_demo_layout(root)
-    add_basicsr_layout(root)
+    add_test_sets(root)
     return root
 
 
@@ -146,22 +146,17 @@ def add_demo_layout(root):
     (demo / 'meta_info_demo_val_GT.txt').write_text('000 5 (64,64,3)\n')
 
 
-def add_basicsr_layout(root):
-    """Add the paths that BasicSR's own option files use."""
-    reds = root / 'datasets/REDS'
-    for clip in ('000', '001'):
-        (reds / 'train_sharp_bicubic' / clip).symlink_to(reds / 'train_sharp_bicubic/X4' / clip)
+def add_test_sets(root):
+    """Add REDS4, the photographs for Real-ESRGAN, and the degraded Vid4."""
     make_clip(root / 'datasets/REDS4/GT/000', 5, (144, 144))
-    for name in ('sharp_bicubic', 'BIx4'):
-        make_lq(root / 'datasets/REDS4/GT', root / 'datasets/REDS4' / name)
-    make_clip(root / 'datasets/DF2K/images', 1, (64, 64))
-    for path, text in {
-        'basicsr/data/meta_info/meta_info_REDS_GT.txt': '000 100 (144,144,3)\n001 100 (144,144,3)\n',
-        'basicsr/data/meta_info/meta_info_REDS4_test_GT.txt': '000 100 (144,144,3)\n',
-        'datasets/DF2K/meta_info/meta_info_DF2Kmultiscale+OST_sub.txt': 'images/00000000.png\n',
-    }.items():
-        (root / path).parent.mkdir(parents=True, exist_ok=True)
-        (root / path).write_text(text)
+    make_lq(root / 'datasets/REDS4/GT', root / 'datasets/REDS4/BIx4')
+    for part in ('train_sharp', 'train_blur'):
+        for clip in ('011', '015', '020'):
+            shutil.copytree(root / 'datasets/REDS' / part / '000', root / 'datasets/REDS' / part / clip)
+    for source, target in (('GT/000', 'DF2K/val/GT'), ('BIx4/000', 'DF2K/val/LQ'), ('BIx4', 'Vid4/realisticx4')):
+        shutil.copytree(root / 'datasets/Vid4' / source, root / 'datasets' / target)
+    (listed := root / 'datasets/DF2K/meta_info').mkdir()
+    (listed / 'meta_info_DF2Kmultiscale+OST_sub.txt').write_text('val/GT/00000000.png\n')
 
 
 def save_weights(path, state):
@@ -292,12 +287,25 @@ def test_no_run_is_evaluated_on_clips_of_reds_that_it_was_trained_on(name):
     assert {'REDS4': 'REDSofficial', 'official': 'REDS4'}.get(partition) not in held_out
 
 
-@pytest.mark.parametrize('model', ['EDVRModel', 'VideoRecurrentModel', 'RealESRGANModel'])
-def test_stock_model_has_an_option_file_with_the_learned_loss(model):
-    found = [read_options(OPTIONS / name) for name in TRAIN_FILES if 'LearnedLoss' in name]
-    (train,) = (opt['train'] for opt in found if opt['model_type'] == model)
-    assert train['perceptual_opt'] == {'type': 'LearnedPerceptualLoss'}
+@pytest.mark.parametrize('name', [name for name in TRAIN_FILES if 'LearnedLoss' in name])
+def test_learned_loss_file_is_a_fine_tuning_recipe(name):
+    opt = read_options(OPTIONS / name)
+    train, is_degraded = opt['train'], opt['scale'] == 1 or 'RealESRGAN' in name
+    assert train['perceptual_opt'] == {
+        'type': 'LearnedPerceptualLoss',
+        **({'excess_weight': 20} if is_degraded else {}),
+    }
     assert (train['pixel_opt']['reduction'], train['pixel_opt']['loss_weight']) == ('mean', 1)
+    assert train['scheduler']['periods'] == [train['total_iter']] == [3000]
+    assert train['optim_g']['lr'] == (4e-4 if opt['network_g']['type'] == 'BasicVSRHead' else 1e-4)
+    assert train.get('gan_opt', {}).get('loss_weight', 0) <= 0.1 / 25
+    assert train.get('dcn_lr_mul', 0) < 1
+    assert opt['path']['strict_load_g']
+
+
+def test_each_training_file_leads_to_a_test_file_or_a_later_stage():
+    text = ''.join((OPTIONS / name).read_text(encoding='utf-8') for name in TRAIN_FILES + TEST_FILES)
+    assert [name for name in TRAIN_FILES if f'pretrain_network_g: experiments/{Path(name).stem}/' not in text] == []
 
 
 def test_frozen_loss_example_has_the_documented_weight_and_shift():

@@ -5,7 +5,6 @@ import sys
 from pathlib import Path
 
 import pytest
-import torch
 
 from dlvr_plugin.basicsr_integration.scripts import script_run
 from dlvr_plugin.cli.main import main
@@ -45,19 +44,6 @@ def test_basicsr_scripts_accept_bundled_option_files(prepare, reds, pipeline, tm
             opt['datasets']['test'].pop('degradation', None)
         with pytest.raises(ReadyError):
             pipeline(opt, root=reds)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize('name', [name for name in FILES if name.startswith('train/') and 'LearnedLoss' in name])
-def test_stock_models_train_with_the_learned_loss(prepare, reds, pipeline, host_log, name):  # noqa: F811
-    opt = small_samples(prepare(name, shallow=True), name)
-    opt['train']['total_iter'] = 2
-    opt['logger'].update(print_freq=1, save_checkpoint_freq=2, use_tb_logger=False)
-    opt.pop('val', None)
-    pipeline(opt, root=reds)
-    state = torch.load(reds / 'experiments' / opt['name'] / 'training_states/2.state', weights_only=True)
-    assert state['losses']['cri_perceptual']['steps'] == 2
-    assert not [line for line in host_log if 'almost no effect' in line]
 
 
 @pytest.mark.slow

@@ -1,29 +1,29 @@
 # yaml-language-server: $schema=../../schema.json
-# Fine-tune the official BasicVSR (x4) on REDS with LearnedPerceptualLoss, using BasicSR's own VideoRecurrentModel.
-# Only the lines marked CHANGED differ from BasicSR's train_BasicVSR_REDS.yml (Apache-2.0).
-# The paths are relative to a checkout of BasicSR. Its learning rate and schedule were not tuned for this loss.
-# Short runs at this rate and at 2.5e-5 looked worse than training only the reconstruction layers (docs/results.md).
-# Look at the validation images, and check the result on long clips, because a recurrent network can become unstable.
-name: train_BasicVSR_REDS_LearnedLoss  # CHANGED
+# Fine-tune the reconstruction layers of the official BasicVSR (x4) on REDS with LearnedPerceptualLoss.
+# docs/train.md describes the data and the weights. Training and validation fit in 8 GiB.
+# Measured (docs/results.md): these losses, layers, rate and schedule lower LPIPS on Vid4 by 41% for 0.9 dB PSNR.
+# That run used the Vimeo-90K weights, rendered clips and four 96-pixel frames per batch. It was not repeated on REDS.
+# Short runs that also trained the propagation layers looked worse than the official weights.
+name: train_BasicVSR_REDS_LearnedLoss
 model_type: VideoRecurrentModel
 scale: 4
-num_gpu: auto
+num_gpu: auto  # with several GPUs, use scripts/dist_train.sh; otherwise, the first GPU computes the whole loss
 manual_seed: 0
 
 datasets:
   train:
     name: REDS
     type: REDSRecurrentDataset
-    dataroot_gt: datasets/REDS/train_sharp
-    dataroot_lq: datasets/REDS/train_sharp_bicubic/X4
-    meta_info_file: basicsr/data/meta_info/meta_info_REDS_GT.txt
+    dataroot_gt: datasets/REDS/train_sharp.lmdb
+    dataroot_lq: datasets/REDS/train_sharp_bicubic_X4.lmdb
+    meta_info_file: datasets/REDS/train_sharp.lmdb/meta_info_clips.txt
     val_partition: REDS4  # the official weights were trained on all other clips
     test_mode: False
     io_backend:
-      type: disk
+      type: lmdb
 
     num_frame: 15
-    gt_size: 256
+    gt_size: 192
     interval_list: [1]
     random_reverse: false
     use_hflip: true
@@ -38,7 +38,7 @@ datasets:
     name: REDS4
     type: VideoRecurrentTestDataset
     dataroot_gt: datasets/REDS4/GT
-    dataroot_lq: datasets/REDS4/sharp_bicubic
+    dataroot_lq: datasets/REDS4/BIx4
 
     cache_data: true
     io_backend:
@@ -47,55 +47,65 @@ datasets:
     num_frame: -1
 
 network_g:
-  type: BasicVSR
+  type: BasicVSRHead  # BasicVSR with frozen flow and propagation; its weights also load as BasicVSR
   num_feat: 64
   num_block: 30
-  spynet_path: experiments/pretrained_models/flownet/spynet_sintel_final-3d2a1287.pth
+  spynet_path: ~  # the pretrained weights contain the flow network
 
 path:
-  pretrain_network_g: experiments/pretrained_models/BasicVSR/BasicVSR_REDS4-543c8261.pth  # CHANGED
+  pretrain_network_g: experiments/pretrained_models/BasicVSR/BasicVSR_REDS4-543c8261.pth
   strict_load_g: true
   resume_state: ~
 
 train:
-  ema_decay: 0.999
+  ema_decay: 0.98
   optim_g:
     type: Adam
-    lr: !!float 2e-4
+    lr: !!float 4e-4
     weight_decay: 0
     betas: [0.9, 0.99]
 
   scheduler:
     type: CosineAnnealingRestartLR
-    periods: [300000]
+    periods: [3000]
     restart_weights: [1]
-    eta_min: !!float 1e-7
+    eta_min: !!float 4e-5
 
-  total_iter: 300000
-  warmup_iter: -1
-  fix_flow: 5000
-  flow_lr_mul: 0.125
+  total_iter: 3000  # keep it equal to the period above
+  warmup_iter: 20
+  fix_flow: ~  # a number would unfreeze all layers at that iteration
+  flow_lr_mul: 1
 
   pixel_opt:
-    type: CharbonnierLoss
+    type: L1Loss
     loss_weight: 1.0
     reduction: mean
-  perceptual_opt:  # CHANGED
-    type: LearnedPerceptualLoss  # CHANGED
+  perceptual_opt:
+    type: LearnedPerceptualLoss
 
 val:
-  val_freq: !!float 5e3
+  val_freq: 1000
   save_img: false
-
+  skip_frames: 2
+  missing: leave-out  # if the LPIPS weights (233 MB) cannot be downloaded, continue without LPIPS
   metrics:
+    lpips:
+      type: calculate_lpips
+      weights: ~  # or a local copy of torchvision's AlexNet weights
     psnr:
-      type: calculate_psnr
-      crop_border: 0
+      type: calculate_psnr_fast
+      crop_border: 8
       test_y_channel: false
+    ssim:
+      type: calculate_ssim_fast
+      crop_border: 8
+      test_y_channel: false
+    tof:
+      type: calculate_tof
 
 logger:
   print_freq: 100
-  save_checkpoint_freq: !!float 5e3
+  save_checkpoint_freq: 500
   use_tb_logger: true
   wandb:
     project: ~
@@ -105,4 +115,4 @@ dist_params:
   backend: nccl
   port: 29500
 
-find_unused_parameters: true
+find_unused_parameters: false

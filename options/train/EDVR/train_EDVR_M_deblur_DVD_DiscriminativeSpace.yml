@@ -1,5 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune EDVR-M for deblurring on DVD in the discriminative space (section 4.2 of the paper).
+# Not measured with EDVR. docs/results.md has this schedule on BasicVSR, and a shorter one on DMPHN for deblurring.
 name: train_EDVR_M_deblur_DVD_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel
@@ -102,7 +103,11 @@ val:
   val_freq: !!float 5e3
   save_img: false
   skip_frames: 2
+  missing: leave-out  # if the LPIPS weights (233 MB) cannot be downloaded, continue without LPIPS
   metrics:
+    lpips:
+      type: calculate_lpips
+      weights: ~  # or a local copy of torchvision's AlexNet weights
     psnr:
       type: calculate_psnr_fast
       crop_border: 8

@@ -1,5 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune BasicSR's official EDVR-M (x4) with the paper's settings (section 4.1). scripts/reproduce_paper.py runs it.
+# Not measured with EDVR. docs/results.md has this schedule on BasicVSR, and a shorter one on DMPHN for deblurring.
 name: train_EDVR_M_x4_SR_REDS4_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel
@@ -104,7 +105,11 @@ val:
   val_freq: !!float 5e3
   save_img: false
   skip_frames: 2
+  missing: leave-out  # if the LPIPS weights (233 MB) cannot be downloaded, continue without LPIPS
   metrics:
+    lpips:
+      type: calculate_lpips
+      weights: ~  # or a local copy of torchvision's AlexNet weights
     psnr:
       type: calculate_psnr_fast
       crop_border: 8

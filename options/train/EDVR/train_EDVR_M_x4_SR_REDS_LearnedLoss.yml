@@ -1,24 +1,25 @@
 # yaml-language-server: $schema=../../schema.json
-# Fine-tune the official EDVR-M (x4) on REDS with LearnedPerceptualLoss, using BasicSR's own EDVRModel.
-# Only the lines marked CHANGED differ from BasicSR's train_EDVR_M_x4_SR_REDS.yml (Apache-2.0).
-# The paths are relative to a checkout of BasicSR. Its learning rate and schedule were not tuned for this loss.
-name: train_EDVR_M_x4_SR_REDS_LearnedLoss  # CHANGED
+# Fine-tune the official EDVR-M (x4) on REDS with LearnedPerceptualLoss. docs/train.md describes the data and the weights.
+# Measured: these losses on the demo's small EDVR (docs/tutorial.md), and this length on BasicVSR (docs/results.md).
+# Both used the rate 4e-4. This file uses a quarter of it, because EDVR's alignment can diverge.
+# It has not been run on REDS or with the official weights.
+name: train_EDVR_M_x4_SR_REDS_LearnedLoss
 model_type: EDVRModel
 scale: 4
-num_gpu: auto  # CHANGED from 8
+num_gpu: auto  # with several GPUs, use scripts/dist_train.sh; otherwise, the first GPU computes the whole loss
 manual_seed: 10
 
 datasets:
   train:
     name: REDS
     type: REDSDataset
-    dataroot_gt: datasets/REDS/train_sharp
-    dataroot_lq: datasets/REDS/train_sharp_bicubic
+    dataroot_gt: datasets/REDS/train_sharp.lmdb
+    dataroot_lq: datasets/REDS/train_sharp_bicubic_X4.lmdb
     dataroot_flow: ~
-    meta_info_file: basicsr/data/meta_info/meta_info_REDS_GT.txt
+    meta_info_file: datasets/REDS/train_sharp.lmdb/meta_info_clips.txt
     val_partition: REDS4  # the official weights were trained on all other clips
     io_backend:
-      type: disk
+      type: lmdb
 
     num_frame: 5
     gt_size: 256
@@ -35,12 +36,10 @@ datasets:
   val:
     name: REDS4
     type: VideoTestDataset
-    dataroot_gt: datasets/REDS/train_sharp
-    dataroot_lq: datasets/REDS/train_sharp_bicubic
-    meta_info_file: basicsr/data/meta_info/meta_info_REDS4_test_GT.txt
+    dataroot_gt: datasets/REDS4/GT
+    dataroot_lq: datasets/REDS4/BIx4
     io_backend:
       type: disk
-
     cache_data: false
     num_frame: 5
     padding: reflection_circle
@@ -60,49 +59,59 @@ network_g:
   with_tsa: true
 
 path:
-  pretrain_network_g: experiments/pretrained_models/EDVR/EDVR_M_x4_SR_REDS_official-32075921.pth  # CHANGED
-  strict_load_g: false
+  pretrain_network_g: experiments/pretrained_models/EDVR/EDVR_M_x4_SR_REDS_official-32075921.pth
+  strict_load_g: true
   resume_state: ~
 
 train:
-  ema_decay: 0.999
+  ema_decay: 0.98
   optim_g:
     type: Adam
-    lr: !!float 4e-4
+    lr: !!float 1e-4
     weight_decay: 0
     betas: [0.9, 0.99]
 
   scheduler:
     type: CosineAnnealingRestartLR
-    periods: [50000, 100000, 150000, 150000, 150000]
-    restart_weights: [1, 1, 1, 1, 1]
-    eta_min: !!float 1e-7
+    periods: [3000]
+    restart_weights: [1]
+    eta_min: !!float 1e-5
 
-  total_iter: 600000
-  warmup_iter: -1
-  tsa_iter: ~  # CHANGED, because these weights already have a trained TSA module
-  dcn_lr_mul: 1
+  total_iter: 3000  # keep it equal to the period above
+  warmup_iter: 20
+  tsa_iter: ~  # these weights already have a trained TSA module
+  dcn_lr_mul: 0.25  # keeps the offsets of the deformable convolutions stable
 
   pixel_opt:
-    type: CharbonnierLoss
+    type: L1Loss
     loss_weight: 1.0
-    reduction: mean  # CHANGED, because a sum would drown the perceptual loss
-  perceptual_opt:  # CHANGED
-    type: LearnedPerceptualLoss  # CHANGED
+    reduction: mean  # EDVR's usual sum would drown the perceptual loss
+  perceptual_opt:
+    type: LearnedPerceptualLoss
 
 val:
-  val_freq: !!float 5e3
+  val_freq: 1000
   save_img: false
-
+  skip_frames: 2
+  missing: leave-out  # if the LPIPS weights (233 MB) cannot be downloaded, continue without LPIPS
   metrics:
+    lpips:
+      type: calculate_lpips
+      weights: ~  # or a local copy of torchvision's AlexNet weights
     psnr:
-      type: calculate_psnr
-      crop_border: 0
+      type: calculate_psnr_fast
+      crop_border: 8
       test_y_channel: false
+    ssim:
+      type: calculate_ssim_fast
+      crop_border: 8
+      test_y_channel: false
+    tof:
+      type: calculate_tof
 
 logger:
   print_freq: 100
-  save_checkpoint_freq: !!float 5e3
+  save_checkpoint_freq: 500
   use_tb_logger: true
   wandb:
     project: ~
@@ -112,4 +121,4 @@ dist_params:
   backend: nccl
   port: 29500
 
-find_unused_parameters: true
+find_unused_parameters: false

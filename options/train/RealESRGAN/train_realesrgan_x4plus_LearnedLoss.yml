@@ -1,11 +1,13 @@
 # yaml-language-server: $schema=../../schema.json
-# Train Real-ESRGAN (x4) with LearnedPerceptualLoss in place of the VGG loss, using BasicSR's own RealESRGANModel.
-# Only the lines marked CHANGED differ from BasicSR's train_realesrgan_x4plus.yml (Apache-2.0).
-# The GAN loss stays, and the weights of the losses were not tuned.
-name: train_realesrgan_x4plus_LearnedLoss  # CHANGED
+# Fine-tune Real-ESRNet (x4) with LearnedPerceptualLoss in place of Real-ESRGAN's VGG loss.
+# docs/train.md describes the data and the weights. The degradations and the rate are BasicSR's (Apache-2.0).
+# Measured: the gradient ratio of the two losses, which sets the GAN weight (docs/learned_loss.md), and L1 with this loss
+# on IMDN for 1,000 iterations (docs/results.md). This file has not been run at full size.
+# Do not start from RealESRGAN_x4plus.pth: a GAN model that already looked clean gained grain.
+name: train_realesrgan_x4plus_LearnedLoss
 model_type: RealESRGANModel
 scale: 4
-num_gpu: auto
+num_gpu: auto  # with several GPUs, use scripts/dist_train.sh; otherwise, the first GPU computes the whole loss
 manual_seed: 0
 
 l1_gt_usm: True
@@ -68,6 +70,13 @@ datasets:
     dataset_enlarge_ratio: 1
     prefetch_mode: ~
 
+  val:
+    name: DIV2K
+    type: ClipTestDataset
+    dataroot_gt: datasets/DF2K/val/GT
+    dataroot_lq: datasets/DF2K/val/LQ
+    num_frame: 1
+
 network_g:
   type: RRDBNet
   num_in_ch: 3
@@ -89,7 +98,7 @@ path:
   resume_state: ~
 
 train:
-  ema_decay: 0.999
+  ema_decay: 0.98
   optim_g:
     type: Adam
     lr: !!float 1e-4
@@ -102,32 +111,51 @@ train:
     betas: [0.9, 0.99]
 
   scheduler:
-    type: MultiStepLR
-    milestones: [400000]
-    gamma: 0.5
+    type: CosineAnnealingRestartLR
+    periods: [3000]
+    restart_weights: [1]
+    eta_min: !!float 1e-5
 
-  total_iter: 400000
-  warmup_iter: -1
+  total_iter: 3000  # keep it equal to the period above
+  warmup_iter: 20
 
   pixel_opt:
     type: L1Loss
     loss_weight: 1.0
     reduction: mean
   perceptual_opt:
-    type: LearnedPerceptualLoss  # CHANGED from PerceptualLoss, whose other keys are removed
+    type: LearnedPerceptualLoss
+    excess_weight: 20  # reduces fine patterns if the input is blurred or compressed
   gan_opt:
     type: GANLoss
     gan_type: vanilla
     real_label_val: 1.0
     fake_label_val: 0.0
-    loss_weight: !!float 1e-1
+    loss_weight: !!float 4e-3  # 0 disables the GAN term; BasicSR requires this section
 
   net_d_iters: 1
   net_d_init_iters: 0
 
+val:
+  val_freq: 1000
+  save_img: false
+  missing: leave-out  # if the LPIPS weights (233 MB) cannot be downloaded, continue without LPIPS
+  metrics:
+    lpips:
+      type: calculate_lpips
+      weights: ~  # or a local copy of torchvision's AlexNet weights
+    psnr:
+      type: calculate_psnr_fast
+      crop_border: 8
+      test_y_channel: false
+    ssim:
+      type: calculate_ssim_fast
+      crop_border: 8
+      test_y_channel: false
+
 logger:
   print_freq: 100
-  save_checkpoint_freq: !!float 5e3
+  save_checkpoint_freq: 500
   use_tb_logger: true
   wandb:
     project: ~

@@ -1,0 +1,42 @@
+# yaml-language-server: $schema=../../schema.json
+# Test the result of train_BasicVSR_x4_realistic_REDS_DiscriminativeSpace.yml.
+name: test_BasicVSR_x4_realistic_REDS
+model_type: VideoRecurrentModel
+scale: 4
+num_gpu: auto  # set to 0 to run on the CPU
+manual_seed: 0
+
+datasets:
+  test:
+    name: REDSofficial
+    type: ClipTestDataset
+    dataroot_gt: datasets/REDS/val_sharp.lmdb
+    dataroot_lq: datasets/REDS/val_sharp_realisticx4.lmdb
+    num_frame: -1  # whole clips
+
+network_g:
+  type: BasicVSR
+  num_feat: 64
+  num_block: 30
+  spynet_path: experiments/pretrained_models/flownet/spynet_sintel_final-3d2a1287.pth
+
+path:
+  pretrain_network_g: experiments/train_BasicVSR_x4_realistic_REDS_DiscriminativeSpace/models/net_g_latest.pth
+  param_key_g: params
+  strict_load_g: true
+
+val:
+  save_img: true
+  suffix: ~
+  skip_frames: 2
+  metrics:
+    psnr:
+      type: calculate_psnr_fast
+      crop_border: 8
+      test_y_channel: false
+    ssim:
+      type: calculate_ssim_fast
+      crop_border: 8
+      test_y_channel: false
+    tof:
+      type: calculate_tof

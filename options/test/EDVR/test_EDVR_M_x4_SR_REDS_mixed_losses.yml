@@ -1,0 +1,54 @@
+# yaml-language-server: $schema=../../schema.json
+# Test the result of train_EDVR_M_x4_SR_REDS_mixed_losses.yml.
+name: test_EDVR_M_x4_SR_REDS_mixed_losses
+model_type: EDVRModel
+scale: 4
+num_gpu: auto  # set to 0 to run on the CPU
+manual_seed: 0
+
+datasets:
+  test:
+    name: REDSofficial
+    type: VideoTestDataset
+    dataroot_gt: datasets/REDS/val_sharp
+    dataroot_lq: datasets/REDS/val_sharp_bicubic/X4
+    io_backend:
+      type: disk
+    cache_data: false
+    num_frame: 5
+    padding: reflection_circle
+
+network_g:
+  type: EDVR
+  num_in_ch: 3
+  num_out_ch: 3
+  num_feat: 64
+  num_frame: 5
+  deformable_groups: 8
+  num_extract_block: 5
+  num_reconstruct_block: 10
+  center_frame_idx: ~
+  hr_in: false
+  with_predeblur: false
+  with_tsa: true
+
+path:
+  pretrain_network_g: experiments/train_EDVR_M_x4_SR_REDS_mixed_losses/models/net_g_latest.pth
+  param_key_g: params
+  strict_load_g: true
+
+val:
+  save_img: true
+  suffix: ~
+  skip_frames: 2
+  metrics:
+    psnr:
+      type: calculate_psnr_fast
+      crop_border: 8
+      test_y_channel: false
+    ssim:
+      type: calculate_ssim_fast
+      crop_border: 8
+      test_y_channel: false
+    tof:
+      type: calculate_tof

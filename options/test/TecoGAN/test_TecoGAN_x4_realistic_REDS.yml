@@ -1,0 +1,44 @@
+# yaml-language-server: $schema=../../schema.json
+# Test the result of train_TecoGAN_x4_realistic_REDS_DiscriminativeSpace.yml.
+name: test_TecoGAN_x4_realistic_REDS
+model_type: FRVSRModel
+scale: 4
+num_gpu: auto  # set to 0 to run on the CPU
+manual_seed: 0
+
+datasets:
+  test:
+    name: REDSofficial
+    type: ClipTestDataset
+    dataroot_gt: datasets/REDS/val_sharp.lmdb
+    dataroot_lq: datasets/REDS/val_sharp_realisticx4.lmdb
+    num_frame: -1  # whole clips
+
+network_g:
+  type: FRNet
+  num_in_ch: 3
+  num_feat: 64
+  num_block: 10
+  upscale: 4
+  degradation: BI  # assume the pixel alignment of bicubic downsampling
+
+path:
+  pretrain_network_g: experiments/train_TecoGAN_x4_realistic_REDS_DiscriminativeSpace/models/net_g_latest.pth
+  param_key_g: params
+  strict_load_g: true
+
+val:
+  save_img: true
+  suffix: ~
+  skip_frames: 2
+  metrics:
+    psnr:
+      type: calculate_psnr_fast
+      crop_border: 8
+      test_y_channel: false
+    ssim:
+      type: calculate_ssim_fast
+      crop_border: 8
+      test_y_channel: false
+    tof:
+      type: calculate_tof
