@@ -11,6 +11,7 @@ from dlvr_plugin.report.tradeoff import list_findings, parse_pair
 from dlvr_plugin.report.training_log import read_scalars
 
 EVALUATION = Path('results/demo_textures')
+RUNS = {'demo_1_pretrain': 'pretrain', 'demo_2_finetune_paper': 'paper method', 'demo_2_finetune_loss': 'learned loss'}
 
 
 def first_and_last(run: str) -> dict[str, tuple[float, float]]:
@@ -26,15 +27,16 @@ def first_and_last(run: str) -> dict[str, tuple[float, float]]:
     return values
 
 
-def main(pair: str) -> int:
-    """Print the demo summary, including a comparison of the two evaluated models named in ``pair``."""
+def main(*pairs: str) -> int:
+    """Print the demo summary, including a comparison of the two evaluated models of each pair."""
     lines = ['', '== Done. Output files', '']
     for label, path in (
         ('demo datasets', 'datasets/demo'),
         ('training samples', 'results/demo_samples.png'),
         ('pretrained EDVR', 'experiments/demo_1_pretrain/models/net_g_latest.pth'),
-        ('fine-tuned EDVR', 'experiments/demo_2_learned_loss/models/net_g_latest.pth'),
-        ('restored frames', 'results/demo_3_test_textures/visualization/textures'),
+        ('with the paper method', 'experiments/demo_2_finetune_paper/models/net_g_latest.pth'),
+        ('with the learned loss', 'experiments/demo_2_finetune_loss/models/net_g_latest.pth'),
+        ('restored frames', 'results/demo_3_test_*/visualization/textures'),
         ('restored video', 'results/demo_restored.mp4'),
         ('per-frame metrics', f'{EVALUATION}/metrics.csv'),
         ('comparison images', 'results/demo_fur.png, demo_grass.png and demo_gravel.png'),
@@ -42,12 +44,12 @@ def main(pair: str) -> int:
     ):
         lines.append(f'  {label:28}{path}')
     lines += ['', f'  {"losses":40}{"at start":>12}{"at end":>12}']
-    for run, title in (('demo_1_pretrain', 'pretrain'), ('demo_2_learned_loss', 'learned loss')):
+    for run, title in RUNS.items():
         for name, (first, last) in sorted(first_and_last(run).items()):
             lines.append(f'  {title + ": " + name:40}{first:12.3e}{last:12.3e}')
-    lines.append('  (The perceptual loss may not decrease, because T keeps changing its feature space.)')
+    lines.append('  (The learned losses may not decrease, because T keeps changing its feature space.)')
     evaluation = read_evaluation(EVALUATION)
-    for finding in list_findings(evaluation, [parse_pair(pair, evaluation)]):
+    for finding in list_findings(evaluation, [parse_pair(pair, evaluation) for pair in pairs]):
         lines += ['', *textwrap.wrap(finding, 110, initial_indent='  ', subsequent_indent='  ')]
     if 'lpips' not in evaluation['metrics']:
         lines += [
@@ -70,4 +72,4 @@ def main(pair: str) -> int:
 
 
 if __name__ == '__main__':
-    sys.exit(main(sys.argv[1]))
+    sys.exit(main(*sys.argv[1:]))

@@ -1,6 +1,5 @@
 # yaml-language-server: $schema=../schema.json
-# Step 2 of the demo: fine-tune the EDVR with LearnedPerceptualLoss, using BasicSR's own model class.
-# 2_discriminative_space.yml is the same step with the paper's method.
+# 2_finetune_loss.yml on all training clips, without validation.
 name: demo_2_learned_loss
 model_type: EDVRModel
 scale: 4
@@ -13,7 +12,7 @@ datasets:
     type: ClipDataset
     dataroot_gt: datasets/demo/train_sharp.lmdb
     dataroot_lq: datasets/demo/train_sharp_bicubic_X4.lmdb
-    exclude_clips: ['000']  # demo.sh also excludes 005 and 007; otherwise, gravel dominates and fur gets cracks
+    exclude_clips: ['000']
     io_backend:
       type: lmdb
 

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../schema.json
-# Step 3 of the demo: restore held-out clips of fur, grass and gravel, and compute metrics.
+# Test the result of 2_learned_loss.yml: restore held-out clips of fur, grass and gravel, and compute metrics.
 name: demo_3_test_textures
 model_type: EDVRModel
 scale: 4
