@@ -6,7 +6,7 @@ datasets/Vid4 exists, it is also tested. The script downloads the EDVR and LPIPS
 
 import argparse
 import os
-import socket
+import re
 import subprocess
 import sys
 from collections.abc import Mapping
@@ -18,9 +18,11 @@ import torch
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import DataError, InvalidValueError, UserError
 from dlvr_plugin.core.filesystem.files import make_folder
+from dlvr_plugin.core.platforms import IS_WINDOWS
 from dlvr_plugin.evaluation.evaluation_file import read_evaluation
 from dlvr_plugin.metrics.lpips_distance import LpipsDistance
 from dlvr_plugin.weights.checkpoint import read_hashed_checkpoint
+from dlvr_plugin.weights.pretrained import download_file
 
 OPTIONS = Path(__file__).resolve().parents[1] / 'options'
 RUN = 'train_EDVR_M_x4_SR_REDS4_DiscriminativeSpace'
@@ -31,10 +33,12 @@ PAPER = {  # Table 2, in the order of DECIMALS
     'REDS4': {'pretrained': (0.2036, 3.4420, 30.88, 0.8653), 'fine-tuned': (0.1302, 2.8532, 29.81, 0.8447)},
     'Vid4': {'pretrained': (0.2354, 0.0545, 25.86, 0.8080), 'fine-tuned': (0.1581, 0.0568, 25.13, 0.7832)},
 }
-NOTE = (
-    "The paper's REDS rows are for val_sharp, on which the official weights were trained, and the paper does not name "
-    'its EDVR variant. Compare the changes, not the absolute values.'
-)
+NOTE = """\
+No row repeats one of the paper's experiments, so compare the changes, not the absolute values:
+- Model: this is EDVR-M, trained on REDS. The paper does not name its variant. Its 25.86 dB on Vid4 suggests the
+  seven-frame EDVR-L trained on Vimeo-90K, for which BasicSR's model zoo lists 25.83 dB.
+- Clips: the paper's REDS rows are for val_sharp, on which the official weights were trained. These are for REDS4.
+As a rough check, the model zoo lists 30.53 dB for the pretrained EDVR-M on REDS4."""
 
 
 def fetch(url: str, path: Path) -> Path:
@@ -43,7 +47,7 @@ def fetch(url: str, path: Path) -> Path:
     if not path.exists():
         make_folder(path.parent)
         try:
-            torch.hub.download_url_to_file(url, str(path), hash_prefix=digest)
+            download_file(url, path, digest)
         except (OSError, HTTPException, RuntimeError) as error:
             raise DataError(
                 f"Failed to download {path.name} ({error}). Download it from BasicSR's model zoo to {path.parent}."
@@ -52,11 +56,15 @@ def fetch(url: str, path: Path) -> Path:
     return path
 
 
-def python(*arguments: object) -> None:
+def python(*arguments: object, all_gpus: bool = False) -> None:
     """Run a module with this interpreter, and print its output to stderr."""
     command = [sys.executable, '-m', *map(str, arguments)]
     print('$', *command, file=sys.stderr, flush=True)
     environment = {**os.environ, 'DLVR_ROOT': os.getcwd()}
+    if not all_gpus:  # without a launcher, BasicSR multiplies the batch size by the number of visible GPUs
+        environment['CUDA_VISIBLE_DEVICES'] = os.environ.get('CUDA_VISIBLE_DEVICES', '0').split(',')[0]
+    if IS_WINDOWS:  # several Windows builds of PyTorch have no libuv
+        environment.setdefault('USE_LIBUV', '0')
     if code := subprocess.run(command, stdout=sys.stderr, env=environment, check=False).returncode:
         raise UserError(f'The last command failed with exit code {code}. Fix its error, and run this script again.')
 
@@ -71,12 +79,22 @@ def train(weights: Path, args: argparse.Namespace) -> Path:
             file=sys.stderr,
         )
     else:
-        launcher = ('torch.distributed.run', '--standalone', f'--nproc_per_node={args.processes}', '-m')
-        options = ('-opt', OPTIONS / f'train/EDVR/{RUN}.yml', '--launcher', 'pytorch', '--auto_resume')
-        python(
-            *launcher, 'basicsr.train', *options, '--force_yml', f'path:pretrain_network_g={weights}', *args.force_yml
-        )
+        command = ['basicsr.train', '-opt', OPTIONS / f'train/EDVR/{RUN}.yml', '--auto_resume']
+        if args.processes > 1:
+            launcher = ('torch.distributed.run', '--standalone', f'--nproc_per_node={args.processes}', '-m')
+            command = [*launcher, *command, '--launcher', 'pytorch']
+        changes = [f'path:pretrain_network_g={weights}']
+        changes += [f'val:metrics:lpips:weights={args.lpips_weights}'] if args.lpips_weights else []
+        python(*command, '--force_yml', *changes, *args.force_yml, all_gpus=args.processes > 1)
     return checkpoint
+
+
+def describe_batch(experiment: Path) -> str:
+    """Return the total batch size according to the training logs, because an earlier call may have trained the run."""
+    logs = ''.join(path.read_text('utf-8', 'replace') for path in sorted(experiment.glob('train_*.log')))
+    found = re.findall(r'Batch size per gpu: (\d+)\s+World size \(gpu number\): (\d+)', logs)
+    sizes = dict.fromkeys(f'{int(batch) * int(number)} ({number} x {batch} per process)' for batch, number in found)
+    return f'Total batch size: {", then ".join(sizes) or "not found in the training logs"}.'
 
 
 def evaluate(dataset: str, checkpoints: Mapping[str, Path], flags: list[str]) -> dict[str, tuple[float, ...]]:
@@ -126,7 +144,8 @@ def reproduce(args: argparse.Namespace) -> None:
     checkpoints = {'pretrained': pretrained, 'fine-tuned': train(pretrained, args)}
     flags = ['--lpips-weights', str(args.lpips_weights)] if args.lpips_weights else []
     found = {name: evaluate(name, checkpoints, flags) for name in PAPER if Path('datasets', name, 'BIx4').is_dir()}
-    print(f"\n{table(found)}\nParentheses contain the paper's values. {NOTE}")
+    print(f"\n{table(found)}\nParentheses contain the paper's values.")
+    print(describe_batch(Path('experiments', RUN)), NOTE, sep='\n')
 
 
 def main() -> int:
@@ -140,7 +159,6 @@ def main() -> int:
         '--force_yml', nargs='+', default=[], metavar='KEY=VALUE', help='changes to the training options'
     )
     args = parser.parse_args()
-    socket.setdefaulttimeout(30)  # torch.hub has no timeout of its own
     return exit_code_of(lambda: reproduce(args))
 
 

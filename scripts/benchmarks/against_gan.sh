@@ -6,6 +6,7 @@ set -euo pipefail
 source "$(dirname "$0")/read_flags.sh"
 read_flags '--lpips-weights --vgg-weights --device' "$@"
 cd "$(dirname "$0")/../.."
+source scripts/benchmarks/one_gpu.sh
 models=experiments/pretrained_models runs=experiments/clean_PCARN
 
 python scripts/benchmarks/clean_photos.py datasets/clean_photos

@@ -6,6 +6,7 @@ set -euo pipefail
 source "$(dirname "$0")/read_flags.sh"
 read_flags '--lpips-weights --dists-weights --device --jobs' "$@"
 cd "$(dirname "$0")/../.."
+source scripts/benchmarks/one_gpu.sh
 export DLVR_NEXT=0  # this script runs the next steps itself
 weights=experiments/pretrained_models/dmphn.safetensors
 if [ ! -e $weights ]; then echo "$weights is missing. See options/published/dmphn.py." >&2 && exit 1; fi

@@ -12,6 +12,7 @@ esac
 source "$(dirname "$0")/read_flags.sh"
 read_flags '--footage --answers --lpips-weights --vgg-weights --curves' "${@:2}"
 cd "$(dirname "$0")/../.."
+source scripts/benchmarks/one_gpu.sh
 python -c 'import importlib.util as u; exit(None if u.find_spec("transformers") else "Run pip install transformers.")'
 models=experiments/pretrained_models wdn=experiments/pretrained_models/realesr-general-wdn-x4v3.pth
 

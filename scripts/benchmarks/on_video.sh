@@ -12,6 +12,7 @@ esac
 source "$(dirname "$0")/read_flags.sh"
 read_flags '--lpips-weights --dists-weights --device --jobs' "${@:2}"
 cd "$(dirname "$0")/../.."
+source scripts/benchmarks/one_gpu.sh
 export DLVR_NEXT=0  # this script runs the next steps itself
 official=experiments/pretrained_models/BasicVSR/BasicVSR_Vimeo90K_BIx4-2a29695a.pth vid4=datasets/Vid4/GT
 for required in $official $vid4; do

@@ -2,6 +2,8 @@
 
 import argparse
 import hashlib
+import subprocess
+from unittest.mock import Mock
 
 import cv2
 import numpy as np
@@ -10,6 +12,7 @@ import torch
 import torchvision
 from basicsr.archs import build_network
 
+from dlvr_plugin.basicsr_integration.patches import devices
 from dlvr_plugin.core.errors import UserError
 from scripts import reproduce_paper
 from tests.conftest import make_clip
@@ -59,10 +62,12 @@ def test_script_trains_tests_and_prints_the_table(tmp_path, python):
     torch.save({'params': build_network(network).state_dict()}, tmp_path / 'edvr.pth')
     torch.save(torchvision.models.alexnet().features.state_dict(prefix='features.'), tmp_path / 'alexnet.pth')
     changes = ['train:init_t_iters=1', 'train:total_iter=2', 'train:optim_g:lr=0.001', 'logger:use_tb_logger=false']
-    changes += [f'datasets:train:{each}' for each in ('gt_size=48', 'batch_size_per_gpu=1', 'num_worker_per_gpu=0')]
+    changes += [f'datasets:train:{each}' for each in ('gt_size=48', 'batch_size_per_gpu=2', 'num_worker_per_gpu=0')]
     flags = ['--weights', 'edvr.pth', '--lpips-weights', 'alexnet.pth', '--force_yml', *changes]
     output = python(REPOSITORY / 'scripts/reproduce_paper.py', *flags, GLOO_SOCKET_IFNAME='lo')
     assert 'Number of train images: 100\n' in output  # clip 000 is held out
+    assert 'Total batch size: 2 ' in output
+    assert all(part in output for part in ('EDVR-L', 'val_sharp', '# lpips'))
     rows = {line.split(' | ')[1]: line.split(' | ')[4] for line in output.splitlines() if '| REDS4' in line}
     assert rows['pretrained'] != rows['fine-tuned']
     for method, paper in (('pretrained', '30.88'), ('fine-tuned', '29.81')):
@@ -70,3 +75,35 @@ def test_script_trains_tests_and_prints_the_table(tmp_path, python):
         pairs = list(zip(results, sorted((reds4 / 'GT/000').glob('*.png')), strict=True))[2:-2]
         psnr = np.mean([cv2.PSNR(*(cv2.imread(str(each))[8:-8, 8:-8] for each in pair)) for pair in pairs])
         assert rows[method] == f'{psnr:.2f} ({paper})'
+
+
+@pytest.mark.parametrize(('processes', 'visible'), [(1, '3'), (2, '3,5')])
+def test_one_process_runs_on_one_gpu_without_a_launcher(tmp_path, monkeypatch, processes, visible):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv('CUDA_VISIBLE_DEVICES', '3,5')
+    monkeypatch.setattr(reproduce_paper.subprocess, 'run', run := Mock(return_value=Mock(returncode=0)))
+    reproduce_paper.train('a.pth', argparse.Namespace(processes=processes, lpips_weights=None, force_yml=[]))
+    assert [word in run.call_args.args[0] for word in ('torch.distributed.run', '--launcher')] == [processes > 1] * 2
+    assert run.call_args.kwargs['env']['CUDA_VISIBLE_DEVICES'] == visible
+
+
+@pytest.mark.parametrize('backend', ['nccl', 'gloo'])
+def test_gpus_use_gloo_if_nccl_is_missing(monkeypatch, backend):
+    for name in ('RANK', 'LOCAL_RANK', 'WORLD_SIZE', 'MASTER_ADDR'):
+        monkeypatch.setenv(name, '1')
+    monkeypatch.setattr(devices, 'torch', gpus := Mock(**{'cuda.device_count.return_value': 2}))
+    monkeypatch.setattr(devices, 'dist', dist := Mock(is_nccl_available=lambda: backend == 'nccl'))
+    devices.init_dist_pytorch()
+    dist.init_process_group.assert_called_once_with(backend=backend)
+    gpus.cuda.set_device.assert_called_once_with(1)
+
+
+@pytest.mark.posix('shell')
+@pytest.mark.parametrize(
+    ('visible', 'flags', 'expected'),
+    [(None, '', '0'), ('3,5', '', '3'), ('', '', ''), ('3,5', '--device cuda:1', '5 --device cuda')],
+)
+def test_benchmarks_expose_one_gpu(visible, flags, expected):
+    start = 'unset CUDA_VISIBLE_DEVICES' if visible is None else f'CUDA_VISIBLE_DEVICES={visible}'
+    code = f'{start}; flags=({flags}); source scripts/benchmarks/one_gpu.sh; echo $CUDA_VISIBLE_DEVICES ${{flags[*]-}}'
+    assert subprocess.check_output(['bash', '-euc', code], cwd=REPOSITORY, text=True).strip() == expected

@@ -10,7 +10,7 @@ IS_REAL = torch.cuda.is_available()
 
 
 def prepare(is_real):
-    torch.backends.cudnn.allow_tf32 = False  # its 10-bit mantissa changes the gradient by several percent
+    torch.backends.cudnn.allow_tf32 = False  # its 10-bit mantissa changes the pixel gradient by about 30%
     if not is_real:
         from tests.gpu.simulated_device import install
 

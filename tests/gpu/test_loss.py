@@ -6,6 +6,7 @@ import pytest
 import torch
 import torch.nn.functional as F
 
+from scripts import check_gpu
 from tests.gpu.conftest import IS_REAL
 from tests.method.calls import assert_near, pair, seeded_loss, step
 
@@ -123,3 +124,14 @@ def test_call_waits_once_while_values_are_checked_and_never_later(on_gpu, case):
 @only_simulated
 def test_call_on_images_dispatches_at_most_400_operators(on_gpu):
     assert on_gpu(operators_and_waits, 'images')[1][0] <= 400
+
+
+def test_check_script_passes(on_gpu):
+    assert on_gpu(check_gpu.check, 'cuda')
+
+
+@pytest.mark.parametrize('wrong', [1.4, float('nan')])
+def test_check_script_detects_a_wrong_gradient(monkeypatch, wrong):
+    monkeypatch.setattr(torch.backends.cudnn, 'allow_tf32', True)
+    monkeypatch.setattr(check_gpu, 'take_step', lambda _, device: torch.tensor([1.0, 1 if device == 'cpu' else wrong]))
+    assert not check_gpu.check('cuda')
