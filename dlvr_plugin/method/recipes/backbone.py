@@ -2,6 +2,7 @@
 
 Source: The weights are timm's resnet18.a1_in1k (Apache-2.0; Wightman et al., arXiv:2110.00476), or a smaller network
 that scripts/bundled_model/distill_backbone.py distills from them.
+ImageNet's non-commercial terms may also apply to the weights (see the README).
 """
 
 from collections.abc import Mapping

@@ -1,0 +1,129 @@
+"""Follows the manual from the published datasets to the test of every recommended option file.
+
+BasicSR's unmodified scripts run each file in a new process. Only the networks, crops, batches and schedules shrink.
+The downloads are replaced by seeded random weights.
+"""
+
+import math
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import torch
+import torchvision
+from basicsr.archs import build_network
+
+from dlvr_plugin.cli.main import main
+from dlvr_plugin.core.random_state import seeded_on_cpu
+from tests.conftest import make_clip
+from tests.docs.pages import BLOCKS
+from tests.helpers import REPOSITORY, make_lq, read_options
+
+TEXT = ''.join((REPOSITORY / page).read_text('utf-8') for page in ('README.md', 'options/README.md'))
+RECIPES = re.findall(r'`(options/\S+\.yml)` \| `(options/\S+\.yml)`', TEXT)
+DVD_TEST = ['720p_240fps_2', *(f'IMG_{number:04d}' for number in (3, 21, 30, 31, 32, 33, 37, 39, 49))]
+SMALL = {'num_feat': 8, 'deformable_groups': 1, 'num_block': 1, 'num_extract_block': 1, 'num_reconstruct_block': 1}
+SIDE = 144  # BasicVSR's flow network needs more than 32 input pixels
+
+
+def write_published_layouts(datasets):
+    reds = datasets / 'REDS'
+    for clip in ('000', '001', '011', '015', '020'):
+        # BasicSR assumes 100 frames only in the training clips.
+        make_clip(reds / 'train_sharp' / clip, 100 if clip == '001' else 6, (SIDE, SIDE), seed=int(clip))
+    make_lq(reds / 'train_sharp', reds / 'train_sharp_bicubic/X4')
+    shutil.copytree(reds / 'train_sharp', reds / 'train_blur')
+    for seed, scene in enumerate([*DVD_TEST, 'IMG_0001']):
+        for part in ('GT', 'input'):
+            make_clip(folder := datasets / 'DVD/quantitative_datasets' / scene / part, 6, (64, 64), '.jpg', seed)
+            for frame in sorted(folder.iterdir()):
+                frame.rename(frame.with_name(frame.name[3:]))
+    for seed, part in enumerate(('DF2K_HR', 'DIV2K_valid_HR')):
+        make_clip(datasets / 'DF2K' / part, 2, (96, 130), seed=seed)
+
+
+@pytest.fixture(scope='module')
+def prepared(tmp_path_factory):
+    """A folder in which the preparation commands of the manual have run."""
+    root = tmp_path_factory.mktemp('manual')
+    write_published_layouts(root / 'datasets')
+    for name in ('options', 'scripts'):
+        (root / name).symlink_to(REPOSITORY / name)
+    pages = ('docs/train.md', 'docs/tutorial.md')
+    with pytest.MonkeyPatch.context() as patch:
+        patch.chdir(root)
+        patch.setenv('PATH', str(Path(sys.executable).parent), prepend=os.pathsep)
+        for command in (line for block in BLOCKS if block.page in pages for line in block.commands):
+            if 'scripts/data_preparation' in command:
+                shorter = ['--num_frames', '6'] if command.endswith('datasets/demo') else []
+                subprocess.run([*shlex.split(command), *shorter], check=True, timeout=600)
+            elif command.startswith('dlvr data prepare datasets/demo'):
+                assert main(shlex.split(command)[1:]) == 0
+    with seeded_on_cpu(0):
+        torch.save(torchvision.models.alexnet().features.state_dict(prefix='features.'), root / 'alexnet.pth')
+    (root / 'experiments').mkdir()
+    return root
+
+
+def smaller_network(opt):
+    if opt['name'].startswith('demo'):  # its weights are included
+        return {}
+    fixed = {'num_feat'} if 'BasicVSR' in opt['name'] else set()
+    return {key: SMALL[key] for key in SMALL.keys() & opt['network_g'].keys() - fixed}
+
+
+def run_script(python, file):
+    opt = read_options(REPOSITORY / file)
+    changes = {f'network_g:{key}': value for key, value in smaller_network(opt).items()} | {'num_gpu': 0}
+    if 'lpips' in opt.get('val', {}).get('metrics', ()):
+        changes['val:metrics:lpips:weights'] = 'alexnet.pth'
+    if 'train' in opt:
+        samples = {'gt_size': SIDE, 'num_frame': 3} if 'BasicVSR' in file else {'gt_size': 64}
+        samples |= {'batch_size_per_gpu': 2, 'num_worker_per_gpu': 0}
+        changes |= {f'datasets:train:{key}': value for key, value in samples.items()}
+        changes |= {'train:total_iter': 2, 'logger:print_freq': 1}
+        changes |= {'train:init_t_iters': 1} if 'init_t_iters' in opt['train'] else {}
+        changes |= {'gt_size': 64, 'network_d:num_feat': 8} if 'network_d' in opt else {}
+    script = 'basicsr.train' if 'train' in opt else 'basicsr.test'
+    output = python('-m', script, '-opt', file, '--force_yml', *(f'{key}={value}' for key, value in changes.items()))
+    assert not re.search('almost no effect|pairs by position', output)
+    return output, {name: float(value) for name, value in re.findall(r'\t # (\w+): (\S+)', output)}
+
+
+def test_every_recommended_file_is_part_of_a_recipe():
+    assert set(re.findall(r'options/[\w/]+\.yml', TEXT)) == {file for pair in RECIPES for file in pair}
+    assert {*REPOSITORY.glob('options/train/*/*LearnedLoss.yml')} < {REPOSITORY / train for train, _ in RECIPES}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(('train', 'test'), RECIPES, ids=[Path(train).stem for train, _ in RECIPES])
+def test_recommended_recipe_trains_validates_and_tests(prepared, tmp_path, python, train, test):
+    for each in prepared.iterdir():
+        (tmp_path / each.name).symlink_to(each)
+    opt = read_options(REPOSITORY / train)
+    start, key = tmp_path / opt['path']['pretrain_network_g'], opt['path'].get('param_key_g', 'params')
+    if 'pretrained_models' in start.parts:
+        assert start.name in (REPOSITORY / 'docs/generators.md').read_text('utf-8')
+        start.parent.mkdir(parents=True, exist_ok=True)
+        torch.save({key: build_network(opt['network_g'] | smaller_network(opt)).state_dict()}, start)
+    elif not start.exists():
+        run_script(python, Path(train).with_stem(start.parts[-3].removeprefix('demo_')).as_posix())
+
+    output, validated = run_script(python, train)
+    assert re.search(r'iter: +2,.* (l_percep|l_g_percep|l_g_content): \d', output)
+    _, tested = run_script(python, test)
+    assert all(map(math.isfinite, (validated['lpips'], *validated.values(), tested['psnr'])))
+    if 'demo' not in train:  # the demo tests other clips
+        assert tested == pytest.approx(validated, abs=2e-4)
+    assert list(tmp_path.glob('results/*/visualization/**/*.png'))
+
+    before, after = torch.load(start)[key], torch.load(tmp_path / f'experiments/{opt["name"]}/models/net_g_latest.pth')
+    changed = {name.split('.')[0] for name in before if not torch.equal(before[name], after['params'][name])}
+    assert 'conv_last' in changed
+    if 'BasicVSR' in train:
+        assert changed == {'fusion', 'upconv1', 'upconv2', 'conv_hr', 'conv_last'}
