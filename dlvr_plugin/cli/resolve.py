@@ -5,14 +5,15 @@ from pathlib import Path
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.evaluation.evaluation_file import GROUND_TRUTH
+from dlvr_plugin.options.arguments import split_named_path
 
 
 def parse_results(items: Sequence[str]) -> dict[str, Path]:
-    """Parse ``NAME=DIR`` arguments into a dictionary, splitting at the first ``=``. The folders need not exist."""
+    """Parse ``NAME=DIR`` arguments into a dictionary. The folders need not exist."""
     folders: dict[str, Path] = {}
     for item in items:
-        name, equals, folder = item.partition('=')
-        if not equals:
+        name, folder = split_named_path(item)
+        if '=' not in item:
             raise InvalidValueError(f'--results: expected NAME=DIR, such as ours=results/ours, got {item!r}.')
         if not name.strip() or not folder:
             raise InvalidValueError(f'--results: empty {"folder" if name.strip() else "name"} in {item!r}.')

@@ -82,12 +82,37 @@ def input_text(text: str) -> str:
 
 
 def missing_input(parser: argparse.ArgumentParser, args: argparse.Namespace) -> str | None:
-    """Return an error message for the first input path that does not exist, or None if all of them exist."""
+    """Return an error message for the first input path that does not exist, or None if all of them exist.
+
+    A command that can do without its inputs sets the default ``needs_inputs`` to a predicate of its arguments.
+    """
+    if 'needs_inputs' in args and not args.needs_inputs(args):
+        return None
     inputs = [getattr(args, action.dest) for action in parser._actions if action.type in (input_path, input_text)]
     for path in _paths_in(inputs):
         if not path.exists():
-            return f'{path} does not exist.{nearest_beside(path)}'
+            return describe_missing(path)
     return None
+
+
+def describe_missing(path: Path) -> str:
+    """Return the error message for an input path that does not exist."""
+    return f'{path} does not exist.{nearest_beside(path)}'
+
+
+def split_named_path(text: str) -> tuple[str, str]:
+    """Split ``NAME=PATH``. Both parts can contain ``=``, so the split is where the path, or else its start, exists.
+
+    >>> split_named_path('Ours (w=0.1)=.')
+    ('Ours (w=0.1)', '.')
+    """
+
+    def rank(split: tuple[str, str]) -> tuple[bool, ...]:
+        name, path = split
+        return os.path.exists(path), any(map(os.path.exists, Path(path).parts[:1])), name.count('(') == name.count(')')
+
+    splits = [(text[:place], text[place + 1 :]) for place, letter in enumerate(text) if letter == '=']
+    return max(splits, key=rank, default=(text, ''))
 
 
 def _paths_in(value: Any) -> Iterator[Path]:
@@ -97,7 +122,7 @@ def _paths_in(value: Any) -> Iterator[Path]:
             yield from _paths_in(each)
     elif value is not None:
         text = str(value)
-        if isinstance(value, str) and not Path(text).exists():
-            text = text.partition('=')[2] or text
+        if isinstance(value, str) and not os.path.exists(text):
+            text = split_named_path(text)[1] or text
         if not set(text).intersection('*?['):
             yield Path(text)
