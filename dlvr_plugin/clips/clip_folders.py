@@ -5,7 +5,7 @@ import logging
 import os
 import posixpath
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from pathlib import Path
 
 from dlvr_plugin.core.errors import DataError
@@ -14,6 +14,7 @@ from dlvr_plugin.core.platforms import format_command
 
 IMAGE_SUFFIXES = ('.png', '.jpg', '.jpeg', '.bmp', '.tif', '.tiff', '.webp', '.ppm')
 DESCRIPTION = '.prepare.json'  # the file in which ``dlvr data prepare`` describes a dataset
+PREVIEW_PAGE, PREVIEW_MARK = 'index.html', '<meta name="generator" content="dlvr restore">'
 
 _DEEPEST = 3  # the number of folder levels that are searched for images, so that errors can point to them
 _SHARP = 'sharp', 'gt'  # common name prefixes of ground-truth folders
@@ -49,10 +50,18 @@ def list_folders(folder: str | Path) -> list[str]:
     return [entry.name for entry in list_visible(folder) if os.path.isdir(entry)]
 
 
-def list_frames(folder: str | Path) -> list[str]:
-    """Return the names of the images in a folder, in natural sort order."""
+def list_frames(folder: str | Path, without: Collection[Path] = ()) -> list[str]:
+    """Return the names of the images in a folder, in natural sort order, except for the paths in ``without``."""
     names = [entry.name for entry in list_visible(folder) if entry.name.lower().endswith(IMAGE_SUFFIXES)]
+    if without:
+        names = [name for name in names if Path(folder, name) not in without]
     return sorted(names, key=lambda name: (*frame_order(name.rpartition('.')[0]), name))
+
+
+def is_preview(folder: Path) -> bool:
+    """Return True if a folder contains the HTML page of ``dlvr restore --preview``."""
+    page = folder / PREVIEW_PAGE
+    return os.path.isfile(page) and PREVIEW_MARK in page.read_text(encoding='utf-8', errors='replace')[:1000]
 
 
 def by_number(name: str) -> list[tuple[int, str]]:
@@ -87,11 +96,12 @@ def common_suffix(known: Iterable[str], names: Sequence[str]) -> str:
     return ''
 
 
-def find_clip_folders(root: Path, subfolder: str = '') -> dict[str, list[str]]:
+def find_clip_folders(root: Path, subfolder: str = '', without: Collection[Path] = ()) -> dict[str, list[str]]:
     """Find the clips under ``root`` and return a mapping from each clip's relative path to its frame file names.
 
     A clip is a folder that contains images, either directly or in ``subfolder``. If no clips are found at the top
-    level, the search continues in the subfolders to support nested layouts such as ``00001/0001``.
+    level, the search continues in the subfolders to support nested layouts such as ``00001/0001``. Previews and the
+    paths in ``without`` are ignored.
 
     Raises:
         DataError: The nested folders are ambiguous (for example, sharp and blurry versions of one clip), the root
@@ -100,6 +110,7 @@ def find_clip_folders(root: Path, subfolder: str = '') -> dict[str, list[str]]:
     folders = ['']
     for depth in range(_DEEPEST):
         folders = sorted(posixpath.join(above, name) for above in folders for name in list_folders(root / above))
+        folders = [name for name in folders if root / name not in without and (depth or not is_preview(root / name))]
         if (
             depth == 0 and folders and list_frames(root)
         ):  # a dataset that was prepared inside its source is not part of it
@@ -107,7 +118,7 @@ def find_clip_folders(root: Path, subfolder: str = '') -> dict[str, list[str]]:
         clips = {}
         for folder in folders:
             place = root / folder / subfolder
-            if names := list_frames(place) if os.path.isdir(place) else []:
+            if names := list_frames(place, without) if os.path.isdir(place) else []:
                 clips[folder] = names
                 for name in names:
                     check_name(os.path.join(place, name))
@@ -123,14 +134,14 @@ def find_clip_folders(root: Path, subfolder: str = '') -> dict[str, list[str]]:
     return {}
 
 
-def find_images(root: Path) -> dict[str, str]:
+def find_images(root: Path, without: Collection[Path] = ()) -> dict[str, str]:
     """Return the file names of the images in a flat folder, keyed by their stems.
 
     Raises:
         DataError: Two images differ only in their extension, or a name is not UTF-8.
     """
     images: dict[str, str] = {}
-    for name in list_frames(root):
+    for name in list_frames(root, without):
         check_name(root / name)
         if (other := images.setdefault(Path(name).stem, name)) != name:
             raise DataError(f'{root} contains two images with the same name: {other} and {name}. Rename one of them.')

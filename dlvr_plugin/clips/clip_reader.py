@@ -4,7 +4,7 @@ PyAV is imported only for video files, so that the datasets work without it.
 """
 
 import hashlib
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from itertools import chain, islice
@@ -39,6 +39,7 @@ class ClipReader:
         allow_cut_videos: Use the readable part of a truncated video instead of raising an error.
         allow_images: Accept a flat folder of single images.
         reading: The treatment of HDR and interlaced videos. See ``open_source``.
+        without: Files and folders under ``root`` to ignore.
 
     Attributes:
         cut_videos: Maps the name of each truncated video to a warning message.
@@ -54,11 +55,13 @@ class ClipReader:
         allow_cut_videos: bool = False,
         allow_images: bool = False,
         reading: VideoReading | None = None,
+        without: Collection[Path] = (),
     ) -> None:
+        self.without = without
         self.root, self.allow_cut_videos, self.reading = Path(root), allow_cut_videos, reading
         self.cut_videos: dict[str, str] = {}
-        self._videos = find_videos(self.root)
-        self._store = None if self._videos else _open_store(self.root, allow_images=allow_images)
+        self._videos = find_videos(self.root, without)
+        self._store = None if self._videos else _open_store(self.root, without, allow_images=allow_images)
         self._sources: dict[Path, VideoSource] = {}
         self._num_frames: dict[str, int] = {}
         self._digests: dict[str, list[str]] = {}  # the file digests of each clip that has been hashed
@@ -72,6 +75,12 @@ class ClipReader:
     def names(self) -> list[str]:
         """The sorted clip names."""
         return list(self._store.clips if self._store else self._videos)
+
+    @property
+    def nested_videos(self) -> list[Path]:
+        """The videos in subfolders, if there are also videos at the top level."""
+        nested = [path for path in self._videos.values() if path.parent != self.root]
+        return nested if len(nested) < len(self._videos) else []
 
     def name_like(self, known: Sequence[str]) -> None:
         """Strip a common suffix, such as ``_x4``, from the clip names so that they match the ``known`` names."""
@@ -94,7 +103,7 @@ class ClipReader:
         """Return the number of frames in a clip. For a video, this decodes the entire file, which can be slow.
 
         Raises:
-            DataError: A video is truncated, HDR or interlaced, and the arguments of the reader do not allow that.
+            DataError: A video is truncated or interlaced, and the arguments of the reader do not allow that.
         """
         if self._store:
             return len(self._store.clips[clip].frames)
@@ -218,9 +227,9 @@ def _hash(content: bytes | RawRecord) -> str:
     return hashlib.sha256(content.content if isinstance(content, RawRecord) else content).hexdigest()
 
 
-def _open_store(root: Path, *, allow_images: bool) -> ClipStore:
+def _open_store(root: Path, without: Collection[Path], *, allow_images: bool) -> ClipStore:
     try:
-        return ClipStore(root, allow_images=allow_images)
+        return ClipStore(root, allow_images=allow_images, without=without)
     except NoClipsError as error:
         if (root / 'data.mdb').exists() or root.suffix == '.lmdb':
             raise

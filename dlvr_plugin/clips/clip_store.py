@@ -3,7 +3,7 @@
 import io
 import os
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
 from pathlib import Path
@@ -66,6 +66,11 @@ class Clip:
         """The ``frame_name`` of every frame."""
         return [self.frame_name(index) for index in range(len(self.frames))]
 
+    @property
+    def has_plain_numbers(self) -> bool:
+        """True if all frame names are numbers. Other names, such as ``IMG_0004``, often have harmless gaps."""
+        return all(map(str.isdecimal, self.frame_names))
+
 
 @dataclass(frozen=True)
 class Record:
@@ -99,14 +104,22 @@ class ClipStore:
         is_lmdb: Whether the root is an LMDB. None detects this automatically.
         subfolder: The folder inside each clip folder that contains the frames.
         allow_images: Accept a flat folder of images. Each image is then a clip of one frame.
+        without: Files and folders under ``root`` to ignore.
 
     Raises:
         DataError: The root does not exist, contains no clips, or is an incomplete or truncated LMDB.
     """
 
     def __init__(
-        self, root: str | Path, *, is_lmdb: bool | None = None, subfolder: str = '', allow_images: bool = True
+        self,
+        root: str | Path,
+        *,
+        is_lmdb: bool | None = None,
+        subfolder: str = '',
+        allow_images: bool = True,
+        without: Collection[Path] = (),
     ) -> None:
+        self._without = frozenset(without)
         self.root, self.subfolder, self._allow_images = Path(root), subfolder, allow_images and not subfolder
         self.is_lmdb = _looks_like_lmdb(self.root) if is_lmdb is None else is_lmdb
         self._lmdb: LmdbFile | None = None  # opened at the first read
@@ -155,11 +168,11 @@ class ClipStore:
 
     def _list_folders(self) -> Iterable[Clip]:
         try:
-            folders = find_clip_folders(self.root, self.subfolder)
+            folders = find_clip_folders(self.root, self.subfolder, self._without)
         except FlatFolderError:
             if not self._allow_images:
                 raise
-            yield from (Clip(name, (file,)) for name, file in find_images(self.root).items())
+            yield from (Clip(name, (file,)) for name, file in find_images(self.root, self._without).items())
             return
         for name, frames in folders.items():
             below = (Path(name) / self.subfolder).as_posix()
@@ -401,7 +414,8 @@ def describe_missing(clip: Clip) -> str | None:
         return None
     return (
         f'is missing frames: {", ".join(missing[:5])}{" and more" * (len(missing) > 5)}. Add them, move each part '
-        'into its own clip folder, or renumber the frames if they are consecutive.'
+        'into its own clip folder, or renumber the frames if they are consecutive. For unrelated photographs, pass '
+        'their own folder instead of its parent.'
     )
 
 
@@ -412,7 +426,7 @@ def check_gaps(store: ClipStore, clip: Clip, *, strict: bool = False) -> None:
     """
     if problem := describe_missing(clip):
         message = f'Clip {clip.name} in {store.root} {problem}'
-        if strict or all(map(str.isdecimal, clip.frame_names)):
+        if strict or clip.has_plain_numbers:
             raise DataError(message)
         log_once(message)
 

@@ -4,23 +4,24 @@ import logging
 import os
 import re
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from itertools import pairwise
 from pathlib import Path
 from typing import NamedTuple
 
-from dlvr_plugin.clips.clip_folders import DESCRIPTION, IMAGE_SUFFIXES, by_number, list_visible, log_once
+from dlvr_plugin.clips.clip_folders import DESCRIPTION, IMAGE_SUFFIXES, by_number, list_frames, list_visible, log_once
+from dlvr_plugin.clips.clip_folders import PREVIEW_MARK as PREVIEW_MARK
+from dlvr_plugin.clips.clip_folders import PREVIEW_PAGE as PREVIEW_PAGE
+from dlvr_plugin.clips.clip_folders import is_preview as is_preview
 from dlvr_plugin.core.choices import VIDEO_SUFFIXES
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import free_name, what_is_wrong_with
 from dlvr_plugin.core.filesystem.regular_files import check_name
 from dlvr_plugin.core.platforms import format_command
 
-PREVIEW_PAGE, PREVIEW_MARK = 'index.html', '<meta name="generator" content="dlvr restore">'
-
 _SYSTEM_FOLDERS = ('$RECYCLE.BIN', '@eaDir', 'lost+found', 'System Volume Information')  # hidden by file managers
 _MIN_SEQUENCE = 24  # this many consecutively numbered images count as frames even if there are also videos
-_MAX_LISTED = 3
+_MAX_LISTED, _MAX_NAMED = 3, 20
 
 
 class Contents(NamedTuple):
@@ -31,7 +32,7 @@ class Contents(NamedTuple):
     left_out: list[Path]  # everything else
 
 
-class _Folder(NamedTuple):
+class Folder(NamedTuple):
     """The file names in a folder. They are unsorted strings, because a dataset can have a million frames."""
 
     path: Path
@@ -40,9 +41,11 @@ class _Folder(NamedTuple):
     others: list[str]
 
     def paths(self, *names: str) -> list[Path]:
+        """Return the paths of some files, in natural sort order."""
         return [self.path / name for name in sorted(names, key=by_number)]
 
     def is_numbered(self, at_least: int = 2) -> bool:
+        """Return True if there are enough images, and their numbers have a constant step."""
         found = [re.findall('[0-9]+', os.path.splitext(name)[0]) for name in sorted(self.images, key=by_number)]
         numbers = [int(each[-1]) for each in found] if all(found) else []
         steps = {after - before for before, after in pairwise(numbers)}
@@ -58,7 +61,7 @@ def look_into(folder: Path) -> Contents:
     return _sort_out(*_walk(folder))
 
 
-def _sort_out(top: _Folder, *below: _Folder) -> Contents:
+def _sort_out(top: Folder, *below: Folder) -> Contents:
     is_mixed = any(each.videos for each in (top, *below))
     if top.images and (
         top.is_numbered(_MIN_SEQUENCE)
@@ -78,10 +81,11 @@ def _sort_out(top: _Folder, *below: _Folder) -> Contents:
     return found
 
 
-def find_videos(root: Path) -> dict[str, Path]:
+def find_videos(root: Path, without: Collection[Path] = ()) -> dict[str, Path]:
     """Return the videos in a folder tree, or ``root`` if it is a video, keyed by clip name. Log all skipped files.
 
     The result is empty if ``root`` is a dataset of frames. That includes frame folders with videos in subfolders.
+    The files and folders in ``without`` are ignored.
 
     Raises:
         DataError: The root is neither a folder nor a video, has both videos and frame folders at its top level, or
@@ -92,13 +96,11 @@ def find_videos(root: Path) -> dict[str, Path]:
         if root.exists() and is_video(root):
             return {root.stem: root}
         raise DataError(f'{root} {what_is_wrong_with(root, wanted="a folder or a video")}')
-    folders = list(_walk(root))
+    folders = list(walk_sources(root, without))
     everywhere = [path for each in folders for path in each.paths(*each.videos)]
     if not everywhere:
         return {}
     top, *below = folders
-    prepared = {each.path for each in below if os.path.isfile(each.path / DESCRIPTION)}  # outputs inside the source
-    below = [each for each in below if not prepared or prepared.isdisjoint((each.path, *each.path.parents))]
     found = _sort_out(top, *below)
     if top.videos and (beside := [path for path in found.frames if path.parent == root != path]):
         raise DataError(
@@ -106,19 +108,30 @@ def find_videos(root: Path) -> dict[str, Path]:
             'supported. Move the videos and the frame folders into separate folders.'
         )
     if not found.videos or (not top.videos and (found.frames or any(map(_has_many_images, (top, *below))))):
-        log_once(f'Using the images in {root}, and skipping its videos: {name_some(everywhere)}.')
+        _log_unused_videos(root, everywhere)
         return {}
     if skipped := [*found.frames, *found.left_out]:
-        log_once(f'Skipping other files in {root}: {name_some(skipped)}.', logging.INFO)
+        log_once(f'Skipping other files in {root}: {list_below(root, skipped)}.', logging.INFO)
+    if subfolders := {path.parent for path in found.videos} - {root}:
+        level = logging.WARNING if top.videos else logging.INFO  # next to videos, they may be results or rejects
+        log_once(f'Including the videos in subfolders of {root}: {list_below(root, subfolders)}.', level)
+    return _name_videos(root, found.videos)
+
+
+def _name_videos(root: Path, paths: Sequence[Path]) -> dict[str, Path]:
+    """Key videos by clip name. The top-level videos come first in ``paths``, and subfolders never invalidate them."""
     videos: dict[str, Path] = {}
-    for path in sorted(found.videos, key=lambda path: by_number(str(path))):
+    for path in paths:
         check_name(path)
         if (other := videos.setdefault(name_below(root, path, path.stem), path)) != path:
-            raise DataError(
+            problem = (
                 f'{root} contains two videos with the same name: {other.relative_to(root)} and '
                 f'{path.relative_to(root)}. Rename one of them.'
             )
-    return videos
+            if path.parent == root or paths[0].parent != root:
+                raise DataError(problem)
+            log_once(f'{problem} Skipping the second.')
+    return dict(sorted(videos.items(), key=lambda item: by_number(str(item[1]))))
 
 
 def has_videos(root: Path) -> bool:
@@ -131,7 +144,10 @@ def has_videos(root: Path) -> bool:
 
 def reject_videos(root: Path) -> None:
     """Raise DataError with the command that converts them, if ``root`` is a video or a folder of videos."""
-    if has_videos(root):
+    if os.path.isdir(root) and len(list_frames(root)) > 1:  # photographs, and not just a cover image
+        if videos := [path for each in walk_sources(root) for path in each.paths(*each.videos)]:
+            _log_unused_videos(root, videos)
+    elif has_videos(root):
         target = free_name(Path('datasets', f'{root.resolve().stem}.lmdb'), '')
         raise DataError(
             f'{root} {"contains videos" if root.is_dir() else "is a video"}, but frames are required. Convert it '
@@ -139,7 +155,11 @@ def reject_videos(root: Path) -> None:
         )
 
 
-def _has_many_images(folder: _Folder) -> bool:
+def _log_unused_videos(root: Path, videos: Sequence[Path]) -> None:
+    log_once(f'Using the images in {root}, and skipping its videos: {list_below(root, videos)}.')
+
+
+def _has_many_images(folder: Folder) -> bool:
     return folder.is_numbered(_MIN_SEQUENCE) if folder.videos else len(folder.images) >= _MIN_SEQUENCE
 
 
@@ -152,7 +172,16 @@ def name_below(folder: Path, path: Path, name: str) -> str:
     return '_'.join([*path.relative_to(folder).parent.parts, name])
 
 
-def _walk(top: Path) -> Iterator[_Folder]:
+def walk_sources(root: Path, without: Collection[Path] = ()) -> Iterator[Folder]:
+    """Yield a folder and its subfolders, except for the paths in ``without`` and the datasets prepared inside it."""
+    ignored = set(without)
+    for folder in _walk(root, lambda path: path in ignored or os.path.isfile(path / DESCRIPTION)):
+        for names in (folder.videos, folder.images) if ignored else ():
+            names[:] = [name for name in names if folder.path / name not in ignored]
+        yield folder
+
+
+def _walk(top: Path, is_ignored: Callable[[Path], bool] = lambda folder: False) -> Iterator[Folder]:
     """Yield a folder and its subfolders, parents first. Symlink loops are not followed."""
     waiting, seen = [top], set()
     while waiting:
@@ -160,7 +189,7 @@ def _walk(top: Path) -> Iterator[_Folder]:
         if (real := path.resolve()) in seen:
             continue
         seen.add(real)
-        found = _Folder(path, [], [], [])
+        found = Folder(path, [], [], [])
         below = []
         for entry in list_visible(path):
             name = entry.name.lower()
@@ -172,14 +201,8 @@ def _walk(top: Path) -> Iterator[_Folder]:
                 found.images.append(entry.name)
             else:
                 (found.videos if name.endswith(VIDEO_SUFFIXES) else found.others).append(entry.name)
-        waiting += [each for each in reversed(found.paths(*below)) if not is_preview(each)]
+        waiting += [each for each in reversed(found.paths(*below)) if not (is_preview(each) or is_ignored(each))]
         yield found
-
-
-def is_preview(folder: Path) -> bool:
-    """Return True if a folder contains the HTML page of ``dlvr restore --preview``."""
-    page = folder / PREVIEW_PAGE
-    return os.path.isfile(page) and PREVIEW_MARK in page.read_text(encoding='utf-8', errors='replace')[:1000]
 
 
 def is_image(path: Path) -> bool:
@@ -213,3 +236,9 @@ def name_some(paths: Sequence[Path]) -> str:
         return ', '.join(path.name for path in paths)
     kinds = Counter(path.suffix.lower() or path.name for path in paths)
     return ', '.join(f'{count} x {kind}' for kind, count in kinds.most_common())
+
+
+def list_below(root: Path, paths: Collection[Path]) -> str:
+    """List up to 20 paths relative to ``root``, and count the rest."""
+    names = sorted((path.name if path == root else path.relative_to(root).as_posix() for path in paths), key=by_number)
+    return ', '.join(names[:_MAX_NAMED]) + (f' and {len(names) - _MAX_NAMED} more' if names[_MAX_NAMED:] else '')

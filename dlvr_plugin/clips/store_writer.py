@@ -207,7 +207,7 @@ class StoreWriter:
         self._pixels: dict[str, str] = {}
         previous = self._read_unfinished(self.folder)
         if previous is not None and previous != dict(description) and not force:
-            changed = [key for key in {**previous, **description} if previous.get(key) != description.get(key)]
+            changed = self.changed_settings(self.folder, description)
             raise DataError(
                 f'{target} was started with different settings ({", ".join(changed)}). Use the original settings to '
                 'resume, or pass --force to start over.'
@@ -232,7 +232,14 @@ class StoreWriter:
     @classmethod
     def made_by(cls, target: Path, description: Mapping[str, Any]) -> bool:
         """Return True if a finished dataset was created from the source and settings in ``description``."""
-        return cls._read_description(target) == dict(description)
+        return not cls.changed_settings(target, description)
+
+    @classmethod
+    def changed_settings(cls, folder: Path, description: Mapping[str, Any]) -> dict[str, tuple[Any, Any]]:
+        """Return the recorded and the new value of each setting of a dataset that differs from ``description``."""
+        previous = cls._read_description(folder) or {}
+        values = {key: (previous.get(key), description.get(key)) for key in {**previous, **description}}
+        return {key: (old, new) for key, (old, new) in values.items() if old != new}
 
     @classmethod
     def _read_unfinished(cls, folder: Path) -> dict[str, Any] | None:

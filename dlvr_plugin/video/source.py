@@ -203,8 +203,8 @@ class VideoSource(FrameSource):
         """Warn if the video has an alpha channel or a crop, or looks interlaced or telecined but is not treated so."""
         if self._probed.is_hdr and self._map is None:
             get_logger().warning(
-                f'{self.path} is an HDR video ({self._probed.transfer}), so its frames look washed out. Convert it to '
-                'SDR with dlvr data prepare --tonemap.'
+                f'{self.path} is an HDR video ({self._probed.transfer}). Its code values are used unchanged, so its '
+                'frames look washed out. To convert it to SDR, use dlvr evaluate or dlvr data prepare --tonemap.'
             )
         if self._probed.has_alpha:
             get_logger().warning(f'{self.path} has an alpha channel, which is discarded. The frames are opaque.')
@@ -314,12 +314,12 @@ class VideoSource(FrameSource):
 def open_source(path: Path, reading: VideoReading | None) -> VideoSource:
     """Open a video, and log all warnings about it now, so that worker processes do not repeat them.
 
-    Pass None as ``reading`` if the user has no flags to set it. HDR video is then read unchanged, with a warning.
+    Unless ``reading`` selects tone mapping, HDR video is read unchanged, with a warning.
 
     Raises:
         DataError: See ``VideoSource``.
     """
-    source = VideoSource(path, **asdict(reading or VideoReading()), allow_hdr=reading is None)
+    source = VideoSource(path, **asdict(reading or VideoReading()), allow_hdr=True)
     source.log_warnings()
     _ = source.field_order  # logs a correction of the interlace flags
     return source

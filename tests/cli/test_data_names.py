@@ -19,7 +19,7 @@ from dlvr_plugin.data.preparation.items import safe_name
 from dlvr_plugin.restoration.discovery import find_sources
 from tests.cli.test_data_commands import check, prepare
 from tests.conftest import make_clip
-from tests.helpers import make_lmdb, split_command, write_video
+from tests.helpers import split_command, write_video
 
 # Characters that are valid in file names on every platform.
 TEXT = st.text("ab_- .,()[]{}#%&'+=@$\xa0\u3000\ufeffé\u0301Яあ影🎬", max_size=6)
@@ -107,18 +107,15 @@ def test_selection_of_nested_clips_is_readable(tmp_path):
 
 
 @pytest.mark.parametrize('pattern', ['frame_{:04d}', '{:04d}_x4', 'cam2 ({}) 1080p', 'f.{}'])
-def test_gap_in_names_with_prefix_or_suffix_is_reported(tmp_path, host_log, capsys, monkeypatch, pattern):
+def test_gap_in_names_with_prefix_or_suffix_is_reported(tmp_path, host_log, capsys, pattern):
     names = [pattern.format(number) for number in (1, 2, 14, 15)]
     write_frames(tmp_path / 'source/a', names)
     assert missing_numbers(names) == '3 to 13'
-    assert check(tmp_path / 'source') == prepare(tmp_path / 'source', tmp_path / 'gt.lmdb') == 1
-    assert pattern.format(3) in host_log[-1]
+    assert check(tmp_path / 'source') == prepare(tmp_path / 'source', tmp_path / 'gt.lmdb') == 0
+    assert any(pattern.format(3) in line for line in host_log)
     assert pattern.format(3) in capsys.readouterr().out
-    with monkeypatch.context() as patch:  # as earlier releases prepared it
-        patch.setattr('dlvr_plugin.clips.clip_store.find_gaps', lambda names: [])
-        make_lmdb(tmp_path / 'source', tmp_path / 'old.lmdb')
-    assert len(ClipDataset(dataset_options(tmp_path / 'old.lmdb', gt_size=32))) == 4
-    assert any('old.lmdb is missing frames' in line for line in host_log)
+    assert len(ClipDataset(dataset_options(tmp_path / 'gt.lmdb', gt_size=32))) == 4
+    assert any('gt.lmdb is missing frames' in line for line in host_log)
 
 
 @pytest.mark.parametrize('name', ['010', '000', '2023_000'])
@@ -163,3 +160,10 @@ def test_advice_for_paired_videos_works(videos, host_log):
         assert re.search('--lq-source requires frames.*--scene-threshold 0', host_log[-1])
     assert prepare('videos', 'gt', '--scene-threshold', 0) == prepare('low', 'lq', '--scene-threshold', 0) == 0
     assert main(['options', 'new', 'new', '--gt', 'gt', '--lq', 'lq', '--scale', '1']) == 0
+
+
+def test_photographs_with_a_video_among_them_can_be_checked(tmp_path, host_log):
+    make_clip(tmp_path, 3, (32, 32))
+    (tmp_path / 'live.mov').touch()
+    assert check(tmp_path) == 0
+    assert any('live.mov' in line for line in host_log)

@@ -9,12 +9,13 @@ import cv2
 import numpy as np
 import pytest
 
-from dlvr_plugin.cli.main import main
+from dlvr_plugin.cli.main import main, parse
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data import ClipDataset, ClipTestDataset, Degradation
 from dlvr_plugin.data.preparation import build, source_files
 from dlvr_plugin.data.preparation.items import Processing
+from dlvr_plugin.options.arguments import missing_input
 from tests.cli.test_data_commands import check, prepare
 from tests.cli.test_data_names import dataset_options
 from tests.conftest import make_clip
@@ -169,8 +170,8 @@ def test_datasets_of_earlier_releases_work_but_are_not_verified(host_log):
     next(open_datasets('gt.lmdb', 'gt_BIx4.lmdb'))()
     assert all('cannot be verified' in line for line in host_log[-3:])
     shutil.rmtree('gt.lmdb')
-    assert prepare('two', 'gt.lmdb', *BI) == 1
-    assert 'rebuilt since' in host_log[-1]
+    assert prepare('two', 'gt.lmdb', *BI) == 0
+    assert any('rebuilt since' in line for line in host_log)
 
 
 def test_resumed_motion_blur_follows_a_changed_neighbor():
@@ -183,3 +184,27 @@ def test_resumed_motion_blur_follows_a_changed_neighbor():
     for target in ('resumed', 'whole'):
         build.prepare_store(Path('one'), Path(target), processing=blur)
     assert np.array_equal(*(list(ClipReader(root).read_frames('a')) for root in ('resumed', 'whole')))
+
+
+def test_moved_source_is_compared_by_content(host_log):
+    assert prepare('one', 'gt.lmdb', *BI) == 0
+    os.rename('one', 'moved')
+    assert prepare('moved', 'gt.lmdb', *BI) == 0
+    assert 'already complete.' in host_log[-1]
+    for source, flags, named in (('two', (), 'changed: a'), ('moved', ('--downscale', '2'), 'downscale: 1')):
+        assert prepare(source, 'gt.lmdb', *flags) == 1
+        assert named in host_log[-1]
+
+
+def test_deleted_sources_of_complete_datasets_pass_the_early_check(host_log):
+    paired = ('--lq-source', 'two', '--lq-target', 'lq.lmdb')
+    assert prepare('one', 'gt.lmdb', *paired) == 0
+    for source in ('one', 'two'):
+        shutil.rmtree(source)
+    args = parse(['data', 'prepare', 'one', 'gt.lmdb', *paired])
+    assert missing_input(args.parser, args) is None
+    assert prepare('one', 'gt.lmdb', *paired) == 0
+    assert 'no longer exists' in host_log[-1]
+    for words in (('typo', 'gt.lmdb'), ('one', 'new.lmdb'), ('one', 'gt.lmdb', '--force')):
+        assert prepare(*words) == 1
+        assert f'{words[0]} does not exist' in host_log[-1]

@@ -6,6 +6,7 @@ import pytest
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.video.reader import read_video
 from dlvr_plugin.video.reading import VideoReading
 from dlvr_plugin.video.source import VideoSource
 from tests.video.field_videos import LOSSLESS, NTSC, pull_down, weave, write
@@ -25,8 +26,8 @@ def prepare(video, *flags):
 @pytest.mark.parametrize(
     ('frames', 'options', 'flags', 'reading', 'message'),
     [
-        (FILM[:16], hdr('arib-std-b67'), '--tonemap', {'tonemap': True}, 'HDR'),
-        (FILM[:16], hdr('smpte2084'), '--tonemap', {'tonemap': True}, 'HDR'),
+        (FILM[:16], hdr('arib-std-b67'), '--tonemap', {'tonemap': True}, None),
+        (FILM[:16], hdr('smpte2084'), '--tonemap', {'tonemap': True}, None),
         (weave(FILM), FLAGGED, '--deinterlace', {'deinterlace': True}, 'is interlaced'),
         (weave(FILM), FLAGGED, '--double-rate', {'field_mode': 'double'}, 'is interlaced'),
         (pull_down(FILM[:24]), FLAGGED, '--inverse-telecine', {'field_mode': 'telecine'}, 'is interlaced'),
@@ -61,3 +62,10 @@ def test_reader_without_flags_warns_about_hdr(tmp_path, host_log):
     clips = ClipReader(write(tmp_path / 'a.mkv', FILM[:4], '25', *hdr('smpte2084')))
     assert len(list(clips.read_frames('a'))) == clips.num_frames('a') == 4
     assert sum('--tonemap' in line for line in host_log) == 1
+
+
+def test_prepare_keeps_the_code_values_of_hdr_and_warns(tmp_path, host_log):
+    video = write(tmp_path / 'a.mkv', FILM[:16], NTSC, *hdr('smpte2084'))
+    assert prepare(video) == 0
+    assert any('--tonemap' in line for line in host_log)
+    assert np.array_equal(list(ClipReader(tmp_path / 'prepared').read_frames('a')), list(read_video(video)))

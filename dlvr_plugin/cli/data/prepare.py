@@ -14,8 +14,9 @@ from dlvr_plugin.cli.arguments import (
     reject_unused,
 )
 from dlvr_plugin.core.choices import AnyDegradationType, Codec, RealisticPreset
-from dlvr_plugin.core.errors import InvalidValueError, UserError
-from dlvr_plugin.options.arguments import input_path
+from dlvr_plugin.core.errors import DataError, InvalidValueError, UserError
+from dlvr_plugin.core.names import shorten
+from dlvr_plugin.options.arguments import describe_missing, input_path
 from dlvr_plugin.options.yaml_reader import read_file
 
 if TYPE_CHECKING:
@@ -51,6 +52,7 @@ def add_parser(commands: Any) -> None:
         type=input_path,
         help='input data: a video file, an LMDB, or a folder that contains clip folders, videos or images',
     )
+    parser.set_defaults(needs_inputs=lambda args: args.force or not args.target.exists())
     parser.add_argument('target', type=Path, help='output LMDB (NAME.lmdb) or output folder')
     parser.add_argument(
         '--codec',
@@ -179,6 +181,7 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.data.preparation.build import check_current, prepare_store, warn_about_derived
 
     check_least(args, 1, 'downscale', 'jobs', 'min_frames', 'scale')
+    args.without = _find_skipped(args)
     if args.source.exists():
         _check_kind_of_source(args)
     jobs = [_gt_job(args), *_lq_jobs(args)]
@@ -186,7 +189,7 @@ def run(args: argparse.Namespace) -> None:
     try:
         for root, target, processing, selection in jobs:
             if target.exists() and not args.force:
-                check_current(target)  # only now, because the previous job may have rebuilt its ground truth
+                check_current(target, root)  # only now, because the previous job may have rebuilt its ground truth
                 continue
             prepare_store(
                 root,
@@ -197,6 +200,7 @@ def run(args: argparse.Namespace) -> None:
                 allow_cut_videos=args.allow_cut_videos,
                 lossy=args.lossy,
                 named_like=args.target if root == args.lq_source and target != args.target else None,
+                without=args.without.get(root),
                 **selection,
             )
     except KeyboardInterrupt:
@@ -206,6 +210,17 @@ def run(args: argparse.Namespace) -> None:
         warn_about_derived(args.target)
     if args.target.suffix == '.lmdb' and len(finished) < len(jobs) and shows_next_steps():
         _suggest_options(args.target, jobs[1][1] if jobs[1:] else None)
+
+
+def _find_skipped(args: argparse.Namespace) -> dict[Path, list[Path]]:
+    """Return the outputs of ``dlvr restore`` in each source. An output with a partner in the other source is used."""
+    from dlvr_plugin.clips.clip_folders import list_visible
+    from dlvr_plugin.clips.own_outputs import skip_restored
+
+    roots, paired = [root for root in (args.source, args.lq_source) if root], set[str]()
+    if args.lq_source and args.lq_source != args.source and all(root.is_dir() for root in roots):
+        paired = set.intersection(*({Path(entry).stem for entry in list_visible(root)} for root in roots))
+    return {root: skip_restored(root, args.clips or paired, args.exclude_clips) for root in roots}
 
 
 def _suggest_options(gt: Path, lq: Path | None) -> None:
@@ -224,9 +239,7 @@ _Job: TypeAlias = 'tuple[Path, Path, Processing, dict[str, Any]]'  # source, tar
 
 def _check_targets(args: argparse.Namespace, jobs: list[_Job]) -> list[_Job]:
     """Reject unusable targets before anything is written, and return the jobs whose targets are kept."""
-    from dlvr_plugin.clips.store_writer import StoreWriter, check_replaceable
     from dlvr_plugin.core.filesystem.outputs import check_not_input
-    from dlvr_plugin.data.preparation.build import describe_store
 
     if any(target.resolve() == args.target.resolve() for _, target, *_ in jobs[1:]):
         raise InvalidValueError(
@@ -236,13 +249,41 @@ def _check_targets(args: argparse.Namespace, jobs: list[_Job]) -> list[_Job]:
     for _, target, *_ in jobs:
         check_not_input(target, [args.source, args.lq_source])
     finished = [] if args.force else [job for job in jobs if job[1].exists()]
-    for root, target, processing, selection in finished:
-        if not StoreWriter.made_by(target, describe_store(root, target, processing, **selection)):
-            check_replaceable(target)  # --force is suggested only if it would help
-            raise FileExistsError(
-                f'{target} already exists and was created with different settings. Use --force to overwrite it.'
-            )
+    if any(job not in finished and job[0] != args.target for job in jobs):
+        _require(args.source, args.lq_source)
+    for job in finished:
+        _check_settings(job)
     return finished
+
+
+def _require(*sources: Path | None) -> None:
+    for source in sources:
+        if source is not None and not source.exists():
+            raise DataError(describe_missing(source))
+
+
+def _check_settings(job: _Job) -> None:
+    """Raise FileExistsError if a complete dataset has other settings. A moved source is compared later, by content."""
+    from dlvr_plugin.clips.dataset_origin import SOURCE_FILES, locate, read_description
+    from dlvr_plugin.clips.store_writer import StoreWriter, check_replaceable
+    from dlvr_plugin.core.typed_values import as_yaml
+    from dlvr_plugin.data.preparation.build import describe_store
+
+    root, target, processing, selection = job
+    changed = StoreWriter.changed_settings(target, describe_store(root, target, processing, **selection))
+    if 'source' in changed and (recorded := changed['source'][0]):
+        _require(root)
+        if SOURCE_FILES in read_description(target) or locate(target, recorded).resolve() == root.resolve():
+            del changed['source']
+    if changed:
+        check_replaceable(target)  # --force is suggested only if it would help
+        listed = '; '.join(
+            f'{key}: {shorten(as_yaml(old), 150)} instead of {shorten(as_yaml(new), 150)}'
+            for key, (old, new) in changed.items()
+        )
+        raise FileExistsError(
+            f'{target} already exists and was created with different settings ({listed}). Use --force to overwrite it.'
+        )
 
 
 def _processing(args: argparse.Namespace, target: Path, **settings: Any) -> 'Processing':
@@ -288,7 +329,8 @@ def _lq_jobs(args: argparse.Namespace) -> list[_Job]:
                 '--downscale cannot be combined with --lq-source, because it would resize only the ground truth.'
             )
         subfolder = args.subfolder if args.lq_subfolder is None else args.lq_subfolder
-        _check_pairs(args, subfolder)
+        if args.source.exists() and args.lq_source.exists():
+            _check_pairs(args, subfolder)
         selection = {**_gt_job(args)[3], 'subfolder': subfolder}
         return [(args.lq_source, args.lq_target, _processing(args, args.lq_target), selection)]
     if args.degradation == 'realistic':
@@ -316,9 +358,11 @@ def _check_kind_of_source(args: argparse.Namespace) -> None:
     from dlvr_plugin.clips.clip_store import ClipStore
     from dlvr_plugin.clips.folder_contents import find_videos
 
-    if find_videos(args.source):
+    if find_videos(args.source, args.without[args.source]):
         return
-    has_single_images = ClipStore(args.source, subfolder=args.subfolder).has_single_images
+    has_single_images = ClipStore(
+        args.source, subfolder=args.subfolder, without=args.without[args.source]
+    ).has_single_images
     reject_unused(args, VIDEO_FLAGS, f'{args.source} contains frames, not videos')
     if not has_single_images:
         return
@@ -386,8 +430,8 @@ def _check_pairs(args: argparse.Namespace, lq_subfolder: str) -> None:
             f'video in {videos}. Give both versions the same file names, convert each with dlvr data prepare SOURCE '
             'TARGET --scene-threshold 0, and pass the results to dlvr options new as --gt and --lq.'
         )
-    gt_store = ClipStore(args.source, subfolder=args.subfolder)
-    lq_store = ClipStore(args.lq_source, subfolder=lq_subfolder)
+    gt_store = ClipStore(args.source, subfolder=args.subfolder, without=args.without[args.source])
+    lq_store = ClipStore(args.lq_source, subfolder=lq_subfolder, without=args.without[args.lq_source])
     lq_store.name_images_like(gt_store.clips)
     for name in args.clips or {**gt_store.clips, **lq_store.clips}:
         if name not in args.exclude_clips:

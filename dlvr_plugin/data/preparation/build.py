@@ -6,7 +6,7 @@ Interrupted builds can be resumed, and existing data is not overwritten by defau
 import json
 import os
 import shutil
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from contextlib import closing, suppress
 from dataclasses import asdict
 from pathlib import Path
@@ -26,6 +26,7 @@ from dlvr_plugin.clips.dataset_origin import (
     ground_truth_of,
 )
 from dlvr_plugin.clips.images import write_image
+from dlvr_plugin.clips.own_outputs import skip_restored
 from dlvr_plugin.clips.store_writer import StoreWriter, adopt_begun, check_replaceable, has_ascii_names, read_warnings
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.files import atomic_folder, partial_path, write_atomic
@@ -50,6 +51,7 @@ def prepare_store(
     allow_cut_videos: bool = False,
     lossy: bool = False,
     named_like: Path | None = None,
+    without: Collection[Path] | None = None,
     **selection: Any,
 ) -> None:
     """Build a dataset from clips or videos, either as an LMDB with meta files or as a folder of PNG frames.
@@ -68,6 +70,7 @@ def prepare_store(
         lossy: Reduce 16-bit images to 8 bits and treat transparent pixels as opaque instead of raising an error.
         named_like: The ground truth of the new dataset, if ``root`` contains its low-quality frames. The new dataset
             records it, and uses the same clip naming scheme.
+        without: Files and folders under ``root`` to ignore. By default, these are the outputs of ``dlvr restore``.
         **selection: Clip selection options. See ``find_source``.
 
     Raises:
@@ -85,13 +88,16 @@ def prepare_store(
     adopt_begun(target)
     if StoreWriter.goes_on(target, description):
         named_like = partial_path(target)
-    files = SourceFiles(root, selection)
+    if without is None:
+        without = skip_restored(root, selection.get('clips', ()), selection.get('exclude_clips', ()))
+    files = SourceFiles(root, selection, without)
     source = find_source(
         root,
         processing,
         allow_cut_videos=allow_cut_videos,
         lossy=lossy,
         in_ascii=named_like is not None and has_ascii_names(named_like),
+        without=without,
         **selection,
     )
     with closing(StoreWriter(target, description, force=force)) as writer:
@@ -112,12 +118,14 @@ def prepare_store(
         get_root_logger().warning(f'{warning}. This warning is recorded in {target}.')
 
 
-def check_current(target: Path) -> None:
+def check_current(target: Path, source: Path | None = None) -> None:
     """Log that a complete dataset is kept. Raise DataError if its source or its ground truth has changed."""
     gt = ground_truth_of(target)
     doubt = compare_ground_truth(gt, target) if gt else None
-    if doubt is None or doubt.kind == 'unverified':
-        doubt = compare_source(target)
+    if doubt is not None and doubt.kind == 'suspect':
+        get_root_logger().warning(f'{target} {doubt.what}')
+    if doubt is None or doubt.kind != 'stale':
+        doubt = compare_source(target, source)
     if doubt is None:
         get_root_logger().info(f'{target} is already complete. Use --force to rebuild it.')
     elif doubt.kind == 'unverified':

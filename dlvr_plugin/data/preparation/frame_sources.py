@@ -1,7 +1,8 @@
 """Frame sources for dataset preparation: clip folders, LMDBs and video files."""
 
+import logging
 import re
-from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -9,9 +10,9 @@ from typing import Any
 import numpy as np
 from torch.utils.data import Dataset
 
-from dlvr_plugin.clips.clip_folders import DESCRIPTION
+from dlvr_plugin.clips.clip_folders import list_frames, log_once
 from dlvr_plugin.clips.clip_store import Clip, ClipStore, check_gaps
-from dlvr_plugin.clips.folder_contents import find_videos
+from dlvr_plugin.clips.folder_contents import find_videos, list_below
 from dlvr_plugin.clips.images import read_size
 from dlvr_plugin.clips.store_writer import encode_frame, short_digest
 from dlvr_plugin.core.choices import Codec
@@ -68,7 +69,7 @@ class ClipFrames(Dataset[list[Item]]):
         self._stamps: dict[str, str] = {}
         self._runs: list[list[str]] = []
         for name in clips:
-            check_gaps(store, store.clips[name], strict=not (store.root / DESCRIPTION).is_file())
+            check_gaps(store, store.clips[name])
             self._add_clip(store.clips[name], names[name])
         self._todo = self._runs
         self._done: Container[str] = ()
@@ -161,6 +162,7 @@ def find_source(
     lossy: bool = False,
     in_ascii: bool = False,
     seconds_per_minute: float | None = None,
+    without: Collection[Path] = (),
     **reading: Any,
 ) -> ClipFrames | VideoFrames:
     """Return a frame reader for an LMDB, a folder of clips, a folder of videos or a single video file.
@@ -177,13 +179,14 @@ def find_source(
         lossy: Allow lossy conversion of images to 8-bit RGB.
         in_ascii: Restrict clip names to ASCII, for compatibility with older versions.
         seconds_per_minute: For videos, the length of the clip to extract from each minute. None uses all frames.
+        without: Files and folders under ``root`` to ignore.
         **reading: For videos, the fields of ``VideoReading``.
 
     Raises:
         DataError: The path is not a supported source, or a selected clip does not exist.
         InvalidValueError: A video-only option is used with a source that is not a video.
     """
-    if videos := find_videos(root):
+    if videos := find_videos(root, without):
         taken = choose_scenes(
             videos, clips, exclude_clips, root, are_split=scene_threshold > 0 or seconds_per_minute is not None
         )
@@ -203,10 +206,15 @@ def find_source(
             f'--seconds-per-minute applies only to videos, but {root} contains frames without a frame rate. Remove '
             'the option.'
         )
-    store = ClipStore(root, subfolder=subfolder)
-    return ClipFrames(
-        store, choose_clips(list(store.clips), clips, exclude_clips, root), processing, lossy=lossy, in_ascii=in_ascii
-    )
+    store = ClipStore(root, subfolder=subfolder, without=without)
+    chosen = choose_clips(list(store.clips), clips, exclude_clips, root)
+    if not store.is_lmdb and '/' in store.clips[chosen[0]].frames[0]:
+        log_once(
+            f'Including the subfolders of {root}: {list_below(root, [root / name for name in chosen])}.', logging.INFO
+        )
+        if loose := [root / name for name in list_frames(root, set(without))]:
+            log_once(f'Skipping the images next to the clip folders of {root}: {list_below(root, loose)}.')
+    return ClipFrames(store, chosen, processing, lossy=lossy, in_ascii=in_ascii)
 
 
 def choose_clips(names: Sequence[str], clips: Sequence[str], exclude_clips: Sequence[str], root: Path) -> list[str]:

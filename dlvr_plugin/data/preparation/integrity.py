@@ -18,8 +18,9 @@ from torch.utils.data import Dataset
 
 from dlvr_plugin.clips.clip_store import Clip, ClipStore, check_pair, describe_missing, read_records
 from dlvr_plugin.clips.dataset_origin import compare_ground_truth, read_description
-from dlvr_plugin.clips.folder_contents import reject_videos
+from dlvr_plugin.clips.folder_contents import list_below, reject_videos
 from dlvr_plugin.clips.lmdb_records import RawRecord
+from dlvr_plugin.clips.own_outputs import find_restored
 from dlvr_plugin.clips.store_writer import read_warnings
 from dlvr_plugin.clips.unrelated_frames import describe_unrelated
 from dlvr_plugin.core.errors import DataError
@@ -206,7 +207,7 @@ def _check_keys(report: StoreReport, store: ClipStore) -> None:
     """Report gaps in the frame numbering, and LMDB records that are not listed in the meta file."""
     for clip in store.clips.values():
         if missing := describe_missing(clip):
-            report.add('error', missing, clip.name)
+            report.add('error' if clip.has_plain_numbers else 'warning', missing, clip.name)
     if not store.is_lmdb:
         return
     known = {frame for clip in store.clips.values() for frame in clip.frames}
@@ -321,7 +322,10 @@ def _hint_at_cache(report: StoreReport, store: ClipStore) -> None:
 
 
 def check_training_frames(store: ClipStore) -> Iterator[Finding]:
-    """Report the noise and combing in a sample of ground-truth frames, which the generator would learn."""
+    """Report restored clips, noise and combing in the ground truth, which the generator would learn."""
+    if restored := find_restored(store.root)[0]:
+        what = f'contains outputs of dlvr restore: {list_below(store.root, restored)}. Train only on originals'
+        yield Finding('warning', str(store.root), what)
     clips = _spread(list(store.clips.values()), _NUM_SAMPLES)
     levels = []
     for clip in clips:

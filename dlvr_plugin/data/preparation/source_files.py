@@ -6,7 +6,7 @@ Files are read only if the stamp differs, so a source that was copied or touched
 
 import hashlib
 import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -15,6 +15,7 @@ from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.clips.dataset_origin import PIXELS, REBUILD, SOURCE_FILES, Doubt, locate, read_description
 from dlvr_plugin.clips.folder_contents import find_videos
 from dlvr_plugin.clips.lmdb_records import RawRecord
+from dlvr_plugin.clips.own_outputs import skip_restored
 from dlvr_plugin.clips.store_writer import short_digest
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import hash_file
@@ -30,37 +31,34 @@ class SourceFiles:
     Args:
         root: The source. See ``find_source``.
         selection: The keyword arguments of ``find_source``.
+        without: Files and folders under ``root`` to ignore.
 
     Raises:
         DataError: The source is invalid, or a selected clip does not exist.
     """
 
-    def __init__(self, root: Path, selection: Mapping[str, Any]) -> None:
+    def __init__(self, root: Path, selection: Mapping[str, Any], without: Collection[Path] = ()) -> None:
         chosen = selection.get('clips', ()), selection.get('exclude_clips', ()), root
         self._lmdb: ClipStore | None = None
         self._files: dict[str, tuple[str, ...]]
         self._folder = root if root.is_dir() else root.parent
-        if videos := find_videos(root):
+        if videos := find_videos(root, without):
             taken = choose_scenes(videos, *chosen, are_split=True)
             self._files = {
                 name: (path.relative_to(self._folder).as_posix(),) for name, path in videos.items() if path in taken
             }
         else:
-            store = ClipStore(root, subfolder=selection.get('subfolder', ''))
+            store = ClipStore(root, subfolder=selection.get('subfolder', ''), without=without)
             self._files = {name: store.clips[name].frames for name in choose_clips(list(store.clips), *chosen)}
             self._lmdb = store if store.is_lmdb else None
         self.stamps = {name: self._stamp(name) for name in self._files}
 
     def _stamp(self, name: str) -> str:
         files = self._files[name]
-        try:
-            states = [os.stat(os.path.join(self._folder, file)) for file in (('data.mdb',) if self._lmdb else files)]
-        except OSError:  # such as a broken link, which is reported when the file is read
-            return ''
-        # Unlike the modification time, the change time is not preserved if a file is replaced by a copy.
-        return short_digest([*files, *(f'{each.st_size} {each.st_mtime_ns} {each.st_ctime_ns}' for each in states)])
+        paths = (os.path.join(self._folder, file) for file in (('data.mdb',) if self._lmdb else files))
+        return stamp_files(files, paths)
 
-    def _digests(self, names: list[str]) -> dict[str, str]:
+    def digests(self, names: list[str]) -> dict[str, str]:
         """Return a digest of the names and contents of each clip's files."""
         pool = ThreadPoolExecutor()
         try:
@@ -84,7 +82,7 @@ class SourceFiles:
 
     def record(self) -> dict[str, str]:
         """Return the ``SOURCE_FILES`` entry of a dataset that was built after this object was created."""
-        digests = self._digests(list(self._files))
+        digests = self.digests(list(self._files))
         # A clip that changed during the build gets no digest, because the dataset may contain either version.
         return {name: f'{stamp} {digests[name] * (stamp == self._stamp(name))}' for name, stamp in self.stamps.items()}
 
@@ -96,23 +94,37 @@ class SourceFiles:
             'removed': [name for name in recorded if name not in self.stamps],
         }
         if not any(changes.values()):
-            digests = self._digests(touched)
+            digests = self.digests(touched)
             changes['changed'] = [name for name in touched if not recorded[name].endswith(f' {digests[name]}')]
         return {kind: names for kind, names in changes.items() if names}
 
 
-def compare_source(root: Path) -> Doubt | None:
-    """Compare a dataset with its source. Return None if it is up to date or ``dlvr data prepare`` did not write it."""
+def stamp_files(names: Iterable[str], paths: Iterable[str | Path]) -> str:
+    """Return a digest of some names, and of the sizes and times of files."""
+    try:
+        states = [os.stat(path) for path in paths]
+    except OSError:  # such as a broken link, which is reported when the file is read
+        return ''
+    # Unlike the modification time, the change time is not preserved if a file is replaced by a copy.
+    return short_digest([*names, *(f'{each.st_size} {each.st_mtime_ns} {each.st_ctime_ns}' for each in states)])
+
+
+def compare_source(root: Path, source: Path | None = None) -> Doubt | None:
+    """Compare a dataset with its source. Return None if it is up to date or ``dlvr data prepare`` did not write it.
+
+    ``source`` replaces the recorded path, for a source that has been moved or copied.
+    """
     description = read_description(root)
     if 'source' not in description:
         return None
-    source = locate(root, description['source'])
+    source = source or locate(root, description['source'])
     if SOURCE_FILES not in description:
         return Doubt('unverified', f'cannot be verified against {source}, because an earlier release prepared it.')
     if not source.exists():
         return Doubt('unverified', f'cannot be verified, because its source {source} no longer exists.')
     try:
-        changes = SourceFiles(source, description).find_changes(description[SOURCE_FILES])
+        without = skip_restored(source, description[SOURCE_FILES], description.get('exclude_clips', ()))
+        changes = SourceFiles(source, description, without).find_changes(description[SOURCE_FILES])
     except DataError as error:
         return Doubt('stale', f'is out of date, because its source has changed: {error} {REBUILD}')
     if not changes:

@@ -276,8 +276,8 @@ def test_clip_name_sanitization_preserves_unicode_letters(tmp_path, host_log, ta
         make_named_clip(tmp_path / 'GT' / name)
     prepare_store(tmp_path / 'GT', tmp_path / target)
     assert list(ClipStore(tmp_path / target).clips) == sorted(names.values())
-    assert re.search('my clip.v2.*my_clip_v2.*Поездка на море.*Поездка_на_море', host_log[0])
-    assert '上海' not in host_log[0]
+    assert re.search('my clip.v2.*my_clip_v2.*Поездка на море.*Поездка_на_море', host_log[1])
+    assert '上海' not in host_log[1]
     make_clip(tmp_path / 'GT' / 'my_clip_v2', 2, (16, 16))
     with pytest.raises(DataError, match='my clip.v2 and my_clip_v2'):
         prepare_store(tmp_path / 'GT', tmp_path / f'other_{target}')
