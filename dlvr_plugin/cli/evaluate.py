@@ -215,19 +215,23 @@ def _open_clips(
 ) -> 'tuple[ComparedClips | None, ComparedClips | None, dict[str, ComparedClips]]':
     """Open the ground truth, the input and the results, and pair their clips."""
     from dlvr_plugin.cli.resolve import parse_results
-    from dlvr_plugin.evaluation.compared_clips import ComparedClips, assign_reading, pair_clips
+    from dlvr_plugin.clips.related_clips import open_related
+    from dlvr_plugin.evaluation.compared_clips import ComparedClips, assign_reading, check_dynamic_range, pair_clips
     from dlvr_plugin.metrics import METRICS
 
     reading = read_video_flags(args)
     open_clips = partial(ComparedClips, allow_cut_videos=args.allow_cut_videos)
-    results = {name: open_clips(folder) for name, folder in parse_results(args.results).items()}
-    gt, lq = (open_clips(folder) if folder else None for folder in (args.gt, args.input))
-    readers = [each for each in (gt, lq, *results.values()) if each]
+    sources, folders = [each for each in (args.gt, args.input) if each], parse_results(args.results)
+    readers = open_related(open_clips, sources, list(folders.values()), clips=args.clips or (), out=args.out)
+    gt, lq = readers[0] if args.gt else None, readers[len(sources) - 1] if args.input else None
+    results = dict(zip(folders, readers[len(sources) :], strict=True))
     if all(each.kind == 'frames' for each in readers):
         reject_unused(args, VIDEO_FLAGS, 'there are no video files')
     assign_reading([each for each in (lq, gt, *results.values()) if each], reading)
     needs_video = any(METRICS[name].looks_at != 'frame' for name in args.metrics or ())
     pair_clips(readers, args.clips, match=args.match, needs_video=needs_video)
+    scores_input = any(METRICS[name].needs_input for name in args.metrics) if args.metrics else gt is None
+    check_dynamic_range([each for each in readers if each is not lq or scores_input or args.bicubic], args.clips)
     return gt, lq, results
 
 

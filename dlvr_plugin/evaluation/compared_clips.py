@@ -1,10 +1,13 @@
 """The inputs of an evaluation: videos, clips or single images, under the names that pair them with each other."""
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
+from itertools import permutations
 from pathlib import Path
 from typing import TYPE_CHECKING
+
+import cv2
 
 from dlvr_plugin.clips.clip_folders import by_number
 from dlvr_plugin.clips.clip_reader import ClipReader
@@ -13,6 +16,7 @@ from dlvr_plugin.clips.images import read_size
 from dlvr_plugin.clips.unrelated_frames import describe_unrelated
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import Match
+from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.evaluation.clip_matching import pair_names
 from dlvr_plugin.evaluation.evaluation_file import Evaluation, SourceEntry
 from dlvr_plugin.video.reading import VideoReading
@@ -20,6 +24,7 @@ from dlvr_plugin.video.reading import VideoReading
 if TYPE_CHECKING:
     from dlvr_plugin.video.probe import VideoInfo
 
+_AFTER_FADE = 25  # a frame index; black frames at the start look the same in HDR and SDR
 _SHORTEST_CLIP = 6  # frames; the default protocol needs two in addition to the four that it skips
 
 
@@ -33,9 +38,14 @@ class ComparedClips(ClipReader):
     """
 
     def __init__(
-        self, root: str | Path, *, allow_cut_videos: bool = False, reading: VideoReading | None = None
+        self,
+        root: str | Path,
+        *,
+        allow_cut_videos: bool = False,
+        reading: VideoReading | None = None,
+        without: Collection[Path] = (),
     ) -> None:
-        super().__init__(root, allow_cut_videos=allow_cut_videos, allow_images=True, reading=reading)
+        super().__init__(root, allow_cut_videos=allow_cut_videos, allow_images=True, reading=reading, without=without)
         self.stored_names: dict[str, str] = {}
 
     @classmethod
@@ -43,7 +53,8 @@ class ComparedClips(ClipReader):
         """Open the clips of a method, ``GROUND_TRUTH`` or ``INPUT`` in the same way as an earlier evaluation."""
         source = evaluation.get('sources', {}).get(name, {})
         reading = VideoReading(**source['reading']) if 'reading' in source else None
-        clips = cls(root, allow_cut_videos=True, reading=reading)
+        skipped = [Path(root, path) for path in source.get('skipped', ())]
+        clips = cls(root, allow_cut_videos=True, reading=reading, without=skipped)
         if clips.is_flat and any(len(clip['frames']) > 1 for clip in evaluation['clips'].values()):
             clips.join_images()
         names = source.get('names', {})
@@ -60,6 +71,8 @@ class ComparedClips(ClipReader):
             source['names'] = names
         if reading := stored_reading(self):
             source['reading'] = reading
+        if self.without:
+            source['skipped'] = sorted(path.relative_to(self.root).as_posix() for path in self.without)
         return source
 
     @property
@@ -105,6 +118,21 @@ class ComparedClips(ClipReader):
 
         return [probe_video(path) for path in self._videos.values()]
 
+    def hdr_transfer(self, clip: str) -> str | None:
+        """Return the transfer function of a clip that is read as HDR, or None for SDR video and for frames."""
+        info = self._source(clip).info if clip in self._videos else None
+        return info.transfer if info and info.is_hdr else None
+
+    def is_tone_mapped_in(self, other: 'ComparedClips', clip: str) -> bool:
+        """Return True if untagged frames resemble the tone-mapped version of an HDR clip more than its code values."""
+        mapped = ClipReader(self._videos[clip], reading=replace(self.reading or VideoReading(), tonemap=True))
+        index = min(self.num_frames(clip), other.num_frames(clip), 2 * _AFTER_FADE) // 2
+        found, *versions = (
+            cv2.resize(next(each.read_frames(name, index)), (16, 16), interpolation=cv2.INTER_AREA)
+            for each, name in ((other, clip), (mapped, mapped.names[0]), (self, clip))
+        )
+        return cv2.norm(found, versions[0]) < cv2.norm(found, versions[1])
+
     def pair_with(self, known: Sequence[str], wanted: Sequence[str] | None = None, match: Match = 'name') -> None:
         """Give the clips the names of their partners in ``known``. Clips without a partner keep their names.
 
@@ -117,7 +145,11 @@ class ComparedClips(ClipReader):
         if not pairs.keys() >= set(wanted):
             if len(names) == len(wanted) == 1 and not pairs:
                 pairs = {wanted[0]: names[0]}
-                get_logger().info(f'Pairing {names[0]}, the only clip in {self.root}, with {wanted[0]}.')
+                message = f'Pairing {names[0]}, the only clip in {self.root}, with {wanted[0]}.'
+                if len(known) > 1:
+                    get_logger().warning(f'{message} The names differ, so check that it is not another clip.')
+                else:
+                    get_logger().info(message)
             elif match == 'order' and len(names) == len(known):
                 pairs = dict(zip(sorted(known, key=by_number), sorted(names, key=by_number), strict=True))
                 get_logger().info(f'Pairing {pairs[known[0]]} in {self.root} with {known[0]}, and so on.')
@@ -191,3 +223,17 @@ def assign_reading(readers: Sequence[ComparedClips], reading: VideoReading) -> N
     for each in videos:
         tonemap = reading.tonemap and any(info.is_hdr for info in each.probe_videos())
         each.reading = replace(reading if each in chosen else VideoReading(field_order=order), tonemap=tonemap)
+
+
+def check_dynamic_range(readers: Sequence[ComparedClips], clips: Sequence[str] | None = None) -> None:
+    """Raise DataError if the code values of an HDR clip would be compared with SDR, or with another kind of HDR."""
+    for one, other in permutations(readers, 2):
+        for clip in sorted(set(clips or one.names).intersection(one.names, other.names)):
+            transfer = one.hdr_transfer(clip)
+            if transfer is None or transfer == other.hdr_transfer(clip):
+                continue
+            if other.kind == 'videos' or one.is_tone_mapped_in(other, clip):
+                raise DataError(
+                    f'Clip {clip} is HDR ({transfer}) in {one.root}, but {other.hdr_transfer(clip) or "SDR"} in '
+                    f'{other.root}, so the values are not comparable. Add --tonemap to compare both in SDR (BT.709).'
+                )

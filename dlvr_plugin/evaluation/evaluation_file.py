@@ -127,10 +127,12 @@ class SourceEntry(TypedDict, total=False):
     Attributes:
         names: The name of the file or folder of each clip that was paired with a clip of another name.
         reading: The arguments of ``VideoReading``, if HDR or interlaced videos were converted.
+        skipped: The files and folders under the root that were ignored, as relative paths.
     """
 
     names: dict[str, str]
     reading: dict[str, Any]
+    skipped: list[str]
 
 
 class Evaluation(TypedDict):

@@ -11,6 +11,7 @@ from basicsr.metrics import calculate_psnr
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.evaluation.evaluated_clips import open_all
 from dlvr_plugin.evaluation.evaluation_file import read_evaluation
+from tests.conftest import make_clip
 from tests.helpers import write_video
 from tests.video.field_videos import LOSSLESS, NTSC, weave, write
 from tests.video.test_fields import FILM, FLAGGED
@@ -186,7 +187,7 @@ def test_bicubic_baseline_reports_an_unknown_clip(host_log):
     assert 'Clip z is missing' in host_log[-1]
 
 
-def test_hdr_video_requires_tone_mapping(tmp_path, host_log):
+def test_hdr_compared_with_sdr_frames_requires_tone_mapping(tmp_path, host_log):
     write(tmp_path / 'hdr.mkv', FILM[:6], NTSC, *hdr('arib-std-b67'))
     assert prepare(tmp_path / 'hdr.mkv', '--tonemap', '--min-frames', '1') == 0
     assert not evaluate('--gt hdr.mkv --results ours=prepared')
@@ -209,3 +210,23 @@ def test_only_the_interlaced_video_is_deinterlaced(tmp_path, host_log):
 def test_progressive_video_with_an_interlaced_flag_is_evaluated(tmp_path, frames, flags):
     write(tmp_path / 'film.mkv', frames, NTSC, *FLAGGED)
     assert evaluate(f'--results ours=film.mkv --metrics sharpness {flags}')
+
+
+def test_hdr_is_compared_only_with_the_same_kind_of_hdr(tmp_path, host_log):
+    for name, options in (('hlg', hdr('arib-std-b67')), ('pq', hdr('smpte2084')), ('sdr', LOSSLESS)):
+        write(tmp_path / f'{name}.mkv', FILM[:6], NTSC, *options)
+    assert prepare(tmp_path / 'hlg.mkv', '--min-frames', '1') == 0
+    host_log.clear()
+    evaluation = evaluate('--gt hlg.mkv --results video=hlg.mkv frames=prepared --metrics psnr')
+    assert [each['mean']['psnr'] for each in evaluation['methods'].values()] == [np.inf] * 2
+    assert any('--tonemap' in line for line in host_log)
+    for gt, result in (('hlg', 'sdr'), ('sdr', 'hlg'), ('hlg', 'pq')):
+        assert not evaluate(f'--gt {gt}.mkv --results ours={result}.mkv')
+        assert 'not comparable' in host_log[-1]
+
+
+def test_pairing_another_name_with_one_of_several_clips_warns(tmp_path, host_log):
+    for folder in ('gt/a', 'gt/b', 'ours/other'):
+        make_clip(tmp_path / folder, 5, (32, 32))
+    assert evaluate('--gt gt --results ours=ours --clips a --metrics psnr')
+    assert any('names differ' in line for line in host_log)
