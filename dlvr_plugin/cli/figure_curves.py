@@ -9,6 +9,7 @@ from matplotlib.figure import Figure
 
 from dlvr_plugin.cli.arguments import LOG, check_smooth
 from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.evaluation.evaluated_clips import check_remaining
 from dlvr_plugin.evaluation.evaluation_file import Evaluation, read_evaluation
 from dlvr_plugin.report.curve_figures import draw_curves, draw_tradeoff
 from dlvr_plugin.report.tradeoff import second_metrics
@@ -64,6 +65,11 @@ def _draw_tradeoff(args: argparse.Namespace) -> tuple[str, Figure]:
                     f'{argument}: {folder} does not contain the metric {metric}. '
                     f'Available metrics: {", ".join(evaluation["metrics"])}.'
                 )
+    for folder, evaluation in evaluations.items():
+        try:
+            check_remaining(evaluation, evaluation['clips'])
+        except DataError as error:  # not fatal, because successive checkpoints are often tested into the same folder
+            LOG.warning(f'The scores in {folder} belong to earlier frames. {error}')
     _warn_of_differences(evaluations)
     points = _collect_points(evaluations, args.x, y_name)
     metrics = next(iter(evaluations.values()))['metrics']

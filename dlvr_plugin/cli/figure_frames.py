@@ -3,6 +3,7 @@
 import argparse
 import difflib
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import numpy as np
@@ -10,8 +11,10 @@ from matplotlib.figure import Figure
 
 from dlvr_plugin.cli.arguments import LOG
 from dlvr_plugin.cli.resolve import parse_results
+from dlvr_plugin.clips.related_clips import open_related
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.evaluation.compared_clips import ComparedClips, pair_clips
+from dlvr_plugin.evaluation.evaluated_clips import EvaluatedClips
 from dlvr_plugin.evaluation.evaluation_file import (
     GROUND_TRUTH,
     INPUT,
@@ -48,7 +51,9 @@ class _ClipSet:
                 for name, root in roots.items()
             }
         else:
-            self.sources = {name: ComparedClips(root, allow_cut_videos=True) for name, root in roots.items()}
+            open_clips = partial(ComparedClips, allow_cut_videos=True)
+            gt, *results = open_related(open_clips, [args.gt], list(roots.values())[:-1], clips=[self.clip])
+            self.sources = dict(zip(roots, [*results, gt], strict=True))
             pair_clips(list(self.sources.values())[::-1], [self.clip])
         reference = self.sources[self.last]
         self._reference_name = 'the ground truth' if self.last == GROUND_TRUTH else self.last
@@ -217,6 +222,11 @@ def _format_metrics(evaluation: Evaluation, clips: _ClipSet, frame: int) -> dict
             value = per_frame[frame] if frame < len(per_frame) else None
             values.append('–' if value is None else f'{value:.{entry["decimals"]}f}')
         notes[name] = ' / '.join(values)
+    for name, source in clips.sources.items():
+        if name != GROUND_TRUTH or 'gt_root' in evaluation:
+            evaluated = EvaluatedClips(evaluation, INPUT if name in clips.input_scales else name, source.root)
+            evaluated.warn_of_mere_list([clips.clip])
+            evaluated.check(clips.clip)
     return notes
 
 

@@ -1,6 +1,7 @@
 """Utilities for reloading previously evaluated frames and verifying that they have not been modified."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from pathlib import Path
 from typing import Any
 
 import numpy as np
@@ -16,18 +17,18 @@ from dlvr_plugin.ops.resize import enlarge_image
 class EvaluatedClips:
     """Reader for previously evaluated clips: a model's outputs, the ground truth or the low-quality inputs.
 
-    Use ``open_all`` to create all readers for an evaluation.
+    Use ``open_all`` to create all readers for an evaluation. ``root`` replaces the recorded path of moved frames.
 
     Raises:
         DataError: If the frames can no longer be read.
     """
 
-    def __init__(self, evaluation: Evaluation, name: str) -> None:
+    def __init__(self, evaluation: Evaluation, name: str, root: Path | None = None) -> None:
         self.name, self._evaluation = name, evaluation
         entry: Any = {'root': evaluation.get('gt_root'), 'clips': evaluation['clips']}
         if name != GROUND_TRUTH:
             entry = evaluation['input'] if name == INPUT else evaluation['methods'][name]
-        root, self._measured = entry['root'], entry['clips']
+        root, self._measured = root or Path(entry['root']), entry['clips']
         try:
             self.clips = ComparedClips.reopen(root, evaluation, name)  # the hashes verify that the content is the same
         except DataError as error:
@@ -51,6 +52,8 @@ class EvaluatedClips:
             )
         recorded, listed = self._measured[clip]['sha256'], self.clips.hash_list()
         found = listed if listed and recorded.keys() == listed.keys() else self.clips.hash_files(clip)
+        if list(found.values()) == list(recorded.values()):  # the files may have been renamed
+            return
         for name, digest in found.items():
             if recorded.get(name) != digest:
                 raise DataError(
@@ -106,8 +109,23 @@ def open_all(evaluation: Evaluation) -> list[EvaluatedClips]:
     Raises:
         DataError: If any frames can no longer be read.
     """
+    return [EvaluatedClips(evaluation, name) for name in _names_in(evaluation)]
+
+
+def _names_in(evaluation: Evaluation) -> list[str]:
     references = [name for name, key in ((INPUT, 'input'), (GROUND_TRUTH, 'gt_root')) if key in evaluation]
-    return [EvaluatedClips(evaluation, name) for name in (*evaluation['methods'], *references)]
+    return [*evaluation['methods'], *references]
+
+
+def check_remaining(evaluation: Evaluation, clips: Collection[str], roots: Mapping[str, Path] | None = None) -> None:
+    """Raise DataError if an evaluated clip has changed. Deleted clips pass, because their scores remain valid."""
+    for name in _names_in(evaluation):
+        try:
+            reader = EvaluatedClips(evaluation, name, (roots or {}).get(name))
+        except DataError:
+            continue
+        for clip in sorted(set(clips).intersection(reader.clips.names)):
+            reader.check(clip)
 
 
 def choose_clips(evaluation: Evaluation, wanted: Sequence[str] | None) -> list[str]:

@@ -19,7 +19,7 @@ from dlvr_plugin.core.filesystem.outputs import MANIFEST, foreign_file_error, is
 from dlvr_plugin.core.filesystem.removal import Proof, foreign_files, is_plain_file, remove_own
 from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.core.progress_bar import progress_bar
-from dlvr_plugin.evaluation.evaluated_clips import EvaluatedClips, choose_clips, open_all
+from dlvr_plugin.evaluation.evaluated_clips import EvaluatedClips, check_remaining, choose_clips, open_all
 from dlvr_plugin.evaluation.evaluation_file import Evaluation, read_evaluation
 from dlvr_plugin.report.page_template import MARK, build_page, collect_data, describe_frames
 from dlvr_plugin.report.tradeoff import parse_pair
@@ -97,6 +97,8 @@ def _write(source: Path | Evaluation, out: Path, options: ReportOptions) -> Repo
     clips = choose_clips(evaluation, options.clips)
     pairs = [parse_pair(pair, evaluation) for pair in options.pairs]
     methods = open_all(evaluation)
+    if hidden := evaluation['clips'].keys() - set(clips):  # their scores are part of the means
+        check_remaining(evaluation, hidden)
     _check_folder(out)
     is_own_frame = _frames_of_report(out)
     if not options.embed and (foreign := next(foreign_files(out / _FRAMES, is_own_frame), None)):

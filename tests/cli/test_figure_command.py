@@ -10,7 +10,9 @@ from torch.utils.tensorboard import SummaryWriter
 from dlvr_plugin.cli import figure, figure_frames
 from dlvr_plugin.cli.main import parse
 from dlvr_plugin.cli.resolve import parse_results
+from tests.command_line import dlvr
 from tests.conftest import make_clip
+from tests.report.small_evaluations import edited, hash_clip
 
 METRICS = {
     'psnr': {'label': 'PSNR', 'direction': 'higher', 'decimals': 2, 'unit': 'dB'},
@@ -91,6 +93,9 @@ def test_figure_reads_clips_and_metrics_from_evaluation_folder(clips, monkeypatc
     evaluation = write_evaluation(
         clips / 'evaluation', {'blue': (20, 1), 'perfect': (30, 0)}, roots, gt_root=str(clips / 'GT')
     )
+    with edited(evaluation) as content:
+        for name, entry in {'GT': content, **content['methods']}.items():
+            entry['clips']['walk']['sha256'] = hash_clip(clips / name, 'walk')
     drawn = Mock(wraps=figure_frames.draw_crops)
     monkeypatch.setattr(figure_frames, 'draw_crops', drawn)
     for frame in range(4):
@@ -197,3 +202,21 @@ def test_parse_results_maps_names_to_folders():
     ):
         with pytest.raises(ValueError, match=message):
             parse_results(items)
+
+
+@pytest.mark.parametrize('changed', ['blue', 'GT'])
+def test_scores_of_changed_frames_are_detected(clips, monkeypatch, host_log, changed):
+    monkeypatch.chdir(clips)
+    for root in ('blue', 'GT'):
+        shutil.copytree(f'{root}/walk', f'{root}/other')
+    assert dlvr('evaluate --gt GT --results ours=blue --out ev --skip-frames 0 --jobs 1') == 0
+    crops = 'figure crops --evaluation ev --clip walk --frame 1 --box 0 0 8 8 --dpi 30 --out f.png'
+    assert dlvr(f'{crops} --results ours=perfect') == 1
+    shutil.copytree('blue', 'moved')
+    assert dlvr(f'{crops} --results ours=moved') == 0
+    make_clip(clips / changed / 'walk', 4, (64, 80), seed=1)
+    for command in (crops, 'report ev --clips other'):
+        assert dlvr(command) == 1
+        assert 'has changed' in host_log[-1]
+    assert dlvr('figure tradeoff ev --dpi 30 --out t.png') == 0
+    assert 'earlier frames' in host_log[-2]
