@@ -10,8 +10,9 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from dlvr_plugin.clips.clip_reader import ClipReader
+from dlvr_plugin.clips.own_outputs import skip_restored
 from dlvr_plugin.core.errors import DataError, UserError
+from dlvr_plugin.evaluation.compared_clips import ComparedClips
 from dlvr_plugin.evaluation.protocol import Protocol
 from dlvr_plugin.metrics import METRICS
 from dlvr_plugin.metrics.spec import MetricSpec
@@ -22,6 +23,7 @@ from dlvr_plugin.options.problems import KeyPath, OptionsError, Problem, dotted,
 from dlvr_plugin.options.user_classes import load_classes_of
 from dlvr_plugin.options.yaml_reader import Document
 from dlvr_plugin.sweep.cases import Plan, PlannedRun
+from dlvr_plugin.sweep.fingerprints import selected_clips
 from dlvr_plugin.sweep.option_changes import ChangedOptions
 from dlvr_plugin.sweep.sweep_folder import Measure
 from dlvr_plugin.training.dry_run import try_run
@@ -38,6 +40,7 @@ def check_plan(plan: Plan, names: Sequence[str], *, runs_here: bool = True) -> N
         UserError: If validation fails. The message includes the file, line and key.
     """
     checked: list[tuple[str, Any]] = []
+    datasets = {}
     for name in names:
         planned = plan.runs[name]
         for kind, options in (('training', planned.training), ('test', planned.test)):
@@ -49,8 +52,41 @@ def check_plan(plan: Plan, names: Sequence[str], *, runs_here: bool = True) -> N
             checked.append(shape)
             _check_options(plan, options, is_train=kind == 'training', is_tried=runs_here)
             if kind == 'test':
-                test_set(options.document)
+                dataset = test_set(options.document)
+                datasets[repr(dataset)] = dataset
     check_metrics(plan)
+    for dataset in datasets.values():
+        _check_lengths(plan, dataset)
+
+
+def _check_lengths(plan: Plan, dataset: dict[str, Any]) -> None:
+    """Reject a test set whose clips are too short for the metrics or the protocol."""
+    gt = _open_ground_truth(dataset)
+    is_own = dataset['type'] == 'ClipTestDataset'  # other datasets can select and name clips in their own way
+    if gt.is_flat and not is_own and gt.looks_like_video():
+        return
+    measure, place = plan.sweep.measure, plan.file.document.place(('measure', 'metrics'))
+    temporal = [name for name in measure.metrics if METRICS[name].looks_at != 'frame']
+    lengths = {clip: gt.num_frames(clip) for clip in selected_clips(gt.names, dataset)}
+    if set(lengths.values()) <= {1}:
+        if temporal:
+            raise OptionsError(
+                f'{place}: measure.metrics: {temporal[0]} requires video clips, but {gt.root} contains single images. '
+                'Remove the metric.'
+            )
+        return
+    needed = 2 * Protocol(**measure.protocol).skip_frames + 1 + bool(temporal)
+    short = [clip for clip, length in lengths.items() if length < needed]
+    if short and (is_own or len(short) == len(lengths)):
+        raise OptionsError(
+            f'{place}: measure: clip {short[0]} in {gt.root} has {lengths[short[0]]} frames, but the evaluation '
+            f'requires {needed}. Reduce measure.protocol.skip_frames, or exclude the clip.'
+        )
+
+
+def _open_ground_truth(dataset: dict[str, Any]) -> ComparedClips:
+    root, clips = Path(dataset['dataroot_gt']).expanduser(), [str(name) for name in dataset.get('clips') or ()]
+    return ComparedClips(root, allow_cut_videos=True, without=skip_restored(root, clips))
 
 
 def _path_of(kind: str, options: ChangedOptions) -> dict[str, Any]:
@@ -142,7 +178,7 @@ def test_set(document: Document) -> dict[str, Any]:
             'compute metrics.'
         )
     try:
-        ClipReader(Path(section['dataroot_gt']).expanduser(), allow_images=True)
+        _open_ground_truth(section)
     except DataError as error:
         raise DataError(f'{document.place(key)}: datasets.{phase}.dataroot_gt: {error}') from error
     return section

@@ -10,7 +10,9 @@ from basicsr.utils import get_root_logger
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.evaluation.evaluation_file import Evaluation
 from dlvr_plugin.report.training_log import Series, read_scalars, short_name
+from dlvr_plugin.sweep.fingerprints import Fingerprints
 from dlvr_plugin.sweep.results import check_alike, read_measured, result_of
+from dlvr_plugin.sweep.run_state import has_current_scores
 from dlvr_plugin.sweep.sweep_folder import Case, Sweep
 
 _TOTALS = ('l_g', 'l_d', 'l_t')  # loss prefixes of the generator, the host model's discriminator, and T
@@ -98,9 +100,11 @@ def read_checkpoints(sweep: Sweep, cases: Sequence[Case]) -> dict[str, list[Eval
     """
     found: dict[str, list[Evaluation]] = {}
     names: dict[str, Evaluation] = {}
+    seen = Fingerprints()
     for case in cases:
         runs = list({run.name: run for run in case.runs.values()}.values())
-        iterations = [set(sweep.measured_iterations(run)) for run in runs]
+        is_current = functools.partial(has_current_scores, sweep, case, seen=seen)
+        iterations = [{each for each in sweep.measured_iterations(run) if is_current(run, each)} for run in runs]
         shared: Collection[int] = set.intersection(*(each for each in iterations if each)) if any(iterations) else ()
         for iteration in sorted(shared):
             of_runs = {
@@ -110,7 +114,7 @@ def read_checkpoints(sweep: Sweep, cases: Sequence[Case]) -> dict[str, list[Eval
             }
             found[f'{case.title}@{iteration}'] = list(of_runs.values())
             names |= of_runs
-        last = {run.name: sweep.metrics_file(run) for run in runs if not shared and sweep.metrics_file(run).exists()}
+        last = {run.name: sweep.metrics_file(run) for run in runs if not shared and is_current(run, None)}
         if last:
             of_runs = {run: read_measured(file) for run, file in last.items()}
             found[case.title] = list(of_runs.values())

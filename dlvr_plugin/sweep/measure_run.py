@@ -1,15 +1,16 @@
 """Evaluation of a sweep run: runs inference on the test set, then computes the ``dlvr evaluate`` metrics."""
 
-import copy
 import filecmp
 import math
 import re
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 import torch
 from basicsr.utils import get_root_logger
 
+from dlvr_plugin.clips.related_clips import open_related
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.files import write_atomic
 from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_inside
@@ -21,10 +22,10 @@ from dlvr_plugin.evaluation.evaluation_run import EvaluationRun
 from dlvr_plugin.evaluation.protocol import Protocol
 from dlvr_plugin.metrics import METRICS
 from dlvr_plugin.metrics.weights import MetricNetwork
-from dlvr_plugin.options.output_paths import resolve_output_paths
 from dlvr_plugin.sweep.check_plan import load_network
 from dlvr_plugin.sweep.run_state import (
     checkpoints_to_measure,
+    dataset_options,
     has_stage,
     mark_stage,
     results_folder,
@@ -62,7 +63,7 @@ def measure_run(sweep: Sweep, name: str, restore: Callable[[Path], object]) -> N
                 continue
             if iteration is not None and iteration == iterations[-1] and _is_copy_of_final(sweep, run, iteration):
                 target = sweep.metrics_file(run, iteration)
-                target.parent.mkdir(exist_ok=True)
+                mark_stage(sweep, case, run, iteration, 'restoring')  # records the current inputs
                 write_atomic(target, sweep.metrics_file(run).read_bytes())
                 mark_stage(sweep, case, run, iteration, 'measured')
             else:
@@ -118,17 +119,16 @@ def _remove_results(folder: Path) -> None:
 
 
 def _evaluate(sweep: Sweep, case: Case, run: Run, iteration: int | None) -> Evaluation:
-    options = copy.deepcopy(test_options(sweep, run, iteration))
-    resolve_output_paths(options, sweep.root)
-    (section,) = options['datasets'].values()
+    section = dataset_options(sweep, run)
     measure, protocol = sweep.measure, Protocol(**sweep.measure.protocol)
     device = torch.device('cuda') if torch.cuda.is_available() else None
     networks: dict[str, MetricNetwork] = {}
     for name in measure.metrics:
         networks |= load_network(protocol.specify(METRICS[name]), measure, protocol, str(device or 'cpu'))
     allow_cut = bool(section.get('allow_cut_videos', False))
-    gt = ComparedClips(Path(section['dataroot_gt']).expanduser(), allow_cut_videos=allow_cut)
     restored = ComparedClips(results_folder(sweep, run, iteration) / 'visualization' / section['name'])
+    open_clips = partial(ComparedClips, allow_cut_videos=allow_cut)
+    (gt,) = open_related(open_clips, [Path(section['dataroot_gt']).expanduser()], clips=restored.names)
     pair_clips([gt, restored])
     return EvaluationRun(
         gt,

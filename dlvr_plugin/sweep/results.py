@@ -11,6 +11,8 @@ import numpy as np
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.evaluation.evaluation_file import Evaluation, MethodEntry, MetricEntry, read_evaluation
+from dlvr_plugin.sweep.fingerprints import Fingerprints
+from dlvr_plugin.sweep.run_state import has_current_scores
 from dlvr_plugin.sweep.statistics import Scores
 from dlvr_plugin.sweep.sweep_folder import Case, Sweep
 
@@ -55,16 +57,19 @@ class SweepResults:
 
 
 def read_results(sweep: Sweep) -> SweepResults:
-    """Read the results for the final checkpoint of every evaluated run.
+    """Read the results for the final checkpoint of every evaluated run. Outdated results are skipped.
 
     Raises:
         DataError: If no run has been evaluated, an evaluation is invalid, or two evaluations used different settings.
             The message names the affected files.
     """
-    cases = {}
+    cases, seen = {}, Fingerprints()
     for case in sweep.cases:
-        files = {run.name: sweep.metrics_file(run) for run in case.runs.values()}
-        measured = {run: read_measured(file) for run, file in files.items() if file.exists()}
+        measured = {
+            name: read_measured(sweep.metrics_file(run))
+            for name, run in {run.name: run for run in case.runs.values()}.items()
+            if has_current_scores(sweep, case, run, None, seen)
+        }
         cases[case.title] = CaseResults(case, measured)
     evaluations = {run: each for case in cases.values() for run, each in case.evaluations.items()}
     if not evaluations:

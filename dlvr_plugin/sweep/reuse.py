@@ -5,8 +5,9 @@ import shutil
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from dlvr_plugin.core.filesystem.files import atomic_folder
+from dlvr_plugin.core.filesystem.files import atomic_folder, free_name
 from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
+from dlvr_plugin.core.platforms import rename
 from dlvr_plugin.core.typed_values import plain
 from dlvr_plugin.evaluation.journal import digest_of
 from dlvr_plugin.sweep.run_state import is_trained
@@ -38,7 +39,9 @@ def reuse(sweep: Sweep, run: Run, other: Sweep, source: Run) -> None:
     target = sweep.experiment_folder(run)
     with FolderLock(lock_beside(target), target):
         losses = sweep.tb_folder(run)
-        if other.tb_folder(source).is_dir() and not losses.exists():
+        if losses.exists():  # the curves of a deleted experiment
+            rename(losses, free_name(losses, '_archived'))
+        if other.tb_folder(source).is_dir():
             _copy(other.tb_folder(source), losses)
         _copy(other.experiment_folder(source), target)  # copied last, because it marks the run as finished
 

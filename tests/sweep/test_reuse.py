@@ -88,3 +88,11 @@ def test_dry_run_lists_reusable_runs(clip_root, finished, capsys, monkeypatch, h
     assert ' 0 iterations' in out
     assert main(['sweep', 'run', file, '--dry-run', '--reuse', 'odl']) == 1
     assert "'odl' does not exist" in host_log[-1]
+
+
+def test_reuse_replaces_the_curves_of_a_deleted_experiment(clip_root, finished):
+    sweep = sweep_named('new', clip_root)
+    run, other, source = next(find_reusable(sweep, [finished]))
+    sweep.tb_folder(run).mkdir()
+    reuse(sweep, run, other, source)
+    assert (sweep.tb_folder(run) / 'events').read_text() == source.name

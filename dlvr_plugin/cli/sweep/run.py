@@ -83,7 +83,7 @@ def run(args: argparse.Namespace) -> int:
     from dlvr_plugin.sweep.live_table import LiveTable
     from dlvr_plugin.sweep.recorded_runs import join_recorded
     from dlvr_plugin.sweep.run_process import RunProcess
-    from dlvr_plugin.sweep.run_state import write_option_file
+    from dlvr_plugin.sweep.run_state import review_scores, write_option_file
     from dlvr_plugin.sweep.scheduler import Scheduler
     from dlvr_plugin.sweep.shared_machine import find_gpus, slot_environment
     from dlvr_plugin.sweep.sweep_file import read_sweep_file
@@ -114,6 +114,7 @@ def run(args: argparse.Namespace) -> int:
     with FolderLock(lock_inside(folder), folder, 'Wait for the running sweep to finish, or stop it.'):
         sweep = join_recorded(plan.sweep)
         write_sweep(sweep)
+        review_scores(sweep, {each.name for _, each in chosen})
         _reuse(sweep, chosen, others)
         for _, each in chosen:
             if each.trains:
