@@ -1,22 +1,24 @@
 """Utilities for expanding a sweep file into configurations (cases) and individual training runs."""
 
 import itertools
-import re
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+from dlvr_plugin.clips.clip_folders import log_once
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.typed_values import as_yaml
 from dlvr_plugin.evaluation.evaluation_file import GROUND_TRUTH
 from dlvr_plugin.options.problems import KeyPath, OptionsError
 from dlvr_plugin.options.yaml_reader import Document, read_file
 from dlvr_plugin.sweep.option_changes import ChangedOptions
+from dlvr_plugin.sweep.slugs import choose_slugs
 from dlvr_plugin.sweep.sweep_file import SweepFile
-from dlvr_plugin.sweep.sweep_folder import Case, Measure, Run, Sweep
+from dlvr_plugin.sweep.sweep_folder import FILE_NAME, Case, Measure, Run, Sweep, read_sweep
 
-_LONGEST_NAME, _LONGEST_SLUG = 120, 60
+_LONGEST_NAME = 120
 Changes = tuple[KeyPath, KeyPath]
 """An override: the option key to set, or () for a mapping of overrides, and the key of its value in the sweep file."""
 
@@ -67,6 +69,8 @@ class _Planner:
         self._name: str = self._value['name']
         self._seeds: list[int] = self._value['seeds']
         self._bases: dict[str, Document] = {}
+        folder = self._root / 'sweeps' / self._name
+        self._recorded = read_sweep(folder) if (folder / FILE_NAME).exists() else None
         self._slugs: dict[str, str] = {}
         self._before: dict[str, Case] = {}
         self._runs: dict[str, PlannedRun] = {}
@@ -82,12 +86,15 @@ class _Planner:
 
     def plan(self) -> Plan:
         self._reject_debug_name(self._name, ('name',))
+        sources = list(self._sources())
+        self._choose_slugs([*self._value['before'], *(source.name for source in sources)])
         for name in self._value['before']:
             self._before[name] = self._plan_before(name)
-        cases = [replace(self._plan_case(source), label=source.label) for source in self._sources()]
+        cases = [replace(self._plan_case(source), label=source.label) for source in sources]
         names = [case.name for case in cases]
+        uses = Counter(text for case in cases for text in {case.name, case.title})
         for case in cases:
-            if any(case.label in (other.name, other.title) for other in cases if other is not case):
+            if case.label and uses[case.label] > 1:
                 raise self._error(('cases',), f'the label {case.label!r} is also the name or label of another case.')
         reference = self._value.get('reference') or names[0]
         if reference not in names:
@@ -116,26 +123,30 @@ class _Planner:
             )
 
     def _check_name(self, name: str, key: KeyPath) -> None:
-        if not name.strip() or not name.isprintable() or len(name) > _LONGEST_NAME or name == GROUND_TRUTH:
+        is_long = len(name) > _LONGEST_NAME and key != ('axes',)  # the names in a grid are generated
+        if not name.strip() or not name.isprintable() or is_long or name == GROUND_TRUTH:
             raise self._error(
                 key,
                 f'invalid case name {name!r}. Names must be non-empty, printable and at most {_LONGEST_NAME} '
                 f'characters long. The name {GROUND_TRUTH} is reserved for the ground truth.',
             )
 
-    def _slug(self, name: str, key: KeyPath) -> str:
-        """Convert a case name to a unique slug for use in file names."""
-        self._check_name(name, key)
-        self._reject_debug_name(name, key)
-        slug = re.sub(r'[^\w.]+', '-', name)[:_LONGEST_SLUG].strip('-.')
-        if not slug:
-            raise self._error(key, f'the name must contain a letter or a digit, got {name!r}.')
-        if slug in self._slugs:
-            raise self._error(
-                key, f'{self._slugs[slug]!r} and {name!r} both map to the file name {slug}. Rename one of them.'
-            )
-        self._slugs[slug] = name
-        return slug
+    def _key_of(self, name: str) -> KeyPath:
+        return next(((group, name) for group in ('cases', 'before') if name in self._value[group]), ('axes',))
+
+    def _choose_slugs(self, names: list[str]) -> None:
+        for name, count in Counter(names).items():
+            self._check_name(name, self._key_of(name))
+            if count > 1:
+                raise self._error(self._key_of(name), f'the name {name!r} is used twice. Rename or remove one of them.')
+        self._slugs = choose_slugs(names, self._recorded)
+
+    def _report_ignored_seed(self, case: str, value: Any, key: KeyPath) -> None:
+        """Reject a case that claims an unused seed. Only warn for shared options, and for cases that must resume."""
+        error = self._error(key, f'manual_seed: {as_yaml(value)} has no effect. List the seeds under seeds instead.')
+        if key[0] in ('cases', 'axes') and not (self._recorded and case in self._recorded.named_cases):
+            raise error
+        log_once(str(error))
 
     def _base(self, path: str, key: KeyPath) -> Document:
         """Load and cache a base option file. If loading fails, report the error at ``key`` in the sweep file."""
@@ -148,7 +159,7 @@ class _Planner:
 
     def _plan_before(self, name: str) -> Case:
         section, key = self._value['before'][name], ('before', name)
-        slug = self._slug(name, key)
+        slug = self._slugs[name]
         changes: tuple[Changes, ...] = (((), (*key, 'options')),)
         if section.get('seeds', 'each') == 'each':
             runs = {
@@ -182,6 +193,9 @@ class _Planner:
                 training.assign(into, value, document, at)
             else:
                 training.apply(value, document, at)
+            given = value if into == ('manual_seed',) else None if into else (value or {}).get('manual_seed')
+            if given not in (None, seed, '{seed}'):
+                self._report_ignored_seed(case, given, at)
         name = f'{self._name}_{suffix}'
         training.set(('manual_seed',), seed, document.place(('seeds', self._seeds.index(seed))))
         training.set(('name',), name, document.place(('name',)))
@@ -219,8 +233,7 @@ class _Planner:
         return value
 
     def _plan_case(self, source: _CaseSource) -> Case:
-        key: KeyPath = ('cases', source.name) if source.name in self._value['cases'] else ('axes',)
-        slug = self._slug(source.name, key)
+        key, slug = self._key_of(source.name), self._slugs[source.name]
         if source.result_of is None:
             runs = {
                 seed: self._plan_run(

@@ -1,5 +1,6 @@
 """Schema and parser for sweep files."""
 
+import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -14,6 +15,8 @@ from dlvr_plugin.options.find_problems import refuse
 from dlvr_plugin.options.problems import Problem
 from dlvr_plugin.options.sections import Option, Section, section
 from dlvr_plugin.options.yaml_reader import Document, force, read_file
+
+MOST_RUNS = 10_000  # the options of all runs are held in memory, and are checked before the first run starts
 
 _ANY_NAME = r'(?s).+'
 _CHANGES = section(Section({}, is_open=True), 'option overrides, with dotted or nested keys', or_nothing=True)
@@ -39,7 +42,7 @@ def read_sweep_file(path: Path, forced: Sequence[str] = ()) -> SweepFile:
     problems: list[Problem] = []
     value = _section().check(document.value, (), problems)
     if not problems:
-        problems = _find_contradictions(value)
+        problems = _find_excess(value) or _find_contradictions(value)
     refuse(document, problems)
     for name in ('before', 'options', 'cases', 'axes'):
         value[name] = value.get(name) or {}
@@ -99,6 +102,21 @@ def _measure() -> Section:
             'checkpoints': Option(Literal['last', 'all'], 'checkpoints to evaluate'),
         }
     )
+
+
+def _find_excess(value: dict[str, Any]) -> list[Problem]:
+    """Return an error if the sweep has too many runs, without expanding its grid."""
+    points = math.prod(len(values) for values in (value.get('axes') or {}).values())
+    cases = sum(1 if 'result_of' in (case or {}) else points for case in (value.get('cases') or {'': {}}).values())
+    runs = max(cases, points) * len(value['seeds'])
+    if runs <= MOST_RUNS:
+        return []
+    count = f'{runs:,}' if runs < 10**15 else f'about 1e{math.log10(runs):.0f}'
+    message = (
+        f'results in {count} runs (cases x grid points x seeds), but the limit is {MOST_RUNS:,}. Use fewer values, or '
+        'split the sweep into several files.'
+    )
+    return [Problem(('axes' if points > 1 else 'seeds',), message)]
 
 
 def _find_contradictions(value: dict[str, Any]) -> list[Problem]:

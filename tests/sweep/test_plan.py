@@ -97,9 +97,9 @@ def test_valid_sweep_passes_validation_without_writing_files(clip_root):
     [
         ({'seed': [1]}, 'seed:', 'seed: .*Did you mean seeds'),
         ({'seeds': [1, 1]}, 'seeds:', 'seeds: .*1 more than once'),
-        ({'cases': {'a b': {}, 'a-b': {}}, 'reference': None}, 'a-b:', "'a b' and 'a-b' .*file name"),
+        ({'cases': {'a-b': {}}, 'axes': {'scale': [4, 4]}}, 'axes:', 'scale=4.* twice'),
         ({'cases': {'x' * 121: {}}, 'reference': None}, 'xxx:', '120 characters'),
-        ({'cases': {'debug': {}}, 'reference': None}, 'debug:', "'debug'"),
+        ({'name': 'debug'}, 'name:', "'debug'"),
         ({'reference': 'Our'}, 'reference:', 'Did you mean Ours'),
         ({'cases': {'P': {'result_of': 'pretain'}}}, 'result_of:', 'Did you mean pretrain'),
         ({'options': {'path.pretrain_network_g': '{pre}/x.pth'}}, "'{pre}/x.pth'", "{pre} .*'before'"),
