@@ -23,6 +23,7 @@ from dlvr_plugin.core.program import freeze_objects, garbage_collection_paused
 # Instructions for enabling skipped tests, keyed by a substring of the skip reason.
 _REMEDIES = {
     'Chromium': 'install Chromium: apt-get install chromium',
+    'pdflatex': 'install LaTeX: apt-get install texlive-latex-base',
     'Playwright': "pip install --editable '.[test]'",
     'mmcv': "pip install --editable '.[mmcv]'",
     'wandb': "pip install --editable '.[wandb]'",

@@ -19,6 +19,7 @@ from dlvr_plugin.report.figure_style import (
     MARKERS,
     SMALL_FONT_SIZE,
     WIDTH,
+    as_label,
     figure_style,
     line_style,
     new_figure,
@@ -47,7 +48,7 @@ def draw_curves(runs: Mapping[str, Mapping[str, Series]], tags: Sequence[str], *
     """
     num_columns = 2 if len(tags) in (2, 4) else min(3, len(tags))
     num_rows = math.ceil(len(tags) / num_columns)
-    handles = [Line2D([], [], label=name, **line_style(index)) for index, name in enumerate(runs)]
+    handles = [Line2D([], [], label=as_label(name), **line_style(index)) for index, name in enumerate(runs)]
     if any(tag in run and not np.isfinite(run[tag].values).all() for run in runs.values() for tag in tags):
         handles.append(Line2D([], [], color='0.3', marker='x', linestyle='none', markersize=4, label='NaN or infinite'))
     has_legend = len(handles) > 1
@@ -100,7 +101,7 @@ def _draw_curve_panel(axes: Axes, tag: str, runs: Mapping[str, Mapping[str, Seri
         )
     if is_wide(np.concatenate(all_values)):
         axes.set_yscale('log')
-    axes.set_title(short_name(tag), pad=3)
+    axes.set_title(as_label(short_name(tag)), pad=3)
     axes.xaxis.set_major_locator(MaxNLocator(5, integer=True))
     axes.xaxis.set_major_formatter(EngFormatter(sep=''))
     axes.grid(True)
@@ -135,7 +136,7 @@ def draw_tradeoff(points: Mapping[str, tuple[float, float]], x: MetricEntry, y: 
             axes.plot(*zip(*places, strict=True), color=color, marker=marker, markersize=4.5, linewidth=0.9)
             for number, (checkpoint, point) in enumerate(members):
                 is_last = number == len(members) - 1
-                labels.append((_label(checkpoint, is_last), color, point))
+                labels.append((as_label(_label(checkpoint, is_last)), color, point))
         for metric, axis in ((x, axes.xaxis), (y, axes.yaxis)):
             arrow = '↑' if metric['direction'] == 'higher' else '↓'
             axis.set_label_text(f'{metric["label"]}{" [" + metric["unit"] + "]" if metric["unit"] else ""} {arrow}')

@@ -12,7 +12,9 @@ from dlvr_plugin.report.table_formats import (
     TERMINAL,
     Style,
     describe_infinite,
+    escape_markdown,
     format_csv_rows,
+    format_latex_comments,
     format_value,
     mark_ranks,
 )
@@ -49,13 +51,14 @@ def format_csv(evaluation: Evaluation) -> str:
 
 def format_markdown(evaluation: Evaluation) -> str:
     """Return the mean scores as a Markdown table modeled on Table 2 of the paper, plus the evaluation settings."""
-    return '\n'.join([_format_means(evaluation, MARKDOWN, 'Method', _means(evaluation)), *_notes(evaluation)]) + '\n'
+    notes = map(escape_markdown, _notes(evaluation))
+    return '\n'.join([_format_means(evaluation, MARKDOWN, 'Method', _means(evaluation)), *notes]) + '\n'
 
 
 def format_latex(evaluation: Evaluation) -> str:
     """Return the mean scores as a LaTeX ``tabular`` modeled on Table 2 of the paper."""
     table = _format_means(evaluation, LATEX, 'Method', _means(evaluation))
-    return ''.join(f'% {line}\n' for line in _notes(evaluation)) + table
+    return format_latex_comments(_notes(evaluation)) + table
 
 
 def _notes(evaluation: Evaluation) -> list[str]:

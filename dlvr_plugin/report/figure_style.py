@@ -2,7 +2,7 @@
 
 import io
 from collections.abc import Sequence
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -11,10 +11,12 @@ import numpy as np
 from matplotlib.axes import Axes
 from matplotlib.backends.backend_agg import FigureCanvasAgg
 from matplotlib.figure import Figure
+from matplotlib.mathtext import MathTextParser
 from matplotlib.text import Text
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.outputs import write_outputs
+from dlvr_plugin.report.latex_text import MATH
 
 WIDTH = 7.0
 """Figure width in inches, spanning both columns of a paper."""
@@ -89,10 +91,19 @@ def draw_edge(axes: Axes, color: str, width: float) -> None:
     axes.spines[:].set(visible=True, color=color, linewidth=width)
 
 
+def as_label(name: str) -> str:
+    """Escape the dollar signs in a name, unless they enclose math that Matplotlib can typeset."""
+    if '$' in name and '$' not in MATH.sub('', name):
+        with suppress(ValueError, RecursionError):
+            MathTextParser('path').parse(name)
+            return name
+    return name.replace('$', r'\$')
+
+
 def add_text(figure: Figure, x: float, y: float, text: str, **properties: Any) -> Text:
     """Add text at (x, y), measured in inches from the top-left corner. The default alignment is top center."""
     width, height = figure.get_size_inches()
-    return figure.text(x / width, 1 - y / height, text, **{'ha': 'center', 'va': 'top', **properties})
+    return figure.text(x / width, 1 - y / height, as_label(text), **{'ha': 'center', 'va': 'top', **properties})
 
 
 def fit_texts(texts: Sequence[Text], width: float) -> float:

@@ -3,10 +3,12 @@
 import csv
 import io
 import math
+import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from dlvr_plugin.evaluation.evaluation_file import Evaluation, MetricEntry
+from dlvr_plugin.report.latex_text import CHARACTER_MACRO, MATH, escape_latex
 from dlvr_plugin.report.text_table import format_table
 
 
@@ -89,7 +91,8 @@ def format_latex_table(headers: Sequence[str], rows: Sequence[Sequence[str]]) ->
     cells = [[escape_latex(row[0]), *row[1:]] for row in (headers, *rows)]
     head, *body = [' & '.join(line).replace('∞', r'$\infty$') + r' \\' for line in cells]
     lines = [f'\\begin{{tabular}}{{l{"c" * (len(headers) - 1)}}}', r'\hline', head, r'\hline', *body, r'\hline']
-    return '\n'.join([*lines, r'\end{tabular}']) + '\n'
+    macros = [CHARACTER_MACRO] if any(r'\dlvrchar' in line for line in lines) else []
+    return '\n'.join([*macros, *lines, r'\end{tabular}']) + '\n'
 
 
 def format_csv_rows(rows: Iterable[Iterable[object]]) -> str:
@@ -106,15 +109,15 @@ def format_csv_rows(rows: Iterable[Iterable[object]]) -> str:
 
 
 def escape_markdown(text: str) -> str:
-    """Escape pipes and HTML tags so that the text can be used in a Markdown table cell."""
-    return text.replace('|', '\\|').replace('<', '&lt;')
+    """Escape pipes, HTML tags, links and emphasis so that the text can be used in a Markdown table cell."""
+    parts = MATH.split(' '.join(text.splitlines()))
+    parts[::2] = [re.sub(r'[\\*`~]|(?<![^\W_])_|_(?![^\W_])', r'\\\g<0>', part) for part in parts[::2]]
+    return ''.join(parts).replace('|', '\\|').replace('<', '&lt;').replace('](', ']\\(')
 
 
-def escape_latex(text: str) -> str:
-    """Escape LaTeX special characters so that the text is typeset literally."""
-    replacements = {character: f'\\{character}' for character in '&%$#_{}'}
-    replacements |= {'\\': r'\textbackslash{}', '~': r'\textasciitilde{}', '^': r'\textasciicircum{}'}
-    return ''.join(replacements.get(character, character) for character in text)
+def format_latex_comments(notes: Iterable[str]) -> str:
+    """Format notes as LaTeX comments, even if a name in them contains a line break."""
+    return ''.join(f'% {line}\n' for note in notes for line in note.splitlines())
 
 
 TERMINAL = Style(('\033[1m%s\033[0m', '\033[4m%s\033[0m'), heading_of, format_table)

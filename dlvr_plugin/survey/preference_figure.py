@@ -5,7 +5,16 @@ from collections.abc import Sequence
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 
-from dlvr_plugin.report.figure_style import COLORS, FONT_SIZE, WIDTH, add_text, figure_style, fit_texts, new_figure
+from dlvr_plugin.report.figure_style import (
+    COLORS,
+    FONT_SIZE,
+    WIDTH,
+    add_text,
+    as_label,
+    figure_style,
+    fit_texts,
+    new_figure,
+)
 from dlvr_plugin.survey.preference import exact_interval
 from dlvr_plugin.survey.tables import MODE_NAMES
 from dlvr_plugin.survey.tally import Group, Tally
@@ -49,6 +58,6 @@ def _fill(axes: Axes, group: Group) -> None:
         axes.plot([share], [y], 'D' if clip is None else 'o', color=color, markersize=4)
     axes.axvline(50, color='0.5', linewidth=0.7, linestyle='--', zorder=0)
     axes.set(xlim=(0, 100), ylim=(-0.6, len(lines) - 0.4), xlabel='preference rate (%) with 95% confidence interval')
-    axes.set_yticks(range(len(lines)), [clip or 'all' for clip in lines])
+    axes.set_yticks(range(len(lines)), [as_label(clip or 'all') for clip in lines])
     axes.grid(axis='x')
     axes.spines[['top', 'right']].set_visible(False)

@@ -14,7 +14,9 @@ from dlvr_plugin.report.table_formats import (
     TERMINAL,
     Style,
     Table,
+    escape_markdown,
     format_csv_rows,
+    format_latex_comments,
     format_latex_table,
     format_markdown_table,
     format_value,
@@ -93,7 +95,7 @@ def format_plain(content: TableContent) -> str:
 def format_markdown(content: TableContent) -> str:
     """Format the tables as Markdown, followed by a list of notes."""
     tables = [format_markdown_table(*table) for table in _tables(content, MARKDOWN)]
-    return '\n'.join(tables) + '\n' + ''.join(f'- {note}\n' for note in _notes(content))
+    return '\n'.join(tables) + '\n' + ''.join(f'- {escape_markdown(note)}\n' for note in _notes(content))
 
 
 def format_latex(content: TableContent) -> str:
@@ -102,7 +104,7 @@ def format_latex(content: TableContent) -> str:
     for headers, rows in _tables(content, LATEX):
         signed = [[row[0], *(re.sub(r'-(?=\d)', '$-$', cell) for cell in row[1:])] for row in rows]
         tables.append(format_latex_table(headers, signed))
-    return ''.join(f'% {note}\n' for note in _notes(content)) + '\n'.join(tables)
+    return format_latex_comments(_notes(content)) + '\n'.join(tables)
 
 
 def format_csv(content: TableContent) -> str:

@@ -58,7 +58,7 @@ def test_table_warns_about_too_few_clips_for_confidence_intervals():
 def test_special_characters_in_table_names_are_escaped():
     evaluation = make_evaluation({'a|b_c & 50%': (1, 1), 'y': (2, 2)})
     assert '| a\\|b_c & 50% |' in format_markdown(evaluation)
-    assert r'a|b\_c \& 50\%' in format_latex(evaluation)
+    assert r'a$|$b\_c \& 50\%' in format_latex(evaluation)
 
 
 def test_ansi_codes_do_not_affect_column_width():

@@ -94,7 +94,7 @@ def test_special_characters_are_escaped_in_latex_and_markdown():
     study = plain_study((('a_b & 50%', 'x|y'),), ('c_1|2',))
     tally = count_answers(study, simulate(study, lambda _: 0.5, seed=0))
     assert r'a\_b \& 50\%' in format_latex(study, tally)
-    assert r'c\_1|2' in format_latex(study, tally)
+    assert r'c\_1$|$2' in format_latex(study, tally)
     assert r'x\|y' in format_markdown(study, tally)
     assert r'c\_1' not in format_markdown(study, tally)
     assert r'c_1\|2' in format_markdown(study, tally)

@@ -91,7 +91,7 @@ def test_latex_table_highlights_best_values_and_escapes_special_characters(sweep
     assert '\\begin{tabular}{lcc}\n\\hline\nCase & runs & LPIPS$\\downarrow$ \\\\\n\\hline\n' in text
     assert 'Ours & 2 & \\textbf{0.200} \\\\\n' in text
     assert '95\\% interval & LPIPS$\\downarrow$ \\\\\n' in text
-    assert 'w/o | 50\\% & $-$0.110 ($-$0.110 to $-$0.110) \\\\\n' in text
+    assert 'w/o $|$ 50\\% & $-$0.110 ($-$0.110 to $-$0.110) \\\\\n' in text
     assert text.count('\\begin{tabular}') == text.count('\\end{tabular}') == 3
 
 
