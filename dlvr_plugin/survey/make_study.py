@@ -16,7 +16,16 @@ from dlvr_plugin.survey.answers import AnswerStore
 from dlvr_plugin.survey.page_texts import read_texts
 from dlvr_plugin.survey.plan import draw_turns, sample_frames
 from dlvr_plugin.survey.static_pages import write_pages
-from dlvr_plugin.survey.stimuli import BICUBIC, GOOD, PictureFormat, Request, Requests, write_stimuli
+from dlvr_plugin.survey.stimuli import (
+    BICUBIC,
+    GOOD,
+    PictureFormat,
+    Place,
+    Request,
+    Requests,
+    rank_for_checks,
+    write_stimuli,
+)
 from dlvr_plugin.survey.study import (
     FRAMES,
     SITE,
@@ -137,9 +146,7 @@ def _list_comparisons(
     good = GROUND_TRUTH if 'gt_root' in evaluation else pairs[0].method
     places = [(clip, frame) for clip in clips for frame in _places(evaluation, clip, options)]
 
-    def compare(
-        kind: Kind, mode: Mode, place: tuple[str, int | None], sources: tuple[str, str], pair: int | None = None
-    ) -> Comparison:
+    def compare(kind: Kind, mode: Mode, place: Place, sources: tuple[str, str], pair: int | None = None) -> Comparison:
         clip, frame = place
         rate = None if frame is not None else evaluation['clips'][clip]['frame_rate'] or options.frame_rate
         shown = tuple(range(len(evaluation['clips'][clip]['frames']))) if frame is None else (frame,)
@@ -155,20 +162,23 @@ def _list_comparisons(
         for mode in modes:
             for place in places:
                 yield compare('trial', mode, place, (pair.method, pair.reference), index)
+    detailed = rank_for_checks(evaluation, good, places) if options.checks else places
     for index in range(options.checks):
-        # Cycle through the frames and methods, from opposite ends for the two check types, to avoid repeats.
+        # Cycle through the frames and methods to avoid repeats.
         mode, method = modes[index % len(modes)], pairs[index % len(pairs)][index // len(pairs) % 2]
         yield compare('same', mode, places[index % len(places)], (method, method))
-        yield compare('bicubic', mode, places[-1 - index % len(places)], (GOOD, BICUBIC))
+        yield compare('bicubic', mode, detailed[index % len(detailed)], (GOOD, BICUBIC))
     for index in range(options.practice):
-        yield compare('practice', modes[index % len(modes)], places[index % len(places)], (GOOD, BICUBIC))
+        yield compare('practice', modes[index % len(modes)], detailed[-1 - index % len(detailed)], (GOOD, BICUBIC))
 
 
 def _places(evaluation: Evaluation, clip: str, options: StudyOptions) -> list[int | None]:
     """Return the indices of the frames to show from a clip, or ``[None]`` to show the whole clip."""
     if options.whole_clips:
         return [None]
+    length = len(evaluation['clips'][clip]['frames'])
+    count = min(options.frames, length) if options.frames == StudyOptions.frames else options.frames
     try:
-        return list(sample_frames(len(evaluation['clips'][clip]['frames']), options.frames))
+        return list(sample_frames(length, count))
     except InvalidValueError as error:
         raise InvalidValueError(f'Clip {clip}: {error}') from error

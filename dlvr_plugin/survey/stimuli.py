@@ -1,13 +1,15 @@
 """Stimuli for a user study: frames read from an evaluation and saved under anonymized file names."""
 
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import groupby
 from pathlib import Path
 from typing import NamedTuple
 
 import cv2
 import numpy as np
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import ImageFormat
 from dlvr_plugin.core.filesystem.files import naming
 from dlvr_plugin.core.progress_bar import progress_bar
@@ -24,6 +26,7 @@ Both are cropped to a multiple of the scale factor.
 """
 
 _GT_SCALE, _RESULT_SCALE = 4, 8  # a result may itself look like a 4x upscale, so it needs stronger degradation
+_CLEAR_BLUR = 3.0  # the RMS difference in code values from which a blurred copy is assumed to be recognizable
 _FIXED_MTIME = 946684800  # 2000-01-01; real timestamps would reveal each file's method through the write order
 
 
@@ -37,6 +40,9 @@ class Request(NamedTuple):
     copy: int = 0  # distinguishes stimuli that show the same frames
     owner: str = GROUND_TRUTH  # source of the ``GOOD`` and ``BICUBIC`` frames: the ground truth or a method
 
+
+Place = tuple[str, int | None]
+"""A clip and a frame index, or None for the whole clip."""
 
 Requests = dict[Request, int]
 """Maps each distinct request to the index of its stimulus."""
@@ -84,6 +90,25 @@ def write_stimuli(
         )
         for request, stimulus in requests.items()
     )
+
+
+def rank_for_checks(evaluation: Evaluation, owner: str, places: Sequence[Place]) -> list[Place]:
+    """Return the places that differ clearly from their blurred copies, best first, or warn and return the best one."""
+    reader, differences = EvaluatedClips(evaluation, owner), dict.fromkeys(places, 0.0)
+    for clip, group in groupby(places, key=lambda place: place[0]):
+        reader.check(clip)
+        frames, length = {frame for _, frame in group if frame is not None}, reader.clips.num_frames(clip)
+        for index, image in _read(reader, clip, frames or {length // 4, length // 2, 3 * length // 4}):
+            sharp, blurred = (_prepare(image, Request(each, clip, (), None, owner=owner)) for each in (GOOD, BICUBIC))
+            place = clip, index if frames else None
+            differences[place] = max(differences[place], cv2.norm(sharp, blurred) / sharp.size**0.5)
+    ranked = sorted(places, key=lambda place: -differences[place])
+    if (best := differences[ranked[0]]) < _CLEAR_BLUR:
+        get_logger().warning(
+            f'No sampled frame of {owner} differs clearly from its blurred copy (at most {best:.1f} code values RMS), '
+            'so careful participants may fail the attention check. Use clips with more detail, or pass --checks 0.'
+        )
+    return [place for place in ranked if differences[place] >= _CLEAR_BLUR] or ranked[:1]
 
 
 def _owner_of(request: Request) -> str:

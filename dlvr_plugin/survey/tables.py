@@ -11,6 +11,7 @@ from dlvr_plugin.report.table_formats import (
     escape_latex,
     escape_markdown,
     format_csv_rows,
+    format_latex_comments,
     format_latex_table,
     format_markdown_table,
 )
@@ -18,7 +19,7 @@ from dlvr_plugin.report.text_table import format_table
 from dlvr_plugin.survey.answers import StoredAnswer
 from dlvr_plugin.survey.preference import Interval, agreement, binomial_p_value, bradley_terry, exact_interval
 from dlvr_plugin.survey.study import Mode, Study
-from dlvr_plugin.survey.tally import Group, Reason, Tally, count_wins
+from dlvr_plugin.survey.tally import Group, Reason, Tally, count_wins, expected_choice, list_exclusions
 
 MODE_NAMES: dict[Mode, str] = {'toggle': 'toggle view', 'side': 'side by side'}
 
@@ -50,7 +51,7 @@ def format_markdown(study: Study, tally: Tally) -> str:
 
 def format_latex(study: Study, tally: Tally) -> str:
     """Format the preference rates (%) as one LaTeX ``tabular`` per presentation mode, as in Table 8 of the paper."""
-    comments = ''.join(f'% {line}\n' for line in format_notes(study, tally).splitlines())
+    comments = format_latex_comments([format_notes(study, tally)])
     tables = []
     for mode, groups in _by_mode(tally):
         headers, rows = _paper_table(groups)
@@ -66,7 +67,7 @@ def format_csv(study: Study, answers: Sequence[StoredAnswer]) -> str:
     """
     rows: list[Sequence[object]] = [_COLUMNS]
     numbers = {each.token: index for index, each in enumerate(study.participants)}
-    for answer in answers:
+    for answer, exclusion in zip(answers, list_exclusions(study, answers), strict=True):
         participant = numbers[answer.participant]
         turn = study.participants[participant].turns[answer.turn]
         comparison = study.comparisons[turn.comparison]
@@ -77,7 +78,8 @@ def format_csv(study: Study, answers: Sequence[StoredAnswer]) -> str:
         row = [participant, answer.turn, comparison.kind, comparison.mode, comparison.clip, comparison.frame]
         row += [*sides, answer.choice, preferred, record['seconds'], record['switches']]
         row += [*(record['screen'][name] for name in _SCREEN), record['view']['scale']]
-        rows.append([*row, record['language'], f'{answer.received:.3f}'])
+        row += [record['language'], f'{answer.received:.3f}']
+        rows.append([*row, expected_choice(study, comparison, turn), exclusion])
     return format_csv_rows(rows)
 
 
@@ -85,7 +87,7 @@ _SCREEN = ('width', 'height', 'window_width', 'window_height', 'pixel_ratio')
 _COLUMNS = [
     *('participant', 'turn', 'kind', 'mode', 'clip', 'frame', 'a', 'b', 'choice', 'preferred', 'seconds', 'switches'),
     *(f'screen_{name}' for name in _SCREEN),
-    *('scale', 'language', 'received'),
+    *('scale', 'language', 'received', 'expected', 'excluded'),
 ]
 
 

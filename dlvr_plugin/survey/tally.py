@@ -97,12 +97,7 @@ def count_answers(study: Study, answers: Sequence[StoredAnswer]) -> Tally:
             if comparison.clip not in group.clips:
                 group.clips = (*group.clips, comparison.clip)
     turns = {each.token: each.turns for each in study.participants}
-    failed = Counter(
-        answer.participant
-        for answer, comparison, turn in _resolve(study, answers)
-        if _fails(study, answer, comparison, turn)
-    )
-    rejected = {token for token, count in failed.items() if count > study.rules.max_failed_checks}
+    rejected = _find_rejected(study, answers)
     same: Counter[str] = Counter()
     for answer, comparison, turn in _resolve(study, answers):
         if comparison.kind == 'same':
@@ -127,6 +122,24 @@ def count_answers(study: Study, answers: Sequence[StoredAnswer]) -> Tally:
     )
 
 
+def list_exclusions(study: Study, answers: Sequence[StoredAnswer]) -> list[Reason | None]:
+    """Return the reason for excluding each answer. It is None for valid answers, checks and practice trials."""
+    rejected = _find_rejected(study, answers)
+    return [
+        None if comparison.pair is None else _why_excluded(study, answer, comparison, rejected)
+        for answer, comparison, _ in _resolve(study, answers)
+    ]
+
+
+def _find_rejected(study: Study, answers: Sequence[StoredAnswer]) -> set[str]:
+    failed = Counter(
+        answer.participant
+        for answer, comparison, turn in _resolve(study, answers)
+        if expected_choice(study, comparison, turn) not in (None, answer.choice)
+    )
+    return {token for token, count in failed.items() if count > study.rules.max_failed_checks}
+
+
 def _resolve(study: Study, answers: Sequence[StoredAnswer]) -> Iterator[tuple[StoredAnswer, Comparison, Turn]]:
     turns = {each.token: each.turns for each in study.participants}
     for answer in answers:
@@ -138,8 +151,8 @@ def _prefers_first(answer: StoredAnswer, turn: Turn) -> bool:
     return (answer.choice == 'b') == turn.swapped
 
 
-def _fails(study: Study, answer: StoredAnswer, comparison: Comparison, turn: Turn) -> bool:
-    """Return True if an answer fails an attention check.
+def expected_choice(study: Study, comparison: Comparison, turn: Turn) -> str | None:
+    """Return the answer that passes an attention check, or None if every answer is accepted.
 
     There are two types of attention checks:
 
@@ -148,8 +161,8 @@ def _fails(study: Study, answer: StoredAnswer, comparison: Comparison, turn: Tur
     - ``same``: Two identical images are shown. The participant must answer 'no difference', if the study allows it.
     """
     if comparison.kind == 'bicubic':
-        return answer.choice == 'none' or not _prefers_first(answer, turn)
-    return comparison.kind == 'same' and study.allow_no_difference and answer.choice != 'none'
+        return 'b' if turn.swapped else 'a'
+    return 'none' if comparison.kind == 'same' and study.allow_no_difference else None
 
 
 def _why_excluded(study: Study, answer: StoredAnswer, comparison: Comparison, rejected: set[str]) -> Reason | None:

@@ -3,6 +3,7 @@ import hmac
 import json
 import re
 
+from dlvr_plugin.cli.main import main
 from dlvr_plugin.survey.static_pages import collect_files
 from tests.survey.helpers import body_of
 
@@ -102,3 +103,15 @@ def test_participant_page_does_not_leak_other_tokens_or_keys(store):
         assert [other for other, key in keys.items() if key in page] == [token]
         assert [other for other in keys if other in page] == [token]
         assert store.study.key not in page
+
+
+def test_collect_reads_or_names_every_file_in_a_folder(store, tmp_path, host_log):
+    (sent := tmp_path / 'sent/first').mkdir(parents=True)
+    command = ['survey', 'collect', str(store.path.parent), str(sent.parent)]
+    assert main(command) == 1
+    for name in ('a.json', '../b.JSON', '../c.json.txt'):
+        write_file(store, sent / name)
+    for name in ('mail.zip', 'notes.txt'):
+        (sent / name).touch()
+    assert main(command) == 0
+    assert all(part in ' '.join(host_log) for part in ('3 files merged', 'mail.zip', 'notes.txt'))

@@ -49,7 +49,7 @@ def add_parser(commands: Any) -> None:
         type=int,
         default=3,
         metavar='N',
-        help='number of evenly spaced frames to show from each clip (default: 3)',
+        help='number of evenly spaced frames to show from each clip (default: 3, or all frames of a shorter clip)',
     )
     shown.add_argument(
         '--whole-clips', action='store_true', help='show whole clips, looped and in sync, instead of single frames'
