@@ -12,6 +12,8 @@ from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
 from dlvr_plugin.core.user_modules import add_import_flag
 from dlvr_plugin.options.arguments import input_path
 
+_PYTORCH_SUFFIXES = ('.pth', '.pt', '.ckpt')
+_EXPORT = 'export'  # the key that distinguishes an exported PyTorch file from other checkpoints
 _MAX_EXPANDED_BYTES = 2**28  # size limit for a tensor that is larger than its storage
 
 if TYPE_CHECKING:
@@ -34,7 +36,8 @@ def add_parser(groups: Any) -> None:
         'target',
         type=Path,
         nargs='?',
-        help='output safetensors file (default: the checkpoint path with the extension .safetensors)',
+        help='output file, whose extension selects the format: .safetensors, .onnx, or .pth, .pt or .ckpt for PyTorch '
+        '(default: the checkpoint path with the extension .safetensors)',
     )
     parser.add_argument(
         '--safetensors',
@@ -60,7 +63,7 @@ def add_parser(groups: Any) -> None:
     parser.add_argument(
         '--param-key', help='checkpoint key of the weights to export (default: params_ema if present, otherwise params)'
     )
-    parser.add_argument('--half', action='store_true', help='store float32 weights as float16 (safetensors only)')
+    parser.add_argument('--half', action='store_true', help='store float32 weights as float16 (not for ONNX)')
     parser.add_argument(
         '--force', action='store_true', help='overwrite the output file if it was created by this command'
     )
@@ -76,32 +79,31 @@ def _size(text: str) -> tuple[int, int]:
 def run(args: argparse.Namespace) -> None:
     """Export the checkpoint and print a summary of the output file."""
     import torch
-    from safetensors.torch import save
 
-    from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
+    from dlvr_plugin.core.filesystem.files import make_folder
     from dlvr_plugin.core.filesystem.outputs import check_output
     from dlvr_plugin.weights.checkpoint import (
-        DESCRIPTION,
         description_in,
         key_to_restore_with,
         read_checkpoint,
         weights_in,
     )
-    from dlvr_plugin.weights.onnx_files import reject_onnx
+    from dlvr_plugin.weights.onnx_files import is_onnx, reject_onnx
 
     if sum(each is not None for each in (args.target, args.safetensors, args.onnx)) > 1:
         raise InvalidValueError('Only one output file can be written. Pass either --onnx FILE or --safetensors FILE.')
     reject_onnx(args.checkpoint)
-    if args.onnx is not None:
+    if args.onnx is not None or is_onnx(args.target or ''):
         from dlvr_plugin.cli import export_onnx  # imports all architectures
 
+        args.onnx = args.onnx or args.target
         export_onnx.run(args)
         return
     for flag, value in (('--size', args.size), ('--opt', args.opt)):
         if value is not None:
-            raise InvalidValueError(f'{flag} requires --onnx, because a safetensors file contains only weights.')
+            raise InvalidValueError(f'{flag} requires --onnx, because the other formats contain only weights.')
     target = args.target or args.safetensors or args.checkpoint.with_suffix('.safetensors')
-    check_output(target, _is_export, force=args.force, inputs=[args.checkpoint])
+    check_output(target, is_exported_weights, force=args.force, inputs=[args.checkpoint])
     content = read_checkpoint(args.checkpoint)
     key = args.param_key or key_to_restore_with(content, args.checkpoint)
     if key is not None and key not in content:  # do not fall back to another key, as BasicSR would
@@ -117,18 +119,47 @@ def run(args: argparse.Namespace) -> None:
     if args.half:
         weights = {name: value.half() if value.dtype == torch.float32 else value for name, value in weights.items()}
     metadata = {'format': 'pt', 'source': args.checkpoint.name, 'param_key': key or ''}
-    if description := description_in(content, args.checkpoint):
-        metadata[DESCRIPTION] = json.dumps(description)
     make_folder(target.parent)
-    write_atomic(target, save(weights, metadata))
+    kind = _write(target, weights, metadata, description_in(content, args.checkpoint), by_name=not args.safetensors)
     count = sum(value.numel() for value in weights.values())
-    sys.stdout.write(f'{target}: {len(weights)} tensors, {count:,d} values{of_key}.\n')
+    sys.stdout.write(f'{target}: {len(weights)} tensors, {count:,d} values{of_key}. Format: {kind}.\n')
 
 
-def _is_export(path: Path) -> bool:
-    """Return True if the file is a safetensors file created by ``dlvr export``, based on its metadata."""
+def _write(
+    target: Path,
+    weights: 'dict[str, Tensor]',
+    metadata: dict[str, str],
+    description: dict[str, Any] | None,
+    *,
+    by_name: bool,
+) -> str:
+    """Write the weights and return the name of the format. With ``by_name``, the extension selects the format."""
+    from safetensors.torch import save
+
+    from dlvr_plugin.cli.output_names import warn_about_format
+    from dlvr_plugin.core.filesystem.files import write_atomic
+    from dlvr_plugin.core.filesystem.outputs import write_outputs
+    from dlvr_plugin.weights.checkpoint import DESCRIPTION, checkpoint_bytes
+
+    if by_name and target.suffix.lower() in _PYTORCH_SUFFIXES:
+        content = {'params': weights, _EXPORT: metadata, **({DESCRIPTION: description} if description else {})}
+        write_outputs({target: checkpoint_bytes(content)}, proof=is_exported_weights)
+        return 'PyTorch'
+    if target.suffix.lower() != '.safetensors':
+        warn_about_format(target, 'safetensors')
+    write_atomic(target, save(weights, metadata | ({DESCRIPTION: json.dumps(description)} if description else {})))
+    return 'safetensors'
+
+
+def is_exported_weights(path: Path) -> bool:
+    """Return True if ``dlvr export`` wrote a file as PyTorch weights, or as safetensors under any extension."""
     from safetensors import SafetensorError, safe_open
 
+    from dlvr_plugin.core.filesystem.outputs import is_own_output
+    from dlvr_plugin.weights.checkpoint import read_checkpoint
+
+    if path.suffix.lower() in _PYTORCH_SUFFIXES and is_own_output(path):
+        return _EXPORT in read_checkpoint(path)
     try:
         with safe_open(path, 'pt') as file:
             return {'source', 'param_key'} <= set(file.metadata() or ())

@@ -7,6 +7,7 @@ from importlib.resources import files
 from pathlib import Path
 
 from dlvr_plugin.basicsr_integration import apply_patches
+from dlvr_plugin.cli.export import is_exported_weights
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.filesystem.outputs import check_output
@@ -21,17 +22,19 @@ from dlvr_plugin.inference.onnx_export import (
     metadata_of,
     with_metadata,
 )
+from dlvr_plugin.weights.onnx_files import is_onnx
 
 _SCRIPT = files('dlvr_plugin.inference') / 'templates' / 'restore.vpy'
 _OLDER_SCRIPTS = (  # SHA-256 hashes of earlier versions of the template
     '05490aed79e584fec841f4065bbdc324c77c6c2128cebf796520c6cb88101e5b',
     '35131ee1c2c27e15d310d8896ad15472aa928e0d9e0f38aa169946090d265c2b',
+    '882f8518de588717939d06c90a212fbab126a9d30d294c0c98f944bd7c94a015',
 )
 
 
 def run(args: argparse.Namespace) -> None:
     """Write the ONNX file and the VapourSynth script, and print the graph's inputs and outputs."""
-    if args.onnx.suffix != '.onnx':
+    if not is_onnx(args.onnx):
         raise InvalidValueError(f'The --onnx path must end in .onnx, got {args.onnx}.')
     if args.half:
         raise InvalidValueError(
@@ -54,10 +57,14 @@ def run(args: argparse.Namespace) -> None:
     make_folder(args.onnx.parent)
     write_atomic(args.onnx, content)
     write_atomic(script, _SCRIPT.read_bytes())
-    size = f'{args.size[0]}x{args.size[1]}' if args.size else 'any size'
+    limits = {'multiples of': step.spec.multiple, 'at least': step.spec.smallest}
+    rule = ' and '.join(f'{words} {number}' for words, number in limits.items() if number > 1)
+    size = f'whose height and width are {rule}' if rule else 'of any size'
+    if args.size:
+        size = f'of {args.size[0]}x{args.size[1]}'
     sys.stdout.write(
-        f'{args.onnx}: {step.spec.arch} for frames of {size}, {", ".join(step.input_names)} -> '
-        f'{", ".join(step.output_names)}. Maximum difference from PyTorch: {difference:.1e}.\n'
+        f'{args.onnx}: {step.spec.arch} for frames {size}, {", ".join(step.input_names)} -> '
+        f'{", ".join(step.output_names)}. Maximum difference from PyTorch: {difference:.1e}. Format: ONNX.\n'
         f'{script}: VapourSynth script that restores a video with this model.\n'
     )
 
@@ -66,6 +73,8 @@ def _is_export(path: Path) -> bool:
     """Return True if the file is an ONNX model created by ``dlvr export``, based on its metadata."""
     from google.protobuf.message import DecodeError
 
+    if is_exported_weights(path):  # versions up to 0.6 wrote safetensors under this name
+        return True
     onnx, _ = import_onnx()
     try:
         model = onnx.load_model_from_string(path.read_bytes())

@@ -123,9 +123,11 @@ def _run(args: argparse.Namespace) -> int:
         return 1
     from basicsr.utils import get_root_logger
 
+    from dlvr_plugin.cli.output_names import check_output_names
     from dlvr_plugin.core.command import exit_code_of
 
     work = importlib.import_module(args.module)
     if args.module.startswith('dlvr_plugin.cli.'):  # train and test configure logging themselves, per process
         get_root_logger().setLevel(logging.INFO)
+        check_output_names(args)
     return exit_code_of(lambda: work.run(args))

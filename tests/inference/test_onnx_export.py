@@ -1,7 +1,9 @@
 """Tests that ``dlvr export --onnx`` files match PyTorch when they are run according to their metadata."""
 
 import json
+import runpy
 import sys
+from unittest.mock import MagicMock
 
 import numpy as np
 import pytest
@@ -227,8 +229,6 @@ def test_export_uses_option_file_when_checkpoint_has_no_metadata(tmp_path):
 @pytest.mark.parametrize('name', ['EDSR', 'DBN', 'STFAN', 'FRNet'])
 def test_vapoursynth_script_matches_pytorch(tmp_path, name):
     vs = pytest.importorskip('vapoursynth')
-    import runpy
-
     network = FAST[name]
     net, _ = export(tmp_path, network)
     frames = torch.rand(6, 3, 36, 46)
@@ -249,4 +249,21 @@ def test_vapoursynth_script_matches_pytorch(tmp_path, name):
         str(tmp_path / 'net.vpy'), init_globals={'clip': clip.resize.Bicubic(format=vs.YUV420P8, matrix_s='709')}
     )
     video = vs.get_output(0).clip
-    assert (video.format.id, video.get_frame(0).props['_Matrix']) == (vs.YUV420P8, 1)
+    assert (video.format.id, video.get_frame(0).props['_Matrix']) == (vs.YUV420P8, 6)
+
+
+@pytest.mark.parametrize(('height', 'matrix', 'expected'), [(480, 6, 1), (240, 1, 6), (720, 9, 1)])
+def test_vapoursynth_output_has_the_usual_matrix_of_its_size(tmp_path, monkeypatch, height, matrix, expected):
+    export(tmp_path, COMPACT)
+    monkeypatch.setitem(sys.modules, 'vapoursynth', vs := MagicMock())
+    vs.core.resize.Bicubic.return_value = clip = MagicMock(height=height, width=720)
+    clip.get_frame().props = {'_Matrix': matrix}
+    vs.core.std.ModifyFrame().height = 2 * height
+    runpy.run_path(str(tmp_path / 'net.vpy'), init_globals={'clip': clip})
+    first, last = (call.kwargs for call in vs.core.resize.Bicubic.call_args_list)
+    assert (first['matrix_in'], last['matrix']) == (matrix, expected)
+
+
+def test_summary_names_the_size_constraint(tmp_path, capsys):
+    export(tmp_path, {'type': 'RRDBNet', 'num_in_ch': 3, 'num_out_ch': 3, 'scale': 2, 'num_feat': 4, 'num_block': 1})
+    assert 'multiples of 2' in capsys.readouterr().out

@@ -2,8 +2,9 @@
 
 Requires numpy, onnxruntime and the BestSource source plugin. Usage:
 
-    vspipe -c y4m --arg source=clip.mkv NAME.vpy - | ffmpeg -i - restored.mkv
+    vspipe -c y4m --arg source=clip.mkv NAME.vpy - | ffmpeg -i - -i clip.mkv -map 0:v -map "1:a?" -c:a copy restored.mkv
 
+The pipe carries no aspect ratio. For non-square pixels, as on DVDs, add -aspect 16:9 or -aspect 4:3 before the output.
 A recurrent network processes the clip in order from the first frame. Seeking resets its hidden state.
 """
 
@@ -28,10 +29,16 @@ scale, num_frame, multiple, smallest = (int(facts[key]) for key in ('scale', 'nu
 states = json.loads(facts.get('states', '{}'))
 names = [each.name for each in session.get_inputs()]
 
+
+def usual_matrix(height):
+    """Return the color matrix that players assume for untagged video: BT.709 for HD, and otherwise BT.601."""
+    return 1 if height >= 720 else 6
+
+
 # The color matrix of the video (0 is RGB). If it is unspecified, guess it from the frame height.
 matrix = video.get_frame(0).props.get('_Matrix', 2)
 if matrix == 2:
-    matrix = 1 if video.height >= 720 else 6
+    matrix = usual_matrix(video.height)
 is_rgb = video.format.color_family == vs.RGB
 clip = core.resize.Bicubic(video, format=vs.RGBS, **({} if is_rgb else {'matrix_in': matrix}))
 
@@ -75,5 +82,7 @@ def restore(n, f):
 blank = core.std.BlankClip(clip, width=scale * clip.width, height=scale * clip.height, keep=True)
 inputs = [neighbour(offset) for offset in range(-(num_frame // 2), num_frame // 2 + 1)]
 restored = core.std.ModifyFrame(blank, [blank, *inputs], restore)
-restored = core.resize.Bicubic(restored, format=video.format.id, **({} if is_rgb else {'matrix': matrix}))
+# A pipe carries no color tags, so the result must have the colors that are assumed for its size.
+colors = {} if is_rgb else {'matrix': usual_matrix(restored.height), 'range_s': 'limited'}
+restored = core.resize.Bicubic(restored, format=video.format.id, **colors)
 restored.set_output()
