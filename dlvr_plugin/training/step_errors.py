@@ -11,6 +11,7 @@ from torch import nn
 
 from dlvr_plugin.core.errors import InvalidValueError, UserError
 from dlvr_plugin.method._runtime.scalar_loss import ScalarLoss
+from dlvr_plugin.options.problems import value_at
 from dlvr_plugin.weights.held_losses import LOSS_OPTIONS
 
 _NOT_SCALAR = 'train.{0} must return a scalar. Set train.{0}.reduction to mean, or choose another type.'
@@ -87,10 +88,20 @@ def _explain_error(model: BaseModel, error: str) -> str | None:
             f'network_g returns clips {tuple(output.shape)}, but a loss or a discriminator accepts only single frames. '
             'Use VideoRecurrentGANModel, which splits the clips, or a loss for clips such as LPIPSLoss.'
         )
+    wanted = {'model_type': 'SRModel', 'datasets.train.num_frame': 1}
+    if value_at(model.opt, ('datasets', 'train', 'type')) == 'ClipDataset':
+        wanted['datasets.train.gt_frames'] = 'middle'
+    if hasattr(model, 'net_t'):  # the loss network still needs its window of frames
+        wanted = {'host_model': 'SRModel'}
+    elif model.opt.get('model_type') in ('SRGANModel', 'ESRGANModel'):
+        del wanted['model_type']
+    missing = [
+        f'{key}: {value}' for key, value in wanted.items() if value_at(model.opt, tuple(key.split('.'))) != value
+    ]
+    advice = f'Set {" and ".join(missing)}.' if missing else 'Use a dataset of single images.'
     return (
-        f'datasets.train must return single frames, because network_g appears to be a single-image network, but each '
-        f'sample has {lq.shape[1]} frames. Set host_model: SRModel, or set model_type: SRModel and '
-        'datasets.train.num_frame: 1.'
+        'datasets.train must return single frames, because network_g appears to be a single-image network, but each '
+        f'sample is a clip with shape {tuple(lq.shape[1:])}. {advice}'
     )
 
 

@@ -14,7 +14,7 @@ from dlvr_plugin.training.step_errors import explaining_step_errors
     ('generator', 'advice'), [(nn.Conv2d(3, 3, 1), 'num_frame: 1'), (nn.Identity(), 'VideoRecurrentGANModel')]
 )
 def test_a_convolution_on_clips_is_traced_to_the_generator_or_the_loss(generator, advice):
-    model = SimpleNamespace(lq=torch.zeros(1, 2, 3, 8, 8))
+    model = SimpleNamespace(lq=torch.zeros(1, 2, 3, 8, 8), opt={})
 
     def step():
         model.output = generator(model.lq)
@@ -22,3 +22,13 @@ def test_a_convolution_on_clips_is_traced_to_the_generator_or_the_loss(generator
 
     with pytest.raises(InvalidValueError, match=advice), explaining_step_errors(model):
         step()
+
+
+def test_advice_for_a_single_image_network_names_only_missing_options():
+    opt = {'model_type': 'SRModel', 'datasets': {'train': {'type': 'ClipDataset', 'num_frame': 1}}}
+    model = SimpleNamespace(lq=torch.zeros(2, 1, 3, 8, 8), opt=opt)
+    with (
+        pytest.raises(InvalidValueError, match='Set datasets.train.gt_frames: middle.$'),
+        explaining_step_errors(model),
+    ):
+        nn.Conv2d(3, 3, 1)(model.lq)
