@@ -14,6 +14,7 @@ import torch
 import yaml
 
 from dlvr_plugin.core.errors import DataError
+from tests.conftest import make_clip
 from tests.helpers import REPOSITORY
 
 BENCHMARKS = REPOSITORY / 'scripts/benchmarks'
@@ -249,3 +250,23 @@ def test_benchmark_flags_resolve_only_files(tmp_path):
     words = ['--curves', '--footage', 'my clip.mp4', str(tmp_path / 'cpu'), '--device', 'cpu']
     found = run_bash(tmp_path, '-c', code, BENCHMARKS / 'read_flags.sh', *words).stdout.splitlines()
     assert found == [*words[:2], str(tmp_path / 'my clip.mp4'), *words[3:]]
+
+
+def test_cached_scores_follow_the_content_of_metric_weights(judge, tmp_path, monkeypatch):
+    monkeypatch.setattr(judge, 'Scorer', lambda alexnet, vgg16: lambda *_: [{'LPIPS': float(alexnet.read_text())}])
+    args = SimpleNamespace(out=tmp_path, lpips_weights=tmp_path / 'alex.pth', vgg_weights=None)
+    crops = {'a': np.zeros((16, 16, 3), np.uint8)}
+    for value in (1, 2):
+        args.lpips_weights.write_text(str(value))
+        assert judge.score(crops, {'net': crops}, args)['net']['a']['LPIPS'] == value
+
+
+def test_degraded_input_is_not_reused_for_other_clips(judge, tmp_path):
+    quality = importlib.import_module('quality')
+    make_input = partial(quality.make_input, tmp_path / 'clean', tmp_path / 'input', quality.INPUTS[0])
+    for _ in range(2):
+        make_clip(tmp_path / 'clean/a', 2, (16, 16))
+        make_input()
+    make_clip(tmp_path / 'clean/a', 2, (16, 16), seed=1)
+    with pytest.raises(DataError, match='other clips'):
+        make_input()

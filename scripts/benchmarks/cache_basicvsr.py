@@ -10,12 +10,15 @@ from pathlib import Path
 
 import numpy as np
 import torch
+from derived_folders import ORIGIN, is_cached
 from tqdm import tqdm
 
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import CheckpointError, DataError
 from dlvr_plugin.core.filesystem.files import atomic_folder, write_atomic
+from dlvr_plugin.core.filesystem.regular_files import hash_file
+from dlvr_plugin.evaluation.journal import digest_of
 from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
 from dlvr_plugin.weights.checkpoint import read_weights
 
@@ -33,9 +36,11 @@ def cache_clips(weights: Path, clips: Path, target: Path, *, restored: bool = Fa
     except RuntimeError as error:
         raise CheckpointError(f"{weights} does not contain BasicSR's BasicVSR. Pass its official weights.") from error
     reader = ClipReader(clips)
-    names = [name for name in reader.names if not (target / name).exists()]
+    of_weights = hash_file(weights)
+    origins = {name: digest_of([of_weights, reader.hash_files(name)]) for name in reader.names}
+    names = [name for name in reader.names if not is_cached(target / name, origins[name])]
     if kept := len(reader.names) - len(names):
-        print(f'Skipping {kept} clips that are already in {target}. If the clips or weights changed, use a new folder.')
+        print(f'Skipping {kept} clips that are already in {target}.')
     for name in tqdm(names, unit='clip', disable=None):
         frames = np.stack(list(reader.read_frames(name)))[..., ::-1]
         height, width = (side - side % SCALE for side in frames.shape[1:3])
@@ -50,6 +55,7 @@ def cache_clips(weights: Path, clips: Path, target: Path, *, restored: bool = Fa
         with atomic_folder(target / name) as partial:
             np.save(partial / FEATURES, features.cpu().numpy())
             np.save(partial / FRAMES, frames)
+            (partial / ORIGIN).write_bytes(origins[name].encode())
     if restored:
         _cache_outputs(net.to(device), [target / name for name in reader.names], device)
 

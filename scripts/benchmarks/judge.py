@@ -23,7 +23,7 @@ from pathlib import Path
 import numpy as np
 import torch
 from judge_images import Crops, blind_pairs, contact_sheet, draw_curves
-from judge_runs import checkpoints_of, comparison_parser, markdown_table, paired_change, training_minutes
+from judge_runs import checkpoints_of, comparison_parser, hash_settings, markdown_table, paired_change, training_minutes
 from judge_scores import CACHED, DECIMALS, Scorer, chroma_noise, flat_noise, overshoot, phase_variation
 from torch import Tensor
 
@@ -111,7 +111,7 @@ def score(truths: Crops, results: Mapping[Path, Crops], args: argparse.Namespace
     """Score each crop of each checkpoint. The cache is keyed by content, and is saved after each crop."""
     file, scorer = args.out / 'cache.json', None
     cache = json.loads(file.read_bytes()) if file.exists() else {}
-    settings = repr((args.lpips_weights, args.vgg_weights, *CACHED)).encode()
+    settings = hash_settings(args.lpips_weights, args.vgg_weights) + repr(list(CACHED)).encode()
     scores: dict[Path, Scores] = defaultdict(dict)
     reference = next(iter(results.values()))
     true_noise = max(float(np.mean([flat_noise(each, each) for each in truths.values()])), 1e-6)

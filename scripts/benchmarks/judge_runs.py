@@ -9,6 +9,8 @@ import numpy as np
 from scipy import stats
 
 from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.filesystem.regular_files import hash_file
+from dlvr_plugin.options.arguments import split_named_path
 
 
 def comparison_parser(description: str) -> argparse.ArgumentParser:
@@ -29,10 +31,15 @@ def add_methods(parser: argparse.ArgumentParser, kind: str) -> None:
 
 
 def _named_path(text: str) -> tuple[str, Path]:
-    name, _, path = text.partition('=')
+    name, path = split_named_path(text)
     if not name or not path:
         raise argparse.ArgumentTypeError(f'expected NAME=PATH, got {text}.')
     return name, Path(path)
+
+
+def hash_settings(*files: Path | None) -> bytes:
+    """Return the part of a cache key that identifies optional files, such as the weights of a metric, by content."""
+    return repr([file and hash_file(file) for file in files]).encode()
 
 
 def checkpoints_of(path: Path) -> dict[int, Path]:

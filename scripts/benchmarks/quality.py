@@ -15,11 +15,14 @@ from pathlib import Path
 import av
 import cv2
 import numpy as np
+from derived_folders import ORIGIN, is_cached
 
 from dlvr_plugin.cli.main import main as run_command
 from dlvr_plugin.clips.clip_folders import list_frames
+from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.filesystem.files import atomic_folder
 from dlvr_plugin.data.preparation.build import write_clip
+from dlvr_plugin.evaluation.journal import digest_of
 
 INPUTS = ('clean', 'soft', 'crf18', 'crf23', 'crf30')
 
@@ -46,9 +49,12 @@ def degrade(frames: list[np.ndarray], kind: str) -> list[np.ndarray]:
 
 
 def make_input(clean: Path, target: Path, kind: str) -> None:
-    """Write a degraded copy of each clip, unless ``target`` exists."""
-    if not target.exists():
+    """Write a degraded copy of each clip, unless ``target`` already contains it."""
+    reader = ClipReader(clean)
+    origin = digest_of({name: reader.hash_files(name) for name in reader.names})
+    if not is_cached(target, origin):
         with atomic_folder(target) as partial:
+            (partial / ORIGIN).write_bytes(origin.encode())
             for clip in filter(Path.is_dir, clean.iterdir()):
                 frames = [cv2.imread(str(clip / name)) for name in list_frames(clip)]
                 write_clip(partial / clip.name, degrade(frames, kind))

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import numpy as np
 import torch
-from judge_runs import checkpoints_of, comparison_parser, markdown_table, training_minutes
+from judge_runs import checkpoints_of, comparison_parser, hash_settings, markdown_table, training_minutes
 from torch import nn
 
 from dlvr_plugin.clips.images import decode_image
@@ -51,7 +51,7 @@ class Scorer:
         self.nets = {path: load_model(path, option_file=args.opt).generator.net for path in checkpoints}
         self.dists = DistsDistance(weights=args.vgg_weights, device=args.device)
         self.lpips = LpipsDistance('alex', weights=args.lpips_weights, device=args.device)
-        settings = repr((args.lpips_weights, args.vgg_weights)).encode()
+        settings = hash_settings(args.lpips_weights, args.vgg_weights, args.opt)
         self.hashes = {path: hashlib.sha256(settings + path.read_bytes()).digest() for path in checkpoints}
         self.file, self.device = args.out / 'scores.json', args.device
         self.cache = json.loads(self.file.read_bytes()) if self.file.exists() else {}

@@ -110,3 +110,11 @@ def test_unusable_input_is_rejected(script, weights, tmp_path):
         script.cache_clips(tmp_path / 'other.pth', tmp_path / 'clips', tmp_path / 'cache')
     with pytest.raises(DataError, match='no cached clips'):
         dataset(tmp_path / 'cache')
+
+
+def test_cache_is_not_reused_for_other_weights(script, weights, tmp_path):
+    make_clip(tmp_path / 'clips/a', 2, (132, 132))
+    script.cache_clips(weights, tmp_path / 'clips', tmp_path / 'cache')
+    torch.save({'params': BasicVSR(num_block=30).state_dict()}, weights)
+    with pytest.raises(DataError, match='other clips or weights'):
+        script.cache_clips(weights, tmp_path / 'clips', tmp_path / 'cache')
