@@ -16,6 +16,7 @@ from torch.utils.data import Dataset
 
 from dlvr_plugin.clips.clip_store import Clip, ClipStore, check_gaps, check_pair, missing_frames, read_meta_info
 from dlvr_plugin.clips.dataset_origin import check_ground_truth
+from dlvr_plugin.clips.own_outputs import find_restored, log_restored
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.registries import DATASET_REGISTRY, register_in
 from dlvr_plugin.data.any_degradation import AnyDegradation, log_degradation, read_degradation
@@ -59,6 +60,8 @@ class ClipDataset(Dataset):
         self.num_frame, self.gt_frames = options.num_frame, options.gt_frames
         is_lmdb = options.io_backend.get('type') == 'lmdb'
         self.gt_store = ClipStore(options.dataroot_gt, is_lmdb=is_lmdb)
+        # Skipping these clips would change the samples of a resumed run.
+        log_restored(self.gt_store.root, find_restored(self.gt_store.root)[0])
         self.lq_stores = [ClipStore(root, is_lmdb=is_lmdb) for root in options.lq_roots]
         for store in self.lq_stores:
             check_ground_truth(self.gt_store.root, store.root)

@@ -6,6 +6,8 @@ low-quality size.
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields
+from functools import partial
+from pathlib import Path
 from typing import Annotated, Any, ClassVar, Literal
 
 import numpy as np
@@ -15,6 +17,7 @@ from torch.utils.data import Dataset
 
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.clips.dataset_origin import check_ground_truth
+from dlvr_plugin.clips.related_clips import open_related
 from dlvr_plugin.core.declarations import Range, check_arguments
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.registries import DATASET_REGISTRY, register_in
@@ -199,13 +202,12 @@ class ClipTestDataset(Dataset):
             log_degradation(self.name, self.degradation, is_default=not options.degradation)
         radius = self.degradation.radius if self.degradation else 0
         num_kept = 2 * max(self.num_frame, 1) + 2 * radius + 1
-        self._gt, self._lq = (
-            None
-            if root is None
-            else RecentFrames(ClipReader(root, allow_cut_videos=options.allow_cut_videos, allow_images=True), num_kept)
-            for root in (options.dataroot_gt, options.dataroot_lq)
-        )
-        self._readers = [frames.reader for frames in (self._gt, self._lq) if frames is not None]
+        gt, lq = ([] if root is None else [Path(root)] for root in (options.dataroot_gt, options.dataroot_lq))
+        open_clips = partial(ClipReader, allow_cut_videos=options.allow_cut_videos, allow_images=True)
+        named = [str(name) for names in (options.clips, options.exclude_clips) for name in names or ()]
+        self._readers = open_related(open_clips, gt, lq, clips=named)
+        self._gt = RecentFrames(self._readers[0], num_kept) if gt else None
+        self._lq = RecentFrames(self._readers[-1], num_kept) if lq else None
         if self._gt is not None and self._lq is not None:
             check_ground_truth(self._gt.reader.root, self._lq.reader.root)
             self._lq.reader.name_images_like(self._gt.reader.names)

@@ -7,6 +7,8 @@ import pytest
 
 from dlvr_plugin.clips.clip_folders import log_once
 from dlvr_plugin.clips.clip_store import ClipStore
+from dlvr_plugin.data import ClipDataset, ClipTestDataset
+from tests.cli.test_data_names import dataset_options
 from tests.command_line import dlvr
 from tests.conftest import make_clip
 from tests.helpers import write_video
@@ -102,3 +104,11 @@ def test_restored_ground_truth_with_a_result_is_used_with_a_warning(host_log, ca
     assert any('as source clips: a_x2' in line for line in host_log)
     assert dlvr('data check clips --jobs 1') == 0
     assert 'outputs of dlvr restore: a_x2' in capsys.readouterr().out
+
+
+def test_test_sets_skip_restored_clips_and_training_sets_warn(host_log):
+    restore('clips')
+    options = dataset_options(Path('clips'), gt_size=32)
+    assert ClipTestDataset(options).folders == ['a']
+    ClipDataset(options)
+    assert any('as source clips: a_x2' in line for line in host_log)
