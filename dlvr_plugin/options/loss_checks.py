@@ -86,7 +86,8 @@ def find_loop_arguments(opt: Mapping[str, Any]) -> Iterator[Problem]:
     for key, (loss, arguments) in _losses_in(opt):
         if key.removeprefix('train.') not in _STOCK_SLOTS:
             continue
-        if arguments.get('reduction') == 'none':
+        is_known = _is_plugin_loss(loss) or loss.__module__.startswith('basicsr.')  # others may reduce by themselves
+        if arguments.get('reduction') == 'none' and is_known:
             message = f'must be mean, got none, because {model.__name__} requires a scalar loss. Remove reduction.'
             yield Problem((*key.split('.'), 'reduction'), message)
         if arguments.get('time_dim') == 2 and passes_clips and _is_plugin_loss(loss):

@@ -7,7 +7,7 @@ import pytest
 import torch
 from basicsr.archs import build_network
 from basicsr.models.sr_model import SRModel
-from basicsr.utils.registry import MODEL_REGISTRY
+from basicsr.utils.registry import LOSS_REGISTRY, MODEL_REGISTRY
 from torch import nn
 
 from dlvr_plugin import LearnedPerceptualLoss
@@ -222,3 +222,15 @@ def test_new_run_warns_if_it_does_not_choose_between_two_sets_of_weights(clip_ro
     opt['train'].update(total_iter=2, ema_decay=0.9)
     assert ['from params.' in line for line in train(opt) if 'path.param_key_g' in line] == [True] * (not given)
     assert not [line for line in train(opt, '--auto_resume') if 'path.param_key_g' in line]
+
+
+def test_custom_loss_may_reduce_by_itself(clip_root, train, monkeypatch):
+    class ReducingLoss(nn.L1Loss):
+        def forward(self, output, target):
+            return super().forward(output, target).mean()
+
+    monkeypatch.setitem(LOSS_REGISTRY._obj_map, 'ReducingLoss', ReducingLoss)
+    opt = stock_options(clip_root, 'SRModel', 'perceptual_opt')
+    opt['train']['pixel_opt'] = {'type': 'ReducingLoss', 'reduction': 'none'}
+    log = train(opt)
+    assert list(clip_root.rglob('net_g_latest.pth')), log[-1]
