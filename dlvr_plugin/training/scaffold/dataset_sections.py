@@ -138,7 +138,7 @@ def values_of_clips(
     values = {
         'folder': clips.folder.as_posix(),
         'name': name,
-        'quoted_name': name if yaml.safe_load(name) == name else _escaped(name),
+        'quoted_name': name if name[0].isalpha() and yaml.safe_load(name) == name else _escaped(name),
         'scale': str(scale),
         'gt': quoted_path(gt),
         'lq': quoted_path(lq),
