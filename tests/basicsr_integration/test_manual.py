@@ -119,7 +119,8 @@ def test_recommended_recipe_trains_validates_and_tests(prepared, tmp_path, pytho
     _, tested = run_script(python, test)
     assert all(map(math.isfinite, (validated['lpips'], *validated.values(), tested['psnr'])))
     if 'demo' not in train:  # the demo tests other clips
-        assert tested == pytest.approx(validated, abs=2e-4)
+        # BasicSR's recurrent model validates the current weights, but the test loads the EMA weights.
+        assert tested == pytest.approx(validated, abs=2e-4, rel=0.03 if 'BasicVSR' in train else 0)
     assert list(tmp_path.glob('results/*/visualization/**/*.png'))
 
     before, after = torch.load(start)[key], torch.load(tmp_path / f'experiments/{opt["name"]}/models/net_g_latest.pth')

@@ -74,9 +74,9 @@ def test_prepared_dataset_is_read_by_every_command(
     names = [f'{prefix}{number:0{digits}d}{suffix}' for number in numbers if number != numbers[missing]]
     for clip in clips:
         write_frames(folder / 'source' / clip, names)
-    has_gap = missing < len(IMAGES)
-    assert prepare(folder / 'source', folder / f'gt{extension}', '--degradation', 'BI') == has_gap
-    if has_gap:
+    is_rejected = missing < len(IMAGES) and all(map(str.isdecimal, names))  # other gaps only cause a warning
+    assert prepare(folder / 'source', folder / f'gt{extension}', '--degradation', 'BI') == is_rejected
+    if is_rejected:
         assert not (folder / f'gt{extension}').exists()
     else:
         assert_every_command_reads(folder, clips, extension)

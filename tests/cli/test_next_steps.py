@@ -53,9 +53,16 @@ def test_prepare_suggests_no_command_that_would_fail(host_log, flags):
     assert 'cannot generate option files' in host_log[-1]
 
 
-def test_options_new_reports_data_that_its_commands_would_reject(host_log, capsys):
-    make_clip(Path('GT/0'), 3, (64, 80))
+def test_options_new_excludes_a_short_scene_with_a_warning(host_log, capsys):
+    make_clip(Path('GT/flash'), 3, (64, 80))
     assert main(['options', 'new', 'new', '--gt', 'GT']) == 0
+    assert 'flash' in host_log[-1]
+    assert 'Fix the problem' not in capsys.readouterr().out
+
+
+def test_options_new_reports_data_that_its_commands_would_reject(host_log, capsys):
+    make_clip(Path('short/0'), 3, (64, 80))
+    assert main(['options', 'new', 'new', '--gt', 'short']) == 0
     assert 'has 3 frames' in host_log[-1]
     assert 'Fix the problem' in capsys.readouterr().out
 
@@ -67,6 +74,6 @@ def test_all_suggested_commands_run_in_order(host_log, capsys):
     assert main([*words[:2], 'my options', '--name', 'mine', *words[3:]]) == 0
     short = ['--force_yml', 'train:total_iter=2', 'datasets:train:num_worker_per_gpu=0']
     short += ['datasets:train:batch_size_per_gpu=1']
-    check, pretrain, train, test = map(words_of, capsys.readouterr().out.splitlines()[1:])
-    for command in (check, [*pretrain, *short], [*train, *short, 'train:init_t_iters=1'], test):
+    check, pretrain, train, *rest, _ = map(words_of, capsys.readouterr().out.splitlines()[1:])
+    for command in (check, [*pretrain, *short], [*train, *short, 'train:init_t_iters=1'], *rest):
         assert main(command) == 0, command

@@ -143,11 +143,11 @@ def run(args: argparse.Namespace) -> None:
         LOG.warning(problem)
     first = 'Fix the problem above, then run' if problem else 'Run'
     heading = f'Wrote {len(paths)} option files to {args.folder}{saved}. {first} these commands in order:'
-    notes = (
+    sys.stdout.write('\n'.join([heading, *steps, '']))
+    sys.stderr.write(
         'Replace VIDEO with a low-quality video. The comparison downloads the weights of LPIPS and DISTS once.\n'
-        'Expect a lower LPIPS (better) and a lower PSNR, and look at the frames in the report.'
+        'Expect a lower LPIPS (better) and a lower PSNR, and look at the frames in the report.\n'
     )
-    sys.stdout.write('\n'.join([heading, *steps, notes, '']))
 
 
 def suggest_command(gt: Path, lq: Path | None) -> str:
@@ -186,7 +186,9 @@ def _find_data_problem(path: Path) -> str | None:
     LOG.setLevel(logging.WARNING)  # the degradation has already been logged
     try:
         ClipDataset({**options['datasets']['train'], 'scale': options['scale']})[0]
-        ClipTestDataset({**options['datasets']['val'], 'scale': options['scale']})
+        held_out = ClipTestDataset({**options['datasets']['val'], 'scale': options['scale']}).folders
+        if unused := [name for name in options['datasets']['train']['exclude_clips'] if name not in held_out]:
+            LOG.warning(f'{path} excludes {len(unused)} clip(s) that are too short or too small, such as {unused[0]}.')
     except UserError as error:
         return str(error)
     finally:
