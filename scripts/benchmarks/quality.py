@@ -15,7 +15,6 @@ from pathlib import Path
 import av
 import cv2
 import numpy as np
-from derived_folders import ORIGIN, is_cached
 
 from dlvr_plugin.cli.main import main as run_command
 from dlvr_plugin.clips.clip_folders import list_frames
@@ -50,6 +49,8 @@ def degrade(frames: list[np.ndarray], kind: str) -> list[np.ndarray]:
 
 def make_input(clean: Path, target: Path, kind: str) -> None:
     """Write a degraded copy of each clip, unless ``target`` already contains it."""
+    from derived_folders import ORIGIN, is_cached  # not at the top, so that other folders can import degrade
+
     reader = ClipReader(clean)
     origin = digest_of({name: reader.hash_files(name) for name in reader.names})
     if not is_cached(target, origin):

@@ -48,10 +48,12 @@ def test_ema_weights_are_preferred_for_loading_and_export(tmp_path):
     assert exported.spec.scale == 2
 
 
-def test_checkpoint_without_metadata_requires_network_options(tmp_path):
+def test_checkpoint_without_metadata_requires_network_options_unless_it_is_detected(tmp_path):
     path = tmp_path / 'old.pth'
     net = build_network(EDVR)
     torch.save({'params': net.state_dict()}, path)
+    assert_equal(load_generator(path).net.state_dict(), net.state_dict())
+    torch.save({'params': {**net.state_dict(), 'added.weight': torch.ones(1)}}, path)
     with pytest.raises(CheckpointError, match='old.pth.*option file'):
         load_generator(path)
     for content in ({'params': net.state_dict()}, net.state_dict()):  # nested under a key, and as a plain state dict
