@@ -1,7 +1,7 @@
 """Fine-tune BasicVSR's reconstruction layers on cached propagation features, which is several times faster.
 
 With frozen propagation, the features of a clip never change. They also come from the whole clip, so a sample of one
-frame still contains the information of its neighbors. scripts/benchmarks/cache_basicvsr.py writes the cache.
+frame still contains the information of its neighbors. scripts/benchmarks/quality/cache_basicvsr.py writes the cache.
 To use a checkpoint of CachedBasicVSR with dlvr restore, pass this file to --import.
 """
 
@@ -117,10 +117,12 @@ class CachedBasicVSRDataset(Dataset):
         self.clips = sorted(path.parent for path in Path(opt['dataroot_gt']).glob(f'[!.]*/{FEATURES}'))
         if not self.clips:
             raise DataError(
-                f'{opt["dataroot_gt"]} contains no cached clips. Run scripts/benchmarks/cache_basicvsr.py first.'
+                f'{opt["dataroot_gt"]} contains no cached clips. Run scripts/benchmarks/quality/cache_basicvsr.py.'
             )
         if opt.get('restored') and (missing := [clip for clip in self.clips if not (clip / RESTORED).exists()]):
-            raise DataError(f'{missing[0]} has no {RESTORED}. Run scripts/benchmarks/cache_basicvsr.py --restored.')
+            raise DataError(
+                f'{missing[0]} has no {RESTORED}. Run scripts/benchmarks/quality/cache_basicvsr.py --restored.'
+            )
         if opt.get('by_length'):
             lengths = {clip: len(_open(clip / FRAMES)) for clip in self.clips}
             self.clips = [clip for clip in self.clips for _ in range(max(lengths[clip] - opt['num_frame'], 0) + 1)]
@@ -167,7 +169,7 @@ class CachedBasicVSRTestDataset(ClipTestDataset):
             if not file.exists() or len(_open(file)) != length:
                 raise DataError(
                     f'{file} does not contain the {length} frames of clip {clip}. Cache {opt["dataroot_gt"]} with '
-                    'scripts/benchmarks/cache_basicvsr.py.'
+                    'scripts/benchmarks/quality/cache_basicvsr.py.'
                 )
 
     def __getitem__(self, index: int) -> dict[str, Any]:

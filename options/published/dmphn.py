@@ -73,12 +73,16 @@ class DMPHN(nn.Module):
 
     def forward(self, x: Tensor) -> Tensor:
         """Deblur the four quadrants, then the top and bottom halves, and then the whole images."""
+        restored: Tensor = self.decoder1(self.propagate(x))
+        return restored.to(x.dtype) + 0.5
+
+    def propagate(self, x: Tensor) -> Tensor:
+        """Return the input (B, 4 * num_feat, H / 4, W / 4) of the last decoder."""
         whole = x - 0.5
         halves = _split(whole, 2)
         features = _join(self.encoder3(_split(halves, 3)), 3)
         features = _join(self.encoder2(halves + self.decoder3(features)) + features, 2)
-        restored: Tensor = self.decoder1(self.encoder1(whole + self.decoder2(features)) + features)
-        return restored.to(x.dtype) + 0.5
+        return self.encoder1(whole + self.decoder2(features)) + features
 
 
 def merge(folder: Path, target: Path) -> None:

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 # Test BasicVSR (x4) on cached features, after training only its reconstruction layers. Cache the clips first:
-#   python scripts/benchmarks/cache_basicvsr.py WEIGHTS datasets/Vid4/GT datasets/Vid4_cache
+#   python scripts/benchmarks/quality/cache_basicvsr.py WEIGHTS datasets/Vid4/GT datasets/Vid4_cache
 name: test_BasicVSR_cached
 imports: [options/published/basicvsr_cache.py]
 model_type: DiscriminativeSpaceModel

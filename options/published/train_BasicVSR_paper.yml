@@ -2,7 +2,7 @@
 # Fine-tune the reconstruction layers of BasicSR's official BasicVSR (x4) with the method and schedule of section 4.1 of
 # the paper, on cached features. This is for CPUs. On a GPU, start from options/train/BasicVSR.
 # Cache each folder of training clips, and train T first:
-#   python scripts/benchmarks/cache_basicvsr.py WEIGHTS CLIPS datasets/paper_clips_cache --restored
+#   python scripts/benchmarks/quality/cache_basicvsr.py WEIGHTS CLIPS datasets/paper_clips_cache --restored
 #   python -m basicsr.train -opt options/published/train_BasicVSR_paper_T.yml --auto_resume
 name: train_BasicVSR_paper
 imports: [options/published/basicvsr_cache.py]

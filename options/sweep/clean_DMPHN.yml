@@ -1,5 +1,5 @@
 # Fine-tune the published DMPHN on camera shake, with L1 and with the learned perceptual loss.
-# scripts/benchmarks/on_deblurring.sh renders the clips, trains, and evaluates the restored frames.
+# scripts/benchmarks/quality/studies.py on_deblurring renders the clips, trains, and evaluates the restored frames.
 name: clean_DMPHN
 base: options/published/train_DMPHN_LearnedLoss.yml
 seeds: [0, 1, 2]

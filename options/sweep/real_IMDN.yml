@@ -1,6 +1,6 @@
 # Real-world super-resolution: adapt IMDN to compressed video with L1, and fine-tune the result with other losses.
 # The weights and the dataset are the same as for photos_IMDN.yml. The pretrained IMDN has never seen a GAN.
-# Compare the checkpoints with scripts/benchmarks/judge.py --preset web.
+# Compare the checkpoints with scripts/benchmarks/quality/compare_crops.py --preset web.
 name: real_IMDN
 base: options/published/train_IMDN_photos.yml
 seeds: [0]

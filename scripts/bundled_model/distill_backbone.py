@@ -30,7 +30,7 @@ from dlvr_plugin.inference.loading import load_model
 from dlvr_plugin.ops.resize import bicubic_downsample
 from dlvr_plugin.weights.checkpoint import checkpoint_bytes, read_checkpoint, read_weights, write_checkpoint
 
-MANIFEST = Path(__file__).parents[1] / 'benchmarks' / 'clean_photos.yml'
+MANIFEST = Path(__file__).parents[1] / 'benchmarks' / 'quality' / 'clean_photos.yml'
 SHIPPABLE = ('CC0', 'Unsplash License', 'BSD-2-Clause')  # these licenses put no terms on the weights but credit
 _MEAN, _STD = torch.tensor([0.485, 0.456, 0.406]).view(3, 1, 1), torch.tensor([0.229, 0.224, 0.225]).view(3, 1, 1)
 _SIZE, _PAIRS, _LR = 96, 6, 3e-3  # crop size in pixels, pairs per step, and peak learning rate
@@ -48,7 +48,7 @@ def shippable_photos(folder: Path, part: str) -> list[np.ndarray]:
         for file in source['files'].get(part, ())
     ]
     if missing := [path for path in paths if not path.is_file()]:
-        raise DataError(f'{missing[0]} is missing. Run python scripts/benchmarks/clean_photos.py {folder}.')
+        raise DataError(f'{missing[0]} is missing. Run python scripts/benchmarks/quality/clean_photos.py {folder}.')
     return [decode_image(path.read_bytes(), str(path))[..., ::-1].copy() for path in paths]
 
 
@@ -158,7 +158,7 @@ def main() -> int:
     """Parse the arguments and run the distillation."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     models = Path('experiments/pretrained_models')
-    parser.add_argument('photos', type=Path, help='output folder of scripts/benchmarks/clean_photos.py')
+    parser.add_argument('photos', type=Path, help='output folder of scripts/benchmarks/quality/clean_photos.py')
     parser.add_argument('output', type=Path, help='file for the weights, such as bundled_backbone.pth')
     parser.add_argument('--teacher', type=Path, default=models / 'resnet18.pth', help='ResNet-18 weights')
     parser.add_argument('--restorer', type=Path, default=models / 'pcarn_m_l1_x4.pth', help='a 4x single-image model')

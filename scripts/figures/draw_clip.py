@@ -1,4 +1,4 @@
-"""Generate clip.webp, an animation of BasicVSR before and after the fine-tuning of scripts/benchmarks/on_video.sh.
+"""Generate clip.webp, an animation of BasicVSR before and after the benchmark's study on_video loss.
 
 A virtual camera films a held-out CC0 photograph. docs/photo_credits.csv lists its author.
 """

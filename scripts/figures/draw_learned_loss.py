@@ -1,4 +1,4 @@
-"""Generate teaser.png from the run of scripts/benchmarks/against_gan.sh.
+"""Generate teaser.png from the run of scripts/benchmarks/quality/studies.py against_gan.
 
 The figure shows central crops of held-out CC0 photographs at 200% zoom. docs/photo_credits.csv lists their authors.
 """

@@ -28,7 +28,9 @@ def metric_curves(sweep: Sweep, case: Case) -> dict[str, Series]:
     """Return the metrics of each evaluated checkpoint, with one row per seed."""
     found = read_checkpoints(sweep, [case])
     if not found or case.title in found:
-        raise DataError(f'{case.name} has no evaluated checkpoints. Run scripts/benchmarks/on_video.sh paper first.')
+        raise DataError(
+            f'{case.name} has no evaluated checkpoints. Run scripts/benchmarks/quality/studies.py on_video paper first.'
+        )
     steps = np.array([int(name.rpartition('@')[2]) for name in found])
     return {
         title: Series(steps, np.array([[result_of(run)['mean'][name] for run in runs] for runs in found.values()]).T)

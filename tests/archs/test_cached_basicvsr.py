@@ -19,7 +19,7 @@ from tests.helpers import REPOSITORY
 def script(monkeypatch):
     for registry in (ARCH_REGISTRY, DATASET_REGISTRY):
         monkeypatch.setattr(registry, '_obj_map', {})
-    monkeypatch.syspath_prepend(REPOSITORY / 'scripts/benchmarks')
+    monkeypatch.syspath_prepend(REPOSITORY / 'scripts/benchmarks/quality')
     yield importlib.import_module('cache_basicvsr')
     for name in ('cache_basicvsr', 'basicvsr_cache'):
         del sys.modules[name]

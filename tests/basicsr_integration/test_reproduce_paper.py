@@ -2,7 +2,6 @@
 
 import argparse
 import hashlib
-import subprocess
 from unittest.mock import Mock
 
 import cv2
@@ -96,14 +95,3 @@ def test_gpus_use_gloo_if_nccl_is_missing(monkeypatch, backend):
     devices.init_dist_pytorch()
     dist.init_process_group.assert_called_once_with(backend=backend)
     gpus.cuda.set_device.assert_called_once_with(1)
-
-
-@pytest.mark.posix('shell')
-@pytest.mark.parametrize(
-    ('visible', 'flags', 'expected'),
-    [(None, '', '0'), ('3,5', '', '3'), ('', '', ''), ('3,5', '--device cuda:1', '5 --device cuda')],
-)
-def test_benchmarks_expose_one_gpu(visible, flags, expected):
-    start = 'unset CUDA_VISIBLE_DEVICES' if visible is None else f'CUDA_VISIBLE_DEVICES={visible}'
-    code = f'{start}; flags=({flags}); source scripts/benchmarks/one_gpu.sh; echo $CUDA_VISIBLE_DEVICES ${{flags[*]-}}'
-    assert subprocess.check_output(['bash', '-euc', code], cwd=REPOSITORY, text=True).strip() == expected

@@ -17,9 +17,11 @@ import torch
 from dlvr_plugin.core.errors import CheckpointError, DataError
 from dlvr_plugin.weights import pretrained
 from dlvr_plugin.weights.pretrained import cache_folder, cached_path, fetch_verified, read_published
-from scripts.benchmarks import clean_photos
 from scripts.fetch_published import PUBLISHED
+from tests.benchmarks.scripts import import_script
 from tests.weights.file_server import response_with, serving
+
+clean_photos = import_script('clean_photos')
 
 CONTENT = bytes(range(256)) * 1000
 SHA256 = hashlib.sha256(CONTENT).hexdigest()

@@ -1,8 +1,6 @@
-"""The parts of ``scripts/benchmarks/judge.py`` that an experiment's conclusion depends on."""
+"""The parts of the comparison scripts that an experiment's conclusion depends on."""
 
-import importlib
 import re
-import subprocess
 import sys
 from functools import partial
 from types import SimpleNamespace
@@ -14,16 +12,13 @@ import torch
 import yaml
 
 from dlvr_plugin.core.errors import DataError
+from tests.benchmarks.scripts import QUALITY, import_script
 from tests.conftest import make_clip
-from tests.helpers import REPOSITORY
-
-BENCHMARKS = REPOSITORY / 'scripts/benchmarks'
 
 
 @pytest.fixture
-def judge(monkeypatch):
-    monkeypatch.syspath_prepend(BENCHMARKS)
-    return importlib.import_module('judge')
+def judge():
+    return import_script('compare_crops')
 
 
 def test_blind_pairs_are_balanced_and_the_tally_recovers_the_preference(judge, tmp_path):
@@ -71,7 +66,7 @@ def test_chroma_noise_ignores_gray_noise(judge):
 
 
 def test_color_drift_ignores_noise_and_finds_a_cast(judge):
-    color_drift = importlib.import_module('judge_scores').color_drift
+    color_drift = import_script('artifacts').color_drift
     truth = np.random.default_rng(0).integers(50, 200, (8, 8, 3), np.uint8)
     assert color_drift(truth[::-1], truth) == 0
     assert color_drift(truth - np.uint8([1, 3, 0]), truth) == 3
@@ -128,8 +123,8 @@ def test_footage_crops_tile_the_center_of_the_video(judge, monkeypatch, tmp_path
 
 
 def test_split_holds_out_the_listed_photographs(judge, tmp_path):
-    split = importlib.import_module('split_photos').split
-    parts = yaml.safe_load((BENCHMARKS / 'photo_split.yml').read_bytes())
+    split = import_script('split_photos').split
+    parts = yaml.safe_load((QUALITY / 'photo_split.yml').read_bytes())
     with pytest.raises(DataError, match='missing 48'):
         split(tmp_path, tmp_path / 'out')
     for name in (*parts['val'], *parts['test'], 'other.jpg'):
@@ -153,7 +148,7 @@ def test_whole_images_uses_the_usual_protocol_and_scores_each_checkpoint_once(ju
     from basicsr.metrics import calculate_psnr
     from basicsr.utils.matlab_functions import imresize
 
-    script, loaded = importlib.import_module('whole_images'), []
+    script, loaded = import_script('compare_images'), []
 
     def load_model(path, option_file):
         net = torch.nn.Upsample(scale_factor=4)
@@ -175,7 +170,7 @@ def test_whole_images_uses_the_usual_protocol_and_scores_each_checkpoint_once(ju
 
 
 def test_whole_images_omits_no_image_or_test_set(judge, tmp_path):
-    images_by_folder = importlib.import_module('whole_images').images_by_folder
+    images_by_folder = import_script('compare_images').images_by_folder
     (folder := tmp_path / 'GT').mkdir()
     for name in ('a.PNG', 'b.bmp', '._a.png', 'notes.txt'):
         (folder / name).touch()
@@ -185,7 +180,7 @@ def test_whole_images_omits_no_image_or_test_set(judge, tmp_path):
 
 
 def test_clip_pairs_show_the_same_place_and_alternate_between_seeds(judge, tmp_path, monkeypatch, capsys):
-    script = importlib.import_module('judge_clips')
+    script = import_script('compare_clips')
     frames = np.random.default_rng(0).integers(0, 200, (4, 200, 192, 3), np.uint8)
     for name, offset in {'base': 0, 'seed0': 10, 'seed1': 20}.items():
         (tmp_path / name / 'a').mkdir(parents=True)
@@ -208,50 +203,6 @@ def test_clip_pairs_show_the_same_place_and_alternate_between_seeds(judge, tmp_p
     assert script.main() == 1
 
 
-SCRIPTS = [['against_gan.sh'], ['on_deblurring.sh'], ['on_video.sh', 'loss'], ['on_footage.sh', 'compressed']]
-
-
-def run_bash(folder, *words):
-    return subprocess.run(['bash', *words], cwd=folder, capture_output=True, text=True, timeout=20, check=False)
-
-
-@pytest.mark.posix('shell')
-@pytest.mark.parametrize('script', SCRIPTS, ids=lambda words: words[0])
-@pytest.mark.parametrize('flags', [['--lpips-weights', 'my file.pth'], ['--lpips-weights'], ['--fotage'], ['clip.mp4']])
-def test_benchmark_script_rejects_wrong_arguments_before_it_trains(tmp_path, script, flags):
-    result = run_bash(tmp_path, BENCHMARKS / script[0], *script[1:], *flags)
-    assert (result.returncode, result.stdout) == (2, '')
-    assert flags[-1] in result.stderr
-
-
-@pytest.mark.posix('shell')
-@pytest.mark.parametrize(('flag', 'value'), [('--jobs', '-1'), ('--jobs', 'many'), ('--device', 'gpu')])
-def test_benchmark_script_rejects_invalid_values_before_it_trains(tmp_path, flag, value):
-    result = run_bash(tmp_path, BENCHMARKS / 'on_video.sh', 'loss', flag, value)
-    assert result.returncode == 2
-    assert flag in result.stderr
-    assert value in result.stderr
-
-
-@pytest.mark.posix('shell')
-@pytest.mark.parametrize('script', SCRIPTS, ids=lambda words: words[0])
-def test_benchmark_script_prints_its_usage(tmp_path, script):
-    result = run_bash(tmp_path, BENCHMARKS / script[0], '--help')
-    assert result.returncode == 0
-    assert f'Usage: bash scripts/benchmarks/{script[0]}' in result.stdout
-    assert '--lpips-weights' in result.stdout
-
-
-@pytest.mark.posix('shell')
-def test_benchmark_flags_resolve_only_files(tmp_path):
-    for name in ('my clip.mp4', 'cpu'):
-        (tmp_path / name).touch()
-    code = 'source "$0"; read_flags "--footage --curves --device" "$@"; printf "%s\\n" "${flags[@]}"'
-    words = ['--curves', '--footage', 'my clip.mp4', str(tmp_path / 'cpu'), '--device', 'cpu']
-    found = run_bash(tmp_path, '-c', code, BENCHMARKS / 'read_flags.sh', *words).stdout.splitlines()
-    assert found == [*words[:2], str(tmp_path / 'my clip.mp4'), *words[3:]]
-
-
 def test_cached_scores_follow_the_content_of_metric_weights(judge, tmp_path, monkeypatch):
     monkeypatch.setattr(judge, 'Scorer', lambda alexnet, vgg16: lambda *_: [{'LPIPS': float(alexnet.read_text())}])
     args = SimpleNamespace(out=tmp_path, lpips_weights=tmp_path / 'alex.pth', vgg_weights=None)
@@ -262,7 +213,7 @@ def test_cached_scores_follow_the_content_of_metric_weights(judge, tmp_path, mon
 
 
 def test_degraded_input_is_not_reused_for_other_clips(judge, tmp_path):
-    quality = importlib.import_module('quality')
+    quality = import_script('restore_settings')
     make_input = partial(quality.make_input, tmp_path / 'clean', tmp_path / 'input', quality.INPUTS[0])
     for _ in range(2):
         make_clip(tmp_path / 'clean/a', 2, (16, 16))

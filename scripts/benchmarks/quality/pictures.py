@@ -1,15 +1,35 @@
-"""The contact sheets, curves and blind pairs of judge.py. Images are BGR uint8 arrays (h, w, 3)."""
+"""Contact sheets, curves and blind pairs. Images are BGR uint8 arrays (h, w, 3)."""
 
 import io
+import itertools
 import random
 from collections.abc import Mapping, Sequence
 
 import numpy as np
+import torch
 from matplotlib.figure import Figure
 
 from dlvr_plugin.clips.images import draw_label, line_up
 
 Crops = Mapping[str, np.ndarray]
+SIZE = 192  # of a crop, in pixels
+
+
+def to_tensor(images: np.ndarray) -> torch.Tensor:
+    """Convert images (N, h, w, 3) to RGB (N, 3, h, w) in [0, 1]."""
+    return torch.from_numpy(images[..., ::-1].copy()).permute(0, 3, 1, 2) / 255
+
+
+def to_images(rgb: torch.Tensor) -> np.ndarray:
+    """Undo ``to_tensor``, with clipping and rounding."""
+    return (255 * rgb.clamp(0, 1)).round().byte().flip(1).permute(0, 2, 3, 1).contiguous().cpu().numpy()
+
+
+def grid_corners(shape: Sequence[int], rows: int, columns: int) -> list[tuple[int, ...]]:
+    """Return the top left corners of crops that are spread evenly over an image. A single crop is centered."""
+    spare = (max(side - SIZE, 0) for side in shape[:2])
+    starts = (np.linspace(0, room, n) if n > 1 else [room / 2] for room, n in zip(spare, (rows, columns), strict=True))
+    return list(itertools.product(*(sorted({int(start) for start in each}) for each in starts)))
 
 
 def zoomed(image: np.ndarray, zoom: int) -> np.ndarray:

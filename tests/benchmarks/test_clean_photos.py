@@ -12,7 +12,10 @@ import yaml
 from basicsr.utils.matlab_functions import imresize
 
 from dlvr_plugin.core.errors import DataError
-from scripts.benchmarks.clean_photos import MANIFEST, build, photos_of, prepare
+from tests.benchmarks.scripts import import_script
+
+script = import_script('clean_photos')
+MANIFEST, build, photos_of, prepare = script.MANIFEST, script.build, script.photos_of, script.prepare
 
 
 @pytest.fixture

@@ -52,14 +52,14 @@ def checkpoints_of(path: Path) -> dict[int, Path]:
     return dict(sorted(found.items()))
 
 
-def training_minutes(path: Path, iteration: int) -> float:
+def training_minutes(path: Path, iteration: int, quantile: float = 0.5) -> float:
     """Return the time that an experiment needs to reach an iteration, from the log of ``dlvr train``, or else NaN.
 
-    It is based on the median speed, so interruptions and other programs on the machine hardly affect it.
+    It is based on a quantile of the step times, so interruptions and other programs hardly affect it.
     """
     logs = (each.read_text(encoding='utf-8', errors='replace') for each in path.glob('train_*.log'))
     seconds = [float(each) for log in logs for each in re.findall(r'\| ([\d.]+) s/iter', log)]
-    return iteration * float(np.median(seconds)) / 60 if seconds else float('nan')
+    return iteration * float(np.quantile(seconds, quantile)) / 60 if seconds else float('nan')
 
 
 def paired_change(values: Sequence[float], reference: Sequence[float]) -> str:
@@ -74,14 +74,24 @@ def paired_change(values: Sequence[float], reference: Sequence[float]) -> str:
     return f'{change(*samples):+.1f}% ({low:+.1f} to {high:+.1f})'
 
 
+def format_mean(values: Sequence[float], digits: int) -> str:
+    """Format the mean over runs, with a 95% Student interval if there are several."""
+    if not values or np.isnan(values).any():
+        return ''
+    interval = f' ± {stats.t.ppf(0.975, len(values) - 1) * stats.sem(values):.{digits}f}' if len(values) > 1 else ''
+    return f'{np.mean(values):.{digits}f}{interval}'
+
+
+def markdown(headings: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
+    """Format a Markdown table whose cells stay plain text."""
+    escaped = ([re.sub(r'([^\w ,.+±-])', r'\\\1', cell) for cell in row] for row in rows)
+    return ''.join(f'| {" | ".join(line)} |\n' for line in (headings, ['---'] * len(headings), *escaped))
+
+
 def markdown_table(methods: Mapping[str, Sequence[Mapping[str, float]]], decimals: Mapping[str, int]) -> str:
-    """Format the mean scores of each method's runs as Markdown, with 95% Student intervals over the runs."""
-    lines = [['Method', 'Runs', *decimals], ['---'] * (2 + len(decimals))]
-    for method, runs in methods.items():
-        lines.append([re.sub(r'([^\w ,.+])', r'\\\1', method), str(len(runs))])
-        for metric, digits in decimals.items():
-            values, interval = [run[metric] for run in runs], ''
-            if len(runs) > 1:
-                interval = f' ± {stats.t.ppf(0.975, len(runs) - 1) * stats.sem(values):.{digits}f}'
-            lines[-1].append('' if np.isnan(values).any() else f'{np.mean(values):.{digits}f}{interval}')
-    return ''.join(f'| {" | ".join(line)} |\n' for line in lines)
+    """Format the mean scores of each method's runs."""
+    rows = [
+        [method, str(len(runs)), *(format_mean([run[key] for run in runs], digits) for key, digits in decimals.items())]
+        for method, runs in methods.items()
+    ]
+    return markdown(['Method', 'Runs', *decimals], rows)

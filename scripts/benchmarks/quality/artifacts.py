@@ -1,0 +1,56 @@
+"""Measures of artifacts that LPIPS and DISTS reward or do not detect."""
+
+from collections.abc import Iterable
+
+import cv2
+import numpy as np
+
+
+def chroma_noise(image: np.ndarray) -> float:
+    """Return the RMS of the high-passed Cb and Cr of a BGR uint8 image, in code values. Colored specks raise it."""
+    chroma = cv2.cvtColor(image.astype(np.float32), cv2.COLOR_BGR2YCrCb)[..., 1:]
+    return float(np.sqrt(np.mean((chroma - cv2.GaussianBlur(chroma, (0, 0), 1.0)) ** 2)))
+
+
+def color_drift(image: np.ndarray, truth: np.ndarray) -> float:
+    """Return the largest difference between the channel means of two uint8 images, in code values."""
+    return float(np.abs(image.mean((0, 1)) - truth.mean((0, 1))).max())
+
+
+def flat_noise(image: np.ndarray, truth: np.ndarray) -> float:
+    """Return the RMS fine detail of a BGR uint8 image in the flattest 15% of the ground truth, in code values."""
+    image, truth = _gray(image), _gray(truth)
+    activity = cv2.blur((truth - cv2.GaussianBlur(truth, (0, 0), 3.0)) ** 2, (9, 9))
+    detail = image - cv2.GaussianBlur(image, (0, 0), 1.0)
+    return float(np.sqrt(np.mean(detail[activity <= np.quantile(activity, 0.15)] ** 2)))
+
+
+def overshoot(image: np.ndarray, reference: np.ndarray) -> float:
+    """Return the gain of an image over a pixel-loss result, in the band with periods of 2.7 to 4 pixels.
+
+    Real detail is uncorrelated with the prediction of a pixel-loss model, so the gain should be 1. A higher gain means
+    that the predictable edges are oversharpened, which looks painted. The result is NaN if the reference is flat.
+    """
+    height, width = image.shape[:2]
+    frequency = np.hypot(np.fft.fftfreq(height)[:, None], np.fft.fftfreq(width))
+    band, window = (frequency >= 1 / 4) & (frequency <= 1 / 2.7), np.outer(np.hanning(height), np.hanning(width))
+    found, base = (np.fft.fft2((each - each.mean()) * window)[band] for each in map(_gray, (image, reference)))
+    return float(np.vdot(base, found).real / energy) if (energy := np.vdot(base, base).real) > 1e-3 else float('nan')
+
+
+def phase_variation(images: Iterable[np.ndarray], scale: int) -> float:
+    """Return how visible the input's pixel grid is in BGR uint8 images, in percent. It needs no ground truth.
+
+    The energy of second differences is averaged for each of the ``scale`` sub-pixel phases, along rows and along
+    columns. The result is the standard deviation over the phases, relative to their mean, or NaN for flat images.
+    """
+    energies = []
+    for gray in map(_gray, images):
+        squares = (np.diff(each, 2) ** 2 for each in (gray, gray.T))
+        energies.append([[each[:, phase::scale].mean() for phase in range(scale)] for each in squares])
+    energy = np.mean(energies, axis=0)
+    return float(100 * np.mean(energy.std(1) / energy.mean(1))) if energy.mean(1).all() else float('nan')
+
+
+def _gray(image: np.ndarray) -> np.ndarray:
+    return cv2.cvtColor(image.astype(np.float32), cv2.COLOR_BGR2GRAY)

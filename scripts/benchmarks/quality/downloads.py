@@ -1,0 +1,66 @@
+"""Downloads and verifies the images and the published weights of a task."""
+
+import argparse
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import yaml
+from clean_photos import HOST, MANIFEST, build, download, photos_of
+from generators import merge
+from tasks import PHOTOS, SOURCES, TASKS, Task
+
+from dlvr_plugin.core.command import exit_code_of
+from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
+from dlvr_plugin.inference.bundled_models import find_model
+
+OTHER_SOURCES = MANIFEST.with_name('sources.yml')
+
+
+def fetch_images(task: Task, host: str) -> None:
+    """Prepare the folders that a task reads, unless they already contain exactly the listed images."""
+    needed = {each.source for each in task.sets.values()} | {each.inputs for each in task.sets.values()}
+    needed.add(task.cached.source if task.cached else PHOTOS / 'train')
+    for manifest, target in ((MANIFEST, PHOTOS), (OTHER_SOURCES, SOURCES)):
+        sources = yaml.safe_load(manifest.read_bytes())['sources']
+        for source in sources.values():
+            source['files'] = {part: f for part, f in source['files'].items() if target / Path(part).parts[0] in needed}
+        outputs = {target / photo.output for photo in photos_of(sources)}
+        if outputs != {file for folder in {each.parent for each in outputs} for file in folder.glob('[!.]*')}:
+            build(sources, target, host)
+
+
+def fetch_weights(path: Path, host: str) -> None:
+    """Download published weights to their path in ``TASKS``, unless it exists."""
+    if path.exists():
+        return
+    if path == TASKS['video'].weights:  # its publisher has no direct link
+        raise DataError(f"{path} is missing. Download it from BasicSR's model zoo, as docs/generators.md describes.")
+    make_folder(path.parent)
+    if path == TASKS['compressed'].gan:
+        write_atomic(path, Path(find_model('realesr-general-wdn')).read_bytes())
+    elif path == TASKS['deblurring'].weights:
+        with tempfile.TemporaryDirectory() as folder:
+            for file in photos_of(yaml.safe_load(OTHER_SOURCES.read_bytes())['weights']):
+                Path(folder, Path(file.remote).name).write_bytes(download(file, host, SOURCES / 'downloads'))
+            merge(Path(folder), Path(folder, path.name))
+            write_atomic(path, Path(folder, path.name).read_bytes())
+    elif subprocess.call([sys.executable, 'scripts/fetch_published.py', name := path.stem.removesuffix('_x4')]):
+        raise DataError(f'{path} is missing. Run python scripts/fetch_published.py {name} --file FILE.')
+
+
+def copy_shippable_photos() -> None:
+    """Copy the training photographs whose licenses allow shipping the trained weights."""
+    make_folder(folder := Path('datasets/shippable_photos'))
+    for photo in (PHOTOS / 'train').iterdir():
+        if photo.name.startswith(('aerial_', 'budgie_', 'clic_', 'gb82_')) and not (folder / photo.name).exists():
+            write_atomic(folder / photo.name, photo.read_bytes())
+
+
+if __name__ == '__main__':
+    steps = {'realesr': lambda: fetch_weights(TASKS['compressed'].gan, HOST), 'shippable_photos': copy_shippable_photos}
+    parser = argparse.ArgumentParser(description='Prepare the files that only studies.yml needs.')
+    parser.add_argument('names', nargs='+', choices=steps)
+    sys.exit(max(exit_code_of(steps[name]) for name in parser.parse_args().names))

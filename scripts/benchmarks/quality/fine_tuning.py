@@ -1,0 +1,108 @@
+"""Fine-tunes a task's generator with several losses, as a ``dlvr sweep``."""
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import yaml
+from clip_sets import hash_images
+from tasks import DATA, PHOTOS, VALIDATION, Task
+
+from dlvr_plugin.cli.main import main as dlvr
+from dlvr_plugin.core.filesystem.files import make_folder
+from dlvr_plugin.core.filesystem.outputs import write_outputs
+from dlvr_plugin.core.filesystem.regular_files import hash_file
+from dlvr_plugin.evaluation.journal import digest_of
+from dlvr_plugin.sweep.sweep_folder import read_sweep
+
+START = 'Starting model'
+_BASE = 'options/published/train_PCARN_clean.yml'
+_GENERATORS = 'scripts/benchmarks/quality/generators.py'
+
+
+class Method(NamedTuple):
+    """The loss that is added to L1, as ``perceptual_opt``, the length of the run, and modules that the loss needs."""
+
+    loss: Mapping[str, Any] | None
+    iterations: int
+    imports: Sequence[str] = ()
+
+
+class Model(NamedTuple):
+    """A row of a table. Published weights have no seed and no iterations."""
+
+    method: str
+    weights: Path
+    seed: int | None = None
+    iterations: int = 0
+
+
+def _options(task: Task, method: Method) -> dict[str, Any]:
+    cache = {
+        'type': 'CachedFrameDataset',
+        'name': task.name,
+        'dataroot_gt': (DATA / task.name / 'train/input').as_posix(),
+        'num_frame': 1,
+        'num_worker_per_gpu': 0,
+        'batch_size_per_gpu': 4,
+        'dataset_enlarge_ratio': 20,
+    }
+    return {
+        'imports': [_GENERATORS, *method.imports],
+        'network_g': {'type': task.network},
+        'path.pretrain_network_g': task.weights.as_posix(),
+        'train.channels_last': True,
+        'train.total_iter': method.iterations,
+        'train.scheduler.periods': [method.iterations],
+        'train.perceptual_opt': method.loss,
+        'logger.print_freq': min(method.iterations, 25),
+        **({'datasets.train': cache} if task.cached else {}),
+        **task.options,
+    }
+
+
+def sweep_of(task: Task, methods: Mapping[str, Method], seeds: Sequence[int]) -> dict[str, Any]:
+    """Return the sweep file. Its names contain digests, so a changed loss, dataset or checkpoint starts a new run."""
+    folder, cases = DATA / task.name, {}
+    inputs = hash_file(task.weights), hash_images(folder / 'train' if task.cached else PHOTOS / 'train')
+    start = {'path.pretrain_network_g': '{adapted}/models/net_g_latest.pth'} if task.adaptation else {}
+    for label, method in methods.items():
+        code = [hash_file(Path(each)) for each in method.imports]
+        name = f'{label} {method.iterations} {digest_of([method.loss, code])[:4]}'
+        cases[name] = {'label': label, 'options': _options(task, method) | start}
+    adapted = {'base': _BASE, 'seeds': 'shared', 'options': _options(task, Method(None, task.adaptation))}
+    test = {
+        'imports': [_GENERATORS],
+        'network_g': {'type': task.network},
+        'datasets.test.dataroot_gt': (folder / VALIDATION / 'gt').as_posix(),
+        'datasets.test.cache': (folder / VALIDATION / 'input').as_posix(),
+    }
+    return {
+        'name': f'benchmark_{task.name}_{digest_of(inputs)[:4]}',
+        'base': _BASE,
+        'seeds': list(seeds),
+        'before': {'adapted': adapted} if task.adaptation else {},
+        'cases': cases,
+        'measure': {
+            'test': 'options/published/test_BasicVSR_cached.yml',
+            'options': test,
+            'metrics': ['psnr'],
+            'protocol': {'skip_frames': 0},
+        },
+    }
+
+
+def fine_tune(task: Task, methods: Mapping[str, Method], seeds: Sequence[int], out: Path) -> list[Model]:
+    """Train the runs that are not finished, and return the starting model followed by one model per method and seed."""
+    content, file = sweep_of(task, methods, seeds), out / 'sweep.yml'
+    make_folder(out)
+    write_outputs({file: yaml.safe_dump(content, sort_keys=False).encode()})
+    if code := dlvr(['sweep', 'run', str(file)]):
+        raise SystemExit(code)
+    sweep = read_sweep(Path('sweeps', content['name']))
+    final = {run.name: sweep.experiment_folder(run) / 'models/net_g_latest.pth' for _, run in sweep.runs()}
+    models = [Model(START, final[sweep.before[0].runs[seeds[0]].name] if task.adaptation else task.weights)]
+    for label, method in methods.items():
+        runs = sweep.named_cases[label].runs
+        models += [Model(label, final[runs[seed].name], seed, method.iterations) for seed in seeds]
+    return models

@@ -1,0 +1,66 @@
+"""Writes blind pairs for raters, and joins their answers with the methods that the pairs show."""
+
+import hashlib
+import itertools
+import re
+from collections import Counter, defaultdict
+from collections.abc import Collection, Mapping
+from pathlib import Path
+
+from pictures import Crops, blind_pairs
+from tables import QUESTIONS, RATERS, Row
+
+from dlvr_plugin.clips.images import image_bytes
+from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.filesystem.files import atomic_folder
+
+
+def read_answers(file: Path, pairs: Collection[str]) -> dict[str, str]:
+    """Return 'left', 'right' or 'tie' for each pair that a file lists, in lines such as '001.png left'."""
+    answers, content = {}, file.read_bytes()
+    text = content.decode('utf-16' if content[:2] in (b'\xff\xfe', b'\xfe\xff') else 'utf-8-sig', errors='replace')
+    for line in filter(str.strip, text.splitlines()):
+        pair, side, *_ = *re.findall(r'[\w.]+', line.lower()), '', ''
+        if pair not in pairs or pair in answers or side not in ('left', 'right', 'tie'):
+            raise DataError(f'{file} has the line {line!r}. List each pair once, followed by left, right or tie.')
+        answers[pair] = side
+    return answers
+
+
+def tally(file: Path, keys: Mapping[str, Mapping[str, str]], reference: str) -> str:
+    """Return how often one rater preferred each method to the reference."""
+    counts: dict[str, Counter[str]] = defaultdict(Counter)
+    for pair, side in (answers := read_answers(file, keys)).items():
+        key = keys[pair]
+        method = key['left'] if key['right'] == reference else key['right']
+        counts[method]['tie' if side == 'tie' else 'won' if key[side] == method else 'lost'] += 1
+    missing = len(keys) - len(answers)
+    return (f'Warning: {file} has no answer for {missing} of {len(keys)} pairs.\n' if missing else '') + ''.join(
+        f'{method} against {reference}: {each["won"]} won, {each["lost"]} lost, {each["tie"]} tied.\n'
+        for method, each in sorted(counts.items())
+    )
+
+
+def rate(methods: Mapping[str, Crops], subject: str, out: Path) -> list[Row]:
+    """Write one folder per rater, with ``subject`` against all other methods, and return the answers given so far.
+
+    Each rater gets another order and other sides. A folder is named after its images, so answers never apply to others.
+    """
+    rows: list[Row] = []
+    for seed, (question, rater) in enumerate(itertools.product(QUESTIONS, range(1, RATERS + 1))):
+        pairs = {f'{number:03d}.png': pair for number, pair in enumerate(blind_pairs(methods, subject, seed), 1)}
+        digest = hashlib.sha256(b''.join(image.tobytes() for image, _ in pairs.values())).hexdigest()[:8]
+        if not (folder := out / f'{question}_{rater}_{digest}').exists():
+            with atomic_folder(folder) as partial:
+                instructions = Path(__file__).with_name('questions') / f'{question}.txt'
+                (partial / 'instructions.txt').write_bytes(instructions.read_bytes())
+                for name, (image, _) in pairs.items():
+                    (partial / name).write_bytes(image_bytes(Path(name), image))
+        answers = read_answers(file, pairs) if (file := folder / 'answers.txt').exists() else {}
+        if len(answers) < len(pairs):
+            print(f'Not rated yet: {file} has {len(answers)} of {len(pairs)} answers.')
+            continue
+        for name, (_, key) in pairs.items():
+            comparison = {'method': subject, 'rival': key['left'] if key['right'] == subject else key['right']}
+            rows.append({**comparison, 'question': question, 'rater': rater, **key, 'answer': answers[name]})
+    return sorted(rows, key=lambda row: (list(methods).index(row['rival']), row['crop']))

@@ -1,0 +1,49 @@
+"""Computes the columns of the benchmark's tables with the code of ``dlvr evaluate``, which caches them by content."""
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+import numpy as np
+from artifacts import phase_variation
+from dino import DINO
+
+from dlvr_plugin.clips.clip_reader import ClipReader
+from dlvr_plugin.evaluation.evaluation_run import EvaluationRun
+from dlvr_plugin.evaluation.protocol import Protocol
+from dlvr_plugin.metrics import METRICS
+from dlvr_plugin.metrics.weights import MetricNetwork
+
+_GRID = 4  # pixels: the scale of the upscaling tasks, and the stride of DMPHN's features
+
+
+def load_networks(alexnet: Path | None, vgg16: Path | None, device: str) -> dict[str, MetricNetwork]:
+    """Load the networks of LPIPS and DISTS. A path of None downloads torchvision's file on first use."""
+    return {
+        'lpips': METRICS['lpips'].weights.load(net='alex', weights=alexnet, device=device),
+        'dists': METRICS['dists'].weights.load(weights=vgg16, device=device),
+    }
+
+
+def score_set(
+    gt: Path, restored: Sequence[Path], networks: Mapping[str, MetricNetwork], journal: Path
+) -> list[dict[str, float]]:
+    """Return the scores of each folder of restored clips, averaged over the clips.
+
+    The three slow metrics use the middle of each clip, because its other frames show nearly the same content. PSNR and
+    tOF skip the first and the last frame. The mosaic is pooled over all frames, since it is noisy on a single crop.
+    """
+    METRICS.setdefault(DINO.name, DINO)
+    truth, results = ClipReader(gt), {folder.name: ClipReader(folder) for folder in restored}
+    found: dict[str, dict[str, list[float]]] = {name: {} for name in results}
+    for length in sorted({truth.num_frames(clip) for clip in truth.names}):
+        clips = [clip for clip in truth.names if truth.num_frames(clip) == length]
+        quick = (['psnr', 'tof'], 1) if length > 1 else (['psnr'], 0)
+        for metrics, skipped in ((['lpips', 'dists', DINO.name], (length - 1) // 2), quick):
+            settings = {'protocol': Protocol(skip_frames=skipped), 'networks': networks, 'journal': journal}
+            evaluation = EvaluationRun(truth, results, metrics=metrics, clips=clips, num_workers=0, **settings).run()
+            for name, method in evaluation['methods'].items():
+                for metric in metrics:
+                    found[name].setdefault(metric, []).extend(each['mean'][metric] for each in method['clips'].values())
+    for name, reader in results.items():
+        found[name]['mosaic'] = [phase_variation((x for clip in reader.names for x in reader.read_frames(clip)), _GRID)]
+    return [{metric: float(np.mean(values)) for metric, values in found[folder.name].items()} for folder in restored]

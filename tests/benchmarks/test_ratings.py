@@ -1,0 +1,52 @@
+"""Blind pairs, the stored answers and the verdict."""
+
+import cv2
+import numpy as np
+import pytest
+
+from tests.benchmarks.scripts import import_script
+
+ratings, tables = import_script('ratings'), import_script('tables')
+
+
+def gray_crops(count=8, **levels):
+    return {name: {str(i): np.full((8, 8, 3), level, np.uint8) for i in range(count)} for name, level in levels.items()}
+
+
+def answer(folders, choose, encoding='utf-8'):
+    for folder in folders:
+        corners = {file.name: cv2.imread(str(file))[-1, [0, -1], 0] for file in folder.glob('*.png')}
+        lines = (f'{name} {("left", "right")[choose(values)]}\n' for name, values in corners.items())
+        (folder / 'answers.txt').write_text(''.join(lines), encoding)
+
+
+@pytest.mark.parametrize(
+    ('count', 'natural', 'expected'),
+    [
+        (6, np.argmax, ['6 to 0, 6 to 0 | 6 to 0, 6 to 0 | Ours |', '0 to 6, 0 to 6 | 0 to 6, 0 to 6 | Bright |']),
+        (6, np.argmin, ['| 0 to 6, 0 to 6 | Inconclusive |', '| 6 to 0, 6 to 0 | Inconclusive |']),
+        (5, np.argmax, ['Inconclusive |'] * 2),  # p = 2 / 32; a second rater of the same crops does not lower it
+    ],
+)
+def test_method_wins_only_if_both_questions_favor_it_significantly(tmp_path, count, natural, expected):
+    methods = gray_crops(count, Dark=50, Bright=200, Ours=100)
+    assert ratings.rate(methods, 'Ours', tmp_path) == []
+    answer(tmp_path.glob('sharp_*'), np.argmax, 'utf-16')  # as PowerShell saves it
+    answer(tmp_path.glob('natural_*'), natural)
+    (file := tmp_path / 'ratings.csv').write_bytes(tables.csv_bytes(ratings.rate(methods, 'Ours', tmp_path)))
+    for line, end in zip(tables.rating_table(tables.read_csv(file)).splitlines()[2:], expected, strict=True):
+        assert line.endswith(end)
+
+
+def test_verdict_needs_all_raters_and_the_rated_images(tmp_path):
+    ratings.rate(methods := gray_crops(Dark=50, Ours=100), 'Ours', tmp_path)
+    answer(tmp_path.glob('*_1_*'), np.argmax)
+    assert '| 8 to 0 | 8 to 0 | Inconclusive |' in tables.rating_table(ratings.rate(methods, 'Ours', tmp_path))
+    assert ratings.rate(gray_crops(Dark=50, Ours=101), 'Ours', tmp_path) == []
+
+
+def test_score_table_averages_seeds_and_keeps_missing_values_empty(tmp_path):
+    rows = [{'set': 'A', 'method': 'x|y', 'psnr': value} for value in (1.0, 2.0, 3.0)]
+    (file := tmp_path / 'scores.csv').write_bytes(tables.csv_bytes([*rows, rows[0] | {'set': 'B', 'tof': 0.0}]))
+    lines = tables.score_table(tables.read_csv(file)).splitlines()
+    assert lines[2:] == ['| A | x\\|y | 2.00 ± 2.48 |  |', '| B | x\\|y | 1.00 | 0.000 |']  # 4.3027 / sqrt(3)
