@@ -1,9 +1,10 @@
-"""Regenerate the CLI, API and option reference pages in docs/, and the JSON Schema for option files."""
+"""Regenerate the reference pages and the benchmark's tables in docs/, and the JSON Schema for option files."""
 
 import argparse
 import importlib
 import inspect
 import re
+import sys
 import textwrap
 from collections import Counter
 from collections.abc import Collection, Iterator
@@ -236,7 +237,20 @@ def format_api() -> str:
     return '\n\n'.join(filter(None, parts)) + '\n'
 
 
+def format_results() -> str:
+    """Return the results page, in which the table after each comment ``<!-- table: FILE -->`` shows that CSV file."""
+    sys.path.insert(0, str(folder := ROOT / 'scripts/benchmarks/quality'))
+    from tables import rating_table, read_csv, score_table
+
+    def table(match: re.Match[str]) -> str:
+        format_rows = rating_table if match[2].endswith('ratings.csv') else score_table
+        return f'{match[1]}\n\n{format_rows(read_csv(folder / "results" / match[2]))}\n'
+
+    return re.sub(r'(<!-- table: (\S+) -->)\n+(?:\|.*\n)*\n*', table, (ROOT / 'docs/results.md').read_text('utf-8'))
+
+
 GENERATED = {
+    'docs/results.md': format_results,
     'docs/cli.md': format_cli,
     'docs/api.md': format_api,
     'docs/options.md': format_reference,

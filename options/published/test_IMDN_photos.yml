@@ -1,5 +1,6 @@
 # yaml-language-server: $schema=../schema.json
-# Run IMDN (x4) on the validation photographs. scripts/benchmarks/quality/compare_crops.py evaluates the checkpoints in more detail.
+# Run IMDN (x4) on the validation photographs. scripts/benchmarks/quality/compare_crops.py evaluates the checkpoints in
+# more detail.
 name: test_IMDN_photos
 imports: [options/published/imdn.py]
 model_type: DiscriminativeSpaceModel

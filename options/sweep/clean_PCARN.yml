@@ -1,5 +1,6 @@
-# Fine-tune PCARN-M's published L1 weights on clean photographs. scripts/benchmarks/quality/studies.py against_gan downloads the images
-# and weights, trains the cases with 3,000 iterations, and compares them with the GAN weights of PCARN-M's authors.
+# Fine-tune PCARN-M's published L1 weights on clean photographs. scripts/benchmarks/quality/studies.py against_gan
+# downloads the images and weights, trains the cases with 3,000 iterations, and compares them with the GAN weights of
+# PCARN-M's authors.
 name: clean_PCARN
 base: options/published/train_PCARN_clean.yml
 seeds: [0]

@@ -1,5 +1,6 @@
 # Fine-tune the default model of dlvr restore on pairs from the clean photographs, with L1 and with the learned loss.
-# scripts/benchmarks/quality/studies.py on_footage prepares the pairs, trains, and compares the results with the bundled model.
+# scripts/benchmarks/quality/studies.py on_footage prepares the pairs, trains, and compares the results with the bundled
+# model.
 name: clean_footage
 base: scripts/bundled_model/footage.yml
 seeds: [0]

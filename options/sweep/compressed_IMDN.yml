@@ -1,5 +1,6 @@
 # Adapt the published IMDN to compressed video with L1, and fine-tune the result with the photographs and all settings of
-# clean_PCARN.yml. scripts/benchmarks/quality/studies.py on_footage downloads the weights, trains, and compares the results.
+# clean_PCARN.yml. scripts/benchmarks/quality/studies.py on_footage downloads the weights, trains, and compares the
+# results.
 name: compressed_IMDN
 base: options/published/train_PCARN_clean.yml
 seeds: [0]

@@ -1,5 +1,6 @@
 # The paper's method at the paper's schedule, with its adversarial baseline and the two ablations that concern video.
-# All cases start from BasicSR's official BasicVSR and the same trained T. scripts/benchmarks/quality/studies.py on_video runs it.
+# All cases start from BasicSR's official BasicVSR and the same trained T. scripts/benchmarks/quality/studies.py
+# on_video runs it.
 name: paper_BasicVSR
 base: options/published/train_BasicVSR_paper.yml
 seeds: [0]

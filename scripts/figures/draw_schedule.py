@@ -1,4 +1,4 @@
-"""Plot the Vid4 metrics and the training losses of `on_video.sh paper` over the iterations.
+"""Plot the Vid4 metrics and the training losses of `studies.py on_video paper` over the iterations.
 
 The lower row corresponds to Figure 6 of the paper. The docs show the result as schedule.png.
 """

@@ -7,7 +7,9 @@ from pathlib import Path
 from tests.helpers import REPOSITORY
 
 PAGES = sorted(
-    page for folder in ('.', '.github', 'docs', 'options', 'scripts') for page in REPOSITORY.glob(f'{folder}/*.md')
+    page
+    for folder in ('.', '.github', 'docs', 'options', 'scripts', 'scripts/benchmarks')
+    for page in REPOSITORY.glob(f'{folder}/*.md')
 )
 LANGUAGES = ('bash', 'yaml', 'python', 'text', 'bibtex')
 
