@@ -22,12 +22,19 @@ LAYERS = [
     {'cli', 'train', 'test'},
     {'__init__'},
 ]
-ROWS = {package: row for row, packages in enumerate(LAYERS) for package in packages}
+METHOD_LAYERS = [
+    {'_tensors'},
+    {'paper'},
+    {'recipes'},
+    {'plain_loss', '_runtime'},
+    {'learned_perceptual_loss'},
+    {'__init__'},
+]
 
 
-def wrong_imports(package: Path) -> list[str]:
+def wrong_imports(package: Path, layers=LAYERS, prefix='dlvr_plugin.') -> list[str]:
     """Return 'FILE:LINE imports MODULE' for each import from the same or a higher layer."""
-    found = []
+    found, rows = [], {name: row for row, names in enumerate(layers) for name in names}
     for path in sorted(package.rglob('*.py')):
         own = path.relative_to(package).with_suffix('').parts[0]
         for node in ast.walk(ast.parse(path.read_text(encoding='utf-8'))):
@@ -35,17 +42,22 @@ def wrong_imports(package: Path) -> list[str]:
             if isinstance(node, ast.ImportFrom):
                 modules = [f'{node.module}.{alias.name}' for alias in node.names]
             for module in modules:
-                parts = module.split('.')
-                if parts[0] != 'dlvr_plugin' or parts[1] == own:
+                parts = module.removeprefix(prefix).split('.')
+                if not module.startswith(prefix) or parts[0] == own:
                     continue
-                target = parts[1] if parts[1] in ROWS else '__init__'
-                if ROWS[target] >= ROWS[own]:
+                target = parts[0] if parts[0] in rows else '__init__'
+                if rows[target] >= rows[own]:
                     found.append(f'{path.relative_to(package.parent).as_posix()}:{node.lineno} imports {module}')
     return found
 
 
 def test_packages_import_only_from_lower_layers():
     assert wrong_imports(PACKAGE) == []
+
+
+def test_folders_of_the_method_import_only_from_lower_layers():
+    assert wrong_imports(PACKAGE / 'method', METHOD_LAYERS, 'dlvr_plugin.method.') == []
+    assert wrong_imports(PACKAGE / 'method', METHOD_LAYERS[::-1], 'dlvr_plugin.method.')
 
 
 @pytest.mark.parametrize('package', ['method', 'losses', 'clips', 'video', 'restoration'])

@@ -9,7 +9,7 @@ from torch import Tensor, nn
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, FieldsOf, annotations_of, check_arguments
 from dlvr_plugin.core.errors import CheckpointError, InvalidTypeError, InvalidValueError
-from dlvr_plugin.method._runtime.inputs import check_order
+from dlvr_plugin.method._tensors.inputs import check_order
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching, total_loss
 from dlvr_plugin.method.paper.huber import Weight
 from dlvr_plugin.method.paper.loss_network import LossNetT

@@ -15,14 +15,14 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.versions import autocast_disabled, uncompiled
 from dlvr_plugin.method._runtime.hidden_state import SelfTrainingLoss
 from dlvr_plugin.method._runtime.input_monitor import InputMonitor
-from dlvr_plugin.method._runtime.inputs import MIN_SIZE, Clips, accepted_channels, as_clips, check_inputs
 from dlvr_plugin.method._runtime.loss_weight import LossWeight
-from dlvr_plugin.method._runtime.masks import fill_holes
 from dlvr_plugin.method._runtime.recomputation import compute_once
 from dlvr_plugin.method._runtime.saved_recipe import name_tensor
 from dlvr_plugin.method._runtime.scalar_loss import ScalarLoss as ScalarLoss  # files that 0.4 saved refer to it here
 from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
 from dlvr_plugin.method._runtime.self_training_t import SelfTrainingT
+from dlvr_plugin.method._tensors.inputs import MIN_SIZE, Clips, accepted_channels, as_clips, check_inputs
+from dlvr_plugin.method._tensors.masks import fill_holes
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching
 from dlvr_plugin.method.paper.huber import Weight
 from dlvr_plugin.method.paper.joint_step import joint_step

@@ -5,7 +5,7 @@ import torch
 from torch.utils._python_dispatch import TorchDispatchMode
 
 from dlvr_plugin.core import versions
-from dlvr_plugin.method._runtime import layout
+from dlvr_plugin.method._tensors import layout
 from dlvr_plugin.method.recipes.random_shift import ShiftByStep
 from dlvr_plugin.method.recipes.texture_network import TextureNetT
 from dlvr_plugin.method.recipes.texture_terms import fidelity_loss

@@ -4,7 +4,7 @@ import pytest
 import torch
 import torch.nn.functional as F
 
-from dlvr_plugin.method._runtime.masks import fill_holes
+from dlvr_plugin.method._tensors.masks import fill_holes
 from tests.method.calls import assert_near, seeded_loss, step
 
 pytestmark = pytest.mark.filterwarnings('error:LearnedPerceptualLoss')

@@ -1,1 +1,1 @@
-"""Private support for any training loop: arguments, masks, saved state and activation checkpointing."""
+"""Private support for any training loop: T's optimizer, warnings, saved state and activation checkpointing."""

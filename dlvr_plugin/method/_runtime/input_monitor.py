@@ -9,8 +9,8 @@ from torch import Tensor
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.method._runtime.call_stack import warn_caller
-from dlvr_plugin.method._runtime.inputs import Clips
-from dlvr_plugin.method._runtime.weighted_mean import normalized
+from dlvr_plugin.method._tensors.inputs import Clips
+from dlvr_plugin.method._tensors.weighted_mean import normalized
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching
 
 MONITORED_CALLS = 100

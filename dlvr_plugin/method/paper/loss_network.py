@@ -14,8 +14,8 @@ from torch import Tensor, nn
 
 from dlvr_plugin.core.declarations import CHANNELS, NOT_EMPTY, NOT_NEGATIVE, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.method._runtime.layout import safe_layout
-from dlvr_plugin.method._runtime.masks import mask_at, masked_batch_norm
+from dlvr_plugin.method._tensors.layout import safe_layout
+from dlvr_plugin.method._tensors.masks import mask_at, masked_batch_norm
 from dlvr_plugin.method.paper.temporal_conv import TemporalConv
 
 Norm = Literal['batch', 'frozen', 'sync']

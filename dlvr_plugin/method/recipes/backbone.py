@@ -13,8 +13,8 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.method._runtime.layout import standard_layout
-from dlvr_plugin.method._runtime.masks import mask_at
+from dlvr_plugin.method._tensors.layout import standard_layout
+from dlvr_plugin.method._tensors.masks import mask_at
 
 BUNDLED_BACKBONE = Path(__file__).with_name('bundled_backbone.pth')
 RESNET18_URL = (

@@ -7,9 +7,9 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from dlvr_plugin.method._runtime.layout import safe_layout
-from dlvr_plugin.method._runtime.masks import mask_at, masked_batch_norm
-from dlvr_plugin.method._runtime.weighted_mean import normalized
+from dlvr_plugin.method._tensors.layout import safe_layout
+from dlvr_plugin.method._tensors.masks import mask_at, masked_batch_norm
+from dlvr_plugin.method._tensors.weighted_mean import normalized
 from dlvr_plugin.method.paper.loss_network import BNStatistics, Fake, JointPass, LossNetT
 from dlvr_plugin.method.recipes.backbone import STRIDES, WIDTHS, load_backbone
 from dlvr_plugin.method.recipes.local_filters import block_mean

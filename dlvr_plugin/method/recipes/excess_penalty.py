@@ -5,7 +5,7 @@ import math
 import torch
 from torch import Tensor
 
-from dlvr_plugin.method._runtime.weighted_mean import normalized, weighted_mean
+from dlvr_plugin.method._tensors.weighted_mean import normalized, weighted_mean
 
 _NUM_BANDS = 16  # per axis, over the positive and negative frequencies
 _LOWEST = 0.25  # cycles per pixel; coarser detail is left to the other terms

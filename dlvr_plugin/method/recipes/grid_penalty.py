@@ -3,7 +3,7 @@
 import torch.nn.functional as F
 from torch import Tensor
 
-from dlvr_plugin.method._runtime.weighted_mean import normalized, weighted_mean
+from dlvr_plugin.method._tensors.weighted_mean import normalized, weighted_mean
 
 
 def grid_penalty(output: Tensor, target: Tensor, period: int = 4, weight: Tensor | None = None) -> Tensor:

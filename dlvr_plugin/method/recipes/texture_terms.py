@@ -2,7 +2,7 @@
 
 from torch import Tensor
 
-from dlvr_plugin.method._runtime.weighted_mean import normalized, ratio, weighted_mean
+from dlvr_plugin.method._tensors.weighted_mean import normalized, ratio, weighted_mean
 from dlvr_plugin.method.recipes.local_filters import fine_detail, local_mean
 
 _TYPICAL_DETAIL = 0.05  # of photographs in [0, 1]

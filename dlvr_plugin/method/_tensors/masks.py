@@ -9,9 +9,9 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from dlvr_plugin.method._runtime.inputs import Clips
-from dlvr_plugin.method._runtime.layout import average_pool
-from dlvr_plugin.method._runtime.weighted_mean import normalized, ratio
+from dlvr_plugin.method._tensors.inputs import Clips
+from dlvr_plugin.method._tensors.layout import average_pool
+from dlvr_plugin.method._tensors.weighted_mean import normalized, ratio
 
 _RADIUS = 2  # holes up to twice as wide are filled
 _SIDE = 2 * _RADIUS + 1

@@ -1,0 +1,1 @@
+"""Private tensor utilities: input conversion, masks, weighted means and memory layouts."""
