@@ -12,7 +12,7 @@ from dlvr_plugin.core.errors import CheckpointError, InvalidTypeError, InvalidVa
 from dlvr_plugin.method._tensors.inputs import check_order
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching, total_loss
 from dlvr_plugin.method.paper.huber import Weight
-from dlvr_plugin.method.paper.loss_network import LossNetT
+from dlvr_plugin.method.paper.loss_network import LossNetT, LossNetwork
 from dlvr_plugin.method.recipes.bundled_t import BUNDLED_T, CLASSIFIER_CHANNELS
 from dlvr_plugin.method.recipes.random_shift import shift_at_random
 from dlvr_plugin.method.recipes.texture_network import TextureNetT
@@ -105,7 +105,7 @@ class DiscriminativeSpaceLoss(nn.Module):
 
     def _features(self, clip: Tensor) -> tuple[Tensor, ...]:
         features = self.net_t.extract(clip)  # a user's own network may define only this method
-        return self.net_t.matched_features(features) if isinstance(self.net_t, LossNetT) else features
+        return self.net_t.matched_features(features) if isinstance(self.net_t, LossNetwork) else features
 
     def _log_no_window_once(self, num_frame: int) -> None:
         if not self.said_no_window:

@@ -26,7 +26,7 @@ from dlvr_plugin.method._tensors.masks import fill_holes
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching
 from dlvr_plugin.method.paper.huber import Weight
 from dlvr_plugin.method.paper.joint_step import joint_step
-from dlvr_plugin.method.paper.loss_network import JointPass, LossNetT, logit_mask
+from dlvr_plugin.method.paper.loss_network import JointPass, LossNetwork, logit_mask
 from dlvr_plugin.method.paper.sequence_loss import cross_entropies
 from dlvr_plugin.method.recipes import builtin
 from dlvr_plugin.method.recipes.random_shift import crop_alike, crop_unmasked
@@ -191,7 +191,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
     def _recipe(self) -> Recipe:
         return self._custom_recipe or builtin.RECIPES[self.recipe]
 
-    def _build_network(self, name: str) -> LossNetT:
+    def _build_network(self, name: str) -> LossNetwork:
         recipe = self._custom_recipe or builtin.RECIPES[name]
         if self.start == 'bundled' and recipe.pretrained is not None:
             return recipe.pretrained()
@@ -327,7 +327,9 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         mask = weight.sign() if is_masked and weight is not None else None
 
         def run_t(restored: Tensor) -> JointPass:
-            return learner.net_t(target, restored, radius=radius, fake='mixed', mask=mask)
+            return learner.net_t(
+                target, restored, radius=radius * learner.net_t.classifies_sequences, fake='mixed', mask=mask
+            )
 
         def losses_of_g(joint: JointPass) -> dict[str, Tensor]:
             losses = matching.by_name(joint.gen_features, joint.gt_features, edge_frames=True, weight=weight)

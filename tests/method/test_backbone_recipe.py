@@ -178,3 +178,9 @@ def test_download_is_verified_and_cached_under_the_name_of_the_model(resnet18_fi
     published.unlink()
     assert_same(state_of(seeded_loss(backbone='resnet18')), expected)
     assert [each.name for each in (tmp_path / 'hub/checkpoints').iterdir()] == ['resnet18.a1_in1k.safetensors']
+
+
+@pytest.mark.parametrize('argument', [{'radius': 1}, {'bn_statistics': 'per_sequence'}])
+def test_network_warns_about_an_argument_for_sequences(argument):
+    with pytest.warns(UserWarning, match='{}={!r}'.format(*next(iter(argument.items())))):
+        seeded_loss().net_t(*pair(1, 3, 3, 20, 20), **argument)

@@ -13,7 +13,7 @@ from torch import Tensor, nn
 
 from dlvr_plugin.method._runtime.saved_recipe import describe, name_tensor, saved_backbone, saved_recipe
 from dlvr_plugin.method._runtime.self_training_t import SelfTrainingT
-from dlvr_plugin.method.paper.loss_network import LossNetT
+from dlvr_plugin.method.paper.loss_network import LossNetwork
 
 
 class SelfTrainingLoss(nn.Module):
@@ -29,12 +29,12 @@ class SelfTrainingLoss(nn.Module):
     trains_itself: ClassVar = True  # BasicSR's training states then include state_dict()
     learner: SelfTrainingT
     recipe: str
-    _build_network: Callable[[str], LossNetT]
+    _build_network: Callable[[str], LossNetwork]
     _can_adopt: Callable[[str], bool]
     _adopt: Callable[[str], None]
 
     @property
-    def net_t(self) -> LossNetT:
+    def net_t(self) -> LossNetwork:
         """The loss network T."""
         return self.learner.net_t
 

@@ -8,7 +8,7 @@ from torch import Tensor, nn
 from torch.optim.adam import adam
 
 from dlvr_plugin.core.versions import has_fused_adam
-from dlvr_plugin.method.paper.loss_network import LossNetT
+from dlvr_plugin.method.paper.loss_network import LossNetwork
 from dlvr_plugin.method.recipes.random_shift import ShiftByStep
 
 _EPS = 1e-8
@@ -36,7 +36,7 @@ class SelfTrainingT(nn.Module):
 
     def __init__(
         self,
-        net_t: LossNetT,
+        net_t: LossNetwork,
         lr: float,
         betas: tuple[float, float],
         *,

@@ -91,12 +91,78 @@ class SpatialBlock(nn.Module):
         return features.unflatten(0, clip.shape[:2])
 
 
-class LossNetT(nn.Module):
+class LossNetwork(nn.Module):
+    """The interface of all loss networks. A subclass defines the attributes below, ``_features`` and ``forward``.
+
+    ``forward`` returns a ``JointPass``, and has the arguments of ``LossNetT.forward``.
+
+    Attributes:
+        num_in_ch: Number of input channels.
+        extractor: One module per layer of features.
+        classifies_sequences: If False, the classifier sees single frames, so ``radius`` must be 0.
+    """
+
+    num_in_ch: int
+    extractor: nn.ModuleList
+    classifies_sequences = True
+
+    @property
+    def num_layers(self) -> int:
+        """The number of layers in the feature extractor."""
+        return len(self.extractor)
+
+    def extract(self, *clips: Tensor, clip: Tensor | None = None) -> tuple[Tensor, ...]:
+        """Run the feature extractor F.
+
+        Args:
+            clips: One or more clips (B, T_i, C, H, W) in [0, 1], which are concatenated in time. Input gradients are
+                only computed for clips that require them.
+            clip: A single clip, passed by keyword.
+
+        Returns:
+            One feature map (B, T, C_j, h_j, w_j) per layer j, where T is the total number of frames.
+
+        Raises:
+            InvalidValueError: If a clip has the wrong number of dimensions or channels, or is too small to be
+                downsampled by every layer.
+        """
+        clips = clips if clip is None else (*clips, clip)
+        for each in clips:
+            self._check(each)
+        return self._features(clips)
+
+    def _features(self, clips: Sequence[Tensor], mask: Tensor | None = None) -> tuple[Tensor, ...]:
+        raise NotImplementedError
+
+    def matched_features(self, features: tuple[Tensor, ...], mask: Tensor | None = None) -> tuple[Tensor, ...]:
+        """Convert the result of ``extract`` to the values that the generator has to match."""
+        return features
+
+    def _check(self, clip: Tensor) -> None:
+        if clip.dim() != 5:
+            raise InvalidValueError(
+                f'LossNetT expects 5D input (B, T, C, H, W), got {clip.dim()} dimensions (shape {tuple(clip.shape)}).'
+            )
+        channels, height, width = clip.shape[2:]
+        if channels != self.num_in_ch:
+            raise InvalidValueError(
+                f'LossNetT expects input with {self.num_in_ch} channels, got {channels} (shape {tuple(clip.shape)}). '
+                f'Set network_t.num_in_ch to {channels}.'
+            )
+        smallest = 2**self.num_layers
+        if min(height, width) < smallest:
+            raise InvalidValueError(
+                f'LossNetT downsamples {self.num_layers} times and requires at least {smallest}x{smallest} pixels, got '
+                f'{height}x{width}. Increase gt_size, or reduce random_shift, which crops the frames.'
+            )
+
+
+class LossNetT(LossNetwork):
     """The loss network T, which consists of a feature extractor F and a sequence classifier C.
 
     F convolves each frame separately, but its batch norm layers compute statistics over batch, time, height and width.
     C is a fully convolutional (patch) classifier that labels a sequence of F's deepest features as real or fake. The
-    default configuration has 5,099,073 parameters.
+    default configuration has 5,099,073 parameters. Features are taken after batch norm and before the next LeakyReLU.
 
     Args:
         num_in_ch: Number of input channels.
@@ -146,11 +212,6 @@ class LossNetT(nn.Module):
             nn.Conv3d(num_feat_classifier, 1, 1),
         )
 
-    @property
-    def num_layers(self) -> int:
-        """The number of layers in the feature extractor."""
-        return len(self.extractor)
-
     def train(self, mode: bool = True) -> 'LossNetT':
         """Set the training mode. With ``norm='frozen'``, the batch norm layers stay in evaluation mode."""
         super().train(mode)
@@ -160,54 +221,14 @@ class LossNetT(nn.Module):
                     module.eval()
         return self
 
-    def extract(self, *clips: Tensor, clip: Tensor | None = None) -> tuple[Tensor, ...]:
-        """Run the feature extractor F.
-
-        Args:
-            clips: One or more clips (B, T_i, C, H, W) in [0, 1], which are concatenated in time. Input gradients are
-                only computed for clips that require them.
-            clip: A single clip, passed by keyword.
-
-        Returns:
-            One feature map (B, T, C_j, h_j, w_j) per layer j, where T is the total number of frames. Features are taken
-            after batch norm and before the next LeakyReLU.
-
-        Raises:
-            InvalidValueError: If a clip has the wrong number of dimensions or channels, or is too small to be
-                downsampled by every layer.
-        """
-        clips = clips if clip is None else (*clips, clip)
-        for each in clips:
-            self._check(each)
-        return self._features(clips)
-
     def _features(self, clips: Sequence[Tensor], mask: Tensor | None = None) -> tuple[Tensor, ...]:
         features: list[Tensor] = []
         for block in self.extractor:
             features.append(block(*features[-1:] or clips, mask=mask))
         return tuple(features)
 
-    def matched_features(self, features: tuple[Tensor, ...], mask: Tensor | None = None) -> tuple[Tensor, ...]:
-        """Convert the result of ``extract`` to the values that the generator has to match."""
-        return features
-
     def _check(self, clip: Tensor) -> None:
-        if clip.dim() != 5:
-            raise InvalidValueError(
-                f'LossNetT expects 5D input (B, T, C, H, W), got {clip.dim()} dimensions (shape {tuple(clip.shape)}).'
-            )
-        channels, height, width = clip.shape[2:]
-        if channels != self.num_in_ch:
-            raise InvalidValueError(
-                f'LossNetT expects input with {self.num_in_ch} channels, got {channels} (shape {tuple(clip.shape)}). '
-                f'Set network_t.num_in_ch to {channels}.'
-            )
-        smallest = 2**self.num_layers
-        if min(height, width) < smallest:
-            raise InvalidValueError(
-                f'LossNetT downsamples {self.num_layers} times and requires at least {smallest}x{smallest} pixels, got '
-                f'{height}x{width}. Increase gt_size, or reduce random_shift, which crops the frames.'
-            )
+        super()._check(clip)
         if self.norm == 'sync' and not clip.is_cuda:
             raise InvalidValueError('norm: sync requires a GPU. On a CPU, set norm to batch or frozen.')
 

@@ -1,5 +1,6 @@
 """A loss network that consists of learned heads on a frozen backbone. ``loss_network`` has the shape legend."""
 
+import warnings
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -10,7 +11,7 @@ from torch import Tensor, nn
 from dlvr_plugin.method._tensors.layout import safe_layout
 from dlvr_plugin.method._tensors.masks import mask_at, masked_batch_norm
 from dlvr_plugin.method._tensors.weighted_mean import normalized
-from dlvr_plugin.method.paper.loss_network import BNStatistics, Fake, JointPass, LossNetT
+from dlvr_plugin.method.paper.loss_network import BNStatistics, Fake, JointPass, LossNetwork
 from dlvr_plugin.method.recipes.backbone import STRIDES, WIDTHS, load_backbone
 from dlvr_plugin.method.recipes.local_filters import block_mean
 
@@ -19,7 +20,7 @@ _BLOCK = 16  # pixels; the random shift moves the blocks, so they do not need to
 _SLOPE = 0.1
 
 
-class BackboneNetT(LossNetT):
+class BackboneNetT(LossNetwork):
     """A loss network T with one small classifier head on each stage of a frozen ResNet.
 
     The frozen features describe natural texture, but on their own they give a soft result. The heads learn the faults
@@ -35,6 +36,8 @@ class BackboneNetT(LossNetT):
     Source: Not part of the paper. Sauer et al. (arXiv:2111.01007) train discriminator heads on frozen features.
     """
 
+    classifies_sequences = False
+
     def __init__(
         self,
         *,
@@ -43,7 +46,9 @@ class BackboneNetT(LossNetT):
         frozen_weights: Sequence[float] = (1.2, 1.6, 1.6, 1.6),
         learned_weight: float = 0.4,
     ) -> None:
-        nn.Module.__init__(self)  # it has none of the paper's layers
+        super().__init__()
+        if num_in_ch not in (1, 3):
+            warnings.warn(f'BackboneNetT requires RGB, so it ignores num_in_ch={num_in_ch}.', stacklevel=2)
         self.num_in_ch, self.norm = 3, 'batch'
         self.frozen_weights, self.learned_weight = tuple(frozen_weights), learned_weight
         self.extractor = nn.ModuleList(map(_Head, WIDTHS, _HEAD_WIDTHS, STRIDES))
@@ -83,7 +88,7 @@ class BackboneNetT(LossNetT):
         ground_truth: Tensor,
         generated: Tensor,
         *,
-        radius: int = 1,
+        radius: int = 0,
         bn_statistics: BNStatistics = 'joint',
         fake: Fake | None = None,
         mask: Tensor | None = None,
@@ -91,7 +96,10 @@ class BackboneNetT(LossNetT):
         """Run T on two clips of the same shape, as ``LossNetT`` does with joint statistics and a radius of 0.
 
         Each frame is classified on its own, so the logits have the shape (B * T, 4, 1, h, w), with one map per head.
+        Both kinds of ``fake`` are then the same.
         """
+        if (radius, bn_statistics) != (0, 'joint'):
+            warnings.warn(f"BackboneNetT uses radius=0 and 'joint', not {radius=} and {bn_statistics=}.", stacklevel=2)
         mask = None if mask is None else mask.flatten(0, 1).repeat(2, 1, 1, 1)
         layers = self._layers((ground_truth.flatten(0, 1), generated.flatten(0, 1)), mask)
         logits = torch.cat([self._logits_of(each, index) for index, each in enumerate(layers)], dim=1)

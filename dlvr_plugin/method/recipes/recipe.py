@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from torch import Tensor
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.method.paper.loss_network import LossNetT
+from dlvr_plugin.method.paper.loss_network import LossNetwork
 
 LONGEST_NAME = 64
 """The maximum length of a recipe's name in bytes. Saved states store the name in a tensor of this size."""
@@ -51,9 +51,9 @@ class Recipe:
     """
 
     name: str
-    network: Callable[..., LossNetT]
+    network: Callable[..., LossNetwork]
     has_backbone: bool = False
-    pretrained: Callable[[], LossNetT] | None = None
+    pretrained: Callable[[], LossNetwork] | None = None
     layers: tuple[int, ...]
     flips: bool = False
     matching_scale: float
