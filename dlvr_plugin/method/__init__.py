@@ -2,10 +2,10 @@
 
 Read it in this order:
 
-1. ``paper``: the loss network T, the equations and the training step.
-2. ``recipes``: the departures from the paper, each described by one ``Recipe`` object.
-3. ``learned_perceptual_loss``: the step and a recipe as one ``nn.Module``.
+1. ``plain_loss``: the whole loss, from T's features to the extra terms.
+2. ``paper``: the loss network T, the equations and the training step.
+3. ``recipes``: the departures from the paper, each described by one ``Recipe`` object.
+4. ``learned_perceptual_loss``: the wrapper that also trains T. ``_runtime`` fits it into any training loop.
 
-``_runtime`` fits that module into any training loop. ``dlvr_plugin.archs`` and ``dlvr_plugin.losses`` export the public
-classes and register them with BasicSR.
+``dlvr_plugin.archs`` and ``dlvr_plugin.losses`` export the public classes and register them with BasicSR.
 """

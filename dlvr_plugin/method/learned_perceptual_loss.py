@@ -1,4 +1,4 @@
-"""A standalone perceptual loss module that trains its own loss network during the forward pass."""
+"""A wrapper of ``PlainLoss`` that checks its input and trains the loss network during the forward pass."""
 
 import math
 from collections.abc import Sequence
@@ -22,14 +22,12 @@ from dlvr_plugin.method._runtime.scalar_loss import ScalarLoss as ScalarLoss  # 
 from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
 from dlvr_plugin.method._runtime.self_training_t import SelfTrainingT
 from dlvr_plugin.method._tensors.inputs import MIN_SIZE, Clips, accepted_channels, as_clips, check_inputs
-from dlvr_plugin.method._tensors.masks import fill_holes
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching
 from dlvr_plugin.method.paper.huber import Weight
 from dlvr_plugin.method.paper.joint_step import joint_step
-from dlvr_plugin.method.paper.loss_network import JointPass, LossNetwork, logit_mask
-from dlvr_plugin.method.paper.sequence_loss import cross_entropies
+from dlvr_plugin.method.paper.loss_network import JointPass, LossNetwork
+from dlvr_plugin.method.plain_loss import PlainLoss
 from dlvr_plugin.method.recipes import builtin
-from dlvr_plugin.method.recipes.random_shift import crop_alike, crop_unmasked
 from dlvr_plugin.method.recipes.recipe import Recipe
 
 _BETAS = (0.9, 0.99)
@@ -283,64 +281,44 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
             )
         return Clips(*(each if each is None else each.expand(-1, -1, self.net_t.num_in_ch, -1, -1) for each in clips))  # type: ignore[arg-type]
 
+    def _settings(self) -> dict[str, Any]:
+        """Return the current values of the attributes that the recipe's terms name."""
+        settings = {}
+        for name, term in self._recipe.terms.items():
+            if not hasattr(self, weight := term.weight_name(name)):
+                self._monitor.warn(weight, f'has no attribute {weight}, so the term {name!r} has weight 1. Assign it.')
+            settings[weight] = getattr(self, weight, 1.0)
+            settings.update({each: getattr(self, each) for each in term.arguments.values() if hasattr(self, each)})
+        return settings
+
     def _compute(self, clips: Clips) -> Tensor:
-        recipe, is_masked = self._recipe, clips.weight is not None
-        if not is_masked and self.reduction == 'none':  # weighted terms return one value per sample
-            clips = clips._replace(weight=torch.ones_like(clips.target))
-        loss = recipe.matching_scale * self._match(clips, is_masked)
-        if recipe.batch_scale is not None:
-            loss = loss * recipe.batch_scale(clips.target, clips.weight)
-        for name, term in recipe.terms.items():
-            factor = getattr(self, f'{name}_weight', 1.0)
-            if isinstance(factor, Tensor) or factor != 0:  # comparing a tensor would wait for the GPU
-                options = {keyword: getattr(self, attribute) for keyword, attribute in term.arguments.items()}
-                value = self._reduce(term.function(clips.output, clips.target, weight=clips.weight, **options))
-                loss = loss + (factor if term.schedule is None else factor * term.schedule(self.learner.steps)) * value
-        black, white = self.value_range
-        return self.scale * (white - black) * loss
-
-    def _reduce(self, loss: Tensor) -> Tensor:
-        return loss.mean() if self.reduction == 'mean' else loss
-
-    def _view(self, clips: Clips, is_masked: bool, is_learning: bool) -> Clips:
-        """Return T's input: the clips at the random offset of this step, with one weight per pixel."""
-        shift = min(self.random_shift, min(clips.target.shape[-2:]) - MIN_SIZE) if is_learning else 0
-        output, target, weight = clips
-        if is_masked and weight is not None:
-            return crop_unmasked(
-                fill_holes(output, target, weight), self.learner.next_offsets, shift, flip=self._recipe.flips
-            )
-        if shift:
-            offsets = self.learner.next_offsets(shift)
-            output, target = crop_alike((output, target), offsets, shift, flip=self._recipe.flips)
-        return Clips(output, target, None if weight is None else torch.ones_like(target[:, :, :1]))
-
-    def _match(self, clips: Clips, is_masked: bool) -> Tensor:
-        """Return the content and relation losses (equations 2 to 4), and train T on the same pass (equation 1)."""
+        """Run the stages of ``PlainLoss.forward``, and train T on the same pass."""
         learner, is_learning = self.learner, self.training and torch.is_grad_enabled()
-        per_sample, has_window = self.reduction == 'none', clips.target.shape[1] > 2 * self.matching.radius
-        radius = self.matching.radius if has_window else 0
-        matching = self.matching if radius and self._has_relation else replace(self.matching, radius=0)
+        plain = PlainLoss(  # built per call, because attributes can be assigned and a loaded state can replace T
+            recipe=self._recipe,
+            net_t=self.net_t,
+            matching=self.matching,
+            settings=self._settings(),
+            random_shift=self.random_shift if is_learning else 0,
+            per_sample=self.reduction == 'none',
+        )
         if is_learning:
             learner.synchronize()
-        output, target, weight = self._view(clips, is_masked, is_learning)
-        mask = weight.sign() if is_masked and weight is not None else None
-
-        def run_t(restored: Tensor) -> JointPass:
-            return learner.net_t(
-                target, restored, radius=radius * learner.net_t.classifies_sequences, fake='mixed', mask=mask
-            )
-
-        def losses_of_g(joint: JointPass) -> dict[str, Tensor]:
-            losses = matching.by_name(joint.gen_features, joint.gt_features, edge_frames=True, weight=weight)
-            return {name: self._reduce(loss) for name, loss in losses.items()}
+        view = plain.view(clips, learner.next_offsets)
 
         def train_t(joint: JointPass) -> None:
             if is_learning:
-                counted = None if mask is None else logit_mask(mask, joint.real_logits)
-                real, fake = cross_entropies(joint.real_logits, joint.fake_logits, counted)
-                learner.learn(real + fake, retain_graph=per_sample)
+                learner.learn(plain.loss_t(joint, view), retain_graph=plain.per_sample)
 
-        if not torch.is_grad_enabled():
-            return torch.stack([*losses_of_g(run_t(output)).values()]).sum(0)
-        return joint_step(output, run_t, losses_of_g, train_t, per_sample=per_sample)[0]
+        if torch.is_grad_enabled():
+            distance, _ = joint_step(
+                view.output,
+                lambda output: plain.features(view._replace(output=output)),
+                lambda joint: {'distance': plain.distance(joint, view)},
+                train_t,
+                per_sample=plain.per_sample,
+            )
+        else:
+            distance = plain.distance(plain.features(view), view)
+        black, white = self.value_range
+        return self.scale * (white - black) * plain.loss_g(distance, clips, learner.steps)

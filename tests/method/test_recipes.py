@@ -117,3 +117,12 @@ def test_grid_period_of_1_warns_unless_the_penalty_is_disabled():
         LearnedPerceptualLoss(grid_period=1)
     LearnedPerceptualLoss(grid_period=1, grid_weight=0)
     assert [each.filename for each in caught] == [__file__]
+
+
+def test_term_uses_the_weight_that_it_names_and_warns_if_that_is_missing():
+    term = Term(function=lambda output, target, weight: torch.tensor(3.0), weight='strength')
+    criterion = seeded_loss(recipe=replace(POINTWISE, name='constant', matching_scale=0, terms={'constant': term}))
+    with pytest.warns(UserWarning, match='strength'):
+        assert criterion(*pair()) == 3
+    criterion.strength = 2
+    assert criterion(*pair()) == 6

@@ -75,9 +75,7 @@ class SelfTrainingT(nn.Module):
             self.is_synchronized, self._shift = True, ShiftByStep()
 
     def next_offsets(self, largest: int) -> Tensor:
-        """Return the top and left offsets of the next step, from 0 to ``largest - 1``, or zeros if that is 0."""
-        if largest == 0:
-            return self.steps.new_zeros(2)
+        """Return the top and left offsets of the next step, from 0 to ``largest - 1``."""
         self._shift.follow(self.steps)
         return self._shift.offsets(largest, self.steps)
 

@@ -1,5 +1,6 @@
 """The recipes that ``LearnedPerceptualLoss`` accepts by name."""
 
+from dataclasses import replace
 from functools import partial
 from typing import Literal
 
@@ -23,8 +24,11 @@ MATCHING_SCALE = 50.0
 RANDOM_T_CHANNELS = (32, 64, 128, 256)
 """The channel counts of the pointwise recipe's random T. They are half the paper's, and about three times faster."""
 
-GRID = Term(function=grid_penalty, arguments={'period': 'grid_period'})
-EXCESS = Term(function=excess_penalty)
+SETTINGS = {'fidelity_weight': 1.0, 'grid_weight': 10.0, 'grid_period': 4, 'excess_weight': 0.0}
+
+FIDELITY = Term(function=fidelity_loss, weight='fidelity_weight', schedule=fidelity_scale)
+GRID = Term(function=grid_penalty, weight='grid_weight', arguments={'period': 'grid_period'})
+EXCESS = Term(function=excess_penalty, weight='excess_weight')
 
 POINTWISE = Recipe(
     name='pointwise',
@@ -42,7 +46,7 @@ TEXTURE = Recipe(
     flips=True,  # they prevent hatching in one direction
     matching_scale=MATCHING_SCALE,
     batch_scale=detail_contrast,
-    terms={'fidelity': Term(function=fidelity_loss, schedule=fidelity_scale), 'grid': GRID, 'excess': EXCESS},
+    terms={'fidelity': FIDELITY, 'grid': GRID, 'excess': EXCESS},
 )
 
 BACKBONE = Recipe(
@@ -53,7 +57,7 @@ BACKBONE = Recipe(
     flips=True,
     matching_scale=MATCHING_SCALE,
     negligible_relation=1.0,  # at this weight, it has less than 1% of the gradient
-    terms={'fidelity': Term(function=fidelity_loss, schedule=final_fidelity_scale), 'grid': GRID, 'excess': EXCESS},
+    terms={'fidelity': replace(FIDELITY, schedule=final_fidelity_scale), 'grid': GRID, 'excess': EXCESS},
 )
 
 RecipeName = Literal['backbone', 'texture', 'pointwise']

@@ -75,7 +75,7 @@ def crop_unmasked(clips: Clips, sample: Callable[[int], Tensor], largest: int, *
     (top, height), (left, width) = _extent(is_used.any(2)), _extent(is_used.any(1))
     removed = (height.minimum(width) - MIN_SIZE).clamp(0, largest)
     # The remainders of these numbers are the offsets that an unmasked crop of any small size would get.
-    numbers = sample(math.lcm(largest, *range(1, 17)))
+    numbers = sample(math.lcm(largest, *range(1, 17))) if largest else removed.new_zeros(2)
 
     def positions(side: int, start: Tensor, length: Tensor, number: Tensor) -> tuple[Tensor, Tensor]:
         index, count = torch.arange(side - largest, device=number.device), length - removed

@@ -19,13 +19,19 @@ class Term:
     Attributes:
         function: Called with the clips ``output`` and ``target`` (B, T, C, H, W) and the keyword ``weight``. It returns
             one value per sample. If ``weight`` is None, it may return their mean instead.
+        weight: The attribute of the loss that weights the term. The default is ``NAME_weight`` for the term NAME.
         arguments: Further keywords of the function, each with the attribute of the loss that provides its value.
         schedule: Returns a factor for the term, given the number of steps that T has taken.
     """
 
     function: Callable[..., Tensor]
+    weight: str | None = None
     arguments: Mapping[str, str] = field(default_factory=dict)
     schedule: Callable[[Tensor], Tensor | float] | None = None
+
+    def weight_name(self, name: str) -> str:
+        """Return the attribute that weights the term, given the term's name in its recipe."""
+        return self.weight or f'{name}_weight'
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -44,7 +50,7 @@ class Recipe:
         matching_scale: The weight of the content and relation losses beside an L1 loss of weight 1.
         negligible_relation: The relation loss is computed only if ``relation_weight`` is above this value.
         batch_scale: Returns a second factor for these losses, given the target clips and their pixel weights or None.
-        terms: The other terms. The term NAME is weighted by the loss's attribute ``NAME_weight``, or by 1.
+        terms: The other terms, by name.
 
     Raises:
         InvalidValueError: If the name is empty or too long.
