@@ -14,7 +14,7 @@ from dlvr_plugin.core.declarations import CHANNELS, NOT_EMPTY, NOT_NEGATIVE, POS
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.versions import autocast_disabled, uncompiled
 from dlvr_plugin.method._runtime.hidden_state import SelfTrainingLoss
-from dlvr_plugin.method._runtime.input_monitor import InputMonitor
+from dlvr_plugin.method._runtime.input_monitor import InputMonitor, records_keywords
 from dlvr_plugin.method._runtime.loss_weight import LossWeight
 from dlvr_plugin.method._runtime.recomputation import compute_once
 from dlvr_plugin.method._runtime.saved_recipe import name_tensor
@@ -69,7 +69,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         excess_weight: Weight of the penalty on fine detail that the target lacks. Set it to 20 for blurred or
             compressed input.
         relation_weight: Weight of the relation loss relative to the content loss. It applies only to clips. The
-            backbone recipe skips it for weights up to 1, at which it has no effect.
+            backbone recipe skips it for weights up to 1, at which it has no effect, and warns if such a weight is set.
         radius: Number of neighboring frames on each side that the relation loss uses.
         random_shift: Number of rows and columns to crop from the input at a random offset. The value is reduced
             automatically for small frames.
@@ -96,7 +96,9 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
     _custom_recipe: Recipe | None = None  # built-in recipes are looked up by name, so pickles do not contain them
     _backbone = 'bundled'  # for pickles of earlier releases
     excess_weight = 0.0  # likewise
+    _given: tuple[str, ...] = ()  # likewise
 
+    @records_keywords
     def __init__(
         self,
         *,
@@ -148,6 +150,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
                 'has no grid penalty with grid_period=1, because an error that repeats at every pixel is not a '
                 'pattern. Remove grid_period, or set it to the period of the visible pattern.',
             )
+        self._report_ignored_backbone()
         net_t, name = self._build_network(self.recipe), name_tensor(self.recipe)
         self._set_learner(SelfTrainingT(net_t, lr, _BETAS, is_shared=synchronize, name=name).float())
         self.matching = FeatureMatching(
@@ -174,8 +177,9 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
             raise InvalidValueError(
                 f"start='bundled' requires recipe='pointwise', got {self.recipe!r}. Remove one of them."
             )
+        terms, named = self._recipe.terms, [each.weight for each in self._recipe.terms.values()]
         for term, weight, default in (('fidelity', fidelity_weight, 1), ('excess', excess_weight, 0)):
-            if weight != default and term not in self._recipe.terms:
+            if weight != default and term not in terms and f'{term}_weight' not in named:
                 raise InvalidValueError(
                     f'{term}_weight={weight} has no effect in the {self.recipe} recipe. Remove it, or choose another '
                     'recipe.'
@@ -229,10 +233,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
     @relation_weight.setter
     def relation_weight(self, weight: float) -> None:
         self.matching = replace(self.matching, relation_weight=weight)
-
-    @property
-    def _has_relation(self) -> bool:
-        return self.relation_weight > self._recipe.negligible_relation
+        self._given = tuple({*self._given, 'relation_weight'})
 
     def forward(self, output: Tensor, target: Tensor, weight: Tensor | None = None) -> Tensor:
         """Compute the loss and, in training mode, update T.
@@ -265,30 +266,45 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         """Convert the arguments for T, and report anything that makes the loss less effective."""
         clips = as_clips(output, target, weight, time_dim=self.time_dim, value_range=self.value_range)
         self._monitor.check_values(clips, weight, self.value_range, self.time_dim)
-        if self._has_relation and clips.target.shape[1] <= 2 * self.matching.radius:
-            self._monitor.report_no_relation(output, target, clips.target.shape[1], self.matching)
+        self._report_ignored_backbone()
+        self._report_ignored_relation(output, target, clips.target.shape[1])
         if not self.training and clips.output.requires_grad and self.start == 'random' and self.learner.is_untrained:
             self._monitor.warn(
                 'eval',
-                'is in eval() mode, so its loss network stays random and does not improve the generator. Unlike LPIPS, '
+                'is in eval() mode, so its loss network stays untrained, which weakens the loss. Unlike LPIPS, '
                 'this loss must be in train() mode during training. For validation, use torch.no_grad().',
-            )
-        if 'fidelity' not in self._recipe.terms and self.fidelity_weight != 1:
-            self._monitor.warn(
-                'fidelity',
-                f'ignores fidelity_weight={self.fidelity_weight}, because it uses the {self.recipe} recipe, '
-                'possibly from a loaded state. Remove the weight, or start a new loss with another recipe.',
             )
         return Clips(*(each if each is None else each.expand(-1, -1, self.net_t.num_in_ch, -1, -1) for each in clips))  # type: ignore[arg-type]
 
+    def _report_ignored(self, name: str, value: Any, advice: str) -> None:
+        self._monitor.warn(name, f'ignores {name}={value!r} in the {self.recipe} recipe. Remove it, or {advice}.')
+
+    def _report_ignored_backbone(self) -> None:
+        if 'backbone' in self._given and not self._recipe.has_backbone:
+            self._report_ignored('backbone', self._backbone, "set recipe='backbone'")
+
+    def _report_ignored_relation(self, output: Tensor, target: Tensor, num_frames: int) -> None:
+        weight, radius, least = self.relation_weight, self.matching.radius, self._recipe.negligible_relation
+        is_set, has_radius = 'relation_weight' in self._given or weight != 1, 'radius' in self._given and radius > 0
+        if radius and weight > least:
+            if num_frames <= 2 * radius:
+                self._monitor.report_no_relation(output, target, num_frames, radius, is_set or has_radius)
+        elif weight and (is_set or has_radius):
+            name, value = ('relation_weight', weight) if is_set else ('radius', radius)
+            self._report_ignored(name, value, f'set relation_weight above {least:g}' if radius else 'raise radius')
+
     def _settings(self) -> dict[str, Any]:
-        """Return the current values of the attributes that the recipe's terms name."""
+        """Return the current values of the attributes that the recipe's terms name, and report unused ones."""
         settings = {}
         for name, term in self._recipe.terms.items():
             if not hasattr(self, weight := term.weight_name(name)):
                 self._monitor.warn(weight, f'has no attribute {weight}, so the term {name!r} has weight 1. Assign it.')
             settings[weight] = getattr(self, weight, 1.0)
             settings.update({each: getattr(self, each) for each in term.arguments.values() if hasattr(self, each)})
+        for name in sorted({*builtin.SETTINGS, *(f'{term}_weight' for term in self._recipe.terms)} - set(settings)):
+            value = getattr(self, name, 0)
+            if isinstance(value, Real) and value and (name in self._given or value != builtin.SETTINGS.get(name)):
+                self._report_ignored(name, value, 'start a new loss with a recipe that uses it')
         return settings
 
     def _compute(self, clips: Clips) -> Tensor:

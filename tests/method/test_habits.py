@@ -212,9 +212,9 @@ def test_changing_an_attribute_equals_passing_the_argument(name, kind):
     torch.manual_seed(0)
     criterion = kind(**{name: 0.5})
     assert getattr(criterion, name) == 0.5
-    setattr(criterion, name, 0.125)
+    setattr(criterion, name, 2.0)
     batch = pair(1, 3, 3, 20, 20)
-    assert_same(step(criterion, *batch), step(seeded_loss(**{name: 0.125}), *batch))
+    assert_same(step(criterion, *batch), step(seeded_loss(**{name: 2.0}), *batch))
 
 
 @pytest.mark.parametrize('value', [-1, float('nan'), float('inf')])
@@ -323,3 +323,33 @@ def test_training_call_reads_no_value_after_100_calls(is_fused, monkeypatch):
         criterion(images * float('nan'), truth).backward()
     assert before['steps'] == 4
     assert_same(state_of(criterion), before)
+
+
+@pytest.mark.parametrize(
+    ('options', 'ignored'),
+    [
+        ({'relation_weight': 1.0}, 'relation_weight=1.0'),
+        ({'relation_weight': 0.5}, 'relation_weight=0.5'),
+        ({'relation_weight': 50, 'radius': 0}, 'relation_weight=50'),
+        ({'radius': 2}, 'radius=2'),
+        ({'recipe': 'texture', 'radius': 2}, '5 frames'),
+        ({'recipe': 'pointwise', 'fidelity_weight': 1}, 'fidelity_weight=1'),
+    ],
+)
+def test_argument_without_an_effect_warns_once(options, ignored):
+    (message,) = warnings_of(WithL1(**options), *2 * [pair(1, 3, 3, 20, 20)])
+    assert ignored in message
+
+
+@pytest.mark.parametrize('options', [{}, {'relation_weight': 0}, {'radius': 0}, {'backbone': 'bundled'}])
+def test_argument_that_is_applied_does_not_warn(options):
+    assert warnings_of(seeded_loss(**options), pair(1, 3, 3, 20, 20)) == []
+
+
+def test_bundled_backbone_warns_if_layers_or_a_state_select_another_recipe():
+    with pytest.warns(UserWarning, match="ignores backbone='bundled'.*recipe='backbone'"):
+        pointwise = seeded_loss(backbone='bundled', layers=[2, 3])
+    resumed = seeded_loss(backbone='bundled')
+    resumed.load_state_dict(pointwise.state_dict())
+    (message,) = warnings_of(resumed, pair())
+    assert "backbone='bundled' in the pointwise recipe" in message

@@ -1,8 +1,11 @@
 """Warnings about inputs and settings with which ``LearnedPerceptualLoss`` runs, but does not work as intended."""
 
+import functools
 import logging
 import math
+from collections.abc import Callable
 from statistics import fmean, pvariance
+from typing import Any, TypeVar, cast
 
 import torch
 from torch import Tensor
@@ -11,7 +14,6 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.method._runtime.call_stack import warn_caller
 from dlvr_plugin.method._tensors.inputs import Clips
 from dlvr_plugin.method._tensors.weighted_mean import normalized
-from dlvr_plugin.method.paper.feature_matching import FeatureMatching
 
 MONITORED_CALLS = 100
 """The number of initial calls whose values are checked. Reading a value makes the CPU wait for the GPU."""
@@ -20,6 +22,18 @@ _DARK = 0.15  # the brightest value, as a fraction of the range
 _FLAT = 0.05  # the standard deviation, as a fraction of the range; photographs have about 0.25
 _WIDE = 0.4  # the largest standard deviation of data that fits its range
 _ENOUGH_CALLS = 20  # a few crops of sky or wall do not characterize a dataset
+_Init = TypeVar('_Init', bound=Callable[..., None])
+
+
+def records_keywords(init: _Init) -> _Init:
+    """Make a constructor store the names of the passed keywords in ``_given``, even if they have the default value."""
+
+    @functools.wraps(init)
+    def recording(self: Any, **keywords: Any) -> None:
+        vars(self)['_given'] = tuple(keywords)
+        init(self, **keywords)
+
+    return cast(_Init, recording)
 
 
 class InputMonitor:
@@ -37,14 +51,14 @@ class InputMonitor:
             self._reported.add(kind)
             warn_caller(f'LearnedPerceptualLoss {message}')
 
-    def report_no_relation(self, output: Tensor, target: Tensor, num_frames: int, matching: FeatureMatching) -> None:
+    def report_no_relation(self, output: Tensor, target: Tensor, num_frames: int, radius: int, is_set: bool) -> None:
         """Report that the samples are too short for the relation loss. This is normal for single-image models."""
-        needed, logger = 2 * matching.radius + 1, logging.getLogger('basicsr')
+        needed, logger = 2 * radius + 1, logging.getLogger('basicsr')
         message = f'omits the relation loss, which requires {needed} frames per sample, because it got {num_frames}.'
         if clips := _flattened_from(output, needed) or _flattened_from(target, needed):
             advice = f'The input is a flattened view of clips of shape {clips}. Pass the clips'
             self.warn('relation', f'{message} {advice}, or set relation_weight=0.')
-        elif matching.relation_weight != FeatureMatching.relation_weight:
+        elif is_set:
             self.warn('relation', f'{message} Pass clips (B, T, C, H, W), or set relation_weight=0.')
         elif not self._reported & {'relation', 'images'} and logger.isEnabledFor(logging.INFO):  # not in a trial step
             self._reported.add('images')
