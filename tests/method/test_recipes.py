@@ -126,3 +126,37 @@ def test_term_uses_the_weight_that_it_names_and_warns_if_that_is_missing():
         assert criterion(*pair()) == 3
     criterion.strength = 2
     assert criterion(*pair()) == 6
+
+
+def ema(value, decay=0.9999):
+    """Average as timm's ModelEmaV2 does."""
+    average = value.clone()
+    for _ in range(5):
+        average.copy_(decay * average + (1 - decay) * value)
+    return average
+
+
+AVERAGES = {
+    'EMA': ema,
+    'mean of 3': lambda value: sum(3 * [value]) / 3,
+    'mean of 10, truncated': lambda value: (sum(10 * [value]) / 10).to(value.dtype),
+    'mean of EMAs': lambda value: sum(5 * [ema(value)]) / 5,
+    'weighted sum': lambda value: sum(7 * [value / 7]),
+}
+
+
+@pytest.mark.parametrize('average', AVERAGES)
+@pytest.mark.parametrize('recipe', [None, UNFLIPPED])
+def test_averaged_state_loads_and_saves_the_right_name(recipe, average):
+    model, resumed = Model(recipe=recipe), Model(recipe=recipe)
+    averaged = {key: AVERAGES[average](value) for key, value in model.state_dict().items()}
+    resumed.load_state_dict(averaged)
+    torch.testing.assert_close(state_of(resumed), state_of(model))
+    with pytest.raises(RuntimeError, match='recipe'):
+        Model(recipe='texture').load_state_dict(averaged, strict=False)
+
+
+def test_similar_name_is_not_mistaken_for_an_average():
+    first, second = (seeded_loss(recipe=replace(TEXTURE, name=name)) for name in ('v1', 'v2'))
+    with pytest.raises(RuntimeError, match="recipe='v1'"):
+        second.load_state_dict(first.state_dict())

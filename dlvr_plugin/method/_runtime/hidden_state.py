@@ -107,7 +107,7 @@ class SelfTrainingLoss(nn.Module):
         error_msgs: list[str],
     ) -> None:
         saved = {key.removeprefix(prefix): value for key, value in state_dict.items() if key.startswith(prefix)}
-        recipe, learner = saved_recipe(saved) or self.recipe, self.learner
+        recipe, learner = saved_recipe(saved, self.recipe, local_metadata.get('recipe')) or self.recipe, self.learner
         if recipe != self.recipe and self._can_adopt(recipe):
             # The new weights are overwritten, so creating them must not change the caller's random numbers.
             with torch.random.fork_rng([]), torch.inference_mode(False):
@@ -128,6 +128,8 @@ class SelfTrainingLoss(nn.Module):
             self._set_learner(learner)
             self._adopt(recipe)
             self._move_learner(device)
+        if 'recipe_name' in own:  # do not pass a garbled name on
+            own['recipe_name'] = name_tensor(recipe)
         if own:
             self._load_learner(own, is_assigned=local_metadata.get('assign_to_params_buffers', False))
 

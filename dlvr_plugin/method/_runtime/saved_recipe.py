@@ -11,7 +11,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from dlvr_plugin.method.recipes.builtin import POINTWISE, RANDOM_T_CHANNELS, TEXTURE
+from dlvr_plugin.method.recipes.builtin import BACKBONE, POINTWISE, RANDOM_T_CHANNELS, TEXTURE
 from dlvr_plugin.method.recipes.recipe import LONGEST_NAME
 
 _FIRST_KERNEL = 'net_t.extractor.0.conv.weight'
@@ -26,12 +26,28 @@ def name_tensor(name: str) -> Tensor | None:
     return torch.tensor(list(name.encode().ljust(LONGEST_NAME, b'\0')), dtype=torch.uint8)
 
 
-def saved_recipe(state: Mapping[str, Any]) -> str | None:
-    """Return the name of the recipe that saved a state, or None if the state does not contain T."""
-    if isinstance(name := state.get('recipe_name'), Tensor) and not name.is_meta:
-        return bytes(name.byte().flatten().tolist()).rstrip(b'\0').decode(errors='replace')
+def saved_recipe(state: Mapping[str, Any], expected: str = BACKBONE.name, recorded: str | None = None) -> str | None:
+    """Return the name of the recipe that saved a state, or None if the state does not contain T.
+
+    Averaging states garbles the name. Unless the name that the metadata has ``recorded`` confirms it, the name is
+    therefore compared with the possible averages of the ``expected`` name and of the default.
+    """
+    if isinstance(tensor := state.get('recipe_name'), Tensor) and not tensor.is_meta:
+        values = tensor.flatten().tolist()
+        name = bytes(tensor.float().round().byte().flatten().tolist()).rstrip(b'\0').decode(errors='replace')
+        known = [each for each in (expected, BACKBONE.name) if each not in _BY_KERNEL_SIZE.values()]
+        return name if name in (recorded, *known) else next((each for each in known if _is_average(values, each)), name)
     shape = _kernel_shape(state)
     return _BY_KERNEL_SIZE.get(shape[-1]) if shape else None
+
+
+def _is_average(values: list[float], name: str) -> bool:
+    """Return True if averaging n copies of a name can give these values. In uint8, sums overflow and EMAs truncate."""
+    pairs = list(zip(values, name.encode().ljust(LONGEST_NAME, b'\0'), strict=False))
+    return any(
+        all(any(abs(n * max(byte - lost, 0) % 256 / n - value) < 1 for lost in (0, 1, 2)) for value, byte in pairs)
+        for n in range(1, 257)
+    )
 
 
 def saved_backbone(state: Mapping[str, Any]) -> str | None:
