@@ -1,4 +1,4 @@
-"""Layouts and copies on devices other than the CPU and CUDA, for which the meta device stands in."""
+"""Kernels for the CPU, and layouts and copies on devices for which the meta device stands in."""
 
 import pytest
 import torch
@@ -59,3 +59,11 @@ def test_offsets_are_copied_before_their_source_is_freed():
 def test_fused_adam_is_used_only_where_it_works(version, devices, monkeypatch):
     monkeypatch.setattr(versions, '_TORCH', version)
     assert [name for name in ('cpu', 'cuda', 'mps') if versions.has_fused_adam(torch.device(name))] == devices
+
+
+@pytest.mark.parametrize('size', [(6, 12), (9, 3)])
+def test_cpu_kernels_match_numerical_gradients(size):
+    torch.manual_seed(0)
+    frames, weight, bias = (torch.randn(shape).double() for shape in ((1, 3, *size), (2, 3, 7, 7), (2,)))
+    assert torch.autograd.gradcheck(layout.StemOnCpu.apply, (frames.requires_grad_(), weight, bias))
+    assert torch.autograd.gradcheck(layout.BlockMeanOnCpu.apply, (frames, 3))

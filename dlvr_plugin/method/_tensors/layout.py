@@ -5,6 +5,8 @@ padded average pooling shifts the gradient (pytorch/pytorch#188344). On MPS, poo
 fail or return wrong values for such input (pytorch/pytorch#175190, #175189 and #131736).
 """
 
+from typing import Any
+
 import torch
 import torch.nn.functional as F
 from torch import Tensor
@@ -39,3 +41,32 @@ def average_pool(clip: Tensor, size: int, *, stride: int, padding: int = 0, ceil
         return (total / count).unflatten(0, clip.shape[:-3])
     pooled = F.avg_pool2d(frames, size, stride, padding, ceil_mode, count_include_pad=False)
     return pooled.unflatten(0, clip.shape[:-3])
+
+
+class BlockMeanOnCpu(torch.autograd.Function):
+    """``avg_pool2d`` over complete, adjacent blocks. Upsampling the gradient is much faster than PyTorch's backward."""
+
+    @staticmethod
+    def forward(ctx: Any, frames: Tensor, size: int) -> Tensor:
+        ctx.size = size
+        return F.avg_pool2d(frames, size)
+
+    @staticmethod
+    def backward(ctx: Any, gradient: Tensor) -> tuple[Tensor, None]:
+        gradient = (gradient / ctx.size**2).contiguous(memory_format=torch.channels_last)
+        return F.interpolate(gradient, [side * ctx.size for side in gradient.shape[2:]]), None
+
+
+class StemOnCpu(torch.autograd.Function):
+    """A frozen 7x7 convolution with stride 2, whose backward pass treats 2x2 pixels as channels to fill CPU vectors."""
+
+    @staticmethod
+    def forward(ctx: Any, frames: Tensor, weight: Tensor, bias: Tensor) -> Tensor:
+        ctx.weight, ctx.size = weight, frames.shape[2:]
+        return F.conv2d(frames.contiguous(memory_format=torch.channels_last), weight, bias, 2, 3)
+
+    @staticmethod
+    def backward(ctx: Any, gradient: Tensor) -> tuple[Tensor, None, None]:
+        kernel = F.pixel_unshuffle(F.pad(ctx.weight, (1, 0, 1, 0)), 2).to(gradient.dtype)
+        pixels = F.pixel_shuffle(F.conv_transpose2d(gradient, kernel, padding=1), 2)
+        return pixels[..., 2 : 2 + ctx.size[0], 2 : 2 + ctx.size[1]], None, None

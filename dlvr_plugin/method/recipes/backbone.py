@@ -13,7 +13,7 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.method._tensors.layout import standard_layout
+from dlvr_plugin.method._tensors.layout import StemOnCpu, standard_layout
 from dlvr_plugin.method._tensors.masks import mask_at
 
 BUNDLED_BACKBONE = Path(__file__).with_name('bundled_backbone.pth')
@@ -75,9 +75,11 @@ class Backbone(nn.Module):
         Pixels at which ``mask`` (N, 1, H, W) is 0 act like the outside of the frame.
         """
         frames = _masked((frames - self.mean) / self.std, mask)
-        is_cpu = frames.device.type == 'cpu'
-        frames = frames.contiguous(memory_format=torch.channels_last) if is_cpu else standard_layout(frames)
-        stages = [_activated(self.stem(frames), mask)]
+        if frames.device.type == 'cpu':
+            stem = StemOnCpu.apply(frames, self.stem.weight, self.stem.bias)
+        else:
+            stem = self.stem(standard_layout(frames))
+        stages = [_activated(stem, mask)]
         features = _masked(F.max_pool2d(stages[0], 3, stride=2, padding=1), mask)
         for layer in self.layers:
             for block in layer.children():

@@ -7,7 +7,7 @@ from functools import partial
 
 from torch import Tensor
 
-from dlvr_plugin.method._tensors.layout import average_pool
+from dlvr_plugin.method._tensors.layout import BlockMeanOnCpu, average_pool
 from dlvr_plugin.method._tensors.weighted_mean import ratio
 
 
@@ -18,8 +18,13 @@ def block_mean(clip: Tensor, size: int, mask: Tensor | None = None) -> Tensor:
     >>> block_mean(torch.arange(5.0).view(1, 1, 1, 5), 2).flatten()
     tensor([0.5000, 2.5000, 4.0000])
     """
-    blocks = partial(average_pool, size=size, stride=size, ceil_mode=True)
-    return blocks(clip) if mask is None else ratio(blocks(clip * mask), blocks(mask))
+    if mask is not None:
+        return ratio(block_mean(clip * mask, size), block_mean(mask, size))
+    if size == 1:
+        return clip
+    if clip.device.type == 'cpu' and clip.dim() == 4 and clip.shape[2] % size == clip.shape[3] % size == 0:
+        return BlockMeanOnCpu.apply(clip, size)
+    return average_pool(clip, size, stride=size, ceil_mode=True)
 
 
 def local_mean(clip: Tensor, stride: int, mask: Tensor | None = None) -> Tensor:
