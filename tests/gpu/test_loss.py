@@ -122,8 +122,9 @@ def test_call_waits_once_while_values_are_checked_and_never_later(on_gpu, case):
 
 
 @only_simulated
-def test_call_on_images_dispatches_at_most_400_operators(on_gpu):
-    assert on_gpu(operators_and_waits, 'images')[1][0] <= 400
+@pytest.mark.parametrize(('case', 'limit'), [('images', 400), ('masked images', 830)])
+def test_call_dispatches_few_operators(on_gpu, case, limit):
+    assert on_gpu(operators_and_waits, case)[1][0] <= limit
 
 
 def test_check_script_passes(on_gpu):

@@ -4,7 +4,7 @@ import pytest
 import torch
 import torch.nn.functional as F
 
-from dlvr_plugin.method._tensors.masks import fill_holes
+from dlvr_plugin.method._tensors.masks import fill_holes, masked_batch_norm
 from tests.method.calls import assert_near, seeded_loss, step
 
 pytestmark = pytest.mark.filterwarnings('error:LearnedPerceptualLoss')
@@ -122,3 +122,36 @@ def test_small_holes_are_interpolated_and_large_regions_are_zeroed():
     output, target, filled = fill_holes(2 * damaged, damaged, weight)
     is_kept = (ramp < 10).float()
     torch.testing.assert_close((output, target, filled), (2 * ramp * is_kept, ramp * is_kept, 3 * is_kept))
+
+
+def test_masked_batch_norm_equals_batch_norm_of_the_selected_values():
+    torch.manual_seed(0)
+    features, mask = (0.01 * torch.randn(2, 3, 4, 5, 6) + 1).double().requires_grad_(), torch.rand(2, 3, 5, 6) > 0.7
+    norm = torch.nn.BatchNorm1d(4).double()
+    inputs = [features, *map(torch.nn.init.normal_, norm.parameters())]
+    found = masked_batch_norm(features, mask[:, :, None].double(), norm).movedim(2, -1)
+    results = found[mask], norm(features.movedim(2, -1)[mask])
+    torch.testing.assert_close(*((each, torch.autograd.grad(each.sin().sum(), inputs)) for each in results))
+    assert not found[~mask].any()
+
+
+@recipes
+@pytest.mark.parametrize('is_frame', [False, True])
+def test_every_pixel_of_a_thin_mask_gets_a_gradient_in_every_call(recipe, is_frame):
+    batch, mask = blurred_pair(1, 3, 56, 64), torch.zeros(1, 3, 56, 64, dtype=torch.bool)
+    mask[..., [0, 1, 62, 63]], criterion = True, seeded_loss(recipe=recipe, **ONLY_MATCHING[recipe])
+    mask[..., [0, 55], :] |= is_frame
+    for index in range(3):
+        found = step(criterion, *batch, mask)
+        assert found['steps'] == index + 1
+        assert torch.equal(found['gradient'] != 0, mask)
+        assert 1 < strength(found)[1] < 20  # a masked L1 loss has 1
+
+
+@pytest.mark.parametrize('recipe', ['backbone', 'pointwise'])
+@pytest.mark.parametrize('side', [1, 3, 8, 16])
+def test_tiny_mask_on_a_smooth_wall_causes_no_spike(recipe, side):
+    batch, mask = [0.6 + 0.02 * each for each in blurred_pair(2, 3, 48, 48)], torch.zeros(1, 1, 48, 48)
+    mask[..., 20 : 20 + side, 20 : 20 + side] = 1
+    found, whole = (step(seeded_loss(recipe=recipe, **ONLY_MATCHING[recipe]), *batch, each) for each in (mask, None))
+    assert 0 < strength(found)[1] < 2 * strength(whole)[1]

@@ -10,39 +10,61 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from dlvr_plugin.method._tensors.inputs import Clips
-from dlvr_plugin.method._tensors.layout import average_pool
-from dlvr_plugin.method._tensors.weighted_mean import normalized, ratio
+from dlvr_plugin.method._tensors.layout import average_pool, standard_layout
 
 _RADIUS = 2  # holes up to twice as wide are filled
 _SIDE = 2 * _RADIUS + 1
+_DAMPING = 20  # multiplies the epsilon of batch norm by its square
 
 
 def mask_at(mask: Tensor, features: Tensor) -> Tensor:
-    """Return the mask of a feature map (..., h, w). A feature counts if the pixel at its center does."""
-    while mask.shape[-2] > features.shape[-2] or mask.shape[-1] > features.shape[-1]:
-        mask = mask[..., ::2, ::2]
-    return mask
+    """Return the mask of a feature map (..., h, w)."""
+    stride = 1
+    while mask.shape[-2] > stride * features.shape[-2] or mask.shape[-1] > stride * features.shape[-1]:
+        stride *= 2
+    return mask if stride == 1 else pooled_mask(mask, stride)
+
+
+def pooled_mask(mask: Tensor, stride: int) -> Tensor:
+    """Downscale a mask (..., 1, H, W). A block counts if any of its pixels does, so thin regions do not vanish."""
+    frames, extra = mask.flatten(0, -4), (0, -mask.shape[-1] % stride, 0, -mask.shape[-2] % stride)
+    return F.max_pool2d(F.pad(frames, extra) if any(extra) else frames, stride).unflatten(0, mask.shape[:-3])
 
 
 def weight_at(weight: Tensor, features: Tensor) -> Tensor:
     """Average the positive pixel weights (B, T, 1, H, W) around each feature that counts, giving (B, T, 1, h, w)."""
+    mask = weight.sign()
     while weight.shape[-2] > features.shape[-2] or weight.shape[-1] > features.shape[-1]:
-        mask = weight.sign()
         total, count = (average_pool(each, 3, stride=2, padding=1) for each in (weight, mask))
-        weight = ratio(total, count) * mask[..., ::2, ::2]
+        mask = pooled_mask(mask, 2)
+        weight = total / count.clamp_min(1 / 9) * mask
     return weight
+
+
+class MaskedNorm:
+    """Batch norm over the unmasked values of feature maps (N, C, h, w), given their mask (N, 1, h, w).
+
+    The values are centered, zeroed outside the mask, and scaled so that the whole map has their variance. PyTorch's
+    fused kernel then does the rest. The masked values of the result are 0.
+    """
+
+    def __init__(self, mask: Tensor) -> None:
+        self.mask, self.fraction = mask, mask.mean().clamp_min(1 / mask.numel())
+        self._root, self._centering = self.fraction.sqrt(), mask / (self.fraction * -mask.numel())
+        # Isolated values can all be nearly equal, and dividing by their deviation would cause a gradient spike.
+        has_neighbors = F.avg_pool2d(mask, 2, stride=1, padding=1).amax() > 0.25
+        self._gain = mask / self._root.where(has_neighbors, self._root * _DAMPING)
+
+    def __call__(self, features: Tensor, norm: nn.BatchNorm2d | nn.BatchNorm3d | nn.SyncBatchNorm) -> Tensor:
+        centered = (features + (features * self._centering).sum((0, 2, 3), keepdim=True)) * self._gain
+        return F.batch_norm(centered, None, None, norm.weight * self._root, norm.bias, True, eps=norm.eps) * self.mask
 
 
 def masked_batch_norm(
     features: Tensor, mask: Tensor, norm: nn.BatchNorm2d | nn.BatchNorm3d | nn.SyncBatchNorm
 ) -> Tensor:
-    """Normalize features (B, T, C, h, w) with the batch statistics of the unmasked values, and zero the others."""
-    mask, per_channel = mask_at(mask, features), (0, 1, 3, 4)
-    share = normalized(mask)
-    centered = features - (features * share).mean(per_channel, keepdim=True)
-    variance = (centered.square() * share).mean(per_channel, keepdim=True)
-    gain = norm.weight.view(-1, 1, 1) * (variance + norm.eps).rsqrt()
-    return torch.addcmul(norm.bias.view(-1, 1, 1), centered, gain) * mask
+    """Apply ``MaskedNorm`` to the features (B, T, C, h, w) of clips, given the mask of their pixels."""
+    return MaskedNorm(mask_at(mask, features).flatten(0, 1))(features.flatten(0, 1), norm).view(features.shape)
 
 
 def fill_holes(output: Tensor, target: Tensor, weight: Tensor) -> Clips:
@@ -56,15 +78,12 @@ def fill_holes(output: Tensor, target: Tensor, weight: Tensor) -> Clips:
     Returns:
         The clips, and one weight per pixel (B, T, 1, H, W) that is 0 only in the larger regions.
     """
-    is_valid, per_pixel = weight > 0, weight.mean(2, keepdim=True)
-    mask = _closed(per_pixel.sign())
-
-    def filled(values: Tensor, is_known: Tensor) -> Tensor:
-        known = is_known.to(values.dtype)
-        count = _blurred(known)
-        return values.where(is_known | (count == 0), ratio(_blurred(values * known), count)) * mask
-
-    return Clips(filled(output, is_valid), filled(target, is_valid), filled(per_pixel, per_pixel > 0))
+    per_pixel = weight.mean(2, keepdim=True)
+    values, known = torch.cat((output, target, per_pixel), 2), torch.cat((weight, weight, per_pixel), 2).sign()
+    count = _blurred(known).round()
+    around = _blurred(values * known) / count.clamp_min(1)
+    filled = values.lerp(around, count.sign() - known) * _closed(known[:, :, -1:])
+    return Clips(filled[:, :, : output.shape[2]], *filled.detach().split(output.shape[2], 2)[1:])
 
 
 def _closed(mask: Tensor) -> Tensor:
@@ -74,7 +93,8 @@ def _closed(mask: Tensor) -> Tensor:
 
 
 def _blurred(clip: Tensor) -> Tensor:
-    """Blur over 5x5 pixels, with most of the weight on the nearest ones."""
+    """Sum over 5x5 pixels, with integer weights that favor the nearest ones."""
+    frames, box = standard_layout(clip.flatten(0, 1)), clip.new_ones(clip.shape[2], 1, 3, 3)
     for _ in range(_RADIUS):
-        clip = average_pool(clip, 3, stride=1, padding=1)
-    return clip
+        frames = F.conv2d(frames, box, padding=1, groups=len(box))
+    return frames.view(clip.shape)

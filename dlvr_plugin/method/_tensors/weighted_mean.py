@@ -1,5 +1,6 @@
 """The weighted mean of a loss map, split into the contribution of each sample."""
 
+import torch
 from torch import Tensor
 
 
@@ -10,16 +11,17 @@ def weighted_mean(values: Tensor, weight: Tensor) -> Tensor:
         values: Tensor (B, ...).
         weight: Non-negative weights (B, ...), to whose shape ``values`` is broadcast.
 
-    >>> import torch
     >>> weighted_mean(torch.tensor([[1.0, 3.0], [5.0, 7.0]]), torch.tensor([[1.0, 1.0], [2.0, 0.0]]))
     tensor([2., 5.])
     """
-    return (values * normalized(weight)).flatten(1).mean(1)
+    weighted = values * normalized(weight)
+    return weighted.mean(tuple(range(1, weighted.dim())))
 
 
 def normalized(weight: Tensor, dim: int | None = None) -> Tensor:
     """Scale non-negative weights to a mean of 1, overall or along a dimension. Weights that are all 0 stay 0."""
-    return ratio(weight, weight.mean() if dim is None else weight.mean(dim, keepdim=True))
+    mean = weight.mean() if dim is None else weight.mean(dim, keepdim=True)
+    return weight / mean.clamp_min(torch.finfo(mean.dtype).tiny)
 
 
 def ratio(total: Tensor, count: Tensor) -> Tensor:

@@ -76,7 +76,7 @@ def relation_matching(
 def _distance(generated: Tensor, ground_truth: Tensor, delta: float, weight: Tensor | None) -> Tensor:
     if weight is None:
         return huber_loss(generated, ground_truth, delta=delta)
-    return weighted_mean(huber(generated, ground_truth, delta).mean(2, keepdim=True), weight)
+    return weighted_mean(huber(generated, ground_truth, delta), weight)
 
 
 def _relation(features: Tensor, neighbour: Tensor, delta: float, relation_distance: RelationDistance) -> Tensor:
@@ -191,11 +191,12 @@ class FeatureMatching:
         offsets = [offset for offset in range(-self.radius, self.radius + 1) if offset != 0]
         spans = [(max(first, -offset), min(last, num_frame - offset)) for offset in offsets]  # the neighbor exists
         num_pairs = sum(end - begin for begin, end in spans)
-        contents, relations = [], []
+        contents, relations, pooled = [], [], None
         for layer in self.layers:
             gt = gt_features[layer - 1].detach()
             generated = gen_features[layer - 1][:, skipped : skipped + last - first]
-            pooled = None if weight is None else weight_at(weight, gt)
+            if weight is not None and (pooled is None or pooled.shape[-2:] != gt.shape[-2:]):
+                pooled = weight_at(weight, gt)
             contents.append(
                 content_matching(generated, gt[:, first:last], delta=self.delta, weight=_frames(pooled, first, last))
             )
@@ -228,4 +229,6 @@ class FeatureMatching:
 
 def _frames(weight: Tensor | None, begin: int, end: int, offset: int = 0) -> Tensor | None:
     """Return the weights of a range of frames, limited by the weights of their neighbors at an offset."""
-    return None if weight is None else weight[:, begin:end].minimum(weight[:, begin + offset : end + offset])
+    if weight is None:
+        return None
+    return weight[:, begin:end].minimum(weight[:, begin + offset : end + offset]) if offset else weight[:, begin:end]

@@ -40,7 +40,7 @@ def joint_step(
     with _weights_copied() if per_sample else nullcontext():
         joint = run_t(leaf)
     losses = losses_of_g(joint)
-    loss = torch.stack([*losses.values()]).sum(0)
+    loss = torch.stack([*losses.values()]).sum(0) if len(losses) > 1 else next(iter(losses.values()))
     if per_sample:
         result = _Detached.apply(output, loss.detach(), (loss, leaf)).clone()
     else:

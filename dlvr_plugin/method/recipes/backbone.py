@@ -74,16 +74,17 @@ class Backbone(nn.Module):
 
         Pixels at which ``mask`` (N, 1, H, W) is 0 act like the outside of the frame.
         """
-        frames = _masked((frames - self.mean) / self.std, mask)
+        masks = [] if mask is None else [mask]
+        frames = _masked((frames - self.mean) / self.std, masks)
         if frames.device.type == 'cpu':
             stem = StemOnCpu.apply(frames, self.stem.weight, self.stem.bias)
         else:
             stem = self.stem(standard_layout(frames))
-        stages = [_activated(stem, mask)]
-        features = _masked(F.max_pool2d(stages[0], 3, stride=2, padding=1), mask)
+        stages = [_activated(stem, masks)]
+        features = _masked(F.max_pool2d(stages[0], 3, stride=2, padding=1), masks)
         for layer in self.layers:
             for block in layer.children():
-                features = block(features, mask)
+                features = block(features, masks)
             stages.append(features)
         return stages
 
@@ -98,8 +99,8 @@ class _Block(nn.Module):
             names = f'{name}.downsample.0', f'{name}.downsample.1'
             self.shortcut = _FrozenConv(weights, *names, (width, num_in, 1, 1), stride=2)
 
-    def forward(self, features: Tensor, mask: Tensor | None) -> Tensor:
-        return _activated(self.conv2(_activated(self.conv1(features), mask)).add_(self.shortcut(features)), mask)
+    def forward(self, features: Tensor, masks: list[Tensor]) -> Tensor:
+        return _activated(self.conv2(_activated(self.conv1(features), masks)).add_(self.shortcut(features)), masks)
 
 
 class _FrozenConv(nn.Module):
@@ -128,9 +129,12 @@ class _FrozenConv(nn.Module):
         return F.conv2d(features, self.weight, self.bias, self.stride, self.padding)
 
 
-def _activated(features: Tensor, mask: Tensor | None) -> Tensor:
-    return _masked(features, mask).relu_()
+def _activated(features: Tensor, masks: list[Tensor]) -> Tensor:
+    return _masked(features, masks).relu_()
 
 
-def _masked(features: Tensor, mask: Tensor | None) -> Tensor:
-    return features if mask is None else features * mask_at(mask, features)
+def _masked(features: Tensor, masks: list[Tensor]) -> Tensor:
+    """Apply the last mask of a pyramid, if any, after extending the pyramid to the size of the features."""
+    if masks:
+        masks.append(mask_at(masks[-1], features))
+    return features * masks[-1] if masks else features

@@ -1,7 +1,7 @@
 """A loss network that consists of learned heads on a frozen backbone. ``loss_network`` has the shape legend."""
 
 import warnings
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import torch
@@ -9,8 +9,7 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from dlvr_plugin.method._tensors.layout import safe_layout
-from dlvr_plugin.method._tensors.masks import mask_at, masked_batch_norm
-from dlvr_plugin.method._tensors.weighted_mean import normalized
+from dlvr_plugin.method._tensors.masks import MaskedNorm, pooled_mask
 from dlvr_plugin.method.paper.loss_network import BNStatistics, Fake, JointPass, LossNetwork
 from dlvr_plugin.method.recipes.backbone import STRIDES, WIDTHS, load_backbone
 from dlvr_plugin.method.recipes.local_filters import block_mean
@@ -55,33 +54,34 @@ class BackboneNetT(LossNetwork):
         self.classifier = nn.Sequential(*(nn.Conv2d(width, 1, 1) for width in _HEAD_WIDTHS))  # one per head
         self.backbone = load_backbone(backbone).to(next(self.parameters()).device)
 
-    def _layers(self, batches: Sequence[Tensor], mask: Tensor | None) -> list[Tensor]:
-        """Return the features (N, C_j, h_j, w_j) of batches of frames, given the mask (N, 1, H, W) of all frames."""
+    def _layers(self, batches: Sequence[Tensor], mask: Tensor | None) -> Iterator[list[Tensor]]:
+        """Yield the three maps (N, C, h, w) of each layer, for batches of frames that share a mask (n, 1, H, W)."""
         # The backbone runs on each batch separately, because the ground truth needs no backward pass.
-        masks = [None] * len(batches) if mask is None else mask.split([len(each) for each in batches])
-        stages, layers = zip(*map(self.backbone, batches, masks), strict=True), []
+        stages = zip(*(self.backbone(each, mask) for each in batches), strict=True)
+        joined = None if mask is None else mask.repeat(len(batches), 1, 1, 1)
+        levels = {stride: _Level(joined, stride) for stride in STRIDES}
         for parts, head, stride, weight in zip(stages, self.extractor, STRIDES, self.frozen_weights, strict=True):
-            frozen = torch.cat([_pooled(part, stride, each) for part, each in zip(parts, masks, strict=True)])
-            learned = head(parts, mask)
+            frozen = torch.cat([block_mean(part, _BLOCK // stride) for part in parts])
+            first, second = head(parts, levels)
             # The distance is a mean over all channels, so each map is divided by its fraction of them.
-            total = frozen.shape[1] + learned.shape[1]
-            frozen = frozen * (weight * total / frozen.shape[1] * _inverse_rms(parts[0].detach(), masks[0]))
-            layers.append(torch.cat((frozen, learned * (2 * self.learned_weight * total / learned.shape[1])), dim=1))
-        return layers
+            total = frozen.shape[1] + 2 * first.shape[1]
+            gain = weight * total / frozen.shape[1] * levels[stride].inverse_rms(parts[0].detach())
+            learned = self.learned_weight * total / first.shape[1]
+            yield [
+                frozen * levels[stride].scale(gain),
+                first * levels[stride].scale(learned),
+                second * levels[max(stride, 4)].scale(learned),
+            ]
 
     def _features(self, clips: Sequence[Tensor], mask: Tensor | None = None) -> tuple[Tensor, ...]:
         joined = torch.cat(tuple(clips), dim=1)
         layers = self._layers([joined.flatten(0, 1)], None if mask is None else mask.flatten(0, 1))
-        return tuple(each.unflatten(0, joined.shape[:2]) for each in layers)
-
-    def _logits_of(self, features: Tensor, index: int) -> Tensor:
-        """Return the logits (N, 1, h, w) of one head, from the channels of its second feature map."""
-        logits: Tensor = self.classifier[index](safe_layout(features[:, -_HEAD_WIDTHS[index] :]))
-        return logits
+        return tuple(torch.cat(each, 1).unflatten(0, joined.shape[:2]) for each in layers)
 
     def classify(self, deepest: Tensor) -> Tensor:
         """Return the patch logits (B, 1, T, h, w) of the last head. Positive values mean real."""
-        return self._logits_of(deepest.flatten(0, 1), -1).unflatten(0, deepest.shape[:2]).transpose(1, 2)
+        logits: Tensor = self.classifier[-1](safe_layout(deepest.flatten(0, 1)[:, -_HEAD_WIDTHS[-1] :]))
+        return logits.unflatten(0, deepest.shape[:2]).transpose(1, 2)
 
     def forward(
         self,
@@ -100,9 +100,10 @@ class BackboneNetT(LossNetwork):
         """
         if (radius, bn_statistics) != (0, 'joint'):
             warnings.warn(f"BackboneNetT uses radius=0 and 'joint', not {radius=} and {bn_statistics=}.", stacklevel=2)
-        mask = None if mask is None else mask.flatten(0, 1).repeat(2, 1, 1, 1)
-        layers = self._layers((ground_truth.flatten(0, 1), generated.flatten(0, 1)), mask)
-        logits = torch.cat([self._logits_of(each, index) for index, each in enumerate(layers)], dim=1)
+        mask = None if mask is None else mask.flatten(0, 1)
+        maps = list(self._layers((ground_truth.flatten(0, 1), generated.flatten(0, 1)), mask))
+        logits = torch.cat([last(safe_layout(each[-1])) for last, each in zip(self.classifier, maps, strict=True)], 1)
+        layers = [torch.cat(each, 1) for each in maps]
         real, restored = (tuple(each.unflatten(0, (2, *generated.shape[:2]))[i] for each in layers) for i in (0, 1))
         return JointPass(real, restored, *logits.unsqueeze(2).chunk(2))
 
@@ -116,23 +117,28 @@ class _Head(nn.Module):
         self.conv2 = nn.Conv2d(width, width, 3, self.strides[1] // stride, padding=1, bias=False)
         self.norm2 = nn.BatchNorm2d(width, track_running_stats=False)
 
-    def forward(self, batches: Sequence[Tensor], mask: Tensor | None) -> Tensor:
-        first = _activated(torch.cat([self.conv1(each) for each in batches]), self.norm1, mask)
-        maps = first, _activated(self.conv2(first), self.norm2, mask)
-        return torch.cat([_pooled(each, stride, mask) for each, stride in zip(maps, self.strides, strict=True)], dim=1)
+    def forward(self, batches: Sequence[Tensor], levels: dict[int, '_Level']) -> list[Tensor]:
+        first = levels[self.strides[0]].activated(torch.cat([self.conv1(each) for each in batches]), self.norm1)
+        maps = first, levels[self.strides[1]].activated(self.conv2(first), self.norm2)
+        return [block_mean(each, _BLOCK // stride) for each, stride in zip(maps, self.strides, strict=True)]
 
 
-def _activated(features: Tensor, norm: nn.BatchNorm2d, mask: Tensor | None) -> Tensor:
-    features = norm(features) if mask is None else masked_batch_norm(features[None], mask[None], norm).squeeze(0)
-    return F.leaky_relu(features, _SLOPE, inplace=True)
+class _Level:
+    """The operations that depend on the mask of the pixels, for all feature maps with one stride."""
 
+    def __init__(self, mask: Tensor | None, stride: int) -> None:
+        self.norm = None if mask is None else MaskedNorm(pooled_mask(mask, stride))
+        self.correction = None
+        if self.norm and stride < _BLOCK:
+            self.correction = block_mean(self.norm.mask, _BLOCK // stride).clamp_min(_BLOCK**-2).reciprocal()
 
-def _pooled(features: Tensor, stride: int, mask: Tensor | None) -> Tensor:
-    if stride == _BLOCK:
-        return features
-    return block_mean(features, _BLOCK // stride, None if mask is None else mask_at(mask, features))
+    def activated(self, features: Tensor, norm: nn.BatchNorm2d) -> Tensor:
+        return F.leaky_relu(self.norm(features, norm) if self.norm else norm(features), _SLOPE, inplace=True)
 
+    def scale(self, gain: Tensor | float) -> Tensor | float:
+        """Return a gain for block means that also removes the masked zeros from them."""
+        return gain if self.correction is None else gain * self.correction
 
-def _inverse_rms(features: Tensor, mask: Tensor | None) -> Tensor:
-    squares = features.square()
-    return ((squares if mask is None else squares * normalized(mask_at(mask, features))).mean() + 1e-8).rsqrt()
+    def inverse_rms(self, features: Tensor) -> Tensor:
+        energy = features.square().mean()
+        return ((energy / self.norm.fraction if self.norm else energy) + 1e-8).rsqrt()

@@ -4,6 +4,7 @@ import math
 from collections.abc import Callable, Sequence
 
 import torch
+import torch.nn.functional as F
 from torch import Tensor
 
 from dlvr_plugin.core.errors import InvalidValueError
@@ -67,34 +68,29 @@ def crop_unmasked(clips: Clips, sample: Callable[[int], Tensor], largest: int, *
     """Crop each sample as ``crop`` would if its masked border were not there.
 
     The remaining pixels move to the top left, so that they have the same alignment with T's strides. The rest of the
-    frame is 0 in both clips and in the weights. Fewer rows and columns are removed if too few would remain.
-    ``sample(n)`` returns two random integers below n.
+    frame is 0 in both clips and in the weights. Fewer rows and columns are removed if the region is small or sparse,
+    so the frame keeps its size. ``sample(n)`` returns two random integers below n.
     """
     assert clips.weight is not None
     is_used = clips.weight.sum((1, 2)) > 0  # (B, H, W)
-    (top, height), (left, width) = _extent(is_used.any(2)), _extent(is_used.any(1))
-    removed = (height.minimum(width) - MIN_SIZE).clamp(0, largest)
+    height, width = is_used.shape[1:]
+    index = torch.arange(side := max(height, width), device=is_used.device)
+    lines = torch.stack([F.pad(each, (0, side - each.shape[1])) for each in (is_used.any(2), is_used.any(1))])
+    start = index.expand_as(lines).masked_fill(~lines, side).amin(2, keepdim=True)  # (2, B, 1), for rows and columns
+    length = (index * lines).amax(2, keepdim=True) + 1 - start
+    # The crop stays larger than all holes in the bounding box together, so it cannot miss a thin region.
+    area = length[0] * length[1]
+    holes = (area - is_used.sum((1, 2))[:, None]) / area
+    removed = (length.amin(0) * (1 - holes.sqrt()) - MIN_SIZE).long().clamp(0, largest)
     # The remainders of these numbers are the offsets that an unmasked crop of any small size would get.
     numbers = sample(math.lcm(largest, *range(1, 17))) if largest else removed.new_zeros(2)
-
-    def positions(side: int, start: Tensor, length: Tensor, number: Tensor) -> tuple[Tensor, Tensor]:
-        index, count = torch.arange(side - largest, device=number.device), length - removed
-        offset = number % removed.clamp_min(1)
-        kept = index.where(2 * offset < removed.clamp_min(1), count - 1 - index) if flip else index
-        return (start + offset + kept).clamp(0, side - 1)[:, None, None], (index < count)[:, None, None]
-
-    rows, has_row = positions(is_used.shape[1], top, height, numbers[0])
-    columns, has_column = positions(is_used.shape[2], left, width, numbers[1])
-    is_inside = has_row[..., None] & has_column[..., None, :]
+    count, choices = length - removed, removed.clamp_min(1)
+    offset = numbers.view(2, 1, 1) % choices
+    kept = start + offset + (index.where(2 * offset < choices, count - 1 - index) if flip else index)
+    (rows, columns), (has_row, has_column) = kept[:, :, None, None], (index < count)[:, :, None, None]
+    rows, columns = rows[..., :height].clamp(0, height - 1), columns[..., :width].clamp(0, width - 1)
+    is_inside = has_row[..., :height, None] & has_column[..., None, :width]
     return Clips(*(each * is_inside for each in _select((clips.output, clips.target, clips.weight), rows, columns)))
-
-
-def _extent(is_used: Tensor) -> tuple[Tensor, Tensor]:
-    """Return the start and the length (B, 1) of the range that contains all true values in each row of (B, N)."""
-    side = is_used.shape[1]
-    index = torch.arange(side, device=is_used.device)
-    start = index.expand_as(is_used).masked_fill(~is_used, side).amin(1, keepdim=True)
-    return start, ((index + 1) * is_used).amax(1, keepdim=True) - start
 
 
 def _select(clips: Sequence[Tensor], rows: Tensor, columns: Tensor) -> list[Tensor]:
