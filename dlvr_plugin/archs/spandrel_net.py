@@ -15,7 +15,8 @@ from dlvr_plugin.weights.checkpoint import key_to_restore_with, read_checkpoint,
 
 _EXAMPLE = 'network_g:\n  type: FRNet\n  num_feat: 64'
 _RED, _GREEN, _BLUE = 0.299, 0.587, 0.114  # BT.601 luma weights
-_SHARED = ('_parameters', '_buffers', '_modules', '_non_persistent_buffers_set')
+# The containers of a module's parameters, buffers and submodules, whose names are private.
+_SHARED = [name for name, each in vars(nn.Module()).items() if isinstance(each, (dict, set)) and 'hook' not in name]
 
 
 def _from_checkpoint(name: str) -> Callable[[Mapping[str, Any]], int]:
@@ -112,11 +113,12 @@ class SpandrelNet(nn.Module):
 
     def _network(self) -> nn.Module:
         """Return the wrapped network. Under ``DataParallel``, return a copy that uses the current replica's weights."""
-        if not getattr(self, '_is_replica', False):
+        if all(vars(self)[name] is vars(self._inner)[name] for name in _SHARED):
             return self._inner
-        replica = self._inner._replicate_for_data_parallel()
-        replica.__dict__.update({name: self.__dict__[name] for name in _SHARED})
-        replica.__dict__.update(self.__dict__.get('_former_parameters', {}))  # replicas store these as attributes
+        # A replica has its own containers, and stores its parameters as attributes.
+        own = {name: each for name, each in vars(self).items() if name in _SHARED or isinstance(each, Tensor)}
+        replica = object.__new__(type(self._inner))
+        vars(replica).update(vars(self._inner), **own)
         return replica
 
 

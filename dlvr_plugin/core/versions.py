@@ -1,8 +1,9 @@
-"""Version checks for the environments of BasicSR forks, in which the losses run with older PyTorch and pydantic."""
+"""Support for older versions of PyTorch and pydantic, and for newer ones that rename private names."""
 
 import functools
 import re
 import sys
+import warnings
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from importlib.util import find_spec
@@ -30,6 +31,20 @@ def has_pydantic() -> bool:
     return _release(str(VERSION)) >= (2, 7)
 
 
+def private(owner: object, name: str, consequence: str) -> Any:
+    """Return a private attribute of a PyTorch object. If it is missing, warn about the consequence and return None."""
+    if not hasattr(owner, name):
+        _warn_once(
+            f'PyTorch {torch.__version__} has no {name}, so {consequence}. Update dlvr_plugin, or use an older PyTorch.'
+        )
+    return getattr(owner, name, None)
+
+
+@functools.cache
+def _warn_once(message: str) -> None:
+    warnings.warn(message, stacklevel=3)
+
+
 def loads_weights_only() -> bool:
     """Return True if ``torch.load`` restricts unpickling by default, and can read training states that way."""
     return _TORCH >= (2, 6)
@@ -52,7 +67,7 @@ def uncompiled(function: _Function) -> _Function:
     if _TORCH < (2, 0):
         return function
     is_compiling = torch.compiler.is_compiling() if _TORCH >= (2, 3) else torch._utils.is_compiling()
-    return torch._dynamo.disable(function) if is_compiling else function
+    return (torch.compiler if _TORCH >= (2, 1) else torch._dynamo).disable(function) if is_compiling else function
 
 
 def exclude_from_graphs(subclass: type[torch.Tensor]) -> None:

@@ -11,7 +11,7 @@ import torch
 from torch import Tensor
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.models.windows import Window
+from dlvr_plugin.models.windows import Window, version_of
 
 _FLIPS: tuple[tuple[int, ...], ...] = ((), (-1,), (-2,), (-2, -1))
 _PROBES = 24  # pixels to compare before comparing a whole crop
@@ -77,7 +77,7 @@ def follow(window: Window, gt: Tensor, lq: Tensor) -> Window:
     restored = window.restored
     frames = _as_clips(gt, restored)
     if frames is not None and _is_same_memory(frames, restored):
-        if window.gt._version != window.version:
+        if version_of(window.gt) != window.version:
             raise InvalidValueError(
                 "modifies gt in place, which also changes the loss network's input. Clone gt before modifying it."
             )

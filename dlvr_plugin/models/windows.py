@@ -9,6 +9,7 @@ from typing import NamedTuple
 from torch import Tensor
 
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.versions import private
 from dlvr_plugin.models.host_models import GeneratorType
 from dlvr_plugin.models.loss_network_options import Fake
 
@@ -69,7 +70,7 @@ def take_window(
         InvalidValueError: If the sample has the wrong number of frames for the window.
     """
     if gt.dim() == 4:  # (B, C, H, W) -> (B, 1, C, H, W)
-        return Window(gt.unsqueeze(1), lq, gt, [], has_neighbours=False, version=gt._version)
+        return Window(gt.unsqueeze(1), lq, gt, [], has_neighbours=False, version=version_of(gt))
     num_frame = gt.shape[1]
     if num_frame < 2 * radius + 1:
         raise InvalidValueError(
@@ -77,11 +78,11 @@ def take_window(
             f'{num_frame}. The loss network requires 2 * radius + 1 frames.'
         )
     if generator_type == 'recurrent':
-        return Window(gt, lq, gt, [], has_neighbours=True, version=gt._version)
+        return Window(gt, lq, gt, [], has_neighbours=True, version=version_of(gt))
     middle = num_frame // 2
     gt_window = gt[:, middle - radius : middle + radius + 1]
     if fake == 'mixed':
-        return Window(gt_window, lq, gt[:, middle], [], has_neighbours=True, version=gt._version)
+        return Window(gt_window, lq, gt[:, middle], [], has_neighbours=True, version=version_of(gt))
     # The sample contains the generator's input, plus N frames at each end for restoring the neighbors.
     length = 1 if generator_type == 'image' else num_frame - 2 * radius
     if taken not in (None, length) and generator_type == 'sliding_window':
@@ -92,4 +93,9 @@ def take_window(
     start = middle - length // 2
     # BasicSR's EDVR calls view() on its input, so the input must be contiguous.
     inputs = [lq[:, start + n : start + n + length].contiguous() for n in range(-radius, radius + 1)]
-    return Window(gt_window, inputs.pop(radius), gt[:, middle], inputs, has_neighbours=True, version=gt._version)
+    return Window(gt_window, inputs.pop(radius), gt[:, middle], inputs, has_neighbours=True, version=version_of(gt))
+
+
+def version_of(gt: Tensor) -> int:
+    """Return a counter of the in-place changes to a tensor."""
+    return private(gt, '_version', 'in-place changes to gt are not detected') or 0

@@ -7,10 +7,10 @@ from contextlib import contextmanager
 from typing import Any
 
 import torch
-from torch import Tensor, nn
-from torch.utils._pytree import tree_leaves
+from torch import nn
 
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.ops.nested_tensors import for_each_tensor
 from dlvr_plugin.training.protocols import LETTERS, networks_of
 
 _NONDETERMINISTIC_ERROR = re.compile(r'^(\S+) does not have a deterministic implementation')
@@ -61,9 +61,7 @@ class OperatorWatch:
 
         def leave(module: nn.Module, inputs: Any, output: Any) -> None:
             self._part = ''
-            for each in tree_leaves(output):
-                if isinstance(each, Tensor) and each.requires_grad:
-                    each.register_hook(enter)
+            for_each_tensor(output, lambda each: each.requires_grad and each.register_hook(enter))
 
         net.register_forward_pre_hook(enter)
         net.register_forward_hook(leave)

@@ -16,6 +16,7 @@ from torch.optim import Optimizer
 
 from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.errors import DivergenceError
+from dlvr_plugin.core.versions import private
 from dlvr_plugin.ops.offset_warning import LARGE_OFFSET, warn_of_large_offset
 from dlvr_plugin.training.protocols import HasAverage, HasOwnLosses, WatchesOffsets, optimizers_of
 
@@ -225,7 +226,7 @@ class GuardedUpdates:
         """Average the accumulated gradients, check for divergence, and clip the gradients."""
         gradients = _gradients(parameters)
         if (num_batches := len(self._asked[letter])) > 1:
-            torch._foreach_div_(gradients, num_batches)
+            _divide(gradients, num_batches)
         norm = nn.utils.get_total_norm(gradients)
         self.grad_norms[letter] = norm
         self._check(letter, norm, scaler)
@@ -278,3 +279,11 @@ def _with_gradient(optimizer: Optimizer) -> list[Tensor]:
 
 def _gradients(parameters: Sequence[Tensor]) -> list[Tensor]:
     return [p.grad for p in parameters if p.grad is not None]
+
+
+def _divide(gradients: Sequence[Tensor], divisor: int) -> None:
+    if divide_all := private(torch, '_foreach_div_', 'gradient accumulation is slower'):
+        divide_all(gradients, divisor)
+    else:
+        for each in gradients:
+            each.div_(divisor)

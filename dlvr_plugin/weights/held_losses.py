@@ -57,8 +57,8 @@ def _parts_of(holder: Any) -> Iterable[tuple[Any, Any]]:
             with suppress(ValueError):  # the variable has no value yet
                 cells.append((name, cell.cell_contents))
         return cells
-    attributes = getattr(holder, '__dict__', {})
-    return [*attributes.get('_modules', {}).items(), *attributes.items()]
+    children = holder.named_children() if isinstance(holder, nn.Module) else ()
+    return [*children, *getattr(holder, '__dict__', {}).items()]
 
 
 def learned_losses_of(model: Any) -> dict[str, Any]:

@@ -11,9 +11,16 @@ from typing import Any, ClassVar
 import torch
 from torch import Tensor, nn
 
+from dlvr_plugin.core.versions import private
 from dlvr_plugin.method._runtime.saved_recipe import describe, name_tensor, saved_backbone, saved_recipe
 from dlvr_plugin.method._runtime.self_training_t import SelfTrainingT
 from dlvr_plugin.method.paper.loss_network import LossNetwork
+
+_OVERRIDDEN = {
+    '_apply': 'the loss moves to a device only when it is called',
+    '_save_to_state_dict': 'you must save criterion.learner.state_dict() yourself',
+    '_load_from_state_dict': 'you must call criterion.learner.load_state_dict() yourself',
+}
 
 
 class SelfTrainingLoss(nn.Module):
@@ -48,9 +55,12 @@ class SelfTrainingLoss(nn.Module):
         self.learner.lr = lr
 
     def _set_learner(self, learner: SelfTrainingT) -> None:
-        buffers = _BuffersWithHidden(self._buffers)
-        buffers.hidden = learner._buffers
-        vars(self).update(learner=learner, _buffers=buffers)  # setattr would register a submodule
+        vars(self)['learner'] = learner  # setattr would register a submodule
+        for name, consequence in _OVERRIDDEN.items():
+            private(nn.Module, name, consequence)
+        if private(self, '_buffers', "distributed checkpoints and accelerate cannot load the loss's state") is not None:
+            vars(self)['_buffers'] = buffers = _BuffersWithHidden(self._buffers)
+            buffers.hidden = learner._buffers
 
     def _move_learner(self, device: torch.device) -> None:
         """Move T to a device in float32. If T was constructed on the meta device, initialize it first."""

@@ -11,6 +11,7 @@ import torch
 from torch import Tensor
 
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.versions import private
 from dlvr_plugin.method._runtime.call_stack import warn_caller
 from dlvr_plugin.method._tensors.inputs import Clips
 from dlvr_plugin.method._tensors.weighted_mean import normalized
@@ -136,7 +137,7 @@ def _format(ends: list[float]) -> str:
 
 def _flattened_from(images: Tensor, needed: int) -> tuple[int, ...] | None:
     """Return the shape of the clips that a batch of images is a view of, if they have at least ``needed`` frames."""
-    clips = images._base
+    clips = private(images, '_base', 'the loss does not detect flattened clips')
     if images.dim() != 4 or clips is None or clips.dim() != 5 or clips.shape[1] < needed:
         return None
     return tuple(clips.shape) if images.shape == (clips.shape[0] * clips.shape[1], *clips.shape[2:]) else None

@@ -14,10 +14,15 @@ from weakref import WeakKeyDictionary
 
 import torch
 from torch import Tensor, nn
-from torch.utils._python_dispatch import _get_current_dispatch_mode, _pop_mode_temporarily
 
+from dlvr_plugin.core.versions import private
 from dlvr_plugin.method._runtime.call_stack import callers
 from dlvr_plugin.method.paper.joint_step import with_gradient
+
+try:
+    import torch.utils._python_dispatch as _dispatch
+except ImportError:
+    _dispatch = None  # type: ignore[assignment]
 
 _CHECKPOINT = 'torch.utils.checkpoint'
 _REMEMBERED_CALLS = 1024  # far more than a training step makes before its backward pass
@@ -37,8 +42,11 @@ def compute_once(owner: nn.Module, compute: Callable[[], Tensor], inputs: Sequen
     if not torch.is_grad_enabled():
         return compute()
     # Selective checkpointing requires the same operators in both runs, so it must not see any of these.
-    is_selective = type(_get_current_dispatch_mode()).__module__ == _CHECKPOINT
-    with _pop_mode_temporarily() if is_selective else nullcontext():
+    lost = 'the loss must stay outside selective checkpointing'
+    current, suspended = (
+        private(_dispatch, name, lost) for name in ('_get_current_dispatch_mode', '_pop_mode_temporarily')
+    )
+    with suspended() if current and suspended and type(current()).__module__ == _CHECKPOINT else nullcontext():
         return _compute_or_repeat(owner, compute, inputs)
 
 

@@ -21,7 +21,7 @@ class ScalarLoss(Tensor):
     ('0.2', tensor(0.2500), None)
     """
 
-    __torch_function__ = torch._C._disabled_torch_function_impl  # type: ignore[assignment]
+    __torch_function__ = torch.nn.Parameter.__torch_function__  # type: ignore[assignment]  # disables the protocol
 
     def __iter__(self) -> Iterator[Tensor | None]:
         """Yield the perceptual loss, and None for the style loss."""

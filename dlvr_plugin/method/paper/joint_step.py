@@ -8,6 +8,7 @@ import torch
 from torch import Tensor, nn
 
 from dlvr_plugin.core.errors import NotDifferentiableError
+from dlvr_plugin.core.versions import private
 
 _Pass = TypeVar('_Pass')
 
@@ -53,7 +54,8 @@ def _weights_copied() -> torch.autograd.graph.saved_tensors_hooks:
     """Return a context in which the graph saves copies of the weights, so that it stays valid after T's update."""
 
     def pack(tensor: Tensor) -> Tensor:
-        is_weight = isinstance(tensor, nn.Parameter) or isinstance(tensor._base, nn.Parameter)
+        base = private(tensor, '_base', "reduction='none' needs more memory")
+        is_weight = isinstance(tensor, nn.Parameter) or isinstance(base, nn.Parameter) or not hasattr(tensor, '_base')
         return tensor.detach().clone() if is_weight else tensor.detach()
 
     return torch.autograd.graph.saved_tensors_hooks(pack, lambda tensor: tensor)

@@ -9,6 +9,7 @@ from torch import Tensor
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.shared_generator import shared_generator
+from dlvr_plugin.core.versions import private
 from dlvr_plugin.method._tensors.inputs import MIN_SIZE, Clips
 
 _TABLE_GROWTH = 128  # steps
@@ -117,13 +118,14 @@ class ShiftByStep:
 
     def follow(self, steps: Tensor) -> None:
         """Read the count if anything other than a training step has changed it, such as loading a checkpoint."""
-        if self._known is None or self._known[0] is not steps or self._known[1] != steps._version:
+        version = private(steps, '_version', 'each call of the loss waits for the GPU')
+        if version is None or self._known is None or self._known[0] is not steps or self._known[1] != version:
             self.lowest = self.highest = 0 if steps.is_meta else int(steps)
-            self._known, self._tables = (steps, steps._version), {}
+            self._known, self._tables = (steps, version), {}
 
     def advance(self, steps: Tensor) -> None:
         """Record that a training step has added 0 or 1 to the count."""
-        self.highest, self._known = self.highest + 1, (steps, steps._version)
+        self.highest, self._known = self.highest + 1, (steps, getattr(steps, '_version', 0))
 
     def offsets(self, largest: int, steps: Tensor) -> Tensor:
         """Return the top and left offsets, each from 0 to ``largest - 1``, as a tensor on the device of ``steps``."""
