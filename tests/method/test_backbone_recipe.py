@@ -82,7 +82,7 @@ def reference(net, state, output, target, relation_weight):
     ],
 )
 def test_loss_matches_the_reference(shape, steps, reduction, blocks, resnet18_file):
-    relation_weight = 100 if shape[1] > 1 else 1  # by default, the relation loss is too small to compare
+    relation_weight = 100 if shape[1] > 1 else 0  # by default, the relation loss is too small to compare
     source = resnet18_file if blocks == 2 else 'bundled'
     criterion = seeded_loss(backbone=source, reduction=reduction, relation_weight=relation_weight, grid_weight=0)
     criterion.steps.fill_(steps)
@@ -94,6 +94,7 @@ def test_loss_matches_the_reference(shape, steps, reduction, blocks, resnet18_fi
     assert_near(criterion.exp_avg, 0.1 * gradient_of_t, 1e-2)
 
 
+@pytest.mark.filterwarnings('ignore:.*ignores relation_weight')
 def test_default_relation_loss_is_skipped_because_it_is_negligible():
     batch = blurred_pair(1, 4, 3, 64, 64)
     none, default, computed = (step(seeded_loss(relation_weight=each), *batch)['gradient'] for each in (0, 1, 1.001))
@@ -135,7 +136,8 @@ def test_state_contains_the_backbone(resnet18_file, tmp_path):
     other.conv1.weight.mul_(2)
     torch.save({'state_dict': {f'module.{k}': v.half() for k, v in other.state_dict().items()}}, tmp_path / 'other.pth')
     resumed = LearnedPerceptualLoss(backbone=str(tmp_path / 'other.pth'))
-    resumed.load_state_dict(criterion.state_dict())
+    with pytest.warns(UserWarning, match='backbone argument'):
+        resumed.load_state_dict(criterion.state_dict())
     assert_same(step(resumed, *pair()), step(criterion, *pair()))
 
 

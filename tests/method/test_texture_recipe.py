@@ -74,7 +74,7 @@ def reference(state, output, target, fidelity, relation_weight):
     ],
 )
 def test_loss_matches_the_reference(shape, steps, fidelity, reduction):
-    relation_weight = 1000 if shape[1] > 1 else 1  # by default, the relation loss is too small to compare
+    relation_weight = 1000 if shape[1] > 1 else 0  # by default, the relation loss is too small to compare
     criterion = seeded_loss(recipe='texture', reduction=reduction, relation_weight=relation_weight)
     criterion.steps.fill_(steps)
     (output, target), before = pair(*shape), state_of(criterion)

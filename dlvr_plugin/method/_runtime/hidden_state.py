@@ -12,7 +12,14 @@ import torch
 from torch import Tensor, nn
 
 from dlvr_plugin.core.versions import private
-from dlvr_plugin.method._runtime.saved_recipe import describe, name_tensor, saved_backbone, saved_recipe
+from dlvr_plugin.method._runtime.call_stack import warn_caller
+from dlvr_plugin.method._runtime.saved_recipe import (
+    describe,
+    has_other_backbone,
+    name_tensor,
+    saved_backbone,
+    saved_recipe,
+)
 from dlvr_plugin.method._runtime.self_training_t import SelfTrainingT
 from dlvr_plugin.method.paper.loss_network import LossNetwork
 
@@ -129,6 +136,8 @@ class SelfTrainingLoss(nn.Module):
         if not fits or any(getattr(value, 'shape', None) != names[name].shape for name, value in own.items()):
             error_msgs.append(self._mismatch(describe(recipe, saved)))
             return
+        if has_other_backbone(own, names):
+            warn_caller(f'{type(self).__name__} ignores its backbone argument, because the state has other weights.')
         missing_keys.extend(prefix + name for name in names if name not in own)
         # A subclass may have parameters and buffers of its own. Checkpoints of 0.4 do not contain them.
         others = {key: value for key, value in state_dict.items() if key.removeprefix(prefix) not in own}

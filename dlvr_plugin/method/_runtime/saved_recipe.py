@@ -55,6 +55,12 @@ def saved_backbone(state: Mapping[str, Any]) -> str | None:
     return None if _STEM not in state else 'resnet18' if _SECOND_BLOCK in state else 'bundled'
 
 
+def has_other_backbone(*states: Mapping[str, Tensor]) -> bool:
+    """Return True if the frozen weights of two states differ by more than rounding or averaging can explain."""
+    stems = [each[_STEM].cpu().float() for each in states if _STEM in each and not each[_STEM].is_meta]
+    return len(stems) == 2 and bool((stems[0] - stems[1]).norm() > 0.05 * stems[1].norm())
+
+
 def describe(recipe: str, state: Mapping[str, Any]) -> str:
     """Return the arguments of the loss that a state fits, such as ``recipe='texture', num_channels=4``."""
     arguments = [f'recipe={recipe!r}']
