@@ -15,7 +15,7 @@ from dlvr_plugin.archs.spec import ArchSpec, NetworkSpec, register_spec, spec_of
 from dlvr_plugin.archs.steadynet_arch import SteadyNet
 from dlvr_plugin.archs.stfan_arch import STFAN
 from dlvr_plugin.archs.strcnn_arch import STRCNN
-from dlvr_plugin.method.paper.loss_network import JointPass, LossNetT
+from dlvr_plugin.method.paper.loss_network import JointPass, LossNetT, LossNetwork
 from dlvr_plugin.method.recipes.texture_network import TextureNetT
 
 __all__ = [
@@ -30,6 +30,7 @@ __all__ = [
     'FootageNet',
     'JointPass',
     'LossNetT',
+    'LossNetwork',
     'NetworkSpec',
     'SpandrelNet',
     'SteadyNet',

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 import torch
 from torch import Tensor, nn
 
-from dlvr_plugin.archs import NetworkSpec, SpandrelNet, spec_of
+from dlvr_plugin.archs import LossNetwork, NetworkSpec, SpandrelNet, spec_of
 from dlvr_plugin.archs.conversion import describe_basicvsr, describe_edvr
 from dlvr_plugin.archs.spec import find_arch
 from dlvr_plugin.core.basicsr_api import get_logger
@@ -22,7 +22,6 @@ from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.registries import ARCH_REGISTRY
 from dlvr_plugin.inference.onnx_network import OnnxNetwork
 from dlvr_plugin.inference.option_files import find_network, load_named_classes
-from dlvr_plugin.method.paper.loss_network import LossNetwork
 from dlvr_plugin.weights.checkpoint import (
     check_weights,
     description_in,

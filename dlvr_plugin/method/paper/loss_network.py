@@ -163,6 +163,7 @@ class LossNetT(LossNetwork):
     F convolves each frame separately, but its batch norm layers compute statistics over batch, time, height and width.
     C is a fully convolutional (patch) classifier that labels a sequence of F's deepest features as real or fake. The
     default configuration has 5,099,073 parameters. Features are taken after batch norm and before the next LeakyReLU.
+    ``extract`` and ``matched_features`` are inherited from ``LossNetwork``.
 
     Args:
         num_in_ch: Number of input channels.
