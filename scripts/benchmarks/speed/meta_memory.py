@@ -1,0 +1,77 @@
+"""Count the peak of the live tensors of the learned loss and of the BasicVSR recipe on the meta device.
+
+This needs no GPU. It excludes cuDNN's workspace and the overhead of the allocator.
+"""
+
+import copy
+import weakref
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import torch
+import yaml
+from torch.utils._python_dispatch import TorchDispatchMode
+from torch.utils._pytree import tree_leaves
+
+from dlvr_plugin import LearnedPerceptualLoss
+from dlvr_plugin.core.basicsr_api import from_basicsr
+
+OPTIONS = Path(__file__).parents[3] / 'options/train/BasicVSR/train_BasicVSR_REDS_LearnedLoss.yml'
+empty = partial(torch.empty, device='meta')
+
+
+class PeakMemory(TorchDispatchMode):
+    """Records the largest total size of the storages that are alive at the same time."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.sizes: dict[int, int] = {}
+        self.peak = 0
+
+    def __torch_dispatch__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
+        """Run an operator, and count its new storages."""
+        if '_fused_adam' in str(func):  # it works in place
+            return None
+        result = func(*args, **kwargs or {})
+        for storage in (each.untyped_storage() for each in tree_leaves(result) if getattr(each, 'is_meta', False)):
+            if id(storage) not in self.sizes:
+                self.sizes[id(storage)] = storage.nbytes()
+                weakref.finalize(storage, self.sizes.pop, id(storage))
+        self.peak = max(self.peak, sum(self.sizes.values()))
+        return result
+
+
+def step(output: torch.Tensor) -> None:
+    """Differentiate the L1 loss and the learned loss."""
+    criterion, target = LearnedPerceptualLoss(), torch.empty_like(output)
+    criterion._monitor._calls = 100  # the first calls check values, which the meta device does not have
+    ((output - target).abs().mean() + criterion(output, target)).backward()
+
+
+def run_basicvsr(*, validates: bool) -> None:
+    """Take a training step, or restore a clip of REDS4."""
+    opt = yaml.safe_load(OPTIONS.read_bytes())
+    net, data = from_basicsr('archs').build_network(opt['network_g']).to('meta'), opt['datasets']['train']
+    held: list[Any] = [copy.deepcopy(net) for _ in range(3)]  # the EMA weights, and at most two moments of Adam
+    if validates:
+        held.append(empty(100, 3, 720, 1280))
+        with torch.no_grad():
+            net(empty(1, 100, 3, 180, 320))
+    else:
+        step(net(empty(data['batch_size_per_gpu'], data['num_frame'], 3, *[data['gt_size'] // 4] * 2)))
+
+
+def report(label: str, run: Callable[[], None]) -> None:
+    """Print the peak memory of a function."""
+    with PeakMemory() as memory:
+        run()
+    print(f'{label}: {memory.peak / 2**30:.2f} GiB', flush=True)
+
+
+if __name__ == '__main__':
+    for batch in ((4,), (12,), (4, 15)):
+        report(f'Loss, batch {batch}', partial(step, empty(*batch, 3, 256, 256, requires_grad=True)))
+    report('BasicVSR, training', partial(run_basicvsr, validates=False))
+    report('BasicVSR, validation', partial(run_basicvsr, validates=True))
