@@ -2,28 +2,26 @@
 
 import argparse
 import itertools
-import math
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
 import numpy as np
 from clip_sets import prepare_set, restore_set
 from dino import load_dino
-from fine_tuning import START, Method, Model, fine_tune
+from fine_tuning import Method, Model, fine_tune
 from pictures import SIZE, contact_sheet, grid_corners
 from ratings import rate
 from runs import training_minutes
 from scores import load_networks, score_set
-from tables import Row, csv_bytes, rating_table, score_table
-from tasks import VALIDATION, Task
+from tables import Row, best_method, csv_bytes, rating_table, score_table
+from tasks import FROZEN, GAN, L1, LPIPS, OURS, START, TRUTH, VALIDATION, Task
 
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.clips.images import image_bytes
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.platforms import keep_freed_memory
 
-OURS, LPIPS, TRUTH = 'Ours', 'L1 + LPIPS', 'Ground truth'
 QUICK_ITERATIONS, TUNING_ITERATIONS = 500, 150
 _LPIPS_WEIGHTS = (0.3, 0.1, 1.0)  # the networks are compared at the first one
 # Iterations per iteration of ours, so that LPIPS gets at least our number of iterations and at least our CPU time.
@@ -48,9 +46,7 @@ class Benchmark:
 
     def lpips(self, net: str, weight: float, iterations: int) -> Method:
         """Return L1 + LPIPS with the random shift of our loss, which hides the strides of the network."""
-        file = {'alex': self.args.lpips_weights, 'vgg': self.args.vgg_weights, 'squeeze': self.args.squeeze_weights}[
-            net
-        ]
+        file = getattr(self.args, 'lpips_weights' if net == 'alex' else f'{net}_weights')
         loss = {'type': 'LPIPSLoss', 'net': net, 'loss_weight': weight, 'random_shift': 16}
         return Method(loss | {'weights': file and str(file)}, round(iterations * _LPIPS_LENGTHS[net]))
 
@@ -64,9 +60,9 @@ class Benchmark:
             return added or ours
         frozen = {'type': 'FrozenBackboneLoss', **self.task.ours}
         return {
-            'L1': Method(None, length),
-            LPIPS: self.lpips(*self.task.lpips, length),
-            'Frozen backbone': Method(frozen, length, ['scripts/benchmarks/quality/frozen_loss.py']),
+            L1: Method(None, length),
+            **{LPIPS[net]: self.lpips(net, weight, length) for net, weight in self.task.lpips.items()},
+            FROZEN: Method(frozen, length, ['scripts/benchmarks/quality/frozen_loss.py']),
             **ours,
             **added,
         }
@@ -124,7 +120,7 @@ class Benchmark:
             self.tune_lpips() if mode == 'tuning' else fine_tune(self.task, self.methods(), self.args.seeds, self.out)
         )
         if self.task.gan and mode == 'test':
-            models.insert(1, Model('Published GAN', self.task.gan))
+            models.insert(1, Model(GAN, self.task.gan))
         rows, crops = self.score(models), self.crops(models)
         files, text, names = {'scores.csv': csv_bytes(rows)}, score_table(rows), list(crops[TRUTH])
         for start in range(0, len(names), _ROWS):
@@ -135,11 +131,3 @@ class Benchmark:
         files['ratings.csv'] = csv_bytes(answers)  # also without answers, to replace the ratings of other models
         write_outputs({self.out / name: content for name, content in files.items()}, sync=False)
         print(f'\n{text}\n{rating_table(answers) if answers else ""}\nLook at the contact sheets in {self.out}.')
-
-
-def best_method(rows: Sequence[Mapping]) -> str:
-    """Return the method with the lowest geometric mean of the perceptual metrics, since each favors its own network."""
-    totals: dict[str, float] = defaultdict(float)
-    for row in rows:
-        totals[row['method']] += math.log(row['lpips'] * row['dists'] * row['dinov2'])
-    return min(totals, key=totals.__getitem__)

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 
 import yaml
 from clip_sets import hash_images
-from tasks import DATA, PHOTOS, VALIDATION, Task
+from tasks import DATA, PHOTOS, START, VALIDATION, Task
 
 from dlvr_plugin.cli.main import main as dlvr
 from dlvr_plugin.core.filesystem.files import make_folder
@@ -15,7 +15,6 @@ from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.evaluation.journal import digest_of
 from dlvr_plugin.sweep.sweep_folder import read_sweep
 
-START = 'Starting model'
 _BASE = 'options/published/train_PCARN_clean.yml'
 _GENERATORS = 'scripts/benchmarks/quality/generators.py'
 

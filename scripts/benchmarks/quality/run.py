@@ -15,9 +15,7 @@ from typing import Any
 
 import yaml
 from flags import add_shared_flags, enter_checkout, existing_file, positive
-from tasks import TASKS
-
-_ROWS = ('Starting model', 'Published GAN', 'L1', 'L1 + LPIPS', 'Frozen backbone', 'Ours', 'Ground truth')
+from tasks import ROWS, TASKS
 
 
 def _named_loss(text: str) -> tuple[str, dict[str, Any]]:
@@ -60,7 +58,7 @@ def parse(words: list[str] | None = None) -> argparse.Namespace:
     args.tasks, args.imports = list(dict.fromkeys(args.tasks or TASKS)), list(map(str, args.imports))
     if unknown := [name for name in args.tasks if name not in TASKS]:
         parser.error(f'TASK must be one of {", ".join(TASKS)}, got {unknown[0]!r}.')
-    names = [*_ROWS, *(name for name, _ in args.loss)]
+    names = [*ROWS, *(name for name, _ in args.loss)]
     if taken := [name for name in names if names.count(name) > 1]:
         parser.error(f'Two rows are named {taken[0]!r}. Choose another name for --loss.')
     if args.loss and args.mode == 'tuning':

@@ -5,6 +5,7 @@ import io
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
+from statistics import fmean, geometric_mean
 from typing import Any
 
 from runs import format_mean, markdown
@@ -56,6 +57,17 @@ def score_table(rows: Sequence[Row]) -> str:
         lines.append(['' if name == previous else name, method, *means])
         previous = name
     return markdown(['Set', 'Method', *(heading for heading, _ in shown.values())], lines)
+
+
+def best_method(rows: Sequence[Row]) -> str:
+    """Return the method with the lowest geometric mean of the perceptual metrics, since each favors its own network.
+
+    Differences below 1% count as ties, and the higher PSNR decides them.
+    """
+    runs, keys = grouped(rows, 'method'), ('lpips', 'dists', 'dinov2')
+    means = {name: geometric_mean(float(row[key]) for row in each for key in keys) for name, each in runs.items()}
+    tied = (name for name, mean in means.items() if mean < 1.01 * min(means.values()))
+    return max(tied, key=lambda name: fmean(float(row['psnr']) for row in runs[name]))[0]
 
 
 def preferred(answers: Sequence[Row]) -> str | None:

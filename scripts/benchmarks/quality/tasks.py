@@ -8,6 +8,9 @@ from typing import Any
 PHOTOS, DATA = Path('datasets/clean_photos'), Path('datasets/benchmark')
 SOURCES, MODELS = DATA / 'sources', Path('experiments/pretrained_models')
 VALIDATION = 'Validation'
+START, GAN, L1, FROZEN, OURS, TRUTH = 'Starting model', 'Published GAN', 'L1', 'Frozen backbone', 'Ours', 'Ground truth'
+LPIPS = {'alex': 'L1 + LPIPS-Alex', 'squeeze': 'L1 + LPIPS-Squeeze', 'vgg': 'L1 + LPIPS-VGG'}
+ROWS = (START, GAN, L1, *LPIPS.values(), FROZEN, OURS, TRUTH)
 
 
 @dataclass(frozen=True)
@@ -37,7 +40,7 @@ class Task:
     adaptation: int = 0  # iterations with L1 that adapt the published weights to the degradation, before all runs
     options: Mapping[str, Any] = field(default_factory=dict)  # changes to options/published/train_PCARN_clean.yml
     ours: Mapping[str, Any] = field(default_factory=dict)  # the recommended arguments of LearnedPerceptualLoss
-    lpips: tuple[str, float] = ('vgg', 0.3)  # the network and the weight that run.py --tune-lpips found
+    lpips: Mapping[str, float]  # the loss weight for each network that gets a row, from run.py --tune-lpips
     gan: Path | None = None
 
 
@@ -47,6 +50,7 @@ _REDS = ClipSet(SOURCES / 'REDS', (384, 640))
 _TASKS = (
     Task(
         name='images',
+        lpips={'alex': 0.3},  # as for video
         network='PCARN',
         weights=MODELS / 'pcarn_m_l1_x4.pth',
         gan=MODELS / 'pcarn_m_gan_x4.pth',
@@ -54,6 +58,7 @@ _TASKS = (
     ),
     Task(
         name='video',
+        lpips={'alex': 0.3},
         network='CachedBasicVSRFrame',
         weights=MODELS / 'BasicVSR/BasicVSR_REDS4-543c8261.pth',
         cached=ClipSet(SOURCES / 'DAVIS_train'),
@@ -66,6 +71,7 @@ _TASKS = (
     ),
     Task(
         name='deblurring',
+        lpips={'alex': 0.1},
         network='CachedDMPHN',
         weights=MODELS / 'dmphn_1_2_4.safetensors',
         scale=1,
@@ -83,6 +89,7 @@ _TASKS = (
     ),
     Task(
         name='compressed',
+        lpips={'alex': 0.1},  # as for deblurring
         network='PCARN',
         weights=MODELS / 'pcarn_m_l1_x4.pth',
         gan=MODELS / 'realesr-general-wdn-x4v3.pth',
