@@ -35,7 +35,7 @@ COMMAND_FLAGS = {
     flag
     for text in [
         *(parser.format_help() for parser in PARSERS.values()),
-        *(path.read_text(encoding='utf-8') for path in REPOSITORY.glob('scripts/*/*.py')),
+        *(path.read_text(encoding='utf-8') for path in REPOSITORY.glob('scripts/*/**/*.py')),
     ]
     for flag in re.findall(r'--[a-z][\w-]*', text)
 }
