@@ -24,7 +24,7 @@ from dlvr_plugin.core.platforms import keep_freed_memory
 
 QUICK_ITERATIONS, TUNING_ITERATIONS = 500, 150
 _LPIPS_WEIGHTS = (0.3, 0.1, 1.0)  # the networks are compared at the first one
-# Iterations per iteration of ours, so that LPIPS gets at least our number of iterations and at least our CPU time.
+# Iterations per iteration of ours, so that LPIPS gets at least our number of iterations and about our CPU time.
 _LPIPS_LENGTHS = {'alex': 1.3, 'squeeze': 1.3, 'vgg': 1.0}
 _ROWS = 4  # per contact sheet
 
