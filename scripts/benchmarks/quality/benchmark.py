@@ -10,10 +10,10 @@ import numpy as np
 from clip_sets import prepare_set, restore_set
 from dino import load_dino
 from fine_tuning import Method, Model, fine_tune
-from pictures import SIZE, contact_sheet, grid_corners
 from ratings import rate
 from runs import training_minutes
 from scores import load_networks, score_set
+from sheets import SIZE, contact_sheet, grid_corners
 from tables import Row, best_method, csv_bytes, rating_table, score_table
 from tasks import FROZEN, GAN, L1, LPIPS, OURS, START, TRUTH, VALIDATION, Task
 

@@ -13,7 +13,7 @@ import torch
 from basicsr.utils.registry import ARCH_REGISTRY
 from derived_folders import ORIGIN, is_cached
 from generators import FEATURES, FRAMES
-from pictures import to_images, to_tensor
+from sheets import to_images, to_tensor
 from tasks import DATA, ClipSet, Task
 from torch import Tensor, nn
 

@@ -11,9 +11,9 @@ from collections import defaultdict
 from pathlib import Path
 
 import numpy as np
-from pictures import SIZE, blind_pairs, grid_corners
 from ratings import tally
 from runs import add_methods
+from sheets import SIZE, blind_pairs, grid_corners
 
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.clips.images import image_bytes

@@ -23,9 +23,9 @@ import numpy as np
 import torch
 from artifacts import chroma_noise, color_drift, flat_noise, overshoot, phase_variation
 from dino import dino_distance
-from pictures import SIZE, Crops, blind_pairs, contact_sheet, draw_curves, to_images, to_tensor
 from ratings import tally
 from runs import checkpoints_of, comparison_parser, hash_settings, markdown_table, paired_change, training_minutes
+from sheets import SIZE, Crops, blind_pairs, contact_sheet, draw_curves, to_images, to_tensor
 from torch import Tensor
 
 from dlvr_plugin.clips.images import decode_image, image_bytes

@@ -14,8 +14,8 @@ from pathlib import Path
 
 import numpy as np
 import torch
-from pictures import to_images, to_tensor
 from runs import checkpoints_of, comparison_parser, hash_settings, markdown_table, training_minutes
+from sheets import to_images, to_tensor
 from torch import nn
 
 from dlvr_plugin.clips.images import decode_image

@@ -5,7 +5,7 @@ import importlib.util
 
 import numpy as np
 import torch
-from pictures import SIZE, to_tensor
+from sheets import SIZE, to_tensor
 from torchvision.transforms.functional import normalize
 
 from dlvr_plugin.core.errors import DataError

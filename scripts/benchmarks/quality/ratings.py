@@ -7,7 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping
 from pathlib import Path
 
-from pictures import Crops, blind_pairs
+from sheets import Crops, blind_pairs
 from tables import QUESTIONS, RATERS, Row
 
 from dlvr_plugin.clips.images import image_bytes
