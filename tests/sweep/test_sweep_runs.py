@@ -1,5 +1,6 @@
 """End-to-end tests that a sweep gives identical results whether it is uninterrupted, killed or preempted."""
 
+import glob
 import json
 import os
 import random
@@ -194,7 +195,8 @@ def test_repeatedly_killed_sweep_matches_uninterrupted_sweep(clips, undisturbed,
 
     def progress():
         patterns = ('experiments/*/training_states/*.state', 'sweeps/*/measured/*/*.json', 'sweeps/*/measured/*/.lock')
-        return sum(len(list(root.glob(pattern))) for pattern in patterns)
+        # Unlike Path.glob, this tolerates a folder that the sweep removes during the search.
+        return sum(len(glob.glob(pattern, root_dir=root)) for pattern in patterns)
 
     codes = []
     for kill in range(5):
