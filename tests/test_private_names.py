@@ -41,7 +41,9 @@ def remove(monkeypatch, owner, name):
                 return part.replace(co_names=renamed(part.co_names), co_consts=renamed(part.co_consts))
             return tuple(map(renamed, part)) if isinstance(part, tuple) else '_renamed' if part == name else part
 
-        for method in filter(inspect.isfunction, vars(owner).values()):
+        # After the first torch.compile of a process, the real constructor is in the closure of a wrapper.
+        wrapped = (cell.cell_contents for cell in owner.__init__.__closure__ or ())
+        for method in filter(inspect.isfunction, (*vars(owner).values(), *wrapped)):
             monkeypatch.setattr(method, '__code__', renamed(method.__code__))
         monkeypatch.setattr(owner, '_renamed', vars(owner).get(name), raising=False)
     monkeypatch.delattr(owner, name, raising=False)
