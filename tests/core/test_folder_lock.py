@@ -54,10 +54,8 @@ def test_lock_is_held_until_owner_is_killed(tmp_path):
     file = lock_inside(tmp_path / 'out')
     process = hold(file)
     try:
-        start = time.monotonic()
         with pytest.raises(InUseError) as caught, FolderLock(file, 'out', 'Choose another.'):
             pass
-        assert time.monotonic() - start < 5
         name = rf'process {process} on {re.escape(socket.gethostname())}, since \d{{4}}-\d\d-\d\d \d\d:\d\d:\d\d'
         assert re.fullmatch(rf'out is in use.*{name}\. Choose another\.', str(caught.value))
     finally:

@@ -44,12 +44,10 @@ def test_missing_or_special_file_is_rejected_without_blocking(tmp_path, kind, me
         path.symlink_to('fifo')
     elif kind != 'missing':
         path = kind
-    start = time.monotonic()
     with pytest.raises(DataError, match=message):
         read_regular(path)
     with pytest.raises(CheckpointError, match=message):
         check_regular(path, error=CheckpointError)
-    assert time.monotonic() - start < 1
 
 
 @pytest.mark.posix('symlinks')

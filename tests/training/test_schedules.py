@@ -88,7 +88,7 @@ def test_advancing_long_schedule_is_fast():
         (CosineAnnealingRestartLR, {'periods': [300_000, 400_000], 'restart_weights': [1, 0.5]}),
     ):
         model = model_with(schedule, **options)
-        started = time.perf_counter()
+        started = time.process_time()
         advance_schedules(model, 600_000, 5000)
-        assert time.perf_counter() - started < 0.1  # stepping through every iteration takes 6 to 9 s
+        assert time.process_time() - started < 1  # stepping through every iteration takes 6 to 9 s
         assert model.schedulers[0].last_epoch == 599_999

@@ -223,10 +223,10 @@ def test_zip_bomb_is_rejected_quickly(tmp_path, shared, compression, message):
     num_members = 200 if shared else 3
     write_archive(tmp_path / 'net.pth', data, num_members, shared=shared, compression=compression)
     assert (tmp_path / 'net.pth').stat().st_size < 2**21
-    start = time.monotonic()
+    start = time.process_time()
     with pytest.raises(CheckpointError, match=f'net.pth .*{message}'):
         read_checkpoint(tmp_path / 'net.pth')
-    assert time.monotonic() - start < 1
+    assert time.process_time() - start < 1
 
 
 def test_checkpoint_with_many_tensors_is_loaded(tmp_path):

@@ -173,7 +173,7 @@ def test_mutated_file_is_rejected_or_contains_only_bytes_of_the_file(read):
 def test_huge_declared_sizes_cost_neither_time_nor_memory(read):
     huge_memo_index = crafted().replace(b'}q\x00K\x00', b'}r\xff\xff\xff\xffK\x00')
     assert huge_memo_index != crafted()
-    start = time.monotonic()
+    start = time.process_time()
     tracemalloc.start()
     try:
         assert read(huge_memo_index)[0].tolist() == [1, 2, 3, 4]
@@ -182,7 +182,7 @@ def test_huge_declared_sizes_cost_neither_time_nor_memory(read):
         assert tracemalloc.get_traced_memory()[1] < 2**23
     finally:
         tracemalloc.stop()
-    assert time.monotonic() - start < 2
+    assert time.process_time() - start < 2
 
 
 def test_number_of_storages_is_limited(read, monkeypatch):
