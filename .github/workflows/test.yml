@@ -29,8 +29,8 @@ jobs:
         run: |
           python -m venv .venv
           .venv/bin/python --version | grep -F 'Python ${{ matrix.python }}.'
-      - name: Set up, check and test
-        run: bash scripts/test.sh
+      - name: Set up, check and test, with the slow tests on one Python version
+        run: bash scripts/test.sh -m "${{ matrix.python == '3.12' && 'slow or not slow' || 'not slow' }}"
 
   # Reports a breaking release of a dependency before the bounds in scripts/constraints.txt are raised.
   newest-releases:
