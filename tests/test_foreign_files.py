@@ -15,13 +15,13 @@ from PIL import Image, PngImagePlugin
 
 from dlvr_plugin.archs import FRNet
 from dlvr_plugin.cli.main import main
-from tests.cli.test_restore_command import write_frames, write_model, write_video
+from tests.cli.restore_files import write_frames, write_model, write_video
 from tests.conftest import make_clip, make_clips
 from tests.helpers import as_host_model, tiny_options, video_test_set, write_options
 from tests.restoration.videos import moving_images
 from tests.survey.helpers import PAIR, write_study
+from tests.sweep.inputs import write_scalars
 from tests.sweep.made_sweeps import add_measured, make_sweep
-from tests.sweep.test_curves import write_scalars
 from tests.video.ffmpeg_videos import ffmpeg
 
 pytestmark = pytest.mark.slow

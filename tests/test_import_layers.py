@@ -1,27 +1,13 @@
 """Packages import only from lower layers, from the entry points at the top down to ``core``."""
 
-import ast
 import re
 from pathlib import Path
 
 import pytest
 
+from tests.import_layers import wrong_imports
+
 PACKAGE = Path(__file__).resolve().parents[1] / 'dlvr_plugin'
-# Ordered from the lowest layer up. A package may import from itself and from earlier rows.
-LAYERS = [
-    {'core'},
-    {'ops', 'weights', 'video'},
-    {'method'},
-    {'archs', 'losses', 'metrics', 'options', 'clips'},
-    {'models', 'inference', 'data'},
-    {'evaluation', 'restoration'},
-    {'training', 'report'},
-    {'sweep', 'survey'},
-    {'basicsr_integration'},
-    {'_compat'},
-    {'cli', 'train', 'test'},
-    {'__init__'},
-]
 METHOD_LAYERS = [
     {'_tensors'},
     {'paper'},
@@ -30,25 +16,6 @@ METHOD_LAYERS = [
     {'learned_perceptual_loss'},
     {'__init__'},
 ]
-
-
-def wrong_imports(package: Path, layers=LAYERS, prefix='dlvr_plugin.') -> list[str]:
-    """Return 'FILE:LINE imports MODULE' for each import from the same or a higher layer."""
-    found, rows = [], {name: row for row, names in enumerate(layers) for name in names}
-    for path in sorted(package.rglob('*.py')):
-        own = path.relative_to(package).with_suffix('').parts[0]
-        for node in ast.walk(ast.parse(path.read_text(encoding='utf-8'))):
-            modules = [alias.name for alias in node.names] if isinstance(node, ast.Import) else []
-            if isinstance(node, ast.ImportFrom):
-                modules = [f'{node.module}.{alias.name}' for alias in node.names]
-            for module in modules:
-                parts = module.removeprefix(prefix).split('.')
-                if not module.startswith(prefix) or parts[0] == own:
-                    continue
-                target = parts[0] if parts[0] in rows else '__init__'
-                if rows[target] >= rows[own]:
-                    found.append(f'{path.relative_to(package.parent).as_posix()}:{node.lineno} imports {module}')
-    return found
 
 
 def test_packages_import_only_from_lower_layers():
@@ -83,3 +50,9 @@ def test_layer_violations_are_detected(tmp_path, file, code):
     path.write_text(code)
     line = 2 if code.startswith(('def', 'if')) else 1
     assert [each.split(' ')[0] for each in wrong_imports(tmp_path / 'dlvr_plugin')] == [f'dlvr_plugin/{file}:{line}']
+
+
+def test_no_test_module_is_imported_by_another():
+    pattern = re.compile(r'^\s*(from|import) tests[\w.]*(\.| import )test_', re.MULTILINE)
+    files = Path(__file__).parent.rglob('*.py')
+    assert [file.name for file in files if pattern.search(file.read_text(encoding='utf-8'))] == []

@@ -18,8 +18,8 @@ from dlvr_plugin.report.curve_figures import draw_curves, draw_tradeoff
 from dlvr_plugin.report.figure_style import add_text, fit_texts, new_figure
 from dlvr_plugin.report.table_formats import escape_latex, escape_markdown, format_latex_table
 from dlvr_plugin.report.training_log import Series
+from tests.sweep.inputs import plan
 from tests.sweep.made_sweeps import METRICS
-from tests.sweep.test_grids import plan
 
 pytestmark = pytest.mark.filterwarnings('ignore:Glyph')
 

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from dlvr_plugin.core.telemetry import disable_telemetry
-from tests.cli.test_restore_command import write_model, write_video
+from tests.cli.restore_files import write_model, write_video
 from tests.helpers import REPOSITORY, tiny_options, write_options
 
 VARIABLES = ('OPENVINO_TELEMETRY_OPTOUT', 'ORT_DISABLE_TELEMETRY')

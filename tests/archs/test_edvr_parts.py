@@ -1,34 +1,11 @@
 """Tests that the two-stage EDVR with sampling-based deformable convolutions matches BasicSR's EDVR."""
 
-import inspect
-
 import pytest
 import torch
-from basicsr.archs.edvr_arch import EDVR
 
 from dlvr_plugin.archs import edvr_parts
 from dlvr_plugin.ops import deform_conv
-
-SMALL = {'num_feat': 8, 'num_frame': 5, 'deformable_groups': 2, 'num_extract_block': 1, 'num_reconstruct_block': 1}
-NETWORKS = {
-    'with TSA': SMALL,
-    'without TSA': {**SMALL, 'with_tsa': False},
-    'first frame': {**SMALL, 'center_frame_idx': 0},
-    'predeblur': {**SMALL, 'with_predeblur': True},
-    'high-resolution input': {**SMALL, 'with_predeblur': True, 'hr_in': True},
-    'EDVR-M': {},
-}
-host_forward = inspect.unwrap(EDVR.forward)
-
-
-def build(**arguments):
-    """Build an EDVR with offsets of a few pixels instead of the initial zeros."""
-    torch.manual_seed(0)
-    net = EDVR(**arguments)
-    for name, parameter in net.named_parameters():
-        if name.endswith('conv_offset.weight'):
-            torch.nn.init.normal_(parameter, std=0.2)
-    return net
+from tests.archs.small_edvr import NETWORKS, SMALL, build, host_forward
 
 
 @torch.no_grad()

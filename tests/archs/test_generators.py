@@ -9,25 +9,8 @@ from torch import nn
 
 from dlvr_plugin.archs import spec_of
 from dlvr_plugin.core.errors import InvalidValueError
+from tests.archs.network_options import GENERATORS
 
-GENERATORS = {
-    'FRNet': {'type': 'FRNet', 'num_feat': 4, 'num_block': 1},
-    'FRNet BI': {'type': 'FRNet', 'num_feat': 4, 'num_block': 1, 'degradation': 'BI', 'upscale': 2},
-    'FRNet as TensorFlow': {'type': 'FRNet', 'num_feat': 4, 'num_block': 1, 'tf_semantics': True},
-    'RRN': {'type': 'RRN', 'num_feat': 4, 'num_block': 1},
-    'RRN with published settings': {'type': 'RRN', 'num_feat': 4, 'num_block': 1, 'upscale': 2, 'value_range': 255},
-    'SteadyNet': {'type': 'SteadyNet', 'num_feat': 4, 'num_block': 1},
-    'FootageNet': {'type': 'FootageNet', 'num_feat': 4},
-    'FootageNet x2': {'type': 'FootageNet', 'num_feat': 4, 'upscale': 2},
-    'STFAN': {'type': 'STFAN', 'num_feat': 4, 'detach': False},
-    'STRCNN': {'type': 'STRCNN', 'num_feat': 4, 'num_block': 1},
-    'STRCNN as ESTRNN': {'type': 'STRCNN', 'num_feat': 4, 'num_block': 1, 'border': 'kept'},
-    'STRCNN without batch norm': {'type': 'STRCNN', 'num_feat': 4, 'num_block': 1, 'batch_norm': False},
-    'DBN': {'type': 'DBN', 'num_feat': 2},
-    'DBN without sigmoid': {'type': 'DBN', 'num_feat': 2, 'sigmoid': False},
-    'EnhanceNet': {'type': 'EnhanceNet', 'num_feat': 4, 'num_block': 1},
-    'EnhanceNet as TensorFlow': {'type': 'EnhanceNet', 'num_feat': 4, 'num_block': 1, 'tf_semantics': True},
-}
 RGB_ONLY = ('SteadyNet', 'FootageNet')
 RECURRENT = [name for name in GENERATORS if spec_of(GENERATORS[name]).is_recurrent]
 

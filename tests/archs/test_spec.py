@@ -9,13 +9,8 @@ from torch import nn
 from dlvr_plugin.archs.basicsr_specs import _SPECS
 from dlvr_plugin.archs.spec import ArchSpec, find_arch, find_num_frame, register_spec, spec_of
 from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
+from tests.archs.network_options import EDVR, ICON, IMAGE, RRDB, SWINIR
 
-EDVR = {'type': 'EDVR', 'num_feat': 8, 'num_frame': 3, 'deformable_groups': 2, 'num_extract_block': 1}
-EDVR['num_reconstruct_block'] = 1
-IMAGE = {'num_in_ch': 3, 'num_out_ch': 3, 'num_feat': 16, 'num_block': 1}
-RRDB = {'type': 'RRDBNet', **IMAGE, 'num_grow_ch': 2}
-SWINIR = {'type': 'SwinIR', 'img_size': 16, 'embed_dim': 6, 'depths': (2,), 'num_heads': (1,), 'window_size': 4}
-ICON = {'type': 'IconVSR', 'num_feat': 16, 'num_block': 1}
 PLUS_PLUS = {'type': 'BasicVSRPlusPlus', 'mid_channels': 4, 'num_blocks': 1}
 
 # Network options, scale, size multiple, and minimum size.

@@ -10,26 +10,9 @@ from basicsr.models import build_model
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.random_state import shared_draws
 from dlvr_plugin.method.recipes.builtin import MATCHING_SCALE, RANDOM_T_CHANNELS
-from tests.helpers import as_host_model, tiny_options, write_options
-from tests.restoration.videos import NETWORKS
+from tests.basicsr_integration.stock_runs import stock_options
+from tests.helpers import tiny_options, write_options
 from tests.training.runs import assert_equal, go_back_to
-
-LOSS = {'type': 'LearnedPerceptualLoss'}
-
-
-def stock_options(clip_root, model, slot):
-    opt = as_host_model(tiny_options(clip_root, total_iter=4))
-    opt.update(model_type=model)
-    opt['train'][slot] = dict(LOSS)
-    opt['logger']['save_checkpoint_freq'] = 2
-    opt['datasets']['train']['gt_size'] = 48
-    if model == 'VideoRecurrentModel':
-        opt['network_g'] = NETWORKS['RRN']
-    else:
-        opt['datasets']['train']['gt_frames'] = 'middle'
-    if model == 'SRModel':
-        opt['network_g'], opt['datasets']['train']['num_frame'] = NETWORKS['SRVGGNetCompact'], 1
-    return opt
 
 
 @pytest.mark.parametrize(

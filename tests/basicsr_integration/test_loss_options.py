@@ -13,8 +13,7 @@ from torch import nn
 from dlvr_plugin import LearnedPerceptualLoss
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InvalidValueError
-from tests.basicsr_integration.test_learned_loss import stock_options
-from tests.basicsr_integration.test_scripts import weights_in
+from tests.basicsr_integration.stock_runs import stock_options, weights_in
 from tests.helpers import write_options
 from tests.restoration.videos import NETWORKS
 from tests.training.runs import assert_equal, go_back_to

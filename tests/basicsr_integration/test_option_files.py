@@ -9,11 +9,11 @@ import pytest
 from dlvr_plugin.basicsr_integration.scripts import script_run
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.user_modules import load_user_classes
-from tests.cli.test_restore_command import write_model
+from tests.cli.restore_files import write_model
 from tests.conftest import make_clip
 from tests.helpers import OPTION_FILES, REPOSITORY, read_options
+from tests.option_workspace import OPTIONS, prepare, reds, small_samples  # noqa: F401
 from tests.own_classes import forgetting_classes
-from tests.test_options import OPTIONS, prepare, reds, small_samples  # noqa: F401
 
 FILES = [path.relative_to(OPTIONS).as_posix() for path in (*OPTION_FILES, *sorted(OPTIONS.glob('published/*.yml')))]
 

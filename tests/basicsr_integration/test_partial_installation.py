@@ -16,8 +16,7 @@ from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.weights.checkpoint import read_checkpoint
-from tests.basicsr_integration.test_learned_loss import stock_options
-from tests.basicsr_integration.test_scripts import weights_in
+from tests.basicsr_integration.stock_runs import stock_options, weights_in
 from tests.helpers import REPOSITORY, write_options
 from tests.training.runs import assert_equal, go_back_to
 

@@ -14,6 +14,7 @@ from basicsr.utils.registry import MODEL_REGISTRY
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InvalidValueError
 from tests.basicsr_integration.conftest import INSTALLED
+from tests.basicsr_integration.stock_runs import weights_in
 from tests.conftest import make_clip
 from tests.helpers import as_host_model, make_lmdb, make_lq, tiny_options, write_options
 from tests.restoration.videos import NETWORKS
@@ -75,13 +76,6 @@ def metrics_in(text):
 
 def frames_in(folder):
     return {path.relative_to(folder).as_posix(): path.read_bytes() for path in folder.rglob('*.png')}
-
-
-def weights_in(root, iteration='latest'):
-    files = sorted(root.glob(f'experiments/tiny/models/net_*_{iteration}.pth'))
-    assert files
-    checkpoints = [torch.load(path, weights_only=True) for path in files]
-    return [{key: each[key] for key in each if key.startswith('params')} for each in checkpoints]
 
 
 @pytest.fixture

@@ -11,18 +11,9 @@ import pytest
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.clips.clip_store import ClipStore
+from tests.cli.datasets import JOBS, check, prepare
 from tests.conftest import make_clip
 from tests.helpers import REPOSITORY, tiny_options, write_options
-
-JOBS = ['--jobs', '1']
-
-
-def prepare(*arguments):
-    return main(['data', 'prepare', *map(str, arguments), *JOBS])
-
-
-def check(*arguments):
-    return main(['data', 'check', *map(str, arguments), *JOBS])
 
 
 @pytest.fixture

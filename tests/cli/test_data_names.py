@@ -17,7 +17,7 @@ from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data import ClipDataset, ClipTestDataset
 from dlvr_plugin.data.preparation.items import safe_name
 from dlvr_plugin.restoration.discovery import find_sources
-from tests.cli.test_data_commands import check, prepare
+from tests.cli.datasets import check, dataset_options, prepare
 from tests.conftest import make_clip
 from tests.helpers import split_command, write_video
 
@@ -32,11 +32,6 @@ def write_frames(folder, names):
     folder.mkdir(parents=True)
     for name, image in zip(names, IMAGES, strict=False):
         (folder / f'{name}.png').write_bytes(cv2.imencode('.png', image)[1])
-
-
-def dataset_options(gt, **others):
-    backend = {'type': 'lmdb' if gt.suffix == '.lmdb' else 'disk'}
-    return {'name': 'x', 'dataroot_gt': str(gt), 'io_backend': backend, 'scale': 4, 'num_frame': 1, **others}
 
 
 def assert_every_command_reads(folder, clips, extension):

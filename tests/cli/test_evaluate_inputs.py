@@ -13,9 +13,8 @@ from dlvr_plugin.evaluation.evaluated_clips import open_all
 from dlvr_plugin.evaluation.evaluation_file import read_evaluation
 from tests.conftest import make_clip
 from tests.helpers import write_video
-from tests.video.field_videos import LOSSLESS, NTSC, weave, write
-from tests.video.test_fields import FILM, FLAGGED
-from tests.video.test_source import hdr, prepare
+from tests.video.field_videos import FILM, FLAGGED, LOSSLESS, NTSC, weave, write
+from tests.video.processing import hdr, prepare
 
 
 @pytest.fixture(autouse=True)

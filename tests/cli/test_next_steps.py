@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from dlvr_plugin.cli.main import main
-from tests.cli.test_data_commands import prepare
+from tests.cli.datasets import prepare
 from tests.conftest import make_clip, make_clips
 from tests.helpers import read_options, split_command
 

@@ -8,7 +8,7 @@ import torch
 from dlvr_plugin.inference.loading import load_model
 from tests.command_line import dlvr
 from tests.conftest import make_clip
-from tests.inference.test_onnx_export import COMPACT, open_graph, save
+from tests.inference.onnx_exports import COMPACT, open_graph, save
 
 
 @pytest.fixture(autouse=True)

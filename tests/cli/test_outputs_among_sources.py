@@ -8,11 +8,11 @@ import pytest
 from dlvr_plugin.clips.clip_folders import log_once
 from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.data import ClipDataset, ClipTestDataset
-from tests.cli.test_data_names import dataset_options
+from tests.cli.datasets import dataset_options
 from tests.command_line import dlvr
 from tests.conftest import make_clip
 from tests.helpers import write_video
-from tests.inference.test_onnx_export import COMPACT, save
+from tests.inference.onnx_exports import COMPACT, save
 from tests.restoration.videos import moving_images
 
 PREPARE = '--jobs 1 --min-frames 1'

@@ -17,15 +17,10 @@ from dlvr_plugin.video.encoder import Encoding, VideoWriter, choose_encoding
 from dlvr_plugin.video.encoder_settings import check_quality, encoder_options, find_encoder
 from dlvr_plugin.video.probe import probe_video
 from dlvr_plugin.video.reader import read_frames
-from tests.cli.test_restore_command import assert_same_video, write_model, write_video
+from tests.cli.restore_files import assert_same_video, require, write_model, write_video
 from tests.restoration.videos import moving_images
 
 TIMES = [0, 3003, 6007, 9009, 3 * 10**8 + 1, 3 * 10**8 + 3004]  # variable frame rate, in ticks of 1/90000 s
-
-
-def require(codec):
-    if codec not in av.codecs_available:
-        pytest.skip(f'PyAV has no {codec} encoder')
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from dlvr_plugin.cli.main import main
-from tests.cli.test_restore_command import write_frames, write_model, write_video
+from tests.cli.restore_files import write_frames, write_model, write_video
 from tests.restoration.videos import moving_images
 from tests.video.ffmpeg_videos import ffmpeg
 

@@ -10,8 +10,8 @@ import pytest
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.inference.engine import Engine, to_image
-from tests.cli.test_restore_command import leftovers, write_frames, write_model, write_video
-from tests.inference.test_engine import restored
+from tests.cli.restore_files import leftovers, write_frames, write_model, write_video
+from tests.inference.restoring import restored
 from tests.restoration.videos import NETWORKS, moving_images, tiny_generator
 from tests.video.ffmpeg_videos import ffmpeg
 

@@ -21,7 +21,7 @@ from dlvr_plugin.restoration.scan import find_scenes
 from dlvr_plugin.restoration.sources import VideoSource
 from dlvr_plugin.video.interlacing import find_interlacing
 from dlvr_plugin.video.probe import probe_video
-from tests.cli.test_restore_command import write_frames, write_model, write_video
+from tests.cli.restore_files import write_frames, write_model, write_video
 from tests.restoration.videos import moving_images, tiny_generator
 from tests.video.ffmpeg_videos import ffmpeg, make_video, pictures
 

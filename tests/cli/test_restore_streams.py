@@ -11,9 +11,9 @@ from dlvr_plugin.cli.main import main
 from dlvr_plugin.restoration import segment_loop
 from dlvr_plugin.restoration.journal import RestoreJournal
 from dlvr_plugin.video import concat
-from tests.cli.test_restore_command import write_frames, write_model
+from tests.cli.restore_files import write_frames, write_model
 from tests.restoration.videos import moving_images
-from tests.video.test_scene_cuts import write_flashes
+from tests.video.flashes import write_flashes
 
 
 @pytest.fixture

@@ -16,8 +16,7 @@ from dlvr_plugin.data import ClipDataset, ClipTestDataset, Degradation
 from dlvr_plugin.data.preparation import build, source_files
 from dlvr_plugin.data.preparation.items import Processing
 from dlvr_plugin.options.arguments import missing_input
-from tests.cli.test_data_commands import check, prepare
-from tests.cli.test_data_names import dataset_options
+from tests.cli.datasets import check, dataset_options, prepare
 from tests.conftest import make_clip
 from tests.helpers import make_lq, write_video
 

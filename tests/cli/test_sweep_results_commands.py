@@ -10,8 +10,8 @@ from dlvr_plugin.cli.main import main
 from dlvr_plugin.evaluation.evaluation_file import read_evaluation
 from dlvr_plugin.sweep.sweep_folder import write_sweep
 from tests.report.conftest import METHODS, evaluation_folder  # noqa: F401
+from tests.sweep.inputs import write_scalars
 from tests.sweep.made_sweeps import add_measured, make_sweep
-from tests.sweep.test_curves import write_scalars
 
 
 @pytest.fixture

@@ -2,12 +2,11 @@
 
 import cv2
 import numpy as np
-from PIL import Image, ImageCms
+from PIL import Image
 
 from dlvr_plugin.clips.png_metadata import read_profile, read_software, to_srgb, write_png
+from tests.clips.color_profiles import SRGB, SWAPPED
 
-SRGB = ImageCms.ImageCmsProfile(ImageCms.createProfile('sRGB')).tobytes()
-SWAPPED = SRGB.replace(b'rXYZ', b'....').replace(b'bXYZ', b'rXYZ').replace(b'....', b'bXYZ')
 """An sRGB profile with the red and blue primaries swapped."""
 
 

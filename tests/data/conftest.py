@@ -5,6 +5,8 @@ import random
 import cv2
 import torch
 
+from tests.helpers import make_lmdb
+
 
 def options(root, **changes):
     return {
@@ -40,3 +42,11 @@ def assert_same(samples, others):
 def read_frame(path):
     """Read an image file as an RGB frame (3, h, w) in [0, 1]."""
     return torch.from_numpy(cv2.imread(str(path))[..., ::-1].copy()).movedim(-1, 0) / 255
+
+
+def lmdb_options(root, codec='raw', **changes):
+    for name in ('GT', 'X4'):
+        if not (root / f'{name}.lmdb').exists():
+            make_lmdb(root / name, root / f'{name}.lmdb', codec)
+    roots = {'dataroot_gt': str(root / 'GT.lmdb'), 'dataroot_lq': str(root / 'X4.lmdb')}
+    return options(root, **roots, io_backend={'type': 'lmdb'}, **changes)

@@ -11,16 +11,8 @@ from dlvr_plugin.data import ClipDataset, Degradation
 from dlvr_plugin.data.preparation.build import make_meta_info, prepare_store
 from dlvr_plugin.data.preparation.items import Processing
 from tests.conftest import make_clip
-from tests.data.conftest import assert_same, draw, options, read, read_frame
+from tests.data.conftest import assert_same, draw, lmdb_options, options, read, read_frame
 from tests.helpers import make_lmdb, make_lq
-
-
-def lmdb_options(root, codec='raw', **changes):
-    for name in ('GT', 'X4'):
-        if not (root / f'{name}.lmdb').exists():
-            make_lmdb(root / name, root / f'{name}.lmdb', codec)
-    roots = {'dataroot_gt': str(root / 'GT.lmdb'), 'dataroot_lq': str(root / 'X4.lmdb')}
-    return options(root, **roots, io_backend={'type': 'lmdb'}, **changes)
 
 
 @pytest.mark.parametrize('make_options', [options, lmdb_options])

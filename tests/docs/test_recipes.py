@@ -12,7 +12,7 @@ import pytest
 from tests.conftest import make_clip
 from tests.docs.pages import REPOSITORY
 from tests.helpers import read_options, write_options
-from tests.test_import_layers import wrong_imports
+from tests.import_layers import wrong_imports
 from tests.warm_python import run_python
 
 PAGE = REPOSITORY / '.github/CONTRIBUTING.md'

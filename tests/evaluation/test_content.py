@@ -17,7 +17,7 @@ from dlvr_plugin.evaluation.evaluation_file import format_json
 from dlvr_plugin.evaluation.evaluation_run import EvaluationRun
 from dlvr_plugin.report.report_page import write_report
 from tests.conftest import make_clip
-from tests.evaluation.test_evaluation_run import blur_clips
+from tests.evaluation.inputs import blur_clips
 
 
 @pytest.fixture

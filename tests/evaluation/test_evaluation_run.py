@@ -23,14 +23,8 @@ from dlvr_plugin.metrics.tof import tof
 from dlvr_plugin.report.evaluation_tables import format_latex, format_markdown, format_terminal
 from dlvr_plugin.report.tradeoff import list_findings
 from tests.conftest import make_clip
+from tests.evaluation.inputs import blur_clips
 from tests.helpers import write_video
-
-
-def blur_clips(root, target, sigma, suffix=''):
-    for path in sorted(root.glob('*/*.png')):
-        (target / path.parent.name).mkdir(parents=True, exist_ok=True)
-        image = cv2.GaussianBlur(cv2.imread(str(path)), (0, 0), sigma)
-        cv2.imwrite(str(target / path.parent.name / f'{path.stem}{suffix}.png'), image)
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ from torch.utils.data import DataLoader
 
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.evaluation.validation import validate
-from tests.evaluation.test_validation import Images
+from tests.evaluation.inputs import Images
 from tests.evaluation.validated_models import METRICS, make_model
 from tests.helpers import make_test_set
 

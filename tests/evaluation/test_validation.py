@@ -14,7 +14,7 @@ import torch
 from basicsr.models.realesrnet_model import RealESRNetModel
 from basicsr.models.sr_model import SRModel
 from basicsr.utils.registry import METRIC_REGISTRY
-from torch.utils.data import DataLoader, Dataset
+from torch.utils.data import DataLoader
 
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.errors import DataError, StopRequested, UserError
@@ -29,6 +29,7 @@ from dlvr_plugin.metrics.dists_network import DISTS_WEIGHTS
 from dlvr_plugin.metrics.lpips_distance import LPIPS_WEIGHTS, LpipsDistance
 from dlvr_plugin.metrics.psnr_ssim import psnr
 from dlvr_plugin.metrics.tof import tof
+from tests.evaluation.inputs import Images
 from tests.evaluation.validated_models import METRICS, make_model, make_options
 from tests.helpers import make_test_set
 from tests.models.conftest import sample
@@ -297,23 +298,6 @@ def test_infinite_psnr_does_not_block_best_checkpoint_updates(tmp_path, host_log
     # Version 0.2.0 wrote this record after the first call above.
     file.write_text('{"metric": "psnr", "set": "Vid4", "value": Infinity, "iter": 10}')
     assert best_after(14, 20.0) == (20.0, 20.0)
-
-
-class Images(Dataset):
-    """A single-image dataset, with or without ground truth."""
-
-    def __init__(self, with_truth=True):
-        self.opt = {'name': 'images'}
-        self.with_truth = with_truth
-
-    def __len__(self):
-        return 3
-
-    def __getitem__(self, index):
-        item = {'lq': torch.full((3, 16, 24), index / 4), 'lq_path': f'folder/picture_{index}.png'}
-        if self.with_truth:
-            item['gt'] = torch.full((3, 32, 48), index / 4)
-        return item
 
 
 def test_validation_supports_single_image_datasets(tmp_path, host_log):

@@ -1,6 +1,5 @@
 """Tests for the documented properties of the bundled models."""
 
-import functools
 import itertools
 import random
 from pathlib import Path
@@ -14,28 +13,16 @@ from basicsr.utils.matlab_functions import imresize
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.data.preparation.demo_clips import Motion, load_photograph, render_clip
 from dlvr_plugin.data.realistic import RealisticDegradation
 from dlvr_plugin.inference.bundled_models import DESCRIPTIONS, bundled_models, find_model
-from dlvr_plugin.inference.engine import Engine, to_image
-from dlvr_plugin.inference.loading import load_generator
+from dlvr_plugin.inference.engine import to_image
 from dlvr_plugin.weights.lpips_network import load_lpips_network
-from tests.cli.test_restore_command import read_frames, write_frames
+from tests.cli.restore_files import read_frames, write_frames
 from tests.helpers import TEST_DATA, VID4, needs_data
-from tests.inference.test_engine import restored
+from tests.inference.restoring import engine_of, film, restore, restored
 
 ALEXNET = TEST_DATA / 'weights/alexnet_features.pth'
 needs_vid4, needs_lpips = needs_data(VID4), needs_data(ALEXNET)
-
-
-@functools.cache
-def engine_of(name):
-    return Engine(load_generator(find_model(name)))
-
-
-def restore(name, *images):
-    """Restore the images as one scene, and return the last frame."""
-    return to_image(restored(engine_of(name), images)[-1:]).astype(np.float32)
 
 
 def read(clip, index):
@@ -115,11 +102,6 @@ def test_bundled_phone_model_has_lowest_lpips_on_compressed_clips(lpips):
     assert means['phone'] <= 0.75 * means['bicubic']
     assert means['phone'] <= 0.98 * means['photographs']
     assert means['phone'] <= 0.95 * means['phone_edsr']
-
-
-def film(photograph, count, pan=(1.3, 0.6)):
-    frames = render_clip(load_photograph(photograph), Motion(pan=pan), num_frames=count, size=(128, 160))
-    return [cv2.resize(frame, (40, 32), interpolation=cv2.INTER_AREA) for frame in frames]
 
 
 @pytest.mark.parametrize('name', ['phone', 'photographs'])

@@ -14,8 +14,8 @@ from dlvr_plugin.core.errors import InvalidTypeError, InvalidValueError
 from dlvr_plugin.evaluation.validation_frames import restore_frames
 from dlvr_plugin.inference.engine import Engine, EngineOptions, resize, to_image, to_tensor
 from dlvr_plugin.inference.loading import LoadedGenerator
-from dlvr_plugin.inference.strategies import ScenePart
 from dlvr_plugin.inference.tiling import spans
+from tests.inference.restoring import restored
 from tests.models.conftest import TinyImageNet
 from tests.restoration.videos import NETWORKS, host_model_of, moving_images, tiny_generator
 
@@ -36,22 +36,6 @@ def as_test_command(generator, images, folder, padding):
         frame.result[..., ::-1]
         for frame in restore_frames(model, dataset, list(range(len(dataset))), with_previous=False)
     ]
-
-
-def restored(engine, images, scenes=None, cuts=()):
-    """Restore a clip in parts that start at ``scenes`` and ``cuts``, with a new restorer for each part."""
-    results, scenes = [], scenes or [0, len(images)]
-    for begin, end in pairwise(scenes):
-        borders, state = [begin, *(cut for cut in cuts if begin < cut < end), end], None
-        for start, stop in pairwise(borders):
-            restorer = engine.restorer(images[0].shape[:2])
-            if state is not None:
-                restorer.load_state(state)
-            part = ScenePart(begin, end, start, stop)
-            needed = restorer.needed(part)
-            results += engine.restore(restorer, iter(images[needed.start : needed.stop]), part)
-            state = restorer.save_state()
-    return torch.cat(results)
 
 
 # Deformable convolution and optical flow are slow on CPUs.

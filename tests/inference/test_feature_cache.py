@@ -7,8 +7,8 @@ import torch
 
 from dlvr_plugin.archs import spec_of
 from dlvr_plugin.inference.feature_cache import WindowCache, cached_windows
-from tests.archs.test_edvr_parts import NETWORKS, SMALL, host_forward
-from tests.archs.test_edvr_parts import build as build_edvr
+from tests.archs.small_edvr import NETWORKS, SMALL, host_forward
+from tests.archs.small_edvr import build as build_edvr
 
 
 def build(**changes):

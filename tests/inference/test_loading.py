@@ -9,7 +9,7 @@ from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.inference.loading import load_generator
 from dlvr_plugin.weights.checkpoint import DESCRIPTION, describe_network, read_checkpoint, write_checkpoint
-from tests.archs.test_spec import EDVR
+from tests.archs.network_options import EDVR
 from tests.models.conftest import model_options
 
 COMPACT = {'type': 'SRVGGNetCompact', 'num_feat': 4, 'num_conv': 1, 'upscale': 2}

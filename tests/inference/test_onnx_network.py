@@ -13,36 +13,21 @@ from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
 from dlvr_plugin.inference.engine import Engine, EngineOptions
 from dlvr_plugin.inference.loading import load_generator, load_model
 from dlvr_plugin.inference.strategies import ScenePart
-from tests.inference.test_onnx_export import COMPACT, FAST, export, open_graph, restore_in_onnx, save, windows_of
+from tests.inference.onnx_exports import COMPACT, FAST, export, open_graph, restore_in_onnx, save, windows_of
+from tests.inference.onnx_graphs import (
+    COREML,
+    CPU,
+    CUDA,
+    DML,
+    fake_providers,
+    onnxruntime,
+    random_clip,
+    run_directly,
+    write_graph,
+)
 
 onnx = pytest.importorskip('onnx')
-onnxruntime = pytest.importorskip('onnxruntime')
 pytestmark = pytest.mark.filterwarnings('ignore::DeprecationWarning', 'ignore::torch.jit.TracerWarning')
-
-CUDA, DML, COREML, CPU = (f'{name}ExecutionProvider' for name in ('CUDA', 'Dml', 'CoreML', 'CPU'))
-
-
-class Upscaler(nn.Module):
-    """An x2 network whose skip connection only works for sizes that are divisible by ``stride``."""
-
-    def __init__(self, channels, stride):
-        super().__init__()
-        self.conv, self.stride = nn.Conv2d(channels, 12, 3, padding=1), stride
-
-    def forward(self, frames):
-        features = self.conv(frames.flatten(1, 2) if frames.dim() == 5 else frames)
-        if self.stride > 1:
-            features = features + F.interpolate(F.avg_pool2d(features, self.stride), scale_factor=self.stride)
-        return F.pixel_shuffle(features, 2)
-
-
-def write_graph(path, shape=(1, 3, 16, 24), *, stride=1, is_fixed=False, dtype=torch.float32):
-    torch.manual_seed(0)
-    net = Upscaler(int(np.prod(shape[1:-2])), stride).to(dtype)
-    axes = {} if is_fixed else {'x': {len(shape) - 2: 'h', len(shape) - 1: 'w'}}
-    example = (torch.zeros(shape, dtype=dtype),)
-    torch.onnx.export(net, example, str(path), dynamo=False, input_names=['x'], dynamic_axes=axes)
-    return path
 
 
 def write_operator(path, shapes, operator='Sum', kind=onnx.TensorProto.FLOAT):
@@ -53,20 +38,10 @@ def write_operator(path, shapes, operator='Sum', kind=onnx.TensorProto.FLOAT):
     return path
 
 
-def random_clip(size, count=4):
-    images = np.random.default_rng(0).integers(0, 256, (count, *size, 3), np.uint8)
-    return images, torch.from_numpy(images).permute(0, 3, 1, 2) / 255
-
-
 def restore(path, images):
     engine = Engine(load_generator(path, onnx_device='cpu'), EngineOptions(runtime='auto'))
     part = ScenePart(0, len(images), 0, len(images))
     return torch.cat(list(engine.restore(engine.restorer(images.shape[1:3]), images, part))).numpy()
-
-
-def run_directly(path, inputs):
-    session = open_graph(path)
-    return np.concatenate([session.run(None, {'x': each[None].numpy()})[0] for each in inputs])
 
 
 @pytest.mark.parametrize(
@@ -162,26 +137,6 @@ def test_missing_runtime_lists_the_packages(identity, monkeypatch):
     monkeypatch.setitem(sys.modules, 'onnxruntime', None)
     with pytest.raises(CheckpointError, match=r'onnxruntime-directml.*onnxruntime-gpu'):
         load_generator(identity)
-
-
-def fake_providers(monkeypatch, available, broken=()):
-    """Simulate execution providers on the CPU, and return the list of the providers that each session requests."""
-    requests = []
-
-    class Session(onnxruntime.InferenceSession):
-        def __init__(self, path, options, providers, **_):
-            requests.append(dict(providers))
-            if providers[0][1].get('ModelFormat') in broken:
-                raise RuntimeError('unsupported')
-            super().__init__(path, options, providers=[CPU])
-
-        def get_providers(self):
-            return [name for name in requests[-1] if name not in broken]
-
-    monkeypatch.setattr(onnxruntime, 'InferenceSession', Session)
-    monkeypatch.setattr(onnxruntime, 'preload_dlls', lambda: None, raising=False)
-    monkeypatch.setattr(onnxruntime, 'get_available_providers', lambda: ['AzureExecutionProvider', *available, CPU])
-    return requests
 
 
 @pytest.mark.parametrize(

@@ -13,8 +13,8 @@ from dlvr_plugin.cli.main import main
 from dlvr_plugin.inference.engine import Engine, EngineOptions
 from dlvr_plugin.inference.loading import LoadedGenerator
 from dlvr_plugin.inference.strategies import ScenePart
-from tests.cli.test_restore_command import write_frames, write_model
-from tests.inference.test_engine import restored
+from tests.cli.restore_files import write_frames, write_model
+from tests.inference.restoring import restored
 from tests.restoration.videos import tiny_generator
 from tests.video.ffmpeg_videos import make_video, read_by_ffmpeg
 

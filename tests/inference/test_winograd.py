@@ -9,7 +9,7 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.inference import winograd
 from dlvr_plugin.inference.engine import Engine, EngineOptions
 from dlvr_plugin.inference.loading import LoadedGenerator
-from tests.inference.test_engine import restored
+from tests.inference.restoring import restored
 from tests.restoration.videos import moving_images, tiny_generator
 
 

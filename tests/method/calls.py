@@ -3,6 +3,7 @@
 import copy
 
 import torch
+import torch.nn.functional as F
 from torch import nn
 
 from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
@@ -46,3 +47,12 @@ class Model(nn.Module):
 
     def forward(self, source, target):
         return self.criterion(self.net(source), target)
+
+
+def blurred_pair(*shape):
+    """Return textured frames with smooth shading, after a blur and as they are."""
+    generator, (*outer, _, height, width) = torch.Generator().manual_seed(0), shape
+    count = torch.Size(outer).numel()
+    shading = F.interpolate(torch.rand(count, 3, 4, 4, generator=generator), (height, width), mode='bilinear')
+    target = 0.8 * shading + 0.15 * torch.rand(count, 1, height, width, generator=generator)
+    return F.avg_pool2d(target, 3, 1, 1, count_include_pad=False).view(shape), target.view(shape)

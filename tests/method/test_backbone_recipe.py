@@ -9,10 +9,8 @@ import torch.nn.functional as F
 from dlvr_plugin.core.errors import CheckpointError, UserError
 from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
 from dlvr_plugin.method.recipes import backbone
-from tests.method.calls import assert_near, assert_same, pair, seeded_loss, state_of, step
-from tests.method.test_masks import blurred_pair
-from tests.method.test_pointwise_recipe import huber
-from tests.method.test_texture_recipe import window_means
+from tests.method.calls import assert_near, assert_same, blurred_pair, pair, seeded_loss, state_of, step
+from tests.method.references import huber, window_means
 
 
 def resnet(blocks):

@@ -5,21 +5,12 @@ import torch
 import torch.nn.functional as F
 
 from dlvr_plugin.method._tensors.masks import fill_holes, masked_batch_norm
-from tests.method.calls import assert_near, seeded_loss, step
+from tests.method.calls import assert_near, blurred_pair, seeded_loss, step
 
 pytestmark = pytest.mark.filterwarnings('error:LearnedPerceptualLoss')
 recipes = pytest.mark.parametrize('recipe', ['backbone', 'texture', 'pointwise'])
 ONLY_MATCHING = {name: {'fidelity_weight': 0, 'grid_weight': 0} for name in ('backbone', 'texture')}
 ONLY_MATCHING['pointwise'] = {'grid_weight': 0}
-
-
-def blurred_pair(*shape):
-    """Return textured frames with smooth shading, after a blur and as they are."""
-    generator, (*outer, _, height, width) = torch.Generator().manual_seed(0), shape
-    count = torch.Size(outer).numel()
-    shading = F.interpolate(torch.rand(count, 3, 4, 4, generator=generator), (height, width), mode='bilinear')
-    target = 0.8 * shading + 0.15 * torch.rand(count, 1, height, width, generator=generator)
-    return F.avg_pool2d(target, 3, 1, 1, count_include_pad=False).view(shape), target.view(shape)
 
 
 def padded(batch, *padding):

@@ -7,6 +7,7 @@ import torch.nn.functional as F
 from dlvr_plugin.method._runtime import self_training_t
 from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
 from tests.method.calls import assert_near, pair, seeded_loss, state_of, step
+from tests.method.references import huber
 
 LAYER_SHAPES = [(32, 3, 1, 7, 7), (64, 32, 1, 3, 3), (128, 64, 1, 3, 3), (256, 128, 1, 3, 3)]
 
@@ -23,11 +24,6 @@ def state_of_0_4(steps):
         state[f'net_t.classifier.{index}.bias'] = 0.05 * torch.randn(shape[0])
     moments = {'exp_avg': 1e-3 * torch.randn(835233), 'exp_avg_sq': 1e-5 + 1e-4 * torch.rand(835233)}
     return state | moments | {'steps': torch.tensor(steps)}
-
-
-def huber(a, b):
-    distance = (a - b).abs()
-    return torch.where(distance < 0.01, distance**2 / 2, 0.01 * (distance - 0.005))
 
 
 def reference(state, output, target, relation_weight=1):

@@ -9,14 +9,7 @@ from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
 from dlvr_plugin.method.recipes.texture_network import TextureNetT
 from dlvr_plugin.method.recipes.texture_terms import fidelity_loss
 from tests.method.calls import assert_near, assert_same, pair, seeded_loss, state_of, step
-from tests.method.test_pointwise_recipe import huber
-
-
-def window_means(x, size):
-    """Average over windows of ``size`` pixels around every ``size / 2``-th pixel."""
-    half = size // 2
-    rows, columns = ([slice(max(i - half, 0), i + half) for i in range(0, side, half)] for side in x.shape[-2:])
-    return torch.stack([x[..., row, column].mean((-2, -1)) for row in rows for column in columns], -1)
+from tests.method.references import huber, window_means
 
 
 def high_pass(x):

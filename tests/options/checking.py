@@ -31,3 +31,10 @@ def refusal(opt):
 
 def read(name):
     return read_file(REPOSITORY / 'options' / name).value
+
+
+def set_key(opt, key, value):
+    *sections, name = key.split('.')
+    for section in sections:
+        opt = opt.setdefault(section, {})
+    opt[name] = value

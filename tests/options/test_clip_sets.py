@@ -7,27 +7,7 @@ import pytest
 from dlvr_plugin.cli.main import main
 from tests.helpers import REPOSITORY, read_options, write_options
 from tests.options.checking import refusal
-from tests.options.test_option_checks import set_key
-
-TESTS = {
-    'window': 'test/EDVR/test_EDVR_M_x4_SR_REDS.yml',
-    'clip': 'test/BasicVSR/test_BasicVSR_x4_SR_REDS.yml',
-    'frame': 'test/EDSR/test_EDSR_M_x4_SR_REDS.yml',
-}
-NUM_FRAME = {'window': 5, 'clip': -1, 'frame': 1}
-
-
-def own_clips(clip_root, kind, **changes):
-    """Return test options for the clips of the ``clip_root`` fixture, without pretrained weights."""
-    opt = read_options(REPOSITORY / 'options' / TESTS[kind])
-    roots = {'dataroot_gt': str(clip_root / 'GT'), 'dataroot_lq': str(clip_root / 'X4')}
-    opt['datasets'] = {'test': {'name': 'mine', 'type': 'ClipTestDataset', **roots, 'num_frame': NUM_FRAME[kind]}}
-    opt['path'] = {}
-    opt['network_g'].pop('spynet_path', None)
-    opt['val'] = {'save_img': True, 'suffix': None, 'metrics': {'psnr': {'type': 'calculate_psnr', 'crop_border': 0}}}
-    for key, value in changes.items():
-        set_key(opt, key.replace('__', '.'), value)
-    return opt
+from tests.options.examples import NUM_FRAME, own_clips
 
 
 @pytest.mark.parametrize('kind', NUM_FRAME)

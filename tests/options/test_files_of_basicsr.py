@@ -3,52 +3,13 @@
 Each test case consists of changes to a base file, and the expected error text or the keys that cause a warning.
 """
 
-from copy import deepcopy
-
 import pytest
 
 from dlvr_plugin.options.find_problems import check_options, find_warnings
 from dlvr_plugin.options.problems import OptionsError
-from dlvr_plugin.options.yaml_reader import read_text
 from tests.helpers import video_test_set
+from tests.options.examples import CLIPS, GAN, read
 
-IMAGES = """
-name: images
-model_type: SRModel
-scale: 4
-num_gpu: 0
-datasets:
-  train: {name: DIV2K, type: PairedImageDataset, dataroot_gt: HR, dataroot_lq: LR, io_backend: {type: disk},
-    gt_size: 128, use_hflip: true, use_rot: true, num_worker_per_gpu: 6, batch_size_per_gpu: 16}
-  val: {name: Set5, type: PairedImageDataset, dataroot_gt: HR, dataroot_lq: LR, io_backend: {type: disk}}
-network_g: {type: MSRResNet, num_in_ch: 3, num_out_ch: 3, num_feat: 8, num_block: 1, upscale: 4}
-path: {pretrain_network_g: ~, strict_load_g: true, resume_state: ~}
-train:
-  optim_g: {type: Adam, lr: !!float 2e-4, weight_decay: 0, betas: [0.9, 0.99]}
-  scheduler: {type: MultiStepLR, milestones: [200], gamma: 0.5}
-  total_iter: 300
-  warmup_iter: -1
-  pixel_opt: {type: L1Loss, loss_weight: 1.0, reduction: mean}
-val: {val_freq: !!float 5e3, save_img: false, metrics: {psnr: {type: calculate_psnr, crop_border: 4}}}
-logger: {print_freq: 100, save_checkpoint_freq: !!float 5e3, use_tb_logger: true, wandb: {project: ~, resume_id: ~}}
-dist_params: {backend: nccl, port: 29500}
-"""
-CLIPS = {
-    'model_type': 'VideoRecurrentModel',
-    'datasets.train.type': 'REDSRecurrentDataset',
-    'datasets.train.meta_info_file': 'clips.txt',
-    'datasets.train.val_partition': 'REDS4',
-    'datasets.train.test_mode': False,
-    'datasets.train.num_frame': 15,
-    'datasets.train.gt_size': 256,
-    'datasets.val': {
-        'name': 'REDS4', 'type': 'VideoRecurrentTestDataset', 'dataroot_gt': 'HR', 'dataroot_lq': 'LR',
-        'io_backend': {'type': 'disk'}, 'cache_data': True, 'num_frame': -1,
-    },
-    'network_g': {'type': 'BasicVSR', 'num_feat': 8, 'num_block': 1},
-    'train.fix_flow': 50,
-    'train.flow_lr_mul': 0.125,
-}  # fmt: skip
 VIMEO = {
     **CLIPS,
     'datasets.train.type': 'Vimeo90KRecurrentDataset',
@@ -58,13 +19,6 @@ VIMEO = {
     'datasets.train.random_reverse': False,
     'datasets.train.flip_sequence': True,
 }
-VGG = {'type': 'PerceptualLoss', 'layer_weights': {'conv5_4': 1}, 'vgg_type': 'vgg19', 'criterion': 'l1'}
-GAN = {
-    'network_d': {'type': 'UNetDiscriminatorSN', 'num_in_ch': 3, 'num_feat': 8},
-    'train.optim_d': {'type': 'Adam', 'lr': 0.0001},
-    'train.gan_opt': {'type': 'GANLoss', 'gan_type': 'vanilla', 'loss_weight': 0.005},
-    'train.perceptual_opt': VGG,
-}
 CLIPS_GAN = {**CLIPS, **GAN, 'model_type': 'VideoRecurrentGANModel', 'train.flow_lr_mul': None, 'train.lr_flow': 0.0}
 VIMEO_TEST = {
     'name': 'Vimeo90K', 'type': 'VideoTestVimeo90KDataset', 'dataroot_gt': 'HR', 'dataroot_lq': 'LR',
@@ -73,21 +27,6 @@ VIMEO_TEST = {
 VID4 = {**VIMEO_TEST, 'name': 'Vid4', 'type': 'VideoTestDataset', 'padding': 'reflection_circle'}
 TEST = {'train': None, 'logger': None, 'datasets.train': None, 'datasets.val': None, 'val.val_freq': None}
 TEST_OF_CLIPS = {**CLIPS, **{key: None for key in CLIPS if key.startswith(('train', 'datasets'))}, **TEST}
-
-
-def read(changes):
-    """Return the base file as a document with the changes applied. A value of None removes the key."""
-    document = read_text(IMAGES, 'x.yml')
-    for key, value in changes.items():
-        *sections, name = key.split('.')
-        section = document.value
-        for each in sections:
-            section = section.get(each, {})
-        if value is None:
-            section.pop(name, None)
-        else:
-            section[name] = deepcopy(value)
-    return document
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ import pytest
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.data import ClipDataset
-from tests.cli.test_restore_command import write_model
+from tests.cli.restore_files import write_model
 from tests.helpers import read_options, write_options
 
 SIZES = {

@@ -8,7 +8,7 @@ from basicsr.utils.registry import LOSS_REGISTRY, MODEL_REGISTRY
 from dlvr_plugin import LearnedPerceptualLoss
 from dlvr_plugin.options.find_problems import find_warnings
 from tests.options.checking import lines
-from tests.options.test_files_of_basicsr import CLIPS, GAN, VGG, read
+from tests.options.examples import CLIPS, GAN, VGG, read
 
 PIXEL, PERCEPTUAL = 'train.pixel_opt', 'train.perceptual_opt'
 SUM, LEARNED = {'type': 'CharbonnierLoss', 'reduction': 'sum'}, {'type': 'LearnedPerceptualLoss'}

@@ -15,7 +15,7 @@ from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.training.scaffold import time_budget
 from dlvr_plugin.training.scaffold.option_files import FILES
-from tests.cli.test_restore_command import write_model
+from tests.cli.restore_files import write_model
 from tests.conftest import make_clip
 from tests.helpers import REPOSITORY, make_lmdb, read_options, write_options
 from tests.restoration.videos import NETWORKS, tiny_generator

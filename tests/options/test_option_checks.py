@@ -11,15 +11,7 @@ from dlvr_plugin.options.problems import OptionsError
 from dlvr_plugin.options.run import run_options
 from dlvr_plugin.options.yaml_reader import read_file, read_text
 from tests.helpers import tiny_options, write_options
-from tests.options.checking import lines, read
-
-
-def set_key(opt, key, value):
-    *sections, name = key.split('.')
-    for section in sections:
-        opt = opt.setdefault(section, {})
-    opt[name] = value
-
+from tests.options.checking import lines, read, set_key
 
 SPACE = 'train/EDVR/train_EDVR_M_x4_SR_REDS_DiscriminativeSpace.yml'
 ADVERSARIAL = 'train/EDVR/train_EDVR_M_x4_SR_REDS_Adversarial.yml'

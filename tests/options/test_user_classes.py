@@ -13,7 +13,7 @@ from dlvr_plugin.core.user_modules import load_user_classes
 from dlvr_plugin.options.find_problems import find_problems
 from dlvr_plugin.options.problems import dotted
 from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
-from tests.cli.test_restore_command import read_frames, write_frames
+from tests.cli.restore_files import read_frames, write_frames
 from tests.helpers import as_host_model, tiny_options, write_options
 from tests.own_classes import own_classes, use_own_classes  # noqa: F401
 from tests.restoration.videos import moving_images

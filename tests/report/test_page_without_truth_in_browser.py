@@ -6,7 +6,7 @@ import pytest
 from dlvr_plugin.report.report_page import write_report
 from tests.report.conftest import CLIPS, METHODS, NUM_FRAMES, SIZE, colour_of
 from tests.report.small_evaluations import edited, hash_clip, write_clip
-from tests.report.test_report_in_browser import choose_mode, pixel
+from tests.report.viewer import choose_mode, pixel
 
 playwright = pytest.importorskip('playwright.sync_api', reason='Playwright is not installed')
 expect = playwright.expect

@@ -2,12 +2,11 @@ import re
 import shutil
 from urllib.parse import unquote
 
-import cv2
-import numpy as np
 import pytest
 
 from dlvr_plugin.report.report_page import ReportOptions, write_report
 from tests.report.conftest import CLIPS, METHODS, NUM_FRAMES, colour_of
+from tests.report.viewer import choose_mode, pixel
 
 playwright = pytest.importorskip('playwright.sync_api', reason='Playwright is not installed')
 expect = playwright.expect
@@ -26,13 +25,6 @@ def expect_source(page, side, method, clip, frame):
     assert unquote(image.get_attribute('src')).split('/')[2] == ('000', 'a-clip')[clip]
 
 
-def pixel(page, x=0.5, y=0.5, selector='#stage'):
-    """Return the rendered RGB color at a position given as fractions of an element's size."""
-    content = np.frombuffer(page.locator(selector).screenshot(), np.uint8)
-    image = cv2.cvtColor(cv2.imdecode(content, cv2.IMREAD_COLOR), cv2.COLOR_BGR2RGB)
-    return tuple(int(value) for value in image[int(y * image.shape[0]), int(x * image.shape[1])])
-
-
 def scale(page):
     return page.locator('#stage').evaluate('stage => Number(stage.style.getPropertyValue("--scale"))')
 
@@ -40,10 +32,6 @@ def scale(page):
 def box_of_stage(page):
     page.locator('#stage').scroll_into_view_if_needed()
     return page.locator('#stage').bounding_box()
-
-
-def choose_mode(page, mode):
-    page.locator(f'#modes label:has([value="{mode}"])').click()
 
 
 def test_viewer_toggles_methods_with_mouse_and_keyboard(page):

@@ -10,7 +10,7 @@ from dlvr_plugin.restoration import autotune
 from dlvr_plugin.restoration.autotune import choose_tiles, measure_chunks, measure_overlap
 from dlvr_plugin.restoration.discovery import find_sources
 from dlvr_plugin.restoration.scan import Scan, scan_video
-from tests.cli.test_restore_command import write_frames
+from tests.cli.restore_files import write_frames
 from tests.restoration.videos import moving_images, tiny_generator
 
 

@@ -8,7 +8,7 @@ import pytest
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.restoration import pipeline
 from dlvr_plugin.restoration.journal import RestoreJournal
-from tests.cli.test_restore_command import assert_same_results, decoded, write_model, write_video
+from tests.cli.restore_files import assert_same_results, decoded, write_model, write_video
 from tests.crash_points import crash_points
 from tests.restoration.videos import moving_images
 

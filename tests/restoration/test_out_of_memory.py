@@ -15,7 +15,7 @@ from dlvr_plugin.inference.strategies import OverlappingChunks, ScenePart
 from dlvr_plugin.restoration import autotune
 from dlvr_plugin.restoration.discovery import find_sources
 from dlvr_plugin.restoration.scan import Scan
-from tests.cli.test_restore_command import read_frames, write_frames, write_model
+from tests.cli.restore_files import read_frames, write_frames, write_model
 from tests.restoration.videos import moving_images, tiny_generator
 
 SIZE = (40, 200)

@@ -5,10 +5,10 @@ import pytest
 
 from dlvr_plugin import test as test_command
 from dlvr_plugin.cli.main import main
+from tests.archs.network_options import EDVR
 from tests.conftest import make_clip
 from tests.helpers import split_command, write_options, write_video
-from tests.inference.test_padding import EDVR
-from tests.options.test_clip_sets import own_clips
+from tests.options.examples import own_clips
 
 
 @pytest.mark.slow

@@ -11,7 +11,7 @@ from dlvr_plugin.survey.static_pages import collect_files
 from dlvr_plugin.survey.study import read_study
 from dlvr_plugin.survey.tables import format_csv
 from tests.command_line import dlvr
-from tests.survey.test_static_pages import write_file
+from tests.survey.answer_files import write_file
 
 
 @pytest.fixture(autouse=True)

@@ -15,7 +15,7 @@ from dlvr_plugin.sweep import cluster
 from dlvr_plugin.sweep.cluster import ClusterJobs, ClusterRun
 from dlvr_plugin.sweep.run_process import STOPPED
 from dlvr_plugin.sweep.sweep_folder import write_sweep
-from tests.sweep.test_sweep_folder import small_sweep
+from tests.sweep.inputs import small_sweep
 
 pytestmark = pytest.mark.skipif(find_spec('submitit') is None, reason='submitit is not installed')
 

@@ -2,22 +2,13 @@ import math
 
 import numpy as np
 import pytest
-from torch.utils.tensorboard import SummaryWriter
 
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.report.curve_figures import draw_curves
 from dlvr_plugin.report.training_log import Series, smooth
 from dlvr_plugin.sweep.curves import add_up, points_of, read_checkpoints, read_curves, stack
+from tests.sweep.inputs import write_scalars
 from tests.sweep.made_sweeps import PROTOCOL, add_measured, make_sweep
-
-
-def write_scalars(sweep, case, seed, scalars):
-    """Write TensorBoard logs for a run from values indexed by tag and then by iteration."""
-    (run,) = (each.runs[seed] for each in sweep.cases if each.name == case)
-    with SummaryWriter(str(sweep.tb_folder(run))) as writer:
-        for tag, values in scalars.items():
-            for step, value in values.items():
-                writer.add_scalar(tag, value, step)
 
 
 def series(values):

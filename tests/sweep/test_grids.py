@@ -1,24 +1,12 @@
 """The folder names, seeds and size of a sweep's cases."""
 
 import pytest
-import yaml
 
 from dlvr_plugin.options.problems import OptionsError
-from dlvr_plugin.sweep.cases import make_plan
 from dlvr_plugin.sweep.recorded_runs import join_recorded
 from dlvr_plugin.sweep.sweep_file import read_sweep_file
 from dlvr_plugin.sweep.sweep_folder import write_sweep
-
-
-def write_file(root, **keys):
-    (base := root / 'base.yml').write_text('name: base')
-    content = {'name': 's', 'base': str(base), 'seeds': [0], 'measure': {'test': str(base), 'metrics': ['psnr']}}
-    (root / 's.yml').write_text(yaml.safe_dump(content | keys, sort_keys=False))
-    return root / 's.yml'
-
-
-def plan(root, **keys):
-    return make_plan(read_sweep_file(write_file(root, **keys)), root).sweep
+from tests.sweep.inputs import plan, write_file
 
 
 def test_long_generated_names_get_distinct_folders(tmp_path):

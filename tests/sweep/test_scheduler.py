@@ -6,7 +6,7 @@ from dlvr_plugin.core.errors import StopRequested
 from dlvr_plugin.sweep.live_table import LiveTable
 from dlvr_plugin.sweep.run_log import last_error, read_progress
 from dlvr_plugin.sweep.scheduler import Scheduler
-from tests.sweep.test_sweep_folder import small_sweep
+from tests.sweep.inputs import small_sweep
 
 
 class Steps:

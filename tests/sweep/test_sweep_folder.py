@@ -1,41 +1,10 @@
 import json
-from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.sweep.sweep_folder import Case, Measure, Run, Sweep, read_sweep, write_sweep
-
-
-def small_sweep(root: Path) -> Sweep:
-    pretrain = Run(name='s_pre_shared', seed=0, experiment='s_pre_shared', needs=(), options={'name': 's_pre_shared'})
-    result = replace(
-        pretrain, name='s_Pretrained_shared', needs=('s_pre_shared',), test={'name': 's_Pretrained_shared'}
-    )
-    ours = {
-        seed: Run(
-            name=f's_Ours_seed{seed}',
-            seed=seed,
-            experiment=f's_Ours_seed{seed}',
-            needs=('s_pre_shared',),
-            options={'manual_seed': seed, 'train': {'betas': [0.9, 0.99]}},
-            test={'name': f's_Ours_seed{seed}'},
-        )
-        for seed in (0, 7)
-    }
-    return Sweep(
-        root=root.resolve(),
-        name='s',
-        seeds=(0, 7),
-        reference='Ours',
-        before=(Case(name='pre', slug='pre', runs={0: pretrain, 7: pretrain}),),
-        cases=(
-            Case(name='Pretrained', slug='Pretrained', runs={0: result, 7: result}),
-            Case(name='Ours', slug='Ours', runs=ours),
-        ),
-        measure=Measure(metrics=('psnr', 'tof'), protocol={'skip_frames': 1}, all_checkpoints=True),
-    )
+from dlvr_plugin.sweep.sweep_folder import read_sweep, write_sweep
+from tests.sweep.inputs import small_sweep
 
 
 def test_sweep_folder_round_trip(tmp_path):

@@ -57,3 +57,7 @@ def soft_telecine(path: Path, frames: np.ndarray) -> Path:
         data[match.end() + 2] = data[match.end() + 2] & ~0x82 | flags[index]
     path.write_bytes(data)
     return path
+
+
+FILM = film(48)
+FLAGGED = (*MPEG2, '-flags', '+ilme+ildct', '-vf', 'setfield=tff')

@@ -17,32 +17,10 @@ from dlvr_plugin.video.encoder import VideoWriter, choose_encoding
 from dlvr_plugin.video.probe import probe_video
 from dlvr_plugin.video.reader import read_frames
 from tests.video.ffmpeg_videos import FLAGS, SIZE, ffmpeg, make_video, pictures, planes_by_ffmpeg
+from tests.video.processing import packets, restore
 
 X264 = ('-c:v', 'libx264', '-qp', '0', '-bf', '2')
 KEPT = ('matrix', 'is_full_range', 'transfer', 'primaries', 'chroma_location', 'pixel_format', 'display_matrix')
-
-
-def restore(source, out, *, in_segment=5, scale=1, changes=None, **choice):
-    """Re-encode a video through segments, optionally upscaled, and return the source frames.
-
-    If ``changes`` is given, ``check_container`` must report exactly these stream changes before encoding starts.
-    """
-    info = probe_video(source)
-    size = info.size[0] * scale, info.size[1] * scale
-    encoding = choose_encoding(info, size=size, **choice)
-    before = set(out.parent.iterdir())
-    assert changes in (None, check_container(info, out, encoding).changes)
-    assert set(out.parent.iterdir()) == before
-    frames, segments = list(read_frames(source)), []
-    for start in range(0, len(frames), in_segment):
-        segments.append(out.with_name(f'{out.name}_{start}.nut'))
-        writer = VideoWriter(segments[-1], info, size=size, encoding=encoding)
-        for frame in frames[start : start + in_segment]:
-            image = frame.rgb.repeat(scale, 0).repeat(scale, 1)
-            writer.write(image, frame.pts, frame.duration, is_last=frame is frames[-1])
-        writer.close()
-    join_segments(segments, info, out, last_duration=frames[-1].duration)
-    return frames
 
 
 def described(container):
@@ -53,17 +31,6 @@ def described(container):
     ]
     kinds = [stream.type for stream in container.streams if stream.type != 'data']
     return chapters, kinds, [stream.disposition for stream in container.streams.audio]
-
-
-def packets(path, kind):
-    """Return the packet contents and timestamps of each stream of the given type."""
-    with av.open(str(path)) as container:
-        streams = [stream for stream in container.streams if stream.type == kind]
-        found = {stream.index: [] for stream in streams}
-        for packet in container.demux(streams):
-            if packet.pts is not None:
-                found[packet.stream.index].append((bytes(packet), packet.pts * packet.time_base))
-        return list(found.values())
 
 
 CASES = [

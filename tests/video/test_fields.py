@@ -16,13 +16,11 @@ from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.restoration.output import VideoOptions, VideoSegments
 from dlvr_plugin.restoration.sources import TimedImage, VideoSource
 from dlvr_plugin.video import reader
-from tests.cli.test_restore_command import write_model
+from tests.cli.restore_files import write_model
 from tests.video.ffmpeg_videos import ffmpeg
-from tests.video.field_videos import LOSSLESS, MPEG2, NTSC, film, pull_down, soft_telecine, weave, write
+from tests.video.field_videos import FILM, FLAGGED, LOSSLESS, NTSC, film, pull_down, soft_telecine, weave, write
 
-FILM = film(48)
 FILM_RATE = Fraction(24000, 1001)
-FLAGGED = (*MPEG2, '-flags', '+ilme+ildct', '-vf', 'setfield=tff')
 GAP = (*LOSSLESS, '-vf', r'select=not(between(n\,22\,44))', '-fps_mode', 'passthrough')
 
 

@@ -3,24 +3,13 @@
 import numpy as np
 import pytest
 
-from dlvr_plugin.cli.main import main
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.video.reader import read_video
 from dlvr_plugin.video.reading import VideoReading
 from dlvr_plugin.video.source import VideoSource
-from tests.video.field_videos import LOSSLESS, NTSC, pull_down, weave, write
-from tests.video.test_fields import FILM, FLAGGED
-
-
-def hdr(transfer):
-    tags = f'setparams=color_trc={transfer}:color_primaries=bt2020:colorspace=bt2020nc'
-    return '-c:v', 'ffv1', '-pix_fmt', 'yuv420p10le', '-vf', tags
-
-
-def prepare(video, *flags):
-    target = video.with_name('prepared')
-    return main(['data', 'prepare', str(video), str(target), '--jobs', '1', '--scene-threshold', '0', *flags])
+from tests.video.field_videos import FILM, FLAGGED, LOSSLESS, NTSC, pull_down, weave, write
+from tests.video.processing import hdr, prepare
 
 
 @pytest.mark.parametrize(

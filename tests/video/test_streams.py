@@ -7,8 +7,8 @@ import pytest
 
 from dlvr_plugin.video.reader import read_frames
 from tests.video.ffmpeg_videos import ffmpeg
-from tests.video.test_encoder import packets, restore
-from tests.video.test_scene_cuts import FLASHES, clicks, write_flashes
+from tests.video.flashes import FLASHES, clicks, write_flashes
+from tests.video.processing import packets, restore
 
 PICTURE = ('-f', 'lavfi', '-i', 'testsrc2=s=64x48:r=25:d=0.6')
 TONE = ('-f', 'lavfi', '-i', 'sine=d=0.6:r=48000')

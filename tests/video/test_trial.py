@@ -17,8 +17,7 @@ from dlvr_plugin.restoration import output
 from dlvr_plugin.restoration.output import VideoOptions, VideoSegments, choose_container
 from dlvr_plugin.restoration.sources import VideoSource
 from dlvr_plugin.video.encoder import Encoding, VideoWriter, info_for_encoding
-from tests.cli.test_restore_codecs import require
-from tests.cli.test_restore_command import write_model
+from tests.cli.restore_files import require, write_model
 from tests.helpers import REPOSITORY
 from tests.video.ffmpeg_videos import FLAGS, ffmpeg, make_video
 

@@ -10,8 +10,7 @@ from dlvr_plugin.clips.clip_store import read_meta_info
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data import ClipDataset
 from dlvr_plugin.data.preparation.integrity import check_meta_info, check_pairs, check_store
-from tests.data.conftest import options, read
-from tests.data.test_clip_dataset import lmdb_options
+from tests.data.conftest import lmdb_options, options, read
 from tests.helpers import make_lmdb
 
 

@@ -5,7 +5,7 @@ import numpy as np
 import pytest
 
 from dlvr_plugin.data.preparation.noise_level import measure_noise
-from tests.cli.test_data_commands import check
+from tests.cli.datasets import check
 from tests.video.field_videos import film, weave
 
 

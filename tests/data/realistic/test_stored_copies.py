@@ -17,7 +17,7 @@ from dlvr_plugin.data.realistic import stored_copies
 from dlvr_plugin.data.realistic.degradation import RealisticDegradation
 from dlvr_plugin.data.realistic.stored_copies import StoredCopy
 from tests.conftest import make_clip
-from tests.data.preparation.test_build import kill_often, read_meta, read_records
+from tests.data.preparation.builds import kill_often, read_meta, read_records
 from tests.helpers import write_video
 
 # Always apply noise, which differs per frame, and a video codec, which processes frames together.
