@@ -68,7 +68,7 @@ def test_dino_distance_is_the_mean_over_tiles(pixel_tokens):
 def test_scores_use_the_documented_frames_of_each_clip(tmp_path, pixel_tokens):
     for seed, folder in enumerate(('gt', 'restored')):
         for length in (4, 5):
-            make_clip(tmp_path / folder / str(length), length, (48, 48), seed=seed)
+            make_clip(tmp_path / folder / str(length), length, (80, 80), seed=seed)
 
     def mean(metric, frames):
         def pair(clip, index):
@@ -109,8 +109,9 @@ def test_quick_mode_trains_the_last_decoder_resumes_and_notices_changed_data(tmp
 
     assert (done := run()).returncode == 0, done.stderr
     rows = tables.read_csv(file := tmp_path / 'results/benchmark/deblurring/quick/scores.csv')
-    assert [(row['set'], row['method']) for row in rows] == [('Validation', 'Starting model'), ('Validation', 'Weak')]
-    (checkpoint,) = tmp_path.glob('experiments/*/models/net_g_latest.pth')
+    assert {row['set'] for row in rows} == {'Validation'}
+    assert [row['method'] for row in rows] == ['Starting model', 'Ours', 'Ours, blended', 'Weak']
+    (checkpoint,) = tmp_path.glob('experiments/*Weak*/models/net_g_latest.pth')
     trained, written = torch.load(checkpoint)['params'], checkpoint.stat().st_mtime_ns
     assert {key.split('.')[0] for key, x in load_file(weights).items() if not torch.equal(x, trained[key])} == {
         'decoder1'

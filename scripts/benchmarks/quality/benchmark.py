@@ -4,18 +4,20 @@ import argparse
 import itertools
 from collections import defaultdict
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 
 import numpy as np
+from blending import blend_like
 from clip_sets import prepare_set, restore_set
 from dino import load_dino
 from fine_tuning import Method, Model, fine_tune
 from ratings import rate
 from runs import training_minutes
 from scores import load_networks, score_set
-from sheets import SIZE, contact_sheet, grid_corners
+from sheets import SIZE, contact_sheet, grid_corners, profile_of
 from tables import Row, best_method, csv_bytes, rating_table, score_table
-from tasks import FROZEN, GAN, L1, LPIPS, OURS, START, TRUTH, VALIDATION, Task
+from tasks import BLEND, FROZEN, GAN, L1, LPIPS, OURS, START, TRUTH, VALIDATION, Task
 
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.clips.images import image_bytes
@@ -57,7 +59,7 @@ class Benchmark:
         ours = {OURS: Method({'type': 'LearnedPerceptualLoss', **self.task.ours}, length)}
         added = {name: Method(loss, length, self.args.imports) for name, loss in self.args.loss}
         if is_quick:
-            return added or ours
+            return ours | added
         frozen = {'type': 'FrozenBackboneLoss', **self.task.ours}
         return {
             L1: Method(None, length),
@@ -70,7 +72,13 @@ class Benchmark:
     def restore(self, name: str, models: Sequence[Model]) -> tuple[Path, list[Path]]:
         """Return the folder of a set's ground truth, and one folder of restored clips per model."""
         folder, out = prepare_set(self.task, name, self.task.sets[name], self.args.device), self.root / 'frames' / name
-        return folder / 'gt', [restore_set(self.task, each.weights, folder, out, self.args.device) for each in models]
+        gt, restored = folder / 'gt', partial(restore_set, self.task, folder=folder, out=out, device=self.args.device)
+        return gt, [
+            blend_like(gt, *map(restored, (models[0].weights, each.weights, each.psnr_of)))
+            if each.psnr_of
+            else restored(each.weights)
+            for each in models
+        ]
 
     def score(self, models: Sequence[Model]) -> list[Row]:
         """Return one row per set and model."""
@@ -99,18 +107,24 @@ class Benchmark:
         print(f'The best setting for {self.task.name} is {best}. tasks.py has {self.task.lpips}.')
         return models
 
-    def crops(self, models: Sequence[Model]) -> dict[str, dict[str, np.ndarray]]:
-        """Return the crops of each method, from the middle frames. They alternate between the method's seeds."""
+    def crops(self, models: Sequence[Model], *, over_time: bool = False) -> dict[str, dict[str, np.ndarray]]:
+        """Return the crops of each method, from the middle frames. They alternate between the method's seeds.
+
+        With ``over_time``, return the temporal profiles of their middle rows instead, and skip single images.
+        """
         crops: dict[str, dict[str, np.ndarray]] = defaultdict(dict)
         for name in (each for each in self.sets if self.task.sets[each].rated):
             (gt, folders), readers = self.restore(name, models), defaultdict(list)
             for method, folder in zip((*(model.method for model in models), TRUTH), (*folders, gt), strict=True):
                 readers[method].append(ClipReader(folder))
             for (method, seeds), clip in itertools.product(readers.items(), readers[TRUTH][0].names):
-                frames = [next(each.read_frames(clip, each.num_frames(clip) // 2)) for each in seeds]
-                for top, left in grid_corners(frames[0].shape, *self.task.sets[name].rated):
-                    frame = frames[len(crops[method]) % len(frames)]
-                    crops[method][f'{name}/{clip} y{top} x{left}'] = frame[top : top + SIZE, left : left + SIZE]
+                clips = [np.stack(list(each.read_frames(clip))) for each in seeds]
+                if over_time and len(clips[0]) == 1:
+                    continue
+                for top, left in grid_corners(clips[0].shape[1:], *self.task.sets[name].rated):
+                    frames = clips[len(crops[method]) % len(clips)][:, top : top + SIZE, left : left + SIZE]
+                    image = profile_of(frames) if over_time else frames[len(frames) // 2].copy()
+                    crops[method][f'{name}/{clip} y{top} x{left}'] = image
         return crops
 
     def run(self) -> None:
@@ -121,12 +135,20 @@ class Benchmark:
         )
         if self.task.gan and mode == 'test':
             models.insert(1, Model(GAN, self.task.gan))
+        if self.args.loss:
+            ours, last = [each for each in models if each.method == OURS], -len(self.args.seeds)
+            pairs = zip(ours, models[last:], strict=True)
+            models[last:last] = [Model(BLEND, old.weights, old.seed, psnr_of=new.weights) for old, new in pairs]
         rows, crops = self.score(models), self.crops(models)
         files, text, names = {'scores.csv': csv_bytes(rows)}, score_table(rows), list(crops[TRUTH])
         for start in range(0, len(names), _ROWS):
             file = f'sheet_{start // _ROWS + 1}.png'
             files[file] = image_bytes(Path(file), contact_sheet(crops, names[start : start + _ROWS]))
+        if profiles := self.crops(models, over_time=True):
+            files['profiles.png'] = image_bytes(Path('profiles.png'), contact_sheet(profiles, list(profiles[TRUTH])))
         rated = {method: each for method, each in crops.items() if method not in (START, TRUTH)}
+        if BLEND in rated and all(map(np.array_equal, rated[BLEND].values(), rated[OURS].values())):
+            del rated[BLEND]
         answers = rate(rated, models[-1].method, self.out / 'pairs') if len(rated) > 1 and mode != 'tuning' else []
         files['ratings.csv'] = csv_bytes(answers)  # also without answers, to replace the ratings of other models
         write_outputs({self.out / name: content for name, content in files.items()}, sync=False)

@@ -34,6 +34,7 @@ class Model(NamedTuple):
     weights: Path
     seed: int | None = None
     iterations: int = 0
+    psnr_of: Path | None = None  # blend the result with the starting model's, to reach the PSNR of these weights
 
 
 def _options(task: Task, method: Method) -> dict[str, Any]:

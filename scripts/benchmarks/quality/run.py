@@ -41,7 +41,7 @@ def parse(words: list[str] | None = None) -> argparse.Namespace:
         parser.add_mutually_exclusive_group().add_argument, dest='mode', action='store_const', default='test'
     )
     mode(
-        '--quick', const='quick', help='train only ours or each --loss, for 500 iterations, and use the validation set'
+        '--quick', const='quick', help='train only ours and each --loss, for 500 iterations, and use the validation set'
     )
     mode('--tune-lpips', const='tuning', help="search for LPIPS's best network and weight on the validation set")
     text = "add a row with this perceptual_opt, such as 'Weak={loss_weight: 0.5}'; can be repeated"
@@ -58,6 +58,7 @@ def parse(words: list[str] | None = None) -> argparse.Namespace:
     args.tasks, args.imports = list(dict.fromkeys(args.tasks or TASKS)), list(map(str, args.imports))
     if unknown := [name for name in args.tasks if name not in TASKS]:
         parser.error(f'TASK must be one of {", ".join(TASKS)}, got {unknown[0]!r}.')
+    args.seeds = list(dict.fromkeys(args.seeds))
     names = [*ROWS, *(name for name, _ in args.loss)]
     if taken := [name for name in names if names.count(name) > 1]:
         parser.error(f'Two rows are named {taken[0]!r}. Choose another name for --loss.')

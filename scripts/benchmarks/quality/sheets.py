@@ -37,6 +37,11 @@ def zoomed(image: np.ndarray, zoom: int) -> np.ndarray:
     return image.repeat(zoom, 0).repeat(zoom, 1)
 
 
+def profile_of(frames: np.ndarray) -> np.ndarray:
+    """Stack the middle rows of frames (T, h, w, 3), two pixels high each. Detail that stays in place is vertical."""
+    return frames[:, frames.shape[1] // 2].repeat(2, 0)
+
+
 def contact_sheet(methods: Mapping[str, Crops], names: Sequence[str], zoom: int = 2) -> np.ndarray:
     """Draw one row per named crop, with one labeled column per method."""
 

@@ -20,6 +20,9 @@ COLUMNS = {  # the heading and the decimals
     'dinov2': ('DINOv2 ↓', 3),
     'psnr': ('PSNR (dB) ↑', 2),
     'mosaic': ('Mosaic (%) ↓', 1),
+    'aliasing': ('Aliasing ↓', 2),
+    'grid': ('Grid (%) ↓', 2),
+    'contrast': ('Contrast', 2),
     'tof': ('tOF ↓', 3),
     'minutes': ('Minutes', 0),
 }

@@ -10,7 +10,8 @@ SOURCES, MODELS = DATA / 'sources', Path('experiments/pretrained_models')
 VALIDATION = 'Validation'
 START, GAN, L1, FROZEN, OURS, TRUTH = 'Starting model', 'Published GAN', 'L1', 'Frozen backbone', 'Ours', 'Ground truth'
 LPIPS = {'alex': 'L1 + LPIPS-Alex', 'squeeze': 'L1 + LPIPS-Squeeze', 'vgg': 'L1 + LPIPS-VGG'}
-ROWS = (START, GAN, L1, *LPIPS.values(), FROZEN, OURS, TRUTH)
+BLEND = 'Ours, blended'
+ROWS = (START, GAN, L1, *LPIPS.values(), FROZEN, OURS, BLEND, TRUTH)
 
 
 @dataclass(frozen=True)
