@@ -81,6 +81,12 @@ def test_flat_perfect_output_has_no_loss_and_no_gradient(term):
     assert (loss.item(), output.grad.abs().max().item()) == pytest.approx((0, 0), abs=1e-9)
 
 
+@pytest.mark.parametrize('name', ['coarse', 'grid', 'alias', 'frozen'])
+def test_negative_weight_is_rejected(name):
+    with pytest.raises(ValueError, match=name):
+        candidate.CandidateLoss(**{name: -1})
+
+
 def test_candidate_resumes_exactly():
     first, second = candidate.CandidateLoss(), candidate.CandidateLoss()
     step(first, *pair())

@@ -12,8 +12,10 @@ from basicsr.utils.registry import LOSS_REGISTRY
 from torch import Tensor
 
 from dlvr_plugin import LearnedPerceptualLoss
+from dlvr_plugin.core.declarations import check_arguments
 from dlvr_plugin.method._tensors.layout import average_pool, standard_layout
 from dlvr_plugin.method._tensors.weighted_mean import normalized, weighted_mean
+from dlvr_plugin.method.paper.huber import Weight
 from dlvr_plugin.method.recipes.builtin import BACKBONE, GRID
 from dlvr_plugin.method.recipes.recipe import Term
 
@@ -111,7 +113,8 @@ def _laplacian_weight(weight: Tensor) -> Tensor:
 class CandidateLoss(LearnedPerceptualLoss):
     """The backbone recipe with the three terms above. ``frozen`` multiplies the weights of its frozen features."""
 
-    def __init__(self, *, coarse: float = 15, grid: float = 25, alias: float = 8, frozen: float = 3.5) -> None:
+    def __init__(self, *, coarse: Weight = 15, grid: Weight = 25, alias: Weight = 8, frozen: Weight = 3.5) -> None:
+        check_arguments(CandidateLoss, locals())
         terms = {
             'coarse': Term(function=coarse_error),
             'grid': replace(GRID, function=local_grid_penalty),
