@@ -18,7 +18,9 @@ import torch
 
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.basicsr_integration.patches import speedups
+from dlvr_plugin.clips.clip_folders import log_once
 from dlvr_plugin.core.program import freeze_objects, garbage_collection_paused
+from dlvr_plugin.metrics.weights import load_network
 
 # Instructions for enabling skipped tests, keyed by a substring of the skip reason.
 _REMEDIES = {
@@ -154,7 +156,9 @@ def no_legacy_loader(monkeypatch):
 
 @pytest.fixture
 def host_log():
-    """The messages that BasicSR's logger receives during the test."""
+    """The messages that BasicSR's logger receives during the test, including those that appear once per process."""
+    for logs_once in (load_network, log_once):
+        logs_once.cache_clear()
     messages: list[str] = []
     handler = logging.Handler()
     handler.emit = lambda record: messages.append(record.getMessage())

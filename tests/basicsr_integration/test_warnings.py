@@ -12,7 +12,6 @@ from basicsr.data import build_dataset
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.evaluation.validation_metrics import load_metrics
-from dlvr_plugin.metrics.weights import load_network
 from dlvr_plugin.options.loss_checks import find_drowned_losses
 from dlvr_plugin.training.progress import init_wandb_logger
 from tests.helpers import REPOSITORY, read_options, tiny_options, write_options
@@ -73,7 +72,6 @@ def test_psnr_loss_drowns_the_learned_loss_unless_the_weights_compensate(pixel, 
 
 def test_unavailable_metric_is_skipped_only_if_allowed_and_not_needed(tmp_path, monkeypatch, host_log):
     monkeypatch.setenv('TORCH_HOME', str(tmp_path))
-    load_network.cache_clear()
     lpips = {'type': 'calculate_lpips'}
     val = {'missing': 'leave-out', 'metrics': {'lpips': lpips, 'tof': {'type': 'calculate_tof'}}}
     for change in ({'missing': 'error'}, {'keep_best': 'a/lpips'}, {'metrics': {'lpips': lpips | {'weights': 'typo'}}}):

@@ -5,7 +5,6 @@ from pathlib import Path
 
 import pytest
 
-from dlvr_plugin.clips.clip_folders import log_once
 from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.data import ClipDataset, ClipTestDataset
 from tests.cli.datasets import dataset_options
@@ -21,7 +20,6 @@ PREPARE = '--jobs 1 --min-frames 1'
 @pytest.fixture(autouse=True)
 def _workspace(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    log_once.cache_clear()
     save(Path('net.pth'), COMPACT)
     make_clip(Path('clips/a'), 5, (32, 32))
     make_clip(Path('photos'), 2, (32, 32))
