@@ -40,7 +40,9 @@ os.environ.setdefault('DLVR_MPS', '0')
 if sys.platform == 'linux':
     # Syncing takes a tenth of the suite's time. It matters only if the system crashes, not if a test kills a process.
     os.fsync = os.fstat
-apply_patches()  # as the commands do
+# Patches cannot be undone, so applying them first keeps the tests independent of their order. test_commands_patch.py
+# checks that the commands apply them.
+apply_patches()
 speedups.install()
 
 
