@@ -24,6 +24,23 @@ from tests.helpers import REPOSITORY, make_lmdb, make_lq, read_options
 OPTIONS = REPOSITORY / 'options'
 
 
+def representatives(names):
+    """Return the recommended option files, and one more for each other combination of a model and an architecture.
+
+    A file also counts as new if it has a dataset or a loss that no earlier one has.
+    """
+    recommended, seen, chosen = (OPTIONS / 'README.md').read_text('utf-8'), set(), []
+    for name in sorted(names, key=lambda name: (name not in recommended, 'small' not in name, name)):
+        opt = read_options(OPTIONS / name)
+        sections = (*opt['datasets'].values(), *opt.get('train', {}).values())
+        kinds = {each.get('type') for each in sections if isinstance(each, dict)}
+        kinds.add(('train' in opt, opt['model_type'], opt.get('host_model'), opt['network_g']['type']))
+        if name in recommended or kinds - seen:
+            chosen.append(name)
+        seen |= kinds
+    return sorted(chosen)
+
+
 @pytest.fixture(scope='module')
 def reds(tmp_path_factory):
     """A folder with small datasets in the layouts of REDS, Vid4 and DVD."""

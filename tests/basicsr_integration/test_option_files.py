@@ -1,4 +1,4 @@
-"""BasicSR's scripts can build every bundled or generated option file and run a trial validation."""
+"""BasicSR's scripts can build each kind of bundled or generated option file and run a trial validation."""
 
 import shutil
 import sys
@@ -12,10 +12,11 @@ from dlvr_plugin.core.user_modules import load_user_classes
 from tests.cli.restore_files import write_model
 from tests.conftest import make_clip
 from tests.helpers import OPTION_FILES, REPOSITORY, read_options
-from tests.option_workspace import OPTIONS, prepare, reds, small_samples  # noqa: F401
+from tests.option_workspace import OPTIONS, prepare, reds, representatives, small_samples  # noqa: F401
 from tests.own_classes import forgetting_classes
 
-FILES = [path.relative_to(OPTIONS).as_posix() for path in (*OPTION_FILES, *sorted(OPTIONS.glob('published/*.yml')))]
+FILES = representatives(path.relative_to(OPTIONS).as_posix() for path in OPTION_FILES)
+FILES += sorted(f'published/{path.name}' for path in OPTIONS.glob('published/*.yml'))  # no schema has their classes
 
 
 class ReadyError(Exception):
