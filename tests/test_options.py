@@ -1,4 +1,4 @@
-"""Every bundled option file runs with its own paths, networks and losses, for a few iterations on small crops."""
+"""The bundled option files are consistent, and each kind runs with its own paths, networks and losses."""
 
 import re
 from pathlib import Path
@@ -9,7 +9,7 @@ from dlvr_plugin import train as train_command
 from tests import option_workspace
 from tests.conftest import make_clip
 from tests.helpers import make_lq, read_options, write_options
-from tests.option_workspace import OPTIONS, small_samples
+from tests.option_workspace import OPTIONS, representatives, small_samples
 from tests.options.checking import refusal
 
 prepare, reds = option_workspace.prepare, option_workspace.reds  # fixtures
@@ -55,13 +55,13 @@ def test_discriminative_space_configs_match_paper_settings(name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize('name', TRAIN_FILES + DEMO_TRAIN_FILES)
+@pytest.mark.parametrize('name', representatives(TRAIN_FILES + DEMO_TRAIN_FILES))
 def test_training_option_file_passes_dry_run(prepare, name):
     assert refusal(small_samples(prepare(name), name)) == ''
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize('name', TEST_FILES + DEMO_TEST_FILES)
+@pytest.mark.parametrize('name', representatives(TEST_FILES + DEMO_TEST_FILES))
 def test_evaluation_option_file_passes_dry_run(prepare, tmp_path, name):
     opt = prepare(name)
     if 'BasicVSR' in name:  # its flow network needs frames larger than 32 pixels
@@ -117,11 +117,8 @@ def test_no_run_is_evaluated_on_clips_of_reds_that_it_was_trained_on(name):
 @pytest.mark.parametrize('name', [name for name in TRAIN_FILES if 'LearnedLoss' in name])
 def test_learned_loss_file_is_a_fine_tuning_recipe(name):
     opt = read_options(OPTIONS / name)
-    train, is_degraded = opt['train'], opt['scale'] == 1 or 'RealESRGAN' in name
-    assert train['perceptual_opt'] == {
-        'type': 'LearnedPerceptualLoss',
-        **({'excess_weight': 20} if is_degraded else {}),
-    }
+    train = opt['train']
+    assert train['perceptual_opt'] == {'type': 'LearnedPerceptualLoss'}
     assert (train['pixel_opt']['reduction'], train['pixel_opt']['loss_weight']) == ('mean', 1)
     assert train['scheduler']['periods'] == [train['total_iter']] == [3000]
     assert train['optim_g']['lr'] == (4e-4 if opt['network_g']['type'] == 'BasicVSRHead' else 1e-4)

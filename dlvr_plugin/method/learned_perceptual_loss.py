@@ -50,26 +50,29 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
 
     Args:
         loss_weight: Weight of the loss. A weight of 1 pairs well with an L1 loss of weight 1.
-        recipe: The loss network: learned heads on a frozen ResNet ('backbone'), ``TextureNetT`` ('texture'), or the
-            paper's ``LossNetT`` ('pointwise'). The default is 'backbone' for RGB and grayscale, 'texture' for other
-            channel counts, and 'pointwise' if ``layers`` is set or ``start`` is 'bundled'. If no argument selects a
-            recipe, a loaded state does. In Python, a ``Recipe`` also works.
-        backbone: Frozen network of the backbone recipe: 'bundled' for a distilled ResNet-18, 'resnet18' to download the
-            original (47 MB), or the path of its weights.
-        fidelity_weight: Factor for the weight of the local RMS error. Higher values give a cleaner, softer result with
-            a higher PSNR, and lower values give more texture. The pointwise recipe does not have this term.
+        recipe: The loss network and the extra terms: learned heads on a frozen ResNet, with ('antialiased') or without
+            ('backbone') terms against aliasing, ``TextureNetT`` ('texture'), or the paper's ``LossNetT`` ('pointwise').
+            The default is 'antialiased' for RGB and grayscale, 'texture' for other channel counts, and 'pointwise' if
+            ``layers`` is set or ``start`` is 'bundled'. If no argument selects a recipe, a loaded state does. In
+            Python, a ``Recipe`` also works.
+        backbone: The frozen ResNet: 'bundled' for a distilled ResNet-18, 'resnet18' to download the original (47 MB),
+            or the path of its weights.
+        fidelity_weight: Factor for the weight of the recipe's pixel error. Higher values give a result that is closer
+            to the target. The pointwise recipe does not have this term.
         start: Initial weights of T: 'random', or 'bundled' for a ``LossNetT`` that was pretrained on photographs. The
             bundled network requires the pointwise recipe, and adds noise on compressed input.
         layers: Indices of the layers of T whose features are matched. The default is 2 and 3 of the texture recipe's
             three layers, and all four layers of the other recipes.
         lr: Learning rate of T.
         grid_weight: Weight of the penalty on grid artifacts, or 0 to disable it.
-        grid_period: Period of the penalized grid artifacts in pixels. Periods that divide it are also penalized, so
+        grid_period: Period of the grid and alias penalties in pixels. Periods that divide it are also penalized, so
             the default covers the scale factors 1, 2 and 4. For other factors, set it to the factor.
-        excess_weight: Weight of the penalty on fine detail that the target lacks. Set it to 20 for blurred or
-            compressed input.
-        relation_weight: Weight of the relation loss relative to the content loss. It applies only to clips. The
-            backbone recipe skips it for weights up to 1, at which it has no effect, and warns if such a weight is set.
+        alias_weight: Weight of the antialiased recipe's penalty on detail that follows the input's pixel grid. Higher
+            values give less mosaic and a softer result.
+        excess_weight: Weight of the penalty on fine detail that the target lacks. With ``recipe='backbone'``, set it to
+            20 for blurred or compressed input.
+        relation_weight: Weight of the relation loss relative to the content loss. It applies only to clips. Recipes
+            with a ResNet skip it for weights up to 1, at which it has no effect, and warn if such a weight is set.
         radius: Number of neighboring frames on each side that the relation loss uses.
         random_shift: Number of rows and columns to crop from the input at a random offset. The value is reduced
             automatically for small frames.
@@ -87,7 +90,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         CheckpointError: If ``backbone`` is a file that does not contain a ResNet-18.
         DataError: If the backbone cannot be downloaded.
 
-    Source: Equations 1 to 4 of the paper. The backbone and texture recipes and the penalties are not part of it.
+    Source: Equations 1 to 4 of the paper. Only the pointwise recipe has the paper's T, and all penalties are ours.
     """
 
     loss_weight = LossWeight()
@@ -95,7 +98,8 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
     scale: float  # the factor that the loss applies
     _custom_recipe: Recipe | None = None  # built-in recipes are looked up by name, so pickles do not contain them
     _backbone = 'bundled'  # for pickles of earlier releases
-    excess_weight = 0.0  # likewise
+    excess_weight, alias_weight = 0.0, 4.0  # likewise
+    _is_backbone_open = False  # likewise; True if only backbone selects the recipe, so a state may bring another one
     _given: tuple[str, ...] = ()  # likewise
 
     @records_keywords
@@ -111,6 +115,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         lr: Weight = 4e-4,
         grid_weight: Weight = 10.0,
         grid_period: Annotated[int, POSITIVE] = 4,
+        alias_weight: Weight = 4.0,
         excess_weight: Weight = 0.0,
         relation_weight: Weight = 1.0,
         radius: Annotated[int, NOT_NEGATIVE] = 1,
@@ -125,11 +130,14 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         check_arguments(LearnedPerceptualLoss, {**locals(), 'recipe': None if isinstance(recipe, Recipe) else recipe})
         super().__init__()
         self._is_recipe_open = (recipe, layers, start, backbone) == (None, None, 'random', 'bundled')
+        self._is_backbone_open = (recipe, layers) == (None, None) and backbone != 'bundled'
         self._backbone = backbone
         if isinstance(recipe, Recipe):
             self.recipe, self._custom_recipe = recipe.name, recipe
         elif self._is_recipe_open:
             self.recipe = builtin.default_recipe(num_channels).name
+        elif self._is_backbone_open:
+            self.recipe = builtin.ANTIALIASED.name
         else:  # layers and start are older than the recipes, and refer to the paper's network
             self.recipe = recipe or (builtin.POINTWISE if backbone == 'bundled' else builtin.BACKBONE).name
         self._check_recipe(backbone, start, fidelity_weight, excess_weight, num_channels)
@@ -140,7 +148,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         if grid_period > MIN_SIZE:
             raise InvalidValueError(f'grid_period must be at most {MIN_SIZE}, got {grid_period}.')
         self.loss_weight, self.grid_weight, self.grid_period = loss_weight, grid_weight, grid_period
-        self.fidelity_weight, self.excess_weight = fidelity_weight, excess_weight
+        self.fidelity_weight, self.excess_weight, self.alias_weight = fidelity_weight, excess_weight, alias_weight
         self.random_shift, self.value_range, self.reduction = random_shift, tuple(value_range), reduction
         self.start, self.num_channels, self.time_dim = start, num_channels, time_dim
         self._monitor = InputMonitor()
@@ -166,7 +174,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         """Reject the arguments that the selected recipe would ignore or does not support."""
         if backbone != 'bundled' and not self._recipe.has_backbone:
             raise InvalidValueError(
-                f"backbone={backbone!r} requires recipe='backbone', got {self.recipe!r}. Remove one of them."
+                f'backbone={backbone!r} requires a recipe with a ResNet, got {self.recipe!r}. Remove one of them.'
             )
         if not self._recipe.accepts(num_channels):
             raise InvalidValueError(
@@ -202,7 +210,9 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
 
     def _can_adopt(self, name: str) -> bool:
         """Return True unless the caller chose the recipe, so that a resumed run keeps the loss that it started with."""
-        return self._is_recipe_open and name in builtin.RECIPES and builtin.RECIPES[name].accepts(self.num_channels)
+        if (recipe := builtin.RECIPES.get(name)) is None or not recipe.accepts(self.num_channels):
+            return False
+        return self._is_recipe_open or (self._is_backbone_open and recipe.has_backbone)
 
     def _adopt(self, name: str) -> None:
         self.recipe = name
@@ -211,7 +221,9 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
     def __setattr__(self, name: str, value: Any) -> None:
         """Reject a schedule that leaves the valid range, because a negative weight would reward the error."""
         # traiNNer-redux gives a negative loss_weight a meaning, and checking a tensor would wait for the GPU.
-        if name in ('fidelity_weight', 'grid_weight', 'excess_weight', 'lr') and isinstance(value, Real):
+        if name in ('fidelity_weight', 'grid_weight', 'alias_weight', 'excess_weight', 'lr') and isinstance(
+            value, Real
+        ):
             check_value(name, float(value), Weight)
         super().__setattr__(name, value)
 
@@ -281,7 +293,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
 
     def _report_ignored_backbone(self) -> None:
         if 'backbone' in self._given and not self._recipe.has_backbone:
-            self._report_ignored('backbone', self._backbone, "set recipe='backbone'")
+            self._report_ignored('backbone', self._backbone, "set recipe='antialiased'")
 
     def _report_ignored_relation(self, output: Tensor, target: Tensor, num_frames: int) -> None:
         weight, radius, least = self.relation_weight, self.matching.radius, self._recipe.negligible_relation

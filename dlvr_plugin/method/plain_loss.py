@@ -21,7 +21,7 @@ from dlvr_plugin.method._tensors.masks import fill_holes
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching
 from dlvr_plugin.method.paper.loss_network import JointPass, LossNetwork, logit_mask
 from dlvr_plugin.method.paper.sequence_loss import cross_entropies
-from dlvr_plugin.method.recipes.builtin import BACKBONE, SETTINGS
+from dlvr_plugin.method.recipes.builtin import ANTIALIASED, SETTINGS
 from dlvr_plugin.method.recipes.random_shift import crop_alike, crop_unmasked
 from dlvr_plugin.method.recipes.recipe import Recipe
 
@@ -41,7 +41,7 @@ class PlainLoss(nn.Module):
     def __init__(
         self,
         *,
-        recipe: Recipe = BACKBONE,
+        recipe: Recipe = ANTIALIASED,
         net_t: LossNetwork | None = None,
         matching: FeatureMatching | None = None,
         settings: Mapping[str, Any] = SETTINGS,

@@ -90,8 +90,8 @@ POINTWISE = {'recipe': 'pointwise'}
 @pytest.mark.parametrize(
     ('before', 'after', 'recipe', 'reason', 'restarts'),
     [
-        (POINTWISE, {}, 'pointwise', 'set recipe: backbone', False),
-        ({'recipe': 'texture'}, {}, 'texture', 'set recipe: backbone', False),
+        (POINTWISE, {}, 'pointwise', 'set recipe: antialiased', False),
+        ({'recipe': 'texture'}, {}, 'texture', 'set recipe: antialiased', False),
         (POINTWISE, {'recipe': 'texture'}, 'texture', 'recipe is set', True),
         ({}, {'layers': [1, 2]}, 'pointwise', 'layers', True),
         (POINTWISE, {'layers': [1, 2]}, 'pointwise', 'layers', False),
@@ -105,7 +105,7 @@ def test_changed_recipe_on_resume_does_what_the_log_says(
     opt['logger']['save_checkpoint_freq'] = 1
     opt['train'].update(total_iter=1, perceptual_opt=LOSS | before)
     (line,) = (line for line in train(opt) if 'train.perceptual_opt uses' in line)
-    assert before.get('recipe', 'backbone recipe, which is the default') in line
+    assert before.get('recipe', 'antialiased recipe, which is the default') in line
     opt['train'].update(total_iter=2, perceptual_opt=LOSS | after)
     log = train(opt, '--auto_resume')
     (line,) = (line for line in log if 'train.perceptual_opt uses' in line)

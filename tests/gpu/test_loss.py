@@ -20,6 +20,9 @@ CASES = {  # the arguments of the loss, the shape of the input, and whether it i
     'masked clips': ({}, (1, 3, 3, 48, 48), True),
     'per sample': ({'reduction': 'none'}, (2, 3, 64, 64), False),
     'excess': ({'excess_weight': 20.0}, (2, 3, 64, 64), True),
+    'scale 3': ({'grid_period': 3}, (2, 3, 48, 51), False),
+    'backbone': ({'recipe': 'backbone'}, (2, 3, 64, 64), False),
+    'masked backbone': ({'recipe': 'backbone'}, (2, 3, 64, 64), True),
     'texture': ({'recipe': 'texture'}, (1, 4, 3, 48, 48), False),
     'masked texture': ({'recipe': 'texture'}, (2, 3, 64, 64), True),
     'pointwise': ({'recipe': 'pointwise'}, (2, 3, 64, 64), False),
@@ -122,7 +125,9 @@ def test_call_waits_once_while_values_are_checked_and_never_later(on_gpu, case):
 
 
 @only_simulated
-@pytest.mark.parametrize(('case', 'limit'), [('images', 400), ('masked images', 830)])
+@pytest.mark.parametrize(
+    ('case', 'limit'), [('images', 480), ('masked images', 920), ('backbone', 400), ('masked backbone', 830)]
+)
 def test_call_dispatches_few_operators(on_gpu, case, limit):
     assert on_gpu(operators_and_waits, case)[1][0] <= limit
 

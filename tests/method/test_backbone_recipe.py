@@ -1,4 +1,4 @@
-"""Compares the backbone recipe with an implementation on torchvision's ResNet, and checks its weight files."""
+"""Compares the recipes that have a backbone with an implementation on torchvision's ResNet, and checks weight files."""
 
 import hashlib
 
@@ -38,7 +38,7 @@ def block_means(x, size):
     return torch.stack(rows, -2)
 
 
-def reference(net, state, output, target, relation_weight):
+def reference(net, state, output, target, relation_weight, scale, gain, fidelity):
     """Return the loss of each sample of clips (B, T, 3, H, W), and the gradient of T's loss."""
     weights = [v.clone().requires_grad_() for k, v in state.items() if 'extractor' in k or 'classifier' in k]
     top, left = torch.randint(16, (2,), generator=torch.Generator().manual_seed(int(state['steps'])))
@@ -54,19 +54,19 @@ def reference(net, state, output, target, relation_weight):
         first = F.leaky_relu(F.batch_norm(F.conv2d(x, head[0]), None, None, *head[1:3], training=True), 0.1)
         second = F.conv2d(first, head[3], None, 1 if index else 2, 1)
         second = block_means(F.leaky_relu(F.batch_norm(second, None, None, *head[4:], True), 0.1), min(block, 4))
-        frozen = weight * block_means(x, block) / x.chunk(2)[0].detach().square().mean().sqrt()
+        frozen = gain * weight * block_means(x, block) / x.chunk(2)[0].detach().square().mean().sqrt()
         maps = (frozen, 0.4 * block_means(first, block), 0.4 * second)
         total = sum(each.shape[1] for each in maps)
         real, fake = torch.cat([each * total / each.shape[1] for each in maps], 1).unflatten(0, (2, batch, frames))
         real = real.detach()
-        loss = loss + 50 / 4 * huber(fake, real).flatten(1).mean(1)
+        loss = loss + scale / 4 * huber(fake, real).flatten(1).mean(1)
         for t, n in pairs:
             relation = huber(huber(fake[:, t], real[:, n]), huber(real[:, t], real[:, n]))
-            loss = loss + relation_weight * 50 / 4 * relation.flatten(1).mean(1) / len(pairs)
+            loss = loss + relation_weight * scale / 4 * relation.flatten(1).mean(1) / len(pairs)
         logits = F.conv2d(maps[2] * total / second.shape[1], *weights[24 + 2 * index : 26 + 2 * index])
         real, fake = logits.chunk(2)
         loss_t = loss_t - (F.logsigmoid(real).mean() + F.logsigmoid(-fake).mean()) / 4
-    loss = loss + 1.5 * ((window_means((output - target) ** 2, 8) + 1e-6).sqrt() - 1e-3).flatten(1).mean(1)
+    loss = loss + fidelity * ((window_means((output - target) ** 2, 8) + 1e-6).sqrt() - 1e-3).flatten(1).mean(1)
     return loss, torch.cat([each.flatten() for each in torch.autograd.grad(loss_t, weights, retain_graph=True)])
 
 
@@ -79,13 +79,19 @@ def reference(net, state, output, target, relation_weight):
         ((2, 1, 3, 48, 64), 2, 'mean', 2),
     ],
 )
-def test_loss_matches_the_reference(shape, steps, reduction, blocks, resnet18_file):
+@pytest.mark.parametrize(
+    ('options', 'factors'),
+    [({'recipe': 'backbone'}, (50, 1, 1.5)), ({'fidelity_weight': 0, 'alias_weight': 0}, (25, 3.5, 0))],
+)
+def test_loss_matches_the_reference(options, factors, shape, steps, reduction, blocks, resnet18_file):
     relation_weight = 100 if shape[1] > 1 else 0  # by default, the relation loss is too small to compare
     source = resnet18_file if blocks == 2 else 'bundled'
-    criterion = seeded_loss(backbone=source, reduction=reduction, relation_weight=relation_weight, grid_weight=0)
+    criterion = seeded_loss(
+        backbone=source, reduction=reduction, relation_weight=relation_weight, grid_weight=0, **options
+    )
     criterion.steps.fill_(steps)
     output, target = pair(*shape)
-    expected, gradient_of_t = reference(resnet(blocks), state_of(criterion), output, target, relation_weight)
+    expected, gradient_of_t = reference(resnet(blocks), state_of(criterion), output, target, relation_weight, *factors)
     found = criterion(output, target)
     assert_near(found, expected if reduction == 'none' else expected.mean(), 1e-5)
     assert_near(*(torch.autograd.grad(each.mean(), output)[0] for each in (found, expected)), 1e-2)
@@ -148,8 +154,15 @@ def test_state_of_the_other_backbone_is_rejected(resnet18_file, strict):
         large.load_state_dict(small.state_dict(), strict=strict)
 
 
+@pytest.mark.parametrize('options', [{}, {'layers': [1, 2]}, {'excess_weight': 20, 'fidelity_weight': 3}])
+def test_run_that_names_only_a_backbone_keeps_its_saved_recipe(resnet18_file, options):
+    saved, resumed = (seeded_loss(backbone=resnet18_file, recipe=each, **options) for each in ('backbone', None))
+    resumed.load_state_dict(state_of(saved))
+    assert_same(step(resumed, *pair()), step(saved, *pair()))
+
+
 def test_loss_for_other_channels_does_not_adopt_the_backbone():
-    with pytest.raises(RuntimeError, match=r"'backbone'.*but.*num_channels=4"):
+    with pytest.raises(RuntimeError, match=r"'antialiased'.*but.*num_channels=4"):
         LearnedPerceptualLoss(num_channels=4).load_state_dict(LearnedPerceptualLoss().state_dict())
 
 

@@ -70,7 +70,7 @@ def test_flat_frames_have_a_finite_gradient():
     assert not torch.autograd.grad(excess_penalty(output, output.detach()).sum(), output)[0].any()
 
 
-@pytest.mark.parametrize('recipe', ['backbone', 'texture', 'pointwise'])
+@pytest.mark.parametrize('recipe', ['antialiased', 'backbone', 'texture', 'pointwise'])
 @pytest.mark.parametrize('reduction', ['mean', 'none'])
 def test_excess_weight_adds_the_penalty(recipe, reduction):
     target, output = (each.detach() for each in pair())

@@ -218,7 +218,9 @@ def test_changing_an_attribute_equals_passing_the_argument(name, kind):
 
 
 @pytest.mark.parametrize('value', [-1, float('nan'), float('inf')])
-@pytest.mark.parametrize('name', ['fidelity_weight', 'grid_weight', 'excess_weight', 'relation_weight', 'lr'])
+@pytest.mark.parametrize(
+    'name', ['fidelity_weight', 'grid_weight', 'alias_weight', 'excess_weight', 'relation_weight', 'lr']
+)
 def test_assigning_an_invalid_weight_raises_and_keeps_the_old_value(name, value):
     criterion = LearnedPerceptualLoss(**{name: 0.5})
     with pytest.raises(ValueError, match=f'{name} must be a .*number'):
@@ -347,7 +349,7 @@ def test_argument_that_is_applied_does_not_warn(options):
 
 
 def test_bundled_backbone_warns_if_layers_or_a_state_select_another_recipe():
-    with pytest.warns(UserWarning, match="ignores backbone='bundled'.*recipe='backbone'"):
+    with pytest.warns(UserWarning, match="ignores backbone='bundled'.*recipe='antialiased'"):
         pointwise = seeded_loss(backbone='bundled', layers=[2, 3])
     resumed = seeded_loss(backbone='bundled')
     resumed.load_state_dict(pointwise.state_dict())

@@ -8,8 +8,9 @@ from dlvr_plugin.method._tensors.masks import fill_holes, masked_batch_norm
 from tests.method.calls import assert_near, blurred_pair, seeded_loss, step
 
 pytestmark = pytest.mark.filterwarnings('error:LearnedPerceptualLoss')
-recipes = pytest.mark.parametrize('recipe', ['backbone', 'texture', 'pointwise'])
+recipes = pytest.mark.parametrize('recipe', ['antialiased', 'backbone', 'texture', 'pointwise'])
 ONLY_MATCHING = {name: {'fidelity_weight': 0, 'grid_weight': 0} for name in ('backbone', 'texture')}
+ONLY_MATCHING['antialiased'] = {**ONLY_MATCHING['backbone'], 'alias_weight': 0}
 ONLY_MATCHING['pointwise'] = {'grid_weight': 0}
 
 
@@ -85,7 +86,8 @@ def test_whole_loss_with_a_masked_border_is_as_strong_as_on_the_crop(recipe, siz
         step(seeded_loss(recipe=recipe), *padded(batch, 13, 30, 22, 7)),
         step(seeded_loss(recipe=recipe), *batch),
     )
-    assert strength(found)[:2] == pytest.approx(strength(expected)[:2], rel=0.1)
+    tolerance = 0.15 if recipe == 'antialiased' else 0.1  # the grid penalty's windows do not start at the mask's corner
+    assert strength(found)[:2] == pytest.approx(strength(expected)[:2], rel=tolerance)
 
 
 @recipes
@@ -98,7 +100,7 @@ def test_scattered_masked_pixels_hardly_change_the_matching(recipe, share, chann
     assert strength(found) == pytest.approx(strength(expected), rel=0.1)
 
 
-@pytest.mark.parametrize(('recipe', 'tolerance'), [('backbone', 0.2), ('texture', 0.1)])
+@pytest.mark.parametrize(('recipe', 'tolerance'), [('antialiased', 0.2), ('backbone', 0.2), ('texture', 0.1)])
 def test_large_hole_hardly_changes_the_strength(recipe, tolerance):
     batch, mask = blurred_pair(2, 3, 128, 128), F.pad(torch.zeros(1, 1, 64, 64), (32, 32, 32, 32), value=1)
     options = {'recipe': recipe, **ONLY_MATCHING[recipe]}
@@ -139,7 +141,7 @@ def test_every_pixel_of_a_thin_mask_gets_a_gradient_in_every_call(recipe, is_fra
         assert 1 < strength(found)[1] < 20  # a masked L1 loss has 1
 
 
-@pytest.mark.parametrize('recipe', ['backbone', 'pointwise'])
+@pytest.mark.parametrize('recipe', ['antialiased', 'backbone', 'pointwise'])
 @pytest.mark.parametrize('side', [1, 3, 8, 16])
 def test_tiny_mask_on_a_smooth_wall_causes_no_spike(recipe, side):
     batch, mask = [0.6 + 0.02 * each for each in blurred_pair(2, 3, 48, 48)], torch.zeros(1, 1, 48, 48)

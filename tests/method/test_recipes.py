@@ -43,7 +43,7 @@ def test_training_calls_the_functions_of_equations_2_and_4(monkeypatch):
     assert seeded_loss(recipe='pointwise', grid_weight=0)(*pair(1, 3, 3, 20, 20)).item() == 50 * (2 + 4)
 
 
-@pytest.mark.parametrize('recipe', ['backbone', 'texture', 'pointwise', UNFLIPPED])
+@pytest.mark.parametrize('recipe', ['antialiased', 'backbone', 'texture', 'pointwise', UNFLIPPED])
 def test_state_records_its_recipe(recipe):
     model, file = Model(recipe=recipe), io.BytesIO()
     torch.save(model.state_dict(), file)
@@ -79,8 +79,8 @@ def without(state, key):
 @pytest.mark.parametrize(
     ('options', 'change', 'strict', 'message'),
     [
-        ({'recipe': 'pointwise', 'num_channels': 4}, dict, False, "'pointwise'.*num_channels=4, but.*'backbone'"),
-        ({'start': 'bundled'}, dict, True, "start='bundled'.*but.*'backbone'"),
+        ({'recipe': 'pointwise', 'num_channels': 4}, dict, False, "'pointwise'.*num_channels=4, but.*'antialiased'"),
+        ({'start': 'bundled'}, dict, True, "start='bundled'.*but.*'antialiased'"),
         ({'num_channels': 4}, dict, True, 'num_channels=4, but.*num_channels=3'),
         ({'recipe': 'pointwise'}, lambda state: without(state, 'exp_avg'), True, 'exp_avg'),
         ({}, lambda state: {**state, 'other': torch.zeros(1)}, True, 'other'),
@@ -94,7 +94,7 @@ def test_rejected_state_leaves_the_loss_unchanged(options, change, strict, messa
     step(criterion, *pair()), step(untouched, *pair())
     with pytest.raises(RuntimeError, match=message):
         criterion.load_state_dict(change(LearnedPerceptualLoss(**options).state_dict()), strict=strict)
-    assert criterion.recipe == 'backbone'
+    assert criterion.recipe == 'antialiased'
     assert_same(step(criterion, *pair()), step(untouched, *pair()))
 
 

@@ -100,13 +100,17 @@ def test_fully_masked_batch_gives_zero_and_does_not_train():
     assert_same(step(criterion, output, target * float('nan'), torch.zeros(2, 1, 36, 36)), expected)
 
 
-def test_sample_weights_give_the_weighted_mean():
+@pytest.mark.parametrize(('options', 'tolerance'), [({'alias_weight': 0}, 1e-3), ({}, 0.03)])
+def test_sample_weights_give_the_weighted_mean(options, tolerance):
+    """The alias penalty is a statistic of the whole batch, so the weights also change its value."""
     batch, weight = pair(3, 3, 36, 36), torch.tensor([1.0, 2, 5])
-    found = seeded_loss(reduction='none')(*batch, weight.view(3, 1, 1, 1))
-    assert_near(found, seeded_loss(reduction='none')(*batch) * weight / weight.mean())
+    found = seeded_loss(reduction='none', **options)(*batch, weight.view(3, 1, 1, 1))
+    assert_near(found, seeded_loss(reduction='none', **options)(*batch) * weight / weight.mean(), tolerance)
 
 
-@pytest.mark.parametrize(('recipe', 'tolerance'), [('pointwise', 0.1), ('texture', 0.15), ('backbone', 0.15)])
+@pytest.mark.parametrize(
+    ('recipe', 'tolerance'), [('pointwise', 0.1), ('texture', 0.15), ('backbone', 0.15), ('antialiased', 0.15)]
+)
 def test_gradient_follows_the_weight_of_a_region(recipe, tolerance):
     weight = torch.ones(1, 1, 1, 160)
     weight[..., 80:] = 4
@@ -129,7 +133,7 @@ def test_mask_and_frames_are_cropped_at_the_same_offset():
 
 
 def test_mask_and_frames_are_flipped_together():
-    (output, target), options = pair(), {'grid_weight': 0, 'fidelity_weight': 0}
+    (output, target), options = pair(), {'grid_weight': 0, 'fidelity_weight': 0, 'alias_weight': 0}
     top, left = torch.randint(16, (2,), generator=torch.Generator().manual_seed(0))
     assert min(top, left) >= 8
     batch = (output, target, target[:, :1] ** 4)
@@ -168,7 +172,9 @@ def test_invalid_weight_is_rejected_by_name(weight, error):
 def test_grid_period_selects_the_penalized_pattern():
     _, target = pair()
     batch = (target + torch.tensor([0.03, 0, -0.03]).repeat(12), target)
-    penalty = seeded_loss(grid_period=3)(*batch) - seeded_loss(grid_weight=0)(*batch)
+    penalty = seeded_loss(recipe='backbone', grid_period=3)(*batch) - seeded_loss(recipe='backbone', grid_weight=0)(
+        *batch
+    )
     assert penalty.item() == pytest.approx(10 * 0.02, rel=1e-3)
 
 

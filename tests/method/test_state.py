@@ -79,7 +79,7 @@ def test_module_that_0_4_pickled_continues_exactly():
 
 def test_saved_state_selects_the_recipe_and_keeps_the_arguments():
     resumed = Model(lr=1e-3, relation_weight=0)
-    for recipe in ('pointwise', 'texture', 'backbone'):
+    for recipe in ('pointwise', 'texture', 'backbone', 'antialiased'):
         model = trained_model(recipe=recipe, lr=1e-3, relation_weight=0)
         random_state = torch.get_rng_state()
         with torch.inference_mode():
@@ -89,7 +89,9 @@ def test_saved_state_selects_the_recipe_and_keeps_the_arguments():
         assert_continue_alike(model, resumed)
 
 
-@pytest.mark.parametrize(('chosen', 'saved'), list(itertools.permutations(['backbone', 'texture', 'pointwise'], 2)))
+@pytest.mark.parametrize(
+    ('chosen', 'saved'), list(itertools.permutations(['antialiased', 'backbone', 'texture', 'pointwise'], 2))
+)
 def test_chosen_recipe_rejects_the_state_of_the_other_recipe(chosen, saved):
     with pytest.raises(RuntimeError, match='recipe'):
         LearnedPerceptualLoss(recipe=chosen).load_state_dict(LearnedPerceptualLoss(recipe=saved).state_dict())
@@ -108,7 +110,7 @@ needs_torch_2_1 = pytest.mark.skipif(torch.__version__ < '2.1', reason='requires
 
 @needs_torch_2_1
 @pytest.mark.parametrize('assign', [True, False])
-@pytest.mark.parametrize('recipe', ['backbone', 'texture', 'pointwise'])
+@pytest.mark.parametrize('recipe', ['antialiased', 'backbone', 'texture', 'pointwise'])
 def test_model_on_the_meta_device_loads_and_continues(assign, recipe):
     model = trained_model(lr=1e-3, recipe=recipe)
     with torch.device('meta'):

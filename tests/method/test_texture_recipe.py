@@ -81,8 +81,8 @@ def test_loss_matches_the_reference(shape, steps, fidelity, reduction):
 @pytest.mark.parametrize(
     ('options', 'recipe'),
     [
-        ({}, 'backbone'),
-        ({'num_channels': 1, 'fidelity_weight': 2}, 'backbone'),
+        ({}, 'antialiased'),
+        ({'num_channels': 1, 'fidelity_weight': 2}, 'antialiased'),
         ({'recipe': 'backbone', 'layers': [1]}, 'backbone'),
         ({'lr': 1e-4, 'num_channels': 4}, 'texture'),
         ({'recipe': 'texture', 'layers': [1]}, 'texture'),

@@ -65,7 +65,6 @@ def test_basicsr_checkpoint_needs_no_option_file(network, method):
 def test_model_name_selects_its_degradation():
     opt = generate(*LOSS, '--finetune', 'footage_x2')
     assert (opt['scale'], opt['datasets']['train']['degradation']['type']) == (2, 'realistic')
-    assert opt['train']['perceptual_opt']['excess_weight'] == 20
     assert main(['options', 'check', 'mine/1_learned_loss.yml']) == 0
 
 
@@ -73,9 +72,10 @@ def test_existing_file_takes_precedence_over_a_model_name():
     assert generate(*pretrained(COMPACT, 'footage'), *BI)['path']['pretrain_network_g'] == 'footage'
 
 
-@pytest.mark.parametrize(('degradation', 'weight'), [('BI', None), ('realistic', 20)])
-def test_photographs_get_excess_weight_if_they_are_compressed(degradation, weight):
-    assert generate('--degradation', degradation, gt='GT/a')['train']['perceptual_opt'].get('excess_weight') == weight
+@pytest.mark.parametrize('degradation', ['BI', 'realistic'])
+def test_photographs_get_the_same_loss_for_each_degradation(degradation):
+    loss = generate('--degradation', degradation, gt='GT/a')['train']['perceptual_opt']
+    assert loss == {'type': 'LearnedPerceptualLoss', 'grid_period': 4}
 
 
 @pytest.mark.parametrize(

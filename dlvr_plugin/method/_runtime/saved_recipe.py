@@ -11,7 +11,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from dlvr_plugin.method.recipes.builtin import BACKBONE, POINTWISE, RANDOM_T_CHANNELS, TEXTURE
+from dlvr_plugin.method.recipes.builtin import ANTIALIASED, BACKBONE, POINTWISE, RANDOM_T_CHANNELS, TEXTURE
 from dlvr_plugin.method.recipes.recipe import LONGEST_NAME
 
 _FIRST_KERNEL = 'net_t.extractor.0.conv.weight'
@@ -30,12 +30,12 @@ def saved_recipe(state: Mapping[str, Any], expected: str = BACKBONE.name, record
     """Return the name of the recipe that saved a state, or None if the state does not contain T.
 
     Averaging states garbles the name. Unless the name that the metadata has ``recorded`` confirms it, the name is
-    therefore compared with the possible averages of the ``expected`` name and of the default.
+    therefore compared with the possible averages of the ``expected`` name and of the built-in names.
     """
     if isinstance(tensor := state.get('recipe_name'), Tensor) and not tensor.is_meta:
         values = tensor.flatten().tolist()
         name = bytes(tensor.float().round().byte().flatten().tolist()).rstrip(b'\0').decode(errors='replace')
-        known = [each for each in (expected, BACKBONE.name) if each not in _BY_KERNEL_SIZE.values()]
+        known = [each for each in (expected, ANTIALIASED.name, BACKBONE.name) if each not in _BY_KERNEL_SIZE.values()]
         return name if name in (recorded, *known) else next((each for each in known if _is_average(values, each)), name)
     shape = _kernel_shape(state)
     return _BY_KERNEL_SIZE.get(shape[-1]) if shape else None

@@ -5,6 +5,7 @@ from functools import partial
 from typing import Literal
 
 from dlvr_plugin.method.paper.loss_network import LossNetT
+from dlvr_plugin.method.recipes.antialiasing_terms import alias_penalty, coarse_error, coarse_scale, local_grid_penalty
 from dlvr_plugin.method.recipes.backbone_network import BackboneNetT
 from dlvr_plugin.method.recipes.bundled_t import CLASSIFIER_CHANNELS, bundled_network
 from dlvr_plugin.method.recipes.excess_penalty import excess_penalty
@@ -24,7 +25,7 @@ MATCHING_SCALE = 50.0
 RANDOM_T_CHANNELS = (32, 64, 128, 256)
 """The channel counts of the pointwise recipe's random T. They are half the paper's, and about three times faster."""
 
-SETTINGS = {'fidelity_weight': 1.0, 'grid_weight': 10.0, 'grid_period': 4, 'excess_weight': 0.0}
+SETTINGS = {'fidelity_weight': 1.0, 'grid_weight': 10.0, 'grid_period': 4, 'alias_weight': 4.0, 'excess_weight': 0.0}
 
 FIDELITY = Term(function=fidelity_loss, weight='fidelity_weight', schedule=fidelity_scale)
 GRID = Term(function=grid_penalty, weight='grid_weight', arguments={'period': 'grid_period'})
@@ -60,10 +61,23 @@ BACKBONE = Recipe(
     terms={'fidelity': replace(FIDELITY, schedule=final_fidelity_scale), 'grid': GRID, 'excess': EXCESS},
 )
 
-RecipeName = Literal['backbone', 'texture', 'pointwise']
-RECIPES = {recipe.name: recipe for recipe in (BACKBONE, TEXTURE, POINTWISE)}
+ANTIALIASED = replace(
+    BACKBONE,
+    name='antialiased',
+    network=partial(BackboneNetT, frozen_weights=(4.2, 5.6, 5.6, 5.6)),
+    matching_scale=MATCHING_SCALE / 2,  # the whole gradient is then about as large as the backbone recipe's
+    terms={
+        'fidelity': replace(FIDELITY, function=coarse_error, schedule=coarse_scale),
+        'grid': replace(GRID, function=local_grid_penalty),
+        'alias': Term(function=alias_penalty, weight='alias_weight', arguments=GRID.arguments),
+        'excess': EXCESS,  # off by default, but released option files set its weight without naming a recipe
+    },
+)
+
+RecipeName = Literal['antialiased', 'backbone', 'texture', 'pointwise']
+RECIPES = {recipe.name: recipe for recipe in (ANTIALIASED, BACKBONE, TEXTURE, POINTWISE)}
 
 
 def default_recipe(num_channels: int) -> Recipe:
     """Return the best recipe for a number of input channels."""
-    return BACKBONE if BACKBONE.accepts(num_channels) else TEXTURE
+    return ANTIALIASED if ANTIALIASED.accepts(num_channels) else TEXTURE

@@ -116,7 +116,7 @@ def make_finetuning(
     }
     if uses_loss or has_images:  # the loss needs no phase in which only T is trained
         fill = fill_in_learned_loss if uses_loss else fill_in_for_images
-        text = fill(first, {**values, 'together': str(total)}, clips)
+        text = fill(first, {**values, 'together': str(total)})
     else:
         text = fill_in('finetune.yml', values)
     return {clips.folder / first: text, clips.folder / FILES[1]: fill_in('3_test.yml', values)}

@@ -17,7 +17,6 @@ from dlvr_plugin.training.scaffold.dataset_sections import values_of_clips as va
 
 _TEMPLATES = files('dlvr_plugin.training.scaffold') / 'templates'
 FILES = ('1_pretrain.yml', '2_discriminative_space.yml', '3_test.yml')
-_EXCESS = 'excess_weight: 20  # reduces fine patterns if the input is blurred or compressed\n'
 _EDVR = Template("""\
 network_g:  # $network
   type: EDVR
@@ -163,33 +162,28 @@ def make_texts(
     pretrained = f'experiments/{name}_1_pretrain/models/net_g_latest.pth'
     start = {'weights': pretrained, 'param_key': 'params_ema', 'together': values['space_iters']}
     if method == 'learned-loss':
-        texts[folder / second] = fill_in_learned_loss(second, values | start, clips)
+        texts[folder / second] = fill_in_learned_loss(second, values | start)
     elif has_images:
-        texts[folder / second] = fill_in_for_images(second, values | start, clips)
+        texts[folder / second] = fill_in_for_images(second, values | start)
     else:
         texts[folder / second] = fill_in(second, values)
     return dict(sorted(texts.items()))
 
 
-def fill_in_for_images(file: str, values: Mapping[str, str], clips: Clips | None = None) -> str:
+def fill_in_for_images(file: str, values: Mapping[str, str]) -> str:
     """Return the text of an option file that fine-tunes a network on single images if no method was chosen."""
     samples = {'num_frame': '1', 'test_frames': '1', 'gt_frames': 'middle', 'batch_size': '4'}
     run = {'host_model': 'SRModel', 'num_gpu': 'auto', 'precision': '', 'schedule': ''}
-    return fill_in_learned_loss(file, {'val_freq': values['save_every'], **values, **samples, **run}, clips)
+    return fill_in_learned_loss(file, {'val_freq': values['save_every'], **values, **samples, **run})
 
 
-def fill_in_learned_loss(file: str, values: Mapping[str, str], clips: Clips | None) -> str:
+def fill_in_learned_loss(file: str, values: Mapping[str, str]) -> str:
     """Return the text of an option file that fine-tunes a network with ``LearnedPerceptualLoss``."""
-    scale, excess = int(values['scale']), ''
-    if clips is None or (clips.lq is not None and (scale > 1 or not clips.method)):  # the degradation is unknown
-        excess = f'    # {_EXCESS}'
-    elif scale == 1 or clips.degradation == 'realistic':
-        excess = f'    {_EXCESS}'
+    scale = int(values['scale'])
     offsets = '  dcn_lr_mul: 0.25  # keeps the offsets of the deformable convolutions stable\n'
     defaults = {
         'step': Path(file).stem,
         'grid_period': str(4 if 4 % scale == 0 else scale),
-        'excess': excess,
         'tuning_lr': '1e-4',
         'num_gpu': 'auto',
         'precision': '',

@@ -1,8 +1,8 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune the reconstruction layers of the official BasicVSR (x4) on REDS with LearnedPerceptualLoss.
 # docs/train.md describes the data and the weights. Training and validation fit in 8 GiB.
-# Measured (docs/results.md): these losses, layers, rate and schedule lower LPIPS on Vid4 by 41% for 0.9 dB PSNR.
-# That run used the Vimeo-90K weights, rendered clips and four 96-pixel frames per batch. It was not repeated on REDS.
+# Measured (docs/results.md): these losses, layers and rate lower LPIPS on Vid4 by 35% for 1 dB PSNR in 1,000 iterations.
+# A run of this length has less mosaic. Both trained on four 96-pixel frames of DAVIS per batch, and not on REDS.
 # Short runs that also trained the propagation layers looked worse than the official weights.
 name: train_BasicVSR_REDS_LearnedLoss
 model_type: VideoRecurrentModel

@@ -2,7 +2,8 @@
 # Fine-tune EDVR-M for deblurring on DVD with LearnedPerceptualLoss, after pretrain_EDVR_M_deblur_DVD.yml.
 # docs/train.md describes the data and the weights.
 # Measured (docs/results.md): these losses and this rate on DMPHN, for 500 iterations of synthetic camera shake. LPIPS
-# was 30% lower than with L1, but blind pairs were a tie, so compare the frames. It has not been run with EDVR.
+# was 25% lower than with L1. Model-labelled pairs found it sharper but less natural, so compare the frames.
+# It has not been run with EDVR.
 name: train_EDVR_M_deblur_DVD_LearnedLoss
 model_type: EDVRModel
 scale: 1
@@ -87,7 +88,6 @@ train:
     reduction: mean  # EDVR's usual sum would drown the perceptual loss
   perceptual_opt:
     type: LearnedPerceptualLoss
-    excess_weight: 20  # reduces fine patterns if the input is blurred or compressed
 
 val:
   val_freq: 1000

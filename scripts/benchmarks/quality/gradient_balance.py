@@ -59,7 +59,7 @@ def main() -> None:
         batches = make_batches(opt, Path(folder))
     for name in args.models:
         net, norms = load_generator(find_model(name)).net, []
-        learned = LearnedPerceptualLoss(excess_weight=opt['train']['perceptual_opt']['excess_weight'])
+        learned = LearnedPerceptualLoss()
         pairs = [(net(lq).detach().requires_grad_(), gt) for lq, gt in batches[:TRAINING_BATCHES]]
         for step in range(T_STEPS):
             learned(*pairs[step % len(pairs)])

@@ -60,9 +60,8 @@ $schedule  pixel_opt:
     loss_weight: 1.0
   perceptual_opt:
     type: LearnedPerceptualLoss
-    fidelity_weight: 1.0  # higher values, such as 10, give a smoother result with a higher PSNR
     grid_period: $grid_period
-$excess
+
 val:
   val_freq: $val_freq
   save_img: false

@@ -1,37 +1,36 @@
-"""A candidate for the default recipe, whose added detail follows the scene rather than the input's pixel grid.
+"""The terms that make added detail follow the scene instead of the input's pixel grid. They are not in the paper.
 
 All terms take clips (B, T, C, H, W) in [0, 1], and optional non-negative pixel weights of the same shape.
 """
 
-from dataclasses import replace
-from functools import partial
-
 import torch
 import torch.nn.functional as F
-from basicsr.utils.registry import LOSS_REGISTRY
 from torch import Tensor
 
-from dlvr_plugin import LearnedPerceptualLoss
-from dlvr_plugin.core.declarations import check_arguments
 from dlvr_plugin.method._tensors.layout import average_pool, standard_layout
 from dlvr_plugin.method._tensors.weighted_mean import normalized, weighted_mean
-from dlvr_plugin.method.paper.huber import Weight
-from dlvr_plugin.method.recipes.builtin import BACKBONE, GRID
-from dlvr_plugin.method.recipes.recipe import Term
+from dlvr_plugin.method.recipes.local_filters import block_mean
 
+_SMALL_ERROR = 0.01  # squaring smaller errors keeps a slight brightness offset from dominating the gradient
 _REACH = 3  # the largest distance in pixels over which the alias penalty correlates
 _TOLERANCE = 1.5  # above the sampling noise of a small batch, so that the batch size hardly changes the strength
+_FEW_PIXELS = 15**2  # the Laplacian of the smallest accepted frame
 _WINDOW = 4  # cells per side
 
 
 def coarse_error(output: Tensor, target: Tensor, weight: Tensor | None = None) -> Tensor:
-    """Return the L1 error after a Gaussian blur with a sigma of 2 pixels.
+    """Return the smooth L1 error after a Gaussian blur with a sigma of 2 pixels.
 
     The input determines this band, but matching features lowers its contrast and makes it flicker.
     """
-    if weight is None:
-        return _blurred(output - target, 2, stride=2).abs().mean()
-    return _blurred((output - target) * normalized(weight), 2, stride=2).abs().flatten(1).mean(1)
+    error = _blurred(output - target if weight is None else (output - target) * weight.sign(), 2, stride=2)
+    losses = F.smooth_l1_loss(error, torch.zeros_like(error), reduction='none', beta=_SMALL_ERROR)
+    return losses.mean() if weight is None else weighted_mean(losses, block_mean(weight, 2))
+
+
+def coarse_scale(steps: Tensor) -> float:
+    """Return the constant weight of ``coarse_error``, which ``fidelity_weight`` multiplies."""
+    return 12.0
 
 
 def local_grid_penalty(output: Tensor, target: Tensor, period: int = 4, weight: Tensor | None = None) -> Tensor:
@@ -65,18 +64,22 @@ def alias_penalty(output: Tensor, target: Tensor, period: int = 4, weight: Tenso
     variation = (difference - difference.mean(-1, keepdim=True)).square().mean(-1).sum()
     knee = _TOLERANCE * restored.detach()[_REACH, _REACH].mean() + 1e-6
     penalty = (variation + knee.square()).sqrt() - knee
-    return penalty if weight is None else weighted_mean(penalty, weight)
+    if weight is None:
+        return penalty
+    # A few pixels cannot cover the positions in a cell evenly, so their penalty would be large and meaningless.
+    return weighted_mean(penalty * (weight.sign().sum() / _FEW_PIXELS).clamp_max(1), weight)
 
 
 def _covariances(batches: Tensor, period: int) -> Tensor:
     """Return the mean products (N, row distance, column distance, position in the cell) of batches (N, ..., H, W)."""
     side, distances = period + 2 * _REACH, 2 * _REACH + 1
     constant = batches.detach()
-    patches = _padded(constant, period, _REACH).unfold(-2, side, period).unfold(-2, side, period).flatten(1, -3)
-    # Each pair of pixels occurs in both orders, so doubling one factor's gradient saves the slow backward of unfold.
-    cells = _padded(constant.lerp(batches, 2), period).unflatten(-1, (-1, period)).unflatten(-3, (-1, period))
-    cells = cells.transpose(-3, -2).reshape(len(batches), -1, period**2)
-    products = (cells.mT @ patches.flatten(2)).unflatten(2, (side, side)) * (period**2 / batches[0].numel())
+    frames = standard_layout(_padded(constant, period, _REACH).flatten(0, -3)[None])
+    # Each pair of pixels occurs in both orders, so doubling one factor's gradient saves the other's backward pass.
+    phases = F.pixel_unshuffle(_padded(constant.lerp(batches, 2), period).flatten(0, -3)[:, None], period)
+    # A matrix product would need more memory, and an environment variable to be deterministic on CUDA.
+    products = F.conv2d(frames, phases.flatten(0, 1)[:, None], dilation=period, groups=len(phases))
+    products = products.view(len(batches), -1, period**2, side, side).sum(1) * (period**2 / batches[0].numel())
     return products.unfold(2, distances, 1).unfold(3, distances, 1).flatten(2, 3).diagonal(0, 1, 2)
 
 
@@ -107,19 +110,3 @@ def _laplacian(frames: Tensor) -> Tensor:
 
 def _laplacian_weight(weight: Tensor) -> Tensor:
     return -F.max_pool2d(-weight.flatten(0, -3), 3, stride=1).unflatten(0, weight.shape[:-2])
-
-
-@LOSS_REGISTRY.register()
-class CandidateLoss(LearnedPerceptualLoss):
-    """The backbone recipe with the three terms above. ``frozen`` multiplies the weights of its frozen features."""
-
-    def __init__(self, *, coarse: Weight = 15, grid: Weight = 25, alias: Weight = 8, frozen: Weight = 3.5) -> None:
-        check_arguments(CandidateLoss, locals())
-        terms = {
-            'coarse': Term(function=coarse_error),
-            'grid': replace(GRID, function=local_grid_penalty),
-            'alias': Term(function=alias_penalty, arguments=GRID.arguments),
-        }
-        network = partial(BACKBONE.network, frozen_weights=[frozen * each for each in (1.2, 1.6, 1.6, 1.6)])
-        super().__init__(recipe=replace(BACKBONE, name='candidate', network=network, terms=terms), grid_weight=grid)
-        self.coarse_weight, self.alias_weight = coarse, alias

@@ -1,22 +1,18 @@
-"""The terms of the candidate recipe, compared with direct implementations of their definitions."""
+"""The terms of the antialiased recipe, compared with direct implementations of their definitions."""
 
 import itertools
-from unittest.mock import patch
 
 import numpy as np
 import pytest
 import torch
 import torch.nn.functional as F
-from basicsr.utils.registry import LOSS_REGISTRY
 from scipy.ndimage import gaussian_filter
 
+from dlvr_plugin.method.recipes.antialiasing_terms import alias_penalty, coarse_error, local_grid_penalty
 from dlvr_plugin.method.recipes.grid_penalty import grid_penalty
-from tests.benchmarks.scripts import import_script
-from tests.method.calls import assert_near, assert_same, pair, state_of, step
+from tests.method.calls import assert_near, pair, seeded_loss
 
-with patch.object(LOSS_REGISTRY, '_obj_map', {}):
-    candidate = import_script('candidate_loss')
-terms = pytest.mark.parametrize('term', [candidate.coarse_error, candidate.local_grid_penalty, candidate.alias_penalty])
+terms = pytest.mark.parametrize('term', [coarse_error, local_grid_penalty, alias_penalty])
 
 
 def blurred(frames, sigma):
@@ -42,7 +38,7 @@ def direct_alias_penalty(output, target, period):
 @pytest.mark.parametrize('period', [2, 3, 4])
 def test_alias_penalty_and_its_gradient_match_the_definition(period):
     output, target = (each.double() for each in pair(2, 2, 3, 17, 23))
-    found, expected = (each(output, target, period) for each in (candidate.alias_penalty, direct_alias_penalty))
+    found, expected = (each(output, target, period) for each in (alias_penalty, direct_alias_penalty))
     assert_near(found, expected, 1e-6)
     assert_near(*(torch.autograd.grad(each, output)[0] for each in (found, expected)), 1e-6)
 
@@ -50,19 +46,20 @@ def test_alias_penalty_and_its_gradient_match_the_definition(period):
 def test_alias_penalty_opposes_blocks_only_if_they_are_aligned():
     blocks = torch.rand(16, 1, 1, 16, 16).repeat_interleave(4, -1).repeat_interleave(4, -2)
     moved = torch.stack([each.roll(divmod(i, 4), (-2, -1)) for i, each in enumerate(blocks)])
-    assert candidate.alias_penalty(blocks, 0 * blocks) > 20 * candidate.alias_penalty(moved, 0 * blocks)
+    assert alias_penalty(blocks, 0 * blocks) > 20 * alias_penalty(moved, 0 * blocks)
 
 
 def test_coarse_error_matches_scipy():
     output, target = pair(2, 1, 3, 17, 30)
-    assert_near(candidate.coarse_error(output, target), blurred(output - target, 2)[..., ::2, ::2].abs().mean())
+    error = blurred(output - target, 2)[..., ::2, ::2].abs()
+    assert_near(coarse_error(output, target), torch.where(error < 0.01, 50 * error**2, error - 0.005).mean(), 1e-5)
 
 
 def test_local_grid_penalty_detects_a_checkerboard_whose_sign_changes():
     board = torch.tensor([[0.1, -0.1], [-0.1, 0.1]]).repeat(1, 1, 1, 64, 64)
     board[..., 64:] *= -1
     assert grid_penalty(board, 0 * board) < 1e-6
-    assert 0.17 < candidate.local_grid_penalty(board, 0 * board) < 0.2  # the Laplacian doubles a checkerboard
+    assert 0.17 < local_grid_penalty(board, 0 * board) < 0.2  # the Laplacian doubles a checkerboard
 
 
 @terms
@@ -81,14 +78,19 @@ def test_flat_perfect_output_has_no_loss_and_no_gradient(term):
     assert (loss.item(), output.grad.abs().max().item()) == pytest.approx((0, 0), abs=1e-9)
 
 
-@pytest.mark.parametrize('name', ['coarse', 'grid', 'alias', 'frozen'])
-def test_negative_weight_is_rejected(name):
-    with pytest.raises(ValueError, match=name):
-        candidate.CandidateLoss(**{name: -1})
+@pytest.mark.parametrize('period', [2, 3, 4, 17])
+def test_default_loss_adds_the_three_terms(period):
+    clips = pair(2, 1, 3, 17, 40)
+    matching = seeded_loss(fidelity_weight=0, grid_weight=0, alias_weight=0)(*clips)
+    expected = 12 * coarse_error(*clips) + 10 * local_grid_penalty(*clips, period) + 4 * alias_penalty(*clips, period)
+    assert_near(seeded_loss(grid_period=period)(*clips) - matching, expected.mean(), 1e-5)
 
 
-def test_candidate_resumes_exactly():
-    first, second = candidate.CandidateLoss(), candidate.CandidateLoss()
-    step(first, *pair())
-    second.load_state_dict(state_of(first))
-    assert_same(step(second, *pair(seed=1)), step(first, *pair(seed=1)))
+@terms
+@pytest.mark.parametrize('side', [0, 1, 3, 8])
+def test_tiny_mask_causes_no_spike(term, side):
+    (output, target), weight = pair(1, 1, 3, 32, 32), torch.zeros(1, 1, 3, 32, 32)
+    weight[..., 9 : 9 + side, 9 : 9 + side] = 1
+    (gradient,) = torch.autograd.grad(term(output, target, weight=weight).mean(), output)
+    assert gradient.abs().sum() < 5  # a masked L1 loss has 1
+    assert not gradient[weight == 0].any()
