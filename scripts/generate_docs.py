@@ -237,8 +237,8 @@ def format_api() -> str:
     return '\n\n'.join(filter(None, parts)) + '\n'
 
 
-def format_results() -> str:
-    """Return the results page, in which the table after each comment ``<!-- table: FILE -->`` shows that CSV file."""
+def format_results(page: str = 'docs/results.md') -> str:
+    """Return a page of results, in which the table after each comment ``<!-- table: FILE -->`` shows that CSV file."""
     sys.path.insert(0, str(folder := ROOT / 'scripts/benchmarks/quality'))
     from tables import rating_table, read_csv, score_table
 
@@ -246,11 +246,12 @@ def format_results() -> str:
         format_rows = rating_table if match[2].endswith('ratings.csv') else score_table
         return f'{match[1]}\n\n{format_rows(read_csv(folder / "results" / match[2]))}\n'
 
-    return re.sub(r'(<!-- table: (\S+) -->)\n+(?:\|.*\n)*\n*', table, (ROOT / 'docs/results.md').read_text('utf-8'))
+    return re.sub(r'(<!-- table: (\S+) -->)\n+(?:\|.*\n)*\n*', table, (ROOT / page).read_text('utf-8'))
 
 
 GENERATED = {
     'docs/results.md': format_results,
+    'docs/ablations.md': lambda: format_results('docs/ablations.md'),
     'docs/cli.md': format_cli,
     'docs/api.md': format_api,
     'docs/options.md': format_reference,

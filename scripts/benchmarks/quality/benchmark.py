@@ -17,7 +17,7 @@ from runs import training_minutes
 from scores import load_networks, score_set
 from sheets import SIZE, contact_sheet, grid_corners, profile_of
 from tables import Row, best_method, csv_bytes, rating_table, score_table
-from tasks import BLEND, FROZEN, GAN, L1, LPIPS, OURS, START, TRUTH, VALIDATION, Task
+from tasks import FROZEN, GAN, L1, LPIPS, OURS, PREVIOUS, START, TRUTH, VALIDATION, Task
 
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.clips.images import image_bytes
@@ -56,15 +56,17 @@ class Benchmark:
         """Return the methods to train. The blind pairs compare the last one with the others."""
         is_quick = self.args.mode == 'quick'
         length = self.args.iterations or (QUICK_ITERATIONS if is_quick else self.task.iterations)
-        ours = {OURS: Method({'type': 'LearnedPerceptualLoss', **self.task.ours}, length)}
+        ours = {OURS: Method({'type': 'LearnedPerceptualLoss'}, length)}
         added = {name: Method(loss, length, self.args.imports) for name, loss in self.args.loss}
         if is_quick:
             return ours | added
-        frozen = {'type': 'FrozenBackboneLoss', **self.task.ours}
+        frozen = {'type': 'FrozenBackboneLoss'}
+        previous = {'type': 'LearnedPerceptualLoss', 'recipe': 'backbone', 'excess_weight': self.task.excess_weight}
         return {
             L1: Method(None, length),
             **{LPIPS[net]: self.lpips(net, weight, length) for net, weight in self.task.lpips.items()},
             FROZEN: Method(frozen, length, ['scripts/benchmarks/quality/frozen_loss.py']),
+            PREVIOUS: Method(previous, length),
             **ours,
             **added,
         }
@@ -135,10 +137,10 @@ class Benchmark:
         )
         if self.task.gan and mode == 'test':
             models.insert(1, Model(GAN, self.task.gan))
-        if self.args.loss:
-            ours, last = [each for each in models if each.method == OURS], -len(self.args.seeds)
-            pairs = zip(ours, models[last:], strict=True)
-            models[last:last] = [Model(BLEND, old.weights, old.seed, psnr_of=new.weights) for old, new in pairs]
+        baseline = OURS if self.args.loss else PREVIOUS
+        blend, last = f'{baseline}, blended', -len(self.args.seeds)
+        pairs = zip((each for each in models if each.method == baseline), models[last:], strict=False)
+        models[last:last] = [Model(blend, old.weights, old.seed, psnr_of=new.weights) for old, new in pairs]
         rows, crops = self.score(models), self.crops(models)
         files, text, names = {'scores.csv': csv_bytes(rows)}, score_table(rows), list(crops[TRUTH])
         for start in range(0, len(names), _ROWS):
@@ -147,8 +149,8 @@ class Benchmark:
         if profiles := self.crops(models, over_time=True):
             files['profiles.png'] = image_bytes(Path('profiles.png'), contact_sheet(profiles, list(profiles[TRUTH])))
         rated = {method: each for method, each in crops.items() if method not in (START, TRUTH)}
-        if BLEND in rated and all(map(np.array_equal, rated[BLEND].values(), rated[OURS].values())):
-            del rated[BLEND]
+        if blend in rated and all(map(np.array_equal, rated[blend].values(), rated[baseline].values())):
+            del rated[blend]
         answers = rate(rated, models[-1].method, self.out / 'pairs') if len(rated) > 1 and mode != 'tuning' else []
         files['ratings.csv'] = csv_bytes(answers)  # also without answers, to replace the ratings of other models
         write_outputs({self.out / name: content for name, content in files.items()}, sync=False)

@@ -6,13 +6,13 @@ from functools import partial
 from basicsr.utils.registry import LOSS_REGISTRY
 
 from dlvr_plugin import LearnedPerceptualLoss
-from dlvr_plugin.method.recipes.builtin import BACKBONE
+from dlvr_plugin.method.recipes.builtin import ANTIALIASED
 
 
 @LOSS_REGISTRY.register()
 class FrozenBackboneLoss(LearnedPerceptualLoss):
-    """The backbone recipe with all of its extra terms, in which the generator matches only the frozen features."""
+    """The default recipe with all of its extra terms, in which the generator matches only the frozen features."""
 
-    def __init__(self, *, excess_weight: float = 0.0) -> None:
-        recipe = replace(BACKBONE, name='frozen backbone', network=partial(BACKBONE.network, learned_weight=0))
-        super().__init__(recipe=recipe, excess_weight=excess_weight)
+    def __init__(self) -> None:
+        recipe = replace(ANTIALIASED, name='frozen backbone', network=partial(ANTIALIASED.network, learned_weight=0))
+        super().__init__(recipe=recipe)

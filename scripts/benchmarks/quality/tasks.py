@@ -8,10 +8,10 @@ from typing import Any
 PHOTOS, DATA = Path('datasets/clean_photos'), Path('datasets/benchmark')
 SOURCES, MODELS = DATA / 'sources', Path('experiments/pretrained_models')
 VALIDATION = 'Validation'
-START, GAN, L1, FROZEN, OURS, TRUTH = 'Starting model', 'Published GAN', 'L1', 'Frozen backbone', 'Ours', 'Ground truth'
+START, GAN, L1, FROZEN, OURS, TRUTH = 'Starting model', 'Published GAN', 'L1', 'Frozen features', 'Ours', 'Ground truth'
 LPIPS = {'alex': 'L1 + LPIPS-Alex', 'squeeze': 'L1 + LPIPS-Squeeze', 'vgg': 'L1 + LPIPS-VGG'}
-BLEND = 'Ours, blended'
-ROWS = (START, GAN, L1, *LPIPS.values(), FROZEN, OURS, BLEND, TRUTH)
+PREVIOUS = 'Backbone recipe'
+ROWS = (START, GAN, L1, *LPIPS.values(), FROZEN, PREVIOUS, OURS, TRUTH)
 
 
 @dataclass(frozen=True)
@@ -40,7 +40,7 @@ class Task:
     cached: ClipSet | None = None  # train the last layers on the cached features of this set, instead of on PHOTOS
     adaptation: int = 0  # iterations with L1 that adapt the published weights to the degradation, before all runs
     options: Mapping[str, Any] = field(default_factory=dict)  # changes to options/published/train_PCARN_clean.yml
-    ours: Mapping[str, Any] = field(default_factory=dict)  # the recommended arguments of LearnedPerceptualLoss
+    excess_weight: float = 0  # the best setting of the backbone recipe
     lpips: Mapping[str, float]  # the loss weight for each network that gets a row, from run.py --tune-lpips
     gan: Path | None = None
 
@@ -81,7 +81,7 @@ _TASKS = (
         # The samples are cropped before caching, because the decoder depends on the encoder's padding at the border.
         cached=ClipSet(PHOTOS / 'train', (96, 96), random_crops=3),
         options={'datasets.train.gt_size': 96, 'datasets.train.batch_size_per_gpu': 2, 'train.optim_g.lr': 1e-4},
-        ours={'excess_weight': 20},
+        excess_weight=20,
         sets={
             VALIDATION: _HELD_OUT,
             'Kodak': replace(_KODAK, step=2),
@@ -97,7 +97,7 @@ _TASKS = (
         preset='web',
         adaptation=1000,
         options={'datasets.train.degradation': {'type': 'realistic', 'preset': 'web'}},
-        ours={'excess_weight': 20},
+        excess_weight=20,
         sets={VALIDATION: _HELD_OUT, 'Kodak': replace(_KODAK, step=2), 'REDS': replace(_REDS, rated=(2, 3))},
     ),
 )

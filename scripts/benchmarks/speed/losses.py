@@ -74,6 +74,7 @@ def vgg19() -> nn.Module:
 LOSSES: dict[str, Callable[[], nn.Module]] = {
     'LearnedPerceptualLoss': LearnedPerceptualLoss,
     'With a mask': MaskedLoss,
+    'Its backbone recipe': lambda: LearnedPerceptualLoss(recipe='backbone'),
     'Its texture recipe': lambda: LearnedPerceptualLoss(recipe='texture'),
     'Its pointwise recipe': lambda: LearnedPerceptualLoss(recipe='pointwise'),
     'VGG19': vgg19,
