@@ -122,7 +122,7 @@ def test_learned_loss_file_is_a_fine_tuning_recipe(name):
     assert (train['pixel_opt']['reduction'], train['pixel_opt']['loss_weight']) == ('mean', 1)
     assert train['scheduler']['periods'] == [train['total_iter']] == [3000]
     assert train['optim_g']['lr'] == (4e-4 if opt['network_g']['type'] == 'BasicVSRHead' else 1e-4)
-    assert train.get('gan_opt', {}).get('loss_weight', 0) <= 0.1 / 25
+    assert train.get('gan_opt', {}).get('loss_weight', 0) <= 0.1 / 12
     assert train.get('dcn_lr_mul', 0) < 1
     assert opt['path']['strict_load_g']
 

@@ -65,7 +65,7 @@ ANTIALIASED = replace(
     BACKBONE,
     name='antialiased',
     network=partial(BackboneNetT, frozen_weights=(4.2, 5.6, 5.6, 5.6)),
-    matching_scale=MATCHING_SCALE / 2,  # the whole gradient is then about as large as the backbone recipe's
+    matching_scale=MATCHING_SCALE / 2,  # on clean input, the whole gradient is then near the backbone recipe's
     terms={
         'fidelity': replace(FIDELITY, function=coarse_error, schedule=coarse_scale),
         'grid': replace(GRID, function=local_grid_penalty),

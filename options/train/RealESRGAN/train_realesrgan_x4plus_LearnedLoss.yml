@@ -130,7 +130,7 @@ train:
     gan_type: vanilla
     real_label_val: 1.0
     fake_label_val: 0.0
-    loss_weight: !!float 4e-3  # 0 disables the GAN term; BasicSR requires this section
+    loss_weight: !!float 8e-3  # 0 disables the GAN term; BasicSR requires this section
 
   net_d_iters: 1
   net_d_init_iters: 0
