@@ -152,11 +152,11 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         self.random_shift, self.value_range, self.reduction = random_shift, tuple(value_range), reduction
         self.start, self.num_channels, self.time_dim = start, num_channels, time_dim
         self._monitor = InputMonitor()
-        if grid_period == 1 and grid_weight:
+        if grid_period == 1 and (grid_weight or (alias_weight and 'alias_weight' in self._given)):
             self._monitor.warn(
                 'period',
-                'has no grid penalty with grid_period=1, because an error that repeats at every pixel is not a '
-                'pattern. Remove grid_period, or set it to the period of the visible pattern.',
+                'has no grid penalty or alias penalty with grid_period=1, because an error that repeats at every pixel '
+                'is not a pattern. Remove grid_period, or set it to the period of the visible pattern.',
             )
         self._report_ignored_backbone()
         net_t, name = self._build_network(self.recipe), name_tensor(self.recipe)

@@ -94,3 +94,8 @@ def test_tiny_mask_causes_no_spike(term, side):
     (gradient,) = torch.autograd.grad(term(output, target, weight=weight).mean(), output)
     assert gradient.abs().sum() < 5  # a masked L1 loss has 1
     assert not gradient[weight == 0].any()
+
+
+def test_period_of_1_warns_that_it_disables_the_alias_penalty():
+    with pytest.warns(UserWarning, match='alias penalty with grid_period=1'):
+        seeded_loss(grid_period=1, grid_weight=0, alias_weight=9)
