@@ -1,6 +1,7 @@
 # yaml-language-server: $schema=../schema.json
 # Fine-tune the reconstruction layers of BasicSR's official BasicVSR (x4) with the learned perceptual loss, on cached
-# features. This is for CPUs. On a GPU, use train_BasicVSR_REDS_LearnedLoss.yml. docs/results.md has the commands.
+# features. This is for CPUs. On a GPU, use train_BasicVSR_REDS_LearnedLoss.yml.
+# Run it with: python scripts/benchmarks/quality/studies.py on_video loss
 name: train_BasicVSR_clean
 imports: [options/published/basicvsr_cache.py]
 model_type: VideoRecurrentModel

@@ -1,6 +1,7 @@
 # yaml-language-server: $schema=../schema.json
 # The GAN baseline of train_BasicVSR_clean.yml, with twice its iterations. The discriminator and the loss weights
-# are Real-ESRGAN's, at the last convolution of each block of VGG16. docs/results.md has the commands.
+# are Real-ESRGAN's, at the last convolution of each block of VGG16.
+# Run it with: python scripts/benchmarks/quality/studies.py on_video gan
 name: train_BasicVSR_clean_GAN
 imports: [options/published/basicvsr_cache.py]
 model_type: VideoRecurrentGANModel

@@ -1,4 +1,4 @@
-"""Applies the findings of docs/results.md to a fine-tuning run: suitable defaults, and warnings about harmful ones."""
+"""Applies the findings of docs/learned_loss.md to fine-tuning: suitable defaults, and warnings about harmful ones."""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -43,7 +43,7 @@ def find_risks(opt: Mapping[str, Any], clips: Clips, weights: Path, generator: L
         lower = f' Lower train.optim_g.lr to {GAN_LR}.' * (train['optim_g']['lr'] > float(GAN_LR))
         yield (
             f'{weights.name} appears to be a GAN model. If its results already look clean, keep it: the learned loss '
-            f'added grain to such a model at the rate {GAN_LR}, and a mosaic at 4e-4 (docs/results.md).{lower}'
+            f'added grain to such a model at the rate {GAN_LR}, and a mosaic at 4e-4 (docs/learned_loss.md).{lower}'
         )
     known, chosen = known_degradation(weights), clips.degradation_at(opt['scale'])
     if known and known[0] == 'realistic' != chosen and clips.lq is None:
@@ -55,7 +55,7 @@ def find_risks(opt: Mapping[str, Any], clips: Clips, weights: Path, generator: L
         fix = 'Pass --method to train only the reconstruction layers' if network == 'BasicVSR' else 'Test a long clip'
         yield (
             f'This run trains the recurrent layers of {network}. With BasicVSR, short runs of this kind looked worse '
-            f'than the original weights, and short samples made long clips diverge (docs/results.md). {fix}.'
+            f'than the original weights, and short samples made long clips diverge (docs/learned_loss.md). {fix}.'
         )
     if (iters := train['total_iter'] - train.get('init_t_iters', 0)) < _FEWEST_ITERS:
         yield (

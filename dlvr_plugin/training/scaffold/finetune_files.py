@@ -123,7 +123,7 @@ def make_finetuning(
 
 
 def _choose_lr(clips: Clips, weights: Path, arch: str) -> str:
-    """Return the generator's learning rate in the closest experiment of docs/results.md."""
+    """Return the generator's learning rate in the closest experiment of scripts/benchmarks/quality."""
     if clips.method and is_gan_model(weights):
         return GAN_LR
     return '4e-4' if clips.method == 'learned-loss' and arch == 'BasicVSRHead' else '1e-4'

@@ -27,7 +27,7 @@ steps:
       Excess=experiments/compressed_IMDN_Excess_seed0 --opt options/published/train_IMDN_photos.yml --preset web'
   video:
     - unless {official} fail 'See docs/generators.md.'
-    - unless datasets/Vid4/GT fail "See the section on the paper's schedule in docs/results.md."
+    - unless datasets/Vid4/GT fail "See the section on the paper's method in scripts/benchmarks/README.md."
     - photos
   cache: ['film train clean_clips 7', 'python {here}/cache_basicvsr.py {official} datasets/clean_clips {0}']
   train: ['python -m basicsr.train -opt options/published/train_BasicVSR_{0}.yml --auto_resume {1}']
