@@ -45,6 +45,13 @@ def test_verdict_needs_all_raters_and_the_rated_images(tmp_path):
     assert ratings.rate(gray_crops(Dark=50, Ours=101), 'Ours', tmp_path) == []
 
 
+@pytest.mark.parametrize(('dissenters', 'crops', 'winner'), [(1, 6, 'A'), (2, 6, None), (0, 5, None)])
+def test_each_crop_counts_once_for_its_majority(dissenters, crops, winner):
+    sides = ['right'] * dissenters + ['left'] * (4 - dissenters)
+    answers = [{'crop': crop, 'left': 'A', 'right': 'B', 'answer': side} for crop in range(crops) for side in sides]
+    assert tables.preferred(answers) == winner  # p is 2 / 2**crops
+
+
 def test_score_table_averages_seeds_and_keeps_missing_values_empty(tmp_path):
     rows = [{'set': 'A', 'method': 'x|y', 'psnr': value} for value in (1.0, 2.0, 3.0)]
     (file := tmp_path / 'scores.csv').write_bytes(tables.csv_bytes([*rows, rows[0] | {'set': 'B', 'tof': 0.0}]))

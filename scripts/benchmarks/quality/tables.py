@@ -5,7 +5,7 @@ import io
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
-from statistics import fmean, geometric_mean
+from statistics import fmean, geometric_mean, multimode
 from typing import Any
 
 from runs import format_mean, markdown
@@ -76,12 +76,12 @@ def best_method(rows: Sequence[Row]) -> str:
 def preferred(answers: Sequence[Row]) -> str | None:
     """Return the method that the answers to one question favor at the 5% level of a sign test, or None.
 
-    The raters see the same crops, so each crop counts once, and only if its votes are not split.
+    The raters see the same crops, so each crop counts once, for the method with more votes.
     """
     crops: Counter[str] = Counter()
     for votes in grouped(answers, 'crop').values():
-        if len(methods := {row[row['answer']] for row in votes if row['answer'] != 'tie'}) == 1:
-            crops.update(methods)
+        if len(leaders := multimode(row[row['answer']] for row in votes if row['answer'] != 'tie')) == 1:
+            crops.update(leaders)
     return next((m for m, wins in crops.most_common(1) if binomtest(wins, crops.total()).pvalue < 0.05), None)
 
 
