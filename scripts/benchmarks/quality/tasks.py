@@ -59,7 +59,7 @@ _TASKS = (
     ),
     Task(
         name='video',
-        lpips={'alex': 0.3},
+        lpips={'alex': 0.3, 'vgg': 0.3},  # VGG has the best DISTS in the search
         network='CachedBasicVSRFrame',
         weights=MODELS / 'BasicVSR/BasicVSR_REDS4-543c8261.pth',
         cached=ClipSet(SOURCES / 'DAVIS_train'),
