@@ -1,6 +1,11 @@
-"""Generate clip.webp, an animation of BasicVSR before and after the benchmark's study on_video loss.
+"""Generate clip.webp, an animation of BasicVSR before and after fine-tuning with both methods.
 
-A virtual camera films a held-out CC0 photograph. docs/photo_credits.csv lists its author.
+The clip is 000 of REDS (Nah et al., CC BY 4.0). These commands train our loss for 1,000 iterations, and the paper's
+method for 4,500:
+
+    python scripts/benchmarks/quality/run.py video --seeds 1
+    python -m basicsr.train -opt options/published/train_BasicVSR_paper_short.yml
+    python scripts/figures/draw_clip.py experiments/train_BasicVSR_paper_short experiments/benchmark_video_*_Ours-*seed1
 """
 
 import argparse
@@ -11,18 +16,15 @@ import torch
 from basicsr.archs.basicvsr_arch import BasicVSR
 from PIL import Image
 
+from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.clips.images import draw_label, line_up
-from dlvr_plugin.data.preparation.demo_clips import Motion, render_clip
 from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
 from dlvr_plugin.weights.checkpoint import read_weights
 
-ROOT = Path(__file__).resolve().parents[2]
-HEIGHT, WIDTH, MARGIN, ZOOM = 96, 172, 40, 2
-PHOTO, MOTION, NUM_FRAMES = 'gb82_path-lossless', Motion(pan=(1.3, 0.4), zoom=1.002), 12
-METHODS = {
-    'BasicVSR': ('pretrained_models/BasicVSR/BasicVSR_Vimeo90K_BIx4-2a29695a.pth', 'params'),
-    'With our loss, 1,000 it.': ('clean_BasicVSR_seed0/models/net_g_1000.pth', 'params_ema'),
-}
+TARGET = Path(__file__).resolve().parents[2] / 'docs/images/clip.webp'
+CLIPS = Path('datasets/benchmark/video/REDS/gt')
+OFFICIAL = Path('experiments/pretrained_models/BasicVSR/BasicVSR_REDS4-543c8261.pth')
+TOP, LEFT, HEIGHT, WIDTH, MARGIN, ZOOM = 156, 468, 128, 104, 48, 2
 
 
 @torch.no_grad()
@@ -43,20 +45,23 @@ def panel(title: str, frame: np.ndarray) -> np.ndarray:
 
 def main() -> None:
     """Write the animation to docs/images. It plays forward and then backward."""
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument('--root', type=Path, default=ROOT, help='folder that contains datasets and experiments')
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument('paper', type=Path, help="experiment folder of the paper's method")
+    parser.add_argument('loss', type=Path, help='experiment folder of LearnedPerceptualLoss')
     args = parser.parse_args()
-    photo = np.asarray(Image.open(args.root / f'datasets/clean_photos/val/{PHOTO}.png').convert('RGB'))
-    size = (HEIGHT + 2 * MARGIN, WIDTH + 2 * MARGIN)
-    truth = np.stack(list(render_clip(photo, MOTION, num_frames=NUM_FRAMES, size=size)))
-    clips = {title: restore(truth, args.root / 'experiments' / path, key) for title, (path, key) in METHODS.items()}
-    clips['Ground truth'] = truth
+    frames = np.stack(list(ClipReader(CLIPS).read_frames('000')))
+    truth = frames[:, TOP - MARGIN : TOP + HEIGHT + MARGIN, LEFT - MARGIN : LEFT + WIDTH + MARGIN, ::-1].copy()
+    clips = {
+        'BasicVSR': restore(truth, OFFICIAL, 'params'),
+        "The paper's method": restore(truth, args.paper / 'models/net_g_latest.pth', 'params_ema'),
+        'Our variant': restore(truth, args.loss / 'models/net_g_latest.pth', 'params_ema'),
+        'Ground truth': truth,
+    }
     images = [
         Image.fromarray(line_up([panel(title, clip[index]) for title, clip in clips.items()]))
         for index in (*range(len(truth)), *range(len(truth) - 2, 0, -1))
     ]
-    target = ROOT / 'docs/images/clip.webp'
-    images[0].save(target, save_all=True, append_images=images[1:], duration=100, loop=0, quality=92)
+    images[0].save(TARGET, save_all=True, append_images=images[1:], duration=160, loop=0, quality=92)
 
 
 if __name__ == '__main__':
