@@ -35,15 +35,17 @@ _STOCK_SLOTS = ('pixel_opt', 'perceptual_opt', 'ldl_opt', 'warp_opt', 'pingpong_
 
 
 def warn_of_drowned_losses(opt: Mapping[str, Any]) -> None:
-    """Log a warning for each pixel loss that makes one of the plugin's losses ineffective."""
+    """Log a warning for each option that makes one of the plugin's losses ineffective."""
     for problem in find_drowned_losses(opt):
         get_logger().warning(f'{dotted(problem.key)} {problem.message}')
 
 
 def find_drowned_losses(opt: Mapping[str, Any]) -> Iterator[Problem]:
-    """Yield a warning for each pixel loss that is strong enough to make one of the plugin's losses ineffective."""
+    """Yield a warning for each pixel loss or warm-up that makes one of the plugin's losses ineffective."""
     losses = dict(_losses_in(opt))
     victims = dict(_plugin_weights(opt, losses))
+    if any(weight and not name.startswith('train.pixel_opt') for name, weight in victims.items()):
+        yield from _find_long_warmup(opt)
     for key, section in sections_in({'train': opt.get('train')}):
         arguments = losses[key][1] if key in losses else section  # some forks do not register their losses
         is_psnr, reduction = 'psnr' in section['type'].lower(), str(arguments.get('reduction'))
@@ -70,6 +72,17 @@ def find_drowned_losses(opt: Mapping[str, Any]) -> Iterator[Problem]:
         else:
             name, message = 'loss_weight', f'is {weight:g}, so {effect}. Give the losses weights of a similar size.'
         yield Problem((*key.split('.'), name), message, is_harmless=True)
+
+
+def _find_long_warmup(opt: Mapping[str, Any]) -> Iterator[Problem]:
+    """Yield a warning if a fine-tuning run has kept the warm-up of BasicSR's EDVR files, and ends before it does."""
+    frozen, total = (_number(value_at(opt, ('train', name)), 0) for name in ('tsa_iter', 'total_iter'))
+    if frozen > total > 0:
+        message = (
+            f'is {frozen:.0f}, but the run ends after {total:.0f} iterations, so only the fusion layers are trained. '
+            'To fine-tune the whole network, set tsa_iter: ~.'
+        )
+        yield Problem(('train', 'tsa_iter'), message, is_harmless=True)
 
 
 def find_loop_arguments(opt: Mapping[str, Any]) -> Iterator[Problem]:

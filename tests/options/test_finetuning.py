@@ -132,6 +132,14 @@ def test_extreme_budget_is_limited_and_reported(monkeypatch, host_log, hours, ba
     assert any('longer than --hours' in line for line in host_log) == (iters == 100)
 
 
+@pytest.mark.parametrize(('hours', 'warns'), [('0.25', True), ('2', False)])
+def test_budget_below_the_recommended_length_causes_a_warning(monkeypatch, host_log, hours, warns):
+    monkeypatch.setattr(time_budget, 'measure_step', lambda document, root: 1.0)
+    monkeypatch.setattr(time_budget, 'measure_validation', lambda document, root: 1.0)
+    generate(*pretrained(COMPACT), *BI, *LOSS, '--hours', hours)
+    assert any('recommended 3000' in line for line in host_log) == warns
+
+
 def test_max_frames_keeps_the_first_frames_unchanged():
     section = {'dataroot_gt': 'GT', 'scale': 1, 'degradation': 'motion_blur'}
     whole, short = (ClipTestDataset(section | {'max_frames': count}) for count in (None, 3))

@@ -7,6 +7,7 @@ from basicsr.utils.registry import LOSS_REGISTRY, MODEL_REGISTRY
 
 from dlvr_plugin import LearnedPerceptualLoss
 from dlvr_plugin.options.find_problems import find_warnings
+from dlvr_plugin.options.loss_checks import warn_of_drowned_losses
 from tests.options.checking import lines
 from tests.options.examples import CLIPS, GAN, VGG, read
 
@@ -20,6 +21,15 @@ PLUGIN_LOSSES = ('LearnedPerceptualLoss', 'DiscriminativeSpaceLoss', 'LPIPSLoss'
 
 def warnings_of(changes):
     return [each for each in find_warnings(read(changes), is_train=True) if 'almost no effect' in each]
+
+
+@pytest.mark.parametrize(
+    ('tsa_iter', 'loss', 'count'), [(50_000, LEARNED, 1), (100, LEARNED, 0), (None, LEARNED, 0), (50_000, None, 0)]
+)
+def test_warmup_that_outlasts_fine_tuning_causes_a_warning(tsa_iter, loss, count, host_log):
+    train = {'tsa_iter': tsa_iter, 'total_iter': 3000, 'pixel_opt': {'type': 'HuberLoss'}, 'perceptual_opt': loss}
+    warn_of_drowned_losses({'model_type': 'EDVRModel', 'train': train})
+    assert sum('train.tsa_iter is 50000' in line for line in host_log) == len(host_log) == count
 
 
 @pytest.mark.parametrize(

@@ -228,7 +228,9 @@ def _suggest_options(gt: Path, lq: Path | None) -> None:
     from dlvr_plugin.cli.options.new import suggest_command
 
     try:
-        LOG.info(f'Next: {suggest_command(gt, lq)}')
+        command = suggest_command(gt, lq)
+        LOG.info('To fine-tune instead of training from scratch, add --method and --finetune to the next command.')
+        LOG.info(f'Next: {command}')
     except UserError as error:
         LOG.info(f'dlvr options new cannot generate option files for this dataset: {error}')
 

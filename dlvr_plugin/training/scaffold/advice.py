@@ -12,6 +12,8 @@ from dlvr_plugin.training.scaffold.dataset_sections import Clips
 
 GAN_LR = '4e-5'
 """The learning rate at which a clean GAN model gained grain, but no mosaic."""
+LOSS_ITERS = 3000
+"""The recommended length of a run with the learned loss."""
 _FEWEST_ITERS = 500  # the shortest runs in the results
 _BUNDLED_INPUTS: dict[str, tuple[AnyDegradationType, RealisticPreset]] = {
     'footage': ('realistic', 'web'),
@@ -62,3 +64,5 @@ def find_risks(opt: Mapping[str, Any], clips: Clips, weights: Path, generator: L
             f'The generator is trained for only {iters} iterations. With fewer than {_FEWEST_ITERS}, expect little '
             'change or a blocky texture. Increase --hours.'
         )
+    elif iters < LOSS_ITERS and 'network_t' not in opt:
+        yield f'The run has {iters} of the recommended {LOSS_ITERS} iterations. If it looks blocky, increase --hours.'

@@ -12,7 +12,7 @@ from dlvr_plugin.archs import NetworkSpec
 from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.inference.loading import LoadedGenerator
-from dlvr_plugin.training.scaffold.advice import GAN_LR, is_gan_model
+from dlvr_plugin.training.scaffold.advice import GAN_LR, LOSS_ITERS, is_gan_model
 from dlvr_plugin.training.scaffold.dataset_sections import VALIDATION_FRAMES, quoted_path
 from dlvr_plugin.training.scaffold.option_files import (
     Clips,
@@ -83,7 +83,7 @@ def make_finetuning(
             'a single-image network. If the images are the frames of one clip, pass their parent folder.'
         )
     uses_loss = clips.method == 'learned-loss'
-    length, scale = length or (Length(0, 3000) if uses_loss else Length()), spec.scale or 1
+    length, scale = length or (Length(0, LOSS_ITERS) if uses_loss else Length()), spec.scale or 1
     total, first = length.alone + length.together, '1_learned_loss.yml' if uses_loss else FILES[0]
     step = math.lcm(16, scale * spec.multiple)
     smallest = -(-max(32, scale * spec.padded(1)) // step) * step
