@@ -244,7 +244,8 @@ def format_results(page: str = 'docs/results.md') -> str:
 
     def table(match: re.Match[str]) -> str:
         format_rows = rating_table if match[2].endswith('ratings.csv') else score_table
-        return f'{match[1]}\n\n{format_rows(read_csv(folder / "results" / match[2]))}\n'
+        text = format_rows(read_csv(folder / 'results' / match[2])).replace('± ', '±')  # narrow cells wrap at spaces
+        return f'{match[1]}\n\n{text}\n'
 
     return re.sub(r'(<!-- table: (\S+) -->)\n+(?:\|.*\n)*\n*', table, (ROOT / page).read_text('utf-8'))
 
