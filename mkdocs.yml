@@ -20,25 +20,29 @@ nav:
   - Getting started:
       - tutorial.md
       - platforms.md
-      - how_it_works.md
-      - results.md
-      - ablations.md
-  - Training:
-      - learned_loss.md
-      - data.md
+  - Train:
       - train.md
+      - data.md
       - generators.md
       - basicsr.md
       - own_code.md
-  - Comparing models:
+  - Test:
+      - test.md
       - evaluate.md
-      - sweeps.md
-      - survey.md
-  - Inference:
+  - Mix the losses:
+      - mix.md
+      - learned_loss.md
+  - The methods:
+      - how_it_works.md
+      - results.md
+      - ablations.md
+  - Extras:
       - restore.md
       - models.md
       - bundled_model.md
       - export.md
+      - sweeps.md
+      - survey.md
   - Reference:
       - cli.md
       - options.md

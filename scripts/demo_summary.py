@@ -62,7 +62,7 @@ def main(*pairs: str) -> int:
         '  Next:',
         '    tensorboard --logdir tb_logger    view the training curves',
         '    docs/tutorial.md                  run these steps yourself, and export the model',
-        '    docs/learned_loss.md              add the loss to your own training loop',
+        '    docs/mix.md                       add the loss to another model or trainer',
         '    docs/data.md                      train on your own clips',
         "    docs/train.md                     run the paper's recipe, or a shorter one",
         '',

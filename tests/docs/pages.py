@@ -8,7 +8,7 @@ from tests.helpers import REPOSITORY
 
 PAGES = sorted(
     page
-    for folder in ('.', '.github', 'docs', 'options', 'scripts', 'scripts/benchmarks')
+    for folder in ('.', '.github', 'docs', 'options', 'scripts', 'scripts/*')
     for page in REPOSITORY.glob(f'{folder}/*.md')
 )
 LANGUAGES = ('bash', 'yaml', 'python', 'text', 'bibtex')
