@@ -17,6 +17,7 @@ from dlvr_plugin.core.filesystem.regular_files import check_regular
 from dlvr_plugin.ops.frame_windows import Padding, window_indices
 
 _REDS_LENGTH = 100
+_REDS_PARTITIONS = {'REDS4': {'000', '011', '015', '020'}, 'official': set(map(str, range(240, 270)))}
 _PATH_KEYS = ('dataroot', 'meta_info')
 _TEST_SET_NAMES = ('vid4', 'reds4', 'redsofficial')
 
@@ -75,7 +76,7 @@ def _check_partners(info: Mapping[str, Any]) -> None:
 
 
 def _check_reds(options: Mapping[str, Any]) -> None:
-    """Check that every clip has at least 100 frames and is at least as large as the crop size.
+    """Check that every sampled clip has at least 100 frames and is at least as large as the crop size.
 
     ``REDSDataset`` and ``REDSRecurrentDataset`` assume both without checking.
     """
@@ -87,7 +88,11 @@ def _check_reds(options: Mapping[str, Any]) -> None:
             f'num_frame is too large: {num_frame} frames with a frame interval of {step} span {reach} frames, but '
             f'{kind} assumes a clip length of {_REDS_LENGTH} frames.'
         )
+    held_out = _REDS_PARTITIONS.get(options.get('val_partition', ''), set())
+    samples_held_out = kind == 'REDSRecurrentDataset' and bool(options.get('test_mode'))
     for clip, (length, size) in read_meta_info(options['meta_info_file']).items():
+        if (clip in held_out) != samples_held_out:
+            continue
         if length < _REDS_LENGTH:
             raise DataError(
                 f'Clip {clip} has {length} frames, but {kind} requires {_REDS_LENGTH}. Use type: ClipDataset instead.'

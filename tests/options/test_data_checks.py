@@ -65,6 +65,8 @@ def reds_options(clip_root, meta):
     ('meta', 'changes', 'pattern'),
     [
         ('001 7 (64,80,3)\n', {}, '001 has 7 frames.*REDSDataset.*100'),
+        ('000 6 (64,80,3)\n001 7 (64,80,3)\n', {}, '001 has 7'),  # 000 is held out
+        ('240 6 (64,80,3)\n000 7 (64,80,3)\n', {'val_partition': 'official'}, '000 has 7'),
         ('001 seven\n', {}, 'meta.txt, line 1'),
         ('001 100 (64,80,3)\n', {'gt_size': 96}, 'gt_size: must be at most 64.*001.*64x80'),
         ('001 100 (64,80,3)\n', {'interval_list': [60]}, 'num_frame: .*interval.* 60'),
