@@ -204,9 +204,8 @@ class NetworkSpec:
             choices = dict.fromkeys((below * scale, self.padded(side + 1) * scale))
             raise InvalidValueError(
                 f'datasets.train.gt_size must be a multiple of {self.multiple * scale} and at least '
-                f'{self.padded(1) * scale}, got {side * scale} (low-quality crop size {side}). The input height and '
-                f'width of {self.arch} must be at least {self.smallest} and divisible by {self.multiple}. Set gt_size '
-                f'to {" or ".join(map(str, choices))}.'
+                f'{self.padded(1) * scale} for {self.arch}, got {side * scale} (low-quality crop size {side}). '
+                f'Set gt_size to {" or ".join(map(str, choices))}.'
             )
 
 

@@ -115,7 +115,7 @@ class Section:
             else:
                 checked[name] = each
                 if not self.is_open:
-                    problems.append(Problem((*key, name), self._unknown(name, value)))
+                    problems.append(Problem((*key, name), self.describe_unknown(name, value)))
         for name, option in self.options.items():
             if option.is_required and name not in value:
                 doc = f' ({option.doc})' if option.doc else ''
@@ -123,7 +123,8 @@ class Section:
                 problems.append(Problem((*key, name), expected, is_missing=True))
         return checked
 
-    def _unknown(self, name: Any, value: Mapping[Any, Any]) -> str:
+    def describe_unknown(self, name: Any, value: Mapping[Any, Any]) -> str:
+        """Return the error message for a key that the section does not accept."""
         if name in self.elsewhere:
             return f'is not supported here. {self.elsewhere[name]}'
         alike = [each for each in self.options if _is_misspelt(str(name), each)]

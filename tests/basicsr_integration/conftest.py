@@ -39,11 +39,12 @@ def pipeline(tmp_path, monkeypatch):
     """Call BasicSR's ``train_pipeline`` or ``test_pipeline`` in this process, to avoid the Python startup time."""
     monkeypatch.setattr(sys, 'excepthook', sys.excepthook)
 
-    def run(opt, *flags, root=tmp_path):
-        module = sys.modules['basicsr.train' if 'train' in opt else 'basicsr.test']
+    def run(opt, *flags, root=tmp_path, script=None):
+        script = script or ('train' if 'train' in opt else 'test')
+        module = sys.modules[f'basicsr.{script}']
         monkeypatch.setattr(sys, 'argv', ['script.py', '-opt', str(write_options(opt, tmp_path / 'run.yml')), *flags])
         try:
-            (module.train_pipeline if 'train' in opt else module.test_pipeline)(str(root))
+            getattr(module, f'{script}_pipeline')(str(root))
         finally:
             script_run.restore_functions(vars(module))
 

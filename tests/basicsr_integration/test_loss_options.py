@@ -26,6 +26,7 @@ LOSS = {'type': 'LearnedPerceptualLoss'}
     [
         ({'perceptual_opt': {**LOSS, 'loss_wieght': 1}}, {}, r'train.perceptual_opt.loss_wieght: .*loss_weight'),
         ({'perceptual_opt': {**LOSS, 'layer_weights': {'conv5_4': 1}}}, {}, 'train.perceptual_opt.layer_weights'),
+        ({'perceptual_opt': {**LOSS, 'perceptual_weight': 1}}, {}, 'perceptual_weight: (?!.*Did you).*loss_weight'),
         ({'pixel_opt': {'type': 'L1Loss', 'delta': 1}}, {}, 'train.pixel_opt.delta'),
         ({'perceptual_opt': {'type': 'LearnedPerceptualLos'}}, {}, r'perceptual_opt.type .*mean LearnedPerceptualLoss'),
         ({'perceptual_opt': 'LearnedPerceptualLoss'}, {}, 'train.perceptual_opt must be a section'),

@@ -75,6 +75,9 @@ def test_reds_samples_match_between_raw_and_png_lmdb(tmp_path):
         dataset = REDSDataset(options)
         random.seed(7)
         samples.append([dataset[index] for index in (0, 50, 99)])
+        options['gt_size'] = 64
+        with pytest.raises(DataError, match='gt_size.* 64'):
+            dataset[0]
     for png, raw in zip(*samples, strict=True):
         assert png['key'] == raw['key']
         assert torch.equal(png['gt'], raw['gt'])

@@ -140,7 +140,10 @@ def _check_all_sizes(
     try:
         return original(img_gts, img_lqs, gt_patch_size, scale, gt_path)
     except ValueError as error:
-        raise DataError(f'{gt_path}: {" ".join(str(part) for part in error.args)}') from error
+        # All clips of a dataset usually have one size, so BasicSR's advice to remove this one would not help.
+        problem, is_small, _ = ' '.join(map(str, error.args)).partition('Please remove')
+        fix = f'Lower datasets.train.gt_size, which is {gt_patch_size}.' if is_small else ''
+        raise DataError(f'{gt_path}: {problem}{fix}') from error
 
 
 @patches(

@@ -1,5 +1,6 @@
 """Patches that save BasicSR checkpoints atomically with their metadata, and load them without executing code."""
 
+import os
 from pathlib import Path
 from typing import Any
 
@@ -9,6 +10,7 @@ from basicsr.utils.dist_util import master_only
 from torch import nn
 
 from dlvr_plugin.basicsr_integration.patch import Function, Patch, patches
+from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.weights.checkpoint import (
     DESCRIPTION,
     check_weights,
@@ -86,6 +88,8 @@ def load_network(
         CheckpointError: The file cannot be read, is missing ``param_key``, or contains a different network.
     """
     letter = next((name[4] for name, each in vars(self).items() if each is net), '*')  # 'g' for net_g and net_g_ema
+    if load_path == self.opt['path'].get(key := f'pretrain_network_{letter}') and not os.path.lexists(load_path):
+        raise CheckpointError(f'{load_path} does not exist. Train or download these weights, or change path.{key}.')
     net, content, paths = self.get_bare_model(net), read_checkpoint(load_path), self.opt['path']
     is_open, has_both = 'param_key_g' not in paths, {'params', 'params_ema'} <= content.keys()
     if is_open and not self.is_train:

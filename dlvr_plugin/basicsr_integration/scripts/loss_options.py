@@ -34,10 +34,10 @@ def explaining_loss_options(opt: Mapping[str, Any]) -> Iterator[None]:
 def _find_causes(train: Mapping[str, Any], error: str) -> Iterator[str]:
     for key, section in sections_in(train, 'train'):
         if (name := section['type']) in LOSS_REGISTRY:
-            known = section_of(LOSS_REGISTRY.get(name)).options
+            known = section_of(LOSS_REGISTRY.get(name))
             for each in section:
-                if each not in ('type', *known) and f"argument '{each}'" in error:
-                    yield f'{key}.{each}: unknown option.{nearest(each, known)} {name} accepts {", ".join(known)}.'
+                if each not in ('type', *known.options) and f"argument '{each}'" in error:
+                    yield f'{key}.{each}: {known.describe_unknown(each, section)}'
         elif key.endswith('_opt') and name in error:
             names = sorted(LOSS_REGISTRY.keys())
             yield f'{key}.type must be one of {", ".join(names)}, got {name!r}.{nearest(name, names)}'

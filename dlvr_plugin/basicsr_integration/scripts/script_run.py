@@ -15,6 +15,7 @@ from typing import Any
 from dlvr_plugin.basicsr_integration.bug_fixes import bug_fixes, fix_bugs
 from dlvr_plugin.basicsr_integration.patch import log_skipped, note_skipped
 from dlvr_plugin.basicsr_integration.patches import loss_states, speedups
+from dlvr_plugin.basicsr_integration.scripts.command_line import check_training_file, warn_of_wrong_arguments
 from dlvr_plugin.basicsr_integration.scripts.dataset_options import build_explained_dataset
 from dlvr_plugin.basicsr_integration.scripts.loss_options import (
     explaining_loss_options,
@@ -74,6 +75,8 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
         parsed = parse(str(root))
     opt, *rest = parsed if isinstance(parsed, tuple) else (parsed,)
     check_launcher(is_distributed=opt['dist'])
+    if is_stock_loop := hash_source(pipeline.f_code) == _STOCK_TRAINING_LOOP:
+        check_training_file(opt)
     if root != Path(script_root):
         opt = PinnedOptions({**opt, 'root_path': str(root)})
     if rest:
@@ -86,7 +89,7 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
         script['build_dataset'] = _Adapter(build_explained_dataset, script['build_dataset'], run_options=opt)
     if uses_plugin(opt):
         notes = resolve_output_paths(opt, root) + find_existing_lmdbs(opt)
-        _ScriptRun(opt, is_stock_loop=hash_source(pipeline.f_code) == _STOCK_TRAINING_LOOP, notes=notes).adapt(script)
+        _ScriptRun(opt, is_stock_loop=is_stock_loop, notes=notes).adapt(script)
     elif 'build_model' in script:
         script['build_model'] = _Adapter(_build_plain_model, script['build_model'])
     return (opt, *rest) if isinstance(parsed, tuple) else opt
@@ -116,6 +119,7 @@ def _choose_default_weights(opt: dict[str, Any]) -> None:
 def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any]) -> Any:
     """Build the model as the script would. Even a file without the plugin's classes may hold a self-training loss."""
     log_skipped()
+    warn_of_wrong_arguments(opt)
     if opt['is_train']:
         warn_of_drowned_losses(opt)
     with explaining_loss_options(opt):
