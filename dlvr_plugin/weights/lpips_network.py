@@ -4,9 +4,11 @@ import hashlib
 import inspect
 import warnings
 from collections.abc import Mapping
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any, NamedTuple, get_args
 
+import torch
 import torchvision
 from torch import Tensor, nn
 
@@ -75,14 +77,18 @@ def load_lpips_network(
     if net not in LPIPS_NETS:
         raise InvalidValueError(f'The LPIPS backbone (net) must be one of {", ".join(LPIPS_NETS)}, got {net!r}.')
     check_one_source('LPIPS', weights, random_weights)
-    with seeded_on_cpu(0), warnings.catch_warnings():
+    found = None if random_weights else _read_backbone(net, weights or None)
+    # The lpips package would initialize and discard the backbone's classifier, which takes up to 500 MB.
+    skips_init = found is not None and hasattr(torch.device, '__enter__')  # since PyTorch 2.0
+    with seeded_on_cpu(0), warnings.catch_warnings(), torch.device('meta') if skips_init else nullcontext():
         # The lpips package builds its backbone with an argument that torchvision has deprecated.
         warnings.filterwarnings('ignore', category=UserWarning, module='torchvision')
         model = lpips.LPIPS(net=net, version='0.1', pnet_rand=True, pretrained=False, verbose=False)
+    if skips_init:
+        model.to_empty(device='cpu').scaling_layer = lpips.ScalingLayer()
     _load_linear_layers(model, net)
     origin, is_published = 'random, seed 0: not LPIPS', False
-    if not random_weights:
-        found = _read_backbone(net, weights or None)
+    if found is not None:
         # The lpips backbone names its layers sliceK.N.*, whereas torchvision uses features.N.*.
         load_weights(model.net, found, 'LPIPS', lambda name: 'features.' + name.split('.', 1)[1])
         origin, is_published = found.origin, found.is_published
