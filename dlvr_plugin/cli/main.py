@@ -68,13 +68,13 @@ def parse(argv: Sequence[str] | None = None) -> argparse.Namespace:
         subcommand, and ``words`` is the list of raw arguments that follow the subcommand name.
     """
     words = sys.argv[1:] if argv is None else list(argv)
-    args = build_parser().parse_command(words)
+    args = build_parser(*words[:1]).parse_command(words)
     args.words = words[1:]
     return args
 
 
-def build_parser() -> CommandParser:
-    """Return the argument parser for ``dlvr``, with all subcommands."""
+def build_parser(only: str = '') -> CommandParser:
+    """Return the argument parser for ``dlvr``. If ``only`` is a subcommand, the others may be omitted to save time."""
     parser = CommandParser(
         prog='dlvr',
         description='Train video restoration models with a learned perceptual loss, restore videos, and compare '
@@ -91,11 +91,17 @@ def build_parser() -> CommandParser:
         command = commands.add_parser(name, help=summary, description=f'{summary[0].upper()}{summary[1:]}.')
         command.set_defaults(module=f'dlvr_plugin.{name}')
         add_run_arguments(command, is_train=name == 'train')
-    _add_commands(commands, 'restore models evaluate report figure')
-    for group, (summary, names) in _GROUPS.items():
-        in_group = commands.add_parser(group, help=summary).add_subparsers(metavar='COMMAND')
-        _add_commands(in_group, names, f'{group}.')
-    _add_commands(commands, 'convert blend export register')
+    names = ['restore', 'models', 'evaluate', 'report', 'figure', *_GROUPS, 'convert', 'blend', 'export', 'register']
+    if only in (*names, 'train', 'test'):
+        names = [name for name in names if name == only]
+    for name in names:
+        if name in _GROUPS:
+            summary, members = _GROUPS[name]
+            _add_commands(
+                commands.add_parser(name, help=summary).add_subparsers(metavar='COMMAND'), members, f'{name}.'
+            )
+        else:
+            _add_commands(commands, name)
     return parser
 
 
