@@ -15,6 +15,8 @@ wait $!
 # Most slow tests fork processes or send POSIX signals, so Windows runs only the fast tests.
 selection='slow or not slow'
 if is_windows; then selection='not slow'; fi
+# Let glibc reuse freed tensors instead of returning their pages to the system after every operator.
+export MALLOC_MMAP_THRESHOLD_=33554432 MALLOC_TRIM_THRESHOLD_=268435456
 # Single-threaded workers are the fastest. More than eight would mainly use more memory.
 OMP_NUM_THREADS=1 "$PYTHON" -m pytest -q -m "$selection" --numprocesses auto --maxprocesses 8 --dist loadfile \
   --no-loadscope-reorder --durations=10 --junitxml=build/tests.xml "$@"

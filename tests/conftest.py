@@ -100,7 +100,8 @@ def skip_lines(reasons: Counter[str]) -> list[str]:
 def _seeded():
     random.seed(0)
     np.random.seed(0)
-    torch.manual_seed(0)
+    # For each device type that it seeds later, torch.manual_seed records a stack trace, which is slow.
+    (torch if torch.cuda.is_available() else torch.default_generator).manual_seed(0)
 
 
 @pytest.fixture(autouse=True)

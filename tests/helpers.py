@@ -13,12 +13,14 @@ import cv2
 import numpy as np
 import pytest
 import torch
+import torchvision
 import yaml
 from basicsr.data import build_dataset
 from basicsr.utils.options import ordered_yaml
 from torch.utils.data import DataLoader
 
 from dlvr_plugin.core.choices import Codec, DegradationType
+from dlvr_plugin.core.random_state import seeded_on_cpu
 from dlvr_plugin.data.degradations import Degradation
 from dlvr_plugin.data.preparation.build import prepare_store
 from dlvr_plugin.data.preparation.items import Processing
@@ -37,6 +39,17 @@ def needs_data(*paths: Path) -> pytest.MarkDecorator:
     missing = [path for path in paths if not (os.environ.get('DLVR_TEST_DATA') and path.exists())]
     names = ', '.join(path.relative_to(TEST_DATA).as_posix() for path in missing)
     return pytest.mark.skipif(bool(missing), reason=f'requires {names} in the folder that DLVR_TEST_DATA names')
+
+
+def save_backbone(path: Path, name: str = 'alexnet') -> Path:
+    """Save seeded weights for the convolutions of a torchvision model, without initializing its large classifier."""
+    with torch.device('meta'):
+        features = torchvision.models.get_model(name).features
+    with seeded_on_cpu(0):
+        for each in features.to_empty(device='cpu').parameters():
+            torch.nn.init.kaiming_uniform_(each) if each.ndim > 1 else torch.nn.init.normal_(each, std=0.01)
+    torch.save(features.state_dict(prefix='features.'), path)
+    return path
 
 
 def read_options(path: Path) -> dict[str, Any]:

@@ -4,6 +4,7 @@ A server imports only third-party libraries and forks for each command. BasicSR 
 command itself, from its own ``PYTHONPATH``. Tests of interpreter startup pass ``warm=False``.
 """
 
+import atexit
 import functools
 import importlib
 import importlib.util
@@ -16,7 +17,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-PRELOADED = ('torch', 'torchvision', 'cv2', 'scipy.stats', 'pydantic', 'av')
+PRELOADED = ('torch', 'torchvision', 'cv2', 'scipy.stats', 'pydantic', 'av', 'torch.utils.cpp_extension')
 
 
 def run_python(words, *, cwd=None, env=None, timeout=300, warm=True):
@@ -34,6 +35,23 @@ def run_python(words, *, cwd=None, env=None, timeout=300, warm=True):
         server.stdin.flush()
         code = int(server.stdout.readline())
         return subprocess.CompletedProcess(words, code, *(path.read_text(errors='replace') for path in outputs))
+
+
+def run_shell(command):
+    """Run a Bash command and check that it succeeds. Its calls of ``python`` and ``dlvr`` go to ``run_python``."""
+    functions = """
+        python() { { printf '%s\\0' "$PWD" "$@"; echo; } >&3; read -r code; return "$code"; }
+        dlvr() { python -m dlvr_plugin.cli "$@"; }
+        export -f python dlvr; exec 3>&1 >&2
+    """
+    pipes = {'stdin': subprocess.PIPE, 'stdout': subprocess.PIPE}
+    with subprocess.Popen(['bash', '-c', functions + command], text=True, **pipes) as shell:
+        for line in shell.stdout:
+            cwd, *words, _ = line.split('\0')
+            done = run_python(words, cwd=cwd)
+            sys.stderr.write(done.stdout + done.stderr)
+            print(done.returncode, file=shell.stdin, flush=True)
+    assert shell.returncode == 0, command
 
 
 @functools.cache
@@ -80,5 +98,20 @@ def _run(words, cwd, environment, outputs, timeout):
         exec(words[1], {'__name__': '__main__'})
 
 
+def _exit_without_teardown():
+    """Skip freeing PyTorch's modules, which takes longer than many commands. Other exit handlers have already run."""
+    if has_succeeded:
+        sys.stdout.flush()
+        sys.stderr.flush()
+        os._exit(0)
+
+
 if __name__ == '__main__':
-    _run(*_next_job())
+    has_succeeded = False
+    atexit.register(_exit_without_teardown)
+    try:
+        _run(*_next_job())
+    except SystemExit as stop:
+        if stop.code:
+            raise
+    has_succeeded = True

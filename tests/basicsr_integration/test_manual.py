@@ -1,6 +1,6 @@
 """Follows the manual from the published datasets to the test of every recommended option file.
 
-BasicSR's unmodified scripts run each file in a new process. Only the networks, crops, batches and schedules shrink.
+BasicSR's unmodified scripts run each file in a new process. Only the data, networks, batches and schedules shrink.
 The downloads are replaced by seeded random weights.
 """
 
@@ -9,20 +9,18 @@ import os
 import re
 import shlex
 import shutil
-import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 import torch
-import torchvision
 from basicsr.archs import build_network
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.core.random_state import seeded_on_cpu
 from tests.conftest import make_clip
 from tests.docs.pages import BLOCKS
-from tests.helpers import REPOSITORY, make_lq, read_options
+from tests.helpers import REPOSITORY, make_lq, read_options, save_backbone
+from tests.warm_python import run_shell
 
 TEXT = ''.join((REPOSITORY / page).read_text('utf-8') for page in ('README.md', 'options/README.md'))
 RECIPES = re.findall(r'`(options/\S+\.yml)` \| `(options/\S+\.yml)`', TEXT)
@@ -60,12 +58,13 @@ def prepared(tmp_path_factory):
         patch.setenv('PATH', str(Path(sys.executable).parent), prepend=os.pathsep)
         for command in (line for block in BLOCKS if block.page in pages for line in block.commands):
             if 'scripts/data_preparation' in command:
-                shorter = ['--num_frames', '6'] if command.endswith('datasets/demo') else []
-                subprocess.run([*shlex.split(command), *shorter], check=True, timeout=600)
+                run_shell(command + ' --num_frames 6 --size 64 64' * command.endswith('datasets/demo'))
             elif command.startswith('dlvr data prepare datasets/demo'):
                 assert main(shlex.split(command)[1:]) == 0
-    with seeded_on_cpu(0):
-        torch.save(torchvision.models.alexnet().features.state_dict(prefix='features.'), root / 'alexnet.pth')
+    for frame in root.glob('datasets/demo_textures/*/*.png'):
+        if int(frame.stem) >= 6:
+            frame.unlink()
+    save_backbone(root / 'alexnet.pth')
     (root / 'experiments').mkdir()
     return root
 

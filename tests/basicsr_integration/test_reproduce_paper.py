@@ -8,14 +8,13 @@ import cv2
 import numpy as np
 import pytest
 import torch
-import torchvision
 from basicsr.archs import build_network
 
 from dlvr_plugin.basicsr_integration.patches import devices
 from dlvr_plugin.core.errors import UserError
 from scripts import reproduce_paper
 from tests.conftest import make_clip
-from tests.helpers import REPOSITORY, make_lmdb, make_lq, read_options
+from tests.helpers import REPOSITORY, make_lmdb, make_lq, read_options, save_backbone
 
 
 def test_table_has_the_changes_that_the_paper_reports():
@@ -59,7 +58,7 @@ def test_script_trains_tests_and_prints_the_table(tmp_path, python):
     make_lmdb(reds / 'X4', reds / 'train_sharp_bicubic_X4.lmdb')
     network = read_options(REPOSITORY / f'options/train/EDVR/{reproduce_paper.RUN}.yml')['network_g']
     torch.save({'params': build_network(network).state_dict()}, tmp_path / 'edvr.pth')
-    torch.save(torchvision.models.alexnet().features.state_dict(prefix='features.'), tmp_path / 'alexnet.pth')
+    save_backbone(tmp_path / 'alexnet.pth')
     changes = ['train:init_t_iters=1', 'train:total_iter=2', 'train:optim_g:lr=0.001', 'logger:use_tb_logger=false']
     changes += [f'datasets:train:{each}' for each in ('gt_size=48', 'batch_size_per_gpu=2', 'num_worker_per_gpu=0')]
     flags = ['--weights', 'edvr.pth', '--lpips-weights', 'alexnet.pth', '--force_yml', *changes]

@@ -3,8 +3,6 @@
 import os
 import runpy
 import shutil
-import subprocess
-import sys
 from types import SimpleNamespace
 from unittest.mock import patch
 
@@ -12,7 +10,6 @@ import cv2
 import numpy as np
 import pytest
 import torch
-import torchvision
 import yaml
 from basicsr.metrics import calculate_psnr
 from basicsr.utils.registry import ARCH_REGISTRY
@@ -24,7 +21,8 @@ from dlvr_plugin.metrics.dists_network import DistsNetwork
 from dlvr_plugin.metrics.frames import Frame
 from tests.benchmarks.scripts import QUALITY, import_script
 from tests.conftest import make_clip
-from tests.helpers import REPOSITORY
+from tests.helpers import REPOSITORY, save_backbone
+from tests.warm_python import run_python
 
 dino, scores, tables = map(import_script, ('dino', 'scores', 'tables'))
 
@@ -98,14 +96,14 @@ def test_quick_mode_trains_the_last_decoder_resumes_and_notices_changed_data(tmp
     monkeypatch.setattr(ARCH_REGISTRY, '_obj_map', {})
     (weights := tmp_path / 'experiments/pretrained_models/dmphn_1_2_4.safetensors').parent.mkdir(parents=True)
     save_file(runpy.run_path(str(REPOSITORY / 'options/published/dmphn.py'))['DMPHN']().state_dict(), weights)
-    torch.save(torchvision.models.alexnet().features.state_dict(prefix='features.'), here / 'alex.pth')
+    save_backbone(here / 'alex.pth')
     torch.save(DistsNetwork().state_dict(), here / 'vgg.pth')
 
     def run():
         words = 'run.py deblurring --quick --iterations 2 --lpips-weights alex.pth --vgg-weights vgg.pth'
-        command = [sys.executable, *words.split(), '--loss', 'Weak={loss_weight: 0.5}']
+        command = [*words.split(), '--loss', 'Weak={loss_weight: 0.5}']
         environment = {**os.environ, 'PYTHONPATH': str(REPOSITORY)}
-        return subprocess.run(command, cwd=here, env=environment, capture_output=True, text=True, check=False)
+        return run_python(command, cwd=here, env=environment)
 
     assert (done := run()).returncode == 0, done.stderr
     rows = tables.read_csv(file := tmp_path / 'results/benchmark/deblurring/quick/scores.csv')

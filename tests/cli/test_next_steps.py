@@ -73,7 +73,7 @@ def test_all_suggested_commands_run_in_order(host_log, capsys):
     (words,) = suggested(host_log)
     assert main([*words[:2], 'my options', '--name', 'mine', *words[3:]]) == 0
     short = ['--force_yml', 'train:total_iter=2', 'datasets:train:num_worker_per_gpu=0']
-    short += ['datasets:train:batch_size_per_gpu=1']
+    short += ['datasets:train:batch_size_per_gpu=1', 'datasets:train:gt_size=48']
     check, pretrain, train, *rest, _ = map(words_of, capsys.readouterr().out.splitlines()[1:])
-    for command in (check, [*pretrain, *short], [*train, *short, 'train:init_t_iters=1'], *rest):
+    for command in ([*check, *short], [*pretrain, *short], [*train, *short, 'train:init_t_iters=1'], *rest):
         assert main(command) == 0, command

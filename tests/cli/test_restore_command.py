@@ -300,7 +300,7 @@ def test_repeated_kill_and_resume_gives_identical_output(tmp_path, start):
 
 @pytest.mark.slow
 @pytest.mark.parametrize('devices', ['cpu', 'cpu,cpu'])
-def test_ctrl_c_saves_progress_and_explains_how_to_resume(tmp_path, start, devices):
+def test_ctrl_c_saves_progress_and_explains_how_to_resume(tmp_path, monkeypatch, start, devices):
     model, source = write_model(tmp_path / 'net_g.pth', 'EDVR'), write_video(tmp_path / 'in.mp4', (14, 10))
     out, log, journal = tmp_path / 'out.mkv', tmp_path / 'log.txt', tmp_path / '.out.mkv.restoring'
     words = ['restore', source, '--model', model, '--segment', '4', '--devices', devices, '-o']
@@ -316,6 +316,7 @@ def test_ctrl_c_saves_progress_and_explains_how_to_resume(tmp_path, start, devic
     assert done
     assert not out.exists()
     assert not list(journal.glob('.*.partial'))
+    monkeypatch.setattr('multiprocessing.get_context', lambda _: CONTEXT)  # the first run has covered spawning
     assert main([*words, str(out)]) == 0
     assert main([*words, str(tmp_path / 'whole.mkv'), '--devices', 'cpu']) == 0
     assert_same_video(tmp_path / 'whole.mkv', out)

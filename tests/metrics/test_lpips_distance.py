@@ -10,7 +10,7 @@ from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.metrics.lpips_distance import LPIPS_WEIGHTS, LpipsDistance
 from dlvr_plugin.metrics.weights import load_network
 from dlvr_plugin.weights.lpips_network import LPIPS_NETS
-from tests.helpers import TEST_DATA, Payload, needs_data
+from tests.helpers import TEST_DATA, Payload, needs_data, save_backbone
 
 PUBLISHED = TEST_DATA / 'weights'
 BACKBONES = {
@@ -23,15 +23,7 @@ BACKBONES = {
 @pytest.fixture
 def weights(tmp_path):
     """Return a factory that saves seeded backbone weights with torchvision's parameter names."""
-
-    def make(net):
-        torch.manual_seed(1)
-        path = tmp_path / f'{net}.pth'
-        backbone = BACKBONES[net](weights=None).features.state_dict()
-        torch.save({f'features.{name}': value for name, value in backbone.items()}, path)
-        return path
-
-    return make
+    return lambda net: save_backbone(tmp_path / f'{net}.pth', BACKBONES[net].__name__)
 
 
 def to_tensor(image):
@@ -44,8 +36,9 @@ def test_lpips_matches_the_lpips_package(net, weights, moving, monkeypatch):
     distance = LpipsDistance(net, weights=path)
 
     def build(pretrained=True, **_):
-        network = BACKBONES[net](weights=None)
-        network.load_state_dict(torch.load(path), strict=False)  # the file has no classifier layers
+        with torch.device('meta'):
+            network = BACKBONES[net](weights=None)
+        network.load_state_dict(torch.load(path), strict=False, assign=True)  # the file has no classifier layers
         return network
 
     monkeypatch.setattr(torchvision.models, BACKBONES[net].__name__, build)  # replaces the package's download

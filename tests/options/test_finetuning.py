@@ -12,7 +12,7 @@ from dlvr_plugin.data import ClipTestDataset
 from dlvr_plugin.evaluation.evaluation_file import read_evaluation
 from dlvr_plugin.training.scaffold import dataset_sections, time_budget
 from tests.conftest import make_clip
-from tests.helpers import make_lq, read_options, split_command
+from tests.helpers import make_lq, read_options, save_backbone, split_command
 
 LOSS = ('--method', 'learned-loss')
 BI = ('--degradation', 'BI')
@@ -166,7 +166,9 @@ def test_printed_commands_compare_before_and_after_and_restore_a_video(capsys, m
     commands = [line for line in capsys.readouterr().out.splitlines() if line.startswith('dlvr ')]
     assert commands == Path('mine/commands.txt').read_text().splitlines()
     short = ['--force_yml', 'train:total_iter=2', 'datasets:train:gt_size=32', 'datasets:train:num_worker_per_gpu=0']
-    extra = {'options': short, 'train': [*short, 'train:ema_decay=0.1'], 'evaluate': ['--lpips-random-weights']}
+    short += ['datasets:train:batch_size_per_gpu=2']
+    lpips = ['--lpips-weights', str(save_backbone(Path('alexnet.pth')))]
+    extra = {'options': short, 'train': [*short, 'train:ema_decay=0.1'], 'evaluate': lpips}
     for command in commands:
         words = split_command(command.replace('VIDEO', 'LQ/a -o out.mp4'))[1:]
         assert main([*words, *extra.get(words[0], ())]) == 0, command

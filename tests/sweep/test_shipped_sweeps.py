@@ -52,8 +52,10 @@ def test_all_runs_have_valid_options(plan_of, path):
     runs = plan_of(path).runs.values()
     found = [each for run in runs for each in ((run.training, True), (run.test, False)) if each[0] is not None]
     with forgetting_classes(REPOSITORY / 'options'), forgetting_classes(REPOSITORY / 'scripts'):
+        loaded = None
         for options, is_train in found:
-            load_user_classes(options.document.value.get('imports', ()))
+            if (imports := options.document.value.get('imports', ())) != loaded:
+                load_user_classes(loaded := imports)
             assert find_problems(options.document.value, is_train=is_train)[1] == []
 
 

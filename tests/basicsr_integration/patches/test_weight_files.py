@@ -9,7 +9,7 @@ from basicsr.archs import vgg_arch
 from basicsr.archs.dfdnet_arch import DFDNet
 from basicsr.archs.spynet_arch import SpyNet
 from basicsr.losses.basic_loss import PerceptualLoss
-from torchvision.models import vgg16
+from torchvision.models.vgg import cfgs, make_layers
 
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.weights import pretrained
@@ -80,7 +80,7 @@ def test_vgg_loads_cached_weights(tmp_path, monkeypatch):
     monkeypatch.setenv('TORCH_HOME', str(tmp_path))
     monkeypatch.chdir(tmp_path)
     torch.manual_seed(0)
-    weights = vgg16(weights=None).state_dict()
+    weights = make_layers(cfgs['D']).state_dict(prefix='features.')
     monkeypatch.setattr(pretrained, 'read_hashed_checkpoint', lambda path, expected: (weights, expected))
     (tmp_path / 'hub' / 'checkpoints').mkdir(parents=True)
     (tmp_path / 'hub' / 'checkpoints' / 'vgg16-397923af.pth').touch()
@@ -93,7 +93,7 @@ def test_vgg_loads_unofficial_local_weights_with_warning(tmp_path, monkeypatch, 
     own = tmp_path / vgg_arch.VGG_PRETRAIN_PATH
     own.parent.mkdir(parents=True)
     torch.manual_seed(0)
-    weights = {f'features.{name}': value for name, value in vgg16(weights=None).features.state_dict().items()}
+    weights = make_layers(cfgs['D']).state_dict(prefix='features.')
     own.write_bytes(legacy_bytes(weights))
     net = vgg_arch.VGGFeatureExtractor(['relu1_2'], vgg_type='vgg16')
     assert torch.equal(net.vgg_net.conv1_2.weight, weights['features.2.weight'])
