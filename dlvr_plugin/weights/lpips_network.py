@@ -85,7 +85,8 @@ def load_lpips_network(
         warnings.filterwarnings('ignore', category=UserWarning, module='torchvision')
         model = lpips.LPIPS(net=net, version='0.1', pnet_rand=True, pretrained=False, verbose=False)
     if skips_init:
-        model.to_empty(device='cpu').scaling_layer = lpips.ScalingLayer()
+        model.to_empty(device=torch.empty(0).device)
+        model.scaling_layer = lpips.ScalingLayer()  # its constants are not in the weight files
     _load_linear_layers(model, net)
     origin, is_published = 'random, seed 0: not LPIPS', False
     if found is not None:
