@@ -1,9 +1,13 @@
 """BasicSR's scripts report a wrong option file, a wrong override and missing weights."""
 
+import sys
+
 import pytest
 
+from dlvr_plugin.basicsr_integration.scripts.command_line import adapt_argument, report_option_problems
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
 from tests.basicsr_integration.stock_runs import stock_options
+from tests.helpers import write_options
 
 
 @pytest.fixture
@@ -31,3 +35,51 @@ def test_override_with_dots_causes_a_warning(opt, pipeline, host_log, separator)
     pipeline(opt, '--force_yml', f'train{separator}total_iter=1')
     assert any('train:total_iter=' in line for line in host_log) == (separator == '.')
     assert not any('is a training file' in line for line in host_log)
+
+
+def test_overrides_accept_exponents_and_negative_numbers(opt, pipeline, host_log):
+    pipeline(opt, '--force_yml', 'train:optim_g:lr=3e-5', 'train:warmup_iter=-1', 'logger:print_freq=1')
+    assert any('lr:(3.000e-05' in line for line in host_log)
+
+
+@pytest.mark.parametrize('word', ['name=1e5', 'train:total_iter=10', 'train:perceptual_opt:weights=1e5.pth'])
+def test_other_overrides_keep_their_type(word):
+    assert adapt_argument(word) == word
+
+
+@pytest.mark.parametrize('key', ['train.optim_g.lr', 'datasets.train.gt_size'])
+def test_failed_run_names_a_quoted_number(opt, pipeline, host_log, monkeypatch, clip_root, key):
+    frames = str(min(clip_root.rglob('*.png')).parent)
+    # The plugin's datasets check their own options, but those of BasicSR do not.
+    opt['datasets']['train'] = {
+        **{name: opt['datasets']['train'][name] for name in ('name', 'gt_size', 'batch_size_per_gpu')},
+        'type': 'PairedImageDataset',
+        'dataroot_gt': frames,
+        'dataroot_lq': frames,
+        'io_backend': {'type': 'disk'},
+        'num_worker_per_gpu': 0,
+        'use_hflip': False,
+        'use_rot': False,
+    }
+    monkeypatch.setattr(sys, 'excepthook', sys.__excepthook__)
+    outer, inner, name = key.split('.')
+    opt[outer][inner][name] = str(opt[outer][inner][name])
+    with pytest.raises(Exception, match='str') as failure:
+        pipeline(opt)
+    sys.excepthook(failure.type, failure.value, failure.tb)
+    assert key in host_log[-1]
+    assert '(a string)' in host_log[-1]
+
+
+@pytest.mark.parametrize(('content', 'message'), [(None, 'does not exist'), (b'train:\n\tlr: 1', 'run.yml:2')])
+def test_unreadable_option_file_is_explained(tmp_path, host_log, content, message):
+    if content:
+        (tmp_path / 'run.yml').write_bytes(content)
+    report_option_problems(['-opt', str(tmp_path / 'run.yml'), '--auto_resume'])
+    assert message in host_log[-1]
+
+
+def test_valid_files_and_files_of_forks_are_not_blamed(opt, tmp_path, host_log):
+    for options in (opt, {'model_type': 'ForkModel', 'own_key': 1}):
+        report_option_problems(['-opt', str(write_options(options, tmp_path / 'run.yml'))])
+    assert not host_log

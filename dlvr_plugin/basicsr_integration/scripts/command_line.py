@@ -1,10 +1,27 @@
-"""Reports mistakes on the command line of BasicSR's scripts, which they would ignore or report with a traceback."""
+"""Handles mistakes on the command line of BasicSR's scripts, which they would ignore or report with a traceback."""
 
-from collections.abc import Mapping
+import argparse
+import re
+from collections.abc import Mapping, Sequence
+from pathlib import Path
 from typing import Any
 
+import torch
+
+from dlvr_plugin.basicsr_integration.scripts.plugin_options import uses_plugin
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.options.find_problems import check_options, is_training
+from dlvr_plugin.options.problems import OptionsError
+from dlvr_plugin.options.yaml_reader import force, read_file
+
+
+def adapt_argument(word: str) -> str:
+    """Return a command-line argument in the spelling that BasicSR's parser understands."""
+    if word.startswith('--local-rank'):  # passed by launchers since PyTorch 2.0
+        return word.replace('-rank', '_rank', 1)
+    # --force_yml reads 1e-4 and -1 as strings. Outside of the train section, they may be names or paths.
+    return re.sub(r'^(train:[\w:]+=)(?=.*[-eE])(-?\d+(\.\d*)?([eE][-+]?\d+)?)$', r'\1!!float \2', word)
 
 
 def check_training_file(opt: Mapping[str, Any]) -> None:
@@ -23,3 +40,27 @@ def warn_of_wrong_arguments(opt: Mapping[str, Any]) -> None:
     for key in map(str, opt):
         if '.' in key and key.partition('.')[0] in opt:
             get_logger().warning(f'{key} has no effect. With --force_yml, write {key.replace(".", ":")}=VALUE.')
+
+
+def report_option_problems(argv: Sequence[str]) -> None:
+    """Log the problems in the option file and the overrides of a script that has failed.
+
+    Checking before the run would reject files that work, such as those with a fork's own keys.
+    """
+    parser = argparse.ArgumentParser(add_help=False, exit_on_error=False)
+    parser.add_argument('-opt')
+    parser.add_argument('--force_yml', nargs='*', default=[])
+    args, _ = parser.parse_known_args(argv)
+    if args.opt is None:
+        return
+    try:
+        document = read_file(args.opt)
+        Path(args.opt).read_text(encoding=None)  # BasicSR accepts fewer encodings
+        force(document, args.force_yml)
+        if uses_plugin(document.value):
+            num_gpu = None if torch.cuda.device_count() else 0  # BasicSR runs with fewer GPUs, but not with none
+            check_options(document, is_train=is_training(document.value), num_gpu=num_gpu)
+    except UnicodeDecodeError as error:
+        get_logger().error(f'BasicSR cannot decode {args.opt} as {error.encoding}. Save it as plain ASCII text.')
+    except OptionsError as problems:
+        get_logger().error(f'The options may have caused the error above. {problems}')

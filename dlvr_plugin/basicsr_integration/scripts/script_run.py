@@ -6,6 +6,7 @@ option file uses the plugin.
 
 import sys
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -15,7 +16,12 @@ from typing import Any
 from dlvr_plugin.basicsr_integration.bug_fixes import bug_fixes, fix_bugs
 from dlvr_plugin.basicsr_integration.patch import log_skipped, note_skipped
 from dlvr_plugin.basicsr_integration.patches import loss_states, speedups
-from dlvr_plugin.basicsr_integration.scripts.command_line import check_training_file, warn_of_wrong_arguments
+from dlvr_plugin.basicsr_integration.scripts.command_line import (
+    adapt_argument,
+    check_training_file,
+    report_option_problems,
+    warn_of_wrong_arguments,
+)
 from dlvr_plugin.basicsr_integration.scripts.dataset_options import build_explained_dataset
 from dlvr_plugin.basicsr_integration.scripts.loss_options import (
     explaining_loss_options,
@@ -64,10 +70,7 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
         InvalidValueError: If a distributed launch is missing ``--launcher``, or an option requires ``dlvr train``.
     """
     _shorten_user_errors()
-    # Launchers have passed --local-rank since PyTorch 2.0, but BasicSR accepts only --local_rank.
-    sys.argv[1:] = [
-        word.replace('-rank', '_rank', 1) if word.startswith('--local-rank') else word for word in sys.argv[1:]
-    ]
+    sys.argv[1:] = map(adapt_argument, sys.argv[1:])
     script = pipeline.f_globals
     _patch_basicsr(script)
     root = choose_root(script_root)
@@ -238,8 +241,13 @@ def _shorten_user_errors() -> None:
     def hook(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:
         if isinstance(error, Exception) and (isinstance(error, UserError) or explain_environment(error)):
             report_error(error)
+            may_be_options = 'TypeError' in str(error)  # a quoted number in a dataset is reported as a bad sample
         else:
             sys.__excepthook__(kind, error, trace)
+            may_be_options = isinstance(error, Exception)
+        if may_be_options:
+            with suppress(Exception):  # a second traceback would hide the first
+                report_option_problems(sys.argv[1:])
 
     if sys.excepthook is sys.__excepthook__:
         sys.excepthook = hook
