@@ -50,7 +50,7 @@ def test_other_overrides_keep_their_type(word):
 @pytest.mark.parametrize('key', ['train.optim_g.lr', 'datasets.train.gt_size'])
 def test_failed_run_names_a_quoted_number(opt, pipeline, host_log, monkeypatch, clip_root, key):
     frames = str(min(clip_root.rglob('*.png')).parent)
-    # The plugin's datasets check their own options, but those of BasicSR do not.
+    # The plugin's datasets check their own options, but BasicSR's datasets do not.
     opt['datasets']['train'] = {
         **{name: opt['datasets']['train'][name] for name in ('name', 'gt_size', 'batch_size_per_gpu')},
         'type': 'PairedImageDataset',
