@@ -101,12 +101,8 @@ class PlainLoss(nn.Module):
         loss, weight = self.recipe.matching_scale * distance, self._weight(clips.weight, clips.target)
         if self.recipe.batch_scale is not None:
             loss = loss * self.recipe.batch_scale(clips.target, weight)
-        for name, term in self.recipe.terms.items():
-            factor = self.settings[term.weight_name(name)]
-            if isinstance(factor, Tensor) or factor != 0:  # comparing a tensor would wait for the GPU
-                options = {keyword: self.settings[setting] for keyword, setting in term.arguments.items()}
-                value = self._reduce(term.function(clips.output, clips.target, weight=weight, **options))
-                loss = loss + (factor if term.schedule is None else factor * term.schedule(step)) * value
+        for factor, value in self.recipe.evaluate_terms(clips._replace(weight=weight), self.settings, step):
+            loss = loss + factor * self._reduce(value)
         return loss
 
     def _radius(self, view: Clips) -> int:

@@ -16,7 +16,14 @@ SUM, LEARNED = {'type': 'CharbonnierLoss', 'reduction': 'sum'}, {'type': 'Learne
 COUNT = 16 * 3 * 128**2  # values per batch in the base file
 WITH_T = {'host_model': 'SRModel', 'network_t': {'type': 'LossNetT'}, 'train.optim_t': {'type': 'Adam', 'lr': 0.1}}
 SPACE, ADVERSARIAL = ({**WITH_T, 'model_type': f'{name}Model'} for name in ('DiscriminativeSpace', 'Adversarial'))
-PLUGIN_LOSSES = ('LearnedPerceptualLoss', 'DiscriminativeSpaceLoss', 'LPIPSLoss', 'WarpingLoss', 'AmplitudeLoss')
+PLUGIN_LOSSES = (
+    'AntialiasingLoss',
+    'LearnedPerceptualLoss',
+    'DiscriminativeSpaceLoss',
+    'LPIPSLoss',
+    'WarpingLoss',
+    'AmplitudeLoss',
+)
 
 
 def warnings_of(changes):

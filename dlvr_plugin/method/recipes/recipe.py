@@ -1,11 +1,13 @@
 """The description of one variant of ``LearnedPerceptualLoss``."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
+from typing import Any
 
 from torch import Tensor
 
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.method._tensors.inputs import Clips
 from dlvr_plugin.method.paper.loss_network import LossNetwork
 
 LONGEST_NAME = 64
@@ -74,3 +76,14 @@ class Recipe:
     def accepts(self, num_channels: int) -> bool:
         """Return True if T can be built for this number of input channels."""
         return not self.has_backbone or num_channels in (1, 3)
+
+    def evaluate_terms(
+        self, clips: Clips, settings: Mapping[str, Any], step: Tensor
+    ) -> Iterator[tuple[Tensor | float, Tensor]]:
+        """Yield the weight and the value of each term whose weight in ``settings`` is not zero."""
+        for name, term in self.terms.items():
+            factor = settings[term.weight_name(name)]
+            if isinstance(factor, Tensor) or factor != 0:  # comparing a tensor would wait for the GPU
+                options = {keyword: settings[setting] for keyword, setting in term.arguments.items()}
+                value = term.function(clips.output, clips.target, weight=clips.weight, **options)
+                yield factor if term.schedule is None else factor * term.schedule(step), value
