@@ -118,7 +118,8 @@ def test_no_run_is_evaluated_on_clips_of_reds_that_it_was_trained_on(name):
 def test_learned_loss_file_is_a_fine_tuning_recipe(name):
     opt = read_options(OPTIONS / name)
     train = opt['train']
-    assert train['perceptual_opt'] == {'type': 'LearnedPerceptualLoss'}
+    for_blur = {'recipe': 'backbone', 'excess_weight': 20} if 'deblur' in name else {}
+    assert train['perceptual_opt'] == {'type': 'LearnedPerceptualLoss', **for_blur}
     assert (train['pixel_opt']['reduction'], train['pixel_opt']['loss_weight']) == ('mean', 1)
     assert train['scheduler']['periods'] == [train['total_iter']] == [3000]
     assert train['optim_g']['lr'] == (4e-4 if opt['network_g']['type'] == 'BasicVSRHead' else 1e-4)

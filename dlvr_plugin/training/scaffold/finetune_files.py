@@ -24,6 +24,7 @@ from dlvr_plugin.training.scaffold.option_files import (
 from dlvr_plugin.weights.checkpoint import key_to_restore_with, read_checkpoint
 
 FILES = ('1_discriminative_space.yml', '2_test.yml')
+_DEBLURRING_RECIPE = '\n    recipe: backbone  # rated more natural on blur (docs/results.md)\n    excess_weight: 20'
 _FRAMES_OF_IMAGES, _FRAMES_OF_CLIPS = 3, 7  # frames per sample; T also needs the neighboring frames
 
 
@@ -100,6 +101,7 @@ def make_finetuning(
         **samples,
         'batch_size': str(length.batch_size),
         'tuning_lr': _choose_lr(clips, weights, network['type']),
+        'recipe': _DEBLURRING_RECIPE * (uses_loss and clips.degradation == 'motion_blur'),
         'imports': f'imports: {json.dumps(list(imports))}\n' if imports else '',
         'network_g': yaml.safe_dump({'network_g': network}, sort_keys=False, allow_unicode=True),
         'weights': quoted_path(weights),

@@ -184,6 +184,7 @@ def fill_in_learned_loss(file: str, values: Mapping[str, str]) -> str:
     defaults = {
         'step': Path(file).stem,
         'grid_period': str(4 if 4 % scale == 0 else scale),
+        'recipe': '',
         'tuning_lr': '1e-4',
         'num_gpu': 'auto',
         'precision': '',

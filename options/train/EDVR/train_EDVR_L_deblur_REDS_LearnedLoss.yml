@@ -1,9 +1,8 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune the official EDVR-L for deblurring on REDS with LearnedPerceptualLoss.
 # docs/train.md describes the data and the weights.
-# Measured (docs/results.md): these losses and this rate on DMPHN, for 500 iterations of synthetic camera shake. LPIPS
-# was 25% lower than with L1. Model-labelled pairs found it sharper but less natural, so compare the frames.
-# It has not been run with EDVR.
+# Measured (docs/results.md): these losses and this rate on DMPHN, for 500 iterations of synthetic camera shake.
+# The loss has no clear lead in deblurring, so compare the frames. It has not been run with EDVR.
 name: train_EDVR_L_deblur_REDS_LearnedLoss
 model_type: EDVRModel
 scale: 1
@@ -87,6 +86,8 @@ train:
     reduction: mean  # EDVR's usual sum would drown the perceptual loss
   perceptual_opt:
     type: LearnedPerceptualLoss
+    recipe: backbone  # with the excess penalty, it is rated more natural than the default on blur (model-labelled)
+    excess_weight: 20
 
 val:
   val_freq: 1000

@@ -60,7 +60,7 @@ $schedule  pixel_opt:
     loss_weight: 1.0
   perceptual_opt:
     type: LearnedPerceptualLoss
-    grid_period: $grid_period
+    grid_period: $grid_period$recipe
 
 val:
   val_freq: $val_freq
