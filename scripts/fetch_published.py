@@ -20,7 +20,7 @@ from dlvr_plugin.core.errors import CheckpointError, DataError, UserError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.method.recipes.backbone import RESNET18_URL
 from dlvr_plugin.weights.checkpoint import checkpoint_bytes, read_weights
-from dlvr_plugin.weights.pretrained import download_file
+from dlvr_plugin.weights.downloads import download_file
 
 
 class Published(NamedTuple):

@@ -10,24 +10,19 @@ import re
 import subprocess
 import sys
 from collections.abc import Mapping
-from http.client import HTTPException
 from pathlib import Path
 
 import torch
 
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import DataError, InvalidValueError, UserError
-from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.platforms import IS_WINDOWS
 from dlvr_plugin.evaluation.evaluation_file import read_evaluation
 from dlvr_plugin.metrics.lpips_distance import LpipsDistance
-from dlvr_plugin.weights.checkpoint import read_hashed_checkpoint
-from dlvr_plugin.weights.pretrained import download_file
+from dlvr_plugin.weights.model_zoo import install_model
 
 OPTIONS = Path(__file__).resolve().parents[1] / 'options'
 RUN = 'train_EDVR_M_x4_SR_REDS4_DiscriminativeSpace'
-OFFICIAL = Path('experiments/pretrained_models/EDVR/EDVR_M_x4_SR_REDS_official-32075921.pth')
-URL = 'https://drive.usercontent.google.com/download?id=1dd6aFj-5w2v08VJTq5mS9OFsD-wALYD6&export=download&confirm=t'
 DECIMALS = {'lpips': 4, 'tof': 4, 'psnr': 2, 'ssim': 4}
 PAPER = {  # Table 2, in the order of DECIMALS
     'REDS4': {'pretrained': (0.2036, 3.4420, 30.88, 0.8653), 'fine-tuned': (0.1302, 2.8532, 29.81, 0.8447)},
@@ -39,21 +34,6 @@ No row repeats one of the paper's experiments, so compare the changes, not the a
   seven-frame EDVR-L trained on Vimeo-90K, for which BasicSR's model zoo lists 25.83 dB.
 - Clips: the paper's REDS rows are for val_sharp, on which the official weights were trained. These are for REDS4.
 As a rough check, the model zoo lists 30.53 dB for the pretrained EDVR-M on REDS4."""
-
-
-def fetch(url: str, path: Path) -> Path:
-    """Download weights unless the file exists, and verify the SHA-256 prefix that ends its name."""
-    digest = path.stem.rpartition('-')[2]
-    if not path.exists():
-        make_folder(path.parent)
-        try:
-            download_file(url, path, digest)
-        except (OSError, HTTPException, RuntimeError) as error:
-            raise DataError(
-                f"Failed to download {path.name} ({error}). Download it from BasicSR's model zoo to {path.parent}."
-            ) from error
-    read_hashed_checkpoint(path, expected=digest)
-    return path
 
 
 def python(*arguments: object, all_gpus: bool = False) -> None:
@@ -140,7 +120,7 @@ def reproduce(args: argparse.Namespace) -> None:
     if args.processes < 1:
         raise InvalidValueError(f'--processes must be at least 1, got {args.processes}.')
     LpipsDistance('alex', weights=args.lpips_weights)  # missing weights must not fail only after hours of training
-    pretrained = args.weights or fetch(URL, OFFICIAL)
+    pretrained = args.weights or install_model('edvr-m-reds')
     checkpoints = {'pretrained': pretrained, 'fine-tuned': train(pretrained, args)}
     flags = ['--lpips-weights', str(args.lpips_weights)] if args.lpips_weights else []
     found = {name: evaluate(name, checkpoints, flags) for name in PAPER if Path('datasets', name, 'BIx4').is_dir()}

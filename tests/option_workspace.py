@@ -100,7 +100,8 @@ def add_basicvsr_caches(root):
     np.save(cached / 'gt.npy', np.zeros((3, 144, 144, 3), np.uint8))
     np.save(cached / 'restored.npy', np.zeros((3, 144, 144, 3), np.float16))
     (root / 'datasets/benchmark/video/train').mkdir(parents=True)
-    for name in ('paper_clips_cache', 'Vid4_cache', 'benchmark/video/train/input'):
+    (root / 'datasets/basicvsr_zoo').mkdir()
+    for name in ('paper_clips_cache', 'Vid4_cache', 'basicvsr_zoo/cache', 'benchmark/video/train/input'):
         (root / 'datasets' / name).symlink_to(cached.parent)
     (root / 'datasets/clean_clips_long').symlink_to(root / 'datasets/REDS/train_sharp')
 

@@ -90,7 +90,7 @@ MODULES = {  # old module -> new module, or several space-separated modules if i
     'core.old_checks': '_compat.checks',
     'core.old_names': '_compat.moved',
     'core.outputs': 'core.filesystem.outputs',
-    'core.published_weights': 'weights.pretrained',
+    'core.published_weights': 'weights.pretrained weights.downloads',
     'core.regular_files': 'core.filesystem.regular_files',
     'core.removal': 'core.filesystem.removal',
     'core.replacing': 'basicsr_integration.patch',
@@ -142,6 +142,7 @@ MODULES = {  # old module -> new module, or several space-separated modules if i
     'host.unicode_paths': 'basicsr_integration.patches.unicode_paths',
     'host.validation': 'basicsr_integration.patches.devices',
     'host.weight_files': 'basicsr_integration.patches.weight_files',
+    'inference.named_models': 'weights.model_zoo',
     'losses.bundled_t': 'method.recipes.bundled_t',
     'losses.feature_matching': 'method.paper.feature_matching',
     'losses.grid_penalty': 'method.recipes.grid_penalty',
@@ -299,6 +300,10 @@ NAMES = {  # old name -> new name, for objects that were renamed or moved out of
     'training.divergence.Policy': 'options.run_options.Policy',
     'training.loop.train_pipeline': 'train.train_pipeline',
     'training.stop_request.ignore_stop_signals': 'core.workers.ignore_stop_signals',
+    'weights.pretrained.cache_folder': 'weights.downloads.cache_folder',
+    'weights.pretrained.download_file': 'weights.downloads.download_file',
+    'weights.pretrained.fetch_verified': 'weights.downloads.fetch_verified',
+    'weights.pretrained.verify_cached': 'weights.downloads.verify_cached',
     'weights.training_state.learned_losses_of': 'weights.held_losses.learned_losses_of',
 }
 

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.options.arguments import input_path
+from dlvr_plugin.options.arguments import input_weights
 
 
 def add_parser(groups: Any) -> None:
@@ -17,8 +17,8 @@ def add_parser(groups: Any) -> None:
         description='Interpolate between two checkpoints of the same architecture, for example a pretrained model and '
         'its fine-tuned version. This lets you trade off sharpness against fidelity.',
     )
-    parser.add_argument('first', type=input_path, help='first checkpoint, such as the pretrained model')
-    parser.add_argument('second', type=input_path, help='second checkpoint, with the same architecture')
+    parser.add_argument('first', type=input_weights, help='first checkpoint, such as the pretrained model')
+    parser.add_argument('second', type=input_weights, help='second checkpoint, with the same architecture')
     parser.add_argument(
         '--share',
         type=float,

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
 from dlvr_plugin.core.user_modules import add_import_flag
-from dlvr_plugin.options.arguments import input_path
+from dlvr_plugin.options.arguments import input_weights
 
 _PYTORCH_SUFFIXES = ('.pth', '.pt', '.ckpt')
 _EXPORT = 'export'  # the key that distinguishes an exported PyTorch file from other checkpoints
@@ -30,7 +30,9 @@ def add_parser(groups: Any) -> None:
         'graph is verified against PyTorch before it is saved, and a VapourSynth script is written next to it.',
     )
     parser.add_argument(
-        'checkpoint', type=input_path, help='checkpoint to export (.pth; --onnx also accepts .safetensors)'
+        'checkpoint',
+        type=input_weights,
+        help='checkpoint to export (.pth or .safetensors), or a name such as basicvsr-learned',
     )
     parser.add_argument(
         'target',

@@ -14,7 +14,16 @@ from dlvr_plugin.inference.bundled_models import (
     bundled_models,
     suggest_model,
 )
-from dlvr_plugin.inference.named_models import NAMED_MODELS, NamedModel, fetch_model
+from dlvr_plugin.weights.model_zoo import (
+    BASICVSR,
+    FINETUNED_FOLDER,
+    FINETUNED_MODELS,
+    NAMED_MODELS,
+    NamedModel,
+    fetch_model,
+    install_model,
+    local_file,
+)
 
 _HEADERS = ('Name', 'Scale', 'Size', 'License', 'Author', 'Status')
 _WRONG_FILE = 'wrong file'
@@ -25,7 +34,7 @@ def add_parser(commands: Any) -> None:
     """Add the ``models`` subcommand to the ``dlvr`` parser."""
     parser = commands.add_parser(
         'models',
-        help='list or download the models for dlvr restore',
+        help='list or download pretrained models',
         description='List the bundled and downloadable models that dlvr restore --model accepts by name. Downloads '
         "are verified by SHA-256 and stored in PyTorch's cache. Set TORCH_HOME to use a different folder.",
     )
@@ -34,7 +43,8 @@ def add_parser(commands: Any) -> None:
         action='extend',
         nargs='+',
         metavar='NAME',
-        help='download these models now, for example to work offline later',
+        help="download these models now. BasicSR's official files are also copied to experiments/pretrained_models, "
+        'where the option files expect them',
     )
 
 
@@ -50,17 +60,20 @@ def _download(names: list[str]) -> int:
     """Download the models in order. Continue after a failure, so that an offline user gets every address."""
     from dlvr_plugin.core.command import report_error
 
-    known = [*bundled_models(), *NAMED_MODELS]
+    known = [*bundled_models(), *FINETUNED_MODELS, *NAMED_MODELS]
     for name in names:
         if name not in known:
             raise InvalidValueError(
                 f'--download {name} is not the name of a model.{suggest_model(name, known)} The downloadable models '
-                f'are: {", ".join(NAMED_MODELS)}.'
+                f'are: {", ".join([*FINETUNED_MODELS, *NAMED_MODELS])}.'
             )
     code = 0
     for name in names:
         try:
-            place = fetch_model(name) if name in NAMED_MODELS else 'bundled, no download needed'
+            if name in FINETUNED_MODELS:
+                place = f'bundled, with the remaining layers from {fetch_model(BASICVSR)}'
+            else:
+                place = str(install_model(name)) if name in NAMED_MODELS else 'bundled, no download needed'
             sys.stdout.write(f'{name}: {place}\n')
         except UserError as error:
             report_error(error)
@@ -71,13 +84,17 @@ def _download(names: list[str]) -> int:
 def _listing() -> str:
     """Return a table of all models, with each model's purpose on a line of its own to fit in 80 columns."""
     from dlvr_plugin.report.text_table import format_table
-    from dlvr_plugin.weights.pretrained import cache_folder
+    from dlvr_plugin.weights.downloads import cache_folder
 
     rows, purposes = [], []
     files = bundled_models()
     for name, (scale, purpose) in DESCRIPTIONS.items():
         status = _BUNDLED_STATUS.get(name, 'bundled, legacy')
         rows.append((name, f'{scale}x', _megabytes(files[name].stat().st_size), 'Apache-2.0', 'dlvr_plugin', status))
+        purposes.append(purpose)
+    for name, purpose in FINETUNED_MODELS.items():
+        size = (base := NAMED_MODELS[BASICVSR]).size + (FINETUNED_FOLDER / f'{name}.safetensors').stat().st_size
+        rows.append((name, f'{base.scale}x', _megabytes(size), 'Apache-2.0', 'dlvr_plugin', _status(base)))
         purposes.append(purpose)
     for name, model in NAMED_MODELS.items():
         rows.append((name, f'{model.scale}x', _megabytes(model.size), model.license, model.author, _status(model)))
@@ -94,12 +111,12 @@ def _listing() -> str:
 
 
 def _status(model: NamedModel) -> str:
-    from dlvr_plugin.weights.pretrained import cached_path, verify_cached
+    from dlvr_plugin.weights.downloads import verify_cached
 
-    if not os.path.lexists(cached_path(model.url)):
+    if not os.path.lexists(file := local_file(model)):
         return 'not downloaded'
     try:
-        verify_cached(model.url, model.sha256)
+        verify_cached(model.url, model.sha256, file)
     except CheckpointError:
         return _WRONG_FILE
     return 'downloaded'

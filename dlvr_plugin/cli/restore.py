@@ -9,7 +9,7 @@ from dlvr_plugin.cli.command_parser import RecordValues
 from dlvr_plugin.core.choices import DEFAULT_STEADY_STRENGTH, KINDS
 from dlvr_plugin.core.user_modules import add_import_flag
 from dlvr_plugin.inference.bundled_models import DEFAULT_MODEL, DEFAULT_X2_MODEL
-from dlvr_plugin.options.arguments import input_path, input_text
+from dlvr_plugin.options.arguments import input_path, input_text, input_weights
 
 
 def add_parser(commands: Any) -> None:
@@ -108,7 +108,7 @@ def _add_model(group: argparse._ArgumentGroup) -> None:
     group.add_argument(
         '--blend',
         action=RecordValues,
-        type=input_path,
+        type=input_weights,
         metavar='FILE',
         help='second checkpoint of the same architecture to interpolate with; if set, --strength interpolates the '
         'model weights instead of blending the output with the input',

@@ -4,7 +4,13 @@ from pathlib import Path
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.names import nearest
-from dlvr_plugin.inference.named_models import NAMED_MODELS, fetch_model, is_downloadable
+from dlvr_plugin.weights.model_zoo import (
+    FINETUNED_MODELS,
+    NAMED_MODELS,
+    is_downloadable,
+    is_model_name,
+    resolve_weights,
+)
 
 _BUNDLED = Path(__file__).with_name('bundled')
 DEFAULT_MODEL = 'footage_sharp'
@@ -36,7 +42,8 @@ def bundled_models(folder: Path = _BUNDLED) -> dict[str, Path]:
 
 def is_steady_by_default(name: str) -> bool:
     """Return True if ``dlvr restore`` removes the flicker of a model unless ``--no-steady`` is passed."""
-    return name in (DEFAULT_MODEL, DEFAULT_X2_MODEL, SMOOTH_MODEL) or is_downloadable(name)
+    is_real_esrgan = is_downloadable(name) and NAMED_MODELS[name].option_path is None
+    return name in (DEFAULT_MODEL, DEFAULT_X2_MODEL, SMOOTH_MODEL) or is_real_esrgan
 
 
 def suggest_model(name: str, known: list[str]) -> str:
@@ -59,11 +66,11 @@ def find_model(name: str = DEFAULT_MODEL, folder: Path = _BUNDLED, *, flag: str 
     bundled = bundled_models(folder)
     if name in bundled:
         return bundled[name]
-    if is_downloadable(name):
-        return fetch_model(name)
+    if is_model_name(name):
+        return resolve_weights(name)
     if Path(name).suffix or '/' in name or Path(name).exists():
         return Path(name)  # the checkpoint reader reports a missing or invalid file
-    known = [*bundled, *NAMED_MODELS]
+    known = [*bundled, *FINETUNED_MODELS, *NAMED_MODELS]
     raise InvalidValueError(
         f'{flag} {name} is neither a file nor the name of a model.{suggest_model(name, known)} The models are: '
         f'{", ".join(known)}. Run dlvr models for details.'

@@ -9,6 +9,7 @@ from typing import Any
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.names import nearest_beside
 from dlvr_plugin.core.user_modules import add_import_flag
+from dlvr_plugin.weights.model_zoo import advise_on_missing, is_model_name
 
 DEBUG_FREQ = 8  # validation and checkpoint interval with ``--debug``, in iterations
 
@@ -72,6 +73,11 @@ def input_path(text: str) -> Path:
     return Path(text)
 
 
+def input_weights(text: str) -> Path:
+    """Like ``input_path``, but also accept the name of a model that ``read_checkpoint`` resolves."""
+    return Path(text)
+
+
 def input_text(text: str) -> str:
     """Mark a command-line argument as an input path without converting it to a ``Path``.
 
@@ -89,7 +95,8 @@ def missing_input(parser: argparse.ArgumentParser, args: argparse.Namespace) -> 
     if 'needs_inputs' in args and not args.needs_inputs(args):
         return None
     inputs = [getattr(args, action.dest) for action in parser._actions if action.type in (input_path, input_text)]
-    for path in _paths_in(inputs):
+    weights = [getattr(args, action.dest) for action in parser._actions if action.type is input_weights]
+    for path in _paths_in([*inputs, *(each for each in weights if not is_model_name(each))]):
         if not path.exists():
             return describe_missing(path)
     return None
@@ -97,7 +104,7 @@ def missing_input(parser: argparse.ArgumentParser, args: argparse.Namespace) -> 
 
 def describe_missing(path: Path) -> str:
     """Return the error message for an input path that does not exist."""
-    return f'{path} does not exist.{nearest_beside(path)}'
+    return f'{path} does not exist.{nearest_beside(path) or advise_on_missing(path)}'
 
 
 def split_named_path(text: str) -> tuple[str, str]:

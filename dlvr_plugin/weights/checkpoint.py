@@ -9,6 +9,7 @@ import errno
 import hashlib
 import io
 import json
+import os
 import pickle
 import shutil
 import struct
@@ -23,7 +24,7 @@ import torch
 from torch import Tensor, nn
 
 from dlvr_plugin.core.basicsr_api import get_logger
-from dlvr_plugin.core.errors import CheckpointError
+from dlvr_plugin.core.errors import CheckpointError, DataError
 from dlvr_plugin.core.filesystem.files import write_atomic
 from dlvr_plugin.core.filesystem.regular_files import check_regular, hash_open, open_regular
 from dlvr_plugin.core.filesystem.stamps import has_stamp
@@ -32,6 +33,7 @@ from dlvr_plugin.core.typed_values import as_yaml, plain
 from dlvr_plugin.core.version import __version__
 from dlvr_plugin.core.versions import loads_weights_only
 from dlvr_plugin.weights.legacy_format import MAX_STORAGES, convert_to_zip, is_legacy
+from dlvr_plugin.weights.model_zoo import BASE, NAMED_MODELS, advise_on_missing, fetch_model, resolve_weights
 
 DESCRIPTION = 'description'  # key of the description in a checkpoint, and in the metadata of a safetensors file
 
@@ -73,6 +75,8 @@ def write_checkpoint(path: Path, content: Mapping[str, Any]) -> str:
 def read_checkpoint(path: str | Path) -> dict[str, Any]:
     """Load a checkpoint (.pth, .state or .safetensors) onto the CPU without executing any code from it.
 
+    ``path`` may also be a name from ``model_zoo``. A file with only fine-tuned layers is completed from its base model.
+
     Returns:
         The checkpoint contents. For a safetensors file, the weights are returned under ``params`` and any architecture
         metadata under ``description``.
@@ -80,8 +84,11 @@ def read_checkpoint(path: str | Path) -> dict[str, Any]:
     Raises:
         CheckpointError: The file is missing, unreadable, truncated, not a regular file or too large when uncompressed,
             or it contains objects other than tensors and plain values.
+        DataError: A model cannot be downloaded.
     """
-    path = Path(path)
+    path = resolve_weights(path)
+    if not os.path.lexists(path) and (advice := advise_on_missing(path)):
+        raise CheckpointError(f'{path} does not exist.{advice}')
     if path.suffix.lower() == _SAFETENSORS:
         check_regular(path, error=CheckpointError)  # safetensors opens the file by path
         with wrap_read_errors(path):
@@ -129,7 +136,7 @@ def wrap_read_errors(path: str | Path) -> Iterator[None]:
     """Convert the many exception types that checkpoint readers raise into a CheckpointError."""
     try:
         yield
-    except (CheckpointError, ModuleNotFoundError):
+    except (CheckpointError, DataError, ModuleNotFoundError):
         raise
     except Exception as error:
         # EINVAL means that corrupt data sent the reader to an invalid offset, so it is not an I/O problem.
@@ -189,7 +196,20 @@ def _read_safetensors(path: Path) -> dict[str, Any]:
             content[DESCRIPTION] = json.loads(metadata[DESCRIPTION])
     except ValueError as error:
         raise SafetensorError(f'the description in the metadata is not valid JSON: {error}') from error
+    if BASE in metadata:
+        content['params'] = _completed(content['params'], metadata[BASE], path)
     return content
+
+
+def _completed(layers: Mapping[str, Tensor], base: str, path: Path) -> dict[str, Tensor]:
+    """Return the weights of the published model ``base``, with some layers replaced."""
+    if base not in NAMED_MODELS:
+        raise CheckpointError(f'{path} is based on the unknown model {shorten(base)!r}. Upgrade dlvr_plugin.')
+    try:
+        file = fetch_model(base)
+    except DataError as error:
+        raise DataError(f'{path.stem} contains only fine-tuned layers, and also requires {base}. {error}') from error
+    return read_weights(file) | {name: value.float() for name, value in layers.items()}
 
 
 def read_weights(path: str | Path, param_key: str | None = 'params') -> dict[str, Tensor]:

@@ -1,26 +1,15 @@
-"""Utilities for downloading, verifying and safely loading pretrained weights through the torch.hub cache."""
+"""Safely loads the pretrained backbones of the losses and metrics, from a file or through the torch.hub cache."""
 
-import os
-import socket
-import ssl
-import sys
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
-from http.client import HTTPException
+from collections.abc import Callable, Mapping
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import NamedTuple
 from urllib.parse import urlparse
 
-import torch
 from torch import Tensor, nn
 
-from dlvr_plugin.core.basicsr_api import get_logger
-from dlvr_plugin.core.errors import CheckpointError, DataError, InvalidValueError, UserError
-from dlvr_plugin.core.filesystem.regular_files import hash_open, open_regular
-from dlvr_plugin.core.platforms import rename
-from dlvr_plugin.core.retries import with_retries
+from dlvr_plugin.core.errors import CheckpointError, InvalidValueError, UserError
 from dlvr_plugin.weights.checkpoint import read_hashed_checkpoint, weights_in
+from dlvr_plugin.weights.downloads import cached_path, download_if_missing, explaining_bad_cache
 
 # Full SHA-256 of torchvision and DISTS files. Other files are checked only against the eight digits in their names,
 # which can be forged with enough effort. No code from a file is executed in either case.
@@ -30,22 +19,6 @@ _DIGESTS = {
     'squeezenet1_1-b8a52dc0.pth': 'b8a52dc049b60e4b6ab68ad0df457362afab8b6304b2febdc1650a5dab4d7e7b',
     'DISTS_weights-f5e65c96.pth': 'f5e65c96230b7f6ca995691647d482237e4cab8a50c5c4a5784f219ef0748218',
 }
-
-_DOWNLOAD_TIMEOUT = 30.0  # seconds without data before a download fails
-
-
-def cache_folder() -> Path:
-    """Return the folder in which torch.hub caches downloaded weights."""
-    return Path(torch.hub.get_dir()) / 'checkpoints'
-
-
-def cached_path(url: str) -> Path:
-    """Return the path at which torch.hub caches the file downloaded from ``url``."""
-    path = Path(urlparse(url).path)
-    # On the Hugging Face Hub, all models have this file name, in OWNER/MODEL/resolve/COMMIT.
-    return cache_folder() / (
-        f'{path.parts[-4]}.safetensors' if path.match('*/resolve/*/model.safetensors') else path.name
-    )
 
 
 def published_digest(url: str) -> str:
@@ -66,30 +39,10 @@ def read_published(url: str) -> Mapping[str, Tensor]:
         CheckpointError: The cached file cannot be read or has the wrong hash.
     """
     path, digest = cached_path(url), published_digest(url)
-    _download_if_missing(url, digest)
-    with _explaining_bad_cache(url):
+    download_if_missing(url, digest, path)
+    with explaining_bad_cache(url, path):
         content, _ = read_hashed_checkpoint(path, expected=digest)
     return weights_in(content, path, None)
-
-
-def fetch_verified(url: str, sha256: str) -> Path:
-    """Return the cached file for ``url`` after verifying its full SHA-256, downloading it first if necessary.
-
-    Raises:
-        DataError: The file cannot be downloaded.
-        CheckpointError: The cached file cannot be read or has the wrong hash. It is left unchanged.
-    """
-    _download_if_missing(url, sha256)
-    verify_cached(url, sha256)
-    return cached_path(url)
-
-
-def verify_cached(url: str, sha256: str) -> None:
-    """Raise CheckpointError if the cached file for ``url`` cannot be read or does not have the given SHA-256."""
-    path = cached_path(url)
-    with _explaining_bad_cache(url), open_regular(path, error=CheckpointError) as file:
-        if (found := hash_open(file)) != sha256:
-            raise CheckpointError(f'SHA-256 mismatch for {path}: got {found}, expected {sha256}.')
 
 
 class NamedWeights(NamedTuple):
@@ -186,67 +139,3 @@ def check_one_source(label: str, weights: str | Path | None, random_weights: boo
     """Raise an error if both a weights file and random weights are requested."""
     if weights and random_weights:
         raise InvalidValueError(f'{label} accepts either a weights file or random weights, not both.')
-
-
-def download_file(url: str, path: Path, digest: str | None = None) -> None:
-    """Download a file with a timeout and retries, if its SHA-256 starts with ``digest``. Raises torch.hub's errors."""
-    with _socket_timeout(_DOWNLOAD_TIMEOUT):
-        with_retries(lambda: torch.hub.download_url_to_file(url, str(path), digest, progress=sys.stderr.isatty()))
-
-
-def _download_if_missing(url: str, digest: str) -> None:
-    """Download a file into the cache atomically, if its SHA-256 starts with ``digest``. Existing files are kept."""
-    path = cached_path(url)
-    if os.path.lexists(path):
-        return
-    get_logger().info(f'Downloading {url}')
-    try:
-        path.parent.mkdir(parents=True, exist_ok=True)
-        staging = TemporaryDirectory(prefix=f'.{path.name}.', suffix='.partial', dir=path.parent)
-    except OSError as error:
-        raise DataError(
-            f'Cannot download {url} to {path.parent} ({error.strerror}). Set TORCH_HOME to a writable folder.'
-        ) from error
-    try:
-        # torch.hub would overwrite a file that appears during the download, and on Windows not even atomically.
-        with staging as folder:
-            download_file(url, staged := Path(folder) / path.name, digest)
-            if not os.path.lexists(path):
-                rename(staged, path)
-    except (OSError, HTTPException, RuntimeError) as error:
-        if isinstance(getattr(error, 'reason', None), ssl.SSLCertVerificationError):
-            raise DataError(
-                f"Failed to download {path.name}, because Python cannot verify the server's certificate ({error}). "
-                'With Python from python.org on macOS, run "Install Certificates.command" in its Applications folder. '
-                "Otherwise, set SSL_CERT_FILE to a file of root certificates, including your proxy's if you use one. "
-                f'You can also download {url} in a browser and copy the file to {path}.'
-            ) from error
-        # torch.hub reports both a truncated and a different file as a hash mismatch, with a RuntimeError.
-        reason = f'the file is incomplete or was altered: {error}' if isinstance(error, RuntimeError) else error
-        raise DataError(
-            f'Failed to download {path.name} ({reason}). Try again, or download {url} on a machine with internet '
-            f'access and copy the file to {path}.'
-        ) from error
-
-
-@contextmanager
-def _explaining_bad_cache(url: str) -> Iterator[None]:
-    """Add the fix to any CheckpointError about the cached file for ``url``."""
-    try:
-        yield
-    except CheckpointError as error:
-        raise CheckpointError(
-            f'{error} The cached file is corrupt or does not match the official {cached_path(url).name}. Move or '
-            f'delete it to download a new copy from {url}.'
-        ) from error
-
-
-@contextmanager
-def _socket_timeout(seconds: float) -> Iterator[None]:
-    """Set a timeout for sockets opened inside the context. By default, torch.hub would wait forever."""
-    before = socket.getdefaulttimeout()
-    socket.setdefaulttimeout(seconds)
-    try:
-        yield
-    finally:
-        socket.setdefaulttimeout(before)

@@ -109,7 +109,7 @@ class CachedBasicVSRDataset(Dataset):
 
     There are no flips or rotations, because the features of a flipped clip are not the flipped features. With
     ``restored: true``, the inputs are the generator's cached outputs. With ``by_length: true``, a clip is drawn once
-    per possible first frame, so that long clips count more.
+    per possible first frame, so that long clips count more. ``repeats`` maps the names of clips to further factors.
     """
 
     def __init__(self, opt: dict[str, Any]) -> None:
@@ -123,6 +123,8 @@ class CachedBasicVSRDataset(Dataset):
             raise DataError(
                 f'{missing[0]} has no {RESTORED}. Run scripts/benchmarks/quality/cache_basicvsr.py --restored.'
             )
+        repeats = opt.get('repeats') or {}
+        self.clips = [clip for clip in self.clips for _ in range(repeats.get(clip.name, 1))]
         if opt.get('by_length'):
             lengths = {clip: len(_open(clip / FRAMES)) for clip in self.clips}
             self.clips = [clip for clip in self.clips for _ in range(max(lengths[clip] - opt['num_frame'], 0) + 1)]

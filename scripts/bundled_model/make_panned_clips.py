@@ -15,8 +15,10 @@ from dlvr_plugin.data.preparation.build import write_clip
 from dlvr_plugin.data.preparation.demo_clips import Motion, render_clip
 
 
-def make_clips(photos: Path, target: Path, num_frames: int, size: tuple[int, int], speeds: Sequence[float]) -> None:
-    """Write clips that pan, roll and zoom. A third of them have a moving foreground object."""
+def make_clips(
+    photos: Path, target: Path, lengths: Sequence[int], size: tuple[int, int], speeds: Sequence[float]
+) -> None:
+    """Write clips that pan, roll and zoom, with the lengths and speeds in turn. A third have a moving foreground."""
     with atomic_folder(target) as partial:
         for number, photograph in enumerate(tqdm(load_photographs(photos), unit='clip', disable=None)):
             random, speed = np.random.default_rng(number), speeds[number % len(speeds)]
@@ -26,7 +28,7 @@ def make_clips(photos: Path, target: Path, num_frames: int, size: tuple[int, int
                 rotation=speed * random.normal(0, 0.15),
                 foreground=None if number % 3 else tuple(random.normal(0, 1.2, 2)),
             )
-            blue_first = np.ascontiguousarray(photograph[..., ::-1])
+            blue_first, num_frames = np.ascontiguousarray(photograph[..., ::-1]), lengths[number % len(lengths)]
             write_clip(partial / f'{number:05d}', render_clip(blue_first, motion, num_frames=num_frames, size=size))
 
 
@@ -42,4 +44,4 @@ if __name__ == '__main__':
     args = parser.parse_args()
     if min(args.frames, *args.size) < 1:
         parser.error(f'--frames and --size must be positive, got {args.frames} and {args.size}.')
-    sys.exit(exit_code_of(lambda: make_clips(args.photos, args.target, args.frames, tuple(args.size), args.speeds)))
+    sys.exit(exit_code_of(lambda: make_clips(args.photos, args.target, [args.frames], tuple(args.size), args.speeds)))

@@ -1,7 +1,6 @@
 """``scripts/reproduce_paper.py`` runs from the pretrained weights to the table, on a tiny stand-in for REDS."""
 
 import argparse
-import hashlib
 from unittest.mock import Mock
 
 import cv2
@@ -22,19 +21,6 @@ def test_table_has_the_changes_that_the_paper_reports():
     *_, tuned, change = reproduce_paper.table({'Vid4': ours}).splitlines()
     assert tuned == '| Vid4 | fine-tuned | 0.1000 (0.1581) | 2.2000 (0.0568) | 29.50 (25.13) | 0.8000 (0.7832) |'
     assert change == '| Vid4 | change | -50.0% (-32.8%) | +10.0% (+4.2%) | -0.50 dB (-0.73 dB) | +0.0% (-3.1%) |'
-
-
-def test_download_is_verified_and_an_existing_file_is_not_replaced(tmp_path):
-    torch.save({'params': {}}, source := tmp_path / 'published.pth')
-    target = tmp_path / 'models' / f'net-{hashlib.sha256(source.read_bytes()).hexdigest()[:8]}.pth'
-    with pytest.raises(UserError, match='model zoo'):
-        reproduce_paper.fetch(source.as_uri(), target.with_name('net-00000000.pth'))
-    reproduce_paper.fetch(source.as_uri(), target)
-    assert list(target.parent.iterdir()) == [target]
-    target.write_bytes(b'edited')
-    with pytest.raises(UserError, match='SHA-256'):
-        reproduce_paper.fetch(source.as_uri(), target)
-    assert target.read_bytes() == b'edited'
 
 
 @pytest.mark.parametrize(('processes', 'message'), [(0, '--processes'), (1, 'missing.pth')])

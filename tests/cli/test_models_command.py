@@ -15,9 +15,9 @@ from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.inference.bundled_models import DESCRIPTIONS, bundled_models, find_model
 from dlvr_plugin.inference.loading import load_generator
-from dlvr_plugin.inference.named_models import NAMED_MODELS, is_downloadable
 from dlvr_plugin.weights.checkpoint import checkpoint_bytes
-from dlvr_plugin.weights.pretrained import cached_path
+from dlvr_plugin.weights.downloads import cached_path
+from dlvr_plugin.weights.model_zoo import NAMED_MODELS, is_downloadable, local_file
 from tests.weights.file_server import serving
 
 
@@ -57,11 +57,12 @@ def listed(capsys):
     return {row[0]: row[1:] for row in rows}
 
 
-def test_named_models_have_full_hashes_and_distinct_cache_files():
-    assert len({cached_path(model.url) for model in NAMED_MODELS.values()}) == len(NAMED_MODELS)
+def test_named_models_have_hashes_and_distinct_cache_files():
+    assert len({local_file(model) for model in NAMED_MODELS.values()}) == len(NAMED_MODELS)
     assert not set(NAMED_MODELS) & set(bundled_models())
     for model in NAMED_MODELS.values():
-        assert re.fullmatch('[0-9a-f]{64}', model.sha256)
+        assert re.fullmatch('[0-9a-f]{8}|[0-9a-f]{64}' if model.option_path else '[0-9a-f]{64}', model.sha256)
+        assert model.option_path is None or model.option_path.stem.endswith(model.sha256[:8])
         assert model.url.startswith('https://')
 
 

@@ -15,8 +15,9 @@ import pytest
 import torch
 
 from dlvr_plugin.core.errors import CheckpointError, DataError
-from dlvr_plugin.weights import pretrained
-from dlvr_plugin.weights.pretrained import cache_folder, cached_path, fetch_verified, read_published
+from dlvr_plugin.weights import downloads
+from dlvr_plugin.weights.downloads import cache_folder, cached_path, fetch_verified
+from dlvr_plugin.weights.pretrained import read_published
 from scripts.fetch_published import PUBLISHED
 from tests.benchmarks.scripts import import_script
 from tests.weights.file_server import response_with, serving
@@ -41,7 +42,7 @@ def cached_files():
 
 def test_download_times_out_if_server_does_not_respond(monkeypatch, tmp_path):
     monkeypatch.setenv('TORCH_HOME', str(tmp_path))
-    monkeypatch.setattr(pretrained, '_DOWNLOAD_TIMEOUT', 0.2)
+    monkeypatch.setattr(downloads, '_DOWNLOAD_TIMEOUT', 0.2)
     with socket.create_server(('127.0.0.1', 0)) as server:
         url = f'http://127.0.0.1:{server.getsockname()[1]}/net-12345678.pth'
         with pytest.raises(DataError, match=r'net-12345678.pth.*timed out'):

@@ -22,6 +22,7 @@ from dlvr_plugin.weights.checkpoint import (
     write_checkpoint,
 )
 from dlvr_plugin.weights.held_losses import loss_states_of
+from dlvr_plugin.weights.model_zoo import advise_on_missing, is_model_name
 from dlvr_plugin.weights.training_state import best_metrics_of
 
 
@@ -88,8 +89,12 @@ def load_network(
         CheckpointError: The file cannot be read, is missing ``param_key``, or contains a different network.
     """
     letter = next((name[4] for name, each in vars(self).items() if each is net), '*')  # 'g' for net_g and net_g_ema
-    if load_path == self.opt['path'].get(key := f'pretrain_network_{letter}') and not os.path.lexists(load_path):
-        raise CheckpointError(f'{load_path} does not exist. Train or download these weights, or change path.{key}.')
+    is_missing = not os.path.lexists(load_path) and not is_model_name(load_path)
+    if load_path == self.opt['path'].get(key := f'pretrain_network_{letter}') and is_missing:
+        raise CheckpointError(
+            f'{load_path} does not exist. Train or download these weights, or change path.{key}.'
+            f'{advise_on_missing(load_path)}'
+        )
     net, content, paths = self.get_bare_model(net), read_checkpoint(load_path), self.opt['path']
     is_open, has_both = 'param_key_g' not in paths, {'params', 'params_ema'} <= content.keys()
     if is_open and not self.is_train:

@@ -9,6 +9,7 @@ from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset
 from dlvr_plugin.inference.bundled_models import bundled_models
 from dlvr_plugin.inference.loading import LoadedGenerator
 from dlvr_plugin.training.scaffold.dataset_sections import Clips
+from dlvr_plugin.weights.model_zoo import FINETUNED_FOLDER
 
 GAN_LR = '4e-5'
 """The learning rate at which a clean GAN model gained grain, but no mosaic."""
@@ -35,6 +36,8 @@ def known_degradation(weights: Path) -> tuple[AnyDegradationType, RealisticPrese
     """Return the degradation and preset that suit a bundled or Real-ESRGAN model, or None for other models."""
     if weights in bundled_models().values():
         return _BUNDLED_INPUTS[weights.stem.partition('_')[0]]
+    if weights.parent == FINETUNED_FOLDER:
+        return _BUNDLED_INPUTS['photographs']
     return ('realistic', 'real_esrgan') if weights.name.lower().startswith('realesr') else None
 
 

@@ -4,7 +4,9 @@ import argparse
 import subprocess
 import sys
 import tempfile
+from collections.abc import Collection, Mapping
 from pathlib import Path
+from typing import Any
 
 import yaml
 from clean_photos import HOST, MANIFEST, build, download, photos_of
@@ -15,31 +17,37 @@ from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.inference.bundled_models import find_model
+from dlvr_plugin.weights.model_zoo import BASICVSR, install_model
 
 OTHER_SOURCES = MANIFEST.with_name('sources.yml')
+SHIPPABLE = ('aerial_', 'budgie_', 'clic_', 'gb82_')  # the sources whose licenses allow shipping trained weights
 
 
 def fetch_images(task: Task, host: str) -> None:
-    """Prepare the folders that a task reads, unless they already contain exactly the listed images."""
+    """Prepare the folders that a task reads."""
     needed = {each.source for each in task.sets.values()} | {each.inputs for each in task.sets.values()}
     needed.add(task.cached.source if task.cached else PHOTOS / 'train')
     for manifest, target in ((MANIFEST, PHOTOS), (OTHER_SOURCES, SOURCES)):
-        sources = yaml.safe_load(manifest.read_bytes())['sources']
-        for source in sources.values():
-            source['files'] = {part: f for part, f in source['files'].items() if target / Path(part).parts[0] in needed}
-        outputs = {target / photo.output for photo in photos_of(sources)}
-        if outputs != {file for folder in {each.parent for each in outputs} for file in folder.glob('[!.]*')}:
-            build(sources, target, host)
+        fetch_listed(yaml.safe_load(manifest.read_bytes())['sources'], target, host, needed)
+
+
+def fetch_listed(sources: Mapping[str, Any], target: Path, host: str, needed: Collection[Path | None]) -> None:
+    """Prepare some subfolders of a manifest's target, unless they already contain exactly the listed images."""
+    for source in sources.values():
+        source['files'] = {part: f for part, f in source['files'].items() if target / Path(part).parts[0] in needed}
+    outputs = {target / photo.output for photo in photos_of(sources)}
+    if outputs != {file for folder in {each.parent for each in outputs} for file in folder.glob('[!.]*')}:
+        build(sources, target, host)
 
 
 def fetch_weights(path: Path, host: str) -> None:
     """Download published weights to their path in ``TASKS``, unless it exists."""
     if path.exists():
         return
-    if path == TASKS['video'].weights:  # its publisher has no direct link
-        raise DataError(f"{path} is missing. Download it from BasicSR's model zoo, as docs/generators.md describes.")
     make_folder(path.parent)
-    if path == TASKS['compressed'].gan:
+    if path == TASKS['video'].weights:
+        install_model(BASICVSR)
+    elif path == TASKS['compressed'].gan:
         write_atomic(path, Path(find_model('realesr-general-wdn')).read_bytes())
     elif path == TASKS['deblurring'].weights:
         with tempfile.TemporaryDirectory() as folder:
@@ -55,7 +63,7 @@ def copy_shippable_photos() -> None:
     """Copy the training photographs whose licenses allow shipping the trained weights."""
     make_folder(folder := Path('datasets/shippable_photos'))
     for photo in (PHOTOS / 'train').iterdir():
-        if photo.name.startswith(('aerial_', 'budgie_', 'clic_', 'gb82_')) and not (folder / photo.name).exists():
+        if photo.name.startswith(SHIPPABLE) and not (folder / photo.name).exists():
             write_atomic(folder / photo.name, photo.read_bytes())
 
 

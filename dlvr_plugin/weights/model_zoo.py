@@ -1,0 +1,201 @@
+"""The weights that can be used by name: published files, and our fine-tuned layers for the official BasicVSR.
+
+Importing this module does not import PyTorch.
+"""
+
+import os
+from functools import cache
+from pathlib import Path
+from typing import NamedTuple
+
+from dlvr_plugin.core.basicsr_api import get_logger
+from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
+from dlvr_plugin.core.names import nearest
+from dlvr_plugin.core.project_root import project_root
+
+BASICVSR = 'basicvsr-reds'
+BASE = 'dlvr_base'
+"""The key in the metadata of a safetensors file that names the published model with its remaining layers."""
+FINETUNED_MODELS = {
+    'basicvsr-learned': 'Clean or lightly compressed video. BasicVSR with LearnedPerceptualLoss.',
+    'basicvsr-paper': "Clean or lightly compressed video. BasicVSR with the paper's method.",
+}
+"""The purpose of each model whose reconstruction layers are bundled. The other layers come from ``BASICVSR``."""
+FINETUNED_FOLDER = Path(__file__).with_name('finetuned')
+
+
+class NamedModel(NamedTuple):
+    """A model that is downloaded from its publisher."""
+
+    purpose: str  # at most 76 characters, for ``dlvr models``
+    scale: int
+    url: str
+    size: int  # in bytes
+    sha256: str  # or its first digits, if only those are published
+    author: str
+    license: str  # SPDX identifier
+    homepage: str
+    option_path: Path | None = None  # of an official BasicSR file, as option files specify it
+
+
+def _real_esrgan(purpose: str, *, scale: int, asset: str, size: int, sha256: str) -> NamedModel:
+    homepage = 'https://github.com/xinntao/Real-ESRGAN'
+    url = f'{homepage}/releases/download/{asset}'
+    return NamedModel(purpose, scale, url, size, sha256, 'Xintao Wang', 'BSD-3-Clause', homepage)
+
+
+def _basicsr(purpose: str, *, file: str, drive_id: str, size: int, scale: int = 4, sha256: str = '') -> NamedModel:
+    url = f'https://drive.usercontent.google.com/download?id={drive_id}&export=download&confirm=t'
+    path, homepage = Path('experiments/pretrained_models', file), 'https://github.com/XPixelGroup/BasicSR'
+    return NamedModel(purpose, scale, url, size, sha256 or path.stem[-8:], 'BasicSR', 'Apache-2.0', homepage, path)
+
+
+# Source: https://github.com/OpenModelDB/open-model-database for Real-ESRGAN, and scripts/download_pretrained_models.py
+# in BasicSR for its files. Rounded sizes are estimated from the number of parameters.
+NAMED_MODELS = {
+    'realesr-general': _real_esrgan(
+        'Noisy or compressed live-action video. Denoises strongly.',
+        scale=4,
+        asset='v0.2.5.0/realesr-general-x4v3.pth',
+        size=4_885_111,
+        sha256='8dc7edb9ac80ccdc30c3a5dca6616509367f05fbc184ad95b731f05bece96292',
+    ),
+    'realesr-general-wdn': _real_esrgan(
+        'Live-action video. Denoises less, and preserves more texture and grain.',
+        scale=4,
+        asset='v0.2.5.0/realesr-general-wdn-x4v3.pth',
+        size=4_885_111,
+        sha256='1641f8c4464b9f097c9fdda5589273713f67cf59f3d909e0bd688f0cee269dca',
+    ),
+    'realesr-anime': _real_esrgan(
+        'Animation. Fast: half the computation of realesr-general.',
+        scale=4,
+        asset='v0.2.5.0/realesr-animevideov3.pth',
+        size=2_504_012,
+        sha256='b8a8376811077954d82ca3fcf476f1ac3da3e8a68a4f4d71363008000a18b75d',
+    ),
+    'realesr-anime-x2': _real_esrgan(
+        'Animation that is already large. As fast as realesr-anime.',
+        scale=2,
+        asset='v0.2.3.0/RealESRGANv2-animevideo-xsx2.pth',
+        size=2_419_014,
+        sha256='27985aa2198711ecd72f9bb274ec7b164e018fc9ce2933daaa7c7ab36a2bd3fe',
+    ),
+    'realesrgan-x4plus': _real_esrgan(
+        'Photographs and live action. Large: 15x the computation of realesr-general.',
+        scale=4,
+        asset='v0.1.0/RealESRGAN_x4plus.pth',
+        size=67_040_989,
+        sha256='4fa0d38905f75ac06eb49a7951b426670021be3018265fd191d2125df9d682f1',
+    ),
+    'realesrgan-x2plus': _real_esrgan(
+        'Photographs and live action. Large: 4x the computation of realesr-general.',
+        scale=2,
+        asset='v0.2.1/RealESRGAN_x2plus.pth',
+        size=67_061_725,
+        sha256='49fafd45f8fd7aa8d31ab2a22d14d91b536c34494a5cfe31eb5d89c2fa266abb',
+    ),
+    BASICVSR: _basicsr(
+        'The official BasicVSR, trained on REDS with bicubic downsampling.',
+        file='BasicVSR/BasicVSR_REDS4-543c8261.pth',
+        drive_id='1wLWdz18lWf9Z7lomHPkdySZ-_GV2920p',
+        size=25_234_632,
+        sha256='543c826113a9efdc971572320a9e259833fc230f843d94f7ef7270c92b5ea4dc',
+    ),
+    'basicvsr-vimeo-bi': _basicsr(
+        'The official BasicVSR, trained on Vimeo-90K with bicubic downsampling.',
+        file='BasicVSR/BasicVSR_Vimeo90K_BIx4-2a29695a.pth',
+        drive_id='1ykIu1jv5wo95Kca2TjlieJFxeV4VVfHP',
+        size=25_234_632,
+        sha256='2a29695a2607a10db193234cae388a2b486862aacf636e0b6f8bc218a9cba401',
+    ),
+    'edvr-m-reds': _basicsr(
+        'The official EDVR-M, trained on REDS with bicubic downsampling.',
+        file='EDVR/EDVR_M_x4_SR_REDS_official-32075921.pth',
+        drive_id='1dd6aFj-5w2v08VJTq5mS9OFsD-wALYD6',
+        size=13_200_000,
+    ),
+    'edvr-l-deblur': _basicsr(
+        'The official EDVR-L, trained on REDS with motion blur.',
+        file='EDVR/EDVR_L_deblur_REDS_official-ca46bd8c.pth',
+        drive_id='1_ma2tgHscZtkIY2tEJkVdU-UP8bnqBRE',
+        size=94_400_000,
+        scale=1,
+    ),
+    'edsr-m': _basicsr(
+        'The official EDSR-M, trained on DIV2K. Requires an option file.',
+        file='EDSR/EDSR_Mx4_f64b16_DIV2K_official-0c287733.pth',
+        drive_id='1bCK6cFYU01uJudLgUUe-jgx-tZ3ikOWn',
+        size=6_100_000,
+    ),
+    'spynet': _basicsr(
+        'The optical flow network for training BasicVSR from scratch. Not a restorer.',
+        file='flownet/spynet_sintel_final-3d2a1287.pth',
+        drive_id='1VZz1cikwTRVX7zXoD247DB7n5Tj_LQpF',
+        size=5_800_000,
+        scale=1,
+        sha256='3d2a1287666aa71752ebaedc06999212886ef476f77d691a1b0006107088e714',
+    ),
+}
+
+
+def is_downloadable(name: str) -> bool:
+    """Return True if a model argument refers to a downloadable model. An existing path takes precedence."""
+    return name in NAMED_MODELS and not Path(name).exists()
+
+
+def is_model_name(path: str | Path) -> bool:
+    """Return True if an argument for weights is the name of a model in this module. A file takes precedence."""
+    return is_downloadable(str(path)) or (str(path) in FINETUNED_MODELS and not os.path.isfile(path))
+
+
+def resolve_weights(path: str | Path) -> Path:
+    """Return the file for a model name, which may start a download (see ``fetch_model``). A path is not changed."""
+    if not is_model_name(path):
+        return Path(path)
+    return fetch_model(str(path)) if str(path) in NAMED_MODELS else FINETUNED_FOLDER / f'{path}.safetensors'
+
+
+def advise_on_missing(path: str | Path) -> str:
+    """Return a hint, with a leading space, if a missing path is an official file or resembles the name of a model."""
+    for name, model in NAMED_MODELS.items():
+        if model.option_path and Path(path).name == model.option_path.name:
+            return f' To download it to {model.option_path.parent}, run: dlvr models --download {name}'
+    is_bare = Path(path).stem == str(path)
+    return nearest(str(path).lower(), [*FINETUNED_MODELS, *NAMED_MODELS]) if is_bare else ''
+
+
+def local_file(model: NamedModel) -> Path:
+    """Return the model's file in the project if it exists, and otherwise its path in the torch.hub cache."""
+    from dlvr_plugin.weights.downloads import cache_folder, cached_path
+
+    if (path := model.option_path) is None:
+        return cached_path(model.url)
+    return next(filter(os.path.lexists, (path, project_root() / path)), cache_folder() / path.name)
+
+
+def fetch_model(name: str) -> Path:
+    """Log the credit for one of ``NAMED_MODELS``, download it if necessary, and return its verified file.
+
+    Raises:
+        DataError: The model cannot be downloaded.
+        CheckpointError: The existing file cannot be read or has the wrong hash.
+    """
+    from dlvr_plugin.weights.downloads import fetch_verified
+
+    _log_credit(name, model := NAMED_MODELS[name])
+    return fetch_verified(model.url, model.sha256, local_file(model))
+
+
+def install_model(name: str) -> Path:
+    """Like ``fetch_model``, but also copy an official BasicSR file to the path that option files specify."""
+    file, target = fetch_model(name), NAMED_MODELS[name].option_path
+    if target is not None and target != file:
+        make_folder(target.parent)
+        write_atomic(target, file.read_bytes())
+    return target or file
+
+
+@cache
+def _log_credit(name: str, model: NamedModel) -> None:
+    get_logger().info(f'{name} is by {model.author}, under the {model.license} license: {model.homepage}')

@@ -1,0 +1,67 @@
+# yaml-language-server: $schema=../schema.json
+# Train the reconstruction layers of basicvsr-paper with the paper's method, on cached features.
+# Run it with: python scripts/bundled_model/train_basicvsr.py basicvsr-paper
+name: train_BasicVSR_zoo_paper
+imports: [options/published/basicvsr_cache.py]
+model_type: DiscriminativeSpaceModel
+host_model: SRModel
+scale: 4
+num_gpu: auto
+manual_seed: 0
+
+datasets:
+  train:
+    name: clips
+    type: CachedBasicVSRDataset
+    dataroot_gt: datasets/basicvsr_zoo/cache
+    repeats: {reds_027: 6, gopro_0477: 6}  # they are longer than the 68 filmed photographs, and have real motion
+
+    num_frame: 3
+    gt_size: 96
+
+    num_worker_per_gpu: 0
+    batch_size_per_gpu: 1
+    dataset_enlarge_ratio: 20
+
+network_g:
+  type: CachedBasicVSRFrame  # restores the center frame of a window, whose features already contain the whole clip
+
+network_t:
+  type: LossNetT
+
+path:
+  pretrain_network_g: basicvsr-reds
+
+train:
+  ema_decay: 0.99
+  optim_g:
+    type: Adam
+    lr: !!float 1e-4
+    betas: [0.9, 0.99]
+  optim_t:
+    type: Adam
+    lr: !!float 1e-4
+    betas: [0.9, 0.99]
+    fused: true
+  scheduler:
+    type: CosineAnnealingRestartLR
+    periods: [3000]
+    restart_weights: [1]
+    eta_min: !!float 1e-6
+  scheduler_t:
+    type: MultiStepLR
+    milestones: [1000000]  # after the last iteration, so the learning rate stays constant
+    gamma: 0.5
+  init_t_iters: 1500
+  total_iter: 4500
+  pixel_opt:
+    type: HuberLoss
+    loss_weight: 3.0
+    delta: 0.01
+  discriminative_opt:
+    random_shift: 16
+
+logger:
+  print_freq: 100
+  save_checkpoint_freq: 500
+  use_tb_logger: true
