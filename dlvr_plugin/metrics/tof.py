@@ -87,15 +87,15 @@ def flow_distance(
 
 
 def _measure(restored: Frame, truth: Frame, context: MetricContext) -> float:
-    true_flow = _flow_to(truth)  # computed first, because all methods share it
-    return flow_distance(_flow_to(restored), true_flow, **context.settings)
+    true_flow = flow_to(truth)  # computed first, because all methods share it
+    return flow_distance(flow_to(restored), true_flow, **context.settings)
 
 
-def _flow_to(frame: Frame) -> np.ndarray:
+def flow_to(frame: Frame) -> np.ndarray:
     """Return the optical flow (h, w, 2) from the previous frame to this frame."""
     previous = frame.previous
     assert previous is not None
-    return frame.once(_flow_to, lambda: farneback_flow(to_grey(previous.image), to_grey(frame.image)), of_pair=True)
+    return frame.once(flow_to, lambda: farneback_flow(to_grey(previous.image), to_grey(frame.image)), of_pair=True)
 
 
 register(

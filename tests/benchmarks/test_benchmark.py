@@ -45,7 +45,8 @@ def pixel_tokens(monkeypatch):
 def test_no_image_or_scene_is_in_two_sets():
     photos_of = import_script('clean_photos').photos_of
     manifests = [
-        yaml.safe_load((QUALITY / name).read_bytes())['sources'] for name in ('clean_photos.yml', 'sources.yml')
+        yaml.safe_load((QUALITY / name).read_bytes())['sources']
+        for name in ('clean_photos.yml', 'sources.yml', '../../bundled_model/basicvsr_clips.yml')
     ]
     photos = [photo for each in manifests for photo in photos_of(each)]
     assert len({photo.sha256 for photo in photos}) == len(photos)
@@ -79,7 +80,7 @@ def test_scores_use_the_documented_frames_of_each_clip(tmp_path, pixel_tokens):
         (found,) = scores.score_set(tmp_path / 'gt', [tmp_path / 'restored'], networks, tmp_path / 'journal')
     assert found['psnr'] == mean(lambda a, b: calculate_psnr(a, b, 8), {'4': (1, 2), '5': (1, 2, 3)})
     assert found['dists'] == mean(lambda a, b: dists(a, b, random_weights=True), {'4': (1, 2), '5': (2,)})
-    assert set(found) == set(tables.COLUMNS) - {'minutes'}
+    assert set(found) == set(tables.COLUMNS) - {'minutes', 'psnr_y'}
 
 
 @pytest.mark.slow

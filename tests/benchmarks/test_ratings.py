@@ -23,12 +23,12 @@ def answer(folders, choose, encoding='utf-8'):
 @pytest.mark.parametrize(
     ('count', 'natural', 'expected'),
     [
-        (6, np.argmax, ['6 to 0, 6 to 0 | 6 to 0, 6 to 0 | Ours |', '0 to 6, 0 to 6 | 0 to 6, 0 to 6 | Bright |']),
-        (6, np.argmin, ['| 0 to 6, 0 to 6 | Inconclusive |', '| 6 to 0, 6 to 0 | Inconclusive |']),
-        (5, np.argmax, ['Inconclusive |'] * 2),  # p = 2 / 32; a second rater of the same crops does not lower it
+        (6, np.argmax, ['| 6 of 6 | 6 of 6 | Sharper, more natural |', '| 0 of 6 | Less sharp, less natural |']),
+        (6, np.argmin, ['| 0 of 6 | Sharper, less natural |', '| 6 of 6 | Less sharp, more natural |']),
+        (5, np.argmax, ['| None |'] * 2),  # p = 2 / 32; a second rater of the same crops does not lower it
     ],
 )
-def test_method_wins_only_if_both_questions_favor_it_significantly(tmp_path, count, natural, expected):
+def test_each_question_has_its_own_share_and_verdict(tmp_path, count, natural, expected):
     methods = gray_crops(count, Dark=50, Bright=200, Ours=100)
     assert ratings.rate(methods, 'Ours', tmp_path) == []
     answer(tmp_path.glob('sharp_*'), np.argmax, 'utf-16')  # as PowerShell saves it
@@ -38,18 +38,26 @@ def test_method_wins_only_if_both_questions_favor_it_significantly(tmp_path, cou
         assert line.endswith(end)
 
 
-def test_verdict_needs_all_raters_and_the_rated_images(tmp_path):
+def test_answers_apply_only_to_the_rated_images(tmp_path):
     ratings.rate(methods := gray_crops(Dark=50, Ours=100), 'Ours', tmp_path)
     answer(tmp_path.glob('*_1_*'), np.argmax)
-    assert '| 8 to 0 | 8 to 0 | Inconclusive |' in tables.rating_table(ratings.rate(methods, 'Ours', tmp_path))
+    assert '| 8 of 8 | 8 of 8 |' in tables.rating_table(ratings.rate(methods, 'Ours', tmp_path))
     assert ratings.rate(gray_crops(Dark=50, Ours=101), 'Ours', tmp_path) == []
 
 
-@pytest.mark.parametrize(('dissenters', 'crops', 'winner'), [(1, 6, 'A'), (2, 6, None), (0, 5, None)])
-def test_each_crop_counts_once_for_its_majority(dissenters, crops, winner):
-    sides = ['right'] * dissenters + ['left'] * (4 - dissenters)
-    answers = [{'crop': crop, 'left': 'A', 'right': 'B', 'answer': side} for crop in range(crops) for side in sides]
-    assert tables.preferred(answers) == winner  # p is 2 / 2**crops
+def test_each_clip_counts_once_for_its_majority():
+    votes = {'a/won': 'left ' * 20, 'b/won': 'right tie tie', 'a/even': 'left right', 'a/lost': 'left right right'}
+    answers = [
+        {'method': 'A', 'crop': f'{clip} y0 x{x}', 'left': 'A', 'right': 'B', 'answer': side}
+        for clip, sides in votes.items()
+        for x, side in enumerate(sides.split())
+    ]
+    assert tables.wins_and_losses(answers) == (1, 2)
+
+
+def test_score_table_averages_clips_without_an_interval():
+    rows = [{'set': 'A', 'method': 'x', 'clip': x, **dict.fromkeys(tables.COLUMNS, x)} for x in (1.0, 2.0)]
+    assert tables.score_table(rows).splitlines()[2:] == ['| A | x | 1.500 | 1.500 | 1.50 | 1.50 | 1.5 | 1.500 |']
 
 
 def test_score_table_averages_seeds_and_keeps_missing_values_empty(tmp_path):

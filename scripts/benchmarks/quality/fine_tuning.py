@@ -20,11 +20,13 @@ _GENERATORS = 'scripts/benchmarks/quality/generators.py'
 
 
 class Method(NamedTuple):
-    """The loss that is added to L1, as ``perceptual_opt``, the length of the run, and modules that the loss needs."""
+    """The ``perceptual_opt`` of a run, its length, and the modules that the loss needs."""
 
     loss: Mapping[str, Any] | None
     iterations: int
     imports: Sequence[str] = ()
+    pixel_loss: Mapping[str, Any] | None = None  # replaces L1
+    is_paper: bool = False  # train with the task's option file for the paper's method
 
 
 class Model(NamedTuple):
@@ -38,6 +40,14 @@ class Model(NamedTuple):
 
 
 def _options(task: Task, method: Method) -> dict[str, Any]:
+    if method.is_paper:
+        return {
+            'imports': [_GENERATORS],
+            'train.init_t_iters': (only_t := method.iterations // 3),
+            'train.total_iter': method.iterations,
+            'train.scheduler.periods': [method.iterations - only_t],
+            'train.perceptual_opt': method.loss,
+        }
     cache = {
         'type': 'CachedFrameDataset',
         'name': task.name,
@@ -56,6 +66,7 @@ def _options(task: Task, method: Method) -> dict[str, Any]:
         'train.scheduler.periods': [method.iterations],
         'train.perceptual_opt': method.loss,
         'logger.print_freq': min(method.iterations, 25),
+        **({'train.pixel_opt': method.pixel_loss} if method.pixel_loss else {}),
         **({'datasets.train': cache} if task.cached else {}),
         **task.options,
     }
@@ -70,6 +81,8 @@ def sweep_of(task: Task, methods: Mapping[str, Method], seeds: Sequence[int]) ->
         code = [hash_file(Path(each)) for each in method.imports]
         name = f'{label} {method.iterations} {digest_of([method.loss, code])[:4]}'
         cases[name] = {'label': label, 'options': _options(task, method) | start}
+        if method.is_paper:
+            cases[name]['base'] = task.paper
     adapted = {'base': _BASE, 'seeds': 'shared', 'options': _options(task, Method(None, task.adaptation))}
     test = {
         'imports': [_GENERATORS],

@@ -15,7 +15,7 @@ from typing import Any
 
 import yaml
 from flags import add_shared_flags, enter_checkout, existing_file, positive
-from tasks import ROWS, TASKS
+from tasks import RIVALS, ROWS, TASKS
 
 
 def _named_loss(text: str) -> tuple[str, dict[str, Any]]:
@@ -43,7 +43,10 @@ def parse(words: list[str] | None = None) -> argparse.Namespace:
     mode(
         '--quick', const='quick', help='train only ours and each --loss, for 500 iterations, and use the validation set'
     )
+    mode('--validate', const='validation', help='evaluate the full runs on the validation set')
     mode('--tune-lpips', const='tuning', help="search for LPIPS's best network and weight on the validation set")
+    text = "train only these rows in addition to ours, such as L1 'Paper method' (default: all)"
+    add('--rivals', nargs='+', choices=RIVALS, metavar='ROW', help=text)
     text = "add a row with this perceptual_opt, such as 'Weak={loss_weight: 0.5}'; can be repeated"
     add('--loss', type=_named_loss, action='append', default=[], metavar='NAME=YAML', help=text)
     text = 'Python file that registers the type of a --loss'

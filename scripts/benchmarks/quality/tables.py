@@ -2,23 +2,25 @@
 
 import csv
 import io
+import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
-from statistics import fmean, geometric_mean, multimode
+from statistics import fmean, geometric_mean
 from typing import Any
 
 from runs import format_mean, markdown
 from scipy.stats import binomtest
 
 Row = Mapping[str, Any]
-QUESTIONS = ('sharp', 'natural')
+QUESTIONS = {'sharp': ('sharper', 'less sharp'), 'natural': ('more natural', 'less natural')}
 RATERS = 2  # per question
 COLUMNS = {  # the heading and the decimals
     'lpips': ('LPIPS ↓', 3),
     'dists': ('DISTS ↓', 3),
     'dinov2': ('DINOv2 ↓', 3),
     'psnr': ('PSNR (dB) ↑', 2),
+    'psnr_y': ('Y-PSNR (dB) ↑', 2),
     'mosaic': ('Mosaic (%) ↓', 1),
     'aliasing': ('Aliasing ↓', 2),
     'grid': ('Grid (%) ↓', 2),
@@ -26,6 +28,7 @@ COLUMNS = {  # the heading and the decimals
     'tof': ('tOF ↓', 3),
     'minutes': ('Minutes', 0),
 }
+_CLIP_COLUMNS = ('lpips', 'dists', 'psnr', 'psnr_y', 'mosaic', 'tof')
 
 
 def csv_bytes(rows: Sequence[Row]) -> bytes:
@@ -51,7 +54,15 @@ def grouped(rows: Iterable[Row], *keys: str) -> dict[tuple[Any, ...], list[Row]]
 
 
 def score_table(rows: Sequence[Row]) -> str:
-    """Format one line per set and method, with 95% Student intervals if there are several seeds."""
+    """Format one line per set and method, with 95% Student intervals if there are several seeds.
+
+    Rows for single clips are averaged.
+    """
+    if any('clip' in row for row in rows):
+        rows = [
+            {'set': name, 'method': method, **{key: fmean(float(row[key]) for row in clips) for key in _CLIP_COLUMNS}}
+            for (name, method), clips in grouped(rows, 'set', 'method').items()
+        ]
     shown = {key: column for key, column in COLUMNS.items() if any(row.get(key, '') != '' for row in rows)}
     lines, previous = [], None
     for (name, method), runs in grouped(rows, 'set', 'method').items():
@@ -73,28 +84,28 @@ def best_method(rows: Sequence[Row]) -> str:
     return max(tied, key=lambda name: fmean(float(row['psnr']) for row in runs[name]))[0]
 
 
-def preferred(answers: Sequence[Row]) -> str | None:
-    """Return the method that the answers to one question favor at the 5% level of a sign test, or None.
+def wins_and_losses(answers: Sequence[Row]) -> tuple[int, int]:
+    """Return the number of clips or images on which the method has more votes than its rival, and fewer.
 
-    The raters see the same crops, so each crop counts once, for the method with more votes.
+    The crops of a clip are correlated, and all raters see the same crops, so each clip or image counts once.
     """
-    crops: Counter[str] = Counter()
-    for votes in grouped(answers, 'crop').values():
-        if len(leaders := multimode(row[row['answer']] for row in votes if row['answer'] != 'tie')) == 1:
-            crops.update(leaders)
-    return next((m for m, wins in crops.most_common(1) if binomtest(wins, crops.total()).pvalue < 0.05), None)
+    leads: Counter[str] = Counter()
+    for row in answers:
+        if row['answer'] != 'tie':
+            leads[re.sub(r' y\d+ x\d+$', '', row['crop'])] += 1 if row[row['answer']] == row['method'] else -1
+    return sum(lead > 0 for lead in leads.values()), sum(lead < 0 for lead in leads.values())
 
 
 def rating_table(rows: Sequence[Row]) -> str:
-    """Format each rater's wins and losses per comparison. A method wins only if it wins under both questions."""
+    """Format the method's share of the wins per question, and name each lead that passes a sign test at 5%."""
     lines = []
     for (method, rival), answers in grouped(rows, 'method', 'rival').items():
-        cells, winners = [], set()
-        for question in QUESTIONS:
-            asked = [row for row in answers if row['question'] == question]
-            votes = [Counter(row.get(row['answer']) for row in each) for each in grouped(asked, 'rater').values()]
-            cells.append(', '.join(f'{each[method]} to {each[rival]}' for each in votes))
-            winners.add(preferred(asked) if len(votes) >= RATERS else None)
-        winner = winners.pop() if len(winners) == 1 else None
-        lines.append([f'{method} against {rival}', *cells, winner or 'Inconclusive'])
-    return markdown(['Model-labelled pairs', *map(str.capitalize, QUESTIONS), 'Winner'], lines)
+        cells, findings = [], []
+        for question, (better, worse) in QUESTIONS.items():
+            wins, losses = wins_and_losses([row for row in answers if row['question'] == question])
+            cells.append(f'{wins} of {total}' if (total := wins + losses) else '')
+            if total and binomtest(wins, total).pvalue < 0.05:
+                findings.append(better if wins > losses else worse)
+        lines.append([f'{method} against {rival}', *cells, ', '.join(findings).capitalize() or 'None'])
+    headings = (f'Wins, {question}' for question in QUESTIONS)
+    return markdown(['Model-labelled pairs', *headings, 'Significant difference'], lines)

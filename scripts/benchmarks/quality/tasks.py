@@ -10,8 +10,10 @@ SOURCES, MODELS = DATA / 'sources', Path('experiments/pretrained_models')
 VALIDATION = 'Validation'
 START, GAN, L1, FROZEN, OURS, TRUTH = 'Starting model', 'Published GAN', 'L1', 'Frozen features', 'Ours', 'Ground truth'
 LPIPS = {'alex': 'L1 + LPIPS-Alex', 'squeeze': 'L1 + LPIPS-Squeeze', 'vgg': 'L1 + LPIPS-VGG'}
-PREVIOUS = 'Backbone recipe'
-ROWS = (START, GAN, L1, *LPIPS.values(), FROZEN, PREVIOUS, OURS, TRUTH)
+PREVIOUS, BLENDED = 'Backbone recipe', ', blended'
+PAPER, PAPER_TERMS, LPIPS_TERMS = 'Paper method', 'Paper method + terms', 'L1 + LPIPS-Alex + terms'
+RIVALS = (L1, *LPIPS.values(), LPIPS_TERMS, PAPER, PAPER_TERMS, FROZEN, PREVIOUS)
+ROWS = (START, GAN, *RIVALS, OURS, TRUTH)
 
 
 @dataclass(frozen=True)
@@ -43,6 +45,7 @@ class Task:
     excess_weight: float = 0  # the best setting of the backbone recipe
     lpips: Mapping[str, float]  # the loss weight for each network that gets a row, from run.py --tune-lpips
     gan: Path | None = None
+    paper: str | None = None  # option file of the paper's method, which also adds the rows with AntialiasingLoss
 
 
 _HELD_OUT = ClipSet(PHOTOS / 'val', (192, 192), step=2, rated=(1, 1))
@@ -64,6 +67,7 @@ _TASKS = (
         weights=MODELS / 'BasicVSR/BasicVSR_REDS4-543c8261.pth',
         cached=ClipSet(SOURCES / 'DAVIS_train'),
         options={'datasets.train.gt_size': 96},
+        paper='options/published/train_BasicVSR_paper_short.yml',
         sets={
             VALIDATION: ClipSet(SOURCES / 'DAVIS_val', rated=(1, 2)),
             'Vid4': ClipSet(SOURCES / 'Vid4', rated=(2, 2)),

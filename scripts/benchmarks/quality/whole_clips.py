@@ -1,0 +1,109 @@
+"""Test the shipped BasicVSR models on all of Vid4 and the REDS4 clip 020, without skipping frames or borders.
+
+The models share their propagation, so it is computed once. The command downloads the clips, needs 16 GB of memory, and
+writes to results/benchmark/whole_clips. Run it again to resume, or to count new answers of raters.
+"""
+
+import argparse
+import sys
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+
+import numpy as np
+import torch
+import yaml
+from artifacts import phase_variation
+from clean_photos import HOST
+from comparison import Comparison
+from downloads import fetch_listed, fetch_weights
+from fine_tuning import Model
+from flags import add_shared_flags, enter_checkout, existing_file
+from tables import Row
+from tasks import DATA, TASKS, ClipSet
+
+from dlvr_plugin.clips.clip_reader import ClipReader
+from dlvr_plugin.core.command import exit_code_of
+from dlvr_plugin.core.filesystem.files import atomic_folder
+from dlvr_plugin.data.preparation.build import write_clip
+from dlvr_plugin.evaluation.evaluation_run import EvaluationRun
+from dlvr_plugin.evaluation.protocol import Protocol
+from dlvr_plugin.metrics import METRICS
+from dlvr_plugin.metrics.frames import Frame
+from dlvr_plugin.metrics.spec import MetricContext
+from dlvr_plugin.metrics.tof import flow_to
+from dlvr_plugin.weights.model_zoo import FINETUNED_MODELS, resolve_weights
+
+SOURCES = DATA / 'whole_clips/sources'
+SETS = {'REDS': ClipSet(SOURCES / 'REDS', rated=(2, 4)), 'Vid4': ClipSet(SOURCES / 'Vid4', rated=(2, 2))}
+TASK = replace(TASKS['video'], name='whole_clips', sets=SETS)
+_DISTS_STEP = 10  # frames; on a CPU, DISTS of all frames would take longer than everything else
+
+
+def flow_mse(restored: Frame, truth: Frame, context: MetricContext | None = None) -> float:
+    """Return the mean squared error of the flow's components, as another reading of the paper's tOF."""
+    return float(np.square(flow_to(restored) - flow_to(truth)).mean(dtype=np.float64))
+
+
+def thinned(folder: Path) -> Path:
+    """Return a folder with every tenth frame of each clip, starting with the sixth."""
+    if not (target := folder.with_name(f'{folder.name}_thinned')).exists():
+        reader = ClipReader(folder)
+        with atomic_folder(target) as partial:
+            for clip in reader.names:
+                write_clip(partial / clip, list(reader.read_frames(clip))[_DISTS_STEP // 2 :: _DISTS_STEP])
+    return target
+
+
+class WholeClips(Comparison):
+    """A comparison with one row per clip, under the protocol of BasicSR's test files."""
+
+    def score(self, models: Sequence[Model]) -> list[Row]:
+        """Return one row per set, model and clip."""
+        METRICS.setdefault('flow_mse', replace(METRICS['tof'], name='flow_mse', measure=flow_mse, function=None))
+        rows: list[Row] = []
+        for name in self.sets:
+            gt, folders = self.restore(name, models)
+            rgb = self.evaluate(gt, folders, ['lpips', 'psnr', 'ssim', 'tof', 'flow_mse', 'grid'])
+            luma = self.evaluate(gt, folders, ['psnr'], color_space='y')
+            dists = self.evaluate(thinned(gt), list(map(thinned, folders)), ['dists'])
+            for index, model in enumerate(models):
+                for clip, scores in rgb[index].items():
+                    mosaic = phase_variation(ClipReader(folders[index]).read_frames(clip), TASK.scale)
+                    others = {**dists[index][clip], 'psnr_y': luma[index][clip]['psnr'], 'mosaic': float(mosaic)}
+                    rows.append({'set': name, 'method': model.method, 'clip': clip, **scores, **others})
+        return rows
+
+    def evaluate(self, gt: Path, folders: Sequence[Path], metrics: list[str], **protocol: str) -> list[dict[str, Row]]:
+        """Return the scores of each folder by clip."""
+        methods = EvaluationRun(
+            ClipReader(gt),
+            {folder.name: ClipReader(folder) for folder in folders},
+            metrics=metrics,
+            protocol=Protocol(skip_frames=0, crop_border=0, **protocol),
+            networks=self.networks,
+            journal=self.root / '.scores.jsonl',
+            num_workers=0,
+        ).run()['methods']
+        return [{clip: each['mean'] for clip, each in methods[folder.name]['clips'].items()} for folder in folders]
+
+
+def run(args: argparse.Namespace) -> None:
+    """Download the clips and the official weights, and write the results."""
+    fetch_weights(TASK.weights, args.mirror)
+    sources = yaml.safe_load(Path(__file__).with_suffix('.yml').read_bytes())['sources']
+    fetch_listed(sources, SOURCES, args.mirror, [each.source for each in SETS.values()])
+    rivals = [Model('LPIPS rival', args.rival)] if args.rival else []
+    shipped = [Model(name, resolve_weights(name)) for name in reversed(FINETUNED_MODELS)]
+    WholeClips(TASK, args).report([Model('Official weights', TASK.weights), *rivals, *shipped])
+
+
+if __name__ == '__main__':
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    text = "checkpoint of the video benchmark's row 'L1 + LPIPS-Alex + terms', to test it in addition"
+    parser.add_argument('--rival', type=existing_file, metavar='FILE', help=text)
+    parser.add_argument('--mirror', default=HOST, metavar='URL', help=f'host with the same paths as {HOST}')
+    add_shared_flags(parser)
+    enter_checkout(args := parser.parse_args(namespace=argparse.Namespace(mode='test')))
+    args.device = args.device or ('cuda' if torch.cuda.is_available() else 'cpu')
+    sys.exit(exit_code_of(lambda: run(args)))
