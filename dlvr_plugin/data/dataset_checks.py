@@ -4,7 +4,10 @@ BasicSR's datasets compute frame numbers instead of listing files, and pair LQ a
 checks, mismatched data could crash a run after hours, or outputs could be compared with the wrong ground-truth frames.
 """
 
+import os
+import re
 from collections.abc import Callable, Mapping, Sized
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
@@ -66,13 +69,30 @@ def _check_partners(info: Mapping[str, Any]) -> None:
         if lq.name == gt.name or lq.parent == gt.parent:
             continue
         lq_names, gt_names = ({each.name for each in clip.parent.glob('[!.]*') if each.is_dir()} for clip in (lq, gt))
-        has_other_partner = lq.name in gt_names or gt.name in lq_names
+        lq_cores, gt_cores = _cores_of(frozenset(lq_names)), _cores_of(frozenset(gt_names))
+        fewer, more = sorted((set(lq_cores.values()), set(gt_cores.values())), key=len)
+        is_reordered = len(fewer) > 1 and fewer <= more and lq_cores.get(lq.name) != gt_cores.get(gt.name)
+        has_other_partner = lq.name in gt_names or gt.name in lq_names or is_reordered
         are_all_renamed = len(lq_names) == len(gt_names) and not lq_names & gt_names
         if has_other_partner or not (are_all_renamed or lq.name in gt.name or gt.name in lq.name):
             raise DataError(
                 f'{lq} would be compared with {gt}, because BasicSR pairs clips by position. Give both folders the '
-                'same clips, or list the clips in a meta_info_file.'
+                'same clips with the same names, or list the clips in a meta_info_file.'
             )
+
+
+@lru_cache(maxsize=2)
+def _cores_of(names: frozenset[str]) -> dict[str, tuple[str, ...]]:
+    """Return the words and numbers of each name, without the prefix and the suffix that all names share.
+
+    >>> sorted(_cores_of(frozenset({'clip01_x4', 'Clip10_x4'})).values())
+    [('1',), ('10',)]
+    """
+    cores = [tuple(word.lstrip('0') for word in re.findall(r'\d+|[^\W\d_]+', name.lower())) for name in names]
+    for _ in ('prefix', 'suffix'):
+        shared = len(os.path.commonprefix(cores))  # noqa: RUF071 (these are not paths)
+        cores = [each[shared:][::-1] for each in cores]
+    return dict(zip(names, cores, strict=True))
 
 
 def _check_reds(options: Mapping[str, Any]) -> None:

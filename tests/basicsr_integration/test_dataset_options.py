@@ -1,8 +1,10 @@
 """Both entry points report missing dataset options, and mismatched or empty test sets."""
 
 import shutil
+from contextlib import nullcontext
 
 import pytest
+from basicsr.data import build_dataset
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from tests.helpers import video_test_set
@@ -89,3 +91,30 @@ def test_script_only_warns_if_the_clips_are_paired_correctly(opt, pipeline, clip
     pipeline(opt)
     assert any('is missing from' in line for line in host_log)
     assert len(list((tmp_path / 'results').rglob('*.png'))) == 14
+
+
+@pytest.mark.parametrize(
+    ('gt', 'lq', 'is_wrong'),
+    [
+        ('clip1 clip2 clip10', 'clip1_x4 clip2_x4 clip10_x4', True),
+        ('city city2 walk', 'city_lr city2_lr walk_lr', True),
+        ('01 02 10', 'lq1 lq2 lq10', True),
+        ('clip1 clip2 clip3', '0 1 2', False),
+    ],
+)
+def test_renamed_clips_are_rejected_only_if_their_order_changes(opt, pipeline, clip_root, tmp_path, gt, lq, is_wrong):
+    opt['datasets']['test_1']['meta_info_file'] = opt['val']['metrics'] = None
+    for part, names in (('GT', gt), ('X4', lq)):
+        for clip, name in zip(sorted((clip_root / part).glob('0*')), names.split(), strict=True):
+            clip.rename(clip.with_name(name))
+    with pytest.raises(DataError) if is_wrong else nullcontext():
+        pipeline(opt)
+    assert len(list((tmp_path / 'results').rglob('*.png'))) == (0 if is_wrong else 21)
+
+
+@pytest.mark.parametrize('line', ['"001 100 (240","432","3)"', '001 100 (240,about 432,3)'])
+def test_malformed_meta_line_is_named(tmp_path, line):
+    (file := tmp_path / 'meta.txt').write_text(f'000 100 (240,432,3)\n{line}\n')
+    roots = {'dataroot_gt': 'a', 'dataroot_lq': 'b', 'dataroot_flow': None}
+    with pytest.raises(DataError, match='meta.txt, line 2'):
+        build_dataset({'type': 'REDSDataset', 'num_frame': 3, 'meta_info_file': str(file), **roots})

@@ -11,6 +11,7 @@ import sys
 from typing import Any
 
 from dlvr_plugin.clips.clip_store import format_meta_line, read_meta_info
+from dlvr_plugin.core.basicsr_api import source_of
 from dlvr_plugin.core.filesystem.regular_files import read_list
 
 # Only these modules are patched, because modules added by a fork may read other kinds of text files.
@@ -33,6 +34,8 @@ def _open_list(path: Any, mode: str = 'r', **kwargs: Any) -> Any:
 def _open_clip_list(path: Any, mode: str = 'r', **kwargs: Any) -> Any:
     lines = read_list(path).values() if mode == 'r' and os.path.isfile(path) else ()
     # A fork may use the columns after the frame count differently, so a list of clips is passed on unchanged.
-    if mode != 'r' or (lines and all(re.match(r'\S+ \d+ \S', line) for line in lines)):
+    is_stock = "frame_num, _ = line.split(' ')" in source_of(sys.modules['basicsr.data.reds_dataset'])
+    pattern = r'[^\s"]+ \d+ \S+' + ('$' if is_stock else '')
+    if mode != 'r' or (lines and all(re.match(pattern, line) for line in lines)):
         return _open_list(path, mode, **kwargs)
     return io.StringIO(''.join(format_meta_line(clip, *info) for clip, info in read_meta_info(path).items()))
