@@ -11,7 +11,10 @@ from dlvr_plugin.core.errors import InvalidValueError, with_causes
 from dlvr_plugin.core.machine_errors import PYTORCH_BUILDS, explain_unsupported_gpu
 from dlvr_plugin.core.platforms import has_nvidia_driver
 
-LESS_MEMORY = 'Lower batch_size_per_gpu or gt_size for training, or use shorter clips or smaller frames for testing.'
+LESS_MEMORY = (
+    'Lower batch_size_per_gpu or gt_size for training. For testing, use smaller frames, or split long clips with '
+    'val.chunk_frames.'
+)
 
 _OUT_OF_MEMORY = re.compile(r"out of memory|can't allocate memory|not enough memory|STATUS_\w*ALLOC(ATION)?_FAILED")
 

@@ -311,6 +311,13 @@ class ClipTestDataset(Dataset):
             tensors['lq'] = tensors['lq'][0]
         return {**tensors, **sample}
 
+    def read_frames(self, index: int) -> Iterator[dict[str, Any]]:
+        """Yield ``lq`` (3, h, w), ``gt`` (3, H, W) and ``lq_path`` for each frame of a clip, one at a time."""
+        first = self.data_info['folder'].index(clip := self.folders[index])
+        for frame in range(self._lengths[clip]):
+            tensors = {name: each[0] for name, each in self._read(clip, [frame], [frame]).items()}
+            yield {**tensors, 'lq_path': self.data_info['lq_path'][first + frame]}
+
     def _window(self, frame: int, length: int) -> list[int]:
         return window_indices(frame, length, self.num_frame, padding=self.options.padding)
 

@@ -15,6 +15,7 @@ from dlvr_plugin.core.filesystem.run_folder import RunFolder
 from dlvr_plugin.core.log import log_start, set_up_log, shows_next_steps
 from dlvr_plugin.core.platforms import format_command
 from dlvr_plugin.core.stop_request import StopRequest
+from dlvr_plugin.data.clip_frames import disable_clip_caches
 from dlvr_plugin.data.dataset_checks import build_checked_dataset
 from dlvr_plugin.evaluation.compared_clips import ComparedClips, pair_clips
 from dlvr_plugin.evaluation.evaluation_file import GROUND_TRUTH, INPUT
@@ -67,6 +68,7 @@ def prepare_test(opt: dict[str, Any], given: Refuses) -> tuple[Any, list[Any]]:
         load_metrics(opt['val'])  # load these first, because their weights may have to be downloaded
     if not opt['datasets']:
         raise InvalidValueError('datasets is empty. Add at least one dataset to test.')
+    disable_clip_caches(opt)
     loaders = {}
     for phase, options in sorted(opt['datasets'].items()):
         with naming_sections(given, 'datasets', phase):

@@ -1,5 +1,6 @@
 """Inference on validation and test datasets of any type, optionally split across processes."""
 
+from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import groupby
@@ -7,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
+import torch
 from basicsr.models.base_model import BaseModel
 from basicsr.utils import get_root_logger, tensor2img
 from torch import Tensor
@@ -14,12 +16,17 @@ from torch.utils.data import Dataset, default_collate
 
 from dlvr_plugin.archs import spec_of
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
+from dlvr_plugin.core.registries import is_of_plugin
+from dlvr_plugin.data.clip_frames import read_clip_frames
 from dlvr_plugin.inference.feature_cache import cached_windows
 from dlvr_plugin.inference.padding import crop_result, fit_frames
+from dlvr_plugin.inference.strategies import OverlappingChunks, ScenePart
 from dlvr_plugin.ops.steady import FilterState, steady_step
+from dlvr_plugin.options.validation_options import ValidationOptions
 
 RunSample = Callable[[dict[str, Any]], dict[str, Tensor]]
 """A function that restores a single-sample batch and returns the result of ``get_current_visuals``."""
+_Output = tuple[str, Tensor, Tensor | None, Tensor]  # a name or '', the result, the ground truth and the input
 
 
 @dataclass(frozen=True)
@@ -55,21 +62,21 @@ class ShortClips(Dataset[Any]):
     """
 
     def __init__(self, dataset: Dataset[Any], num_frames: int) -> None:
-        self._dataset, self._num_frames = dataset, num_frames
+        self.dataset, self.num_frames = dataset, num_frames
         info = getattr(dataset, 'data_info', None)
         self._has_clips = info is not None and len(info['idx']) != len(self)
 
     def __getattr__(self, name: str) -> Any:
-        return getattr(self._dataset, name)
+        return getattr(self.dataset, name)
 
     def __len__(self) -> int:
-        return len(self._dataset)  # type: ignore[arg-type]
+        return len(self.dataset)  # type: ignore[arg-type]
 
     def __getitem__(self, index: int) -> dict[str, Any]:
-        sample = self._dataset[index]
+        sample = self.dataset[index]
         if not self._has_clips:
             return sample
-        return {name: value[: self._num_frames] if name in ('lq', 'gt') else value for name, value in sample.items()}
+        return {name: value[: self.num_frames] if name in ('lq', 'gt') else value for name, value in sample.items()}
 
 
 def share_samples(samples: list[tuple[str, int, int]], rank: int, world_size: int, *, by_clip: bool) -> list[int]:
@@ -136,31 +143,91 @@ def _restore(
     is_needed: bool,
 ) -> Iterator[RestoredFrame]:
     clip, first, num_frames = place
-    batch = default_collate([dataset[index]])
-    results, truths, inputs = _run_model(model, batch, run, where=f'Clip {clip}' if clip else f'Image {index}')
-    if truths is not None and len(truths) != len(results):
-        raise InvalidValueError(
-            f'num_frame does not match network_g: the network restores {len(results)} frame(s) per sample, but the '
-            f'sample has {len(truths)} ground-truth frame(s). Set num_frame to -1 for a whole-clip network, or to 1 '
-            'for a single-image network.'
+    where = f'Clip {clip}' if clip else f'Image {index}'
+    if _uses_chunks(model.opt, dataset):
+        whole, limit = (
+            (dataset.dataset, dataset.num_frames) if isinstance(dataset, ShortClips) else (dataset, num_frames)
         )
-    names = _flatten_strings(batch.get('lq_path'))
-    for offset, result in enumerate(results):
-        # A recurrent model that returns only the center frame has as many inputs as a sliding-window model.
-        lq = inputs[offset] if len(inputs) == len(results) else inputs[len(inputs) // 2]
-        name = f'{first + offset:08d}'
-        if len(names) == len(results) or (names and len(results) == 1):
-            name = Path(names[offset] if len(names) == len(results) else names[len(names) // 2]).stem
+        outputs = _restore_chunks(model, read_clip_frames(whole, index), min(num_frames, limit), run, where)
+    else:
+        outputs = _restore_sample(model, dataset, index, run, where)
+    for offset, (name, result, gt, lq) in enumerate(outputs):
+        name = name or f'{first + offset:08d}'
         if not result.sum().isfinite():
             problem = f'network_g returned NaN or infinity for frame {name}{f" of clip {clip}" if clip else ""}.'
             if not model.opt['is_train']:
                 raise CheckpointError(f'{problem} Check the weights in path.pretrain_network_g and the input range.')
             get_root_logger().warning(f'{problem} The metrics from this validation run are unreliable.')
         result = smooth(lq, result, is_first=first + offset == 0)
-        truth = None if truths is None else tensor2img(truths[offset])
+        truth = None if gt is None else tensor2img(gt)
         number, count = (first + offset, num_frames) if clip else (index, num_frames)
         shown = lq[:, : 3 if lq.shape[1] >= 3 else 1]  # an input can have more channels, such as a noise map
         yield RestoredFrame(clip, number, count, name, tensor2img(result), truth, tensor2img(shown), is_needed)
+
+
+def _restore_sample(model: BaseModel, dataset: Any, index: int, run: RunSample | None, where: str) -> Iterator[_Output]:
+    batch = default_collate([dataset[index]])
+    results, truths, inputs = _run_model(model, batch, run, where=where)
+    if truths is not None and len(truths) != len(results):
+        raise InvalidValueError(
+            f'num_frame does not match network_g: the network restores {len(results)} frame(s) per sample, but the '
+            f'sample has {len(truths)} ground-truth frame(s). Set num_frame to -1 for a whole-clip network, or to 1 '
+            'for a single-image network.'
+        )
+    paths = _flatten_strings(batch.get('lq_path'))
+    if len(results) == 1:  # a sliding-window model, or a recurrent model that returns only the center frame
+        paths = paths[len(paths) // 2 :][:1]
+    for offset, result in enumerate(results):
+        name = _name_frame(model, dataset, Path(paths[offset])) if len(paths) == len(results) else ''
+        lq = inputs[offset] if len(inputs) == len(results) else inputs[len(inputs) // 2]
+        yield name, result, None if truths is None else truths[offset], lq
+
+
+def _name_frame(model: BaseModel, dataset: Any, path: Path) -> str:
+    """Return BasicSR's name for a frame. All Vimeo-90K sequences form one clip, and have the same file names."""
+    options = getattr(dataset, 'opt', {})
+    is_video = bool(getattr(dataset, 'data_info', None)) and not is_of_plugin(type(dataset))
+    if is_video and getattr(model, 'center_frame_only', False):
+        return '_'.join(path.parts[-3:-1]) or path.stem
+    if is_video and 'vimeo' in f'{options.get("name")} {type(dataset).__name__}'.lower():
+        return '_'.join((*path.parts[-3:-1], path.stem))
+    return path.stem
+
+
+def _uses_chunks(opt: dict[str, Any], dataset: Any) -> bool:
+    """Return True if ``val.chunk_frames`` is set and the dataset returns whole clips."""
+    has_clips = hasattr(dataset, 'folders') and not getattr(dataset, 'is_windowed', False)
+    return has_clips and bool((opt.get('val') or {}).get('chunk_frames')) and len(dataset) == len(dataset.folders)
+
+
+def _restore_chunks(
+    model: BaseModel, frames: Iterator[dict[str, Any]], length: int, run: RunSample | None, where: str
+) -> Iterator[_Output]:
+    options, spec = ValidationOptions.from_section(model.opt['val']), spec_of(model.opt.get('network_g'))
+    waiting: deque[dict[str, Any]] = deque()
+
+    def read() -> Iterator[Tensor]:
+        for frame in frames:
+            waiting.append(frame)
+            yield frame['lq'][None]
+
+    def restore(clip: Tensor) -> Tensor:
+        if len(results := _run_model(model, {'lq': clip}, run, where=where)[0]) != clip.shape[1]:
+            raise InvalidValueError(
+                f'val.chunk_frames requires a model that restores all frames, got {len(results)} of {clip.shape[1]}. '
+                'Remove the option.'
+            )
+        return torch.stack(results, dim=1)
+
+    chunks = OverlappingChunks(
+        restore,
+        length=options.chunk_frames or length,
+        overlap=options.chunk_overlap,
+        min_frames=spec.min_frames if spec else 1,
+    )
+    for result in chunks.restore(read(), ScenePart(0, length, 0, length)):
+        frame = waiting.popleft()
+        yield Path(frame.get('lq_path', '')).stem, result, frame.get('gt'), frame['lq'][None]
 
 
 def _run_model(

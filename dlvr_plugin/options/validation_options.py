@@ -5,7 +5,7 @@ from dataclasses import dataclass, fields
 from typing import Annotated, Any, Literal
 
 from dlvr_plugin.core.choices import DEFAULT_STEADY_STRENGTH, MissingPolicy, NanPolicy
-from dlvr_plugin.core.declarations import NOT_NEGATIVE, Range, check_fields
+from dlvr_plugin.core.declarations import NOT_NEGATIVE, POSITIVE, Range, check_fields
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -20,6 +20,8 @@ class ValidationOptions:
         pbar: Whether to show a progress bar.
         steady: Flicker removal, as in ``dlvr restore --steady``: true, or a strength between 0 and 1.
         missing: Whether a metric whose weights cannot be downloaded raises an error, or is skipped with a warning.
+        chunk_frames: Frames per chunk for whole-clip networks, which limits the memory; None restores whole clips.
+        chunk_overlap: Context frames on each side of a chunk.
     """
 
     skip_frames: Annotated[int, NOT_NEGATIVE] = 0
@@ -29,6 +31,8 @@ class ValidationOptions:
     pbar: bool = True
     steady: bool | Annotated[float, Range(minimum=0, maximum=1)] = False
     missing: MissingPolicy = 'error'
+    chunk_frames: Annotated[int, POSITIVE] | None = None
+    chunk_overlap: Annotated[int, NOT_NEGATIVE] = 10
 
     def __post_init__(self) -> None:
         check_fields(self, 'val')
