@@ -11,11 +11,12 @@ import numpy as np
 
 from dlvr_plugin.basicsr_integration.patch import replace_everywhere
 from dlvr_plugin.clips.lmdb_records import RawRecord, RecordMap, is_raw, prefetch
-from dlvr_plugin.core.basicsr_api import from_basicsr, is_missing
+from dlvr_plugin.core.basicsr_api import from_basicsr, hash_source, is_missing
 from dlvr_plugin.core.errors import DataError
 
 reds_dataset, img_util = from_basicsr('data.reds_dataset'), from_basicsr('utils.img_util')
 LmdbBackend = from_basicsr('utils.file_client', 'LmdbBackend')
+_STOCK_CROP = '459dc574dc48749f'  # paired_random_crop in BasicSR 1.4.2
 
 
 @functools.cache
@@ -24,12 +25,14 @@ def install() -> None:
     if not is_missing(LmdbBackend) and hasattr(img_util, 'imfrombytes'):
         _map_lmdb_records()
         _decode_raw_records()
-    if hasattr(reds_dataset, 'paired_random_crop'):
+    has_stock_crop = hash_source(getattr(reds_dataset, 'paired_random_crop', None)) == _STOCK_CROP
+    if has_stock_crop and getattr(reds_dataset, 'imfrombytes', None) is img_util.imfrombytes:
         _convert_after_cropping()
 
 
 def _map_lmdb_records() -> None:
     original_init, original_get = LmdbBackend.__init__, LmdbBackend.get
+    is_stock = hash_source(original_get) == 'c3e519380b23126c'  # a fork's version may translate keys or records
 
     @functools.wraps(original_init)
     def init(self: Any, *args: Any, **kwargs: Any) -> None:
@@ -38,7 +41,7 @@ def _map_lmdb_records() -> None:
 
     @functools.wraps(original_get)
     def get(self: Any, filepath: Any, client_key: str) -> Any:
-        content = self.record_maps[client_key].get(str(filepath).encode())
+        content = self.record_maps[client_key].get(str(filepath).encode()) if is_stock else None
         if content is None:
             content = original_get(self, filepath, client_key)
         if content is None:  # BasicSR's script includes this folder of the REDS download in the keys

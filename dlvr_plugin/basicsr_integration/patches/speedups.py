@@ -27,18 +27,22 @@ EDVR = from_basicsr('archs.edvr_arch', 'EDVR')
 
 
 _BASICSR_GET_OPTIMIZER = getattr(BaseModel, 'get_optimizer', None)
+_STOCK_GET_OPTIMIZER = ('928a2c27a9618108', 'fc6805abeb75588b')  # BasicSR 1.4.2 and master
 
 
 def get_optimizer(self: BaseModel, optim_type: str, params: Iterable[Any], lr: float, **kwargs: Any) -> Optimizer:
     """Build an optimizer. The fused implementation is used if available, unless the options disable it.
 
+    If a fork has changed this method, its version builds all types that it supports.
+
     Raises:
         InvalidValueError: If neither the plugin nor the installed BasicSR supports the optimizer type.
     """
-    if optim_type not in OPTIMIZERS:
+    is_replaced = optim_type in OPTIMIZERS and hash_source(_BASICSR_GET_OPTIMIZER) in _STOCK_GET_OPTIMIZER
+    if _BASICSR_GET_OPTIMIZER is not None and not is_replaced:
         with suppress(NotImplementedError):
-            if _BASICSR_GET_OPTIMIZER is not None:
-                return _BASICSR_GET_OPTIMIZER(self, optim_type, params, lr, **kwargs)
+            return _BASICSR_GET_OPTIMIZER(self, optim_type, params, lr, **kwargs)
+    if optim_type not in OPTIMIZERS:
         raise InvalidValueError(f'The optimizer type must be one of {", ".join(OPTIMIZERS)}, got {optim_type!r}.')
     can_fuse = 'fused' in inspect.signature(OPTIMIZERS[optim_type]).parameters and has_fused_adam(torch.device('cpu'))
     if can_fuse and not kwargs.get('foreach'):
