@@ -119,6 +119,5 @@ logger:
 
 dist_params:
   backend: nccl
-  port: 29500
 
 find_unused_parameters: false

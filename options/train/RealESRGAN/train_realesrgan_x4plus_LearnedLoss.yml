@@ -32,7 +32,7 @@ gray_noise_prob2: 0.4
 jpeg_range2: [30, 95]
 
 gt_size: 256
-queue_size: 180
+queue_size: 192  # a multiple of the batch size on 1, 2, 4 or 8 GPUs
 
 datasets:
   train:
@@ -162,4 +162,3 @@ logger:
 
 dist_params:
   backend: nccl
-  port: 29500
