@@ -14,10 +14,5 @@ if [ "${NNODES:-1}" -gt 1 ]; then
 else
   where=(--standalone)
 fi
-torchrun=("${PYTHON:-python}" -m torch.distributed.run)
-# By default, SIGUSR1 and SIGUSR2, which clusters send before a time limit, kill torchrun instead of being forwarded.
-if [[ $("${torchrun[@]}" --help) == *--signals-to-handle* ]]; then
-  where+=(--signals-to-handle SIGTERM,SIGINT,SIGHUP,SIGQUIT,SIGUSR1,SIGUSR2)
-fi
-exec "${torchrun[@]}" "${where[@]}" --nproc-per-node "$num_processes" \
+exec "${PYTHON:-python}" -m dlvr_plugin.training.torchrun "${where[@]}" --nproc-per-node "$num_processes" \
   -m dlvr_plugin.train -opt "$option_file" --launcher pytorch "$@"

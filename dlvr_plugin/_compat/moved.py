@@ -126,8 +126,8 @@ MODULES = {  # old module -> new module, or several space-separated modules if i
     'host.adaptation': 'basicsr_integration.patch',
     'host.checkpoints': 'weights.checkpoint weights.training_state basicsr_integration.patches.saving',
     'host.data_errors': 'basicsr_integration.patches.data_errors',
-    'host.devices': 'basicsr_integration.patches.devices',
-    'host.distributed': 'basicsr_integration.patches.devices',
+    'host.devices': 'basicsr_integration.patches.devices basicsr_integration.patches.launchers',
+    'host.distributed': 'basicsr_integration.patches.devices basicsr_integration.patches.launchers',
     'host.imports': 'basicsr_integration.patches.moved_names',
     'host.lmdb_reader': 'clips.lmdb_records',
     'host.numerics': 'basicsr_integration.patches.numerics',
@@ -254,6 +254,7 @@ MODULES = {  # old module -> new module, or several space-separated modules if i
 NAMES = {  # old name -> new name, for objects that were renamed or moved out of a module that still exists
     'archs.load_loss_net': 'weights.checkpoint.load_weights',
     'archs.loss_net_arch.load_loss_net': 'weights.checkpoint.load_weights',
+    'basicsr_integration.patches.devices.init_dist_pytorch': 'basicsr_integration.patches.launchers.init_dist_pytorch',
     'checks.check_layers': 'method.paper.feature_matching.check_layers',
     'cli.blend.blend': 'weights.blend.blend',
     'clips.clip_folders.check_one_kind': '_compat.clip_folders.check_one_kind',

@@ -15,19 +15,42 @@ if TYPE_CHECKING:
 _PATCHED = 'DLVR_PATCH_WORKERS'
 
 
+def patches_by_default() -> bool:
+    """Return False if ``DLVR_PATCHES=0``. Only ``apply_patches``, which the ``dlvr`` commands call, then patches."""
+    return os.environ.get('DLVR_PATCHES') != '0'
+
+
 def bug_fixes() -> tuple['Patch', ...]:
     """Return the patches for bugs in BasicSR 1.4.2, in the order in which they are applied."""
-    from dlvr_plugin.basicsr_integration.patches import data_errors, devices, numerics, resuming, saving, weight_files
-
-    return tuple(
-        patch for part in (data_errors, devices, numerics, saving, resuming, weight_files) for patch in part.PATCHES
+    from dlvr_plugin.basicsr_integration.patches import (
+        data_errors,
+        devices,
+        launchers,
+        numerics,
+        resuming,
+        saving,
+        weight_files,
     )
+
+    parts = data_errors, launchers, devices, numerics, saving, resuming, weight_files
+    return tuple(patch for part in parts for patch in part.PATCHES)
+
+
+def install_data_patches() -> None:
+    """Let BasicSR's datasets read raw records and edited meta files. Repeated calls have no effect."""
+    from dlvr_plugin.basicsr_integration.patches import meta_files, raw_records
+
+    raw_records.install()
+    meta_files.install()
 
 
 def fix_bugs() -> list['Patch']:
     """Like ``apply_patches``, but leave the log message to the caller."""
-    from dlvr_plugin.basicsr_integration.patches import torch_load, unicode_paths
+    from dlvr_plugin.basicsr_integration.patches import loss_states, torch_load, unicode_paths
 
+    if not patches_by_default():  # otherwise, the registration has installed these
+        loss_states.install()
+        install_data_patches()
     applied = [patch for patch in bug_fixes() if patch.apply()]
     os.environ[_PATCHED] = '1'
     torch_load.install()

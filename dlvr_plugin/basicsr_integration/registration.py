@@ -14,10 +14,10 @@ from typing import Any
 from dlvr_plugin.basicsr_integration.bug_fixes import apply_patches as apply_patches  # 0.5 defined these three here
 from dlvr_plugin.basicsr_integration.bug_fixes import bug_fixes as bug_fixes
 from dlvr_plugin.basicsr_integration.bug_fixes import fix_bugs as fix_bugs
-from dlvr_plugin.basicsr_integration.bug_fixes import fix_bugs_in_worker
+from dlvr_plugin.basicsr_integration.bug_fixes import fix_bugs_in_worker, install_data_patches, patches_by_default
 from dlvr_plugin.basicsr_integration.import_hook import BasicSRFinder
 from dlvr_plugin.basicsr_integration.patches import moved_names
-from dlvr_plugin.core.program import garbage_collection_paused
+from dlvr_plugin.core.program import garbage_collection_paused, is_dlvr_command
 
 _has_started = False
 
@@ -36,23 +36,39 @@ def register() -> None:
     from dlvr_plugin.core.registries import HAS_REGISTRIES
 
     _warn_of_hidden_fork(Path.cwd())
-    loss_states.install()
+    if is_patching := patches_by_default():
+        loss_states.install()
+    elif not is_dlvr_command():
+        logging.getLogger('basicsr').addFilter(_report_missing_patches)
     if not HAS_REGISTRIES:
         from dlvr_plugin.basicsr_integration.patches import loss_warnings
 
         _register_losses()  # in the private registry, which the warnings use
-        loss_warnings.install()
+        if is_patching:
+            loss_warnings.install()
         return
     name_conflicts.install()
     _register_losses()  # first, because they work in every fork
     from dlvr_plugin import archs, data, metrics, models  # noqa: F401
-    from dlvr_plugin.basicsr_integration.patches import meta_files, raw_records
 
     moved_names.provide_moved_functions()
-    raw_records.install()
-    meta_files.install()
-    script_start.install()
+    if is_patching:
+        install_data_patches()
+        script_start.install()
     fix_bugs_in_worker()
+
+
+def _report_missing_patches(record: logging.LogRecord) -> bool:
+    """Log a warning before BasicSR's first message, at which time its log file exists."""
+    logger = logging.getLogger(record.name)
+    logger.removeFilter(_report_missing_patches)
+    logger.warning(
+        'DLVR_PATCHES=0: dlvr_plugin only registers its classes. The run has no folder lock, checkpoint on signals, '
+        'guard against NaN, exact resuming, temporal metrics, model names or raw LMDB records in the datasets of '
+        "BasicSR. The T of LearnedPerceptualLoss is not saved. The plugin's options for the loop and the validation, "
+        'such as train.amp and val.skip_frames, are ignored. See docs/basicsr.md.'
+    )
+    return True
 
 
 @cache

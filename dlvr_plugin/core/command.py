@@ -3,6 +3,7 @@
 User errors are reported as short messages. Bugs are reported with a traceback.
 """
 
+import errno
 import os
 import traceback
 from collections.abc import Callable
@@ -77,6 +78,9 @@ def exit_code_of(action: Callable[[], int | None]) -> int:
 
 def explain_environment(error: Exception) -> str:
     """Return the cause and the fix if an error comes from the machine or a missing package, and otherwise ''."""
+    is_unwritable = isinstance(error, OSError) and error.errno in (errno.EROFS, errno.EACCES)
+    if is_unwritable and 'tb_logger' in str(error):
+        return f'{error}. path.experiments_root does not move tb_logger. Set DLVR_ROOT to a writable folder instead.'
     return explain_missing_package(error) or explain_machine_error(error)
 
 

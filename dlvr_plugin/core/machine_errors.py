@@ -1,4 +1,4 @@
-"""Explanations for PyTorch errors that are caused by the machine's GPU or build tools, and not by a bug."""
+"""Explanations for PyTorch errors caused by the machine's GPU, build tools or other processes, and not by a bug."""
 
 import re
 
@@ -33,6 +33,18 @@ _BUILD_TOOLS = {
         f'This PyTorch version cannot compile on this Python version. Upgrade PyTorch, {_NO_COMPILE}'
     ),
 }
+_PROCESSES = {
+    'Connection (closed|reset) by peer|remote process exited': (
+        'Another process of this run failed or was killed. Fix the error in its output, and resume with --auto_resume.'
+    ),
+    r'unable to (write to file|allocate shared memory.*) </torch_|(out of|insufficient) shared memory': (
+        'The data loading processes have filled /dev/shm. Enlarge it (in Docker, with --shm-size), or lower '
+        'num_worker_per_gpu. With 0 workers, it is not used.'
+    ),
+    'Expected to have finished reduction': (
+        'Some parameters got no gradient during distributed training. Set find_unused_parameters: true.'
+    ),
+}
 
 
 def explain_unsupported_gpu(error: BaseException) -> str:
@@ -52,7 +64,7 @@ def explain_machine_error(error: BaseException | None) -> str:
         if isinstance(cause, RuntimeError):
             if problem := explain_unsupported_gpu(cause):
                 return f'{problem} To use the CPU, set the environment variable CUDA_VISIBLE_DEVICES to -1.'
-            for pattern, advice in _BUILD_TOOLS.items():
+            for pattern, advice in (_BUILD_TOOLS | _PROCESSES).items():
                 if match := re.search(f'({pattern}).*', str(cause)):
                     return f'{advice} PyTorch reported: {shorten(match[0], 200)}'
     return ''

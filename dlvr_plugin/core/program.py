@@ -80,3 +80,10 @@ def _started() -> str:
         elif word == '-c' or not word.startswith('-'):
             return '' if word == '-c' else Path(word).name
     return ''
+
+
+def describe_unlinked_tasks() -> str:
+    """Return advice for a run without a launcher if srun has started several tasks, and otherwise ''."""
+    if (tasks := os.environ.get('SLURM_STEP_NUM_TASKS', '1')) == '1':
+        return ''
+    return f'srun has started {tasks} tasks, but --launcher is not set. To run them together, add --launcher slurm.'

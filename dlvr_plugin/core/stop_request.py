@@ -1,6 +1,7 @@
 """Graceful handling of stop signals, so that a run can finish its current step and save before it exits."""
 
 import signal
+import threading
 from types import FrameType
 from typing import Any
 
@@ -8,7 +9,7 @@ import torch
 import torch.distributed as dist
 from basicsr.utils import get_root_logger
 
-from dlvr_plugin.core.workers import STOP_SIGNALS
+from dlvr_plugin.core.workers import STOP_SIGNALS, protect_resource_tracker
 
 
 class StopRequest:
@@ -23,6 +24,9 @@ class StopRequest:
         self._handlers: dict[int, Any] = {}
 
     def __enter__(self) -> 'StopRequest':
+        if threading.current_thread() is not threading.main_thread():  # only that thread can handle signals
+            return self
+        protect_resource_tracker()
         for number in STOP_SIGNALS:
             self._handlers[number] = signal.signal(number, self._remember)
         return self

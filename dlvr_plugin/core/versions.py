@@ -4,10 +4,10 @@ import functools
 import re
 import sys
 import warnings
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from importlib.util import find_spec
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import torch
 
@@ -75,3 +75,24 @@ def exclude_from_graphs(subclass: type[torch.Tensor]) -> None:
     config = sys.modules.get('torch._dynamo.config')  # importing it takes a second, and it is loaded if it is in use
     if (excluded := getattr(config, 'nontraceable_tensor_subclasses', None)) is not None:
         excluded.add(subclass)
+
+
+def total_norm(gradients: Sequence[torch.Tensor]) -> torch.Tensor:
+    """Return the Euclidean norm of all gradients together."""
+    if _TORCH >= (2, 6):
+        return torch.nn.utils.get_total_norm(gradients)
+    return torch.stack([each.norm() for each in gradients]).norm()
+
+
+def clip_gradients(parameters: Sequence[torch.Tensor], max_norm: float, norm: torch.Tensor) -> None:
+    """Scale the gradients, whose total norm is ``norm``, to at most ``max_norm``."""
+    if _TORCH >= (2, 6):
+        torch.nn.utils.clip_grads_with_norm_(parameters, max_norm, norm)
+    else:
+        torch.nn.utils.clip_grad_norm_(parameters, max_norm)
+
+
+if TYPE_CHECKING or _TORCH >= (2, 3):
+    from torch.amp import GradScaler as GradScaler
+else:
+    from torch.cuda.amp import GradScaler as GradScaler

@@ -8,6 +8,7 @@ import signal
 import sys
 import threading
 from collections.abc import Sized
+from multiprocessing import resource_tracker
 from typing import Any
 
 import cv2
@@ -85,6 +86,16 @@ def ignore_stop_signals() -> None:
         if number != signal.SIGTERM:
             signal.signal(number, signal.SIG_IGN)
     accept_sigterm_only_from_parent()
+
+
+def protect_resource_tracker() -> None:
+    """Start the helper process of spawned workers with blocked stop signals. Its death would print tracebacks."""
+    if sys.platform != 'win32' and multiprocessing.get_start_method(allow_none=True) not in (None, 'fork'):
+        blocked = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
+        try:
+            resource_tracker.ensure_running()
+        finally:
+            signal.pthread_sigmask(signal.SIG_SETMASK, blocked)
 
 
 def describe_dead_worker(error: BaseException) -> str | None:

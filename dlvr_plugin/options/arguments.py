@@ -1,6 +1,7 @@
 """Command-line arguments for training and testing, and input path checks that run before PyTorch is imported."""
 
 import argparse
+import logging
 import os
 from collections.abc import Iterator
 from pathlib import Path
@@ -8,6 +9,7 @@ from typing import Any
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.names import nearest_beside
+from dlvr_plugin.core.program import describe_unlinked_tasks
 from dlvr_plugin.core.user_modules import add_import_flag
 from dlvr_plugin.weights.model_zoo import advise_on_missing, is_model_name
 
@@ -15,7 +17,12 @@ DEBUG_FREQ = 8  # validation and checkpoint interval with ``--debug``, in iterat
 
 
 def check_launcher(*, is_distributed: bool) -> None:
-    """Raise InvalidValueError if torchrun started multiple processes but ``--launcher`` was not passed."""
+    """Raise InvalidValueError if torchrun started multiple processes but ``--launcher`` was not passed.
+
+    Under srun, this is only a warning, because each task may run its own option file.
+    """
+    if not is_distributed and (advice := describe_unlinked_tasks()):
+        logging.getLogger('basicsr').warning(advice)  # the first call of get_root_logger must be left to the script
     if not is_distributed and 'LOCAL_RANK' in os.environ and os.environ.get('WORLD_SIZE', '1') != '1':
         raise InvalidValueError(
             f'Detected a distributed launch with {os.environ["WORLD_SIZE"]} processes, but --launcher is not set. '

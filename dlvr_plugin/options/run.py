@@ -124,7 +124,7 @@ def _trained_networks() -> Variants:
 _DIST_PARAMS = Section(
     {
         'backend': Option(Literal['nccl', 'gloo'], 'distributed backend; gloo is always used without a GPU'),
-        'port': Option(_PORT, 'port of the master process for --launcher slurm'),
+        'port': Option(_PORT, 'port of the master process for --launcher slurm; by default, each job gets its own'),
     }
 )
 

@@ -18,8 +18,10 @@ from basicsr.utils import get_root_logger
 from torch.utils.data import DataLoader, Dataset, Sampler
 
 from dlvr_plugin.core.errors import InvalidValueError, UserError
+from dlvr_plugin.core.machine_errors import explain_machine_error
 from dlvr_plugin.core.random_state import cpu_states_kept, mix_seeds, seed_cpu, seed_everything, shared_draws
 from dlvr_plugin.core.workers import describe_dead_worker, ignore_stop_signals
+from dlvr_plugin.data.clip_frames import disable_clip_caches
 from dlvr_plugin.data.dataset_checks import build_checked_dataset
 from dlvr_plugin.data.sample_errors import read_sample
 from dlvr_plugin.options.error_context import naming_sections
@@ -185,6 +187,7 @@ class SeededDataset(Dataset):
 
 def build_val_loaders(opt: Mapping[str, Any], given: GivenOptions) -> dict[str, DataLoader]:
     """Build a data loader for each validation dataset, keyed by phase name in option file order."""
+    disable_clip_caches(opt)
     loaders = {}
     for phase, dataset in opt['datasets'].items():
         if phase.split('_')[0] == 'val':
@@ -227,13 +230,18 @@ def build_train_loader(
     )
     sampler = ResumableSampler(order, start_iter, total_iter)
     loader = _build_loader(opt, SeededDataset(dataset, order), without_racing_thread(options), sampler)
-    loader.worker_init_fn = partial(_start_worker, loader.worker_init_fn)
     get_root_logger().info(
         f'Training statistics:\n\tSamples: {len(dataset)}, enlarge ratio: {order.enlarge_ratio}'
         f'\n\tSamples per iteration: {order.global_batch} across {order.world_size} process(es)'
         f'\n\tIterations: {order.iters_per_epoch} per epoch, {total_iter} total, {start_iter} completed'
     )
-    return loader, order
+    return protect_workers(loader), order
+
+
+def protect_workers(loader: DataLoader) -> DataLoader:
+    """Make the workers of a loader survive a stop signal to the whole job, and return the loader."""
+    loader.worker_init_fn = partial(_start_worker, loader.worker_init_fn)
+    return loader
 
 
 def without_racing_thread(options: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -262,7 +270,7 @@ def describe_loader_error(error: Exception) -> str:
     text = str(error).rsplit(f'{name}: ', 1)[-1].strip()
     if isinstance(error, UserError):
         return text
-    if message := describe_dead_worker(error):
+    if message := explain_machine_error(error) or describe_dead_worker(error):
         return message
     return f'The data loader failed ({name}: {text.rstrip(".")}). Run dlvr data check on the option file.'
 

@@ -1,7 +1,6 @@
 """The training loop. It follows BasicSR's order of steps, and can be stopped or killed at any time and then resumed."""
 
 import gc
-import warnings
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -10,24 +9,18 @@ from typing import Any
 from basicsr.utils import get_root_logger, get_time_str
 from torch.utils.tensorboard import SummaryWriter
 
-from dlvr_plugin.core.errors import DataError, DivergenceError, StopRequested
+from dlvr_plugin.core.errors import DivergenceError
 from dlvr_plugin.core.filesystem.run_folder import RunFolder
 from dlvr_plugin.core.log import log_start, set_up_log
 from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.core.system import name_device
 from dlvr_plugin.evaluation.validation import validate
 from dlvr_plugin.training.determinism import chosen_algorithms
-from dlvr_plugin.training.loaders import (
-    describe_loader_error,
-    random_numbers_of,
-)
-from dlvr_plugin.training.processes import any_process, gather
 from dlvr_plugin.training.progress import Progress, init_wandb_logger
-from dlvr_plugin.training.protocols import GivenOptions, HasPhases
+from dlvr_plugin.training.protocols import GivenOptions
 from dlvr_plugin.training.resume import keep_option_file
+from dlvr_plugin.training.safeguards import DIVERGENCE_ADVICE
 from dlvr_plugin.training.setup import Training, load_state, prepare
-from dlvr_plugin.training.updates import BalanceMonitor
-from dlvr_plugin.weights.training_state import add_validation, remove_old_states, remove_state
 
 
 def train(opt: dict[str, Any], opt_file: str, given: GivenOptions) -> None:
@@ -45,8 +38,6 @@ def train(opt: dict[str, Any], opt_file: str, given: GivenOptions) -> None:
         InUseError: If another process is training a run with the same name.
         StopRequested: On Ctrl-C or SIGTERM, after the run has been saved.
     """
-    # A resumed run correctly steps the scheduler first, because the optimizer already stepped before the run stopped.
-    warnings.filterwarnings('ignore', r'Detected call of `lr_scheduler.step\(\)` before', UserWarning)
     uses_tb = opt['logger'].get('use_tb_logger') and 'debug' not in opt['name']
     tb_folder = Path(opt['root_path']) / 'tb_logger' / opt['name'] if uses_tb else None
     option_file = Path(opt_file).read_bytes() if opt['rank'] == 0 else b''  # read now: its folder may be archived
@@ -90,11 +81,10 @@ class TrainingLoop:
         self.training, self.tb_logger, self.stop_request = training, tb_logger, stop_request
         self.opt, self.model, self.position = training.opt, training.model, training.position
         self.logger = get_root_logger()
-        self.balance = BalanceMonitor()
+        self.guards = training.guards
+        self.guards.tb_logger, self.guards.stop_request = tb_logger, stop_request
         samples_per_iter = training.order.samples_per_iter * self.opt['world_size']
         self.progress = Progress(self.opt, self.position.current_iter, samples_per_iter, tb_logger)
-        self.sample_names = ''  # the current iteration's samples, for the error message if training diverges
-        self.phase = ''
 
     def run(self) -> dict[str, Any] | None:
         """Run the training loop.
@@ -105,12 +95,13 @@ class TrainingLoop:
         try:
             with self.progress, closing(self.training.batches) as batches:
                 while self.position.current_iter < self.training.total_iter:
-                    self._validate_if_due()  # the previous iteration, or the one that the run resumes from
+                    if self.guards.is_validation_due:
+                        self._validate()
                     self._iterate(batches)
                     self._log()
                     if self.position.current_iter % self.opt['logger']['save_checkpoint_freq'] == 0:
-                        self._save()
-                    self._stop_if_asked()
+                        self.guards.save_if_needed()
+                    self.guards.stop_if_asked()
             self._finish()
         except DivergenceError as error:
             return self._state_to_roll_back_to(error)
@@ -122,12 +113,7 @@ class TrainingLoop:
         Raises:
             DivergenceError: If the divergence policy is 'stop', the rollback limit is reached, or no checkpoint exists.
         """
-        where = f'Training diverged at iteration {self.position.current_iter} (samples {self.sample_names}): {error}.'
-        advice = (
-            'The update was not applied, and the checkpoints are intact. Reduce the learning rates, set '
-            'train.grad_clip_g and train.grad_clip_t, or inspect these samples. Then resume with --auto_resume, which '
-            'applies your changes.'
-        )
+        where, advice = self.guards.describe_divergence(error), DIVERGENCE_ADVICE
         divergence = self.training.options.divergence
         if divergence.policy == 'stop':
             raise DivergenceError(
@@ -152,141 +138,35 @@ class TrainingLoop:
     def _iterate(self, batches: Iterator[dict[str, Any]]) -> None:
         """Load the batches for one iteration and run the training step on each."""
         self.progress.start_iteration()
-        own_batches = self._read_batches(batches)
-        self.position.current_iter += 1
-        self._log_phase()
+        with self.progress.waiting_for_data():  # all batches first, so that a failure leaves a state that can be saved
+            own_batches = self.guards.read(lambda: [next(batches) for _ in range(self.training.options.accum_iter)])
+        self.guards.start_iteration(own_batches)
         self.model.update_learning_rate(
             self.position.current_iter, warmup_iter=self.opt['train'].get('warmup_iter', -1)
         )
-        names: list[str] = []
         for index, batch in enumerate(own_batches):
-            names += batch.get('key') or batch.get('lq_path') or []
-            self.sample_names = ', '.join(map(str, names))
-            with (
-                random_numbers_of(self.training.order, self.position.current_iter, index),
-                self.training.naming_operators(),
-            ):
-                self._step(index, batch)
+            with self.guards.stepping(index):
+                self.model.feed_data(batch)
+                self.model.optimize_parameters(self.position.current_iter)
         self.progress.end_iteration()
 
-    def _read_batches(self, batches: Iterator[dict[str, Any]]) -> list[dict[str, Any]]:
-        """Load all batches for the next iteration.
-
-        Loading them before the first training step ensures that a checkpoint can still be saved if loading fails.
-
-        Raises:
-            DataError: If the loader fails in any process. The completed iterations are saved first.
-        """
-        own_batches, failure = [], None
-        try:
-            with self.progress.waiting_for_data():
-                own_batches = [next(batches) for _ in range(self.training.options.accum_iter)]
-        except Exception as error:
-            failure = error
-        if not any_process(failure is not None, self.model.device):
-            return own_batches
-        if self.position.current_iter > 0 and self.position.last_saved != self.position.current_iter:
-            self._save()
-        # After saving, because a launcher kills all processes when the first one exits.
-        problem = next(filter(None, gather(failure and describe_loader_error(failure))))
-        saved = (
-            f' Progress was saved at iteration {self.position.current_iter}. Resume with --auto_resume.'
-            if self.position.current_iter
-            else ''
-        )
-        raise DataError(f'{problem}{saved}') from failure
-
-    def _step(self, index: int, batch: dict[str, Any]) -> None:
-        with self.training.updates.batch(index):
-            self.model.feed_data(batch)
-            self.model.optimize_parameters(self.position.current_iter)
-
-    def _log_phase(self) -> None:
-        """Log the training phase if it has changed."""
-        phase = self.model.phase(self.position.current_iter) if isinstance(self.model, HasPhases) else ''
-        if phase != self.phase:
-            self.logger.info(f'From iteration {self.position.current_iter}: {phase}.')
-        self.phase = phase
-
     def _log(self) -> None:
-        if self.position.current_iter % self.opt['logger']['print_freq']:
-            return
-        values = {**self.model.get_current_log()}
-        values |= {f'grad_norm_{letter}': float(norm) for letter, norm in self.training.updates.grad_norms.items()}
-        if self.training.updates.offset is not None:
-            values['dcn_offset'] = float(self.training.updates.offset)
-        learning_rates = self.model.get_current_learning_rate()
-        self.progress.log(
-            self.training.order.epoch_of(self.position.current_iter), self.position.current_iter, learning_rates, values
-        )
-        if advice := self.balance.advice(self.position.current_iter, values):
-            self.logger.warning(advice)
-
-    def _validate_if_due(self) -> None:
-        val = self.opt.get('val')
-        if (
-            val is not None
-            and self.position.last_validated != self.position.current_iter
-            and self.position.current_iter % val['val_freq'] == 0
-        ):
-            self._validate()
+        if (done := self.position.current_iter) % self.opt['logger']['print_freq'] == 0:
+            values = self.guards.complete_log(self.model.get_current_log())
+            self.progress.log(self.training.order.epoch_of(done), done, self.model.get_current_learning_rate(), values)
 
     def _validate(self) -> None:
-        """Save a checkpoint if needed, run validation, and record the best metrics in the saved training state."""
-        if self.position.last_saved != self.position.current_iter:
-            self._save(is_spare=True)
-        try:
-            with self.training.precision.suspended(), self.training.naming_operators():
-                for loader in self.training.val_loaders.values():
-                    save_img = self.opt['val']['save_img']
-                    validate(
-                        self.model, loader, self.position.current_iter, self.tb_logger, save_img, self.stop_request
-                    )
-        except StopRequested:
-            self._log_stopped()
-            raise
-        except Exception:
-            self.logger.warning(
-                f'Validation failed at iteration {self.position.current_iter}, but the checkpoint was saved. '
-                'Fix the error below and resume with --auto_resume, which reruns this validation first.'
-            )
-            raise
-        self.position.last_validated = self.position.current_iter
-        self._flush_log()
-        if self.opt['rank'] == 0:
-            add_validation(self.opt, self.model, self.position.current_iter)
-
-    def _save(self, *, is_spare: bool = False) -> None:
-        self.logger.info('Saving models and training states.')
-        self._flush_log()
-        last_spare, self.position.spare = self.position.spare, self.position.current_iter if is_spare else 0
-        self.model.save(self.training.order.epoch_of(self.position.current_iter), self.position.current_iter)
-        self.position.last_saved = self.position.current_iter
-        if self.opt['rank'] == 0:
-            if last_spare:
-                remove_state(self.opt, last_spare)
-            if self.training.options.keep_last:
-                remove_old_states(self.opt, self.training.options.keep_last)
-
-    def _flush_log(self) -> None:
-        """Flush TensorBoard events to disk, so that they are not lost if training is interrupted."""
-        if self.tb_logger is not None:
-            self.tb_logger.flush()
-
-    def _stop_if_asked(self) -> None:
-        if signal_number := self.stop_request.agreed(self.model.device):
-            if self.position.last_saved != self.position.current_iter:
-                self._save()
-            self._log_stopped()
-            raise StopRequested(signal_number)
-
-    def _log_stopped(self) -> None:
-        self.logger.warning(f'Stopped and saved at iteration {self.position.current_iter}. Resume with --auto_resume.')
+        """Save a checkpoint if needed, in case the process is killed, and run the validation."""
+        self.guards.save_if_needed(is_spare=True)
+        with self.guards.validating():
+            for loader in self.training.val_loaders.values():
+                save_img = self.opt['val']['save_img']
+                validate(self.model, loader, self.position.current_iter, self.tb_logger, save_img, self.stop_request)
+        self.guards.record_validation()
 
     def _finish(self) -> None:
         """Save the final weights, then validate them."""
-        if self.position.last_saved != self.position.current_iter:
-            self._save()
+        self.guards.save_if_needed()
         self.logger.info('Saving the latest model.')
         self.model.save(epoch=-1, current_iter=-1)
         if self.opt.get('val') is not None and self.position.last_validated != self.position.current_iter:

@@ -7,10 +7,10 @@ from typing import Any
 import torch
 from basicsr.models.base_model import BaseModel
 from torch import Tensor, nn
-from torch.amp import GradScaler
 
 from dlvr_plugin.archs.memory_format import convert_to_channels_last
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.versions import GradScaler
 from dlvr_plugin.ops.nested_tensors import for_each_tensor
 from dlvr_plugin.options.run_options import Amp
 from dlvr_plugin.training.protocols import networks_of
@@ -81,7 +81,7 @@ class Precision:
             if not (amp or f'net_{letter}' in compiled):
                 continue
             if amp == 'fp16':
-                self.scalers[letter] = GradScaler(self._device_type)
+                self.scalers[letter] = GradScaler() if self._device_type == 'cuda' else GradScaler(self._device_type)
             self._wrap(model.get_bare_model(net), f'net_{letter}' in compiled, self.scalers.get(letter))
 
     def _wrap(self, net: nn.Module, is_compiled: bool, scaler: GradScaler | None) -> None:

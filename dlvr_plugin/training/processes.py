@@ -4,8 +4,10 @@ from typing import Any
 
 import torch
 import torch.distributed as dist
+from torch.nn.parallel import DistributedDataParallel
 
-from dlvr_plugin.core.errors import CheckpointError
+from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
+from dlvr_plugin.training.protocols import WARM_UPS
 
 
 def gather(value: Any) -> list[Any]:
@@ -39,3 +41,19 @@ def check_same_start(start_iter: int, folder: str) -> None:
             f'All processes must resume from the same iteration, but their checkpoints differ: {found}. Put {folder} '
             'on a shared file system, or copy it from the rank 0 node to the other nodes.'
         )
+
+
+def check_unused_parameters(model: Any, start_iter: int, total_iter: int) -> None:
+    """Raise InvalidValueError if a warm-up will freeze parameters whose gradients DDP then waits for."""
+    net, train = getattr(model, 'net_g', None), model.opt['train']
+    if not isinstance(net, DistributedDataParallel) or net.find_unused_parameters or net.static_graph:
+        return
+    only_t = train.get('init_t_iters') or 0
+    first = max(start_iter - only_t, 0) + 1
+    trained = [name for name, each in net.named_parameters() if each.requires_grad]
+    for key, (attribute, is_frozen) in WARM_UPS.items():
+        if first < min(getattr(model, attribute, None) or 0, total_iter - only_t) and any(map(is_frozen, trained)):
+            raise InvalidValueError(
+                f'train.{key} is {train.get(key)}, which freezes layers during distributed training. Set '
+                'find_unused_parameters: true.'
+            )

@@ -1,6 +1,6 @@
 """Optional interfaces that the training loop uses in addition to BasicSR's ``BaseModel``."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, Protocol, runtime_checkable
 
@@ -11,6 +11,11 @@ from dlvr_plugin.options.error_context import Refuses
 
 LETTERS = ('g', 't', 'd')
 """The suffixes of network and optimizer attributes: generator, loss network and discriminator."""
+WARM_UPS: dict[str, tuple[str, Callable[[str], bool]]] = {
+    'tsa_iter': ('train_tsa_iter', lambda name: 'fusion' not in name),
+    'fix_flow': ('fix_flow_iter', lambda name: 'spynet' in name or 'edvr' in name),
+}
+"""BasicSR's options that freeze layers, each with the model's attribute and a test for the frozen parameter names."""
 
 
 @runtime_checkable
@@ -75,4 +80,5 @@ def networks_of(model: Any, letters: str) -> dict[str, nn.Module]:
 
 def optimizers_of(model: Any) -> dict[str, Optimizer]:
     """Return the model's optimizers keyed by suffix, such as 'g' for ``optimizer_g``."""
-    return {letter: vars(model)[f'optimizer_{letter}'] for letter in LETTERS if f'optimizer_{letter}' in vars(model)}
+    found = {letter: vars(model).get(f'optimizer_{letter}') for letter in LETTERS}
+    return {letter: each for letter, each in found.items() if isinstance(each, Optimizer)}

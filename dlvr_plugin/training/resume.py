@@ -19,7 +19,6 @@ from basicsr.models.base_model import BaseModel
 from basicsr.models.lr_scheduler import CosineAnnealingRestartLR, MultiStepRestartLR
 from basicsr.utils import get_root_logger
 from torch.optim import Optimizer
-from torch.optim.lr_scheduler import LRScheduler
 
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.filesystem.files import free_name, write_atomic
@@ -57,7 +56,7 @@ def advance_schedules(model: Any, current_iter: int, warmup_iter: int) -> None:
         _advance(schedule, count, warmup_iter)
 
 
-def _advance(schedule: LRScheduler, current_iter: int, warmup_iter: int) -> None:
+def _advance(schedule: Any, current_iter: int, warmup_iter: int) -> None:
     model = BaseModel.__new__(BaseModel)  # a stub with only the attributes that update_learning_rate reads
     model.optimizers, model.schedulers = [schedule.optimizer], [schedule]
     for iteration in sorted(_iterations_to_replay(schedule, current_iter, warmup_iter)):

@@ -1,60 +1,27 @@
 """Builds the data loaders, model and progress counters for a new or resumed training run."""
 
-from contextlib import nullcontext
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from basicsr.models import build_model
-from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.evaluation.validation import try_validation
 from dlvr_plugin.evaluation.validation_metrics import load_metrics
 from dlvr_plugin.options.error_context import naming_sections
 from dlvr_plugin.options.run_options import RunOptions
-from dlvr_plugin.training.determinism import OperatorWatch
 from dlvr_plugin.training.first_step import take_first_step
 from dlvr_plugin.training.loaders import (
     build_train_loader,
     build_val_loaders,
     prefetch,
 )
-from dlvr_plugin.training.precision import Precision
-from dlvr_plugin.training.processes import check_same_start
+from dlvr_plugin.training.position import Position
 from dlvr_plugin.training.protocols import GivenOptions, networks_of
-from dlvr_plugin.training.resume import check_random_state, compare_divisions, with_new_options
-from dlvr_plugin.training.updates import GuardedUpdates
+from dlvr_plugin.training.resume import check_random_state
+from dlvr_plugin.training.safeguards import Safeguards
 from dlvr_plugin.weights.held_losses import log_recipes
 from dlvr_plugin.weights.training_state import load_resume_state
-
-
-@dataclass
-class Position:
-    """The progress counters of a run, which are saved in its training states."""
-
-    seed: int
-    current_iter: int = 0
-    rollbacks: int = 0
-    last_saved: int = -1  # the last iteration with a state in the run's own folder
-    last_validated: int = 0
-    spare: int = 0  # an iteration that was saved only for its validation, until the next save; 0 for none
-
-    @classmethod
-    def from_state(cls, state: dict[str, Any], opt: dict[str, Any], given: GivenOptions) -> 'Position':
-        """Restore the progress counters from a saved training state."""
-        folder = Path(opt['path']['training_states'])
-        is_own = Path(opt['path']['resume_state']).resolve().parent == folder.resolve()
-        return cls(
-            # A random seed is sampled once per run, not on every resume.
-            seed=state['seed'] if given.values.get('manual_seed') is None else opt['manual_seed'],
-            current_iter=state['iter'],
-            rollbacks=state.get('rollbacks', 0),
-            last_saved=state['iter'] if is_own else -1,
-            # Up to version 0.2, states were saved after their validation, and do not record it.
-            last_validated=state.get('validated', state['iter']),
-            spare=state['iter'] if is_own and state.get('is_spare') else 0,
-        )
 
 
 def prepare(opt: dict[str, Any], given: GivenOptions) -> 'Training':
@@ -108,8 +75,7 @@ class Training:
         self.options = options = RunOptions.from_options(opt)
         self.total_iter = int(opt['train']['total_iter'])
         self.is_resumed = state is not None
-        check_same_start(state['iter'] if state else 0, opt['path']['experiments_root'])
-        self.position = Position.from_state(state, opt, given) if state else Position(seed=opt['manual_seed'])
+        self.position = Position.at_start(state, opt, given)
         with naming_sections(given, 'datasets', 'train'):
             loader, self.order = build_train_loader(
                 opt,
@@ -124,61 +90,14 @@ class Training:
             self.model: Any = build_model(opt)  # a BasicSR model, which may also implement ``protocols``
             if not networks_of(self.model, 'g'):
                 raise InvalidValueError(f'model_type: {opt["model_type"]} does not define a generator (net_g).')
-            if state:
-                self._resume(state)
-            else:
+            if not state:
                 log_recipes(self.model)
-            self.precision = Precision(
-                self.model, amp=options.amp, channels_last=options.channels_last, compiled=options.networks_to_compile
+            self.guards = guards = Safeguards(
+                self.model, options=options, given=given, position=self.position, order=self.order, state=state
             )
-            for letter, scaler in self.precision.scalers.items():
-                if state and letter in state.get('scalers', {}):
-                    scaler.load_state_dict(state['scalers'][letter])
-            self.updates = GuardedUpdates(
-                self.model,
-                accum_iter=options.accum_iter,
-                max_norms={'g': options.grad_clip_g, 't': options.grad_clip_t},
-                max_offset=options.divergence.max_offset,
-                scalers=self.precision.scalers,
-            )
-            self.naming_operators = OperatorWatch(self.model).naming if opt.get('deterministic') else nullcontext
-        self.model.run_state = self._run_state
+        self.precision, self.updates, self.naming_operators = guards.precision, guards.updates, guards.naming_operators
         with naming_sections(given, 'datasets', 'train'):
             self.first_batch, self.batches = prefetch(loader, opt)  # ``batches`` also yields the first one
-
-    def _run_state(self) -> dict[str, Any]:
-        """Return the plugin-specific fields to save in a training state."""
-        return {
-            'options': self.given.values,
-            'seed': self.position.seed,
-            'rollbacks': self.position.rollbacks,
-            'division': self.order.division,
-            'validated': self.position.last_validated,
-            'is_spare': bool(self.position.spare),
-            'scalers': {letter: scaler.state_dict() for letter, scaler in self.precision.scalers.items()},
-        }
-
-    def _resume(self, state: dict[str, Any]) -> None:
-        """Load a training state into the model, and log the options that have changed."""
-        logger = get_root_logger()
-        for message in state.get('left_out', ()):
-            logger.warning(message)
-        logger.info(f'Resuming training from iteration {state["iter"]}.')
-        changes = self.given.changes_since(state)
-        if changes is None:
-            logger.info(
-                'Cannot check for changed options, because the training state does not record them. Using the current '
-                f'options of {self.opt["name"]} from iteration {state["iter"] + 1} onward.'
-            )
-        for change in changes or ():
-            logger.info(change)
-        if line := compare_divisions(state.get('division'), self.order.division):
-            logger.info(line)
-        if changes != []:
-            state = with_new_options(
-                self.model, state, warmup_iter=self.options.warmup_iter, total_iter=self.total_iter
-            )
-        self.model.resume_training(state)
 
     def try_out(self) -> None:
         """Run a trial training step and validate on one frame from each validation set, without side effects."""

@@ -10,15 +10,14 @@ import torch
 import torch.distributed as dist
 from basicsr.models.base_model import BaseModel
 from torch import Tensor, nn
-from torch.amp import GradScaler
 from torch.nn.parallel import DistributedDataParallel
 from torch.optim import Optimizer
 
 from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.errors import DivergenceError
-from dlvr_plugin.core.versions import private
+from dlvr_plugin.core.versions import GradScaler, clip_gradients, private, total_norm
 from dlvr_plugin.ops.offset_warning import LARGE_OFFSET, warn_of_large_offset
-from dlvr_plugin.training.protocols import HasAverage, HasOwnLosses, WatchesOffsets, optimizers_of
+from dlvr_plugin.training.protocols import HasAverage, HasOwnLosses, WatchesOffsets, networks_of, optimizers_of
 
 DCNv2Pack = from_basicsr('archs.arch_util', 'DCNv2Pack')
 
@@ -122,14 +121,19 @@ class GuardedUpdates:
             self._guard(optimizer, letter, (max_norms or {}).get(letter))
 
     def _watch_offsets(self) -> list[WatchesOffsets]:
-        dcns = [module for module in self.model.net_g.modules() if isinstance(module, DCNv2Pack)]
+        dcns = [
+            module
+            for net in networks_of(self.model, 'g').values()
+            for module in net.modules()
+            if isinstance(module, DCNv2Pack)
+        ]
         for dcn in dcns:
             dcn.register_buffer('largest_offset', torch.zeros((), device=self.model.device), persistent=False)
         return dcns
 
     def _remember_loss(self, criterion: nn.Module, inputs: Any, output: Any) -> None:
         losses = output if isinstance(output, tuple) else (output,)
-        self._losses += [loss.detach().mean().float() for loss in losses if torch.is_tensor(loss)]
+        self._losses += [loss.detach().float().mean() for loss in losses if torch.is_tensor(loss)]
 
     @contextmanager
     def batch(self, index: int) -> Iterator[None]:
@@ -194,18 +198,21 @@ class GuardedUpdates:
             vars(optimizer)['step'] = step
 
         @functools.wraps(plain_step)  # preserves the marker attribute that the scheduler has set
-        def step() -> None:
+        def step(*args: Any, **kwargs: Any) -> Any:
+            if args or kwargs or hasattr(optimizer, 'found_inf'):  # a closure, or the model's own gradient scaler
+                return plain_step(*args, **kwargs)
             self._asked.setdefault(letter, set()).add(self._batch)
             if self._is_last:
                 self._late_steps.pop(letter, None)
                 take_step()
             else:
                 self._late_steps[letter] = take_step
+            return None
 
         @functools.wraps(plain_zero_grad)
-        def zero_grad(set_to_none: bool = True) -> None:
+        def zero_grad(*args: Any, **kwargs: Any) -> None:
             if self._batch == 0:
-                plain_zero_grad(set_to_none=set_to_none)
+                plain_zero_grad(*args, **kwargs)
 
         vars(optimizer).update(step=step, zero_grad=zero_grad)
 
@@ -227,11 +234,11 @@ class GuardedUpdates:
         gradients = _gradients(parameters)
         if (num_batches := len(self._asked[letter])) > 1:
             _divide(gradients, num_batches)
-        norm = nn.utils.get_total_norm(gradients)
+        norm = total_norm(gradients)
         self.grad_norms[letter] = norm
         self._check(letter, norm, scaler)
         if max_norm is not None:
-            nn.utils.clip_grads_with_norm_(parameters, max_norm, norm)
+            clip_gradients(parameters, max_norm, norm)
 
     def _check(self, letter: str, norm: Tensor, scaler: GradScaler | None) -> None:
         """Raise DivergenceError on all ranks if training has diverged on any rank.

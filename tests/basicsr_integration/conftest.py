@@ -9,6 +9,8 @@ import pytest
 
 from dlvr_plugin.basicsr_integration.hook_files import install_hook
 from dlvr_plugin.basicsr_integration.scripts import script_run
+from dlvr_plugin.cli.main import main
+from dlvr_plugin.core.command import exit_code_of
 from tests.helpers import REPOSITORY, write_options
 from tests.warm_python import run_python
 
@@ -47,5 +49,22 @@ def pipeline(tmp_path, monkeypatch):
             getattr(module, f'{script}_pipeline')(str(root))
         finally:
             script_run.restore_functions(vars(module))
+
+    return run
+
+
+@pytest.fixture(params=['script', 'dlvr'])
+def entry_point(request, pipeline, tmp_path, monkeypatch):
+    """Train or test in ``tmp_path`` with BasicSR's script or the ``dlvr`` command, and return the exit code."""
+    monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
+
+    def run(opt, *flags):
+        if request.param == 'dlvr':
+            file = write_options(opt, tmp_path / 'run.yml')
+            return main(['train' if 'train' in opt else 'test', '-opt', str(file), *flags])
+        try:
+            return exit_code_of(lambda: pipeline(opt, *flags))
+        except SystemExit as stop:
+            return stop.code
 
     return run

@@ -9,7 +9,7 @@ import pytest
 import torch
 from basicsr.archs import build_network
 
-from dlvr_plugin.basicsr_integration.patches import devices
+from dlvr_plugin.basicsr_integration.patches import launchers
 from dlvr_plugin.core.errors import UserError
 from scripts import reproduce_paper
 from tests.conftest import make_clip
@@ -75,8 +75,8 @@ def test_one_process_runs_on_one_gpu_without_a_launcher(tmp_path, monkeypatch, p
 def test_gpus_use_gloo_if_nccl_is_missing(monkeypatch, backend):
     for name in ('RANK', 'LOCAL_RANK', 'WORLD_SIZE', 'MASTER_ADDR'):
         monkeypatch.setenv(name, '1')
-    monkeypatch.setattr(devices, 'torch', gpus := Mock(**{'cuda.device_count.return_value': 2}))
-    monkeypatch.setattr(devices, 'dist', dist := Mock(is_nccl_available=lambda: backend == 'nccl'))
-    devices.init_dist_pytorch()
+    monkeypatch.setattr(launchers, 'torch', gpus := Mock(**{'cuda.device_count.return_value': 2}))
+    monkeypatch.setattr(launchers, 'dist', dist := Mock(is_nccl_available=lambda: backend == 'nccl'))
+    launchers.init_dist_pytorch()
     dist.init_process_group.assert_called_once_with(backend=backend)
     gpus.cuda.set_device.assert_called_once_with(1)

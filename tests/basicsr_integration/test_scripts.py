@@ -113,7 +113,9 @@ def test_basicsr_scripts_and_dlvr_commands_produce_same_results(clip_root, tmp_p
     assert main(['restore', str(clip_root / 'val/a'), '--model', str(trained), '-o', str(tmp_path / 'restored')]) == 0
     assert 'l_g_content' in next(tmp_path.glob('experiments/tiny/train_*.log')).read_text()
     assert list(tmp_path.glob('tb_logger/tiny/events*'))
-    assert not any((INSTALLED.parent / name).exists() for name in ('experiments', 'results', 'tb_logger'))
+    assert not any(
+        (INSTALLED.parent / name).exists() for name in ('experiments/tiny', 'results/tested', 'tb_logger/tiny')
+    )
 
 
 @pytest.mark.slow
@@ -167,16 +169,7 @@ def test_frames_are_saved_without_ground_truth_or_metrics(make_test_options, tmp
     assert frames_in(tmp_path / 'results') == frames_in(tmp_path / 'dlvr/results')
 
 
-@pytest.mark.parametrize(
-    ('key', 'value'),
-    [
-        ('amp', 'bf16'),
-        ('accum_iter', 2),
-        ('compile', True),
-        ('grad_clip_g', 1.0),
-        ('divergence', {'policy': 'rollback'}),
-    ],
-)
+@pytest.mark.parametrize(('key', 'value'), [('accum_iter', 2), ('divergence', {'policy': 'rollback'})])
 def test_basicsr_script_rejects_unsupported_options_early(clip_root, tmp_path, pipeline, key, value):
     opt = tiny_options(clip_root)
     opt['train'][key] = value

@@ -40,7 +40,7 @@ def start(
         *flags: Flags for the train command.
         label: Distinguishes runs that share a root.
         begin: A barrier for starting several runs at the same time, see ``barrier``.
-        environment: Environment variables for the subprocess.
+        environment: Environment variables for the subprocess. ``ENTRY_POINT=script`` selects BasicSR's script.
         **faults: Faults to inject. ``kill_at_sync=n`` sends SIGKILL while the n-th file is being written, counted from
             1. ``kill_at_frame=n`` sends it while the n-th validation frame is being evaluated. ``largest_file`` limits
             the file size in bytes.
@@ -118,7 +118,10 @@ def _run(
             _kill_at_call(owner, name, faults[fault])
     if begin is not None:
         begin.wait(TIMEOUT)
-    sys.exit(train.main(argv))
+    if environment.get('ENTRY_POINT') != 'script':
+        sys.exit(train.main(argv))
+    sys.argv[1:] = argv
+    sys.modules['basicsr.train'].train_pipeline(environment['DLVR_ROOT'])
 
 
 _KILLED_AT = {'kill_at_sync': (os, 'fsync'), 'kill_at_frame': (validation, 'measure_frame')}

@@ -36,15 +36,24 @@ def test_nccl_group_is_destroyed_only_when_all_ranks_exit(monkeypatch, backend, 
 
 
 @pytest.mark.slow
-def test_multi_node_resume_fails_without_shared_file_system(clip_root, tmp_path):
-    opt, roots = tiny_options(clip_root), str(tmp_path / 'machine{rank}')
-    assert [finish(each) for each in start_together(opt, tmp_path, number=2, DLVR_ROOT=roots)] == [0, 0]
-    opt['train']['total_iter'] = 4
-    assert [finish(each) for each in start_together(opt, tmp_path, '--auto_resume', number=2, DLVR_ROOT=roots)] == [
-        1,
-        1,
-    ]
+@pytest.mark.parametrize('entry', ['script', 'dlvr'])
+def test_multi_node_resume_fails_without_shared_file_system(clip_root, tmp_path, entry):
+    variables = {'DLVR_ROOT': str(tmp_path / 'machine{rank}'), 'ENTRY_POINT': entry}
+    for total_iter, codes in ((2, [0, 0]), (4, [1, 1])):
+        opt = tiny_options(clip_root, total_iter=total_iter)
+        opt['logger']['save_checkpoint_freq'] = 2
+        assert list(map(finish, start_together(opt, tmp_path, '--auto_resume', number=2, **variables))) == codes
     assert 'rank 0 from iteration 2, rank 1 from iteration 0' in (tmp_path / '0.log').read_text()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize('entry', ['script', 'dlvr'])
+def test_warm_up_requires_find_unused_parameters(clip_root, tmp_path, entry):
+    opt = tiny_options(clip_root, total_iter=4) | {'find_unused_parameters': False}
+    opt['train']['tsa_iter'] = 3
+    assert list(map(finish, start_together(opt, tmp_path, number=2, ENTRY_POINT=entry))) == [1, 1]
+    assert 'Set find_unused_parameters: true' in (log := (tmp_path / '0.log').read_text())
+    assert 'l_t_real' not in log
 
 
 @pytest.mark.slow
@@ -56,6 +65,7 @@ def test_checkpoint_is_saved_when_launcher_receives_sigusr1(clip_root, tmp_path)
         launcher = subprocess.Popen(command, cwd=REPOSITORY, env=environment, stdout=log, stderr=log)
     wait_for_text(tmp_path, r'iter: +2,')
     launcher.send_signal(signal.SIGUSR1)
-    launcher.wait(TIMEOUT)
+    assert launcher.wait(TIMEOUT) == 128 + signal.SIGUSR1
+    assert 'Traceback' not in (tmp_path / 'run.log').read_text()
     (state,) = (tmp_path / 'experiments/tiny/training_states').glob('*.state')
     assert 2 <= int(state.stem) < 500

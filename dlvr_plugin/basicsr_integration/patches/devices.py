@@ -1,55 +1,21 @@
-"""Patches that let BasicSR's process groups, DDP wrapping, validation and Real-ESRGAN models run on a CPU."""
+"""Patches that let BasicSR's DDP wrapping, validation and Real-ESRGAN models run on a CPU."""
 
-import os
 from collections import Counter
 from typing import Any
 
 import torch
-import torch.distributed as dist
 from basicsr.models.base_model import BaseModel
-from basicsr.utils import dist_util
 from torch import nn
 from torch.nn.parallel import DistributedDataParallel
 from torch.utils.data import DataLoader
 
-from dlvr_plugin.basicsr_integration.patch import Function, Patch, patches, replace_everywhere
+from dlvr_plugin.basicsr_integration.patch import Function, patches, replace_everywhere
 from dlvr_plugin.core.basicsr_api import from_basicsr
-from dlvr_plugin.core.errors import InvalidValueError
 
 RealESRGANModel = from_basicsr('models.realesrgan_model', 'RealESRGANModel')
 RealESRNetModel = from_basicsr('models.realesrnet_model', 'RealESRNetModel')
 VideoBaseModel = from_basicsr('models.video_base_model', 'VideoBaseModel')
 VideoRecurrentModel = from_basicsr('models.video_recurrent_model', 'VideoRecurrentModel')
-
-
-def init_dist_pytorch(backend: str = 'nccl', **kwargs: Any) -> None:
-    """Initialize the process group from the environment variables that torchrun sets.
-
-    Args:
-        backend: The backend to use with GPUs. Without a GPU or without NCCL, as on Windows, gloo is used.
-        **kwargs: Passed to ``torch.distributed.init_process_group``.
-
-    Raises:
-        InvalidValueError: The process was not started by torchrun, or this node has more processes than GPUs.
-    """
-    missing = [name for name in ('RANK', 'LOCAL_RANK', 'WORLD_SIZE', 'MASTER_ADDR') if name not in os.environ]
-    if missing:
-        raise InvalidValueError(
-            f'--launcher pytorch requires torchrun, but these environment variables are not set: {", ".join(missing)}. '
-            'Use scripts/dist_train.sh, or torchrun --nproc_per_node=N -m dlvr_plugin.train ...'
-        )
-    num_gpus = torch.cuda.device_count()
-    if num_gpus == 0 or (backend == 'nccl' and not dist.is_nccl_available()):
-        backend = 'gloo'
-    if num_gpus:
-        local_rank = int(os.environ['LOCAL_RANK'])
-        if local_rank >= num_gpus:
-            raise InvalidValueError(
-                f'Local rank {local_rank} has no GPU: found only {num_gpus} GPU(s) on this node. Set --nproc_per_node '
-                f'to at most {num_gpus}.'
-            )
-        torch.cuda.set_device(local_rank)
-    dist.init_process_group(backend=backend, **kwargs)
 
 
 @patches('the DDP wrapper requests a CUDA device even on a CPU', (BaseModel, 'model_to_device', 'e3172982283d2c12'))
@@ -129,9 +95,7 @@ def _filter_any_layout(original: Function, img: torch.Tensor, kernel: torch.Tens
     return original(img.contiguous(), kernel)
 
 
-_LAUNCHER = 'the pytorch launcher divides by the GPU count (zero on a CPU) and uses RANK instead of LOCAL_RANK'
 PATCHES = (
-    Patch(_LAUNCHER, dist_util, '_init_dist_pytorch', '221ad79b2125418e', lambda broken: init_dist_pytorch),
     *_wrap_on_cpu,
     *_keep_metrics_on_device,
     *_keep_dimensions,

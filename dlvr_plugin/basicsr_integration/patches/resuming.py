@@ -1,11 +1,17 @@
-"""Patches for resuming: find the latest complete checkpoint on any device, and keep frozen layers frozen."""
+"""Patches for resuming: find the latest complete checkpoint on any device, and keep option files and frozen layers."""
 
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
+
+from basicsr.utils.dist_util import master_only
 
 from dlvr_plugin.basicsr_integration.patch import Patch
 from dlvr_plugin.core.basicsr_api import from_basicsr
-from dlvr_plugin.weights.training_state import load_resume_state
+from dlvr_plugin.training.processes import check_same_start
+from dlvr_plugin.training.protocols import WARM_UPS
+from dlvr_plugin.training.resume import keep_option_file
+from dlvr_plugin.weights.training_state import load_resume_state, states_in
 
 train = from_basicsr('train')
 EDVRModel = from_basicsr('models.edvr_model', 'EDVRModel')
@@ -37,13 +43,29 @@ def _keep_frozen(last_iter: str, is_frozen: Callable[[str], bool]) -> Callable[[
     return build
 
 
+def _load_common_state(opt: dict[str, Any]) -> dict[str, Any] | None:
+    state = load_resume_state(opt)
+    check_same_start(state['iter'] if state else 0, opt['path']['experiments_root'])
+    return state
+
+
+@master_only
+def _keep_option_file(opt_file: str, experiments_root: str) -> None:
+    source, folder = Path(opt_file), Path(experiments_root)
+    for name in ('models', 'training_states'):  # they are missing if the run resumes from another run's state
+        (folder / name).mkdir(parents=True, exist_ok=True)
+    last_iter = next((int(each.stem) for each in states_in(folder / 'training_states')), 0)
+    keep_option_file(source.read_bytes(), folder / source.name, last_iter)
+
+
+_COPY = 'resuming overwrites the earlier option file, and fails if it is given that file'
 _STATE = 'resuming requires a CUDA device, and auto-resume searches the current folder and accepts incomplete files'
 _EDVR = 'after resuming, EDVR no longer freezes the layers outside its fusion module'
 _FLOW = 'after resuming, recurrent models no longer freeze their flow network'
-_keep_fusion = _keep_frozen('train_tsa_iter', lambda name: 'fusion' not in name)
-_keep_flow = _keep_frozen('fix_flow_iter', lambda name: 'spynet' in name or 'edvr' in name)
+_keep_fusion, _keep_flow = _keep_frozen(*WARM_UPS['tsa_iter']), _keep_frozen(*WARM_UPS['fix_flow'])
 PATCHES = (
-    Patch(_STATE, train, 'load_resume_state', '9f0a2c11735b9809', lambda broken: load_resume_state),
+    Patch(_STATE, train, 'load_resume_state', '9f0a2c11735b9809', lambda broken: _load_common_state),
+    Patch(_COPY, train, 'copy_opt_file', '51833866f607ff2c', lambda broken: _keep_option_file),
     Patch(_EDVR, EDVRModel, 'optimize_parameters', '136a5691a8d369d7', _keep_fusion),
     Patch(_FLOW, VideoRecurrentModel, 'optimize_parameters', '8a4f23e6f5540d5c', _keep_flow),
     Patch(_FLOW, VideoRecurrentGANModel, 'optimize_parameters', 'e082e3d871d3822e', _keep_flow),

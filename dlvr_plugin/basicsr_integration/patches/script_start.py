@@ -3,14 +3,19 @@
 Programs that merely import BasicSR therefore get no bug fixes and keep their behavior.
 """
 
+import atexit
 import functools
 import sys
 import warnings
 from collections.abc import Callable
+from contextlib import ExitStack
 from typing import Any
 
 from dlvr_plugin.basicsr_integration.patch import replace_everywhere
 from dlvr_plugin.core.basicsr_api import from_basicsr, is_missing
+
+RUN_RESOURCES = ExitStack()
+"""The folder lock and the signal handlers of the script's current run."""
 
 
 @functools.cache
@@ -22,6 +27,10 @@ def install() -> None:
     build_model = from_basicsr('models', 'build_model')
     if not is_missing(parse_options):
         _replace(parse_options, _starting_run(parse_options))
+        atexit.register(RUN_RESOURCES.close)  # a script that runs as __main__ has its own copy of the pipeline
+        for name in ('train', 'test'):
+            if pipeline := getattr(sys.modules.get(f'basicsr.{name}'), f'{name}_pipeline', None):
+                _replace(pipeline, _ending_run(pipeline))
     elif not is_missing(build_model):  # before BasicSR 1.3.4, each script parsed its options itself
         _replace(build_model, _adapting_model(build_model))
 
@@ -40,6 +49,14 @@ def _starting_run(parse_options: Callable[..., Any]) -> Callable[..., Any]:
         return start_run(lambda root: parse_options(root, *args, **kwargs), root_path, sys._getframe(1))
 
     return start
+
+
+def _ending_run(pipeline: Callable[..., Any]) -> Callable[..., Any]:
+    def run(*args: Any, **kwargs: Any) -> Any:
+        with RUN_RESOURCES:
+            return pipeline(*args, **kwargs)
+
+    return run
 
 
 def _adapting_model(build_model: Callable[..., Any]) -> Callable[..., Any]:

@@ -11,9 +11,51 @@ import torch
 from dlvr_plugin.basicsr_integration.scripts.plugin_options import uses_plugin
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.options.find_problems import check_options, is_training
+from dlvr_plugin.core.requirements import explain_missing_package
+from dlvr_plugin.options.find_problems import check_options, find_problems, is_training, refuse
+from dlvr_plugin.options.given_options import GivenOptions
+from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
+from dlvr_plugin.options.output_paths import resolve_output_paths
 from dlvr_plugin.options.problems import OptionsError
-from dlvr_plugin.options.yaml_reader import force, read_file
+from dlvr_plugin.options.yaml_reader import Document, force, read_file
+
+
+class TolerantOptions(GivenOptions):
+    """The user's options under BasicSR's scripts, which accept more than the ``dlvr`` commands.
+
+    ``values`` is empty if the file uses a fork's own YAML features, or the packages for the checks are missing.
+
+    Attributes:
+        warnings: Messages about the problems that the ``dlvr`` commands would reject.
+    """
+
+    def __init__(self, args: Any, root: Path, *, is_train: bool) -> None:
+        self.warnings: list[str] = []
+        super().__init__(Document('', {}), {})
+        try:
+            document = read_file(args.opt)
+            force(document, args.force_yml or [])
+            resolve_output_paths(document.value, root)
+            find_existing_lmdbs(document.value)
+            checked, problems = find_problems(document.value, is_train=is_train)
+            super().__init__(document, checked)
+            refuse(document, problems)
+        except OptionsError as error:
+            self.warnings.append(f'Continuing, although the option check failed. {error}')
+        except (ImportError, AttributeError) as error:  # a partial installation, or a fork without some classes
+            self.warnings.append(f'The options are not checked: {explain_missing_package(error) or error}')
+
+    def changes_since(self, state: Mapping[str, Any]) -> list[str]:
+        """List the changed options. If they are unknown, the saved optimizer settings stay, as in BasicSR."""
+        return (super().changes_since(state) or []) if self.values else []
+
+    def check_resumable(self, state: Mapping[str, Any], file: Path) -> None:
+        """Add a warning if an option has changed that should stay fixed."""
+        try:
+            if self.values:
+                super().check_resumable(state, file)
+        except OptionsError as error:
+            self.warnings.append(f'Continuing, although the option check failed. {error}')
 
 
 def adapt_argument(word: str) -> str:
@@ -43,10 +85,7 @@ def warn_of_wrong_arguments(opt: Mapping[str, Any]) -> None:
 
 
 def report_option_problems(argv: Sequence[str]) -> None:
-    """Log the problems in the option file and the overrides of a script that has failed.
-
-    Checking before the run would reject files that work, such as those with a fork's own keys.
-    """
+    """Log the problems in the option file and the overrides of a script that has failed."""
     parser = argparse.ArgumentParser(add_help=False, exit_on_error=False)
     parser.add_argument('-opt')
     parser.add_argument('--force_yml', nargs='*', default=[])

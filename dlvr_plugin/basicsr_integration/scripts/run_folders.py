@@ -4,7 +4,7 @@ import os
 import sys
 from collections import OrderedDict
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -71,3 +71,15 @@ def apply_given_root(opt: dict[str, Any], file: str, forced: list[str]) -> None:
             opt['path'][name] = str(new / Path(opt['path'][name]).relative_to(old))
     # BasicSR creates a folder for every entry of the section.
     opt['path'].pop('results_root' if opt['is_train'] else 'experiments_root', None)
+
+
+def lock_run_folder(opt: dict[str, Any], resources: ExitStack) -> list[str]:
+    """Lock the run's folder until ``resources`` is closed. Return a warning instead if that needs another package."""
+    try:
+        from filelock import lock_descriptor  # noqa: F401 (a fork's environment may have an older version, or none)
+
+        from dlvr_plugin.core.filesystem.run_folder import RunFolder
+    except ImportError:
+        return ['The run folder is not locked. To lock it, run: pip install --upgrade filelock']
+    resources.enter_context(RunFolder(opt))
+    return []

@@ -16,42 +16,54 @@ from typing import Any
 from dlvr_plugin.basicsr_integration.bug_fixes import bug_fixes, fix_bugs
 from dlvr_plugin.basicsr_integration.patch import log_skipped, note_skipped
 from dlvr_plugin.basicsr_integration.patches import loss_states, speedups
+from dlvr_plugin.basicsr_integration.patches.script_start import RUN_RESOURCES
 from dlvr_plugin.basicsr_integration.scripts.command_line import (
+    TolerantOptions,
     adapt_argument,
     check_training_file,
     report_option_problems,
     warn_of_wrong_arguments,
 )
 from dlvr_plugin.basicsr_integration.scripts.dataset_options import build_explained_dataset
+from dlvr_plugin.basicsr_integration.scripts.guarded_training import GuardedTraining
 from dlvr_plugin.basicsr_integration.scripts.loss_options import (
     explaining_loss_options,
     reject_misplaced_losses,
     warn_of_drowned_losses,
 )
-from dlvr_plugin.basicsr_integration.scripts.plugin_options import reject_loop_options, types_in, uses_plugin
+from dlvr_plugin.basicsr_integration.scripts.plugin_options import (
+    find_loop_options,
+    read_run_options,
+    reject_loop_options,
+    types_in,
+    uses_plugin,
+)
 from dlvr_plugin.basicsr_integration.scripts.run_folders import (
     PinnedOptions,
     accepting_lists_of_roots,
     apply_given_root,
     choose_root,
+    lock_run_folder,
 )
-from dlvr_plugin.basicsr_integration.scripts.seeded_training import SeededTraining
 from dlvr_plugin.core.basicsr_api import get_logger, hash_source, source_of
 from dlvr_plugin.core.command import explain_environment, report_error
 from dlvr_plugin.core.errors import UserError
+from dlvr_plugin.core.system import LESS_MEMORY, is_out_of_memory
 from dlvr_plugin.core.user_modules import load_user_classes
+from dlvr_plugin.data.clip_frames import disable_clip_caches
 from dlvr_plugin.evaluation.validation import try_validation, validate
 from dlvr_plugin.evaluation.validation_metrics import load_metrics
 from dlvr_plugin.options.arguments import check_launcher
 from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
 from dlvr_plugin.options.output_paths import resolve_output_paths
-from dlvr_plugin.training.loaders import without_racing_thread
+from dlvr_plugin.training.determinism import chosen_algorithms
 from dlvr_plugin.training.progress import init_wandb_logger
 from dlvr_plugin.training.step_errors import explaining_step_errors
 from dlvr_plugin.weights.held_losses import log_recipes
 from dlvr_plugin.weights.training_state import remove_old_states
 
 _STOCK_TRAINING_LOOP = 'daf6515cece632b4'  # train_pipeline in BasicSR 1.4.2 and master
+_STOCK_TEST_LOOP, _STOCK_WANDB = '6500d8cc3c47150b', 'd458e069b2f5595b'
 _ADAPTED = ('build_dataloader', 'build_model', 'init_wandb_logger')
 
 
@@ -69,9 +81,11 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
     Raises:
         InvalidValueError: If a distributed launch is missing ``--launcher``, or an option requires ``dlvr train``.
     """
+    RUN_RESOURCES.close()
     _shorten_user_errors()
     sys.argv[1:] = map(adapt_argument, sys.argv[1:])
     script = pipeline.f_globals
+    restore_functions(script)
     _patch_basicsr(script)
     root = choose_root(script_root)
     with accepting_lists_of_roots():
@@ -85,14 +99,18 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
     if rest:
         apply_given_root(opt, rest[0].opt, getattr(rest[0], 'force_yml', None) or [])
     load_user_classes(opt.get('imports') or ())
-    reject_loop_options(opt, source_of(sys.modules.get(script['__name__'])))
-    restore_functions(script)
+    source = source_of(sys.modules.get(script['__name__']))
+    reject_loop_options(opt, source, is_stock_loop=is_stock_loop)
     _choose_default_weights(opt)
     if 'build_dataset' in script:
         script['build_dataset'] = _Adapter(build_explained_dataset, script['build_dataset'], run_options=opt)
-    if uses_plugin(opt):
+    if (loop_options := find_loop_options(opt, source)) or uses_plugin(opt):
         notes = resolve_output_paths(opt, root) + find_existing_lmdbs(opt)
-        _ScriptRun(opt, is_stock_loop=is_stock_loop, notes=notes).adapt(script)
+        disable_clip_caches(opt)
+        run = _ScriptRun(opt, notes=notes)
+        if hash_source(pipeline.f_code) in (_STOCK_TRAINING_LOOP, _STOCK_TEST_LOOP):
+            run.guard(TolerantOptions(rest[0], root, is_train=opt['is_train']), loop_options)
+        run.adapt(script)
     elif 'build_model' in script:
         script['build_model'] = _Adapter(_build_plain_model, script['build_model'])
     return (opt, *rest) if isinstance(parsed, tuple) else opt
@@ -107,7 +125,7 @@ def build_without_start(build_model: Callable[..., Any], opt: dict[str, Any], pi
     _patch_basicsr(pipeline.f_globals)
     load_user_classes(opt.get('imports') or ())
     reject_loop_options(opt, source_of(sys.modules.get(pipeline.f_globals['__name__'])))
-    return _ScriptRun(opt, is_stock_loop=False).build_model(build_model, opt)
+    return _ScriptRun(opt).build_model(build_model, opt)
 
 
 def _choose_default_weights(opt: dict[str, Any]) -> None:
@@ -138,57 +156,70 @@ class _ScriptRun:
 
     Args:
         opt: The parsed options.
-        is_stock_loop: Whether the script uses BasicSR's unmodified training loop. The data sampler is only replaced
-            if this is True.
         notes: Lines for the log, which does not exist yet.
     """
 
-    def __init__(self, opt: dict[str, Any], *, is_stock_loop: bool, notes: Sequence[str] = ()) -> None:
-        self._opt, self._is_stock_loop, self._notes = opt, is_stock_loop, notes
+    def __init__(self, opt: dict[str, Any], *, notes: Sequence[str] = ()) -> None:
+        self._opt, self._notes, self._is_deterministic = opt, notes, False
         self._val_loaders: list[Any] = []
-        self._training: SeededTraining | None = None
+        self._warnings: list[str] = []
+        self._training: GuardedTraining | None = None
+
+    def guard(self, given: TolerantOptions, loop_options: dict[str, Any]) -> None:
+        """Add the safeguards, which rely on the order of the calls in BasicSR's unmodified scripts."""
+        self._warnings, self._is_deterministic = given.warnings, 'deterministic' in loop_options
+        self._warnings += lock_run_folder(self._opt, RUN_RESOURCES)
+        if self._opt['is_train']:
+            self._training = GuardedTraining(self._opt, read_run_options(self._opt, loop_options), given, RUN_RESOURCES)
 
     def adapt(self, script: dict[str, Any]) -> None:
-        """Wrap the functions that the BasicSR script calls to create its data loaders, model and wandb logger."""
-        for name in filter(script.__contains__, _ADAPTED):
-            script[name] = _Adapter(getattr(self, name), script[name])
+        """Wrap the functions that the BasicSR script calls to create its data loaders, model and loggers."""
+        adapters = {name: getattr(self, name) for name in _ADAPTED} | (
+            self._training.adapters if self._training else {}
+        )
+        script.update({name: _Adapter(each, script[name]) for name, each in adapters.items() if name in script})
 
     def build_dataloader(self, build: Callable[..., Any], dataset: Any, options: Any, *args: Any, **kwargs: Any) -> Any:
         if options['phase'] != 'train':
             self._val_loaders.append(build(dataset, options, *args, **kwargs))
             return self._val_loaders[-1]
-        if self._is_stock_loop:
-            self._training = SeededTraining(self._opt, dataset, kwargs['sampler'])
-            dataset, kwargs['sampler'] = self._training.dataset, self._training
-            options = without_racing_thread(options)
+        if self._training:
+            build = partial(self._training.build_dataloader, build)
         return build(dataset, options, *args, **kwargs)
 
-    def init_wandb_logger(self, _: Callable[..., Any], opt: dict[str, Any]) -> None:
-        init_wandb_logger(opt)
+    def init_wandb_logger(self, original: Callable[..., Any], opt: dict[str, Any]) -> None:
+        (init_wandb_logger if hash_source(original) == _STOCK_WANDB else original)(opt)
 
     def build_model(self, build: Callable[..., Any], opt: dict[str, Any]) -> Any:
-        """Build the model, install the plugin's validation loop, and sanity-check each validation set."""
-        for note in self._notes:
-            get_logger().info(note)
-        if opt['is_train'] and not self._is_stock_loop:
-            note_skipped('the training loop (it keeps its own data order, also when it resumes)')
-        if self._is_stock_loop:
-            speedups.install()
-        elif {'AdamW', 'Muon'}.intersection(types_in(opt)):  # otherwise, a fork keeps its own optimizers
-            speedups.add_optimizers()
-        load_metrics(opt.get('val'))
+        """Build the model, install the safeguards and the plugin's validation loop, and try each validation set."""
+        self._prepare(opt)
         model = _build_plain_model(build, opt)
         model.validation = partial(validate, model)
         if opt['is_train']:
             reject_misplaced_losses(opt, model)
             _explain_first_steps(model)
-        if self._training is not None:
-            self._training.attach(model)
-        if opt['is_train'] and not opt.get('rank') and (keep_last := (opt.get('logger') or {}).get('keep_last')):
-            model.save = partial(_save_and_prune, model.save, opt, int(keep_last))
         for loader in self._val_loaders if opt.get('val') is not None else ():
             try_validation(model, loader)
+        if self._training:
+            self._training.attach(model, self._val_loaders)
+        elif opt['is_train'] and not opt.get('rank') and (keep_last := (opt.get('logger') or {}).get('keep_last')):
+            model.save = partial(_save_and_prune, model.save, opt, int(keep_last))
         return model
+
+    def _prepare(self, opt: dict[str, Any]) -> None:
+        for note in self._notes:
+            get_logger().info(note)
+        for warning in self._warnings:
+            get_logger().warning(warning)
+        if self._is_deterministic:  # only now, because the script switches on cuDNN's benchmark mode after parsing
+            RUN_RESOURCES.enter_context(chosen_algorithms(deterministic=True))
+        if self._training:
+            speedups.install()
+        elif opt['is_train']:
+            note_skipped('the training loop (it keeps its own data order, and gets no safeguards)')
+            if {'AdamW', 'Muon'}.intersection(types_in(opt)):
+                speedups.add_optimizers()
+        load_metrics(opt.get('val'))
 
 
 class _Adapter(partial[Any]):
@@ -200,9 +231,7 @@ class _Adapter(partial[Any]):
 
 def restore_functions(script: dict[str, Any]) -> None:
     """Restore a script's original functions, in case an earlier run in the same process replaced them."""
-    for name in (*_ADAPTED, 'build_dataset'):
-        if isinstance(script.get(name), _Adapter):
-            script[name] = script[name].args[0]
+    script.update({name: each.args[0] for name, each in script.items() if isinstance(each, _Adapter)})
 
 
 def _explain_first_steps(model: Any) -> None:
@@ -242,6 +271,10 @@ def _shorten_user_errors() -> None:
         if isinstance(error, Exception) and (isinstance(error, UserError) or explain_environment(error)):
             report_error(error)
             may_be_options = 'TypeError' in str(error)  # a quoted number in a dataset is reported as a bad sample
+        elif is_out_of_memory(error):
+            sys.__excepthook__(kind, error, trace)
+            get_logger().error(f'Out of memory. {LESS_MEMORY}')
+            may_be_options = False
         else:
             sys.__excepthook__(kind, error, trace)
             may_be_options = isinstance(error, Exception)

@@ -111,7 +111,8 @@ def run(args: argparse.Namespace) -> int:
         _show_plan(join_recorded(plan.sweep), chosen, others)
         return 0
     folder = plan.sweep.folder
-    with FolderLock(lock_inside(folder), folder, 'Wait for the running sweep to finish, or stop it.'):
+    advice = 'Wait for the running sweep to finish, or stop it. Instead of a job array, use --cluster slurm.'
+    with FolderLock(lock_inside(folder), folder, advice):
         sweep = join_recorded(plan.sweep)
         write_sweep(sweep)
         review_scores(sweep, {each.name for _, each in chosen})

@@ -17,6 +17,7 @@ from dlvr_plugin.core.filesystem.files import make_folder, make_partial_folder, 
 from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
 from dlvr_plugin.core.filesystem.removal import remove_own
 from dlvr_plugin.core.platforms import rename
+from dlvr_plugin.core.program import describe_unlinked_tasks
 
 _SUBFOLDERS = ('models', 'training_states', 'visualization')
 _ADVICE = 'Wait for that run to finish, stop it, or give this run a different name.'
@@ -42,7 +43,8 @@ class RunFolder:
         if tb_folder is not None:
             self._folders[tb_folder] = ()
         self._rank, self._is_distributed = opt['rank'], opt['dist']
-        self._lock = FolderLock(lock_beside(self.path), self.path, _ADVICE)
+        advice = _ADVICE if self._is_distributed else describe_unlinked_tasks() or _ADVICE
+        self._lock = FolderLock(lock_beside(self.path), self.path, advice)
 
     def __enter__(self) -> 'RunFolder':
         self._in_first_process(self._lock.acquire)

@@ -4,7 +4,7 @@ import pytest
 import torch
 from basicsr.models import build_model
 
-from dlvr_plugin.basicsr_integration.patches.devices import init_dist_pytorch
+from dlvr_plugin.basicsr_integration.patches.launchers import init_dist_pytorch
 from tests.helpers import as_host_model, make_test_set
 from tests.models.conftest import model_options
 

@@ -1,0 +1,94 @@
+"""Patches that let BasicSR's launchers run without a GPU, and several Slurm jobs share a node."""
+
+import os
+import subprocess
+from typing import Any
+
+import torch
+import torch.distributed as dist
+from basicsr.utils import dist_util
+
+from dlvr_plugin.basicsr_integration.patch import Patch
+from dlvr_plugin.core.errors import InvalidValueError
+
+_PORTS = range(15000, 29000)  # below PyTorch's default and the ports that Linux assigns by itself
+
+
+def init_dist_pytorch(backend: str = 'nccl', **kwargs: Any) -> None:
+    """Initialize the process group from the environment variables that torchrun sets.
+
+    Args:
+        backend: The backend to use with GPUs. Without a GPU or without NCCL, as on Windows, gloo is used.
+        **kwargs: Passed to ``torch.distributed.init_process_group``.
+
+    Raises:
+        InvalidValueError: The process was not started by torchrun, or this node has more processes than GPUs.
+    """
+    missing = [name for name in ('RANK', 'LOCAL_RANK', 'WORLD_SIZE', 'MASTER_ADDR') if name not in os.environ]
+    if missing:
+        raise InvalidValueError(
+            f'--launcher pytorch requires torchrun, but these environment variables are not set: {", ".join(missing)}. '
+            'Use scripts/dist_train.sh, or torchrun --nproc_per_node=N -m dlvr_plugin.train ...'
+        )
+    num_gpus = torch.cuda.device_count()
+    if num_gpus == 0 or (backend == 'nccl' and not dist.is_nccl_available()):
+        backend = 'gloo'
+    if num_gpus:
+        local_rank = int(os.environ['LOCAL_RANK'])
+        if local_rank >= num_gpus:
+            raise InvalidValueError(
+                f'Local rank {local_rank} has no GPU: found only {num_gpus} GPU(s) on this node. Set --nproc_per_node '
+                f'to at most {num_gpus}.'
+            )
+        torch.cuda.set_device(local_rank)
+    dist.init_process_group(backend=backend, **kwargs)
+
+
+def init_dist_slurm(backend: str = 'nccl', port: int | None = None) -> None:
+    """Initialize the process group from the environment variables that srun sets.
+
+    Args:
+        backend: As for ``init_dist_pytorch``.
+        port: The port of the first process. The default is ``MASTER_PORT``, or else derived from the job number.
+
+    Raises:
+        InvalidValueError: The process was not started by srun, or the port is in use.
+    """
+    env = os.environ
+    if missing := [name for name in ('SLURM_PROCID', 'SLURM_NTASKS', 'SLURM_NODELIST') if name not in env]:
+        raise InvalidValueError(
+            f'--launcher slurm requires srun, but these environment variables are not set: {", ".join(missing)}. '
+            'Start the command with srun, as scripts/slurm_train.sh does, or remove --launcher.'
+        )
+    number = int(env.get('SLURM_JOB_ID', 0)) + 1009 * int(env.get('SLURM_STEP_ID', 0))
+    env.update(
+        MASTER_ADDR=_first_host(env.get('SLURM_STEP_NODELIST') or env['SLURM_NODELIST']),
+        MASTER_PORT=str(port or env.get('MASTER_PORT') or _PORTS[number % len(_PORTS)]),
+        WORLD_SIZE=env['SLURM_NTASKS'],
+        RANK=env['SLURM_PROCID'],
+        # With --gpus-per-task, each task sees only its own GPU.
+        LOCAL_RANK=str(int(env.get('SLURM_LOCALID', env['SLURM_PROCID'])) % max(torch.cuda.device_count(), 1)),
+    )
+    try:
+        init_dist_pytorch(backend)
+    except RuntimeError as error:
+        if 'address already in use' not in str(error).lower():
+            raise
+        raise InvalidValueError(
+            f'Port {env["MASTER_PORT"]} is in use on {env["MASTER_ADDR"]}. Set dist_params.port to a free port, or '
+            'remove that option and the variable MASTER_PORT, so that each job gets its own port.'
+        ) from error
+
+
+def _first_host(node_list: str) -> str:
+    if '[' not in node_list:
+        return node_list.partition(',')[0]
+    return subprocess.check_output(['scontrol', 'show', 'hostname', node_list], text=True).split()[0]
+
+
+_PYTORCH = 'the pytorch launcher divides by the GPU count (zero on a CPU) and uses RANK instead of LOCAL_RANK'
+_SLURM = 'the slurm launcher divides by the GPU count (zero on a CPU), and gives all jobs the same port'
+PATCHES = (
+    Patch(_PYTORCH, dist_util, '_init_dist_pytorch', '221ad79b2125418e', lambda broken: init_dist_pytorch),
+    Patch(_SLURM, dist_util, '_init_dist_slurm', '09a06fc3c9bcdada', lambda broken: init_dist_slurm),
+)

@@ -1,0 +1,137 @@
+"""Connects ``training.safeguards`` to the calls that BasicSR's unmodified training loop makes."""
+
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import torch.distributed as dist
+
+from dlvr_plugin.basicsr_integration.patch import note_skipped
+from dlvr_plugin.basicsr_integration.scripts.command_line import TolerantOptions
+from dlvr_plugin.basicsr_integration.scripts.seeded_training import SeededTraining
+from dlvr_plugin.core.basicsr_api import hash_source
+from dlvr_plugin.core.errors import DivergenceError, StopRequested
+from dlvr_plugin.evaluation.validation import validate
+from dlvr_plugin.options.run_options import RunOptions
+from dlvr_plugin.training.loaders import protect_workers, without_racing_thread
+from dlvr_plugin.training.position import Position
+from dlvr_plugin.training.safeguards import DIVERGENCE_ADVICE, Safeguards
+
+_STOCK_SAMPLER = 'b3d4fc2c5a1334c7'  # EnlargedSampler.__iter__ in BasicSR 1.4.2 and master
+
+
+class GuardedTraining:
+    """Adapters for the functions of BasicSR's training script and for the methods of its model.
+
+    Each adapter receives the original function as its first argument.
+
+    Args:
+        opt: The parsed options.
+        options: The options of the safeguards.
+        given: The options as the user wrote them.
+        resources: Is closed when the script's run ends.
+    """
+
+    def __init__(self, opt: dict[str, Any], options: RunOptions, given: TolerantOptions, resources: ExitStack) -> None:
+        self._opt, self._options, self._given, self._resources = opt, options, given, resources
+        self._tb_logger = self._batch = None
+        self._step = resources.enter_context(ExitStack())
+
+    @property
+    def adapters(self) -> dict[str, Callable[..., Any]]:
+        """The adapters by the name of the script's function."""
+        prefetchers = dict.fromkeys(('CPUPrefetcher', 'CUDAPrefetcher'), self._build_prefetcher)
+        return {'load_resume_state': self._load_state, 'init_tb_logger': self._build_tb_logger, **prefetchers}
+
+    def _load_state(self, load: Callable[..., Any], opt: dict[str, Any]) -> Any:
+        self._state = load(opt)
+        self._position = Position.at_start(self._state, opt, self._given)
+        if self._state:
+            self._given.check_resumable(self._state, Path(opt['path']['resume_state']))
+        return self._state
+
+    def _build_tb_logger(self, build: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+        self._tb_logger = build(*args, **kwargs)
+        return self._tb_logger
+
+    def build_dataloader(self, build: Callable[..., Any], dataset: Any, options: Any, *args: Any, **kwargs: Any) -> Any:
+        """Build the training loader with the data order of ``dlvr train``, unless a fork has its own sampler."""
+        self._sampler = SeededTraining(self._opt, dataset, kwargs.get('sampler'), self._position)
+        if hash_source(getattr(kwargs.get('sampler'), '__iter__', None)) == _STOCK_SAMPLER:
+            dataset, kwargs['sampler'] = self._sampler.dataset, self._sampler
+        else:
+            note_skipped('EnlargedSampler')
+        return protect_workers(build(dataset, without_racing_thread(options), *args, **kwargs))
+
+    def attach(self, model: Any, val_loaders: list[Any]) -> None:
+        """Resume the model, and route the loop's calls through the safeguards."""
+        state, self._state, self._val_loaders = self._state, None, val_loaders
+        self._guards = guards = Safeguards(
+            model,
+            options=self._options,
+            given=self._given,
+            position=self._position,
+            order=self._sampler.order,
+            state=state,
+        )
+        guards.tb_logger = self._tb_logger
+        self._resources.enter_context(guards.stop_request)
+        model.resume_training = lambda state: state.update(epoch=self._sampler.first_epoch)
+        model.validation = self._validate
+        model.update_learning_rate = partial(self._start_iteration, model.update_learning_rate)
+        model.optimize_parameters = partial(self._optimize, model.optimize_parameters)
+        model.get_current_log = partial(lambda get: guards.complete_log(get()), model.get_current_log)
+        model.save = partial(self._save, model.save)
+
+    def _build_prefetcher(self, build: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+        prefetcher = build(*args, **kwargs)
+        prefetcher.next = partial(self._read, prefetcher.next)
+        return prefetcher
+
+    def _read(self, load: Callable[[], Any]) -> Any:
+        with _exiting_on_stop():
+            self._batch = self._guards.read(load)
+        return self._batch
+
+    def _start_iteration(
+        self, update_learning_rate: Callable[..., None], current_iter: int, warmup_iter: int = -1
+    ) -> None:
+        with _exiting_on_stop():
+            self._guards.stop_if_asked()
+        for loader in self._val_loaders if self._guards.is_validation_due else ():
+            self._validate(loader, current_iter - 1, self._tb_logger, self._opt['val']['save_img'])
+        self._guards.start_iteration([self._batch])
+        update_learning_rate(current_iter, warmup_iter=warmup_iter)
+        self._step.enter_context(self._guards.stepping())  # the loop calls feed_data next, which may also sample
+
+    def _optimize(self, optimize_parameters: Callable[[int], None], current_iter: int) -> None:
+        try:
+            with self._step:
+                optimize_parameters(current_iter)
+        except DivergenceError as error:
+            raise DivergenceError(f'{self._guards.describe_divergence(error)} {DIVERGENCE_ADVICE}') from error
+
+    def _save(self, save: Callable[..., None], epoch: Any, current_iter: Any) -> None:
+        if current_iter == self._position.current_iter:
+            self._guards.save(epoch)
+        else:
+            save(epoch, current_iter)
+
+    def _validate(self, loader: Any, current_iter: int, tb_logger: Any, save_img: bool = False) -> None:
+        with _exiting_on_stop(), self._guards.validating():
+            validate(self._guards.model, loader, current_iter, tb_logger, save_img, self._guards.stop_request)
+        if loader in self._val_loaders[-1:]:
+            self._guards.record_validation()
+
+
+@contextmanager
+def _exiting_on_stop() -> Iterator[None]:
+    """End the script without a traceback, with the exit code of ``dlvr train``."""
+    try:
+        yield
+    except StopRequested as stop:
+        if dist.is_initialized():
+            dist.destroy_process_group()
+        raise SystemExit(stop.exit_code) from None
