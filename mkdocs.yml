@@ -19,6 +19,7 @@ nav:
   - Home: README.md
   - Getting started:
       - tutorial.md
+      - pretrained.md
       - platforms.md
   - Train:
       - train.md

@@ -253,6 +253,7 @@ def format_results(page: str = 'docs/results.md') -> str:
 GENERATED = {
     'docs/results.md': format_results,
     'docs/ablations.md': lambda: format_results('docs/ablations.md'),
+    'docs/pretrained.md': lambda: format_results('docs/pretrained.md'),
     'docs/cli.md': format_cli,
     'docs/api.md': format_api,
     'docs/options.md': format_reference,

@@ -58,6 +58,9 @@ train:
     type: HuberLoss
     loss_weight: 3.0
     delta: 0.01
+  perceptual_opt:  # not in the paper; it removes the grid on validation clips
+    type: AntialiasingLoss
+    loss_weight: 0.03
   discriminative_opt:
     random_shift: 16
 

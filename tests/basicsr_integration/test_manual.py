@@ -107,7 +107,7 @@ def test_recommended_recipe_trains_validates_and_tests(prepared, tmp_path, pytho
     opt = read_options(REPOSITORY / train)
     start, key = tmp_path / opt['path']['pretrain_network_g'], opt['path'].get('param_key_g', 'params')
     if 'pretrained_models' in start.parts:
-        assert start.name in (REPOSITORY / 'docs/generators.md').read_text('utf-8')
+        assert any(start.name in (REPOSITORY / f'docs/{x}.md').read_text('utf-8') for x in ('generators', 'pretrained'))
         start.parent.mkdir(parents=True, exist_ok=True)
         torch.save({key: build_network(opt['network_g'] | smaller_network(opt)).state_dict()}, start)
     elif not start.exists():
