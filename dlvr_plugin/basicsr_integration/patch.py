@@ -5,12 +5,16 @@ import inspect
 import logging
 import sys
 from collections.abc import Callable
+from contextlib import ExitStack
 from dataclasses import dataclass
 from typing import Any
 
 from dlvr_plugin.core.basicsr_api import hash_source, is_missing
 
 Function = Callable[..., Any]
+
+RUN_RESOURCES = ExitStack()
+"""The folder lock and the signal handlers of a patched script's current run."""
 
 _MARK = '_patch_of_dlvr_plugin'
 _is_logged: dict[str, bool] = {}  # by the name of each skipped function

@@ -8,14 +8,10 @@ import functools
 import sys
 import warnings
 from collections.abc import Callable
-from contextlib import ExitStack
 from typing import Any
 
-from dlvr_plugin.basicsr_integration.patch import replace_everywhere
+from dlvr_plugin.basicsr_integration.patch import RUN_RESOURCES, replace_everywhere
 from dlvr_plugin.core.basicsr_api import from_basicsr, is_missing
-
-RUN_RESOURCES = ExitStack()
-"""The folder lock and the signal handlers of the script's current run."""
 
 
 @functools.cache

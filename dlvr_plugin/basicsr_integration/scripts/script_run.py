@@ -14,9 +14,8 @@ from types import FrameType, TracebackType
 from typing import Any
 
 from dlvr_plugin.basicsr_integration.bug_fixes import bug_fixes, fix_bugs
-from dlvr_plugin.basicsr_integration.patch import log_skipped, note_skipped
+from dlvr_plugin.basicsr_integration.patch import RUN_RESOURCES, log_skipped, note_skipped
 from dlvr_plugin.basicsr_integration.patches import loss_states, speedups
-from dlvr_plugin.basicsr_integration.patches.script_start import RUN_RESOURCES
 from dlvr_plugin.basicsr_integration.scripts.command_line import (
     TolerantOptions,
     adapt_argument,
