@@ -7,6 +7,7 @@ import io
 import re
 import shlex
 from collections.abc import Iterator
+from itertools import dropwhile
 from pathlib import Path
 
 from dlvr_plugin import test as test_command
@@ -48,6 +49,8 @@ def accept(words: list[str]) -> str:
     program, *rest = words
     if program == 'dlvr':
         return _parse(lambda: cli.parse(rest))
+    if program == 'sbatch':
+        return accept(['bash', *dropwhile(lambda word: word.startswith('--'), rest)])
     if program == 'torchrun':
         return accept(['python', *rest[rest.index('-m') :]])
     if program == 'python' and rest[:1] == ['-m']:
