@@ -100,7 +100,10 @@ def test_custom_subclasses_and_their_defaults_count(monkeypatch):
     [
         ({PERCEPTUAL: {**LEARNED, 'reduction': 'none'}}, f'{PERCEPTUAL}.reduction'),
         ({f'{PIXEL}.reduction': 'none'}, f'{PIXEL}.reduction'),
-        ({**GAN, 'model_type': 'RealESRGANModel', f'{PIXEL}.reduction': 'none'}, f'{PIXEL}.reduction'),
+        (
+            {**GAN, 'model_type': 'RealESRGANModel', 'queue_size': 192, f'{PIXEL}.reduction': 'none'},
+            f'{PIXEL}.reduction',
+        ),
         ({**SPACE, PIXEL: {'type': 'HuberLoss', 'reduction': 'none'}}, f'{PIXEL}.reduction'),
         ({**CLIPS, PERCEPTUAL: {**LEARNED, 'time_dim': 2}}, f'{PERCEPTUAL}.time_dim'),
     ],
