@@ -1,6 +1,6 @@
 """Test the shipped BasicVSR models on all of Vid4 and the REDS4 clip 020, without skipping frames or borders.
 
-The models share their propagation, so it is computed once. The command downloads the clips, needs 16 GB of memory, and
+The models share their propagation, so it is computed once. The command downloads the clips, and
 writes to results/benchmark/whole_clips. Run it again to resume, or to count new answers of raters.
 """
 
