@@ -90,6 +90,8 @@ def ignore_stop_signals() -> None:
 
 def protect_resource_tracker() -> None:
     """Start the helper process of spawned workers with blocked stop signals. Its death would print tracebacks."""
+    if multiprocessing.parent_process() is not None:  # the helper belongs to the parent
+        return
     if sys.platform != 'win32' and multiprocessing.get_start_method(allow_none=True) not in (None, 'fork'):
         blocked = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
         try:
