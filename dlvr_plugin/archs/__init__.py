@@ -9,6 +9,7 @@ from dlvr_plugin.archs.dbn_arch import DBN
 from dlvr_plugin.archs.enhancenet_arch import EnhanceNet
 from dlvr_plugin.archs.footagenet_arch import FootageNet
 from dlvr_plugin.archs.frnet_arch import FRNet
+from dlvr_plugin.archs.realbasicvsr_arch import RealBasicVSR
 from dlvr_plugin.archs.rrn_arch import RRN
 from dlvr_plugin.archs.spandrel_net import SpandrelNet
 from dlvr_plugin.archs.spec import ArchSpec, NetworkSpec, register_spec, spec_of
@@ -32,6 +33,7 @@ __all__ = [
     'LossNetT',
     'LossNetwork',
     'NetworkSpec',
+    'RealBasicVSR',
     'SpandrelNet',
     'SteadyNet',
     'TextureNetT',

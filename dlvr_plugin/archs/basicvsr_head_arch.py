@@ -9,6 +9,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
+from dlvr_plugin.archs.basicsr_specs import BASICVSR_RECONSTRUCTION
 from dlvr_plugin.archs.spec import ArchSpec
 from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.registries import ARCH_REGISTRY, register_in
@@ -20,16 +21,19 @@ BasicVSR: Any = from_basicsr('archs.basicvsr_arch', 'BasicVSR')
 class BasicVSRHead(BasicVSR):
     """BasicVSR in which only the layers after the propagation are trained. Its weights also load as ``BasicVSR``.
 
-    Do not set ``train.fix_flow``, because BasicSR unfreezes all layers at that iteration.
+    ``train.freeze_g`` does the same for any network. Without that option, do not set ``train.fix_flow``, because
+    BasicSR unfreezes all layers at that iteration.
 
     Args:
         num_feat: Number of feature channels.
         num_block: Number of residual blocks in each propagation branch.
-        bfloat16: If true, compute in bfloat16. Unlike ``train.amp``, this also works with BasicSR's training script.
+        bfloat16: If true, compute in bfloat16. Unlike ``train.amp``, this also applies to validation and inference.
         spynet_path: Weights of the flow network. A pretrained BasicVSR already contains them.
     """
 
-    spec = ArchSpec(takes='clip', gives='clip', scale=4, smallest=33, is_recurrent=True)
+    spec = ArchSpec(
+        takes='clip', gives='clip', scale=4, smallest=33, is_recurrent=True, reconstruction=BASICVSR_RECONSTRUCTION
+    )
 
     def __init__(
         self, num_feat: int = 64, num_block: int = 30, bfloat16: bool = False, spynet_path: str | None = None

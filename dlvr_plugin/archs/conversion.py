@@ -12,18 +12,25 @@ from typing import Any, NamedTuple
 import torch
 from torch import Tensor
 
+from dlvr_plugin.archs.detection import (
+    Network,
+    Weights,
+    axis_size,
+    build_arch,
+    count_blocks,
+    describe_edvr,
+    describe_video_network,
+    expected_state,
+)
+from dlvr_plugin.archs.detection import describe_basicvsr as describe_basicvsr
 from dlvr_plugin.archs.spandrel_net import SpandrelNet
-from dlvr_plugin.archs.spec import find_arch
 from dlvr_plugin.core.choices import Original
-from dlvr_plugin.core.declarations import BLOCKS
 from dlvr_plugin.core.errors import CheckpointError
-from dlvr_plugin.weights.checkpoint import check_weights, read_checkpoint, weights_in
+from dlvr_plugin.weights.checkpoint import check_weights, key_to_restore_with, read_checkpoint, weights_in
+from dlvr_plugin.weights.mmagic_format import from_mmagic
 from dlvr_plugin.weights.tensorflow_reader import read_tensorflow_checkpoint
 
-Network = dict[str, Any]
-Weights = Mapping[str, Tensor]
-
-_OFFSETS_PER_GROUP = 3 * 9  # 3x3 deformable convolution: two coordinates and a modulation factor per kernel position
+_IN_MMAGIC = 'BasicVSR, BasicVSR++, IconVSR, RealBasicVSR or EDVR'
 
 
 class Converted(NamedTuple):
@@ -59,12 +66,12 @@ def _convert_tecogan_pytorch(path: Path) -> Converted:
     degradation = 'BD' if 'upsample_func.kernels' in weights else 'BI'
     network = {
         'type': 'FRNet',
-        'num_feat': _axis_size(weights, 'srnet.conv_out.weight', 1, default=64),
-        'num_block': _count(weights, r'srnet\.resblocks\.(\d+)\.'),
+        'num_feat': axis_size(weights, 'srnet.conv_out.weight', 1, default=64),
+        'num_block': count_blocks(weights, r'srnet\.resblocks\.(\d+)\.'),
         'upscale': 4 if 'srnet.conv_up.2.weight' in weights else 2,
         'degradation': degradation,
     }
-    _check(weights, _expected_state(network), path, network)
+    _check(weights, expected_state(network), path, network)
     return Converted(network, dict(weights))
 
 
@@ -72,11 +79,11 @@ def _convert_tecogan_tensorflow(path: Path) -> Converted:
     found = read_tensorflow_checkpoint(path, wanted=_is_generator_weight)
     network = {
         'type': 'FRNet',
-        'num_feat': _axis_size(found, 'generator/generator_unit/output_stage/conv/Conv/weights', 2, default=64),
-        'num_block': _count(found, r'generator/generator_unit/resblock_(\d+)/'),
+        'num_feat': axis_size(found, 'generator/generator_unit/output_stage/conv/Conv/weights', 2, default=64),
+        'num_block': count_blocks(found, r'generator/generator_unit/resblock_(\d+)/'),
         'tf_semantics': True,
     }
-    weights = _build(network).state_dict()  # the upsampling kernels are constants and are not stored in the file
+    weights = build_arch(network).state_dict()  # the upsampling kernels are constants and are not stored in the file
     names = {key: _tensorflow_name(key) for key in weights if not key.endswith('.kernels')}
     _check(found, {name: _to_tensorflow(weights[key]) for key, name in names.items()}, path, network)
     weights |= {key: _from_tensorflow(found[name]) for key, name in names.items()}
@@ -139,8 +146,8 @@ def _convert_stfan(path: Path) -> Converted:
     if key not in content:
         raise CheckpointError(f'{path} is not an STFAN checkpoint: the key {key!r} is missing.')
     weights = weights_in(content, path, key)
-    network = {'type': 'STFAN', 'num_feat': _axis_size(weights, 'conv1_1.0.weight', 0, default=32)}
-    _check(weights, _expected_state(network), path, network)
+    network = {'type': 'STFAN', 'num_feat': axis_size(weights, 'conv1_1.0.weight', 0, default=32)}
+    _check(weights, expected_state(network), path, network)
     # These layers use BGR: the first reads three frames, the second reads one, and the last writes one.
     color_axes = {'kconv1_1.0.weight': 1, 'conv1_1.0.weight': 1, 'img_prd.0.weight': 0, 'img_prd.0.bias': 0}
     weights |= {key: _reverse_colors(weights[key], axis) for key, axis in color_axes.items()}
@@ -153,72 +160,36 @@ def _reverse_colors(weight: Tensor, axis: int) -> Tensor:
 
 def _convert_edvr(path: Path) -> Converted:
     content = read_checkpoint(path)
+    content = from_mmagic(content) or content
     weights = weights_in(content, path, 'params_ema' if 'params_ema' in content else 'params')
     network = describe_edvr(weights)
-    _check(weights, _expected_state(network), path, network)
+    _check(weights, expected_state(network), path, network)
     return Converted(network, weights)
 
 
-def describe_basicvsr(weights: Weights) -> Network:
-    """Return the ``network_g`` section for weights of BasicSR's BasicVSR. The caller must check that they fit."""
-    return {
-        'type': 'BasicVSR',
-        'num_feat': _axis_size(weights, 'fusion.weight', 0, default=64),
-        'num_block': _count(weights, r'forward_trunk\.main\.2\.(\d+)\.'),
-    }
+def _convert_mmagic(path: Path) -> Converted:
+    if (content := from_mmagic(read_checkpoint(path))) is None:
+        raise CheckpointError(
+            f"{path} is not MMagic's checkpoint of {_IN_MMAGIC}. To write MMagic's format, use dlvr convert to-MMagic."
+        )
+    return _video_network_in(content, path)
 
 
-def describe_edvr(weights: Weights) -> Network:
-    """Return the ``network_g`` section for weights of BasicSR's EDVR. The caller must check that they fit."""
-    with_tsa = 'fusion.feat_fusion.weight' in weights
-    with_predeblur = 'conv_1x1.weight' in weights
-    num_feat = _axis_size(weights, 'upconv1.weight', 1, default=64)
-    fused = _axis_size(weights, 'fusion.feat_fusion.weight' if with_tsa else 'fusion.weight', 1, default=5 * num_feat)
-    offsets = _axis_size(weights, 'pcd_align.dcn_pack.l1.conv_offset.weight', 0, default=8 * _OFFSETS_PER_GROUP)
-    return {
-        'type': 'EDVR',
-        'num_in_ch': _axis_size(weights, 'conv_first.weight', 1, default=3),
-        'num_feat': num_feat,
-        'num_frame': max(1, fused // num_feat),
-        'deformable_groups': max(1, offsets // _OFFSETS_PER_GROUP),
-        'num_extract_block': _count(weights, r'feature_extraction\.(\d+)\.'),
-        'num_reconstruct_block': _count(weights, r'reconstruction\.(\d+)\.'),
-        'hr_in': any(name.startswith('predeblur.stride_conv_hr') for name in weights),
-        'with_predeblur': with_predeblur,
-        'with_tsa': with_tsa,
-    }
+def _read_for_mmagic(path: Path) -> Converted:
+    content = read_checkpoint(path)
+    network, weights = _video_network_in(from_mmagic(content) or content, path)
+    if network.get('with_predeblur') or (network['type'] == 'IconVSR' and network['num_feat'] != 64):
+        option = 'with_predeblur: true' if network['type'] == 'EDVR' else f'num_feat: {network["num_feat"]}'
+        raise CheckpointError(f"MMagic's {network['type']} does not support {option}. Use {path} with BasicSR.")
+    return Converted(network, weights)
 
 
-def _axis_size(weights: Weights, name: str, axis: int, *, default: int) -> int:
-    """Return ``weights[name].shape[axis]``, or ``default`` if the tensor or axis does not exist.
-
-    Missing tensors are not an error here, because the state dict is validated later.
-    """
-    tensor = weights.get(name)
-    return tensor.shape[axis] if tensor is not None and tensor.dim() > axis and tensor.shape[axis] else default
-
-
-def _count(weights: Weights, pattern: str) -> int:
-    """Count the repeated blocks in a state dict, up to the maximum supported number of blocks.
-
-    Args:
-        weights: State dict to search.
-        pattern: Regular expression whose first group captures the block index in a parameter name.
-    """
-    count = len({match[1] for name in weights if (match := re.match(pattern, name))})
-    return min(count, int(BLOCKS.maximum or count))
-
-
-def _build(network: Network) -> torch.nn.Module:
-    arch = find_arch(network['type'])
-    assert arch is not None
-    return arch(**{name: value for name, value in network.items() if name != 'type'})
-
-
-def _expected_state(network: Network) -> dict[str, Tensor]:
-    """Return the expected state dict of a network, built on the meta device so that no memory is allocated."""
-    with torch.device('meta'):
-        return _build(network).state_dict()
+def _video_network_in(content: Mapping[str, Any], path: Path) -> Converted:
+    weights = weights_in(content, path, key_to_restore_with(content, path))
+    if (network := describe_video_network(weights)) is None:
+        raise CheckpointError(f'{path} contains an unsupported network. Pass a checkpoint of {_IN_MMAGIC}.')
+    _check(weights, expected_state(network), path, network)
+    return Converted(network, weights)
 
 
 def _check(found: Weights, wanted: Weights, path: Path, network: Network) -> None:
@@ -230,11 +201,11 @@ def _convert_rrn(path: Path) -> Converted:
     weights = _read_keras_rrn(path) if is_keras else weights_in(read_checkpoint(path), path)
     network = {
         'type': 'RRN',
-        'num_feat': _axis_size(weights, 'conv_hidden.weight', 0, default=64),
-        'num_block': _count(weights, r'blocks\.(\d+)\.'),
+        'num_feat': axis_size(weights, 'conv_hidden.weight', 0, default=64),
+        'num_block': count_blocks(weights, r'blocks\.(\d+)\.'),
         'value_range': 255,
     }
-    _check(weights, _expected_state(network), path, network)
+    _check(weights, expected_state(network), path, network)
     return Converted(network, dict(weights))
 
 
@@ -274,9 +245,9 @@ def _convert_esrgan(path: Path) -> Converted:
         'num_out_ch': 3,
         'scale': {12: 2, 48: 1}.get(num_in_ch, 4),  # scales below 4 apply pixel unshuffle to the input
         'num_feat': num_feat,
-        'num_block': _count(old, r'model\.1\.sub\.(\d+)\.RDB'),
+        'num_block': count_blocks(old, r'model\.1\.sub\.(\d+)\.RDB'),
     }
-    wanted = _expected_state(network)
+    wanted = expected_state(network)
     if [each.shape for each in old.values()] != [each.shape for each in wanted.values()]:
         raise CheckpointError(
             f'{path} contains an ESRGAN architecture that RRDBNet does not support (for example, a different scale). '
@@ -293,4 +264,6 @@ _CONVERSIONS: dict[Original, Callable[[Path], Converted]] = {
     'RRN': _convert_rrn,
     'ESRGAN': _convert_esrgan,
     'RRDBNet': _convert_rrdbnet,
+    'MMagic': _convert_mmagic,
+    'to-MMagic': _read_for_mmagic,
 }

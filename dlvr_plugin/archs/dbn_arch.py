@@ -52,7 +52,7 @@ class DBN(nn.Module):
     Source: Su et al., Deep Video Deblurring for Hand-held Cameras. The layers follow the public implementation.
     """
 
-    spec = ArchSpec(takes='window', gives='frame', num_frame=_NUM_FRAME)
+    spec = ArchSpec(takes='window', gives='frame', num_frame=_NUM_FRAME, reconstruction=('U3', 'F6_*'))
 
     def __init__(
         self,

@@ -9,6 +9,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
+from dlvr_plugin.archs.basicsr_specs import UPSAMPLER
 from dlvr_plugin.archs.frame_checks import check_frames
 from dlvr_plugin.archs.memory_format import in_fast_format
 from dlvr_plugin.archs.spec import ArchSpec
@@ -45,7 +46,7 @@ class EnhanceNet(nn.Module):
         Table 1.
     """
 
-    spec = ArchSpec(takes='frame', gives='frame', scale=4)
+    spec = ArchSpec(takes='frame', gives='frame', scale=4, reconstruction=UPSAMPLER)
     means: Tensor
 
     def __init__(

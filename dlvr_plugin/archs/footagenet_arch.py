@@ -59,7 +59,9 @@ class FootageNet(nn.Module):
         InvalidTypeError: If an argument has the wrong type.
     """
 
-    spec = ArchSpec(takes='frame', gives='frame', scale='upscale', prefers_torch=True)
+    spec = ArchSpec(
+        takes='frame', gives='frame', scale='upscale', prefers_torch=True, reconstruction=('levels.after', 'conv_last')
+    )
 
     def __init__(self, *, upscale: Literal[2, 4] = 4, num_feat: Annotated[int, CHANNELS] = 32) -> None:
         check_arguments(FootageNet, locals())

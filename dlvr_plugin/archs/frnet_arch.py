@@ -185,7 +185,15 @@ class FRNet(nn.Module):
         via Self-Supervision for GAN-based Video Generation. The layers follow the public implementations.
     """
 
-    spec = ArchSpec(takes='clip', gives='clip', scale='upscale', smallest=_SMALLEST, is_recurrent=True, step='step')
+    spec = ArchSpec(
+        takes='clip',
+        gives='clip',
+        scale='upscale',
+        smallest=_SMALLEST,
+        is_recurrent=True,
+        step='step',
+        reconstruction=('srnet.conv_up', 'srnet.conv_out'),
+    )
 
     def __init__(
         self,

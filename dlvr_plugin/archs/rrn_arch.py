@@ -63,7 +63,13 @@ class RRN(nn.Module):
     """
 
     spec = ArchSpec(
-        takes='clip', gives='clip', scale='upscale', is_recurrent=True, step='step', first_state='first_state'
+        takes='clip',
+        gives='clip',
+        scale='upscale',
+        is_recurrent=True,
+        step='step',
+        first_state='first_state',
+        reconstruction=('conv_last',),
     )
 
     def __init__(

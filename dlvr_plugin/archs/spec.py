@@ -24,6 +24,7 @@ Takes = Literal['frame', 'window', 'clip']
 Gives = Literal['frame', 'clip']
 Number = int | str | Callable[[Mapping[str, Any]], int]
 """An integer, the name of a constructor argument, or a function of all constructor arguments."""
+Layers = Sequence[str] | Callable[[Mapping[str, Any]], Sequence[str]]
 
 _Arch = TypeVar('_Arch', bound=type[nn.Module])
 
@@ -72,6 +73,8 @@ class ArchSpec:
         channels_last: Whether a single-image network accepts channels-last input, which speeds up CPU convolutions.
             Code that calls ``view`` on its features may not support this format.
         prefers_torch: Whether OpenVINO is slower than PyTorch for this architecture and is only used on request.
+        reconstruction: Names of the last layers, which turn features into the restored frame, or a function of the
+            constructor arguments that returns them. ``train.freeze_g: all_but_reconstruction`` trains only these.
 
     Raises:
         InvalidValueError: If the attributes are inconsistent.
@@ -91,6 +94,7 @@ class ArchSpec:
     parts: WindowParts | None = None
     channels_last: bool = False
     prefers_torch: bool = False
+    reconstruction: Layers = ()
 
     def __post_init__(self) -> None:
         if self.takes != 'clip' and self.gives == 'clip':
@@ -134,6 +138,7 @@ class ArchSpec:
             parts=self.parts,
             channels_last=self.channels_last,
             prefers_torch=self.prefers_torch,
+            reconstruction=_resolve_layers(self.reconstruction, arguments),
         )
 
 
@@ -160,6 +165,7 @@ class NetworkSpec:
     parts: WindowParts | None
     channels_last: bool
     prefers_torch: bool = False
+    reconstruction: tuple[str, ...] = ()
 
     def padded(self, side: int) -> int:
         """Round a height or width up to the nearest size that the network supports."""
@@ -298,6 +304,14 @@ def _arguments(arch: type[nn.Module], network: Mapping[str, Any]) -> dict[str, A
     parameters = inspect.signature(arch).parameters.values()
     defaults = {each.name: each.default for each in parameters if each.default is not each.empty}
     return {**defaults, **{name: value for name, value in network.items() if name != 'type'}}
+
+
+def _resolve_layers(layers: Layers, arguments: Mapping[str, Any]) -> tuple[str, ...]:
+    try:
+        names = layers(arguments) if callable(layers) else layers
+    except (KeyError, TypeError):  # the schema check reports missing arguments and wrong types
+        return ()
+    return (names,) if isinstance(names, str) else tuple(names)
 
 
 def _resolve(number: Number | None, arguments: Mapping[str, Any]) -> int | None:

@@ -67,6 +67,7 @@ class SteadyNet(nn.Module):
         step='step',
         first_state='first_state',
         prefers_torch=True,
+        reconstruction=('conv_last',),
     )
 
     def __init__(

@@ -90,7 +90,14 @@ class STFAN(nn.Module):
         implementation.
     """
 
-    spec = ArchSpec(takes='clip', gives='clip', is_recurrent=True, step='step', first_state='first_state')
+    spec = ArchSpec(
+        takes='clip',
+        gives='clip',
+        is_recurrent=True,
+        step='step',
+        first_state='first_state',
+        reconstruction=('upconv*', 'img_prd'),
+    )
 
     def __init__(
         self, *, num_in_ch: Annotated[int, CHANNELS] = 3, num_feat: Annotated[int, CHANNELS] = 32, detach: bool = True

@@ -141,6 +141,7 @@ class STRCNN(nn.Module):
         is_recurrent=True,
         step='step',
         step_frames=_NUM_FRAME,
+        reconstruction=('decoder.m2',),
     )
 
     def __init__(

@@ -5,6 +5,7 @@
 
 import os
 import sys
+import warnings
 from typing import TYPE_CHECKING
 
 from dlvr_plugin.core.platforms import IS_WINDOWS
@@ -29,10 +30,11 @@ def bug_fixes() -> tuple['Patch', ...]:
         numerics,
         resuming,
         saving,
+        video_networks,
         weight_files,
     )
 
-    parts = data_errors, launchers, devices, numerics, saving, resuming, weight_files
+    parts = data_errors, launchers, devices, numerics, saving, resuming, video_networks, weight_files
     return tuple(patch for part in parts for patch in part.PATCHES)
 
 
@@ -46,14 +48,17 @@ def install_data_patches() -> None:
 
 def fix_bugs() -> list['Patch']:
     """Like ``apply_patches``, but leave the log message to the caller."""
-    from dlvr_plugin.basicsr_integration.patches import loss_states, torch_load, unicode_paths
+    from dlvr_plugin.basicsr_integration.patches import flow_warp, frozen_layers, loss_states, torch_load, unicode_paths
 
     if not patches_by_default():  # otherwise, the registration has installed these
         loss_states.install()
+        flow_warp.install()
         install_data_patches()
     applied = [patch for patch in bug_fixes() if patch.apply()]
     os.environ[_PATCHED] = '1'
+    frozen_layers.install()
     torch_load.install()
+    warnings.filterwarnings('ignore', 'torch.meshgrid: in an upcoming release')  # from BasicSR's flow_warp
     if IS_WINDOWS:
         unicode_paths.install()
     return applied

@@ -53,6 +53,9 @@ def register() -> None:
 
     moved_names.provide_moved_functions()
     if is_patching:
+        from dlvr_plugin.basicsr_integration.patches import flow_warp
+
+        flow_warp.install()
         install_data_patches()
         script_start.install()
     fix_bugs_in_worker()
@@ -66,7 +69,7 @@ def _report_missing_patches(record: logging.LogRecord) -> bool:
         'DLVR_PATCHES=0: dlvr_plugin only registers its classes. The run has no folder lock, checkpoint on signals, '
         'guard against NaN, exact resuming, temporal metrics, model names or raw LMDB records in the datasets of '
         "BasicSR. The T of LearnedPerceptualLoss is not saved. The plugin's options for the loop and the validation, "
-        'such as train.amp and val.skip_frames, are ignored. See docs/basicsr.md.'
+        'such as train.freeze_g, train.amp and val.skip_frames, are ignored. See docs/basicsr.md.'
     )
     return True
 

@@ -9,6 +9,7 @@ import yaml
 
 from dlvr_plugin.core.choices import Original
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.options.arguments import input_weights
 
 
 def add_parser(groups: Any) -> None:
@@ -24,10 +25,12 @@ def add_parser(groups: Any) -> None:
         'original',
         choices=get_args(Original),
         help='format of the input weights; ESRGAN converts legacy ESRGAN parameter names to RRDBNet names, and RRDBNet '
-        'does the reverse',
+        'does the reverse; MMagic includes MMEditing, and to-MMagic writes a BasicSR checkpoint in their format',
     )
     parser.add_argument(
-        'file', type=Path, help='input weight file; for TensorFlow, the .index file, with the .data file next to it'
+        'file',
+        type=input_weights,
+        help='input weight file; for TensorFlow, the .index file, with the .data file next to it',
     )
     parser.add_argument('target', type=Path, help='output checkpoint (.pth)')
     parser.add_argument(
@@ -43,6 +46,7 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.core.filesystem.outputs import check_output
     from dlvr_plugin.core.filesystem.stamps import stamp
     from dlvr_plugin.weights.checkpoint import DESCRIPTION, checkpoint_bytes, describe_network, is_own_weight_file
+    from dlvr_plugin.weights.mmagic_format import to_mmagic
     from dlvr_plugin.weights.onnx_files import reject_onnx
 
     if args.target.suffix != '.pth':
@@ -58,10 +62,13 @@ def run(args: argparse.Namespace) -> None:
     content: dict[str, Any] = {'params': weights, DESCRIPTION: describe_network(options, 'net_g')}
     if 'path' in network:  # detected from its weights, and tools that use these names expect a plain state dict
         content, network = weights, {**network, 'path': str(args.target)}
+    if args.original == 'to-MMagic':
+        content = to_mmagic(weights, network['type'])
     make_folder(args.target.parent)
     write_atomic(args.target, stamp(checkpoint_bytes(content), '.pth'))
     count = sum(value.numel() for value in weights.values())
     section = yaml.safe_dump({'network_g': network}, sort_keys=False)
-    sys.stdout.write(
-        f'{args.target}: {len(weights)} tensors, {count:,d} values. Add this section to your option file:\n\n{section}'
-    )
+    advice = f'Add this section to your option file:\n\n{section}'
+    if args.original == 'to-MMagic':
+        advice = f'Use it as the checkpoint or as load_from in an MMagic config for {network["type"]}.\n'
+    sys.stdout.write(f'{args.target}: {len(weights)} tensors, {count:,d} values. {advice}')

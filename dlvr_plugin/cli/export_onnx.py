@@ -41,12 +41,12 @@ def run(args: argparse.Namespace) -> None:
             '--half is not supported with --onnx. Export in float32 and enable float16 in your inference runtime.'
         )
     script = args.onnx.with_suffix('.vpy')
-    import_onnx()
     for path, proof in ((args.onnx, _is_export), (script, _is_unedited_script)):
         check_output(path, proof, force=args.force, inputs=[args.checkpoint, args.opt])
     apply_patches()  # implements deformable convolutions with standard ONNX operators
     loaded = load_model(args.checkpoint, option_file=args.opt, imports=args.imports, param_key=args.param_key).generator
     step = OnnxStep(loaded)
+    import_onnx()  # only now, so that nobody installs it for an unsupported network
     sizes = [args.size] if args.size else [step.traced_at(), step.other_size()]
     if args.size:
         check_size(step.spec, args.size)
@@ -71,11 +71,11 @@ def run(args: argparse.Namespace) -> None:
 
 def _is_export(path: Path) -> bool:
     """Return True if the file is an ONNX model created by ``dlvr export``, based on its metadata."""
-    from google.protobuf.message import DecodeError
-
     if is_exported_weights(path):  # versions up to 0.6 wrote safetensors under this name
         return True
     onnx, _ = import_onnx()
+    from google.protobuf.message import DecodeError
+
     try:
         model = onnx.load_model_from_string(path.read_bytes())
     except DecodeError:

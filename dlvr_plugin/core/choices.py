@@ -4,8 +4,8 @@ from typing import Literal
 
 # How low-quality frames are generated: bicubic downscaling (BI), blur and subsampling (BD), motion blur, or
 # realistic degradations that are sampled per clip.
-DegradationType = Literal['BI', 'BD', 'motion_blur']
-AnyDegradationType = Literal['BI', 'BD', 'motion_blur', 'realistic']
+DegradationType = Literal['BI', 'BD', 'BD_centered', 'motion_blur']
+AnyDegradationType = Literal['BI', 'BD', 'BD_centered', 'motion_blur', 'realistic']
 RealisticCodec = Literal['h264', 'h265', 'mpeg2', 'mpeg4', 'vp9']  # for video compression during training
 RealisticPreset = Literal['real_esrgan', 'real_basicvsr', 'phone', 'dvd', 'web', 'camera_shake']
 ResizeMode = Literal['area', 'bilinear', 'bicubic']
@@ -32,7 +32,9 @@ Codec = Literal['raw', 'png']  # the frame encoding in an LMDB dataset
 GeneratorType = Literal['image', 'sliding_window', 'recurrent']  # the input is a frame, a window or a whole clip
 ImageFormat = Literal['png', 'jpg', 'webp']  # for the images in a report
 # The projects whose checkpoints can be converted.
-Original = Literal['TecoGAN-PyTorch', 'TecoGAN-TensorFlow', 'STFAN', 'EDVR', 'RRN', 'ESRGAN', 'RRDBNet']
+Original = Literal[
+    'TecoGAN-PyTorch', 'TecoGAN-TensorFlow', 'STFAN', 'EDVR', 'RRN', 'ESRGAN', 'RRDBNet', 'MMagic', 'to-MMagic'
+]
 
 Kind = Literal['audio', 'subtitles', 'data', 'attachments', 'covers', 'videos']
 KINDS: tuple[Kind, ...] = ('audio', 'subtitles', 'data', 'attachments', 'covers', 'videos')

@@ -37,6 +37,7 @@ def log_degradation(dataset: str, degradation: AnyDegradation, *, is_default: bo
         details = {
             'BI': 'bicubic',
             'BD': f'sigma {degradation.sigma}',
+            'BD_centered': 'Gaussian',
             'motion_blur': f'{degradation.num_frame} frames',
         }
         kind = f'{degradation.type} ({details[degradation.type]})'

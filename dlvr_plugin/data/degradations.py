@@ -8,6 +8,7 @@ from typing import Annotated, Any
 
 import numpy as np
 import torch
+import torch.nn.functional as F
 from torch import Tensor
 
 from dlvr_plugin.core.choices import DegradationType
@@ -62,6 +63,25 @@ def gaussian_kernel(sigma: float) -> tuple[Tensor, int]:
     return kernel / kernel.sum(), -reach
 
 
+def centered_gaussian_downsample(frames: Tensor, scale: int = 4) -> Tensor:
+    """Like ``gaussian_downsample``, but center the blur on each block of pixels, and repeat the border pixel.
+
+    Source: the BD degradation of BasicVSR, IconVSR and BasicVSR++, as in MMagic's preparation of Vimeo-90K.
+    """
+    check_sides(frames, scale, minimum=scale)
+    kernel, first = centered_gaussian_kernel(scale)
+    padded = F.pad(frames.reshape(-1, *frames.shape[-3:]), [scale] * 4, mode='replicate')
+    result = decimate(padded, kernel, first=first, scale=scale, repeat_border=True)[..., 1:-1, 1:-1]
+    return result.reshape(*frames.shape[:-2], *result.shape[-2:])
+
+
+@functools.lru_cache
+def centered_gaussian_kernel(scale: int) -> tuple[Tensor, int]:
+    """Return a kernel over three blocks, which has sigma 1.6 at scale 4, and its offset from the middle block."""
+    offsets = torch.arange(3 * scale, dtype=torch.float64) - (3 * scale - 1) / 2
+    return (-(offsets**2) / (2 * (0.4 * scale) ** 2)).softmax(0), -scale
+
+
 def motion_blur(frames: Tensor, *, linear_light: bool = False) -> Tensor:
     """Average consecutive frames to simulate a longer exposure.
 
@@ -85,8 +105,8 @@ class Degradation:
     """A deterministic degradation that generates low-quality frames.
 
     Attributes:
-        type: 'BI' for bicubic downsampling, 'BD' for Gaussian blur followed by subsampling, or 'motion_blur' for
-            frame averaging without resizing.
+        type: 'BI' for bicubic downsampling, 'BD' for TecoGAN's Gaussian blur and subsampling, 'BD_centered' for the
+            variant of BasicVSR's BDx4 weights, or 'motion_blur' for frame averaging without resizing.
         scale: Downsampling factor.
         sigma: Standard deviation of the Gaussian blur for 'BD', in pixels.
         num_frame: Number of frames that 'motion_blur' averages, which must be odd. The first and last frames are
@@ -111,7 +131,7 @@ class Degradation:
         section = {'type': options} if isinstance(options, str) else {'type': None, **options}
         check_arguments(cls, section, name)
         kind = str(section['type'])
-        known = {'BI': (), 'BD': ('sigma',), 'motion_blur': ('num_frame', 'linear_light')}[kind]
+        known = {'BD': ('sigma',), 'motion_blur': ('num_frame', 'linear_light')}.get(kind, ())
         for key in section:
             if key not in ('type', *known):
                 valid = f'Valid options are {", ".join(known)}.' if known else 'It takes no options.'
@@ -131,7 +151,8 @@ class Degradation:
     @property
     def margin(self) -> int:
         """The border needed around a crop to degrade it without edge effects, in low-quality pixels."""
-        return {'BI': BICUBIC_REACH, 'BD': math.ceil(int(3 * self.sigma) / self.scale), 'motion_blur': 0}[self.type]
+        gaussian = math.ceil(int(3 * self.sigma) / self.scale)
+        return {'BI': BICUBIC_REACH, 'BD': gaussian, 'BD_centered': 1, 'motion_blur': 0}[self.type]
 
     def window(self, index: int, num_frames: int) -> list[int]:
         """Return the indices of the frames needed to generate the low-quality frame at ``index``."""
@@ -147,6 +168,8 @@ class Degradation:
             frames = motion_blur(windows, linear_light=self.linear_light)
         elif self.type == 'BI':
             frames = bicubic_downsample(windows.squeeze(-4), self.scale)
+        elif self.type == 'BD_centered':
+            frames = centered_gaussian_downsample(windows.squeeze(-4), self.scale)
         else:
             frames = gaussian_downsample(windows.squeeze(-4), self.scale, sigma=self.sigma)
         return round_to_eight_bits(frames)

@@ -1,7 +1,6 @@
 """Builds a generator from a checkpoint, using its metadata or the shapes of its weights, or from an ONNX file."""
 
 import inspect
-import math
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -9,11 +8,11 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import torch
 from torch import Tensor, nn
 
 from dlvr_plugin.archs import LossNetwork, NetworkSpec, SpandrelNet, spec_of
-from dlvr_plugin.archs.conversion import describe_basicvsr, describe_edvr
+from dlvr_plugin.archs.basicvsrpp import match_alignment
+from dlvr_plugin.archs.detection import build_arch, section_of
 from dlvr_plugin.archs.spec import find_arch
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import CheckpointError
@@ -29,6 +28,7 @@ from dlvr_plugin.weights.checkpoint import (
     read_checkpoint,
     weights_in,
 )
+from dlvr_plugin.weights.mmagic_format import from_mmagic
 from dlvr_plugin.weights.onnx_files import is_onnx, reject_onnx
 
 _OTHER_KINDS = {
@@ -38,7 +38,6 @@ _OTHER_KINDS = {
     '.pb': 'a TensorFlow model',
     '.h5': 'a Keras model',
 }
-_INPUTS = {3: 4, 12: 2, 48: 1}  # maps the input channels of RRDBNet's first convolution to its scale
 
 
 def check_kind(path: Path) -> None:
@@ -53,60 +52,6 @@ def check_kind(path: Path) -> None:
             f'{path} is {_OTHER_KINDS[path.suffix.lower()]}, but PyTorch weights are required. Pass the original .pth '
             'or .safetensors file, which is usually published with it.'
         )
-
-
-def section_of(weights: Mapping[str, Tensor]) -> dict[str, Any] | None:
-    """Infer the ``network_g`` options from the state dict of an EDVR, BasicVSR, RRDBNet or SRVGGNetCompact.
-
-    spandrel does not know the first two. The others are built with BasicSR's classes because generated option files,
-    exports and interrupted jobs refer to those classes. Any other architecture, including a modified version of one of
-    these, is left for spandrel to detect.
-
-    Returns:
-        The options, or None if the parameter names and shapes do not match exactly. Parameter order is ignored.
-    """
-    by_layer = {
-        'pcd_align.cas_dcnpack.weight': describe_edvr,
-        'forward_trunk.main.0.weight': describe_basicvsr,
-        'conv_first.weight': _rrdbnet,
-    }
-    try:
-        section = next((describe for layer, describe in by_layer.items() if layer in weights), _compact)(weights)
-    except (KeyError, IndexError):  # a layer is missing, or it is not a convolution
-        return None
-    arguments = {name: value for name, value in section.items() if name != 'type'}
-    if (arch := find_arch(section['type'])) is None:
-        return None
-    with torch.device('meta'):
-        expected = arch(**arguments).state_dict()
-    shapes = [{name: value.shape for name, value in each.items()} for each in (expected, weights)]
-    return section if shapes[0] == shapes[1] else None
-
-
-def _rrdbnet(weights: Mapping[str, Tensor]) -> dict[str, Any]:
-    first = weights['conv_first.weight']
-    return {
-        'type': 'RRDBNet',
-        'num_in_ch': 3,
-        'num_out_ch': 3,
-        'scale': _INPUTS[first.shape[1]],
-        'num_feat': first.shape[0],
-        'num_block': len({name.split('.')[1] for name in weights if name.startswith('body.')}),
-        'num_grow_ch': weights['body.0.rdb1.conv1.weight'].shape[0],
-    }
-
-
-def _compact(weights: Mapping[str, Tensor]) -> dict[str, Any]:
-    num_kernels = sum(value.dim() == 4 for value in weights.values())
-    return {
-        'type': 'SRVGGNetCompact',
-        'num_in_ch': 3,
-        'num_out_ch': 3,
-        'num_feat': weights['body.0.weight'].shape[0],
-        'num_conv': num_kernels - 2,
-        'upscale': math.isqrt(weights[f'body.{2 * num_kernels - 2}.weight'].shape[0] // 3),
-        'act_type': 'prelu' if 'body.1.weight' in weights else 'relu',
-    }
 
 
 class LoadedGenerator(NamedTuple):
@@ -206,7 +151,8 @@ def _generator_in(
     content: Any, path: Path, network: Mapping[str, Any] | None, param_key: str | None
 ) -> LoadedGenerator:
     description = dict(description_in(content, path) or {})
-    weights = weights_in(content, path, param_key or key_to_restore_with(content, path))
+    translated = from_mmagic(content)
+    weights = _choose_weights(translated or content, path, param_key)
     if network is not None:
         description['network'] = dict(network)
     if 'network' not in description:
@@ -221,12 +167,19 @@ def _generator_in(
         with suppress(CheckpointError):
             return _find_by_weights(weights, path, description)
     net = _build(section, path)
+    if translated and not from_mmagic(content, net.state_dict()):  # a custom class with MMagic's names
+        weights = _choose_weights(content, path, param_key)
+    match_alignment(net, weights)
     check_weights(weights, net.state_dict(), where=str(path), network=section['type'])
     net.load_state_dict(weights)
     spec = spec_of(section)
     if spec is not None and spec.scale is None and isinstance(scale := description.get('scale'), int):
         spec = replace(spec, scale=scale)  # the scale that was used for training
     return LoadedGenerator(net.eval(), spec, description)
+
+
+def _choose_weights(content: Mapping[str, Any], path: Path, param_key: str | None) -> dict[str, Tensor]:
+    return weights_in(content, path, param_key or key_to_restore_with(content, path))
 
 
 def _find_by_weights(weights: Mapping[str, Tensor], path: Path, description: dict[str, Any]) -> LoadedGenerator:
@@ -260,4 +213,4 @@ def _build(section: Mapping[str, Any], path: Path) -> nn.Module:
             f'{path} specifies invalid constructor arguments for {name}: {error}. The checkpoint was saved with a '
             'different version of this class.'
         ) from error
-    return arch(**arguments)
+    return build_arch({**arguments, 'type': name})

@@ -133,8 +133,9 @@ def _check(loaded: LoadedGenerator) -> NetworkSpec:
         )
     if spec.takes == 'clip' and spec.step is None:
         raise CheckpointError(
-            f'Cannot export {name} to ONNX: networks that process the whole clip at once are not supported. Use a '
-            'single-image or sliding-window network, or a recurrent network with a step method.'
+            f'Cannot export {name} to ONNX: networks that process the whole clip at once are not supported. Run it '
+            'with dlvr restore, or export it to a .pth file. For ONNX, use a single-image network such as footage, a '
+            'sliding-window network such as EDVR, or a recurrent network with a step method.'
         )
     channels = section.get('num_in_ch', _CHANNELS)
     if channels != _CHANNELS:

@@ -41,9 +41,10 @@ def warn_of_drowned_losses(opt: Mapping[str, Any]) -> None:
 
 
 def find_drowned_losses(opt: Mapping[str, Any]) -> Iterator[Problem]:
-    """Yield a warning for each pixel loss or warm-up that makes one of the plugin's losses ineffective."""
+    """Yield a warning for each pixel loss, warm-up or period that makes one of the plugin's losses ineffective."""
     losses = dict(_losses_in(opt))
     victims = dict(_plugin_weights(opt, losses))
+    yield from _find_wrong_periods(opt, losses)
     if any(weight and not name.startswith('train.pixel_opt') for name, weight in victims.items()):
         yield from _find_long_warmup(opt)
     for key, section in sections_in({'train': opt.get('train')}):
@@ -72,6 +73,19 @@ def find_drowned_losses(opt: Mapping[str, Any]) -> Iterator[Problem]:
         else:
             name, message = 'loss_weight', f'is {weight:g}, so {effect}. Give the losses weights of a similar size.'
         yield Problem((*key.split('.'), name), message, is_harmless=True)
+
+
+def _find_wrong_periods(opt: Mapping[str, Any], losses: Mapping[str, tuple[Any, dict[str, Any]]]) -> Iterator[Problem]:
+    scale = max(_number(opt.get('scale')), 1)
+    for key, (loss, arguments) in losses.items():
+        period = _number(arguments.get('grid_period'), scale)
+        is_used = any(_number(arguments.get(name), 0) for name in ('grid_weight', 'alias_weight'))
+        if _is_plugin_loss(loss) and is_used and period % scale:
+            message = (
+                f'is {period:g}, which is not a multiple of the scale, so the penalties miss most of the patterns that '
+                f'upsampling causes. Set grid_period: {scale:g}.'
+            )
+            yield Problem((*key.split('.'), 'grid_period'), message, is_harmless=True)
 
 
 def _find_long_warmup(opt: Mapping[str, Any]) -> Iterator[Problem]:

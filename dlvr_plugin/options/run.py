@@ -121,6 +121,11 @@ def _trained_networks() -> Variants:
     return replace(networks(), sections=sections)
 
 
+_FREEZE_G = Option(
+    str | list[str] | None,
+    'generator layers that are never trained: a list of names, which may contain *, or all_but_reconstruction',
+    on_resume=OnResume('refused', 'the saved optimizer belongs to other layers'),
+)
 _DIST_PARAMS = Section(
     {
         'backend': Option(Literal['nccl', 'gloo'], 'distributed backend; gloo is always used without a GPU'),
@@ -187,7 +192,7 @@ def _train(name: str, model: ModelOptions) -> Section:
     if 'fix_flow' in model.train:
         elsewhere['fix_iter'] = 'BasicSR renamed this option to fix_flow.'
     return Section(
-        {**loop.options, **model.train},
+        {**loop.options, 'freeze_g': _FREEZE_G, **model.train},
         is_open=not model.is_known,
         elsewhere=elsewhere,
         unread=_unread(name, model, [key for key, is_host in _keys_of_train().items() if is_host], model.train),

@@ -16,6 +16,7 @@ from dlvr_plugin.options.parse import complete_options
 from dlvr_plugin.options.yaml_reader import Document
 from dlvr_plugin.training.first_step import take_first_step
 from dlvr_plugin.training.setup import Training, prepare
+from dlvr_plugin.training.starting_point import StartingPoint, check_starting_point
 
 
 def try_run(document: Document, root: Path, *, is_train: bool | None = None) -> None:
@@ -35,6 +36,14 @@ def try_run(document: Document, root: Path, *, is_train: bool | None = None) -> 
             with _prepared_training(document, root):
                 return
         prepare_test(*_complete(document, root, is_train=False))
+
+
+def try_training(document: Document, root: Path) -> StartingPoint:
+    """Like ``try_run`` for a training run, but also check that its starting weights fit its data."""
+    with muted(), _prepared_training(document, root) as training, training.precision.suspended():
+        model, opt = training.model, training.given.values
+        has_weights = opt['path'].get('pretrain_network_g') or opt['network_g']['type'] == 'SpandrelNet'
+        return check_starting_point(opt, model.get_bare_model(model.net_g) if has_weights else None)
 
 
 def measure_step(document: Document, root: Path) -> float:

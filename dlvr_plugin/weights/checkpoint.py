@@ -10,14 +10,12 @@ import hashlib
 import io
 import json
 import os
-import pickle
 import shutil
 import struct
 import zipfile
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any, BinaryIO
 
 import torch
@@ -31,16 +29,16 @@ from dlvr_plugin.core.filesystem.stamps import has_stamp
 from dlvr_plugin.core.names import shorten
 from dlvr_plugin.core.typed_values import as_yaml, plain
 from dlvr_plugin.core.version import __version__
-from dlvr_plugin.core.versions import loads_weights_only
 from dlvr_plugin.weights.legacy_format import MAX_STORAGES, convert_to_zip, is_legacy
+from dlvr_plugin.weights.mmagic_format import from_mmagic
 from dlvr_plugin.weights.model_zoo import BASE, NAMED_MODELS, advise_on_missing, fetch_model, resolve_weights
+from dlvr_plugin.weights.unpickling import unpickle
 
 DESCRIPTION = 'description'  # key of the description in a checkpoint, and in the metadata of a safetensors file
 
 _SAFETENSORS = '.safetensors'
 # State dict keys in order of preference, including the names that other frameworks use.
 _STATE_DICT_KEYS = ('params_ema', 'params', 'params-ema', 'state_dict', 'model_state_dict', 'model', 'net')
-_STATE_GLOBALS = ('collections.Counter', 'collections.OrderedDict', 'torch._utils._rebuild_tensor_v2')
 
 _ZIP_SIGNATURE = b'PK\3\4'
 _LOCAL_HEADER = struct.Struct('<4s22xHH')  # signature, then the lengths of name and extra field
@@ -158,31 +156,10 @@ def _read_open(file: BinaryIO, path: Path) -> dict[str, Any]:
         else:  # PyTorch would try its own legacy loaders, which executed code before 2.6
             raise zipfile.BadZipFile('unknown format')
         file.seek(0)
-        content = _load(file)
+        content = unpickle(file)
     if not isinstance(content, dict):
         raise CheckpointError(f'{path} is not a checkpoint: it contains {_name_kind(content)} instead of a dict.')
     return content
-
-
-def _load(file: BinaryIO) -> Any:
-    try:
-        return torch.load(file, map_location='cpu', weights_only=True)
-    except (pickle.UnpicklingError, TypeError):  # before 1.13, the argument does not exist
-        if loads_weights_only():
-            raise
-    # The restricted loader of older versions rejects a scheduler's Counter, and in 1.13 even a float.
-    file.seek(0)
-    module = SimpleNamespace(__name__='pickle', Unpickler=_StateUnpickler)
-    return torch.load(file, map_location='cpu', pickle_module=module)
-
-
-class _StateUnpickler(pickle.Unpickler):
-    """Unpickles only tensors and plain containers. ``torch.load`` resolves the storage types itself."""
-
-    def find_class(self, module: str, name: str) -> Any:
-        if f'{module}.{name}' not in _STATE_GLOBALS:
-            raise pickle.UnpicklingError(f'{module}.{name} is not allowed')
-        return super().find_class(module, name)
 
 
 def _read_safetensors(path: Path) -> dict[str, Any]:
@@ -250,7 +227,7 @@ def weights_in(content: Mapping[str, Any], path: str | Path, param_key: str | No
     if {'iter', 'optimizers', 'schedulers'} <= content.keys() and param_key not in content:
         raise CheckpointError(_explain_training_state(content, path))
     if path.suffix.lower() == _SAFETENSORS:
-        found = content['params']
+        found = content[param_key if param_key == 'params_ema' and param_key in content else 'params']
     elif param_key is not None:
         if param_key not in content and 'params' in content:
             get_logger().info(f'The key {param_key} does not exist in {path}. Loading params instead.')
@@ -367,7 +344,7 @@ def load_weights(net: nn.Module, path: str | Path, *, param_key: str | None = 'p
         CheckpointError: The weights cannot be read (see ``read_weights``) or do not match the network.
     """
     content = read_checkpoint(path)
-    weights = weights_in(content, path, param_key)
+    weights = weights_in(from_mmagic(content, net.state_dict()) or content, path, param_key)
     check_weights(weights, net.state_dict(), where=name_checkpoint(content, path), network=type(net).__name__)
     net.load_state_dict(weights)
 

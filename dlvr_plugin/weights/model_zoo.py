@@ -109,6 +109,13 @@ NAMED_MODELS = {
         size=25_234_632,
         sha256='2a29695a2607a10db193234cae388a2b486862aacf636e0b6f8bc218a9cba401',
     ),
+    'basicvsr-vimeo-bd': _basicsr(
+        'The official BasicVSR, trained on Vimeo-90K with BD_centered downsampling.',
+        file='BasicVSR/BasicVSR_Vimeo90K_BDx4-e9bf46eb.pth',
+        drive_id='1baaf4RSpzs_zcDAF_s2CyArrGvLgmXxW',
+        size=25_234_632,
+        sha256='e9bf46ebb478abfc3002572ae67194f6b99fed5070262d75ec537f9b9df4477e',
+    ),
     'edvr-m-reds': _basicsr(
         'The official EDVR-M, trained on REDS with bicubic downsampling.',
         file='EDVR/EDVR_M_x4_SR_REDS_official-32075921.pth',

@@ -10,6 +10,7 @@ import re
 import shlex
 import shutil
 import sys
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -26,14 +27,15 @@ TEXT = ''.join((REPOSITORY / page).read_text('utf-8') for page in ('README.md', 
 RECIPES = re.findall(r'`(options/\S+\.yml)` \| `(options/\S+\.yml)`', TEXT)
 DVD_TEST = ['720p_240fps_2', *(f'IMG_{number:04d}' for number in (3, 21, 30, 31, 32, 33, 37, 39, 49))]
 SMALL = {'num_feat': 8, 'deformable_groups': 1, 'num_block': 1, 'num_extract_block': 1, 'num_reconstruct_block': 1}
+SMALL |= {'mid_channels': 8, 'num_blocks': 1}
 SIDE = 144  # BasicVSR's flow network needs more than 32 input pixels
 
 
-def write_published_layouts(datasets):
+def write_published_layouts(datasets, side):
     reds = datasets / 'REDS'
     for clip in ('000', '001', '011', '015', '020'):
         # BasicSR assumes 100 frames only in the training clips.
-        make_clip(reds / 'train_sharp' / clip, 100 if clip == '001' else 6, (SIDE, SIDE), seed=int(clip))
+        make_clip(reds / 'train_sharp' / clip, 100 if clip == '001' else 6, (side, side), seed=int(clip))
     make_lq(reds / 'train_sharp', reds / 'train_sharp_bicubic/X4')
     shutil.copytree(reds / 'train_sharp', reds / 'train_blur')
     for seed, scene in enumerate([*DVD_TEST, 'IMG_0001']):
@@ -45,11 +47,15 @@ def write_published_layouts(datasets):
         make_clip(datasets / 'DF2K' / part, 2, (96, 130), seed=seed)
 
 
-@pytest.fixture(scope='module')
-def prepared(tmp_path_factory):
-    """A folder in which the preparation commands of the manual have run."""
+def side_for(file):
+    return 256 if 'BasicVSRPP' in file else SIDE
+
+
+@cache
+def prepare(tmp_path_factory, side):
+    """Return a folder in which the preparation commands of the manual have run."""
     root = tmp_path_factory.mktemp('manual')
-    write_published_layouts(root / 'datasets')
+    write_published_layouts(root / 'datasets', side)
     for name in ('options', 'scripts'):
         (root / name).symlink_to(REPOSITORY / name)
     pages = ('docs/train.md', 'docs/tutorial.md')
@@ -82,7 +88,7 @@ def run_script(python, file):
     if 'lpips' in opt.get('val', {}).get('metrics', ()):
         changes['val:metrics:lpips:weights'] = 'alexnet.pth'
     if 'train' in opt:
-        samples = {'gt_size': SIDE, 'num_frame': 3} if 'BasicVSR' in file else {'gt_size': 64}
+        samples = {'gt_size': side_for(file), 'num_frame': 3} if 'BasicVSR' in file else {'gt_size': 64}
         samples |= {'batch_size_per_gpu': 2, 'num_worker_per_gpu': 0}
         changes |= {f'datasets:train:{key}': value for key, value in samples.items()}
         changes |= {'train:total_iter': 2, 'logger:print_freq': 1}
@@ -101,8 +107,8 @@ def test_every_recommended_file_is_part_of_a_recipe():
 
 @pytest.mark.slow
 @pytest.mark.parametrize(('train', 'test'), RECIPES, ids=[Path(train).stem for train, _ in RECIPES])
-def test_recommended_recipe_trains_validates_and_tests(prepared, tmp_path, python, train, test):
-    for each in prepared.iterdir():
+def test_recommended_recipe_trains_validates_and_tests(tmp_path_factory, tmp_path, python, train, test):
+    for each in prepare(tmp_path_factory, side_for(train)).iterdir():
         (tmp_path / each.name).symlink_to(each)
     opt = read_options(REPOSITORY / train)
     start, key = tmp_path / opt['path']['pretrain_network_g'], opt['path'].get('param_key_g', 'params')
@@ -126,4 +132,10 @@ def test_recommended_recipe_trains_validates_and_tests(prepared, tmp_path, pytho
     changed = {name.split('.')[0] for name in before if not torch.equal(before[name], after['params'][name])}
     assert 'conv_last' in changed
     if 'BasicVSR' in train:
-        assert changed == {'fusion', 'upconv1', 'upconv2', 'conv_hr', 'conv_last'}
+        assert changed == {
+            'reconstruction' if 'PP' in train else 'fusion',
+            'upconv1',
+            'upconv2',
+            'conv_hr',
+            'conv_last',
+        }

@@ -1,6 +1,7 @@
 """Tests for exporting checkpoints to safetensors with ``dlvr export``."""
 
 import re
+import sys
 
 import pytest
 import torch
@@ -9,6 +10,7 @@ from safetensors.torch import load_file
 from torch import nn
 
 from dlvr_plugin.cli.main import main
+from tests.cli.restore_files import write_model
 
 
 @pytest.fixture
@@ -77,3 +79,9 @@ def test_checkpoint_without_exportable_weights_is_rejected(tmp_path, host_log, p
     assert main(['export', str(tmp_path / 'net.pth')]) == 1
     assert re.search(message, host_log[-1])
     assert [path.name for path in tmp_path.iterdir()] == ['net.pth']
+
+
+def test_unsupported_network_is_reported_before_the_missing_onnx_package(tmp_path, monkeypatch, host_log):
+    monkeypatch.setitem(sys.modules, 'onnx', None)
+    assert main(['export', write_model(tmp_path / 'net.pth', 'BasicVSR'), '--onnx', str(tmp_path / 'net.onnx')]) == 1
+    assert 'dlvr restore' in host_log[-1]

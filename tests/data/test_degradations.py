@@ -1,10 +1,13 @@
 import cv2
+import numpy as np
 import pytest
+import scipy.signal
 import torch
 import torch.nn.functional as F
 from basicsr.utils.matlab_functions import imresize
 
 from dlvr_plugin.data import Degradation, bicubic_downsample, gaussian_downsample, motion_blur
+from dlvr_plugin.data.degradations import centered_gaussian_downsample
 from dlvr_plugin.ops.resize import round_to_eight_bits
 
 
@@ -61,7 +64,7 @@ def test_motion_blur_window_is_clamped_at_clip_ends():
 @pytest.mark.parametrize(
     ('options', 'scale', 'error', 'message'),
     [
-        ('bicubic', 4, ValueError, 'degradation.type.*BI, BD, motion_blur'),
+        ('bicubic', 4, ValueError, 'degradation.type.*BI, BD, .*motion_blur'),
         ({'type': 'BI', 'sigma': 2}, 4, ValueError, 'BI.*sigma'),
         ({'type': 'motion_blur', 'num_frame': 4}, 1, ValueError, 'num_frame.*odd.*4'),
         ('motion_blur', 4, ValueError, 'motion_blur.*scale.*got 4'),
@@ -70,3 +73,18 @@ def test_motion_blur_window_is_clamped_at_clip_ends():
 def test_invalid_degradation_options_are_rejected(options, scale, error, message):
     with pytest.raises(error, match=message):
         Degradation.from_options(options, scale=scale)
+
+
+@pytest.mark.parametrize('size', [(4, 8), (32, 44)])
+def test_centered_bd_matches_a_filter_of_opencv(size):
+    frame, kernel = torch.rand(3, *size), scipy.signal.windows.gaussian(12, 1.6)
+    kernel /= kernel.sum()
+    blurred = cv2.sepFilter2D(frame.permute(1, 2, 0).numpy(), -1, kernel, kernel, borderType=cv2.BORDER_REPLICATE)
+    np.testing.assert_allclose(centered_gaussian_downsample(frame).permute(1, 2, 0), blurred[2::4, 2::4], atol=1e-6)
+
+
+@pytest.mark.parametrize('scale', [1, 2, 3, 4])
+def test_centered_bd_has_no_shift_and_stays_within_its_margin(scale):
+    degrade, frame = Degradation(type='BD_centered', scale=scale), torch.rand(1, 3, 8 * scale, 8 * scale).double()
+    torch.testing.assert_close(degrade(frame.flip(2, 3)), degrade(frame).flip(1, 2))
+    torch.testing.assert_close(degrade(frame[..., scale:])[..., degrade.margin :], degrade(frame)[..., 2:])

@@ -5,6 +5,7 @@ import numpy as np
 import pytest
 import torch
 
+from tests.archs.mmagic_reference import REFERENCE, output_of, save_mmagic
 from tests.conftest import make_clip  # also applies the patches in the GPU process
 from tests.method.calls import assert_near
 from tests.models.conftest import model_options, sample, train_on
@@ -47,3 +48,16 @@ def test_restored_frames_match_the_cpu(on_gpu, tmp_path):
     found, expected = on_gpu(restore, tmp_path, 'cuda'), restore(tmp_path, 'cpu')
     assert found.shape == (3, 128, 160, 3)
     assert np.abs(found - expected).mean() < 0.5  # a GPU may use half precision
+
+
+def run_checkpoint(path, name):
+    from dlvr_plugin.inference.loading import load_generator
+
+    net = load_generator(path).net.to('cuda')
+    return output_of(lambda clip: net(clip.to('cuda')).cpu(), REFERENCE[name])
+
+
+@pytest.mark.parametrize('name', ['BasicVSRPlusPlus', 'IconVSR', 'RealBasicVSR'])
+def test_video_network_matches_mmagic(on_gpu, tmp_path, name):
+    found = on_gpu(run_checkpoint, save_mmagic(tmp_path / 'net.pth', name), name)
+    assert found == pytest.approx(REFERENCE[name]['output'], abs=2e-3)

@@ -87,7 +87,8 @@ def test_downloaded_file_is_found_in_the_project_and_never_replaced(server):
 def test_every_official_file_in_an_option_file_can_be_downloaded():
     words = (word for file in REPOSITORY.glob('options/**/*.yml') for word in file.read_text('utf-8').split())
     used = {Path(word) for word in words if word.startswith('experiments/pre') and Path(word).match('*/*/*/*-*.pth')}
-    assert used == {model.option_path for model in NAMED_MODELS.values()} - {None}
+    (from_mmagic,) = used - {model.option_path for model in NAMED_MODELS.values()}
+    assert from_mmagic.name in (REPOSITORY / 'docs/generators.md').read_text('utf-8')
 
 
 @pytest.mark.slow
@@ -111,5 +112,5 @@ def test_finetuning_needs_only_the_name(server):
     words = 'options new o --gt clips --method learned-loss --finetune basicvsr-paper'
     assert main(words.split()) == 0
     opt = read_options(Path('o/1_learned_loss.yml'))
-    assert opt['network_g']['type'] == 'BasicVSRHead'
+    assert opt['train']['freeze_g'] == 'all_but_reconstruction'
     torch.testing.assert_close(read_weights(opt['path']['pretrain_network_g']), read_weights('basicvsr-paper'))

@@ -32,7 +32,8 @@ def _keep_frozen(last_iter: str, is_frozen: Callable[[str], bool]) -> Callable[[
     def build(original: Callable[..., Any]) -> Callable[..., Any]:
         def optimize_parameters(self: Any, current_iter: int) -> None:
             first, self._has_stepped = not getattr(self, '_has_stepped', False), True
-            if first and 1 < current_iter < (getattr(self, last_iter) or 0):
+            end = getattr(self, last_iter) or 0  # BasicSR never unfreezes if this is negative or 1
+            if first and current_iter > 1 and end and not 1 < end <= current_iter:
                 for name, parameter in self.net_g.named_parameters():
                     if is_frozen(name):
                         parameter.requires_grad_(False)

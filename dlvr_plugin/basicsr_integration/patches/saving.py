@@ -9,6 +9,7 @@ from basicsr.utils import get_root_logger
 from basicsr.utils.dist_util import master_only
 from torch import nn
 
+from dlvr_plugin.archs.basicvsrpp import match_alignment
 from dlvr_plugin.basicsr_integration.patch import Function, Patch, patches
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.weights.checkpoint import (
@@ -22,6 +23,7 @@ from dlvr_plugin.weights.checkpoint import (
     write_checkpoint,
 )
 from dlvr_plugin.weights.held_losses import loss_states_of
+from dlvr_plugin.weights.mmagic_format import from_mmagic
 from dlvr_plugin.weights.model_zoo import advise_on_missing, is_model_name
 from dlvr_plugin.weights.training_state import best_metrics_of
 
@@ -96,6 +98,9 @@ def load_network(
             f'{advise_on_missing(load_path)}'
         )
     net, content, paths = self.get_bare_model(net), read_checkpoint(load_path), self.opt['path']
+    if translated := from_mmagic(content, net.state_dict()):
+        content = translated
+        param_key = param_key if param_key in content else key_to_restore_with(content, load_path)
     is_open, has_both = 'param_key_g' not in paths, {'params', 'params_ema'} <= content.keys()
     if is_open and not self.is_train:
         preferred = 'params_ema' if self.opt.get('prefer_ema', True) else param_key
@@ -113,6 +118,8 @@ def load_network(
         )
     weights = weights_in(content, load_path, param_key)
     get_root_logger().info(f'Loading {type(net).__name__} model from {load_path}, with param key: [{param_key}].')
+    if strict or paths.get('resume_state'):
+        match_alignment(net, weights)
     if strict:
         option = f'path.strict_load_{letter}'
         where = name_checkpoint(content, load_path)

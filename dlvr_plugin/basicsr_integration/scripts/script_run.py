@@ -56,6 +56,7 @@ from dlvr_plugin.options.arguments import check_launcher
 from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
 from dlvr_plugin.options.output_paths import resolve_output_paths
 from dlvr_plugin.training.determinism import chosen_algorithms
+from dlvr_plugin.training.freezing import freeze_generator
 from dlvr_plugin.training.progress import init_wandb_logger
 from dlvr_plugin.training.step_errors import explaining_step_errors
 from dlvr_plugin.weights.held_losses import log_recipes
@@ -195,6 +196,7 @@ class _ScriptRun:
         model = _build_plain_model(build, opt)
         model.validation = partial(validate, model)
         if opt['is_train']:
+            freeze_generator(model)  # in case the model does not call model_to_device
             reject_misplaced_losses(opt, model)
             _explain_first_steps(model)
         for loader in self._val_loaders if opt.get('val') is not None else ():

@@ -118,7 +118,7 @@ def add_parser(commands: Any) -> None:
         '--degradation',
         choices=get_args(AnyDegradationType),
         help='generate low-quality frames from the ground truth using bicubic downsampling (BI), Gaussian blur and '
-        'downsampling (BD), motion blur, or a realistic mix of degradations',
+        'downsampling (BD for TecoGAN, BD_centered for BasicVSR), motion blur, or a realistic mix of degradations',
     )
     lq.add_argument(
         '--lq-target',
@@ -340,10 +340,9 @@ def _lq_jobs(args: argparse.Namespace) -> list[_Job]:
     if args.degradation:
         scale = 1 if args.degradation == 'motion_blur' else args.scale
         options = {
-            'BI': {},
             'BD': {'sigma': args.sigma},
             'motion_blur': {'num_frame': args.blur_frames, 'linear_light': args.linear_light},
-        }[args.degradation]
+        }.get(args.degradation, {})
         section = {'type': args.degradation, **options}
         degradation = Degradation.from_options(section, scale=scale, name='--degradation')
         suffix = f'{args.degradation}x{scale}' if scale > 1 else args.degradation

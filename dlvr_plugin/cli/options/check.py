@@ -17,7 +17,8 @@ def add_parser(commands: Any) -> None:
     parser = commands.add_parser(
         'check',
         help='check option files without running them',
-        description='Check training and test option files. The exit code is 1 if any problems are found.',
+        description='Check training and test option files. The exit code is 1 if any problems are found. A warning '
+        'reports starting weights that do not fit the training pairs.',
     )
     parser.add_argument('files', nargs='+', type=Path, metavar='FILE', help='YAML option files to check')
     parser.add_argument(
@@ -49,6 +50,7 @@ def run(args: argparse.Namespace) -> int:
     code = 0
     for path in args.files:
         errors: list[OptionsError] = []
+        mismatches: list[str] = []
         try:
             document = read_file(path)
             force(document, args.force_yml)
@@ -59,30 +61,36 @@ def run(args: argparse.Namespace) -> int:
                 resolve_output_paths(document.value, project_root())
                 check_options(document, is_train=is_train, num_gpu=torch.cuda.device_count())
             else:
-                errors += _dry_run_errors(document, project_root())
+                errors += _dry_run_errors(document, project_root(), mismatches)
         except OptionsError as error:
             errors.append(error)
-        sys.stdout.writelines(f'{each}\n' for each in [*map(str, errors)] or [f'{path}: no problems'])
+        sys.stdout.writelines(f'WARNING: {each}\n' for each in mismatches)
+        verdict = 'no problems in the options, but see the warning above' if mismatches else 'no problems'
+        sys.stdout.writelines(f'{each}\n' for each in [*map(str, errors)] or [f'{path}: {verdict}'])
         code = max(code, int(bool(errors)))
     return code
 
 
-def _dry_run_errors(document: 'Document', root: Path) -> list['OptionsError']:
-    """Validate an option file with a dry run and return the errors.
+def _dry_run_errors(document: 'Document', root: Path, warnings: list[str]) -> list['OptionsError']:
+    """Validate an option file with a dry run, return the errors, and add mismatched weights or pairs to ``warnings``.
 
     Pretrained weights may not exist yet if they are produced by an earlier training stage. If that is the only error,
     the dry run is repeated without the weights so that it does not mask other errors.
     """
+    from dlvr_plugin.options.find_problems import is_training
     from dlvr_plugin.options.problems import OptionsError
-    from dlvr_plugin.training.dry_run import try_run
+    from dlvr_plugin.training.dry_run import try_run, try_training
 
     try:
-        try_run(document, root)
+        if is_training(document.value):
+            warnings += [f'{document.name}: {each}' for each in try_training(document, root).warnings]
+        else:
+            try_run(document, root)
     except OptionsError as error:
         keys = [each.key for each in error.problems]
         if not keys or not all(str(key[-1]).startswith('pretrain_network') for key in keys):
             return [error]
         for key in keys:
             document.set(key, None, document.place(key))
-        return [error, *_dry_run_errors(document, root)]
+        return [error, *_dry_run_errors(document, root, warnings)]
     return []

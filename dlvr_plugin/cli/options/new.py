@@ -4,6 +4,7 @@ import argparse
 import logging
 import math
 import sys
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -17,6 +18,8 @@ from dlvr_plugin.core.user_modules import add_import_flag
 from dlvr_plugin.options.arguments import input_path
 
 if TYPE_CHECKING:
+    from torch import nn
+
     from dlvr_plugin.training.scaffold.option_files import Clips
 
 
@@ -48,13 +51,13 @@ def add_parser(commands: Any) -> None:
         type=int,
         default=4,
         metavar='N',
-        help="upscaling factor, between 1 and 4; with --finetune, the pretrained model's scale is used (default: 4)",
+        help='upscaling factor, between 1 and 4 (default: the scale of --finetune or of the --lq frames, otherwise 4)',
     )
     parser.add_argument(
         '--degradation',
         choices=get_args(AnyDegradationType),
         help='degradation used to generate the low-quality frames; required with --finetune unless low-quality frames '
-        'already exist, or the model is bundled or from Real-ESRGAN '
+        'already exist, or the model has a known name '
         '(default: BI, i.e. bicubic downsampling, or motion_blur with --scale 1)',
     )
     parser.add_argument(
@@ -66,7 +69,7 @@ def add_parser(commands: Any) -> None:
         nargs='+',
         default=[],
         metavar='CLIP',
-        help='clips to hold out for validation (default: the last clip)',
+        help='clips to hold out for validation (default: a late clip with detail and motion)',
     )
     parser.add_argument(
         '--hours',
@@ -118,14 +121,18 @@ def run(args: argparse.Namespace) -> None:
     schema = args.folder / 'schema.json'  # the option files point editors to it
     check_output(schema, is_json_schema)
     name = args.name or args.folder.resolve().name
+    apply_patches()
     if args.hours is not None:
-        apply_patches()
         speedups.install()
     choices = {'degradation': args.degradation, 'preset': args.preset or 'real_esrgan', 'method': args.method}
-    clips, scale = Clips(args.folder, name, args.gt, args.lq, args.val_clips, **choices), args.scale
+    clips, net = Clips(args.folder, name, args.gt, args.lq, args.val_clips, **choices), None
+    scale = _scale_of_pairs(args) or args.scale
+    if args.scale not in (4, scale):
+        LOG.warning(f'Ignoring --scale {args.scale}, because the pairs have scale {scale}.')
     if args.finetune is not None:
-        texts = _finetune(args, clips)
+        texts, net = _finetune(args, clips)
     else:
+        _check_scale(scale)
         make = partial(
             make_texts, args.folder, args.gt, args.lq, name=name, scale=scale, val_clips=args.val_clips, **choices
         )
@@ -139,7 +146,7 @@ def run(args: argparse.Namespace) -> None:
     if args.method:
         write_atomic(file := free_name(args.folder / 'commands.txt', ''), '\n'.join([*steps, '']).encode())
         saved = f', and the list below to {file}'
-    if problem := _find_data_problem(paths[0]):
+    if problem := _find_data_problem(paths[0], net):
         LOG.warning(problem)
     first = 'Fix the problem above, then run' if problem else 'Run'
     heading = f'Wrote {len(paths)} option files to {args.folder}{saved}. {first} these commands in order:'
@@ -165,6 +172,26 @@ def suggest_command(gt: Path, lq: Path | None) -> str:
     return format_command('dlvr', 'options', 'new', folder, '--gt', gt, *paired)
 
 
+def _scale_of_pairs(args: argparse.Namespace) -> int | None:
+    """Return the ratio of the frame sizes, or None without usable pairs, which the datasets then report."""
+    with suppress(UserError):
+        if args.lq is not None and (scale := _scale_of(args.gt, args.lq)):
+            return scale
+    return None
+
+
+def _check_model_scale(args: argparse.Namespace, scale: int | None) -> None:
+    paired = _scale_of_pairs(args)
+    wanted = paired or (scale if args.scale == 4 else args.scale)
+    if scale and wanted and wanted != scale:
+        source = f'The scale {paired} of the pairs' if paired else f'--scale {wanted}'
+        other = {2: '--finetune footage_x2', 4: '--finetune basicvsr-reds'}.get(wanted, f'a model of scale {wanted}')
+        raise InvalidValueError(
+            f'{source} does not match {args.finetune}, which has scale {scale}. Use {other}, or omit --finetune to '
+            f'train from scratch. Alternatively, fine-tune at scale {scale}, and resize with dlvr restore --height.'
+        )
+
+
 def _scale_of(gt: Path, lq: Path) -> int:
     from dlvr_plugin.clips.clip_store import ClipStore
 
@@ -174,13 +201,21 @@ def _scale_of(gt: Path, lq: Path) -> int:
     if name is None:
         raise DataError(f'{gt} and {lq} have no clip name in common.')
     gt_height, lq_height = (len(store.read(store.clips[name], 0)) for store in (gt_store, lq_store))
-    return gt_height // lq_height
+    scale = gt_height // lq_height
+    if not scale or gt_height // scale != lq_height:
+        raise DataError(
+            f'The frame height of {gt} ({gt_height}) is not a multiple of the height of {lq} ({lq_height}).'
+        )
+    return scale
 
 
-def _find_data_problem(path: Path) -> str | None:
-    """Open the datasets of a generated option file, and return the first error message, if any."""
+def _find_data_problem(path: Path, net: 'nn.Module | None') -> str | None:
+    """Open the datasets of a generated option file, run the starting model on them, and return the first problem."""
+    import torch
+
     from dlvr_plugin.data import ClipDataset, ClipTestDataset
     from dlvr_plugin.options.yaml_reader import read_file
+    from dlvr_plugin.training.starting_point import check_starting_point
 
     options, level = read_file(path).value, LOG.level
     LOG.setLevel(logging.WARNING)  # the degradation has already been logged
@@ -189,11 +224,14 @@ def _find_data_problem(path: Path) -> str | None:
         held_out = ClipTestDataset({**options['datasets']['val'], 'scale': options['scale']}).folders
         if unused := [name for name in options['datasets']['train']['exclude_clips'] if name not in held_out]:
             LOG.warning(f'{path} excludes {len(unused)} clip(s) that are too short or too small, such as {unused[0]}.')
+        start = check_starting_point(options, net.cuda() if net is not None and torch.cuda.is_available() else net)
     except UserError as error:
         return str(error)
     finally:
         LOG.setLevel(level)
-    return None
+    if start.gain is not None:
+        LOG.info(f'On a few training pairs, the starting model scores {start.gain:+.1f} dB against plain upscaling.')
+    return next(iter(start.warnings), None)
 
 
 def _check_scale(scale: int) -> None:
@@ -242,8 +280,8 @@ def _prepare_data(clips: 'Clips', scale: int) -> None:
     store_validation(clips, scale)
 
 
-def _finetune(args: argparse.Namespace, clips: 'Clips') -> dict[Path, str]:
-    """Generate option files for fine-tuning. Warn about harmful settings, and return ``{path: content}``."""
+def _finetune(args: argparse.Namespace, clips: 'Clips') -> 'tuple[dict[Path, str], nn.Module]':
+    """Return the fine-tuning files as ``{path: content}`` and the starting model. Warn about harmful settings."""
     from dlvr_plugin.core.project_root import project_root
     from dlvr_plugin.inference.bundled_models import find_model
     from dlvr_plugin.inference.loading import check_kind, load_model
@@ -257,17 +295,15 @@ def _finetune(args: argparse.Namespace, clips: 'Clips') -> dict[Path, str]:
     check_kind(weights)
     model = load_model(weights, option_file=args.opt, imports=args.imports)
     generator = model.generator
-    if args.scale != 4 and generator.spec is not None and generator.spec.scale != args.scale:
-        raise InvalidValueError(
-            f'--scale {args.scale} does not match {args.finetune}, which has scale {generator.spec.scale}.'
-        )
+    _check_model_scale(args, generator.spec.scale if generator.spec else None)
     scale = (generator.spec and generator.spec.scale) or 1
     if generator.spec is not None and args.degradation is None and clips.stored_lq(scale) is None:
         if (known := known_degradation(weights)) is None:
             raise InvalidValueError(
                 f'--finetune requires --degradation or --lq, because {args.finetune} does not record which degradation '
                 "it was trained on. Use BI for bicubic super-resolution (as in BasicSR's REDS and BIx4 models), "
-                'realistic for noisy or compressed input, BD for Gaussian blur, or motion_blur for video deblurring.'
+                'realistic for noisy or compressed input, BD_centered for the BDx4 weights of the BasicVSR family, BD '
+                'for TecoGAN, or motion_blur for video deblurring.'
             )
         clips = replace(clips, degradation=known[0], preset=known[1])
     make = partial(make_finetuning, clips, weights, generator, imports=list(model.imports))
@@ -278,4 +314,4 @@ def _finetune(args: argparse.Namespace, clips: 'Clips') -> dict[Path, str]:
     path, text = next(iter(texts.items()))
     for risk in find_risks(read_text(text, str(path)).value, clips, weights, generator):
         LOG.warning(risk)
-    return texts
+    return texts, generator.net

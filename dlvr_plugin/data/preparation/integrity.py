@@ -27,7 +27,7 @@ from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import check_regular
 from dlvr_plugin.core.progress_bar import progress_bar
 from dlvr_plugin.core.workers import load_items
-from dlvr_plugin.data.degradations import gaussian_kernel
+from dlvr_plugin.data.degradations import centered_gaussian_kernel, gaussian_kernel
 from dlvr_plugin.data.preparation.items import safe_name
 from dlvr_plugin.data.preparation.noise_level import HIGH_NOISE, measure_noise
 from dlvr_plugin.data.preparation.source_files import compare_source
@@ -51,7 +51,7 @@ class PatchAlignment:
     """The estimated offset and similarity between a low-quality patch and its ground truth."""
 
     offset: tuple[int, int]  # shift (down, right) in ground-truth pixels, or (0, 0) if no shift is clearly better
-    degradation: str  # 'BI' or 'BD', whichever downscaling matches the patch better
+    degradation: str  # the downscaling that matches the patch best
     psnr: float  # PSNR against that downscaling, in dB
     correlation: float  # correlation with that downscaling, from -1 to 1
 
@@ -72,8 +72,9 @@ def align_frames(gt: np.ndarray, lq: np.ndarray, scale: int) -> list[PatchAlignm
     """
     gt_gray, lq_gray = (cv2.cvtColor(image, cv2.COLOR_BGR2GRAY).astype(np.float32) for image in (gt, lq))
     filtered = {}
-    for name, (kernel, first) in {'BI': bicubic_kernel(scale), 'BD': gaussian_kernel(1.5)}.items():
-        if scale == 1 and name == 'BD':
+    kernels = {'BI': bicubic_kernel(scale), 'BD': gaussian_kernel(1.5), 'BD_centered': centered_gaussian_kernel(scale)}
+    for name, (kernel, first) in kernels.items():
+        if scale == 1 and name != 'BI':
             continue
         # Filter at full resolution, so that the downscaled image for every shift is just a strided slice.
         weights = kernel.numpy()

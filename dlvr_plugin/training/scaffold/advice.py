@@ -5,10 +5,12 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from dlvr_plugin.archs import NetworkSpec
 from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset
 from dlvr_plugin.inference.bundled_models import bundled_models
 from dlvr_plugin.inference.loading import LoadedGenerator
 from dlvr_plugin.training.scaffold.dataset_sections import Clips
+from dlvr_plugin.training.starting_point import is_gan_model
 from dlvr_plugin.weights.model_zoo import FINETUNED_FOLDER
 
 GAN_LR = '4e-5'
@@ -21,24 +23,26 @@ _BUNDLED_INPUTS: dict[str, tuple[AnyDegradationType, RealisticPreset]] = {
     'phone': ('realistic', 'phone'),
     'photographs': ('BI', 'real_esrgan'),
 }
-
-
-def is_gan_model(weights: Path) -> bool:
-    """Return True if the file name indicates adversarial training, which checkpoints do not record.
-
-    >>> [is_gan_model(Path(name)) for name in ('BSRGAN.pth', 'realesr-general.pth', 'RealESRNet.pth', 'organ.pth')]
-    [True, True, False, False]
-    """
-    return bool(re.search(r'GAN|(?i:(\b|_|sr|teco)gan(?![a-z])|realesr-)', weights.stem)) and 'PSNR' not in weights.stem
+_INPUTS_BY_NAME: dict[str, tuple[AnyDegradationType, RealisticPreset]] = {
+    'realesr': ('realistic', 'real_esrgan'),
+    'realbasicvsr': ('realistic', 'real_basicvsr'),
+    '(basic|icon)vsr.*vimeo90k_bd': ('BD_centered', 'real_esrgan'),
+    '((basic|icon)vsr.*(reds4|vimeo90k_bi)|edvr_._x4_sr_)': ('BI', 'real_esrgan'),
+}
 
 
 def known_degradation(weights: Path) -> tuple[AnyDegradationType, RealisticPreset] | None:
-    """Return the degradation and preset that suit a bundled or Real-ESRGAN model, or None for other models."""
+    """Return the degradation and preset that suit a model with a known file name, or None for other models."""
     if weights in bundled_models().values():
         return _BUNDLED_INPUTS[weights.stem.partition('_')[0]]
     if weights.parent == FINETUNED_FOLDER:
         return _BUNDLED_INPUTS['photographs']
-    return ('realistic', 'real_esrgan') if weights.name.lower().startswith('realesr') else None
+    return next((each for pattern, each in _INPUTS_BY_NAME.items() if re.match(pattern, weights.name.lower())), None)
+
+
+def has_separate_recurrence(spec: NetworkSpec) -> bool:
+    """Return True for a network like BasicVSR, whose reconstruction layers do not feed back into its recurrence."""
+    return spec.is_recurrent and spec.step is None and bool(spec.reconstruction)
 
 
 def find_risks(opt: Mapping[str, Any], clips: Clips, weights: Path, generator: LoadedGenerator) -> Iterator[str]:
@@ -56,8 +60,9 @@ def find_risks(opt: Mapping[str, Any], clips: Clips, weights: Path, generator: L
             f'{weights.name} removes noise and compression, which the degradation {chosen} does not contain. For real '
             'footage, pass --degradation realistic.'
         )
-    if generator.spec is not None and generator.spec.is_recurrent and network != 'BasicVSRHead':
-        fix = 'Pass --method to train only the reconstruction layers' if network == 'BasicVSR' else 'Test a long clip'
+    if (spec := generator.spec) and spec.is_recurrent and network != 'BasicVSRHead' and 'freeze_g' not in train:
+        can_freeze = has_separate_recurrence(spec)
+        fix = 'Pass --method to train only the reconstruction layers' if can_freeze else 'Test a long clip'
         yield (
             f'This run trains the recurrent layers of {network}. With BasicVSR, short runs of this kind looked worse '
             f'than the original weights, and short samples made long clips diverge (docs/learned_loss.md). {fix}.'

@@ -11,6 +11,7 @@ import yaml
 
 from dlvr_plugin.clips.clip_store import ClipStore, check_pair
 from dlvr_plugin.clips.images import image_bytes, read_size
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset, TrainingMethod
 from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder
@@ -20,6 +21,7 @@ from dlvr_plugin.data.preparation.build import prepare_store
 from dlvr_plugin.data.preparation.items import Processing
 from dlvr_plugin.data.realistic import RealisticDegradation
 from dlvr_plugin.data.realistic.stored_copies import StoredCopy
+from dlvr_plugin.training.scaffold.held_out import choose_clip, find_missing_quality
 
 _LARGEST_CROP = 128  # the crop size in the paper
 _STEP = 16  # EDVR requires ground-truth sizes that are multiples of this, at scale 4 and at scale 1
@@ -47,7 +49,7 @@ class Clips:
         gt: Ground truth: a folder of clip folders, a folder of single images, or an LMDB.
         lq: Low-quality frames with the same file names and format as ``gt``. If None, a dataset that
             ``dlvr data prepare`` wrote next to ``gt`` is used if present. Otherwise, frames are degraded on the fly.
-        val_clips: Clips or images for validation. Defaults to the last clip or the last few images.
+        val_clips: Clips or images for validation. Defaults to a late clip with detail and motion, or the last images.
         degradation: Degradation to apply if ``lq`` is None. Defaults to BI (bicubic), or motion_blur at scale 1.
         preset: The preset of the realistic degradation.
         method: The fine-tuning method. None selects the paper's method for clips and the learned loss for single
@@ -167,6 +169,9 @@ def store_validation(clips: Clips, scale: int) -> None:
     """Save the start of long validation clips, and fixed low-quality frames if the degradation is random."""
     source, store = clips.gt, ClipStore(clips.gt)
     chosen = _choose(store, clips.val_clips, _shorter_sides(store))
+    for name in () if store.has_single_images else chosen:
+        if missing := find_missing_quality(store, name, VALIDATION_FRAMES):
+            get_logger().warning(f'The held-out clip {name} has almost no {missing}. Choose another with --val-clips.')
     if length := _excerpt_length(store, chosen):
         source, lq = _excerpt_roots(clips)
         if stored := clips.stored_lq(scale):
@@ -259,7 +264,7 @@ def _choose(store: ClipStore, val_clips: Sequence[str], sides: Mapping[str, int]
         )
     if val_clips or not store.has_single_images:
         usable = [name for name, clip in store.clips.items() if len(clip.frames) >= FEWEST_VALIDATION_FRAMES]
-        return list(val_clips) or (usable or list(store.clips))[-1:]
+        return list(val_clips) or [choose_clip(store, usable or list(store.clips), VALIDATION_FRAMES)]
     least = min(statistics.median_low(sides.values()), _LARGEST_CROP)
     usable = [name for name, side in sides.items() if side >= least]
     return usable[-min(max(len(usable) // 20, 1), _MOST_VALIDATION_IMAGES) :]

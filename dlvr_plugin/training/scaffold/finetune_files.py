@@ -12,7 +12,7 @@ from dlvr_plugin.archs import NetworkSpec
 from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.inference.loading import LoadedGenerator
-from dlvr_plugin.training.scaffold.advice import GAN_LR, LOSS_ITERS, is_gan_model
+from dlvr_plugin.training.scaffold.advice import GAN_LR, LOSS_ITERS, has_separate_recurrence
 from dlvr_plugin.training.scaffold.dataset_sections import VALIDATION_FRAMES, quoted_path
 from dlvr_plugin.training.scaffold.option_files import (
     Clips,
@@ -21,10 +21,13 @@ from dlvr_plugin.training.scaffold.option_files import (
     fill_in_learned_loss,
     values_of_clips,
 )
+from dlvr_plugin.training.starting_point import is_gan_model
 from dlvr_plugin.weights.checkpoint import key_to_restore_with, read_checkpoint
+from dlvr_plugin.weights.mmagic_format import from_mmagic
 
 FILES = ('1_discriminative_space.yml', '2_test.yml')
 _DEBLURRING_RECIPE = '\n    recipe: backbone  # rated more natural on blur (docs/results.md)\n    excess_weight: 20'
+_FROZEN = '  freeze_g: all_but_reconstruction  # a recurrence that is trained on short samples can diverge\n'
 _FRAMES_OF_IMAGES, _FRAMES_OF_CLIPS = 3, 7  # frames per sample; T also needs the neighboring frames
 
 
@@ -88,10 +91,11 @@ def make_finetuning(
     total, first = length.alone + length.together, '1_learned_loss.yml' if uses_loss else FILES[0]
     step = math.lcm(16, scale * spec.multiple)
     smallest = -(-max(32, scale * spec.padded(1)) // step) * step
-    network = dict(generator.description['network'])
-    if clips.method and network['type'] == 'BasicVSR':
-        network['type'] = 'BasicVSRHead'
-        network.pop('spynet_path', None)  # the checkpoint contains the flow network
+    network = generator.description['network']
+    if is_frozen := bool(clips.method) and has_separate_recurrence(spec):  # the checkpoint contains all subnetworks
+        network = {key: value for key, value in network.items() if key not in ('spynet_path', 'edvr_path')}
+    content = read_checkpoint(weights)
+    content = from_mmagic(content, generator.net.state_dict()) or content
     samples = _values_of(spec, length.num_frame, uses_loss=uses_loss or has_images)
     num_frame = int(samples['num_frame'])
     values = {
@@ -102,10 +106,11 @@ def make_finetuning(
         'batch_size': str(length.batch_size),
         'tuning_lr': _choose_lr(clips, weights, network['type']),
         'recipe': _DEBLURRING_RECIPE * (uses_loss and clips.degradation == 'motion_blur'),
+        'frozen': _FROZEN * is_frozen,
         'imports': f'imports: {json.dumps(list(imports))}\n' if imports else '',
         'network_g': yaml.safe_dump({'network_g': network}, sort_keys=False, allow_unicode=True),
         'weights': quoted_path(weights),
-        'param_key': key_to_restore_with(read_checkpoint(weights), weights) or '~',
+        'param_key': key_to_restore_with(content, weights) or '~',
         'alone': str(length.alone),
         'together': str(length.together),
         'total': str(total),
@@ -126,9 +131,9 @@ def make_finetuning(
 
 def _choose_lr(clips: Clips, weights: Path, arch: str) -> str:
     """Return the generator's learning rate in the closest experiment of scripts/benchmarks/quality."""
-    if clips.method and is_gan_model(weights):
+    if clips.method and (is_gan_model(weights) or arch == 'RealBasicVSR'):
         return GAN_LR
-    return '4e-4' if clips.method == 'learned-loss' and arch == 'BasicVSRHead' else '1e-4'
+    return '4e-4' if clips.method == 'learned-loss' and arch in ('BasicVSR', 'BasicVSRHead') else '1e-4'
 
 
 def _values_of(spec: NetworkSpec, clip_frames: int, *, uses_loss: bool) -> dict[str, str]:

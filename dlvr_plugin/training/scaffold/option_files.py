@@ -185,6 +185,7 @@ def fill_in_learned_loss(file: str, values: Mapping[str, str]) -> str:
         'step': Path(file).stem,
         'grid_period': str(4 if 4 % scale == 0 else scale),
         'recipe': '',
+        'frozen': '',
         'tuning_lr': '1e-4',
         'num_gpu': 'auto',
         'precision': '',

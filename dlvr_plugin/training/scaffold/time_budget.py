@@ -142,7 +142,7 @@ def fit_length(
     validation = _fit_validation(hours, _measure_frame(texts, root), full.validations)
     if method:
         # Short samples are safe only if the recurrence is frozen.
-        is_frozen = read_text([*texts.values()][-1], 'test').value['network_g']['type'] == 'BasicVSRHead'
+        is_frozen = 'freeze_g' in read_text(next(iter(texts.values())), 'train').value['train']
         length = Length(batch_size=2, num_frame=3 if is_frozen else full.num_frame)
     seconds = measure(length)
     growth = full.batch_size * full.num_frame / (length.batch_size * length.num_frame)

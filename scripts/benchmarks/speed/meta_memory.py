@@ -1,4 +1,4 @@
-"""Count the peak of the live tensors of the learned loss and of the BasicVSR recipe on the meta device.
+"""Count the peak of the live tensors of the learned loss and of the BasicVSR recipes on the meta device.
 
 This needs no GPU. It excludes cuDNN's workspace and the overhead of the allocator.
 """
@@ -8,6 +8,7 @@ import weakref
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import torch
@@ -16,9 +17,10 @@ from torch.utils._python_dispatch import TorchDispatchMode
 from torch.utils._pytree import tree_leaves
 
 from dlvr_plugin import LearnedPerceptualLoss
-from dlvr_plugin.core.basicsr_api import from_basicsr
+from dlvr_plugin.archs.detection import build_arch
+from dlvr_plugin.training.freezing import freeze_generator
 
-OPTIONS = Path(__file__).parents[3] / 'options/train/BasicVSR/train_BasicVSR_REDS_LearnedLoss.yml'
+OPTIONS = Path(__file__).parents[3] / 'options/train/BasicVSR'
 empty = partial(torch.empty, device='meta')
 
 
@@ -50,15 +52,18 @@ def step(output: torch.Tensor) -> None:
     ((output - target).abs().mean() + criterion(output, target)).backward()
 
 
-def run_basicvsr(*, validates: bool) -> None:
+def run_basicvsr(name: str, *, validates: bool) -> None:
     """Take a training step, or restore a clip of REDS4."""
-    opt = yaml.safe_load(OPTIONS.read_bytes())
-    net, data = from_basicsr('archs').build_network(opt['network_g']).to('meta'), opt['datasets']['train']
+    opt = yaml.safe_load((OPTIONS / f'train_{name}_REDS_LearnedLoss.yml').read_bytes())
+    net, data = build_arch(opt['network_g']).to('meta'), opt['datasets']['train']
+    vars(net)['check_if_mirror_extended'] = lambda clip: None  # it reads values
+    freeze_generator(SimpleNamespace(opt={**opt, 'is_train': True}, net_g=net, get_bare_model=lambda net: net))
     held: list[Any] = [copy.deepcopy(net) for _ in range(3)]  # the EMA weights, and at most two moments of Adam
     if validates:
-        held.append(empty(100, 3, 720, 1280))
+        length = opt['val']['chunk_frames'] + 2 * 10 if 'chunk_frames' in opt['val'] else 100  # with the overlap
+        held.append(empty(length, 3, 720, 1280))
         with torch.no_grad():
-            net(empty(1, 100, 3, 180, 320))
+            net(empty(1, length, 3, 180, 320))
     else:
         step(net(empty(data['batch_size_per_gpu'], data['num_frame'], 3, *[data['gt_size'] // 4] * 2)))
 
@@ -73,5 +78,6 @@ def report(label: str, run: Callable[[], None]) -> None:
 if __name__ == '__main__':
     for batch in ((4,), (12,), (4, 15)):
         report(f'Loss, batch {batch}', partial(step, empty(*batch, 3, 256, 256, requires_grad=True)))
-    report('BasicVSR, training', partial(run_basicvsr, validates=False))
-    report('BasicVSR, validation', partial(run_basicvsr, validates=True))
+    for name in ('BasicVSR', 'BasicVSRPP'):
+        report(f'{name}, training', partial(run_basicvsr, name, validates=False))
+        report(f'{name}, validation', partial(run_basicvsr, name, validates=True))

@@ -14,7 +14,7 @@ datasets:
     type: ClipDataset  # clips of any length and size
     dataroot_gt: $gt
     dataroot_lq: $lq  # stored low-quality frames, or ~ to generate them
-    degradation: $degradation  # generates the low-quality frames: BI, BD, motion_blur or realistic
+    degradation: $degradation  # generates the low-quality frames: BI, BD, BD_centered, motion_blur or realistic
     exclude_clips: $val_clips  # held out for validation, or too small for a sample
     io_backend:
       type: $io_backend  # use lmdb for datasets from `dlvr data prepare`, which load several times faster
@@ -50,7 +50,7 @@ path:
   resume_state: ~
 
 train:
-  ema_decay: 0.99
+$frozen  ema_decay: 0.99
   optim_g:
     type: Adam
     lr: !!float $tuning_lr

@@ -13,7 +13,7 @@ datasets:
     type: ClipDataset  # clips or single images of any size
     dataroot_gt: $gt
     dataroot_lq: $lq  # stored low-quality frames, or ~ to generate them
-    degradation: $degradation  # generates the low-quality frames: BI, BD, motion_blur or realistic
+    degradation: $degradation  # generates the low-quality frames: BI, BD, BD_centered, motion_blur or realistic
     exclude_clips: $val_clips  # held out for validation, or too small for a sample
     io_backend:
       type: $io_backend  # use lmdb for datasets from `dlvr data prepare`, which load several times faster
@@ -44,7 +44,7 @@ path:
   resume_state: ~
 
 train:
-$precision  ema_decay: 0.99
+$precision$frozen  ema_decay: 0.99
   optim_g:
     type: Adam
     lr: !!float $tuning_lr

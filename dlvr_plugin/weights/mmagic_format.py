@@ -1,0 +1,92 @@
+"""Translates the checkpoints of MMagic and MMEditing for EDVR and the BasicVSR family to and from BasicSR's names.
+
+Both codebases have the same layers with the same tensor layouts.
+"""
+
+import re
+from collections.abc import Collection, Mapping
+from typing import Any
+
+from torch import Tensor
+
+_MARKER = re.compile(r'basic_module\.\d\.conv\.|pcd_alignment\.')  # each of the networks has one of these layers
+_OWNER = re.compile(r'(?:module\.)?(?:(generator|generator_ema)\.(?:module\.)?)?(.*)', re.DOTALL)
+# Parts of parameter names, in BasicSR and in MMagic.
+_RENAMED = (
+    ('_trunk.', '_resblocks.'),
+    ('pcd_align.', 'pcd_alignment.'),
+    *((f'upconv{step}.', f'upsample{step}.upsample_conv.') for step in (1, 2)),
+    *((f'conv_l{level}_{step}.', f'feat_l{level}_conv{step}.') for level in (2, 3) for step in (1, 2)),
+)
+# MMagic wraps these convolutions in a module with their activation, which also halves the indices in SPyNet.
+_WRAPPED = re.compile(
+    r'(feat_l\d_conv\d|(?:offset_conv\d|feat_conv)\.l\d|cas_offset_conv\d|feat_fusion|spatial_attn(?:[1-4]|_l\d|_add1)'
+    r'|basic_module\.\d)(?=\.(?:weight|bias)$)'
+)
+_FLOW_LAYER = re.compile(r'(?<=basic_module\.)\d(?=\.(?:weight|bias)$)')
+
+
+def basicsr_name(name: str) -> str:
+    """Return BasicSR's name for a parameter of an MMagic generator.
+
+    >>> basicsr_name('spynet.basic_module.1.basic_module.2.conv.bias')
+    'spynet.basic_module.1.basic_module.4.bias'
+    """
+    name = _FLOW_LAYER.sub(lambda index: str(2 * int(index[0])), name.replace('.conv.', '.'))
+    for basicsr, mmagic in _RENAMED:
+        name = name.replace(mmagic, basicsr)
+    return name
+
+
+def mmagic_name(name: str) -> str:
+    """Return MMagic's name for a parameter of a BasicSR network."""
+    for basicsr, mmagic in _RENAMED:
+        name = name.replace(basicsr, mmagic)
+    return _WRAPPED.sub(r'\1.conv', _FLOW_LAYER.sub(lambda index: str(int(index[0]) // 2), name))
+
+
+def from_mmagic(content: Mapping[str, Any], wanted: Collection[str] = ()) -> dict[str, Any] | None:
+    """Return the generator of a loaded checkpoint under ``params``, and its EMA weights, if any, under ``params_ema``.
+
+    Args:
+        content: The checkpoint, or a bare state dict.
+        wanted: The parameter names of the network that will load the weights, if it is known.
+
+    Returns:
+        None if the checkpoint has other names than MMagic's, or if the network itself has MMagic's names.
+    """
+    state = content.get('state_dict', content.get('params', content))
+    if not _has_mmagic_names(state) or _has_mmagic_names(dict.fromkeys(wanted)):
+        return None
+    found = _generators_in(state)
+    if _has_mmagic_names(latest := content.get('ema_state_dict')):  # MMEngine's EMAHook swaps the two when it saves
+        found = {**_generators_in(latest), 'params_ema': found['params']}
+    if _has_mmagic_names(average := content.get('params_ema')):
+        found['params_ema'] = _generators_in(average)['params']
+    return found
+
+
+def to_mmagic(weights: Mapping[str, Tensor], arch: str) -> dict[str, Any]:
+    """Return a checkpoint for MMagic's ``load_from`` with the weights of one of the supported architectures."""
+    owners = ('generator', 'generator_ema') if arch == 'RealBasicVSR' else ('generator',)
+    state = {f'{owner}.{mmagic_name(name)}': value for owner in owners for name, value in weights.items()}
+    if arch not in ('RealBasicVSR', 'EDVR'):
+        state['step_counter'] = weights['conv_last.bias'].new_zeros(1)
+    return {'meta': {}, 'state_dict': state}
+
+
+def _has_mmagic_names(state: Any) -> bool:
+    is_named = isinstance(state, Mapping) and all(isinstance(name, str) for name in state)
+    return is_named and any(map(_MARKER.search, state))
+
+
+def _generators_in(state: Mapping[str, Any]) -> dict[str, Any]:
+    """Separate the generator and its EMA from the discriminator, the losses and the counters of a model."""
+    groups: dict[str | None, dict[str, Any]] = {}
+    for name, value in state.items():
+        match = _OWNER.fullmatch(name)
+        assert match
+        if match[2] != 'step_counter':
+            groups.setdefault(match[1], {})[basicsr_name(match[2])] = value
+    generators = [groups[owner] for owner in ('generator', 'generator_ema') if owner in groups] or [groups[None]]
+    return dict(zip(('params', 'params_ema'), generators, strict=False))

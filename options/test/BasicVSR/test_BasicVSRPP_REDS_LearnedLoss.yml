@@ -1,0 +1,53 @@
+# yaml-language-server: $schema=../../schema.json
+# Test the result of train_BasicVSRPP_REDS_LearnedLoss.yml.
+name: test_BasicVSRPP_REDS_LearnedLoss
+model_type: VideoRecurrentModel
+scale: 4
+num_gpu: auto  # set to 0 to run on the CPU
+manual_seed: 0
+
+datasets:
+  test:
+    name: REDS4
+    type: VideoRecurrentTestDataset
+    dataroot_gt: datasets/REDS4/GT
+    dataroot_lq: datasets/REDS4/BIx4
+
+    cache_data: true
+    io_backend:
+      type: disk
+
+    num_frame: -1
+
+network_g:
+  type: BasicVSRPlusPlus
+  mid_channels: 64
+  num_blocks: 7
+  is_low_res_input: true
+  spynet_path: ~  # the pretrained weights contain the flow network
+
+path:
+  pretrain_network_g: experiments/train_BasicVSRPP_REDS_LearnedLoss/models/net_g_latest.pth
+  param_key_g: params_ema
+  strict_load_g: true
+
+val:
+  save_img: true
+  suffix: ~
+  chunk_frames: 30  # to fit in 8 GiB; published scores use whole clips (~)
+  skip_frames: 2
+  missing: leave-out  # if the LPIPS weights (233 MB) cannot be downloaded, continue without LPIPS
+  metrics:
+    lpips:
+      type: calculate_lpips
+      weights: ~  # or a local copy of torchvision's AlexNet weights
+    psnr:
+      type: calculate_psnr_fast
+      crop_border: 8
+      test_y_channel: false
+    ssim:
+      type: calculate_ssim_fast
+      crop_border: 8
+      test_y_channel: false
+    tof:
+      type: calculate_tof
