@@ -1,7 +1,14 @@
 """BasicSR plugin for video restoration with loss functions that are learned in a discriminative space.
 
 Importing this package loads neither PyTorch nor BasicSR. The plugin's architectures, datasets, losses, metrics and
-models are registered when BasicSR is imported, or at once if it already is. See ``basicsr_integration``.
+models are registered when BasicSR is imported, or at once if it already is. The package has five parts:
+
+- The method, in plain PyTorch: ``method``.
+- The registered classes: ``archs``, ``data``, ``losses``, ``metrics`` and ``models``. The paper's training step is in
+  ``models.loss_network_model``.
+- The BasicSR integration: ``basicsr_integration``, with ``options``, ``training`` and ``evaluation``.
+- Shared I/O and operators: ``clips``, ``core``, ``inference``, ``ops``, ``video`` and ``weights``.
+- The tools, which the plugin does not need: ``tools`` and ``cli``.
 """
 
 import importlib
@@ -17,14 +24,15 @@ from dlvr_plugin.core.version import __version__
 
 if TYPE_CHECKING:
     from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
+    from dlvr_plugin.method.plain_loss import PlainLoss
 
-__all__ = ['LearnedPerceptualLoss', '__version__', 'host', 'register']
+__all__ = ['LearnedPerceptualLoss', 'PlainLoss', '__version__', 'host', 'register']
 
 
 def __getattr__(name: str) -> Any:
-    """Import the loss and the subpackages on first use."""
-    if name == 'LearnedPerceptualLoss':
-        return importlib.import_module(f'{__name__}.method.learned_perceptual_loss').LearnedPerceptualLoss
+    """Import the losses and the subpackages on first use."""
+    if name in ('LearnedPerceptualLoss', 'PlainLoss'):
+        return getattr(importlib.import_module(f'{__name__}.method.learned_perceptual_loss'), name)
     if name.isidentifier() and not name.startswith('_') and importlib.util.find_spec(f'{__name__}.{name}'):
         return importlib.import_module(f'{__name__}.{name}')
     raise AttributeError(f'module {__name__!r} has no attribute {name!r}', name=name)

@@ -7,8 +7,8 @@ from pathlib import Path
 import numpy as np
 
 from dlvr_plugin.evaluation.evaluation_file import read_evaluation
-from dlvr_plugin.report.tradeoff import list_findings, parse_pair
-from dlvr_plugin.report.training_log import read_scalars
+from dlvr_plugin.tools.report.tradeoff import list_findings, parse_pair
+from dlvr_plugin.tools.report.training_log import read_scalars
 
 EVALUATION = Path('results/demo_textures')
 RUNS = {'demo_1_pretrain': 'pretrain', 'demo_2_finetune_paper': 'paper method', 'demo_2_finetune_loss': 'learned loss'}

@@ -9,8 +9,8 @@ CONTEXT = multiprocessing.get_context('spawn' if sys.platform == 'win32' else 'f
 PRELOADED = [
     'tests.training.runs',
     'tests.cli.test_restore_command',
-    'tests.sweep.test_sweep_runs',
-    'tests.survey.test_killed_server',
+    'tests.tools.sweep.test_sweep_runs',
+    'tests.tools.survey.test_killed_server',
     'dlvr_plugin.train',
     'dlvr_plugin.cli.restore_flags',
     'tests.preloaded',

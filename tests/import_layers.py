@@ -10,12 +10,11 @@ LAYERS = [
     {'method'},
     {'archs', 'losses', 'metrics', 'options', 'clips'},
     {'models', 'inference', 'data'},
-    {'evaluation', 'restoration'},
-    {'training', 'report'},
-    {'sweep', 'survey'},
+    {'evaluation'},
+    {'training'},
     {'basicsr_integration'},
-    {'_compat'},
-    {'cli', 'train', 'test'},
+    {'_compat', 'tools', 'train', 'test'},
+    {'cli'},
     {'__init__'},
 ]
 

@@ -22,12 +22,17 @@ def test_packages_import_only_from_lower_layers():
     assert wrong_imports(PACKAGE) == []
 
 
+def test_tools_import_only_from_lower_tools():
+    layers = [{'restoration'}, {'report'}, {'sweep', 'survey'}, {'__init__'}]
+    assert wrong_imports(PACKAGE / 'tools', layers, 'dlvr_plugin.tools.') == []
+
+
 def test_folders_of_the_method_import_only_from_lower_layers():
     assert wrong_imports(PACKAGE / 'method', METHOD_LAYERS, 'dlvr_plugin.method.') == []
     assert wrong_imports(PACKAGE / 'method', METHOD_LAYERS[::-1], 'dlvr_plugin.method.')
 
 
-@pytest.mark.parametrize('package', ['method', 'losses', 'clips', 'video', 'restoration'])
+@pytest.mark.parametrize('package', ['method', 'losses', 'clips', 'video', 'tools/restoration'])
 def test_package_has_no_import_of_basicsr(package):
     for path in (PACKAGE / package).rglob('*.py'):
         assert not re.search(r'^\s*(from|import) basicsr\b', path.read_text(encoding='utf-8'), re.MULTILINE), path
@@ -40,7 +45,8 @@ def test_package_has_no_import_of_basicsr(package):
         ('core/names.py', 'def f():\n    import dlvr_plugin.cli.main\n'),
         ('losses/huber_loss.py', 'if True:\n    from dlvr_plugin.data import ClipDataset\n'),
         ('training/loop.py', 'from dlvr_plugin.basicsr_integration import apply_patches\n'),
-        ('restoration/batch.py', 'from dlvr_plugin._compat import checks\n'),
+        ('basicsr_integration/patch.py', 'from dlvr_plugin.tools import report\n'),
+        ('tools/restoration/batch.py', 'from dlvr_plugin._compat import checks\n'),
         ('core/errors.py', 'from dlvr_plugin import train\n'),
     ],
 )

@@ -14,12 +14,12 @@ from dlvr_plugin.cli.main import parse
 from dlvr_plugin.cli.resolve import parse_results
 from dlvr_plugin.core.names import why_not_a_folder
 from dlvr_plugin.options.arguments import missing_input
-from dlvr_plugin.report.curve_figures import draw_curves, draw_tradeoff
-from dlvr_plugin.report.figure_style import add_text, fit_texts, new_figure
-from dlvr_plugin.report.table_formats import escape_latex, escape_markdown, format_latex_table
-from dlvr_plugin.report.training_log import Series
-from tests.sweep.inputs import plan
-from tests.sweep.made_sweeps import METRICS
+from dlvr_plugin.tools.report.curve_figures import draw_curves, draw_tradeoff
+from dlvr_plugin.tools.report.figure_style import add_text, fit_texts, new_figure
+from dlvr_plugin.tools.report.table_formats import escape_latex, escape_markdown, format_latex_table
+from dlvr_plugin.tools.report.training_log import Series
+from tests.tools.sweep.inputs import plan
+from tests.tools.sweep.made_sweeps import METRICS
 
 pytestmark = pytest.mark.filterwarnings('ignore:Glyph')
 

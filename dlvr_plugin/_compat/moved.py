@@ -6,6 +6,7 @@ prefix.
 """
 
 import importlib
+import importlib.util
 import sys
 import warnings
 from collections import defaultdict
@@ -15,8 +16,10 @@ from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import ModuleType
 from typing import Any
 
+PACKAGES = {name: f'tools.{name}' for name in ('report', 'restoration', 'survey', 'sweep')}  # with all their modules
+
 MODULES = {  # old module -> new module, or several space-separated modules if it was split
-    '_compat.old_jobs': 'restoration.old_jobs',
+    '_compat.old_jobs': 'tools.restoration.old_jobs',
     'archs.framework_specs': 'archs.basicsr_specs',
     'archs.loss_net_arch': 'method.paper.loss_network',
     'archs.temporal_conv': 'method.paper.temporal_conv',
@@ -39,8 +42,8 @@ MODULES = {  # old module -> new module, or several space-separated modules if i
     'cli.options_new': 'cli.options.new',
     'cli.options_schema': 'cli.options.schema',
     'cli.options_table': 'cli.options.table',
-    'cli.restore_jobs': 'cli.restore_flags restoration.batch',
-    'cli.restore_paths': 'restoration.output_paths',
+    'cli.restore_jobs': 'cli.restore_flags tools.restoration.batch',
+    'cli.restore_paths': 'tools.restoration.output_paths',
     'cli.set_checks': 'cli.data.set_checks',
     'cli.shared_arguments': 'cli.arguments',
     'cli.survey_collect': 'cli.survey.collect',
@@ -199,39 +202,39 @@ MODULES = {  # old module -> new module, or several space-separated modules if i
     'options.signatures': 'options.declare',
     'registration': 'basicsr_integration.registration',
     'report.validation_pictures': 'evaluation.validation_pictures',
-    'restoration.background': 'restoration.threads',
-    'restoration.earlier_models': 'restoration.old_jobs',
+    'restoration.background': 'tools.restoration.threads',
+    'restoration.earlier_models': 'tools.restoration.old_jobs',
     'restoration.engine': 'inference.engine',
-    'restoration.find_sources': 'restoration.discovery',
+    'restoration.find_sources': 'tools.restoration.discovery',
     'restoration.fit_frames': 'inference.padding',
-    'restoration.folder_contents': 'restoration.discovery',
+    'restoration.folder_contents': 'tools.restoration.discovery',
     'restoration.frame_by_frame': 'inference.strategies',
-    'restoration.frame_progress': 'restoration.progress',
-    'restoration.frame_sources': 'restoration.sources',
-    'restoration.kept_frames': 'restoration.segment_loop',
-    'restoration.kept_work': 'restoration.journal',
+    'restoration.frame_progress': 'tools.restoration.progress',
+    'restoration.frame_sources': 'tools.restoration.sources',
+    'restoration.kept_frames': 'tools.restoration.segment_loop',
+    'restoration.kept_work': 'tools.restoration.journal',
     'restoration.load_model': 'inference.loading',
-    'restoration.measured_limits': 'restoration.autotune',
+    'restoration.measured_limits': 'tools.restoration.autotune',
     'restoration.model_choice': 'inference.bundled_models',
     'restoration.onnx_check': 'inference.onnx_export',
     'restoration.onnx_graph': 'inference.onnx_export',
     'restoration.openvino_network': 'inference.openvino_backend',
     'restoration.overlapping_chunks': 'inference.strategies',
-    'restoration.planning': 'restoration.scan',
-    'restoration.restore_job': 'restoration.segment_loop',
-    'restoration.restore_journal': 'restoration.journal',
-    'restoration.restore_video': 'restoration.pipeline restoration.job',
+    'restoration.planning': 'tools.restoration.scan',
+    'restoration.restore_job': 'tools.restoration.segment_loop',
+    'restoration.restore_journal': 'tools.restoration.journal',
+    'restoration.restore_video': 'tools.restoration.pipeline tools.restoration.job',
     'restoration.restored_frames': 'evaluation.validation_frames',
-    'restoration.result_marks': 'restoration.provenance',
-    'restoration.results': 'restoration.output',
-    'restoration.scene_cuts': 'restoration.scan',
+    'restoration.result_marks': 'tools.restoration.provenance',
+    'restoration.results': 'tools.restoration.output',
+    'restoration.scene_cuts': 'tools.restoration.scan',
     'restoration.scene_parts': 'inference.strategies',
-    'restoration.several_videos': 'restoration.batch',
-    'restoration.smaller_tiles': 'restoration.segment_loop',
+    'restoration.several_videos': 'tools.restoration.batch',
+    'restoration.smaller_tiles': 'tools.restoration.segment_loop',
     'restoration.step_by_step': 'inference.strategies',
     'restoration.tiles': 'inference.tiling',
     'restoration.unnamed_networks': 'inference.loading',
-    'restoration.video_segments': 'restoration.output',
+    'restoration.video_segments': 'tools.restoration.output',
     'restoration.window_cache': 'inference.feature_cache',
     'training.data_order': 'training.loaders',
     'training.divergence': 'training.updates',
@@ -252,11 +255,13 @@ MODULES = {  # old module -> new module, or several space-separated modules if i
 }
 
 NAMES = {  # old name -> new name, for objects that were renamed or moved out of a module that still exists
+    'archs.conversion.describe_basicvsr': 'archs.detection.describe_basicvsr',
     'archs.load_loss_net': 'weights.checkpoint.load_weights',
     'archs.loss_net_arch.load_loss_net': 'weights.checkpoint.load_weights',
     'basicsr_integration.patches.devices.init_dist_pytorch': 'basicsr_integration.patches.launchers.init_dist_pytorch',
     'checks.check_layers': 'method.paper.feature_matching.check_layers',
     'cli.blend.blend': 'weights.blend.blend',
+    'cli.export.is_exported_weights': 'weights.exported.is_exported_weights',
     'clips.clip_folders.check_one_kind': '_compat.clip_folders.check_one_kind',
     'clips.clip_folders.list_videos': '_compat.clip_folders.list_videos',
     'core.command.project_root': 'core.project_root.project_root',
@@ -314,6 +319,15 @@ for _old, _new in NAMES.items():
     _BY_MODULE[_old.rpartition('.')[0]][_old.rpartition('.')[2]] = _new
 
 
+def _successors(old: str) -> str | None:
+    """Return the space-separated modules that replace a module, or None if it has not moved."""
+    package, dot, rest = old.partition('.')
+    if old in MODULES or package not in PACKAGES:
+        return MODULES.get(old)
+    new = PACKAGES[package] + dot + rest
+    return new if '.' not in rest and importlib.util.find_spec(_PACKAGE + new) else None
+
+
 def _find_in(module: str) -> Callable[[str], Any]:
     """Return a module-level ``__getattr__`` that resolves the names that were moved out of a module."""
 
@@ -356,11 +370,14 @@ class _PackageThatKeepsFunctions(ModuleType):
 class _MovedModule(Loader):
     """A loader that creates a deprecated module by re-exporting the contents of its replacement modules."""
 
+    def __init__(self, successors: str) -> None:
+        self._successors = successors
+
     def exec_module(self, module: ModuleType) -> None:
         old = module.__name__.removeprefix(_PACKAGE)
         if old != 'host':  # documented as stable, and used by the import hook of 0.4
-            _warn(old, MODULES[old])
-        for new in reversed(MODULES[old].split()):
+            _warn(old, self._successors)
+        for new in reversed(self._successors.split()):
             successor = vars(importlib.import_module(_PACKAGE + new))
             vars(module).update({name: value for name, value in successor.items() if not name.startswith('__')})
         module.__getattr__ = _find_in(old)  # type: ignore[method-assign]
@@ -378,8 +395,8 @@ class _Finder(MetaPathFinder):
         name = fullname.removeprefix(_PACKAGE)
         if name == fullname:
             return None
-        if name in MODULES:
-            return ModuleSpec(fullname, _MovedModule(), is_package=True)  # some were packages
+        if successors := _successors(name):
+            return ModuleSpec(fullname, _MovedModule(successors), is_package=True)  # some were packages
         spec = PathFinder.find_spec(fullname, path, target) if name in _BY_MODULE else None
         if spec is not None and isinstance(spec.loader, SourceFileLoader):
             spec.loader = _LoaderWithMovedNames(fullname, spec.loader.path)

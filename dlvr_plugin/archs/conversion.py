@@ -22,7 +22,6 @@ from dlvr_plugin.archs.detection import (
     describe_video_network,
     expected_state,
 )
-from dlvr_plugin.archs.detection import describe_basicvsr as describe_basicvsr
 from dlvr_plugin.archs.spandrel_net import SpandrelNet
 from dlvr_plugin.core.choices import Original
 from dlvr_plugin.core.errors import CheckpointError

@@ -87,7 +87,7 @@ def _register_losses() -> None:
     register_in(ARCH_REGISTRY)(LossNetT)
     register_in(ARCH_REGISTRY)(TextureNetT)
     for each in map(vars(losses).get, losses.__all__):
-        if isinstance(each, type) and issubclass(each, nn.Module):
+        if isinstance(each, type) and issubclass(each, nn.Module) and each is not losses.PlainLoss:
             register_in(LOSS_REGISTRY)(each)
 
 

@@ -159,8 +159,8 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.evaluation.shifts import describe_shifts
     from dlvr_plugin.metrics import METRICS
     from dlvr_plugin.metrics.spec import check_metrics, check_references
-    from dlvr_plugin.report.evaluation_folder import check_folder, write_evaluation
-    from dlvr_plugin.report.evaluation_tables import format_terminal
+    from dlvr_plugin.tools.report.evaluation_folder import check_folder, write_evaluation
+    from dlvr_plugin.tools.report.evaluation_tables import format_terminal
 
     check_least(args, 1, 'jobs')
     device = choose_device(args.device, '--device')

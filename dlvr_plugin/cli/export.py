@@ -12,8 +12,6 @@ from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
 from dlvr_plugin.core.user_modules import add_import_flag
 from dlvr_plugin.options.arguments import input_weights
 
-_PYTORCH_SUFFIXES = ('.pth', '.pt', '.ckpt')
-_EXPORT = 'export'  # the key that distinguishes an exported PyTorch file from other checkpoints
 _MAX_EXPANDED_BYTES = 2**28  # size limit for a tensor that is larger than its storage
 
 if TYPE_CHECKING:
@@ -90,6 +88,7 @@ def run(args: argparse.Namespace) -> None:
         read_checkpoint,
         weights_in,
     )
+    from dlvr_plugin.weights.exported import is_exported_weights
     from dlvr_plugin.weights.onnx_files import is_onnx, reject_onnx
 
     if sum(each is not None for each in (args.target, args.safetensors, args.onnx)) > 1:
@@ -142,31 +141,16 @@ def _write(
     from dlvr_plugin.core.filesystem.files import write_atomic
     from dlvr_plugin.core.filesystem.outputs import write_outputs
     from dlvr_plugin.weights.checkpoint import DESCRIPTION, checkpoint_bytes
+    from dlvr_plugin.weights.exported import EXPORT, PYTORCH_SUFFIXES, is_exported_weights
 
-    if by_name and target.suffix.lower() in _PYTORCH_SUFFIXES:
-        content = {'params': weights, _EXPORT: metadata, **({DESCRIPTION: description} if description else {})}
+    if by_name and target.suffix.lower() in PYTORCH_SUFFIXES:
+        content = {'params': weights, EXPORT: metadata, **({DESCRIPTION: description} if description else {})}
         write_outputs({target: checkpoint_bytes(content)}, proof=is_exported_weights)
         return 'PyTorch'
     if target.suffix.lower() != '.safetensors':
         warn_about_format(target, 'safetensors')
     write_atomic(target, save(weights, metadata | ({DESCRIPTION: json.dumps(description)} if description else {})))
     return 'safetensors'
-
-
-def is_exported_weights(path: Path) -> bool:
-    """Return True if ``dlvr export`` wrote a file as PyTorch weights, or as safetensors under any extension."""
-    from safetensors import SafetensorError, safe_open
-
-    from dlvr_plugin.core.filesystem.outputs import is_own_output
-    from dlvr_plugin.weights.checkpoint import read_checkpoint
-
-    if path.suffix.lower() in _PYTORCH_SUFFIXES and is_own_output(path):
-        return _EXPORT in read_checkpoint(path)
-    try:
-        with safe_open(path, 'pt') as file:
-            return {'source', 'param_key'} <= set(file.metadata() or ())
-    except SafetensorError:
-        return False
 
 
 def _check_sizes(weights: 'Mapping[str, Tensor]', path: Path) -> None:

@@ -7,7 +7,6 @@ from importlib.resources import files
 from pathlib import Path
 
 from dlvr_plugin.basicsr_integration import apply_patches
-from dlvr_plugin.cli.export import is_exported_weights
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.filesystem.outputs import check_output
@@ -22,6 +21,7 @@ from dlvr_plugin.inference.onnx_export import (
     metadata_of,
     with_metadata,
 )
+from dlvr_plugin.weights.exported import is_exported_weights
 from dlvr_plugin.weights.onnx_files import is_onnx
 
 _SCRIPT = files('dlvr_plugin.inference') / 'templates' / 'restore.vpy'

@@ -147,7 +147,7 @@ def _add_plots(kinds: Any) -> None:
 def run(args: argparse.Namespace) -> None:
     """Create the requested figure and save it."""
     from dlvr_plugin.cli import figure_curves, figure_frames
-    from dlvr_plugin.report.figure_style import check_suffix, save_figure
+    from dlvr_plugin.tools.report.figure_style import check_suffix, save_figure
 
     check_least(args, 1, 'dpi')
     if args.out:

@@ -26,7 +26,14 @@ from dlvr_plugin.evaluation.evaluation_file import (
 from dlvr_plugin.evaluation.frame_sizes import find_mod_crop, mod_crop, size_of
 from dlvr_plugin.metrics import METRICS
 from dlvr_plugin.ops.resize import enlarge_image
-from dlvr_plugin.report.frame_figures import Box, Line, draw_crops, draw_flow_maps, draw_profiles, temporal_profile
+from dlvr_plugin.tools.report.frame_figures import (
+    Box,
+    Line,
+    draw_crops,
+    draw_flow_maps,
+    draw_profiles,
+    temporal_profile,
+)
 
 
 class _ClipSet:

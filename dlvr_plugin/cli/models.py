@@ -83,7 +83,7 @@ def _download(names: list[str]) -> int:
 
 def _listing() -> str:
     """Return a table of all models, with each model's purpose on a line of its own to fit in 80 columns."""
-    from dlvr_plugin.report.text_table import format_table
+    from dlvr_plugin.tools.report.text_table import format_table
     from dlvr_plugin.weights.downloads import cache_folder
 
     rows, purposes = [], []

@@ -76,7 +76,7 @@ def write_page(source: 'Path | Evaluation', out: Path, args: argparse.Namespace,
 
     The ``--title`` flag takes precedence over the ``title`` argument.
     """
-    from dlvr_plugin.report.report_page import ReportOptions, write_report
+    from dlvr_plugin.tools.report.report_page import ReportOptions, write_report
 
     options = options_of(args, ReportOptions, title=args.title or title)
     report = write_report(source, out, options)

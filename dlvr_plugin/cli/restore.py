@@ -252,7 +252,7 @@ def run(args: argparse.Namespace) -> int:
     """Restore all inputs in order, continuing after failures. Return 1 if any input failed, otherwise 0."""
     from dlvr_plugin.basicsr_integration import apply_patches
     from dlvr_plugin.cli.restore_flags import read_request
-    from dlvr_plugin.restoration.batch import restore
+    from dlvr_plugin.tools.restoration.batch import restore
 
     apply_patches()
     return int(restore(read_request(args)) > 0)

@@ -17,11 +17,11 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.system import choose_device
 from dlvr_plugin.inference.bundled_models import DEFAULT_MODEL, PREVIOUS_DEFAULT, is_steady_by_default
 from dlvr_plugin.inference.engine import EngineOptions
-from dlvr_plugin.report.preview_page import write_preview_page
-from dlvr_plugin.restoration.batch import RestoreRequest
-from dlvr_plugin.restoration.job import RestoreOptions, TargetSize, VideoRestoration
-from dlvr_plugin.restoration.output import VideoOptions
-from dlvr_plugin.restoration.scan import parse_position
+from dlvr_plugin.tools.report.preview_page import write_preview_page
+from dlvr_plugin.tools.restoration.batch import RestoreRequest
+from dlvr_plugin.tools.restoration.job import RestoreOptions, TargetSize, VideoRestoration
+from dlvr_plugin.tools.restoration.output import VideoOptions
+from dlvr_plugin.tools.restoration.scan import parse_position
 from dlvr_plugin.video.encoder import Quality
 from dlvr_plugin.weights.onnx_files import is_onnx
 

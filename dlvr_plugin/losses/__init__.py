@@ -1,6 +1,7 @@
 """Loss functions and loss classes. They import only PyTorch.
 
-Every ``nn.Module`` in ``__all__`` is registered when BasicSR is imported.
+Every ``nn.Module`` in ``__all__`` is registered when BasicSR is imported, except ``PlainLoss``, which needs its own
+training loop.
 """
 
 from dlvr_plugin.losses.adversarial_loss import GanType, discriminator_lead, discriminator_loss, generator_loss
@@ -14,6 +15,7 @@ from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching, content_matching, relation_matching, total_loss
 from dlvr_plugin.method.paper.huber import huber, huber_loss
 from dlvr_plugin.method.paper.sequence_loss import SequenceLoss, add_up, sequence_loss
+from dlvr_plugin.method.plain_loss import PlainLoss
 from dlvr_plugin.method.recipes.random_shift import shift_at_random
 
 __all__ = [
@@ -25,6 +27,7 @@ __all__ = [
     'HuberLoss',
     'LPIPSLoss',
     'LearnedPerceptualLoss',
+    'PlainLoss',
     'SequenceLoss',
     'WarpingLoss',
     'add_up',

@@ -28,6 +28,7 @@ from dlvr_plugin.method.paper.joint_step import joint_step
 from dlvr_plugin.method.paper.loss_network import JointPass, LossNetwork
 from dlvr_plugin.method.plain_loss import PlainLoss
 from dlvr_plugin.method.recipes import builtin
+from dlvr_plugin.method.recipes.choice import RecipeArguments, choose_recipe
 from dlvr_plugin.method.recipes.recipe import Recipe
 
 _BETAS = (0.9, 0.99)
@@ -99,7 +100,6 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
     _custom_recipe: Recipe | None = None  # built-in recipes are looked up by name, so pickles do not contain them
     _backbone = 'bundled'  # for pickles of earlier releases
     excess_weight, alias_weight = 0.0, 4.0  # likewise
-    _is_backbone_open = False  # likewise; True if only backbone selects the recipe, so a state may bring another one
     _given: tuple[str, ...] = ()  # likewise
 
     @records_keywords
@@ -129,17 +129,10 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         backbone = str(backbone) if isinstance(backbone, Path) else backbone
         check_arguments(LearnedPerceptualLoss, {**locals(), 'recipe': None if isinstance(recipe, Recipe) else recipe})
         super().__init__()
-        self._is_recipe_open = (recipe, layers, start, backbone) == (None, None, 'random', 'bundled')
-        self._is_backbone_open = (recipe, layers) == (None, None) and backbone != 'bundled'
-        self._backbone = backbone
-        if isinstance(recipe, Recipe):
-            self.recipe, self._custom_recipe = recipe.name, recipe
-        elif self._is_recipe_open:
-            self.recipe = builtin.default_recipe(num_channels).name
-        elif self._is_backbone_open:
-            self.recipe = builtin.ANTIALIASED.name
-        else:  # layers and start are older than the recipes, and refer to the paper's network
-            self.recipe = recipe or (builtin.POINTWISE if backbone == 'bundled' else builtin.BACKBONE).name
+        self._backbone, self._custom_recipe = backbone, recipe if isinstance(recipe, Recipe) else None
+        named = recipe.name if isinstance(recipe, Recipe) else recipe
+        self._arguments = RecipeArguments(named, backbone, layers is not None, start, num_channels)
+        self.recipe = choose_recipe(self._arguments)
         self._check_recipe(backbone, start, fidelity_weight, excess_weight, num_channels)
         if len(value_range) != 2 or not -math.inf < value_range[0] < value_range[1] < math.inf:
             raise InvalidValueError(
@@ -209,10 +202,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         return recipe.network(num_in_ch=self.num_channels, **options)
 
     def _can_adopt(self, name: str) -> bool:
-        """Return True unless the caller chose the recipe, so that a resumed run keeps the loss that it started with."""
-        if (recipe := builtin.RECIPES.get(name)) is None or not recipe.accepts(self.num_channels):
-            return False
-        return self._is_recipe_open or (self._is_backbone_open and recipe.has_backbone)
+        return choose_recipe(self._arguments, name) == name
 
     def _adopt(self, name: str) -> None:
         self.recipe = name
@@ -228,13 +218,16 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         super().__setattr__(name, value)
 
     def __setstate__(self, state: dict[str, Any]) -> None:
-        """Unpickle the module, with defaults for the attributes that 0.4 did not have."""
+        """Unpickle the module, with defaults for the attributes that earlier releases did not have."""
         added = {'num_channels': 3, 'time_dim': 1, 'reduction': 'mean'}
         if 'start' not in state:
             width = state['learner'].net_t.extractor[0].conv.out_channels
             added['start'] = 'random' if width == builtin.RANDOM_T_CHANNELS[0] else 'bundled'
-        recipe = {'recipe': 'pointwise', '_is_recipe_open': False, 'fidelity_weight': 1.0}
+        recipe = {'recipe': 'pointwise', 'fidelity_weight': 1.0}
         super().__setstate__({**added, **recipe, '_monitor': InputMonitor(), **state})
+        if '_arguments' not in state:
+            named = None if state.get('_is_recipe_open') or state.get('_is_backbone_open') else self.recipe
+            self._arguments = RecipeArguments(named, self._backbone, num_channels=self.num_channels)
         self._set_learner(self.learner)
 
     @property
@@ -268,6 +261,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
 
     def _forward(self, output: Tensor, target: Tensor, weight: Tensor | None) -> Tensor:
         check_inputs(output, target, weight, num_channels=self.num_channels, time_dim=self.time_dim)
+        self._follow_load_in_place()
         self._move_learner(output.device)
         inputs = (output, target) if weight is None else (output, target, weight)
         with autocast_disabled(output.device):
@@ -279,6 +273,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
         clips = as_clips(output, target, weight, time_dim=self.time_dim, value_range=self.value_range)
         self._monitor.check_values(clips, weight, self.value_range, self.time_dim)
         self._report_ignored_backbone()
+        self._report_changed_default()
         self._report_ignored_relation(output, target, clips.target.shape[1])
         if not self.training and clips.output.requires_grad and self.start == 'random' and self.learner.is_untrained:
             self._monitor.warn(
@@ -290,6 +285,15 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
 
     def _report_ignored(self, name: str, value: Any, advice: str) -> None:
         self._monitor.warn(name, f'ignores {name}={value!r} in the {self.recipe} recipe. Remove it, or {advice}.')
+
+    def _report_changed_default(self) -> None:
+        is_default = self._arguments.recipe is None and self.recipe == builtin.ANTIALIASED.name
+        if is_default and (names := [name for name in ('fidelity_weight', 'excess_weight') if name in self._given]):
+            self._monitor.log(
+                'default',
+                f'applies {" and ".join(names)} to the antialiased recipe. For the results of version 0.6, set '
+                "recipe='backbone'. To hide this message, set recipe='antialiased'.",
+            )
 
     def _report_ignored_backbone(self) -> None:
         if 'backbone' in self._given and not self._recipe.has_backbone:

@@ -12,12 +12,12 @@ import numpy as np
 from dlvr_plugin.cli.sweep.arguments import find_sweep
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.report.curve_figures import draw_curves
-from dlvr_plugin.report.figure_style import save_figure
-from dlvr_plugin.report.training_log import Series
-from dlvr_plugin.sweep.curves import read_checkpoints, read_curves
-from dlvr_plugin.sweep.results import result_of
-from dlvr_plugin.sweep.sweep_folder import Case, Sweep
+from dlvr_plugin.tools.report.curve_figures import draw_curves
+from dlvr_plugin.tools.report.figure_style import save_figure
+from dlvr_plugin.tools.report.training_log import Series
+from dlvr_plugin.tools.sweep.curves import read_checkpoints, read_curves
+from dlvr_plugin.tools.sweep.results import result_of
+from dlvr_plugin.tools.sweep.sweep_folder import Case, Sweep
 
 LABELS = {'Ours': "The paper's method", 'Adv+VGG': "The paper's GAN", 'L1': 'L1'}
 METRICS = {'lpips': 'Vid4 LPIPS', 'psnr': 'Vid4 PSNR (dB)', 'tof': 'Vid4 tOF'}

@@ -3,7 +3,7 @@
 import torch
 
 from tests.helpers import as_host_model, tiny_options
-from tests.restoration.videos import NETWORKS
+from tests.tools.restoration.videos import NETWORKS
 
 LOSS = {'type': 'LearnedPerceptualLoss'}
 

@@ -11,7 +11,7 @@ from basicsr.metrics import calculate_psnr
 from basicsr.utils import tensor2img
 
 from dlvr_plugin.data import ClipTestDataset
-from tests.restoration.videos import NETWORKS
+from tests.tools.restoration.videos import NETWORKS
 
 
 @pytest.mark.parametrize('kind', ['ClipTestDataset', 'VideoRecurrentTestDataset'])

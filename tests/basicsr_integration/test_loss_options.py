@@ -15,7 +15,7 @@ from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InvalidValueError
 from tests.basicsr_integration.stock_runs import stock_options, weights_in
 from tests.helpers import write_options
-from tests.restoration.videos import NETWORKS
+from tests.tools.restoration.videos import NETWORKS
 from tests.training.runs import assert_equal, go_back_to
 
 LOSS = {'type': 'LearnedPerceptualLoss'}

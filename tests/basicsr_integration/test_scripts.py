@@ -17,7 +17,7 @@ from tests.basicsr_integration.conftest import INSTALLED
 from tests.basicsr_integration.stock_runs import weights_in
 from tests.conftest import make_clip
 from tests.helpers import as_host_model, make_lmdb, make_lq, tiny_options, write_options
-from tests.restoration.videos import NETWORKS
+from tests.tools.restoration.videos import NETWORKS
 from tests.training.runs import assert_equal
 
 METRICS = {

@@ -7,7 +7,7 @@ import pytest
 
 from dlvr_plugin.video.reader import read_frames as read_video_frames
 from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
-from tests.restoration.videos import NETWORKS, moving_images, tiny_generator
+from tests.tools.restoration.videos import NETWORKS, moving_images, tiny_generator
 
 
 def write_model(path, name):

@@ -7,7 +7,7 @@ import torch
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.inference.loading import load_generator
 from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
-from tests.restoration.videos import NETWORKS, moving_images, tiny_generator
+from tests.tools.restoration.videos import NETWORKS, moving_images, tiny_generator
 
 
 def test_blend_interpolates_weights_and_rejects_invalid_arguments(tmp_path, host_log):

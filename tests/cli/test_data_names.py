@@ -16,7 +16,7 @@ from dlvr_plugin.clips.frame_numbers import missing_numbers
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data import ClipDataset, ClipTestDataset
 from dlvr_plugin.data.preparation.items import safe_name
-from dlvr_plugin.restoration.discovery import find_sources
+from dlvr_plugin.tools.restoration.discovery import find_sources
 from tests.cli.datasets import check, dataset_options, prepare
 from tests.conftest import make_clip
 from tests.helpers import split_command, write_video

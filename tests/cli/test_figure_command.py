@@ -12,7 +12,7 @@ from dlvr_plugin.cli.main import parse
 from dlvr_plugin.cli.resolve import parse_results
 from tests.command_line import dlvr
 from tests.conftest import make_clip
-from tests.report.small_evaluations import edited, hash_clip
+from tests.tools.report.small_evaluations import edited, hash_clip
 
 METRICS = {
     'psnr': {'label': 'PSNR', 'direction': 'higher', 'decimals': 2, 'unit': 'dB'},

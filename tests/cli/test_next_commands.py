@@ -10,7 +10,7 @@ from dlvr_plugin.cli.main import main
 from dlvr_plugin.evaluation.evaluation_file import read_evaluation
 from tests.conftest import make_clip
 from tests.helpers import make_lq, split_command, tiny_options, write_options, write_video
-from tests.survey.helpers import PAIR, write_evaluation
+from tests.tools.survey.helpers import PAIR, write_evaluation
 
 
 @pytest.fixture(autouse=True)

@@ -10,15 +10,15 @@ import pytest
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.restoration import pipeline
-from dlvr_plugin.restoration.output import Results, VideoOptions, VideoSegments, choose_container
-from dlvr_plugin.restoration.sources import VideoSource
+from dlvr_plugin.tools.restoration import pipeline
+from dlvr_plugin.tools.restoration.output import Results, VideoOptions, VideoSegments, choose_container
+from dlvr_plugin.tools.restoration.sources import VideoSource
 from dlvr_plugin.video.encoder import Encoding, VideoWriter, choose_encoding
 from dlvr_plugin.video.encoder_settings import check_quality, encoder_options, find_encoder
 from dlvr_plugin.video.probe import probe_video
 from dlvr_plugin.video.reader import read_frames
 from tests.cli.restore_files import assert_same_video, require, write_model, write_video
-from tests.restoration.videos import moving_images
+from tests.tools.restoration.videos import moving_images
 
 TIMES = [0, 3003, 6007, 9009, 3 * 10**8 + 1, 3 * 10**8 + 3004]  # variable frame rate, in ticks of 1/90000 s
 

@@ -34,7 +34,7 @@ from tests.clips.color_profiles import SWAPPED
 from tests.forkserver import CONTEXT
 from tests.helpers import write_options
 from tests.inference.restoring import restored
-from tests.restoration.videos import NETWORKS, moving_images, tiny_generator
+from tests.tools.restoration.videos import NETWORKS, moving_images, tiny_generator
 from tests.video.ffmpeg_videos import ffmpeg
 from tests.video.flashes import clicks, write_flashes
 

@@ -12,7 +12,7 @@ from dlvr_plugin.cli.main import main
 from dlvr_plugin.inference.engine import Engine, to_image
 from tests.cli.restore_files import leftovers, write_frames, write_model, write_video
 from tests.inference.restoring import restored
-from tests.restoration.videos import NETWORKS, moving_images, tiny_generator
+from tests.tools.restoration.videos import NETWORKS, moving_images, tiny_generator
 from tests.video.ffmpeg_videos import ffmpeg
 
 
@@ -83,8 +83,8 @@ def test_failed_preview_keeps_the_previous_preview(tmp_path):
 
 
 def test_preview_writes_center_crop_first_when_inference_is_slow(tmp_path, host_log, monkeypatch):
-    monkeypatch.setattr('dlvr_plugin.restoration.preview._LONG_SECONDS', 0)
-    monkeypatch.setattr('dlvr_plugin.restoration.preview._DETAIL_SIDE', 16)
+    monkeypatch.setattr('dlvr_plugin.tools.restoration.preview._LONG_SECONDS', 0)
+    monkeypatch.setattr('dlvr_plugin.tools.restoration.preview._DETAIL_SIDE', 16)
     model, source = write_model(tmp_path / 'net_g.pth', 'EDVR'), write_video(tmp_path / 'in.mp4', (7,))
     assert main(['restore', source, '--model', model, '-o', str(tmp_path / 'out.mp4'), '--preview', '1']) == 0
     folder = tmp_path / 'out_preview'

@@ -16,13 +16,13 @@ from dlvr_plugin.inference import openvino_backend
 from dlvr_plugin.inference.bundled_models import find_model
 from dlvr_plugin.inference.engine import Engine, to_image, to_tensor
 from dlvr_plugin.inference.loading import load_generator
-from dlvr_plugin.restoration import autotune, job, pipeline
-from dlvr_plugin.restoration.scan import find_scenes
-from dlvr_plugin.restoration.sources import VideoSource
+from dlvr_plugin.tools.restoration import autotune, job, pipeline
+from dlvr_plugin.tools.restoration.scan import find_scenes
+from dlvr_plugin.tools.restoration.sources import VideoSource
 from dlvr_plugin.video.interlacing import find_interlacing
 from dlvr_plugin.video.probe import probe_video
 from tests.cli.restore_files import write_frames, write_model, write_video
-from tests.restoration.videos import moving_images, tiny_generator
+from tests.tools.restoration.videos import moving_images, tiny_generator
 from tests.video.ffmpeg_videos import ffmpeg, make_video, pictures
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from dlvr_plugin.cli.main import main
 from tests.cli.restore_files import write_frames, write_model, write_video
-from tests.restoration.videos import moving_images
+from tests.tools.restoration.videos import moving_images
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ from dlvr_plugin.ops.steady import steady_step
 from tests.cli.restore_files import read_frames, write_frames, write_model
 from tests.helpers import write_options
 from tests.inference.restoring import restored
-from tests.restoration.videos import NETWORKS, moving_images, tiny_generator
+from tests.tools.restoration.videos import NETWORKS, moving_images, tiny_generator
 
 NAME = 'SRVGGNetCompact'
 

@@ -10,8 +10,8 @@ import httpx
 import pytest
 
 from dlvr_plugin.cli.main import main
-from dlvr_plugin.survey.answers import AnswerStore
-from tests.survey.helpers import PAIR, body_of, write_evaluation
+from dlvr_plugin.tools.survey.answers import AnswerStore
+from tests.tools.survey.helpers import PAIR, body_of, write_evaluation
 
 
 @pytest.fixture

@@ -8,10 +8,10 @@ import pytest
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.evaluation.evaluation_file import read_evaluation
-from dlvr_plugin.sweep.sweep_folder import write_sweep
-from tests.report.conftest import METHODS, evaluation_folder  # noqa: F401
-from tests.sweep.inputs import write_scalars
-from tests.sweep.made_sweeps import add_measured, make_sweep
+from dlvr_plugin.tools.sweep.sweep_folder import write_sweep
+from tests.tools.report.conftest import METHODS, evaluation_folder  # noqa: F401
+from tests.tools.sweep.inputs import write_scalars
+from tests.tools.sweep.made_sweeps import add_measured, make_sweep
 
 
 @pytest.fixture

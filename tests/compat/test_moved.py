@@ -7,7 +7,7 @@ import warnings
 import pytest
 
 import dlvr_plugin
-from dlvr_plugin._compat.moved import MODULES, NAMES
+from dlvr_plugin._compat.moved import MODULES, NAMES, PACKAGES
 from tests.helpers import REPOSITORY
 
 
@@ -55,10 +55,11 @@ def test_deprecated_names_are_not_reused():
         assert not (package / old.replace('.', '/') / '__init__.py').exists()
     for old in NAMES:
         place, _, name = old.rpartition('.')
-        if place not in MODULES:
+        if place not in MODULES and place.partition('.')[0] not in PACKAGES:
             assert name not in vars(importlib.import_module(f'dlvr_plugin.{place}')), f'{old} is defined again'
 
 
+@pytest.mark.filterwarnings('ignore::FutureWarning')  # of a package that has also moved
 @pytest.mark.parametrize('old', [old for old in MODULES if old != 'host'])
 def test_deprecated_module_warns_and_reexports_moved_names(old, monkeypatch):
     monkeypatch.delitem(sys.modules, f'dlvr_plugin.{old}', raising=False)
@@ -74,3 +75,15 @@ def test_deprecated_module_does_not_shadow_function(monkeypatch):
     with pytest.warns(FutureWarning):
         from dlvr_plugin.losses.sequence_loss import sequence_loss
     assert dlvr_plugin.losses.sequence_loss is sequence_loss
+
+
+@pytest.mark.parametrize('package', PACKAGES)
+def test_every_module_of_a_moved_package_keeps_its_old_path(package, monkeypatch):
+    for file in (REPOSITORY / 'dlvr_plugin/tools' / package).glob('[a-z]*.py'):
+        monkeypatch.delitem(sys.modules, old := f'dlvr_plugin.{package}.{file.stem}', raising=False)
+        with pytest.warns(FutureWarning, match=f'dlvr_plugin.tools.{package}'):
+            found = vars(importlib.import_module(old))
+        expected = vars(sys.modules[f'dlvr_plugin.tools.{package}.{file.stem}'])
+        assert all(found[name] is value for name, value in expected.items() if not name.startswith('__'))
+    with pytest.raises(ModuleNotFoundError):
+        importlib.import_module(f'dlvr_plugin.{package}.other')

@@ -15,8 +15,8 @@ from dlvr_plugin.evaluation.protocol import Protocol
 from dlvr_plugin.metrics import METRICS
 from dlvr_plugin.options.find_problems import find_problems
 from dlvr_plugin.options.yaml_reader import read_file
-from dlvr_plugin.sweep.cases import make_plan
-from dlvr_plugin.sweep.sweep_file import read_sweep_file
+from dlvr_plugin.tools.sweep.cases import make_plan
+from dlvr_plugin.tools.sweep.sweep_file import read_sweep_file
 from tests.docs.commands import COMMAND_FLAGS, PARSERS, accept, run
 from tests.docs.pages import BLOCKS, LANGUAGES, PAGES, REPOSITORY, anchors_of, blocks_of, links_of, prose_of, spans_of
 from tests.docs.workspace import CLIPS, make_workspace

@@ -20,8 +20,8 @@ from dlvr_plugin.evaluation.protocol import Protocol
 from dlvr_plugin.metrics import METRICS, MetricSpec
 from dlvr_plugin.metrics.lpips_distance import LpipsDistance
 from dlvr_plugin.metrics.tof import tof
-from dlvr_plugin.report.evaluation_tables import format_latex, format_markdown, format_terminal
-from dlvr_plugin.report.tradeoff import list_findings
+from dlvr_plugin.tools.report.evaluation_tables import format_latex, format_markdown, format_terminal
+from dlvr_plugin.tools.report.tradeoff import list_findings
 from tests.conftest import make_clip
 from tests.evaluation.inputs import blur_clips
 from tests.helpers import write_video

@@ -17,7 +17,7 @@ from dlvr_plugin.inference.loading import LoadedGenerator
 from dlvr_plugin.inference.tiling import spans
 from tests.inference.restoring import restored
 from tests.models.conftest import TinyImageNet
-from tests.restoration.videos import NETWORKS, host_model_of, moving_images, tiny_generator
+from tests.tools.restoration.videos import NETWORKS, host_model_of, moving_images, tiny_generator
 
 
 def as_test_command(generator, images, folder, padding):

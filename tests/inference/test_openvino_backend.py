@@ -11,7 +11,7 @@ from dlvr_plugin.inference.engine import Engine, EngineOptions, to_tensor
 from dlvr_plugin.inference.onnx_export import OnnxStep
 from dlvr_plugin.inference.strategies import ScenePart
 from tests.helpers import REPOSITORY
-from tests.restoration.videos import moving_images, tiny_generator
+from tests.tools.restoration.videos import moving_images, tiny_generator
 from tests.warm_python import run_python
 
 pytest.importorskip('openvino')
@@ -86,7 +86,7 @@ def test_freeing_network_in_another_thread_does_not_break_signal_handling():
     code = """
 import signal, subprocess, threading
 from dlvr_plugin.inference import openvino_backend
-from tests.restoration.videos import tiny_generator
+from tests.tools.restoration.videos import tiny_generator
 signal.signal(signal.SIGCHLD, lambda *_: None)
 kept = [openvino_backend.make(tiny_generator('SRVGGNetCompact'))]
 thread = threading.Thread(target=kept.clear)

@@ -11,7 +11,7 @@ from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.evaluation.validation_frames import restore_frames
 from dlvr_plugin.inference.padding import fit_frames, pad_frames
 from tests.archs.network_options import EDVR, ICON, SWINIR
-from tests.restoration.videos import host_model_of
+from tests.tools.restoration.videos import host_model_of
 
 
 def restore(model, lq, gt):

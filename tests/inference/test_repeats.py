@@ -15,7 +15,7 @@ from dlvr_plugin.inference.loading import LoadedGenerator
 from dlvr_plugin.inference.strategies import ScenePart
 from tests.cli.restore_files import write_frames, write_model
 from tests.inference.restoring import restored
-from tests.restoration.videos import tiny_generator
+from tests.tools.restoration.videos import tiny_generator
 from tests.video.ffmpeg_videos import make_video, read_by_ffmpeg
 
 SIZE = (64, 96)

@@ -5,7 +5,7 @@ import torch
 
 from dlvr_plugin.inference import openvino_backend
 from dlvr_plugin.inference.onnx_export import OnnxStep, build_graph, check_graph
-from tests.restoration.videos import tiny_generator
+from tests.tools.restoration.videos import tiny_generator
 
 
 def test_export_is_verified_with_the_threads_of_pytorch(monkeypatch):

@@ -10,7 +10,7 @@ from dlvr_plugin.inference import winograd
 from dlvr_plugin.inference.engine import Engine, EngineOptions
 from dlvr_plugin.inference.loading import LoadedGenerator
 from tests.inference.restoring import restored
-from tests.restoration.videos import moving_images, tiny_generator
+from tests.tools.restoration.videos import moving_images, tiny_generator
 
 
 def wide_generator():

@@ -71,7 +71,7 @@ def test_module_that_0_4_pickled_continues_exactly():
     old = copy.deepcopy(model)
     for name in ('start', 'num_channels', 'time_dim', 'reduction', '_monitor', 'recipe', 'fidelity_weight'):
         del vars(old.criterion)[name]
-    del old.criterion._is_recipe_open, old.criterion.excess_weight
+    del old.criterion._arguments, old.criterion.excess_weight
     del old.criterion.learner.is_shared, old.criterion.learner._shift
     vars(old.criterion)['_buffers'] = {}
     assert_continue_alike(model, pickle.loads(pickle.dumps(old)))

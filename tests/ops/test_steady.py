@@ -8,7 +8,7 @@ import torch.nn.functional as F
 
 from dlvr_plugin.inference.engine import to_tensor
 from dlvr_plugin.ops.steady import block_means, is_repeat, steady_step
-from tests.restoration.videos import moving_images
+from tests.tools.restoration.videos import moving_images
 
 
 def upscale(frame, scale=4):

@@ -18,7 +18,7 @@ from dlvr_plugin.training.scaffold.option_files import FILES
 from tests.cli.restore_files import write_model
 from tests.conftest import make_clip
 from tests.helpers import REPOSITORY, make_lmdb, read_options, write_options
-from tests.restoration.videos import NETWORKS, tiny_generator
+from tests.tools.restoration.videos import NETWORKS, tiny_generator
 
 
 @pytest.fixture

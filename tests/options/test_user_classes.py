@@ -16,7 +16,7 @@ from dlvr_plugin.weights.checkpoint import describe_network, write_checkpoint
 from tests.cli.restore_files import read_frames, write_frames
 from tests.helpers import as_host_model, tiny_options, write_options
 from tests.own_classes import own_classes, use_own_classes  # noqa: F401
-from tests.restoration.videos import moving_images
+from tests.tools.restoration.videos import moving_images
 
 pytestmark = pytest.mark.usefixtures('own_classes')
 

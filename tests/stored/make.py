@@ -1,8 +1,8 @@
 """Create the backward compatibility archive for ``test_stored.py``, with one small example of each on-disk format.
 
-Run this script with the code of the release to archive:
+Run this script in a checkout of the release to archive:
 
-    PYTHONPATH=CHECKOUT_OF_0.2.0 python tests/stored/make.py 0.2.0
+    PYTHONPATH=. python tests/stored/make.py VERSION
 
 Only run it for a new release. The archives of earlier releases must never change.
 """
@@ -145,9 +145,9 @@ def make_all(is_first: bool) -> None:
 
 def answer_all(folder: Path, number: int) -> None:
     """Submit answers to all questions for one participant of a user study."""
-    from dlvr_plugin.survey.answer_record import read_answer
-    from dlvr_plugin.survey.answers import AnswerStore
-    from tests.survey.helpers import body_of
+    from dlvr_plugin.tools.survey.answer_record import read_answer
+    from dlvr_plugin.tools.survey.answers import AnswerStore
+    from tests.tools.survey.helpers import body_of
 
     store = AnswerStore(folder)
     participant = store.study.participants[number]

@@ -18,12 +18,12 @@ from dlvr_plugin.cli.main import main
 from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.filesystem.outputs import MANIFEST
 from dlvr_plugin.evaluation.evaluation_file import format_json, read_evaluation
-from dlvr_plugin.report.evaluation_folder import write_evaluation
-from dlvr_plugin.report.evaluation_tables import format_csv, format_markdown
-from dlvr_plugin.sweep.cases import make_plan
-from dlvr_plugin.sweep.measure_run import measure_run
-from dlvr_plugin.sweep.recorded_runs import join_recorded
-from dlvr_plugin.sweep.sweep_file import read_sweep_file
+from dlvr_plugin.tools.report.evaluation_folder import write_evaluation
+from dlvr_plugin.tools.report.evaluation_tables import format_csv, format_markdown
+from dlvr_plugin.tools.sweep.cases import make_plan
+from dlvr_plugin.tools.sweep.measure_run import measure_run
+from dlvr_plugin.tools.sweep.recorded_runs import join_recorded
+from dlvr_plugin.tools.sweep.sweep_file import read_sweep_file
 from tests.stored.make import PLACE, answer_all
 
 HERE = Path(__file__).parent

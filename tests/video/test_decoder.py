@@ -9,7 +9,7 @@ import numpy as np
 import pytest
 
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.restoration.sources import VideoSource
+from dlvr_plugin.tools.restoration.sources import VideoSource
 from dlvr_plugin.video.color import rgb_to_yuv, yuv_to_rgb
 from dlvr_plugin.video.probe import probe_video
 from dlvr_plugin.video.reader import count_decodable_frames, count_frames, read_frames, read_video

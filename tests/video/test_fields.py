@@ -13,8 +13,8 @@ import pytest
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import DataError
-from dlvr_plugin.restoration.output import VideoOptions, VideoSegments
-from dlvr_plugin.restoration.sources import TimedImage, VideoSource
+from dlvr_plugin.tools.restoration.output import VideoOptions, VideoSegments
+from dlvr_plugin.tools.restoration.sources import TimedImage, VideoSource
 from dlvr_plugin.video import reader
 from tests.cli.restore_files import write_model
 from tests.video.ffmpeg_videos import ffmpeg

@@ -13,9 +13,9 @@ import pytest
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.restoration import output
-from dlvr_plugin.restoration.output import VideoOptions, VideoSegments, choose_container
-from dlvr_plugin.restoration.sources import VideoSource
+from dlvr_plugin.tools.restoration import output
+from dlvr_plugin.tools.restoration.output import VideoOptions, VideoSegments, choose_container
+from dlvr_plugin.tools.restoration.sources import VideoSource
 from dlvr_plugin.video.encoder import Encoding, VideoWriter, info_for_encoding
 from tests.cli.restore_files import require, write_model
 from tests.helpers import REPOSITORY

@@ -11,7 +11,7 @@ from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.files import write_atomic
 from dlvr_plugin.core.user_modules import add_import_flag
 from dlvr_plugin.options.arguments import input_path
-from dlvr_plugin.report.text_table import format_table
+from dlvr_plugin.tools.report.text_table import format_table
 
 if TYPE_CHECKING:
     from dlvr_plugin.data.preparation.integrity import Finding, StoreReport

@@ -63,7 +63,7 @@ def run(args: argparse.Namespace) -> None:
     from dlvr_plugin.clips.store_writer import read_warnings
     from dlvr_plugin.core.filesystem.outputs import check_outside, write_outputs
     from dlvr_plugin.data.clip_dataset_options import list_roots
-    from dlvr_plugin.report.contact_sheet import draw_contact_sheet
+    from dlvr_plugin.tools.report.contact_sheet import draw_contact_sheet
 
     check_least(args, 1, 'samples')
     if args.preset and args.degradation != 'realistic':

@@ -6,7 +6,6 @@ from pathlib import Path
 from typing import Any
 
 from dlvr_plugin.cli.arguments import LOG
-from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.options.arguments import input_path
 
 
@@ -25,9 +24,9 @@ def add_parser(commands: Any) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Merge the answer files and log the outcome for each. Return 1 if any file was rejected or none was found."""
-    from dlvr_plugin.survey.answers import AnswerStore
-    from dlvr_plugin.survey.static_pages import collect_files
+    """Merge the answer files and log the outcome for each. Return 1 if any file was rejected."""
+    from dlvr_plugin.tools.survey.answers import AnswerStore
+    from dlvr_plugin.tools.survey.static_pages import collect_files
 
     store = AnswerStore(args.study)
     collected = collect_files(store, _list_files(args.files))
@@ -43,7 +42,7 @@ def run(args: argparse.Namespace) -> int:
         else:  # it may be an unrelated file
             LOG.warning(f'Skipping {each.file}: {each.refused}.')
     if not num_merged + num_rejected:
-        raise DataError(f'No answer files were found in {args.files[0]}. Pass the .json files that participants sent.')
+        LOG.warning(f'No answer files were found in {args.files[0]}. Pass the .json files that participants sent.')
     LOG.info(f'{num_merged} files merged, {num_rejected} rejected.')
     return int(num_rejected > 0)
 

@@ -11,7 +11,7 @@ from dlvr_plugin.core.platforms import format_command
 from dlvr_plugin.options.arguments import input_path
 
 if TYPE_CHECKING:
-    from dlvr_plugin.survey.study import Study
+    from dlvr_plugin.tools.survey.study import Study
 
 
 def add_parser(commands: Any) -> None:
@@ -135,8 +135,8 @@ def add_parser(commands: Any) -> None:
 
 def run(args: argparse.Namespace) -> None:
     """Create the user study and report the expected width of its confidence intervals."""
-    from dlvr_plugin.survey.make_study import LINKS, StudyOptions, make_study
-    from dlvr_plugin.survey.study import SITE, Rules
+    from dlvr_plugin.tools.survey.make_study import LINKS, StudyOptions, make_study
+    from dlvr_plugin.tools.survey.study import SITE, Rules
 
     if not 0.1 <= args.half_width < 50:
         raise InvalidValueError(f'--half-width must be at least 0.1 and less than 50, got {args.half_width:g}.')
@@ -160,7 +160,7 @@ def describe_numbers(study: 'Study', half_width: float) -> list[str]:
 
     The required sample size is the number of answers needed for a confidence interval of +/- ``half_width``.
     """
-    from dlvr_plugin.survey.preference import answers_needed, widest_half
+    from dlvr_plugin.tools.survey.preference import answers_needed, widest_half
 
     def describe(count: int) -> str:
         verdict = 'enough' if count >= needed else 'too few'

@@ -39,12 +39,12 @@ def run(args: argparse.Namespace) -> None:
     import asyncio
 
     from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_inside
-    from dlvr_plugin.survey.answers import AnswerStore
+    from dlvr_plugin.tools.survey.answers import AnswerStore
 
     try:
         import uvicorn
 
-        from dlvr_plugin.survey.server import SurveyServer
+        from dlvr_plugin.tools.survey.server import SurveyServer
     except ModuleNotFoundError as error:
         raise DataError(
             f'The server requires the package {error.name}, which is not installed. '

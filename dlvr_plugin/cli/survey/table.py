@@ -24,11 +24,11 @@ def add_parser(commands: Any) -> None:
 def run(args: argparse.Namespace) -> None:
     """Print the result tables and save them to the output folder."""
     from dlvr_plugin.core.filesystem.outputs import has_manifest, write_outputs
-    from dlvr_plugin.report.figure_style import save_figure
-    from dlvr_plugin.survey.answers import AnswerStore
-    from dlvr_plugin.survey.preference_figure import draw_preferences
-    from dlvr_plugin.survey.tables import format_csv, format_latex, format_markdown, format_text
-    from dlvr_plugin.survey.tally import count_answers
+    from dlvr_plugin.tools.report.figure_style import save_figure
+    from dlvr_plugin.tools.survey.answers import AnswerStore
+    from dlvr_plugin.tools.survey.preference_figure import draw_preferences
+    from dlvr_plugin.tools.survey.tables import format_csv, format_latex, format_markdown, format_text
+    from dlvr_plugin.tools.survey.tally import count_answers
 
     store = AnswerStore(args.study)
     answers = store.read()

@@ -6,7 +6,7 @@ from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.names import nearest, why_not_a_folder
 from dlvr_plugin.core.project_root import project_root
 from dlvr_plugin.options.yaml_reader import read_file
-from dlvr_plugin.sweep.sweep_folder import FILE_NAME, Sweep, read_sweep
+from dlvr_plugin.tools.sweep.sweep_folder import FILE_NAME, Sweep, read_sweep
 
 
 def find_sweep(text: str) -> Sweep:

@@ -11,7 +11,7 @@ from dlvr_plugin.core.filesystem.files import make_folder
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
-    from dlvr_plugin.sweep.sweep_folder import Case, Sweep
+    from dlvr_plugin.tools.sweep.sweep_folder import Case, Sweep
 
 
 def add_parser(commands: Any) -> None:
@@ -52,7 +52,7 @@ def add_parser(commands: Any) -> None:
 def run(args: argparse.Namespace) -> None:
     """Plot the figures and save them."""
     from dlvr_plugin.cli.sweep.arguments import check_case, find_sweep
-    from dlvr_plugin.report.figure_style import save_figure
+    from dlvr_plugin.tools.report.figure_style import save_figure
 
     check_smooth(args)
     check_least(args, 1, 'dpi')
@@ -69,8 +69,8 @@ def run(args: argparse.Namespace) -> None:
 
 def _draw_losses(args: argparse.Namespace, sweep: 'Sweep', cases: 'list[Case]') -> 'Figure':
     from dlvr_plugin.cli.figure_curves import choose_tags
-    from dlvr_plugin.report.curve_figures import draw_curves
-    from dlvr_plugin.sweep.curves import read_curves
+    from dlvr_plugin.tools.report.curve_figures import draw_curves
+    from dlvr_plugin.tools.sweep.curves import read_curves
 
     # A result_of case has no training of its own, so it is plotted only if it is selected with --cases.
     trained = [case for case in cases if args.cases or any(run.trains for run in case.runs.values())]
@@ -86,9 +86,9 @@ def _draw_checkpoints(args: argparse.Namespace, sweep: 'Sweep', cases: 'list[Cas
     Returns:
         A ``{file name: figure}`` dict, which is empty if the required metrics are unavailable.
     """
-    from dlvr_plugin.report.curve_figures import draw_tradeoff
-    from dlvr_plugin.report.tradeoff import second_metrics
-    from dlvr_plugin.sweep.curves import points_of, read_checkpoints
+    from dlvr_plugin.tools.report.curve_figures import draw_tradeoff
+    from dlvr_plugin.tools.report.tradeoff import second_metrics
+    from dlvr_plugin.tools.sweep.curves import points_of, read_checkpoints
 
     if args.x is not None and args.x == args.y:
         raise InvalidValueError(f'--x and --y must be different metrics, got {args.x} for both.')

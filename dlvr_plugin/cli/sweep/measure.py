@@ -21,8 +21,8 @@ def run(args: argparse.Namespace) -> None:
     """Evaluate the checkpoints of one training run, skipping any that were already evaluated."""
     from dlvr_plugin.basicsr_integration import apply_patches
     from dlvr_plugin.core.platforms import keep_freed_memory
-    from dlvr_plugin.sweep.measure_run import measure_run
-    from dlvr_plugin.sweep.sweep_folder import read_sweep
+    from dlvr_plugin.tools.sweep.measure_run import measure_run
+    from dlvr_plugin.tools.sweep.sweep_folder import read_sweep
 
     apply_patches()
     keep_freed_memory()

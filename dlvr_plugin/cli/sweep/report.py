@@ -25,8 +25,8 @@ def add_parser(commands: Any) -> None:
 def run(args: argparse.Namespace) -> None:
     """Write the report."""
     from dlvr_plugin.cli.sweep.arguments import find_sweep
-    from dlvr_plugin.sweep.combined import combine
-    from dlvr_plugin.sweep.results import read_results
+    from dlvr_plugin.tools.sweep.combined import combine
+    from dlvr_plugin.tools.sweep.results import read_results
 
     sweep = find_sweep(args.sweep)
     seed = sweep.seeds[0] if args.seed is None else args.seed

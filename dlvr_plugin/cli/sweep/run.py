@@ -12,9 +12,9 @@ from dlvr_plugin.core.names import nearest
 from dlvr_plugin.options.arguments import input_path
 
 if TYPE_CHECKING:
-    from dlvr_plugin.sweep.cases import Plan
-    from dlvr_plugin.sweep.scheduler import RunStatus
-    from dlvr_plugin.sweep.sweep_folder import Case, Run, Sweep
+    from dlvr_plugin.tools.sweep.cases import Plan
+    from dlvr_plugin.tools.sweep.scheduler import RunStatus
+    from dlvr_plugin.tools.sweep.sweep_folder import Case, Run, Sweep
 
 
 def add_parser(commands: Any) -> None:
@@ -77,17 +77,17 @@ def run(args: argparse.Namespace) -> int:
     from dlvr_plugin.cli.sweep.arguments import find_sweep
     from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_inside
     from dlvr_plugin.core.project_root import project_root
-    from dlvr_plugin.sweep.cases import make_plan
-    from dlvr_plugin.sweep.check_plan import check_plan
-    from dlvr_plugin.sweep.cluster import ClusterJobs
-    from dlvr_plugin.sweep.live_table import LiveTable
-    from dlvr_plugin.sweep.recorded_runs import join_recorded
-    from dlvr_plugin.sweep.run_process import RunProcess
-    from dlvr_plugin.sweep.run_state import review_scores, write_option_file
-    from dlvr_plugin.sweep.scheduler import Scheduler
-    from dlvr_plugin.sweep.shared_machine import find_gpus, slot_environment
-    from dlvr_plugin.sweep.sweep_file import read_sweep_file
-    from dlvr_plugin.sweep.sweep_folder import write_sweep
+    from dlvr_plugin.tools.sweep.cases import make_plan
+    from dlvr_plugin.tools.sweep.check_plan import check_plan
+    from dlvr_plugin.tools.sweep.cluster import ClusterJobs
+    from dlvr_plugin.tools.sweep.live_table import LiveTable
+    from dlvr_plugin.tools.sweep.recorded_runs import join_recorded
+    from dlvr_plugin.tools.sweep.run_process import RunProcess
+    from dlvr_plugin.tools.sweep.run_state import review_scores, write_option_file
+    from dlvr_plugin.tools.sweep.scheduler import Scheduler
+    from dlvr_plugin.tools.sweep.shared_machine import find_gpus, slot_environment
+    from dlvr_plugin.tools.sweep.sweep_file import read_sweep_file
+    from dlvr_plugin.tools.sweep.sweep_folder import write_sweep
 
     if args.cluster == 'slurm' and args.gpus is not None:
         raise InvalidValueError(
@@ -152,7 +152,7 @@ def _choose(plan: 'Plan', names: Sequence[str] | None) -> 'list[tuple[Case, Run]
 
 
 def _reuse(sweep: 'Sweep', runs: 'Sequence[tuple[Case, Run]]', others: 'Sequence[Sweep]') -> None:
-    from dlvr_plugin.sweep.reuse import find_reusable, reuse
+    from dlvr_plugin.tools.sweep.reuse import find_reusable, reuse
 
     chosen = {run.name for _, run in runs}
     used = set()
@@ -167,9 +167,9 @@ def _reuse(sweep: 'Sweep', runs: 'Sequence[tuple[Case, Run]]', others: 'Sequence
 
 
 def _show_plan(sweep: 'Sweep', runs: 'Sequence[tuple[Case, Run]]', others: 'Sequence[Sweep]') -> None:
-    from dlvr_plugin.report.text_table import format_table
-    from dlvr_plugin.sweep.reuse import find_reusable
-    from dlvr_plugin.sweep.run_state import next_step
+    from dlvr_plugin.tools.report.text_table import format_table
+    from dlvr_plugin.tools.sweep.reuse import find_reusable
+    from dlvr_plugin.tools.sweep.run_state import next_step
 
     rows, iterations = [], 0
     reusable = {run.name: source.name for run, _, source in find_reusable(sweep, others)}
@@ -193,7 +193,7 @@ def _show_plan(sweep: 'Sweep', runs: 'Sequence[tuple[Case, Run]]', others: 'Sequ
 
 
 def _report_outcome(sweep: 'Sweep', statuses: 'Sequence[RunStatus]') -> int:
-    from dlvr_plugin.sweep.run_log import last_error
+    from dlvr_plugin.tools.sweep.run_log import last_error
 
     failed = [status for status in statuses if status.state == 'failed']
     for status in failed:

@@ -48,8 +48,8 @@ def run(args: argparse.Namespace) -> None:
     """Print the table in the requested format, and save it if ``--out`` is given."""
     from dlvr_plugin.cli.sweep.arguments import check_case, find_sweep
     from dlvr_plugin.core.filesystem.outputs import write_outputs
-    from dlvr_plugin.sweep.results import different_versions, read_results
-    from dlvr_plugin.sweep.tables import FORMATS, collect_table, format_terminal
+    from dlvr_plugin.tools.sweep.results import different_versions, read_results
+    from dlvr_plugin.tools.sweep.tables import FORMATS, collect_table, format_terminal
 
     if args.format == 'all' and not args.out:
         raise InvalidValueError('--format all writes one file per format. Specify an output folder with --out DIR.')

@@ -46,6 +46,7 @@ class SelfTrainingLoss(nn.Module):
     _build_network: Callable[[str], LossNetwork]
     _can_adopt: Callable[[str], bool]
     _adopt: Callable[[str], None]
+    _exported_name: tuple[Tensor, int] | None = None  # the name in the last state_dict(), and its version then
 
     @property
     def net_t(self) -> LossNetwork:
@@ -100,6 +101,27 @@ class SelfTrainingLoss(nn.Module):
         super()._save_to_state_dict(destination, prefix, keep_vars)
         destination.update(self.learner.state_dict(prefix=prefix, keep_vars=keep_vars))
         getattr(destination, '_metadata', {}).get(prefix[:-1], {})['recipe'] = self.recipe
+        name = getattr(self.learner, 'recipe_name', None)
+        if name is not None and not name.is_inference() and not self._is_name_overwritten():
+            self._exported_name = name, _version_of(name)
+
+    def _is_name_overwritten(self) -> bool:
+        return self._exported_name is not None and _version_of(self._exported_name[0]) != self._exported_name[1]
+
+    def _follow_load_in_place(self) -> None:
+        """Use the saved recipe if ``torch.distributed.checkpoint.load`` has written into ``state_dict()``."""
+        if not self._is_name_overwritten():  # reading the name in each call would wait for the GPU
+            return
+        self._exported_name = None
+        if (name := saved_recipe(self.learner.state_dict(), self.recipe) or self.recipe) == self.recipe:
+            return
+        if self._can_adopt(name):
+            self.load_state_dict(self.state_dict())
+        else:
+            warn_caller(
+                f'{type(self).__name__} has the {self.recipe} recipe, but loaded the state of another one. '
+                f'Set recipe={name!r}.'
+            )
 
     def load_state_dict(self, *args: Any, **kwargs: Any) -> Any:
         """Load a state as ``nn.Module`` does. If the state is rejected, T and the recipe stay unchanged."""
@@ -166,7 +188,11 @@ class SelfTrainingLoss(nn.Module):
         if is_assigned or any(each.is_meta for each in self.learner.parameters()):
             self._move_learner(next(iter(state.values())).device)
         self.learner.load_state_dict(state, strict=False)
-        self.learner.is_synchronized = False
+        self.learner.is_synchronized, self._exported_name = False, None
+
+
+def _version_of(tensor: Tensor) -> int:
+    return private(tensor, '_version', 'you must call load_state_dict() after loading in place') or 0
 
 
 class _BuffersWithHidden(dict[str, Tensor | None]):

@@ -82,14 +82,20 @@ def fill_holes(output: Tensor, target: Tensor, weight: Tensor) -> Clips:
     values, known = torch.cat((output, target, per_pixel), 2), torch.cat((weight, weight, per_pixel), 2).sign()
     count = _blurred(known).round()
     around = _blurred(values * known) / count.clamp_min(1)
-    filled = values.lerp(around, count.sign() - known) * _closed(known[:, :, -1:])
+    filled = values.lerp(around, count.sign() - known) * closed_mask(known[:, :, -1:])
     return Clips(filled[:, :, : output.shape[2]], *filled.detach().split(output.shape[2], 2)[1:])
 
 
-def _closed(mask: Tensor) -> Tensor:
+def fill_planes(output: Tensor, target: Tensor, weight: Tensor) -> tuple[Tensor, ...]:
+    """Like ``fill_holes``, but for tensors (..., H, W) in which each plane keeps its own weights."""
+    planes = fill_holes(*(each.reshape(-1, 1, 1, *each.shape[-2:]) for each in (output, target, weight)))
+    return tuple(each.reshape(output.shape) for each in planes if each is not None)
+
+
+def closed_mask(mask: Tensor) -> Tensor:
     """Return the morphological closing of a mask, which removes small holes and does not move straight edges."""
-    grown = F.max_pool2d(F.pad(mask.squeeze(2), 4 * (2 * _RADIUS,)), _SIDE, stride=1)
-    return -F.max_pool2d(-grown, _SIDE, stride=1).unsqueeze(2)
+    grown = F.max_pool2d(F.pad(mask.flatten(1, 2), 4 * (2 * _RADIUS,)), _SIDE, stride=1)
+    return -F.max_pool2d(-grown, _SIDE, stride=1).unflatten(1, mask.shape[1:3])
 
 
 def _blurred(clip: Tensor) -> Tensor:

@@ -8,6 +8,7 @@ import torch.nn.functional as F
 from torch import Tensor
 
 from dlvr_plugin.method._tensors.layout import average_pool, standard_layout
+from dlvr_plugin.method._tensors.masks import closed_mask, fill_planes
 from dlvr_plugin.method._tensors.weighted_mean import normalized, weighted_mean
 from dlvr_plugin.method.recipes.local_filters import block_mean
 
@@ -15,6 +16,8 @@ _SMALL_ERROR = 0.01  # squaring smaller errors keeps a slight brightness offset 
 _REACH = 3  # the largest distance in pixels over which the alias penalty correlates
 _TOLERANCE = 1.5  # above the sampling noise of a small batch, so that the batch size hardly changes the strength
 _FEW_PIXELS = 15**2  # the Laplacian of the smallest accepted frame
+_LEAST_COVERAGE = 0.01  # less than one known pixel contributes to the blur
+_LARGEST_CORRECTION = 2  # for missing pairs of pixels; a larger factor would mainly amplify the sampling noise
 _WINDOW = 4  # cells per side
 
 
@@ -24,6 +27,9 @@ def coarse_error(output: Tensor, target: Tensor, weight: Tensor | None = None) -
     The input determines this band, but matching features lowers its contrast and makes it flicker.
     """
     error = _blurred(output - target if weight is None else (output - target) * weight.sign(), 2, stride=2)
+    if weight is not None:
+        known, whole = _blurred(torch.stack((weight.sign(), closed_mask(weight.sign()))), 2, stride=2)
+        error = error * whole / known.clamp_min(_LEAST_COVERAGE)
     losses = F.smooth_l1_loss(error, torch.zeros_like(error), reduction='none', beta=_SMALL_ERROR)
     return losses.mean() if weight is None else weighted_mean(losses, block_mean(weight, 2))
 
@@ -38,9 +44,9 @@ def local_grid_penalty(output: Tensor, target: Tensor, period: int = 4, weight: 
 
     Unlike ``grid_penalty``, this detects a checkerboard that appears only along edges, or whose sign changes.
     """
-    error = _laplacian(output - target)
     if weight is not None:
-        error = error * _laplacian_weight(normalized(weight))
+        output, target, weight, _ = _filled(output, target, weight)
+    error = _laplacian(output - target) if weight is None else _laplacian(output - target) * weight
     phases = F.pixel_unshuffle(_padded(error, period * _WINDOW).flatten(0, 2)[:, None], period)
     means = average_pool(phases, _WINDOW, stride=_WINDOW // 2)
     amplitudes = (means - means.mean(1, keepdim=True)).abs().reshape(len(output), -1)
@@ -53,21 +59,33 @@ def alias_penalty(output: Tensor, target: Tensor, period: int = 4, weight: Tenso
     In a photograph it does not, because the scene is independent of the grid. Subtracting the target's covariance
     removes part of the sampling noise. One sample is too noisy, so all samples share the value of the batch.
     """
-    detail = _laplacian(torch.stack((output.mean(2), target.mean(2))))
+    output, target = output.mean(2), target.mean(2)
     if weight is not None:
-        weight = _laplacian_weight(normalized(weight.amin(2)))
+        output, target, weight, whole = _filled(output, target, weight.amin(2))
+    detail = _laplacian(torch.stack((output, target)))
+    if weight is not None:
         detail = detail * weight.sign()
     # With this gain, the gradient has the same size in faint and in strong texture, like the gradient of an L1 loss.
     gain = (_blurred(detail.detach().square().mean(0), 4) + 1e-6) ** -0.25
     restored, real = _covariances(detail * (gain if weight is None else gain * weight.sqrt()), period)
     difference = restored - real
-    variation = (difference - difference.mean(-1, keepdim=True)).square().mean(-1).sum()
+    if weight is None:
+        variation = (difference - difference.mean(-1, keepdim=True)).square().mean(-1).sum()
+    else:
+        variation = _variation_between_holes(difference, weight, whole, period)
     knee = _TOLERANCE * restored.detach()[_REACH, _REACH].mean() + 1e-6
     penalty = (variation + knee.square()).sqrt() - knee
     if weight is None:
         return penalty
     # A few pixels cannot cover the positions in a cell evenly, so their penalty would be large and meaningless.
     return weighted_mean(penalty * (weight.sign().sum() / _FEW_PIXELS).clamp_max(1), weight)
+
+
+def _variation_between_holes(covariances: Tensor, weight: Tensor, whole: Tensor, period: int) -> Tensor:
+    """Return the variance over the positions in a cell. Holes leave each a different number of pairs to average."""
+    known, possible = _covariances(torch.stack((weight, whole)).sqrt(), period) + 1e-6
+    means, share = covariances * (possible / known).clamp_max(_LARGEST_CORRECTION), normalized(known / possible, -1)
+    return (share * (means - (share * means).mean(-1, keepdim=True)).square()).mean(-1).sum()
 
 
 def _covariances(batches: Tensor, period: int) -> Tensor:
@@ -108,5 +126,13 @@ def _laplacian(frames: Tensor) -> Tensor:
     return _filtered(frames, vertical + vertical.T, (1, 1), (0, 0))
 
 
-def _laplacian_weight(weight: Tensor) -> Tensor:
-    return -F.max_pool2d(-weight.flatten(0, -3), 3, stride=1).unflatten(0, weight.shape[:-2])
+def _filled(output: Tensor, target: Tensor, weight: Tensor) -> tuple[Tensor, Tensor, Tensor, Tensor]:
+    """Interpolate the small holes in planes (..., H, W), because the Laplacian needs all its neighbors.
+
+    Returns:
+        The planes, the weights of their Laplacian, and those weights if the holes were known. Interpolated pixels have
+        no pattern, so their weight goes to the other pixels.
+    """
+    output, target, closed = fill_planes(output, target, weight)
+    whole = -F.max_pool2d(-normalized(closed).flatten(0, -3), 3, stride=1).unflatten(0, weight.shape[:-2])
+    return output, target, normalized(whole * weight.sign()[..., 1:-1, 1:-1]) * whole.mean(), whole

@@ -10,7 +10,7 @@ from torch import Tensor, nn
 
 from dlvr_plugin.method._tensors.layout import safe_layout
 from dlvr_plugin.method._tensors.masks import MaskedNorm, pooled_mask
-from dlvr_plugin.method.paper.loss_network import BNStatistics, Fake, JointPass, LossNetwork
+from dlvr_plugin.method.paper.loss_network import BNStatistics, Fake, JointPass, LossNetT, LossNetwork
 from dlvr_plugin.method.recipes.backbone import STRIDES, WIDTHS, load_backbone
 from dlvr_plugin.method.recipes.local_filters import block_mean
 
@@ -19,7 +19,7 @@ _BLOCK = 16  # pixels; the random shift moves the blocks, so they do not need to
 _SLOPE = 0.1
 
 
-class BackboneNetT(LossNetwork):
+class BackboneNetT(LossNetT):
     """A loss network T with one small classifier head on each stage of a frozen ResNet.
 
     The frozen features describe natural texture, but on their own they give a soft result. The heads learn the faults
@@ -45,7 +45,7 @@ class BackboneNetT(LossNetwork):
         frozen_weights: Sequence[float] = (1.2, 1.6, 1.6, 1.6),
         learned_weight: float = 0.4,
     ) -> None:
-        super().__init__()
+        LossNetwork.__init__(self)  # it is a LossNetT only for isinstance checks, and has none of its layers
         if num_in_ch not in (1, 3):
             warnings.warn(f'BackboneNetT requires RGB, so it ignores num_in_ch={num_in_ch}.', stacklevel=2)
         self.num_in_ch, self.norm = 3, 'batch'

@@ -5,6 +5,7 @@ import math
 import torch
 from torch import Tensor
 
+from dlvr_plugin.method._tensors.masks import fill_planes
 from dlvr_plugin.method._tensors.weighted_mean import normalized, weighted_mean
 
 _NUM_BANDS = 16  # per axis, over the positive and negative frequencies
@@ -27,6 +28,7 @@ def excess_penalty(output: Tensor, target: Tensor, weight: Tensor | None = None)
     vertical, horizontal = (_taper(side, output) for side in output.shape[-2:])
     window = vertical[:, None] * horizontal
     if weight is not None:
+        output, target, weight = fill_planes(output, target, weight)  # holes would spread the image over all bands
         window = window * normalized(weight).sqrt()
     window = normalized(window.square().flatten(-2), -1).sqrt().view_as(window)
     rows, columns = (_bands(side, output) for side in output.shape[-2:])

@@ -13,7 +13,7 @@ from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.evaluation.journal import digest_of
-from dlvr_plugin.sweep.sweep_folder import read_sweep
+from dlvr_plugin.tools.sweep.sweep_folder import read_sweep
 
 _BASE = 'options/published/train_PCARN_clean.yml'
 _GENERATORS = 'scripts/benchmarks/quality/generators.py'

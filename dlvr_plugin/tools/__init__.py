@@ -1,0 +1,1 @@
+"""Conveniences beyond the plugin: restoring videos, reports, sweeps and user studies. Only ``cli`` imports them."""

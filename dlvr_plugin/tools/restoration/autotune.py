@@ -1,0 +1,252 @@
+"""Profiles the first frames of a video to choose the backend and tiles, and to estimate speed and chunking error."""
+
+import math
+import time
+from collections import deque
+from contextlib import suppress
+from functools import partial
+from itertools import islice, pairwise, repeat
+
+import numpy as np
+import torch
+
+from dlvr_plugin.core.basicsr_api import get_logger
+from dlvr_plugin.core.errors import NonFiniteOutputError, UserError
+from dlvr_plugin.core.platforms import available_memory, measure_added_memory
+from dlvr_plugin.inference.engine import Engine, Runtime
+from dlvr_plugin.inference.strategies import ScenePart, difference_of_chunks
+from dlvr_plugin.inference.tiling import ALIGNMENT
+from dlvr_plugin.tools.restoration.scan import Scan
+from dlvr_plugin.tools.restoration.sources import FrameSource
+
+_ALWAYS_WHOLE = 2**16  # frames with up to this many pixels are never tiled automatically
+_PROBE = 128  # size of the crop that is used to measure memory per pixel
+_MEMORY_FRACTION = 0.7  # fraction of the free memory to use
+_OVERLAPS, _CENTER, _LARGEST_OVERLAP = (16, 32, 48), 32, 64
+_NEGLIGIBLE = 1.0  # in gray levels out of 255
+_CHUNK_PROBE = 96  # size of the crop on which chunked and whole-clip inference are compared
+# Starting OpenVINO takes several seconds, so backends are only timed for jobs that are expected to take much longer.
+_TIMING_PIXELS, _TIMING_SECONDS = 10**6, 60
+_CLEAR_GAIN = 0.85  # timings are noisy, and a crop is not the whole frame
+
+
+def choose_runtime(engine: Engine, source: FrameSource, scan: Scan) -> Runtime:
+    """Return the backend for ``--engine auto``. A backend whose speed on this CPU is not known is timed."""
+    runtime, num_frames = engine.likely_fastest(), len(scan.times)
+    if runtime == 'winograd':
+        return runtime
+    runtime = 'winograd' if engine.suits_winograd() else runtime
+    if runtime == 'torch' or num_frames * math.prod(scan.size) < _TIMING_PIXELS:
+        return 'torch'
+    seconds = measure_seconds(engine, source, scan)
+    if num_frames * seconds < _TIMING_SECONDS:
+        return 'torch'
+    other = with_runtime(engine, runtime)
+    is_faster = other.options.runtime == runtime and measure_seconds(other, source, scan) < _CLEAR_GAIN * seconds
+    return runtime if is_faster else 'torch'
+
+
+def with_runtime(engine: Engine, runtime: Runtime) -> Engine:
+    """Switch a PyTorch engine to an automatically chosen backend, or return it unchanged if that is not possible."""
+    try:
+        return engine.configured(tile=engine.options.tile, tile_overlap=engine.options.tile_overlap, runtime=runtime)
+    except UserError as problem:
+        get_logger().info(f'Falling back to PyTorch: {problem}')
+        return engine
+
+
+def choose_tiles(
+    engine: Engine, source: FrameSource, scan: Scan, *, tile: int | None, overlap: int | None
+) -> tuple[int, int]:
+    """Return the tile size (0 for no tiling) and the tile overlap.
+
+    If ``tile`` is None, the size is chosen based on available memory. If ``overlap`` is None, it is determined with
+    ``measure_overlap``.
+
+    Raises:
+        InvalidValueError: The requested tile size is too small for the overlap.
+    """
+    largest = max(scan.size)
+    if tile == 0 or (tile is not None and tile >= largest):
+        return 0, 0
+    if tile is None:
+        tile = _side_that_fits(engine, source, scan)
+        if tile == 0 or tile >= largest:
+            return 0, 0
+    if overlap is None:
+        overlap, difference = measure_overlap(engine, _first_images(engine, source, scan))
+        get_logger().info(
+            f'{source.name}: using tiles of {tile} pixels to fit in memory. At the tile borders, the output differs '
+            f'from untiled inference by at most {difference:.2f}/255.'
+        )
+    engine.tiles(scan.size, tile, overlap)  # reject an invalid combination before processing starts
+    return tile, overlap
+
+
+def _first_images(engine: Engine, source: FrameSource, scan: Scan) -> list[np.ndarray]:
+    """Return the input frames that are needed to restore the first three frames of the first scene."""
+    part = ScenePart(0, scan.scenes[1], 0, min(3, scan.scenes[1]))
+    count = len(engine.restorer(scan.size).needed(part))
+    return [frame.image for frame in islice(source.read(scan.times[0]), count)]
+
+
+def _restore(engine: Engine, images: list[np.ndarray]) -> torch.Tensor:
+    """Restore up to the first three frames of ``images``, treating them as a single scene."""
+    part = ScenePart(0, len(images), 0, min(3, len(images)))
+    restorer = engine.for_profiling().restorer(images[0].shape[:2])
+    return torch.cat(list(engine.restore(restorer, iter(images), part)))
+
+
+def measure_overlap(engine: Engine, images: list[np.ndarray]) -> tuple[int, float]:
+    """Find the smallest tile overlap that produces no visible seams.
+
+    A center crop is restored with increasing amounts of surrounding context and compared with a reference. The overlap
+    has to be measured empirically, because networks with learned offsets have no fixed receptive field.
+
+    Returns:
+        The overlap in pixels, and the maximum error at that overlap on a 0-255 scale.
+    """
+    height, width = images[0].shape[:2]
+    reach = _LARGEST_OVERLAP + _CENTER // 2
+    top, left = ((max(side // 2 - reach, 0)) // ALIGNMENT * ALIGNMENT for side in (height, width))
+    region = [image[top : top + 2 * reach, left : left + 2 * reach] for image in images]
+    whole = _restore(engine, region).clamp(0, 1)
+    scale, difference = engine.scale, 0.0
+    for overlap in _OVERLAPS:
+        (top, bottom), (left, right) = spans = [_middle(side, overlap) for side in region[0].shape[:2]]
+        part = _restore(engine, [image[top:bottom, left:right] for image in region]).clamp(0, 1)
+        expected = whole[..., top * scale : bottom * scale, left * scale : right * scale]
+        # Pixels within three quarters of the overlap from an inner tile edge have zero blending weight.
+        rows, columns = (
+            slice(3 * overlap // 4 * scale * (begin > 0), (end - begin - 3 * overlap // 4 * (end < side)) * scale)
+            for (begin, end), side in zip(spans, region[0].shape[:2], strict=True)
+        )
+        difference = 255 * float((part - expected).abs()[..., rows, columns].max())
+        if difference <= _NEGLIGIBLE:
+            return overlap, difference
+    return _LARGEST_OVERLAP, difference
+
+
+def _middle(side: int, overlap: int) -> tuple[int, int]:
+    """Return the bounds of a center crop along one axis, padded by ``overlap`` and clamped to the frame."""
+    begin = max(side // 2 - _CENTER // 2 - overlap, 0) // ALIGNMENT * ALIGNMENT
+    return begin, min(side // 2 + _CENTER // 2 + overlap, side)
+
+
+def _side_that_fits(engine: Engine, source: FrameSource, scan: Scan) -> int:
+    """Return a tile size based on available memory, or 0 if no tiling is needed."""
+    height, width = scan.size
+    free = _free_bytes(engine.options.device)
+    if height * width <= _ALWAYS_WHOLE:
+        return 0
+    part = _largest_part(engine, scan)
+    bytes_per_pixel = _bytes_per_pixel(engine, next(source.read(scan.times[0])).image[:_PROBE, :_PROBE], part)
+    pixels = _MEMORY_FRACTION * free / bytes_per_pixel
+    if pixels >= height * width:
+        return 0
+    if engine.way == 'chunks' and torch.device(engine.options.device).type == 'cpu':
+        # The restored chunk of every tile waits in the same memory: three float32 channels per pixel.
+        waiting = (part.stop - part.start) * height * width * engine.scale**2 * 12
+        if waiting > free:
+            get_logger().warning(
+                f'{source.name}: one restored chunk needs {waiting / 2**30:.1f} GiB of memory, but only '
+                f'{free / 2**30:.1f} GiB is available. Use a smaller --chunk.'
+            )
+        pixels = max(pixels - waiting / bytes_per_pixel, 0)
+    return max(int(math.sqrt(pixels)) // ALIGNMENT * ALIGNMENT, 2 * _LARGEST_OVERLAP + 4 * ALIGNMENT)
+
+
+def _largest_part(engine: Engine, scan: Scan) -> ScenePart:
+    """Select a worst-case frame range for profiling peak memory usage.
+
+    The range comes from the longest scene: its largest chunk for whole-clip networks, or its first three frames for all
+    other networks.
+    """
+    begin, end = max(pairwise(scan.scenes), key=lambda scene: scene[1] - scene[0])
+    if engine.way != 'chunks':
+        return ScenePart(begin, end, begin, min(begin + 3, end))
+    restorer = engine.restorer(scan.size)
+    chunks = (ScenePart(begin, end, *each) for each in pairwise([*restorer.starts(range(begin, end)), end]))
+    return max(chunks, key=lambda chunk: len(restorer.needed(chunk)))
+
+
+def _restore_repeated(engine: Engine, image: np.ndarray, part: ScenePart) -> None:
+    """Run inference on copies of a single image for profiling. Time and memory use do not depend on the content."""
+    restorer = engine.for_profiling().restorer(image.shape[:2])
+    with suppress(NonFiniteOutputError):  # the job reports it with the number of a real frame
+        deque(engine.restore(restorer, repeat(image, len(restorer.needed(part))), part), maxlen=0)
+
+
+def _bytes_per_pixel(engine: Engine, crop: np.ndarray, part: ScenePart) -> float:
+    """Measure the peak memory usage of inference on a range of frames, in bytes per input pixel."""
+    device, action = engine.options.device, partial(_restore_repeated, engine, crop, part)
+    if torch.device(device).type == 'cuda':
+        before = torch.cuda.memory_allocated(device)
+        torch.cuda.reset_peak_memory_stats(device)
+        action()
+        added = torch.cuda.max_memory_allocated(device) - before
+    else:
+        added = measure_added_memory(action, torch.mps.current_allocated_memory if device == 'mps' else None)
+    # Outside Linux, reused memory goes unnoticed. The output needs at least three float32 channels per pixel.
+    return max(added / (crop.shape[0] * crop.shape[1]), 12 * engine.scale**2)
+
+
+def _free_bytes(device: str) -> int:
+    if torch.device(device).type == 'cuda':
+        return int(torch.cuda.mem_get_info(device)[0])
+    if device == 'mps':  # the GPU shares the system's memory
+        return min(available_memory(), torch.mps.recommended_max_memory() - torch.mps.current_allocated_memory())
+    return available_memory()
+
+
+def measure_seconds(engine: Engine, source: FrameSource, plan: Scan) -> float:
+    """Estimate the inference time per frame, in seconds.
+
+    On a CPU, a small crop is timed and the result is scaled by the frame area. On a GPU, full frames are timed with the
+    engine's tile settings, because kernel launch overhead would dominate on a small crop.
+    """
+    device = torch.device(engine.options.device)
+    is_gpu = device.type == 'cuda'
+    is_whole = is_gpu or (engine.onnx is not None and engine.onnx.needs_whole_frames)
+    images = [image if is_whole else image[:_PROBE, :_PROBE] for image in _first_images(engine, source, plan)]
+    seconds = 0.0
+    for _ in range(2):  # the first pass includes one-time set-up
+        started = time.perf_counter()
+        count = len(_restore(engine, images))
+        if is_gpu:
+            torch.cuda.synchronize(device)
+        elif device.type == 'mps':
+            torch.mps.synchronize()
+        seconds = (time.perf_counter() - started) / count
+    if engine.way == 'chunks':  # the probe and the real chunks differ in how many extra frames they restore
+        part = _largest_part(engine, plan)
+        seconds *= count / len(images) * len(engine.restorer(plan.size).needed(part)) / (part.stop - part.start)
+    return seconds * math.prod(plan.size) / math.prod(images[0].shape[:2])
+
+
+def measure_chunks(engine: Engine, source: FrameSource, scan: Scan) -> float | None:
+    """Measure and log the error that chunked inference introduces compared with whole-clip inference.
+
+    The measurement uses a center crop of the first frames of the longest scene.
+
+    Returns:
+        The maximum difference on a 0-255 scale, or None if every scene fits in a single chunk.
+    """
+    options = engine.options
+    begin, end = max(zip(scan.scenes[:-1], scan.scenes[1:], strict=True), key=lambda scene: scene[1] - scene[0])
+    chunks = engine.chunks(options.chunk_frames, options.chunk_overlap)
+    if len(chunks.starts(range(begin, end))) == 1:
+        return None
+    count = min(end - begin, 2 * options.chunk_frames + 2 * options.chunk_overlap)
+    frames = []
+    for frame in islice(source.read(scan.times[begin]), count):
+        height, width = frame.image.shape[:2]
+        top, left = max(0, (height - _CHUNK_PROBE) // 2), max(0, (width - _CHUNK_PROBE) // 2)
+        frames.append(engine.prepare(frame.image[top : top + _CHUNK_PROBE, left : left + _CHUNK_PROBE]))
+    difference = difference_of_chunks(chunks, engine.chunks(count, 0), torch.stack(frames, dim=1))
+    get_logger().info(
+        f'{source.name}: chunked inference ({options.chunk_frames} frames per chunk, overlap of '
+        f'{options.chunk_overlap} on each side) differs from whole-clip inference by at most {difference:.2f}/255 '
+        f'(measured on {count} frames of {frames[0].shape[-1]}x{frames[0].shape[-2]} pixels).'
+    )
+    return difference

@@ -1,0 +1,77 @@
+"""Safety checks that prevent ``dlvr restore`` from overwriting any file other than its own earlier outputs."""
+
+import os
+from collections import Counter
+from collections.abc import Iterable
+from pathlib import Path
+
+from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.filesystem.outputs import check_output, earlier_output_error, foreign_file_error
+from dlvr_plugin.core.filesystem.removal import is_plain_file
+from dlvr_plugin.tools.restoration.journal import RestoreJournal
+from dlvr_plugin.tools.restoration.provenance import read_mark
+from dlvr_plugin.tools.restoration.sources import FrameSource
+
+
+def is_result(path: Path) -> bool:
+    """Return True if a video or image has the tag of ``dlvr restore``. The tag survives many edits."""
+    return is_plain_file(path) and read_mark(path) is not None
+
+
+def earlier_frames(folder: Path, source: FrameSource) -> list[Path]:
+    """List the frames that a previous ``dlvr restore`` run wrote to a folder.
+
+    All frames restored from one video carry the same metadata tag, which is used to identify them. Standalone restored
+    images have unique tags and are not included.
+    """
+    marks = {path: read_mark(path) for path in sorted(folder.glob('*.png')) if is_plain_file(path)}
+    counts = Counter(marks.values())
+    return [path for path, mark in marks.items() if mark and (counts[mark] > 1 or source.has_frame_name(path.stem))]
+
+
+def check_targets(
+    targets: Iterable[Path | None], journal: RestoreJournal, source: FrameSource, *, replaces: bool
+) -> None:
+    """Check that writing a job's outputs will not overwrite an input or an unrelated file.
+
+    Args:
+        targets: The output video path and the output frame folder (or image) path. Either can be None.
+        journal: The job's saved progress.
+        source: The input frame source.
+        replaces: Whether outputs from a previous run may be overwritten.
+
+    Raises:
+        DataError: An output path is the same as the input path or is located inside it.
+        FileExistsError: An output path is occupied by an unrelated file, or by a previous output while ``replaces`` is
+            False.
+    """
+    if journal.folder.is_symlink():
+        raise foreign_file_error(journal.folder)
+    video, frames = targets
+    for target in filter(None, (video, frames)):
+        if source.path.resolve() in (target.resolve(), *target.resolve().parents):
+            raise DataError(f'The output path {target} is the input or is inside it. Choose a different path with -o.')
+    # A job that was interrupted while it moved its results into place finds some of them there.
+    force = replaces or journal.is_finishing()
+    if frames is not None and not source.is_picture:
+        _check_frame_folder(frames, source)
+    files = [path for path in (video, frames if source.is_picture else None) if path is not None]
+    for path in files:
+        check_output(path, is_result, force=force, inputs=[source.path])
+    if not force and frames is not None and earlier_frames(frames, source):
+        raise earlier_output_error(frames)
+
+
+def _check_frame_folder(folder: Path, source: FrameSource) -> None:
+    """Check that no output frame would overwrite an unrelated file or the target of an input symlink."""
+    if not folder.is_dir():
+        if os.path.lexists(folder):
+            raise foreign_file_error(folder)
+        return
+    for path in sorted(folder.iterdir()):
+        if path.suffix.lower() == '.png' and source.has_frame_name(path.stem) and not is_result(path):
+            raise foreign_file_error(path)
+    real = folder.resolve()
+    inside = (each for each in source.files if each.resolve().parent == real and each.resolve().suffix == '.png')
+    if linked := next(inside, None):
+        raise DataError(f'The output folder {folder} contains the input {linked}. Choose a different path with -o.')

@@ -1,0 +1,200 @@
+"""Formatting of user study results as plain text, CSV, Markdown and LaTeX.
+
+The Markdown and LaTeX tables follow the layout of Tables 3 and 8 in the paper.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+
+from dlvr_plugin.tools.report.table_formats import (
+    Table,
+    escape_latex,
+    escape_markdown,
+    format_csv_rows,
+    format_latex_comments,
+    format_latex_table,
+    format_markdown_table,
+)
+from dlvr_plugin.tools.report.text_table import format_table
+from dlvr_plugin.tools.survey.answers import StoredAnswer
+from dlvr_plugin.tools.survey.preference import Interval, agreement, binomial_p_value, bradley_terry, exact_interval
+from dlvr_plugin.tools.survey.study import Mode, Study
+from dlvr_plugin.tools.survey.tally import Group, Reason, Tally, count_wins, expected_choice, list_exclusions
+
+MODE_NAMES: dict[Mode, str] = {'toggle': 'toggle view', 'side': 'side by side'}
+
+_REASONS: dict[Reason, str] = {
+    'failed check': 'for failed attention checks',
+    'too quick': 'for a short response time',
+    'no switch': 'for too few switches',
+}
+_ALL, _MEAN = 'all', 'Avg'
+_NONE = '–'
+
+
+def format_text(study: Study, tally: Tally) -> str:
+    """Format the complete study results for the terminal."""
+    parts = [_format_group(group) for group in tally.groups]
+    parts += list(_format_scores(tally))
+    return '\n\n'.join([*parts, format_notes(study, tally)]) + '\n'
+
+
+def format_markdown(study: Study, tally: Tally) -> str:
+    """Format the preference rates (%) as one Markdown table per presentation mode, as in Table 8 of the paper."""
+    tables = []
+    for mode, groups in _by_mode(tally):
+        headers, rows = _paper_table(groups)
+        table = format_markdown_table([escape_markdown(each) for each in headers], rows)
+        tables.append(f'{MODE_NAMES[mode].capitalize()}:\n\n{table}')
+    return '\n'.join([*tables, format_notes(study, tally)]) + '\n'
+
+
+def format_latex(study: Study, tally: Tally) -> str:
+    """Format the preference rates (%) as one LaTeX ``tabular`` per presentation mode, as in Table 8 of the paper."""
+    comments = format_latex_comments([format_notes(study, tally)])
+    tables = []
+    for mode, groups in _by_mode(tally):
+        headers, rows = _paper_table(groups)
+        escaped = [[row[0], *(cell.replace('%', r'\%') for cell in row[1:])] for row in rows]
+        tables.append(f'% {MODE_NAMES[mode]}\n{format_latex_table([escape_latex(each) for each in headers], escaped)}')
+    return comments + '\n'.join(tables)
+
+
+def format_csv(study: Study, answers: Sequence[StoredAnswer]) -> str:
+    """Export the raw answers as CSV, including practice trials and attention checks.
+
+    Each row contains one answer and the details of the comparison that was shown.
+    """
+    rows: list[Sequence[object]] = [_COLUMNS]
+    numbers = {each.token: index for index, each in enumerate(study.participants)}
+    for answer, exclusion in zip(answers, list_exclusions(study, answers), strict=True):
+        participant = numbers[answer.participant]
+        turn = study.participants[participant].turns[answer.turn]
+        comparison = study.comparisons[turn.comparison]
+        pair = study.pairs[comparison.pair] if comparison.pair is not None else ('', '')
+        sides = pair[::-1] if turn.swapped else pair
+        preferred = {'a': sides[0], 'b': sides[1], 'none': ''}[answer.choice]
+        record = answer.record
+        row = [participant, answer.turn, comparison.kind, comparison.mode, comparison.clip, comparison.frame]
+        row += [*sides, answer.choice, preferred, record['seconds'], record['switches']]
+        row += [*(record['screen'][name] for name in _SCREEN), record['view']['scale']]
+        row += [record['language'], f'{answer.received:.3f}']
+        rows.append([*row, expected_choice(study, comparison, turn), exclusion])
+    return format_csv_rows(rows)
+
+
+_SCREEN = ('width', 'height', 'window_width', 'window_height', 'pixel_ratio')
+_COLUMNS = [
+    *('participant', 'turn', 'kind', 'mode', 'clip', 'frame', 'a', 'b', 'choice', 'preferred', 'seconds', 'switches'),
+    *(f'screen_{name}' for name in _SCREEN),
+    *('scale', 'language', 'received', 'expected', 'excluded'),
+]
+
+
+def format_notes(study: Study, tally: Tally) -> str:
+    """Return the notes for the result tables: participation, exclusions, statistical methods and position bias."""
+    rules = study.rules
+    excluded = sum((group.excluded for group in tally.groups), Counter[Reason]())
+    notes = [
+        f'Participants: {len(study.participants)} invited, {tally.num_started} started, {tally.num_finished} finished, '
+        f'{tally.num_failed} failed the attention checks.',
+        f'Exclusion rules, fixed before the study: minimum response time {rules.min_seconds:g} s, minimum number of '
+        f'switches in toggle view {rules.min_switches}, maximum number of failed checks {rules.max_failed_checks}.',
+        f'Excluded answers: {_format_exclusions(excluded) or "none"}.',
+        f'Images: {study.picture}. Placement and order were randomized per participant with seed {study.seed}.',
+        'The 95% confidence intervals (CI) are exact (Clopper-Pearson) and assume independent answers. Bootstrap '
+        'intervals resample participants. p-values are from a two-sided binomial test against no preference.',
+    ]
+    votes = [vote for group in tally.groups for _, vote in group.votes]
+    chose_a = sum(vote.chose_a for vote in votes)
+    if votes:
+        notes.append(f'Position bias: A was chosen in {_percent_of(chose_a, len(votes))} of the valid answers.')
+    if tally.same[1]:
+        notes.append(f'With identical images (n = {tally.same[1]}), A was chosen in {_percent_of(*tally.same)}.')
+    return '\n'.join(notes)
+
+
+def _format_exclusions(excluded: Counter[Reason]) -> str:
+    return ', '.join(f'{count} {_REASONS[reason]}' for reason, count in sorted(excluded.items()))
+
+
+def _format_group(group: Group) -> str:
+    title = f'{group.pair[0]} vs. {group.pair[1]}, {MODE_NAMES[group.mode]}'
+    rows = []
+    for clip in (*group.clips, None):
+        num_first, num_votes = group.count(clip)
+        ties = group.no_difference.total() if clip is None else group.no_difference[clip]
+        shares = (
+            [f'{100 * part / num_votes:.1f}%' for part in (num_first, num_votes - num_first)]
+            if num_votes
+            else [_NONE] * 2
+        )
+        interval = _format_interval(exact_interval(num_first, num_votes)) if num_votes else _NONE
+        p_value = format_p_value(binomial_p_value(num_first, num_votes)) if num_votes else _NONE
+        rows.append([clip or _ALL, str(num_votes), str(ties), shares[0], interval, shares[1], p_value])
+    headers = ['clip', 'answers', 'no difference', group.pair[0], '95% interval', group.pair[1], 'p']
+    lines = [title, format_table(headers, rows)]
+    if (bootstrap := group.interval_of_participants()) is not None:
+        lines.append(f'Bootstrap interval over participants: {_format_interval(bootstrap)}.')
+    if (found := agreement(group.questions())) is not None:
+        kappa = 'undefined' if found.kappa is None else f'{found.kappa:.3f}'
+        lines.append(f"Pairwise agreement between participants: {100 * found.observed:.1f}%, Fleiss' kappa {kappa}.")
+    if excluded := _format_exclusions(group.excluded):
+        lines.append(f'Excluded answers: {excluded}.')
+    return '\n'.join(lines)
+
+
+def _format_scores(tally: Tally) -> Iterator[str]:
+    for names, wins in count_wins(tally):
+        scores = bradley_terry(wins)
+        if scores is None:
+            yield (
+                f'Cannot compute Bradley-Terry scores for {", ".join(names)}. A method or a group of methods never won '
+                'or never lost against the rest, so its score would be infinite.'
+            )
+            continue
+        ranked = sorted(zip(names, scores, strict=True), key=lambda each: -each[1].score)
+        rows = [
+            [name, f'{each.score:+.3f}', f'{each.interval.low:+.3f} to {each.interval.high:+.3f}']
+            for name, each in ranked
+        ]
+        yield format_table(['Bradley-Terry', 'score', '95% interval'], rows)
+
+
+def _by_mode(tally: Tally) -> Iterator[tuple[Mode, list[Group]]]:
+    for mode in dict.fromkeys(group.mode for group in tally.groups):
+        yield mode, [group for group in tally.groups if group.mode == mode]
+
+
+def _paper_table(groups: Sequence[Group]) -> Table:
+    """Return a table with two rows per method pair, listing the preference rate per clip and the mean over clips."""
+    clips = list(dict.fromkeys(clip for group in groups for clip in group.clips))
+    rows = []
+    for group in groups:
+        counts = [group.count(clip) for clip in clips]
+        for is_second, name in enumerate(group.pair):
+            shares = [
+                100 * ((num_votes - num_first) if is_second else num_first) / num_votes if num_votes else None
+                for num_first, num_votes in counts
+            ]
+            known = [share for share in shares if share is not None]
+            mean = sum(known) / len(known) if len(known) == len(clips) else None
+            num_first, num_votes = group.count()
+            interval = exact_interval(num_votes - num_first if is_second else num_first, num_votes)
+            cells = [_NONE if share is None else f'{share:.1f}' for share in (*shares, mean)]
+            rows.append([name, *cells, _format_interval(interval) if num_votes else _NONE])
+    return Table(['Method', *clips, _MEAN, 'Pooled 95% CI'], rows)
+
+
+def _format_interval(interval: Interval) -> str:
+    return f'{100 * interval.low:.1f} to {100 * interval.high:.1f}%'
+
+
+def format_p_value(value: float) -> str:
+    """Format a p-value with four decimals, or as '< 0.0001' if it is smaller than that."""
+    return '< 0.0001' if value < 0.0001 else f'{value:.4f}'
+
+
+def _percent_of(count: int, total: int) -> str:
+    interval = exact_interval(count, total)
+    return f'{100 * count / total:.1f}% (95% CI: {_format_interval(interval)})'

@@ -1,0 +1,201 @@
+"""Vote counting for a user study: apply the exclusion rules and count how often each method was preferred."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Literal, NamedTuple
+
+import numpy as np
+
+from dlvr_plugin.evaluation.bootstrap import DRAWS, SEED, interval_of
+from dlvr_plugin.tools.survey.answers import StoredAnswer
+from dlvr_plugin.tools.survey.preference import Interval
+from dlvr_plugin.tools.survey.study import Comparison, Mode, Study, Turn
+
+Reason = Literal['failed check', 'too quick', 'no switch']
+"""Reason for excluding an answer. If several reasons apply, only the first is counted."""
+
+
+class Vote(NamedTuple):
+    """A valid answer to a pairwise comparison, recording which method was preferred and whether it was shown as A."""
+
+    participant: str
+    comparison: int
+    prefers_first: bool
+    chose_a: bool
+
+
+@dataclass
+class Group:
+    """The answers for one pair of methods in one presentation mode.
+
+    Attributes:
+        clips: Clip names, in study order.
+        votes: The valid votes.
+        no_difference: Number of "no difference" answers per clip. They count neither as votes nor as exclusions.
+        excluded: Number of excluded answers per reason.
+    """
+
+    pair: tuple[str, str]
+    mode: Mode
+    clips: tuple[str, ...]
+    votes: list[tuple[str, Vote]] = field(default_factory=list)  # (clip name, vote)
+    no_difference: Counter[str] = field(default_factory=Counter)
+    excluded: Counter[Reason] = field(default_factory=Counter)
+
+    def count(self, clip: str | None = None) -> tuple[int, int]:
+        """Return ``(votes for the first method, total votes)`` for ``clip``, or for all clips if ``clip`` is None."""
+        counted = [vote.prefers_first for name, vote in self.votes if clip in (None, name)]
+        return sum(counted), len(counted)
+
+    def questions(self) -> list[tuple[int, int]]:
+        """Return the vote counts of the two methods as one ``(first, second)`` tuple per comparison."""
+        counts: dict[int, Counter[bool]] = {}
+        for _, vote in self.votes:
+            counts.setdefault(vote.comparison, Counter())[vote.prefers_first] += 1
+        return [(count[True], count[False]) for count in counts.values()]
+
+    def interval_of_participants(self) -> Interval | None:
+        """Compute a participant-level bootstrap confidence interval for the preference rate.
+
+        Unlike the Clopper-Pearson interval, this accounts for correlation between answers from the same participant.
+        It uses the percentile bootstrap with 2000 resamples and seed 0.
+
+        Returns:
+            The confidence interval, or None if there are fewer than two participants.
+        """
+        totals: dict[str, list[int]] = {}
+        for _, vote in self.votes:
+            total = totals.setdefault(vote.participant, [0, 0])
+            total[0] += vote.prefers_first
+            total[1] += 1
+        if len(totals) < 2:
+            return None
+        counts = np.array(list(totals.values()))
+        resampled = counts[np.random.default_rng(SEED).integers(0, len(counts), (DRAWS, len(counts)))].sum(1)
+        return Interval(*interval_of(resampled[:, 0] / resampled[:, 1]))
+
+
+@dataclass(frozen=True)
+class Tally:
+    """Aggregated results of a user study."""
+
+    groups: tuple[Group, ...]  # one per pair and mode
+    num_started: int  # participants who gave at least one answer
+    num_finished: int  # participants who answered every turn
+    num_failed: int  # participants who failed more attention checks than the rules allow
+    same: tuple[int, int]  # identical-image checks: number of A answers, and number of A or B answers
+
+
+def count_answers(study: Study, answers: Sequence[StoredAnswer]) -> Tally:
+    """Apply the study's exclusion rules and count the remaining answers."""
+    groups: dict[tuple[int, Mode], Group] = {}
+    for comparison in study.comparisons:
+        if comparison.pair is not None:
+            key = (comparison.pair, comparison.mode)
+            group = groups.setdefault(key, Group(study.pairs[comparison.pair], comparison.mode, ()))
+            if comparison.clip not in group.clips:
+                group.clips = (*group.clips, comparison.clip)
+    turns = {each.token: each.turns for each in study.participants}
+    rejected = _find_rejected(study, answers)
+    same: Counter[str] = Counter()
+    for answer, comparison, turn in _resolve(study, answers):
+        if comparison.kind == 'same':
+            same[answer.choice] += 1
+        if comparison.pair is None:
+            continue
+        group = groups[comparison.pair, comparison.mode]
+        if reason := _why_excluded(study, answer, comparison, rejected):
+            group.excluded[reason] += 1
+        elif answer.choice == 'none':
+            group.no_difference[comparison.clip] += 1
+        else:
+            vote = Vote(answer.participant, turn.comparison, _prefers_first(answer, turn), answer.choice == 'a')
+            group.votes.append((comparison.clip, vote))
+    num_answers = Counter(answer.participant for answer in answers)
+    return Tally(
+        groups=tuple(groups.values()),
+        num_started=len(num_answers),
+        num_finished=sum(count == len(turns[token]) for token, count in num_answers.items()),
+        num_failed=len(rejected),
+        same=(same['a'], same['a'] + same['b']),
+    )
+
+
+def list_exclusions(study: Study, answers: Sequence[StoredAnswer]) -> list[Reason | None]:
+    """Return the reason for excluding each answer. It is None for valid answers, checks and practice trials."""
+    rejected = _find_rejected(study, answers)
+    return [
+        None if comparison.pair is None else _why_excluded(study, answer, comparison, rejected)
+        for answer, comparison, _ in _resolve(study, answers)
+    ]
+
+
+def _find_rejected(study: Study, answers: Sequence[StoredAnswer]) -> set[str]:
+    failed = Counter(
+        answer.participant
+        for answer, comparison, turn in _resolve(study, answers)
+        if expected_choice(study, comparison, turn) not in (None, answer.choice)
+    )
+    return {token for token, count in failed.items() if count > study.rules.max_failed_checks}
+
+
+def _resolve(study: Study, answers: Sequence[StoredAnswer]) -> Iterator[tuple[StoredAnswer, Comparison, Turn]]:
+    turns = {each.token: each.turns for each in study.participants}
+    for answer in answers:
+        turn = turns[answer.participant][answer.turn]
+        yield answer, study.comparisons[turn.comparison], turn
+
+
+def _prefers_first(answer: StoredAnswer, turn: Turn) -> bool:
+    return (answer.choice == 'b') == turn.swapped
+
+
+def expected_choice(study: Study, comparison: Comparison, turn: Turn) -> str | None:
+    """Return the answer that passes an attention check, or None if every answer is accepted.
+
+    There are two types of attention checks:
+
+    - ``bicubic``: An image is shown with a copy degraded by downscaling and bicubic upscaling. The participant must
+      choose the original.
+    - ``same``: Two identical images are shown. The participant must answer 'no difference', if the study allows it.
+    """
+    if comparison.kind == 'bicubic':
+        return 'b' if turn.swapped else 'a'
+    return 'none' if comparison.kind == 'same' and study.allow_no_difference else None
+
+
+def _why_excluded(study: Study, answer: StoredAnswer, comparison: Comparison, rejected: set[str]) -> Reason | None:
+    if answer.participant in rejected:
+        return 'failed check'
+    if answer.record['seconds'] < study.rules.min_seconds:
+        return 'too quick'
+    if comparison.mode == 'toggle' and answer.record['switches'] < study.rules.min_switches:
+        return 'no switch'
+    return None
+
+
+def count_wins(tally: Tally) -> list[tuple[list[str], np.ndarray]]:
+    """Return the method names and the pairwise win matrix for each connected group of three or more methods.
+
+    Two methods are connected if they were compared directly or through a chain of other methods.
+    """
+    components: list[set[str]] = []
+    for group in tally.groups:
+        joined = [each for each in components if each & set(group.pair)]
+        components = [each for each in components if each not in joined] + [set(group.pair).union(*joined)]
+    order = list(dict.fromkeys(name for group in tally.groups for name in group.pair))
+    found = []
+    for component in components:
+        names = [name for name in order if name in component]
+        if len(names) < 3:
+            continue
+        wins = np.zeros((len(names), len(names)), int)
+        for group in tally.groups:
+            if group.pair[0] in component:
+                first, second = (names.index(name) for name in group.pair)
+                num_first, num_votes = group.count()
+                wins[first, second] += num_first
+                wins[second, first] += num_votes - num_first
+        found.append((names, wins))
+    return found

@@ -1,0 +1,297 @@
+"""Utilities for expanding a sweep file into configurations (cases) and individual training runs."""
+
+import itertools
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+from dlvr_plugin.clips.clip_folders import log_once
+from dlvr_plugin.core.names import nearest
+from dlvr_plugin.core.typed_values import as_yaml
+from dlvr_plugin.evaluation.evaluation_file import GROUND_TRUTH
+from dlvr_plugin.options.problems import KeyPath, OptionsError
+from dlvr_plugin.options.yaml_reader import Document, read_file
+from dlvr_plugin.tools.sweep.option_changes import ChangedOptions
+from dlvr_plugin.tools.sweep.slugs import choose_slugs
+from dlvr_plugin.tools.sweep.sweep_file import SweepFile
+from dlvr_plugin.tools.sweep.sweep_folder import FILE_NAME, Case, Measure, Run, Sweep, read_sweep
+
+_LONGEST_NAME = 120
+Changes = tuple[KeyPath, KeyPath]
+"""An override: the option key to set, or () for a mapping of overrides, and the key of its value in the sweep file."""
+
+
+@dataclass(frozen=True)
+class PlannedRun:
+    """A sweep run and its training and test options. Each option keeps its file and line for error reporting."""
+
+    run: Run
+    case: str  # case name
+    training: ChangedOptions | None  # training options; None if the run only evaluates a prerequisite run
+    test: ChangedOptions | None  # test options; None if the run is not evaluated
+
+
+@dataclass
+class Plan:
+    """A parsed sweep file, together with the configurations and training runs generated from it."""
+
+    file: SweepFile
+    sweep: Sweep
+    runs: dict[str, PlannedRun] = field(default_factory=dict)  # in dependency order
+
+
+@dataclass(frozen=True)
+class _CaseSource:
+    """The definition of a sweep configuration: a base option file and an ordered list of overrides."""
+
+    name: str
+    base: str
+    changes: tuple[Changes, ...]
+    test: str
+    result_of: str | None = None
+    label: str | None = None
+
+
+def make_plan(file: SweepFile, root: Path, *, lpips_random_weights: bool = False) -> Plan:
+    """Expand a sweep file into configurations (cases) and runs, with their output folders under ``root``.
+
+    Raises:
+        OptionsError: If a base file cannot be read, two cases have the same name, or an override cannot be applied.
+    """
+    return _Planner(file, root, lpips_random_weights).plan()
+
+
+class _Planner:
+    def __init__(self, file: SweepFile, root: Path, lpips_random_weights: bool) -> None:
+        self._file, self._root, self._value = file, root.resolve(), file.value
+        self._name: str = self._value['name']
+        self._seeds: list[int] = self._value['seeds']
+        self._bases: dict[str, Document] = {}
+        folder = self._root / 'sweeps' / self._name
+        self._recorded = read_sweep(folder) if (folder / FILE_NAME).exists() else None
+        self._slugs: dict[str, str] = {}
+        self._before: dict[str, Case] = {}
+        self._runs: dict[str, PlannedRun] = {}
+        measure = self._value['measure']
+        self._measure = Measure(
+            metrics=tuple(measure['metrics']),
+            protocol=measure.get('protocol') or {},
+            lpips_weights=measure.get('lpips_weights'),
+            lpips_random_weights=lpips_random_weights,
+            all_checkpoints=measure.get('checkpoints') == 'all',
+            averaged=True,
+        )
+
+    def plan(self) -> Plan:
+        self._reject_debug_name(self._name, ('name',))
+        sources = list(self._sources())
+        self._choose_slugs([*self._value['before'], *(source.name for source in sources)])
+        for name in self._value['before']:
+            self._before[name] = self._plan_before(name)
+        cases = [replace(self._plan_case(source), label=source.label) for source in sources]
+        names = [case.name for case in cases]
+        uses = Counter(text for case in cases for text in {case.name, case.title})
+        for case in cases:
+            if case.label and uses[case.label] > 1:
+                raise self._error(('cases',), f'the label {case.label!r} is also the name or label of another case.')
+        reference = self._value.get('reference') or names[0]
+        if reference not in names:
+            hint = nearest(reference, names) or f' Available cases: {", ".join(names)}.'
+            raise self._error(('reference',), f'unknown case {reference!r}.{hint}')
+        sweep = Sweep(
+            root=self._root,
+            name=self._name,
+            seeds=tuple(self._seeds),
+            reference=reference,
+            before=tuple(self._before.values()),
+            cases=tuple(cases),
+            measure=self._measure,
+        )
+        return Plan(self._file, sweep, self._runs)
+
+    def _error(self, key: KeyPath, message: str) -> OptionsError:
+        return OptionsError(f'{self._file.document.place(key)}: {".".join(map(str, key))}: {message}')
+
+    def _reject_debug_name(self, name: str, key: KeyPath) -> None:
+        if 'debug' in name:
+            raise self._error(
+                key,
+                "the name must not contain 'debug', which enables BasicSR's debug mode with very frequent validation "
+                'and checkpointing. Choose another name.',
+            )
+
+    def _check_name(self, name: str, key: KeyPath) -> None:
+        is_long = len(name) > _LONGEST_NAME and key != ('axes',)  # the names in a grid are generated
+        if not name.strip() or not name.isprintable() or is_long or name == GROUND_TRUTH:
+            raise self._error(
+                key,
+                f'invalid case name {name!r}. Names must be non-empty, printable and at most {_LONGEST_NAME} '
+                f'characters long. The name {GROUND_TRUTH} is reserved for the ground truth.',
+            )
+
+    def _key_of(self, name: str) -> KeyPath:
+        return next(((group, name) for group in ('cases', 'before') if name in self._value[group]), ('axes',))
+
+    def _choose_slugs(self, names: list[str]) -> None:
+        for name, count in Counter(names).items():
+            self._check_name(name, self._key_of(name))
+            if count > 1:
+                raise self._error(self._key_of(name), f'the name {name!r} is used twice. Rename or remove one of them.')
+        self._slugs = choose_slugs(names, self._recorded)
+
+    def _report_ignored_seed(self, value: Any, key: KeyPath) -> None:
+        problem = f'manual_seed: {as_yaml(value)} has no effect. List the seeds under seeds instead.'
+        log_once(str(self._error(key, problem)))
+
+    def _base(self, path: str, key: KeyPath) -> Document:
+        """Load and cache a base option file. If loading fails, report the error at ``key`` in the sweep file."""
+        if path not in self._bases:
+            try:
+                self._bases[path] = read_file(path)
+            except OptionsError as error:
+                raise self._error(key, str(error)) from error
+        return self._bases[path]
+
+    def _plan_before(self, name: str) -> Case:
+        section, key = self._value['before'][name], ('before', name)
+        slug = self._slugs[name]
+        changes: tuple[Changes, ...] = (((), (*key, 'options')),)
+        if section.get('seeds', 'each') == 'each':
+            runs = {
+                seed: self._plan_run(name, f'{slug}_seed{seed}', seed, section['base'], changes) for seed in self._seeds
+            }
+            return Case(name=name, slug=slug, runs=runs)
+        shared = {each: case for each, case in self._before.items() if len({r.name for r in case.runs.values()}) == 1}
+        run = self._plan_run(name, f'{slug}_shared', self._seeds[0], section['base'], changes, shared)
+        return Case(name=name, slug=slug, runs=dict.fromkeys(self._seeds, run))
+
+    def _plan_run(
+        self,
+        case: str,
+        suffix: str,
+        seed: int,
+        base: str,
+        changes: tuple[Changes, ...],
+        before: Mapping[str, Case] | None = None,
+        test: str | None = None,
+    ) -> Run:
+        """Create the training run for one configuration and seed, and add it to the sweep's list of runs."""
+        before, document = self._before if before is None else before, self._file.document
+        folders = {name: f'experiments/{each.runs[seed].name}' for name, each in before.items()}
+        key = ('before' if test is None else 'cases', case, 'base')
+        training = ChangedOptions(
+            self._base(base, key if self._at(key) else ('base',)), f'{document.name}, {case!r}', folders, seed
+        )
+        for into, at in changes:
+            value = self._at(at)
+            if into:
+                training.assign(into, value, document, at)
+            else:
+                training.apply(value, document, at)
+            given = value if into == ('manual_seed',) else None if into else (value or {}).get('manual_seed')
+            if given not in (None, seed, '{seed}'):
+                self._report_ignored_seed(given, at)
+        name = f'{self._name}_{suffix}'
+        training.set(('manual_seed',), seed, document.place(('seeds', self._seeds.index(seed))))
+        training.set(('name',), name, document.place(('name',)))
+        needs = tuple(before[each].runs[seed].name for each in training.needs)
+        changed_test = self._plan_test(test, case, name, name, training) if test else None
+        run = Run(
+            name=name,
+            seed=seed,
+            experiment=name,
+            needs=needs,
+            options=training.document.value,
+            test=changed_test.document.value if changed_test else None,
+        )
+        self._runs[name] = PlannedRun(run, case, training, changed_test)
+        return run
+
+    def _plan_test(self, test: str, case: str, name: str, experiment: str, training: ChangedOptions) -> ChangedOptions:
+        """Return the test options for evaluating the latest generator checkpoint of an experiment."""
+        document = self._file.document
+        changed = ChangedOptions(self._base(test, ('measure', 'test')), f'{document.name}, test of {case!r}', {})
+        changed.apply(self._value['measure'].get('options'), document, ('measure', 'options'))
+        place = document.place(('measure', 'test'))
+        changed.set(('name',), name, place)
+        changed.set(('path', 'pretrain_network_g'), f'experiments/{experiment}/models/net_g_latest.pth', place)
+        changed.awaited.append((('path', 'pretrain_network_g'), case))
+        changed.set(('network_g',), training.find(('network_g',)), place)
+        changed.set(('val', 'save_img'), True, place)
+        changed.remove(('val', 'metrics'))  # metrics are computed later from the saved frames, as in dlvr evaluate
+        return changed
+
+    def _at(self, key: KeyPath) -> Any:
+        value: Any = self._value
+        for part in key:
+            value = value[int(part)] if isinstance(value, list) else (value or {}).get(part)
+        return value
+
+    def _plan_case(self, source: _CaseSource) -> Case:
+        key, slug = self._key_of(source.name), self._slugs[source.name]
+        if source.result_of is None:
+            runs = {
+                seed: self._plan_run(
+                    source.name, f'{slug}_seed{seed}', seed, source.base, source.changes, test=source.test
+                )
+                for seed in self._seeds
+            }
+            return Case(name=source.name, slug=slug, runs=runs)
+        if source.result_of not in self._before:
+            known = ', '.join(self._before) or 'none'
+            hint = nearest(source.result_of, self._before) or f' Runs defined there: {known}.'
+            raise self._error((*key, 'result_of'), f"{source.result_of} is not defined in the 'before' section.{hint}")
+        before = self._before[source.result_of].runs
+        is_shared = len({run.name for run in before.values()}) == 1
+        results = {
+            run.name: self._plan_result(source, f'{slug}_shared' if is_shared else f'{slug}_seed{seed}', run)
+            for seed, run in before.items()
+        }
+        return Case(name=source.name, slug=slug, runs={seed: results[run.name] for seed, run in before.items()})
+
+    def _plan_result(self, source: _CaseSource, suffix: str, before: Run) -> Run:
+        name = f'{self._name}_{suffix}'
+        training = self._runs[before.name].training
+        assert training is not None
+        test = self._plan_test(source.test, source.name, name, before.name, training)
+        run = Run(
+            name=name,
+            seed=before.seed,
+            experiment=before.name,
+            needs=(before.name,),
+            options=before.options,
+            test=test.document.value,
+        )
+        self._runs[name] = PlannedRun(run, source.name, None, test)
+        return run
+
+    def _sources(self) -> Iterator[_CaseSource]:
+        """Yield one configuration for each combination of a ``cases`` entry and the grid search values in ``axes``."""
+        cases, axes = self._value['cases'], self._value['axes']
+        general: tuple[Changes, ...] = (((), ('options',)),)
+        points = list(itertools.product(*(list(self._points(axis, values)) for axis, values in axes.items())))
+        for name, case in (cases or {'': {}}).items():
+            base, test = case.get('base', self._value['base']), case.get('test', self._value['measure']['test'])
+            own: tuple[Changes, ...] = (*general, ((), ('cases', name, 'options'))) if name else general
+            if (label := case.get('label')) is not None:
+                self._check_name(label, ('cases', name, 'label'))
+            if case.get('result_of') is not None:
+                yield _CaseSource(name, base, (), test, case['result_of'], label)
+                continue
+            for point in points:
+                values, changes = [value for value, _ in point], (*own, *(change for _, change in point))
+                full_name = ', '.join([name, *values] if name else values)
+                yield _CaseSource(full_name, base, changes, test, label=label and ', '.join([label, *values]))
+
+    def _points(self, axis: Any, values: Any) -> Iterator[tuple[str, Changes]]:
+        if isinstance(values, dict):
+            for name in values:
+                yield str(name), ((), ('axes', axis, name))
+            return
+        key = tuple(str(axis).split('.'))
+        last_parts = [str(each).rpartition('.')[2] for each in self._value['axes']]
+        label = key[-1] if last_parts.count(key[-1]) == 1 else str(axis)
+        for index, value in enumerate(values):
+            yield f'{label}={as_yaml(value)}', (key, ('axes', axis, index))

@@ -1,0 +1,236 @@
+"""Utilities for determining a run's progress from its output files and choosing the next command to execute."""
+
+import copy
+import os
+import sys
+from collections.abc import Collection
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Literal
+
+import yaml
+
+from dlvr_plugin.core.basicsr_api import get_logger
+from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.filesystem.files import write_atomic
+from dlvr_plugin.core.filesystem.folder_lock import lock_beside, lock_inside
+from dlvr_plugin.core.filesystem.regular_files import read_json
+from dlvr_plugin.evaluation.evaluation_check import read_content
+from dlvr_plugin.evaluation.evaluation_file import format_json
+from dlvr_plugin.evaluation.journal import digest_of
+from dlvr_plugin.options.output_paths import resolve_output_paths
+from dlvr_plugin.tools.sweep.fingerprints import Fingerprints
+from dlvr_plugin.tools.sweep.sweep_folder import Case, Run, Sweep
+from dlvr_plugin.tools.sweep.unrecorded_inputs import find_unrecorded_change
+
+Stage = Literal['restoring', 'restored', 'measured']
+
+_STAGES = 'stages.json'
+_INPUTS = 'inputs'  # the key of the fingerprints in that file
+_UNHASHED = ('all_checkpoints', 'averaged')  # evaluation settings that do not invalidate existing results
+
+
+@dataclass(frozen=True)
+class Step:
+    """A training or evaluation command to execute for a sweep run."""
+
+    action: Literal['training', 'measuring']
+    command: tuple[str, ...]
+    lock: Path  # lock file held while the command is running
+
+
+def next_step(sweep: Sweep, case: Case, run: Run) -> Step | None:
+    """Return the next step of a run, or None if the run is complete."""
+    python = (sys.executable, '-m')
+    if run.trains and not is_trained(sweep, run):
+        train = (*python, 'dlvr_plugin.train', '-opt', str(sweep.option_file(run)), '--auto_resume')
+        return Step('training', train, lock_beside(sweep.experiment_folder(run)))
+    checkpoints, seen = checkpoints_to_measure(sweep, run), Fingerprints()
+    if all(has_stage(sweep, case, run, each, 'measured', seen) for each in checkpoints):
+        return None
+    measure = (*python, 'dlvr_plugin.cli', 'sweep', 'measure', str(sweep.folder), run.name)
+    return Step('measuring', measure, lock_inside(sweep.metrics_file(run).parent))
+
+
+def is_trained(sweep: Sweep, run: Run) -> bool:
+    """Return True if a run has reached its last iteration and saved its final checkpoints."""
+    folder = sweep.experiment_folder(run)
+    total = int(run.options['train']['total_iter'])
+    names = [f'models/net_{letter}_latest.pth' for letter in ('g', 't') if f'network_{letter}' in run.options]
+    return all((folder / name).is_file() for name in (f'training_states/{total}.state', *names))
+
+
+def checkpoints_to_measure(sweep: Sweep, run: Run) -> list[int | None]:
+    """Return the iterations of the checkpoints to evaluate, starting with None for the final checkpoint."""
+    if run.test is None:
+        return []
+    if not sweep.measure.all_checkpoints:
+        return [None]
+    paths = (sweep.experiment_folder(run) / 'models').glob('net_g_*.pth')
+    numbers = (path.stem.removeprefix('net_g_') for path in paths)
+    return [None, *sorted(int(number) for number in numbers if number.isdecimal())]
+
+
+def has_stage(
+    sweep: Sweep, case: Case, run: Run, iteration: int | None, stage: Stage, seen: Fingerprints | None = None
+) -> bool:
+    """Return True if the evaluation of a checkpoint has reached ``stage`` with the current settings and inputs.
+
+    A stage does not count as reached if its output files have been deleted.
+
+    Args:
+        sweep: The sweep that contains the run.
+        case: The sweep configuration that the run belongs to.
+        run: The run that is being evaluated.
+        iteration: Checkpoint iteration, or None for the final checkpoint.
+        stage: One of 'restoring' (inference started), 'restored' (inference finished) or 'measured' (metrics computed).
+        seen: Fingerprints to share between several calls.
+    """
+    result = {'measured': sweep.metrics_file(run, iteration), 'restored': results_folder(sweep, run, iteration)}
+    exists = stage not in result or result[stage].exists()
+    is_marked = exists and _read_stages(sweep, run, iteration).get(stage) == _digest(sweep, case, run, iteration, stage)
+    return is_marked and find_change(sweep, run, iteration, seen or Fingerprints()) is None
+
+
+def mark_stage(sweep: Sweep, case: Case, run: Run, iteration: int | None, stage: Stage) -> None:
+    """Record that the evaluation of a checkpoint has reached ``stage``. See ``has_stage`` for the arguments."""
+    stages = {} if stage == 'restoring' else _read_stages(sweep, run, iteration)
+    stages[stage] = _digest(sweep, case, run, iteration, stage)
+    _record_inputs(sweep, run, iteration, stages, Fingerprints())
+
+
+def find_change(sweep: Sweep, run: Run, iteration: int | None, seen: Fingerprints) -> str | None:
+    """Describe a change to the weights, the test set or the frames of an evaluated checkpoint, or return None."""
+    if run.test is None:
+        return None
+    paths, dataset = _inputs_of(sweep, run, iteration)
+    recorded = _read_stages(sweep, run, iteration).get(_INPUTS)
+    if recorded is None:
+        return find_unrecorded_change(sweep, run, iteration, paths, dataset)
+    changed = (
+        path for key, path in paths.items() if recorded.get(key) and seen.has_changed(path, dataset, recorded[key])
+    )
+    return next((f'{path} has changed' for path in changed), None)
+
+
+def has_current_scores(sweep: Sweep, case: Case, run: Run, iteration: int | None, seen: Fingerprints) -> bool:
+    """Return True if a checkpoint has scores that may be shown. Warn if they are out of date."""
+    file, stages = sweep.metrics_file(run, iteration), _read_stages(sweep, run, iteration)
+    if not file.exists():
+        return False
+    reason = find_change(sweep, run, iteration, seen)
+    if stages and stages.get('measured') != _digest(sweep, case, run, iteration, 'measured'):
+        reason = reason or 'the run was restarted or its settings have changed'
+    if reason and iteration in checkpoints_to_measure(sweep, run):  # the others will never be evaluated again
+        get_logger().warning(f'Skipping the outdated scores in {file}: {reason}. Run dlvr sweep run again.')
+    return reason is None
+
+
+def review_scores(sweep: Sweep, chosen: Collection[str]) -> None:
+    """Withdraw the scores that running the ``chosen`` runs will outdate, and add missing fingerprints to the others."""
+    pending = {run.name for _, run in sweep.runs() if run.name in chosen and run.trains and not is_trained(sweep, run)}
+    seen = Fingerprints()
+    for _, run in sweep.runs():
+        if run.trains and (restarted := pending.intersection(run.needs)) and is_trained(sweep, run):
+            get_logger().warning(
+                f'{run.name} was trained from earlier weights of {min(restarted)}, which is trained again. To use the '
+                f'new weights, move {sweep.experiment_folder(run)} away and run the sweep again.'
+            )
+        for iteration in (None, *sweep.measured_iterations(run)):
+            stages = _read_stages(sweep, run, iteration)
+            if run.test is None or ('restored' not in stages and 'measured' not in stages):
+                continue
+            change = 'it is trained again' if run.experiment in pending else find_change(sweep, run, iteration, seen)
+            if change is None:
+                _record_inputs(sweep, run, iteration, stages, seen)
+            elif run.experiment in pending or _INPUTS not in stages:  # the evidence is about to be replaced
+                _write_stages(sweep, run, iteration, {_INPUTS: {}})
+            if change and iteration is None:
+                get_logger().info(f'The scores of {run.name} are out of date: {change}.')
+
+
+def _inputs_of(sweep: Sweep, run: Run, iteration: int | None) -> tuple[dict[str, Path], dict[str, Any]]:
+    """Return the paths that the scores of a checkpoint depend on, and the options of the test set."""
+    dataset, models = dataset_options(sweep, run), sweep.experiment_folder(run) / 'models'
+    # Custom datasets have their own keys, so any string can be a path.
+    paths = {
+        key: Path(os.path.expanduser(value))
+        for key, value in dataset.items()
+        if isinstance(value, str) and value and key not in ('name', 'type', 'degradation', 'padding')
+    }
+    paths['final weights'] = models / 'net_g_latest.pth'  # retraining also outdates checkpoints that no longer exist
+    if iteration is None:
+        paths['frames'] = results_folder(sweep, run, None) / 'visualization' / dataset['name']
+    else:
+        paths['weights'] = models / f'net_g_{iteration}.pth'
+    if sweep.measure.lpips_weights:
+        paths['lpips weights'] = Path(sweep.measure.lpips_weights).expanduser()
+    return paths, dataset
+
+
+def _record_inputs(sweep: Sweep, run: Run, iteration: int | None, stages: dict[str, Any], seen: Fingerprints) -> None:
+    """Save the stages with any missing fingerprints. Existing ones are kept, to reveal changes during inference."""
+    (paths, dataset), recorded = _inputs_of(sweep, run, iteration), stages.get(_INPUTS, {})
+    if 'restored' not in stages:
+        paths.pop('frames', None)
+    inputs = {key: found for key, path in paths.items() if (found := recorded.get(key) or seen.record(path, dataset))}
+    _write_stages(sweep, run, iteration, {**stages, _INPUTS: inputs})
+
+
+def _write_stages(sweep: Sweep, run: Run, iteration: int | None, stages: dict[str, Any]) -> None:
+    if stages != _read_stages(sweep, run, iteration):
+        path = sweep.metrics_file(run, iteration).with_name(_STAGES)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        write_atomic(path, format_json(stages).encode())
+
+
+def dataset_options(sweep: Sweep, run: Run) -> dict[str, Any]:
+    """Return the options of a run's test set, with resolved paths."""
+    datasets = copy.deepcopy(test_options(sweep, run, None)['datasets'])
+    resolve_output_paths(datasets, sweep.root)
+    return next(iter(datasets.values()))
+
+
+def test_options(sweep: Sweep, run: Run, iteration: int | None) -> dict[str, Any]:
+    """Return the test options for evaluating a run's checkpoint at the given iteration."""
+    assert run.test is not None
+    options = dict(run.test)
+    if iteration is not None:
+        weights = f'experiments/{run.experiment}/models/net_g_{iteration}.pth'
+        options['path'] = {**options['path'], 'pretrain_network_g': weights}
+        options['name'] = f'{run.name}_{iteration}'
+    return options
+
+
+def results_folder(sweep: Sweep, run: Run, iteration: int | None) -> Path:
+    """Return the output folder for the frames restored with a given checkpoint."""
+    return sweep.root / 'results' / test_options(sweep, run, iteration)['name']
+
+
+def write_option_file(path: Path, options: Any) -> None:
+    """Write options to a YAML file, skipping the write if the file is already up to date."""
+    text = yaml.safe_dump(dict(options), sort_keys=False, allow_unicode=True).encode()
+    if not path.is_file() or path.read_bytes() != text:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        write_atomic(path, text)
+
+
+def _digest(sweep: Sweep, case: Case, run: Run, iteration: int | None, stage: Stage) -> str:
+    """Return a hash of all settings that affect the output of an evaluation stage (inference or metrics)."""
+    options = test_options(sweep, run, iteration)
+    if stage != 'measured':
+        return digest_of(options)
+    measure = {name: value for name, value in vars(sweep.measure).items() if name not in _UNHASHED}
+    return digest_of([options, measure, case.name])
+
+
+def _read_stages(sweep: Sweep, run: Run, iteration: int | None) -> dict[str, Any]:
+    """Return the evaluation progress saved for a checkpoint. A corrupt progress file is treated as missing."""
+    path = sweep.metrics_file(run, iteration).with_name(_STAGES)
+    try:
+        content = read_json(path) if path.exists() else {}
+        if isinstance(content, dict) and _INPUTS in content:
+            read_content(content[_INPUTS], dict[str, dict[str, str]])
+    except DataError:
+        return {}
+    return content if isinstance(content, dict) else {}

@@ -1,0 +1,88 @@
+"""Tests that the sweeps in options/sweep match the paper's tables and have valid options."""
+
+import pytest
+
+from dlvr_plugin.core.user_modules import load_user_classes
+from dlvr_plugin.options.find_problems import find_problems
+from dlvr_plugin.tools.sweep.cases import make_plan
+from dlvr_plugin.tools.sweep.sweep_file import read_sweep_file
+from tests.helpers import REPOSITORY
+from tests.own_classes import forgetting_classes
+
+FILES = sorted((REPOSITORY / 'options/sweep').glob('*.yml'))
+TRADEOFF = [('VGG', (1, 100, 400)), ('Adv+VGG', (1, 100, 400)), ('Ours', (1, 3, 10))]  # pixel loss weights
+ROWS = {  # rows of the paper's tables, except for tradeoff; the small sweeps use LPIPS instead of VGG
+    'table2': ['Pretrained', 'Ours w/o L_C', 'Ours'],
+    'table4': [
+        'Pretrained',
+        'Pretrained w/ VGG',
+        'Our T w/ Adv+VGG',
+        'Ours w/o L_C',
+        'Ours w/o L_R',
+        'Ours w/o new fake',
+        'Ours w/o init T',
+        'Ours',
+    ],
+    'table5': ['Pretrained', 'Ours w/o L_C', 'Ours'],
+    'table6': ['First', 'Second', 'Third', 'Last', 'All'],
+    'table7': ['L_C + L_R', '10 L_C + L_R', '100 L_C + L_R', 'L_C + 10 L_R', 'L_C + 100 L_R'],
+    'figure6': ['Ours', 'Adv+VGG'],
+    'tradeoff': [f'{method}@{weight}' for method, weights in TRADEOFF for weight in weights],
+}
+PAPER_SWEEPS = [path for path in FILES if path.stem.split('_')[0] in ROWS and path.stem != 'table4_EDVR_M_small']
+
+
+@pytest.fixture
+def plan_of(monkeypatch, tmp_path):
+    monkeypatch.chdir(REPOSITORY)  # base paths are relative to the repository root
+    return lambda path: make_plan(read_sweep_file(path), tmp_path)
+
+
+@pytest.mark.parametrize('path', PAPER_SWEEPS, ids=lambda path: path.stem)
+def test_case_names_match_paper_tables(plan_of, path):
+    rows = ROWS[path.stem.split('_')[0]]
+    if path.stem not in ROWS:
+        rows = [name.replace('VGG', 'LPIPS') for name in rows]
+    assert [case.name for case in plan_of(path).sweep.cases] == rows
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize('path', FILES, ids=lambda path: path.stem)
+def test_all_runs_have_valid_options(plan_of, path):
+    runs = plan_of(path).runs.values()
+    found = [each for run in runs for each in ((run.training, True), (run.test, False)) if each[0] is not None]
+    with forgetting_classes(REPOSITORY / 'options'), forgetting_classes(REPOSITORY / 'scripts'):
+        loaded = None
+        for options, is_train in found:
+            if (imports := options.document.value.get('imports', ())) != loaded:
+                load_user_classes(loaded := imports)
+            assert find_problems(options.document.value, is_train=is_train)[1] == []
+
+
+@pytest.mark.parametrize(
+    ('file', 'case', 'key', 'value'),
+    [
+        ('table4', 'Ours w/o L_C', ('discriminative_opt', 'content_weight'), 0.0),
+        ('table4', 'Ours w/o new fake', ('discriminative_opt', 'fake'), 'generated'),
+        ('table6', 'Third', ('discriminative_opt', 'layers'), [3]),
+        ('table7', 'L_C + 100 L_R', ('discriminative_opt', 'relation_weight'), 100.0),
+        ('baselines_EDSR_small', 'Our T w/ Adv+VGG@0.05', ('adversarial_opt', 'weight'), 0.05),
+        ('last_layer_EDSR_small', 'Last@10', ('pixel_opt', 'loss_weight'), 10.0),
+        ('tradeoff_EDSR_small', 'Adv+LPIPS@400', ('pixel_opt', 'loss_weight'), 400.0),
+    ],
+)
+def test_bundled_sweep_cases_set_expected_training_options(plan_of, file, case, key, value):
+    plan = plan_of(REPOSITORY / f'options/sweep/{file}.yml')
+    found = next(each for each in plan.sweep.cases if each.name == case).runs[0].options['train']
+    for part in key:
+        found = found[part]
+    assert found == value
+
+
+@pytest.mark.parametrize('file', ['figure6', 'figure6_small'])
+def test_figure6_sweeps_save_at_least_five_checkpoints(plan_of, file):
+    """Every checkpoint must be kept for evaluation, and there must be enough of them to plot a curve."""
+    for case in plan_of(REPOSITORY / f'options/sweep/{file}.yml').sweep.cases:
+        options = case.runs[0].options
+        assert options['logger'].get('keep_last') is None
+        assert options['train']['total_iter'] / options['logger']['save_checkpoint_freq'] >= 5
