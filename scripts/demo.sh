@@ -26,11 +26,12 @@ done
 cd "$(dirname "$0")/.."
 source scripts/setup_env.sh
 export DLVR_NEXT=0  # this script runs the next steps itself
-pairs=('paper method:pretrained' 'learned loss:pretrained')
 logs=results/demo_logs textures=datasets/demo_textures
 mkdir -p "$logs"
 
 export OMP_NUM_THREADS=${OMP_NUM_THREADS:-1}  # the networks are too small to profit from more
+# Let glibc reuse freed tensors instead of returning their pages to the system after every operator.
+export MALLOC_MMAP_THRESHOLD_=33554432 MALLOC_TRIM_THRESHOLD_=268435456
 
 # Background jobs ignore Ctrl-C, and must also end if another step fails.
 trap 'kill $(jobs -p) 2>/dev/null || true' EXIT
@@ -61,7 +62,6 @@ if [ ! -d datasets/demo ]; then "$PYTHON" scripts/data_preparation/make_demo_cli
   --lq-source datasets/demo/train_sharp_bicubic/X4 --lq-target datasets/demo/train_sharp_bicubic_X4.lmdb
 
 printf '\n== Phase 1: pretrain the generator, a small EDVR (x4), with a pixel loss\n'
-start 0_samples -m dlvr_plugin.cli data show options/demo/2_finetune_loss.yml --out results/demo_samples.png
 start 1_pretrain -m basicsr.train -opt options/demo/1_pretrain.yml --force_yml "manual_seed=$seed"
 finish
 
@@ -76,19 +76,11 @@ printf '\n== Test both results on held-out clips of fur, grass and gravel\n'
 for name in 3_test_{paper,loss}; do start "$name" -m basicsr.test -opt "options/demo/$name.yml"; done
 finish
 
-printf '\n== Compare the three models, and restore a held-out clip to a video file\n'
-start 4_restore -m dlvr_plugin.cli restore datasets/demo/train_sharp_bicubic/X4/000 --fps 24 \
-  --model experiments/demo_2_finetune_loss/models/net_g_latest.pth -o results/demo_restored.mp4 --force
-"$PYTHON" -m dlvr_plugin.cli evaluate --gt $textures --out results/demo_textures \
-  --metrics lpips sharpness psnr ssim tof grid --missing leave-out ${lpips[@]+"${lpips[@]}"} --results \
+printf '\n== Compare the three models\n'
+start 4_evaluate -m dlvr_plugin.cli evaluate --gt $textures --out results/demo_textures --jobs 1 \
+  --metrics lpips psnr --missing leave-out ${lpips[@]+"${lpips[@]}"} --results \
   pretrained=results/demo_3_test_pretrained/visualization/textures \
   'paper method=results/demo_3_test_paper/visualization/textures' \
   'learned loss=results/demo_3_test_loss/visualization/textures'
-for clip in fur grass gravel; do
-  start "5_$clip" -m dlvr_plugin.cli figure crops --evaluation results/demo_textures --clip $clip --frame 10 \
-    --box 8 8 112 144 --out results/demo_$clip.png
-done
-"$PYTHON" -m dlvr_plugin.cli report results/demo_textures --title 'Demo' --pairs "${pairs[@]}"
 finish
-
-"$PYTHON" scripts/demo_summary.py "${pairs[@]}"
+"$PYTHON" scripts/demo_summary.py

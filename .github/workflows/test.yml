@@ -48,6 +48,7 @@ jobs:
         run: |
           python -m venv .venv
           bash scripts/test.sh
+          bash scripts/test.sh --slow
 
   lower-bounds:
     if: github.event_name != 'schedule'

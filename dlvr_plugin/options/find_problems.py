@@ -52,22 +52,8 @@ def _find_wrong_numbers(opt: Mapping[str, Any], num_gpu: int | None) -> Iterator
                     yield (name, key), f'must be at most {limit}, got {show_number(value)}.'
     if 'train' in opt:
         yield from _check_schedules(opt['train'])
-        yield from _check_queue(opt, num_gpu)
     if val := opt.get('val'):
         yield from _check_best(val, opt['datasets'])
-
-
-def _check_queue(opt: Mapping[str, Any], num_gpu: int | None) -> Iterator[tuple[KeyPath, str]]:
-    """Check Real-ESRGAN's pool of samples. Without a launcher, one process has the batches of all GPUs."""
-    model = str(opt.get('model_type')).removesuffix('_basicsr')
-    if model in ('RealESRGANModel', 'RealESRNetModel') and opt.get('high_order_degradation', True):
-        gpus = num_gpu and (num_gpu if opt['num_gpu'] == 'auto' else opt['num_gpu'])
-        size, batch = opt.get('queue_size', 180), opt['datasets']['train']['batch_size_per_gpu'] * (gpus or 1)
-        if size % batch:
-            yield (
-                ('queue_size',),
-                f'must be a multiple of the batch size ({batch}), got {size}. Set it to {size + -size % batch}.',
-            )
 
 
 def _check_schedules(train: Mapping[str, Any]) -> Iterator[tuple[KeyPath, str]]:

@@ -55,17 +55,18 @@ path:
   resume_state: ~
 
 train:
-  ema_decay: 0.98
+  freeze_g: all_but_reconstruction  # skips the slow backward pass of the alignment
+  ema_decay: 0.95
   optim_g:
     type: Adam
-    lr: !!float 4e-4
+    lr: !!float 1e-3
     betas: [0.9, 0.99]
   scheduler:
     type: CosineAnnealingRestartLR
-    periods: [1000]
+    periods: [400]
     restart_weights: [1]
     eta_min: !!float 1e-6
-  total_iter: 1000
+  total_iter: 400
   warmup_iter: -1
   pixel_opt:
     type: L1Loss
@@ -74,7 +75,7 @@ train:
     type: LearnedPerceptualLoss
 
 val:
-  val_freq: 300
+  val_freq: 150
   save_img: false
   pbar: false
   missing: leave-out  # if the LPIPS weights (233 MB) cannot be downloaded, continue without LPIPS
@@ -87,6 +88,6 @@ val:
       crop_border: 8
 
 logger:
-  print_freq: 100
-  save_checkpoint_freq: 300
+  print_freq: 50
+  save_checkpoint_freq: 150
   use_tb_logger: true

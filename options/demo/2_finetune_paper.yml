@@ -52,17 +52,20 @@ network_g:
 
 network_t:
   type: LossNetT
+  num_feat_classifier: 64
 
 path:
   pretrain_network_g: experiments/demo_1_pretrain/models/net_g_latest.pth
+  pretrain_network_t: dlvr_plugin/losses/bundled_t.safetensors  # saves most of T's own phase
   strict_load_g: true
   resume_state: ~
 
 train:
-  ema_decay: 0.98
+  freeze_g: all_but_reconstruction  # skips the slow backward pass of the alignment
+  ema_decay: 0.95
   optim_g:
     type: Adam
-    lr: !!float 4e-4
+    lr: !!float 1e-3
     betas: [0.9, 0.99]
   optim_t:
     type: Adam
@@ -70,20 +73,23 @@ train:
     betas: [0.9, 0.99]
   scheduler:  # for G; counts from the start of alternating training
     type: CosineAnnealingRestartLR
-    periods: [400]
+    periods: [250]
     restart_weights: [1]
     eta_min: !!float 1e-6
   scheduler_t:
     type: MultiStepLR
     milestones: [1000000]  # after the last iteration, so the learning rate stays constant
     gamma: 0.5
-  total_iter: 520
-  init_t_iters: 120
+  total_iter: 260
+  init_t_iters: 10
   warmup_iter: -1
   pixel_opt:
     type: HuberLoss
-    loss_weight: 8.0  # reduces color drift; the paper uses 1
+    loss_weight: 3.0  # reduces color drift; the paper uses 1
     delta: 0.01
+  perceptual_opt:  # not in the paper; it removes the grid
+    type: AntialiasingLoss
+    loss_weight: 0.03
   discriminative_opt:
     content_weight: 1.0
     relation_weight: 1.0
@@ -96,7 +102,7 @@ train:
     random_shift: 16
 
 val:
-  val_freq: 300
+  val_freq: 150
   save_img: false
   pbar: false
   missing: leave-out  # if the LPIPS weights (233 MB) cannot be downloaded, continue without LPIPS
@@ -110,5 +116,5 @@ val:
 
 logger:
   print_freq: 40
-  save_checkpoint_freq: 300
+  save_checkpoint_freq: 150
   use_tb_logger: true

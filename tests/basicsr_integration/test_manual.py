@@ -56,7 +56,7 @@ def prepare(tmp_path_factory, side):
     """Return a folder in which the preparation commands of the manual have run."""
     root = tmp_path_factory.mktemp('manual')
     write_published_layouts(root / 'datasets', side)
-    for name in ('options', 'scripts'):
+    for name in ('dlvr_plugin', 'options', 'scripts'):
         (root / name).symlink_to(REPOSITORY / name)
     pages = ('docs/train.md', 'docs/tutorial.md')
     with pytest.MonkeyPatch.context() as patch:

@@ -93,6 +93,22 @@ def dlvr(tmp_path, monkeypatch, host_log):
     return run
 
 
+@pytest.mark.parametrize('method', ['paper', 'loss'])
+def test_both_methods_train_and_test_with_basicsr_scripts(clip_root, tmp_path, python, method):
+    opt = training_options(clip_root, 'window')
+    test = as_host_model({**options_to_test(opt, 'experiments/tiny/models/net_g_latest.pth'), 'train': {}})
+    del test['train']
+    test['path']['param_key_g'] = 'params_ema'
+    if method == 'loss':
+        as_host_model(opt)['train']['perceptual_opt'] = {'type': 'LearnedPerceptualLoss'}
+        opt['datasets']['train']['gt_frames'] = 'middle'
+    trained = python('-m', 'basicsr.train', '-opt', write_options(opt, tmp_path / 'train.yml'))
+    tested = python('-m', 'basicsr.test', '-opt', write_options(test, tmp_path / 'test.yml'))
+    assert re.search(r'iter: +4,.*' + ('l_percep' if method == 'loss' else 'l_g_content'), trained)
+    assert metrics_in(tested) == metrics_in(trained) != []
+    assert len(frames_in(tmp_path / 'results')) == 10
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize('kind', ['window', 'recurrent', 'image'])
 def test_basicsr_scripts_and_dlvr_commands_produce_same_results(clip_root, tmp_path, python, dlvr, kind):

@@ -12,8 +12,7 @@ from basicsr.utils import dist_util
 
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.options.find_problems import find_problems
-from tests.helpers import REPOSITORY, read_options
+from tests.helpers import REPOSITORY
 
 TASK = {'SLURM_PROCID': '3', 'SLURM_LOCALID': '0', 'SLURM_NTASKS': '5', 'SLURM_NODELIST': 'a,b', 'SLURM_JOB_ID': '7'}
 
@@ -77,10 +76,3 @@ def test_job_script_requeues_only_before_the_time_limit(end):
 def test_error_of_the_machine_gets_advice(host_log, error, advice):
     assert exit_code_of(Mock(side_effect=error)) == 1
     assert advice in host_log[-1]
-
-
-@pytest.mark.parametrize('gpus', [0, 1, 2, 3, 4, 8])
-def test_pool_of_real_esrgan_must_fit_the_total_batch(gpus):
-    opt = read_options(REPOSITORY / 'options/train/RealESRGAN/train_realesrgan_x4plus_LearnedLoss.yml')
-    opt['num_gpu'] = 'auto'
-    assert [each.key for each in find_problems(opt, is_train=True, num_gpu=gpus)[1]] == [('queue_size',)] * (gpus == 3)

@@ -10,7 +10,7 @@ from torch.nn.parallel import DistributedDataParallel
 from torch.utils.data import DataLoader
 
 from dlvr_plugin.basicsr_integration.patch import Function, patches, replace_everywhere
-from dlvr_plugin.core.basicsr_api import from_basicsr
+from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger
 
 RealESRGANModel = from_basicsr('models.realesrgan_model', 'RealESRGANModel')
 RealESRNetModel = from_basicsr('models.realesrnet_model', 'RealESRNetModel')
@@ -74,13 +74,15 @@ def _keep_filters_on_cpu(original: Function, self: BaseModel, opt: dict[str, Any
 
 
 @patches(
-    'the Real-ESRGAN models allocate their pool of samples on CUDA even on a CPU',
+    'the Real-ESRGAN models allocate their pool of samples on CUDA even on a CPU, and reject most batch sizes',
     (RealESRGANModel, '_dequeue_and_enqueue', 'e9863aea102173ad'),
     (RealESRNetModel, '_dequeue_and_enqueue', 'e9863aea102173ad'),
 )
 def _keep_pool_on_cpu(original: Function, self: BaseModel) -> None:
-    # BasicSR checks that the size is a multiple of the batch size only when it allocates the pool itself.
-    if self.device.type == 'cpu' and not hasattr(self, 'queue_lr') and self.queue_size % len(self.lq) == 0:
+    if not hasattr(self, 'queue_lr') and (missing := -self.queue_size % len(self.lq)):
+        self.queue_size += missing
+        get_logger().warning(f'Raised queue_size to {self.queue_size}, a multiple of the batch size {len(self.lq)}.')
+    if self.device.type == 'cpu' and not hasattr(self, 'queue_lr'):
         self.queue_lr, self.queue_gt = (torch.zeros(self.queue_size, *each.shape[1:]) for each in (self.lq, self.gt))
         self.queue_ptr = 0
     original(self)

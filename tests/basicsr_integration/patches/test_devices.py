@@ -1,8 +1,11 @@
 """BasicSR's process group setup and built-in validation on a CPU."""
 
+from types import SimpleNamespace
+
 import pytest
 import torch
 from basicsr.models import build_model
+from basicsr.models.realesrgan_model import RealESRGANModel
 
 from dlvr_plugin.basicsr_integration.patches.launchers import init_dist_pytorch
 from tests.helpers import as_host_model, make_test_set
@@ -44,3 +47,12 @@ def test_basicsr_validation_runs_on_a_cpu(tmp_path, host_model):
         assert own.keys() == model.metric_results.keys() == {clip for clip, _ in clips}
         for clip, values in own.items():
             torch.testing.assert_close(values, model.metric_results[clip], rtol=0, atol=1e-4)
+
+
+@pytest.mark.parametrize(('batch', 'size'), [(5, 195), (24, 192), (36, 216)])
+def test_pool_of_real_esrgan_grows_to_fit_the_total_batch(batch, size, host_log):
+    frames = torch.zeros(batch, 3, 2, 2)
+    model = SimpleNamespace(device=frames.device, queue_size=192, lq=frames, gt=frames)
+    for _ in range(size // batch + 1):
+        RealESRGANModel._dequeue_and_enqueue(model)
+    assert (model.queue_ptr, len(model.queue_gt), len(host_log)) == (size, size, size != 192)

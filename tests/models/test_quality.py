@@ -1,0 +1,61 @@
+"""Both methods restore more of the ground truth's detail than L1 does, and only because of the matching gradient."""
+
+from functools import cache
+
+import pytest
+import skimage.data
+import torch
+import torch.nn.functional as F
+from basicsr.models import build_model
+
+from dlvr_plugin.method.paper.feature_matching import FeatureMatching
+
+PHOTO = torch.tensor(skimage.data.gravel()).expand(1, 3, -1, -1) / 255
+BLURRY = F.interpolate(F.avg_pool2d(PHOTO, 4), scale_factor=4, mode='bicubic')
+ADAM = {'type': 'Adam', 'lr': 4e-3}
+
+
+def detail(image):
+    """Return the local amplitude of the Laplacian, which no loss optimizes directly."""
+    return F.avg_pool2d((image[..., 1:-1, 1:-1] - F.avg_pool2d(image, 3, 1)).square(), 8).sqrt()
+
+
+def options_for(method):
+    train = {'optim_g': dict(ADAM), 'scheduler': {'type': 'MultiStepLR', 'milestones': [999]}, 'ema_decay': 0.9}
+    opt = {'model_type': 'SRModel', 'is_train': True, 'dist': False, 'num_gpu': 0, 'scale': 1, 'path': {}}
+    opt['network_g'] = {'type': 'SRVGGNetCompact', 'num_feat': 12, 'num_conv': 1, 'upscale': 1}
+    if method == 'paper':
+        opt |= {'model_type': 'DiscriminativeSpaceModel', 'host_model': 'SRModel'}
+        opt['network_t'] = {'type': 'LossNetT', 'num_feat': [16, 16, 32, 32], 'num_feat_classifier': 16}
+        return {**opt, 'train': {**train, 'optim_t': dict(ADAM), 'init_t_iters': 0}}
+    loss = {'type': 'LearnedPerceptualLoss', 'random_shift': 4} if method == 'loss' else None
+    return {**opt, 'train': {**train, 'pixel_opt': {'type': 'L1Loss'}, 'perceptual_opt': loss}}
+
+
+def detail_error(method, seed=0):
+    """Train on the top of the photograph, and return the error of the detail in its bottom."""
+    torch.manual_seed(seed)
+    model = build_model(options_for(method))
+    for iteration, corners in enumerate(torch.randint(256, (200, 2, 2)).tolist(), 1):
+        lq, gt = (torch.cat([each[..., y : y + 36, x : x + 36] for y, x in corners]) for each in (BLURRY, PHOTO))
+        model.feed_data({'lq': lq, 'gt': gt})
+        model.optimize_parameters(iteration)
+    return (detail(model.net_g_ema(BLURRY[..., 384:, :])) - detail(PHOTO[..., 384:, :])).abs().mean().item()
+
+
+@cache
+def limit():
+    return 0.8 * detail_error('L1')
+
+
+@pytest.mark.parametrize('method', ['paper', 'loss'])
+def test_method_comes_closer_to_the_true_detail_than_l1(method):
+    assert detail_error(method) < limit()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize('method', ['paper', 'loss'])
+def test_gain_disappears_without_the_matching_gradient(method, monkeypatch):
+    matching = FeatureMatching.__call__
+    monkeypatch.setattr(FeatureMatching, '__call__', lambda *args, **kwargs: (0 * matching(*args, **kwargs)[0], None))
+    assert detail_error(method) > limit()
