@@ -239,18 +239,15 @@ def format_api() -> str:
 
 def format_results(page: str = 'docs/results.md') -> str:
     """Return a page of results, in which the table after each comment ``<!-- table: FILE -->`` shows that CSV file."""
-    sys.path.insert(0, str(folder := ROOT / 'scripts/benchmarks/quality'))
-    from tables import rating_table, read_csv, score_table
+    sys.path.insert(0, str(ROOT / 'scripts/benchmarks/quality'))
+    from doc_tables import doc_table
 
-    def table(match: re.Match[str]) -> str:
-        format_rows = rating_table if match[2].endswith('ratings.csv') else score_table
-        text = format_rows(read_csv(folder / 'results' / match[2])).replace('± ', '±')  # narrow cells wrap at spaces
-        return f'{match[1]}\n\n{text}\n'
-
-    return re.sub(r'(<!-- table: (\S+) -->)\n+(?:\|.*\n)*\n*', table, (ROOT / page).read_text('utf-8'))
+    pattern, text = r'(<!-- table: (\S+)(?: (\w+))? -->)\n+(?:\|.*\n)*\n*', (ROOT / page).read_text('utf-8')
+    return re.sub(pattern, lambda match: f'{match[1]}\n\n{doc_table(match[2], match[3])}\n', text)
 
 
 GENERATED = {
+    'README.md': lambda: format_results('README.md'),
     'docs/results.md': format_results,
     'docs/ablations.md': lambda: format_results('docs/ablations.md'),
     'docs/pretrained.md': lambda: format_results('docs/pretrained.md'),

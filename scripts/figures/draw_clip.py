@@ -1,67 +1,65 @@
-"""Generate clip.webp, an animation of BasicVSR before and after fine-tuning with both methods.
+"""Generate clip.webp, an animation of the official BasicVSR and both shipped models.
 
-The clip is 000 of REDS (Nah et al., CC BY 4.0). These commands train our loss for 1,000 iterations, and the paper's
-method for 4,500:
-
-    python scripts/benchmarks/quality/run.py video --seeds 1
-    python -m basicsr.train -opt options/published/train_BasicVSR_paper_short.yml
-    python scripts/figures/draw_clip.py experiments/train_BasicVSR_paper_short experiments/benchmark_video_*_Ours-*seed1
+The clip is 020 of REDS4 (Nah et al., CC BY 4.0). Run scripts/benchmarks/quality/whole_clips.py first.
 """
 
 import argparse
+import sys
 from pathlib import Path
 
+import cv2
 import numpy as np
-import torch
-from basicsr.archs.basicvsr_arch import BasicVSR
 from PIL import Image
 
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.clips.images import draw_label, line_up
-from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
-from dlvr_plugin.weights.checkpoint import read_weights
+from dlvr_plugin.weights.model_zoo import resolve_weights
 
-TARGET = Path(__file__).resolve().parents[2] / 'docs/images/clip.webp'
-CLIPS = Path('datasets/benchmark/video/REDS/gt')
-OFFICIAL = Path('experiments/pretrained_models/BasicVSR/BasicVSR_REDS4-543c8261.pth')
-TOP, LEFT, HEIGHT, WIDTH, MARGIN, ZOOM = 156, 468, 128, 104, 48, 2
-
-
-@torch.no_grad()
-def restore(frames: np.ndarray, weights: Path, key: str) -> np.ndarray:
-    """Downsample RGB frames (T, H, W, 3) and restore them."""
-    net = BasicVSR(num_block=30)
-    net.load_state_dict(read_weights(weights, key))
-    low = round_to_eight_bits(bicubic_downsample(torch.from_numpy(frames).permute(0, 3, 1, 2) / 255, 4))
-    return (255 * net(low[None])[0].clamp(0, 1)).round().byte().permute(0, 2, 3, 1).numpy()
+ROOT = Path(__file__).resolve().parents[2]
+CLIPS, RESTORED = Path('datasets/benchmark/whole_clips/REDS'), Path('results/benchmark/whole_clips/frames/REDS')
+MODELS = {
+    'Official BasicVSR': 'basicvsr-reds',
+    "The paper's method": 'basicvsr-paper',
+    'Our variant': 'basicvsr-learned',
+}
+FRAMES, TOP, LEFT, HEIGHT, WIDTH, ZOOM = (88, 95), 64, 866, 130, 212, 2
 
 
-def panel(title: str, frame: np.ndarray) -> np.ndarray:
-    """Return a magnified frame without its margin, below a label."""
-    label = draw_label(title)
-    label = np.pad(label, ((0, 0), (0, WIDTH * ZOOM - label.shape[1]), (0, 0)), 'edge')
-    return np.vstack((label, frame[MARGIN:-MARGIN, MARGIN:-MARGIN].repeat(ZOOM, 0).repeat(ZOOM, 1)))
+def panels(title: str, folder: Path) -> list[np.ndarray]:
+    """Return the magnified RGB crop of each frame, below a label. The crop follows the shaking camera."""
+    truth, frames = (list(ClipReader(each).read_frames('020', *FRAMES)) for each in (CLIPS / 'gt', folder))
+    template = truth[len(truth) // 2][TOP : TOP + HEIGHT, LEFT : LEFT + WIDTH]
+    corners = (cv2.minMaxLoc(cv2.matchTemplate(each, template, cv2.TM_SQDIFF))[2] for each in truth)
+    crops = [
+        each[y : y + HEIGHT, x : x + WIDTH, ::-1].repeat(ZOOM, 0).repeat(ZOOM, 1)
+        for each, (x, y) in zip(frames, corners, strict=True)
+    ]
+    label = draw_label(title, 26)
+    label = np.pad(label, ((0, 0), (0, crops[0].shape[1] - label.shape[1]), (0, 0)), 'edge')
+    return [np.vstack((label, crop)) for crop in crops]
 
 
 def main() -> None:
     """Write the animation to docs/images. It plays forward and then backward."""
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument('paper', type=Path, help="experiment folder of the paper's method")
-    parser.add_argument('loss', type=Path, help='experiment folder of LearnedPerceptualLoss')
-    args = parser.parse_args()
-    frames = np.stack(list(ClipReader(CLIPS).read_frames('000')))
-    truth = frames[:, TOP - MARGIN : TOP + HEIGHT + MARGIN, LEFT - MARGIN : LEFT + WIDTH + MARGIN, ::-1].copy()
-    clips = {
-        'BasicVSR': restore(truth, OFFICIAL, 'params'),
-        "The paper's method": restore(truth, args.paper / 'models/net_g_latest.pth', 'params_ema'),
-        'Our variant': restore(truth, args.loss / 'models/net_g_latest.pth', 'params_ema'),
-        'Ground truth': truth,
+    argparse.ArgumentParser(description=__doc__).parse_args()
+    sys.path.insert(0, str(ROOT / 'scripts/benchmarks/quality'))
+    from clip_sets import restore_set
+    from whole_clips import TASK
+
+    folders = {
+        title: restore_set(TASK, resolve_weights(name), CLIPS, RESTORED, 'cpu') for title, name in MODELS.items()
     }
-    images = [
-        Image.fromarray(line_up([panel(title, clip[index]) for title, clip in clips.items()]))
-        for index in (*range(len(truth)), *range(len(truth) - 2, 0, -1))
-    ]
-    images[0].save(TARGET, save_all=True, append_images=images[1:], duration=160, loop=0, quality=92)
+    folders['Ground truth'] = CLIPS / 'gt'
+    frames = zip(*map(panels, folders, folders.values()), strict=True)
+    first, *rest = (Image.fromarray(np.vstack((line_up(each[:2]), line_up(each[2:])))) for each in frames)
+    first.save(
+        ROOT / 'docs/images/clip.webp',
+        save_all=True,
+        append_images=rest + rest[-2::-1],
+        duration=160,
+        loop=0,
+        quality=88,
+    )
 
 
 if __name__ == '__main__':

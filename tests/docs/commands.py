@@ -4,6 +4,7 @@ import argparse
 import contextlib
 import glob
 import io
+import os
 import re
 import shlex
 from collections.abc import Iterator
@@ -15,10 +16,12 @@ from dlvr_plugin import train as train_command
 from dlvr_plugin.cli import main as cli
 from dlvr_plugin.options.arguments import add_run_arguments
 from tests.helpers import REPOSITORY
+from tests.warm_python import run_python
 
 # Third-party programs in the docs, which are never run.
 _OTHERS = ('pip', 'source', 'tensorboard', 'curl', 'playwright', 'vspipe', 'mkdocs', 'cd')
 _RUNS = {'dlvr_plugin.train': train_command, 'dlvr_plugin.test': test_command}
+WITH_PLUGIN = "import dlvr_plugin, runpy, sys; runpy.run_module(sys.argv.pop(1), None, '__main__', True)"
 _BASICSR_SCRIPTS = ('basicsr.train', 'basicsr.test')
 
 
@@ -88,6 +91,8 @@ def run(command: str) -> int:
         return cli.main(words)
     if program == 'python' and words[0] == '-m' and words[1] in _RUNS:
         return _RUNS[words[1]].main(words[2:])
+    if program == 'python' and words[0] == '-m' and words[1] in _BASICSR_SCRIPTS:
+        return run_python(['-c', WITH_PLUGIN, *words[1:]], env={**os.environ, 'PYTHONPATH': str(REPOSITORY)}).returncode
     raise AssertionError(f'{command}: the tests cannot run {program}. Mark the block with <!-- needs: ... -->.')
 
 

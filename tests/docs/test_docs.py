@@ -17,7 +17,7 @@ from dlvr_plugin.options.find_problems import find_problems
 from dlvr_plugin.options.yaml_reader import read_file
 from dlvr_plugin.tools.sweep.cases import make_plan
 from dlvr_plugin.tools.sweep.sweep_file import read_sweep_file
-from tests.docs.commands import COMMAND_FLAGS, PARSERS, accept, run
+from tests.docs.commands import COMMAND_FLAGS, PARSERS, WITH_PLUGIN, accept, run
 from tests.docs.pages import BLOCKS, LANGUAGES, PAGES, REPOSITORY, anchors_of, blocks_of, links_of, prose_of, spans_of
 from tests.docs.workspace import CLIPS, make_workspace
 from tests.helpers import read_options, write_options
@@ -259,7 +259,7 @@ def test_custom_classes_page_trains_a_model(tmp_path):
             (tmp_path / block.recipe).write_text(block.code, encoding='utf-8')
     environment = {**os.environ, 'PYTHONPATH': str(REPOSITORY), 'DLVR_ROOT': str(tmp_path), 'OMP_NUM_THREADS': '1'}
     commands = [
-        ['-m', 'dlvr_plugin.cli', *shlex.split(command)[1:]]
+        ['-c', WITH_PLUGIN, *shlex.split(command.replace('dlvr ', 'python -m dlvr_plugin.cli '))[2:]]
         for block in blocks
         for command in (block.commands if block.language == 'bash' else ())
     ]

@@ -8,11 +8,15 @@ import torch
 import torch.nn.functional as F
 from basicsr.models import build_model
 
+from dlvr_plugin.inference.bundled_models import bundled_models
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching
+from dlvr_plugin.method.recipes.bundled_t import BUNDLED_T
+from dlvr_plugin.ops.resize import bicubic_downsample
+from dlvr_plugin.weights.checkpoint import read_checkpoint
 
 PHOTO = torch.tensor(skimage.data.gravel()).expand(1, 3, -1, -1) / 255
-BLURRY = F.interpolate(F.avg_pool2d(PHOTO, 4), scale_factor=4, mode='bicubic')
-ADAM = {'type': 'Adam', 'lr': 4e-3}
+SMALL, START = bicubic_downsample(PHOTO), bundled_models()['footage']  # trained with a pixel loss
+ADAM = {'type': 'Adam', 'lr': 5e-4}
 
 
 def detail(image):
@@ -22,11 +26,12 @@ def detail(image):
 
 def options_for(method):
     train = {'optim_g': dict(ADAM), 'scheduler': {'type': 'MultiStepLR', 'milestones': [999]}, 'ema_decay': 0.9}
-    opt = {'model_type': 'SRModel', 'is_train': True, 'dist': False, 'num_gpu': 0, 'scale': 1, 'path': {}}
-    opt['network_g'] = {'type': 'SRVGGNetCompact', 'num_feat': 12, 'num_conv': 1, 'upscale': 1}
+    opt = {'model_type': 'SRModel', 'is_train': True, 'dist': False, 'num_gpu': 0, 'scale': 4}
+    opt['network_g'], opt['path'] = read_checkpoint(START)['description']['network'], {'pretrain_network_g': START}
     if method == 'paper':
         opt |= {'model_type': 'DiscriminativeSpaceModel', 'host_model': 'SRModel'}
-        opt['network_t'] = {'type': 'LossNetT', 'num_feat': [16, 16, 32, 32], 'num_feat_classifier': 16}
+        opt['network_t'] = {'type': 'LossNetT', 'num_feat_classifier': 64}
+        opt['path']['pretrain_network_t'] = BUNDLED_T
         return {**opt, 'train': {**train, 'optim_t': dict(ADAM), 'init_t_iters': 0}}
     loss = {'type': 'LearnedPerceptualLoss', 'random_shift': 4} if method == 'loss' else None
     return {**opt, 'train': {**train, 'pixel_opt': {'type': 'L1Loss'}, 'perceptual_opt': loss}}
@@ -36,11 +41,14 @@ def detail_error(method, seed=0):
     """Train on the top of the photograph, and return the error of the detail in its bottom."""
     torch.manual_seed(seed)
     model = build_model(options_for(method))
-    for iteration, corners in enumerate(torch.randint(256, (200, 2, 2)).tolist(), 1):
-        lq, gt = (torch.cat([each[..., y : y + 36, x : x + 36] for y, x in corners]) for each in (BLURRY, PHOTO))
+    for iteration, corners in enumerate(torch.randint(64, (80, 2, 2)).tolist(), 1):
+        lq, gt = (
+            torch.cat([each[..., n * y : n * (y + 12), n * x : n * (x + 12)] for y, x in corners])
+            for each, n in ((SMALL, 1), (PHOTO, 4))
+        )
         model.feed_data({'lq': lq, 'gt': gt})
         model.optimize_parameters(iteration)
-    return (detail(model.net_g_ema(BLURRY[..., 384:, :])) - detail(PHOTO[..., 384:, :])).abs().mean().item()
+    return (detail(model.net_g_ema(SMALL[..., 96:, :])) - detail(PHOTO[..., 384:, :])).abs().mean().item()
 
 
 @cache
