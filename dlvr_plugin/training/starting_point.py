@@ -87,7 +87,9 @@ def check_starting_point(opt: Mapping[str, Any], net: nn.Module | None) -> Start
         restored = [_restore(net.eval(), spec, pair.lq, only_middle=not is_stored) for pair in pairs]
         if restored[0][0].shape == pairs[0].truth.shape:  # a custom model may prepare its input
             results = restored
-            gain = statistics.median(np.subtract(*(list(map(_psnr, pairs, each)) for each in (results, plain))))
+            gain = statistics.median(
+                _psnr(pair, a) - _psnr(pair, b) for pair, a, b in zip(pairs, results, plain, strict=True)
+            )
     if shift := _find_shift(pairs, results):
         if shift.late:
             return StartingPoint(gain, [f'{data["dataroot_lq"]} is out of step, by at least {shift}. {check}'])

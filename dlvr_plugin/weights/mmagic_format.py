@@ -59,9 +59,9 @@ def from_mmagic(content: Mapping[str, Any], wanted: Collection[str] = ()) -> dic
     if not _has_mmagic_names(state) or _has_mmagic_names(dict.fromkeys(wanted)):
         return None
     found = _generators_in(state)
-    if _has_mmagic_names(latest := content.get('ema_state_dict')):  # MMEngine's EMAHook swaps the two when it saves
+    if _has_mmagic_names(latest := content.get('ema_state_dict', {})):  # MMEngine's EMAHook saves them swapped
         found = {**_generators_in(latest), 'params_ema': found['params']}
-    if _has_mmagic_names(average := content.get('params_ema')):
+    if _has_mmagic_names(average := content.get('params_ema', {})):
         found['params_ema'] = _generators_in(average)['params']
     return found
 
