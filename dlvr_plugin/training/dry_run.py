@@ -42,6 +42,8 @@ def try_training(document: Document, root: Path) -> StartingPoint:
     """Like ``try_run`` for a training run, but also check that its starting weights fit its data."""
     with muted(), _prepared_training(document, root) as training, training.precision.suspended():
         model, opt = training.model, training.given.values
+        files = {key: value for key, value in training.opt['datasets']['train'].items() if isinstance(value, str)}
+        opt['datasets']['train'].update(files)  # a missing LMDB may have been replaced by its counterpart
         has_weights = opt['path'].get('pretrain_network_g') or opt['network_g']['type'] == 'SpandrelNet'
         return check_starting_point(opt, model.get_bare_model(model.net_g) if has_weights else None)
 

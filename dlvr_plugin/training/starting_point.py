@@ -72,12 +72,20 @@ def check_starting_point(opt: Mapping[str, Any], net: nn.Module | None) -> Start
         opt: The options of a training run.
         net: The generator with its starting weights. If it is None or has no ``ArchSpec``, only the pairs are checked.
     """
+    try:
+        return _compare(opt, net)
+    except Exception as error:  # custom classes may train well, although they cannot be called in this way
+        problem = str(error) if isinstance(error, UserError) else repr(error)
+        return StartingPoint(None, [f'The starting model could not be compared with the training pairs: {problem}'])
+
+
+def _compare(opt: Mapping[str, Any], net: nn.Module | None) -> StartingPoint:
     data, spec = opt['datasets']['train'], spec_of(opt.get('network_g'))
     is_stored = bool(data.get('dataroot_lq'))
     if (net is None and not is_stored) or not (pairs := _detailed_pairs(opt, spec)):
         return StartingPoint()
     results = plain = [[_upscaled(frame, pair.truth.shape) for frame in pair.lq] for pair in pairs]
-    check = 'Run dlvr data check on this option file, and make both versions start at the same frame.'
+    check = 'Make both versions start at the same frame. To list the affected clips, run dlvr data check FILE.yml.'
     if is_stored and statistics.median(map(_correlation, pairs, plain)) < _LEAST_CORRELATION:
         return StartingPoint(
             None, [f'{data["dataroot_lq"]} does not show the same frames as the ground truth. {check}']
@@ -92,7 +100,7 @@ def check_starting_point(opt: Mapping[str, Any], net: nn.Module | None) -> Start
             )
     if shift := _find_shift(pairs, results):
         if shift.late:
-            return StartingPoint(gain, [f'{data["dataroot_lq"]} is out of step, by at least {shift}. {check}'])
+            return StartingPoint(gain, [f'{data["dataroot_lq"]} is at least {shift}. {check}'])
         if gain is not None:
             cause = 'The pairs are misaligned, or the' if is_stored else 'The'
             found = f'The output of the starting model is about {shift}, so fine-tuning would report a false gain.'

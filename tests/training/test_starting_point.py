@@ -105,3 +105,9 @@ def test_default_depth_of_basicvsr_is_kept(monkeypatch):
 def test_grid_period_must_fit_the_scale(loss, scale, given, warns):
     problems = find_drowned_losses({'scale': scale, 'train': {'perceptual_opt': {'type': loss, **given}}})
     assert [f'grid_period: {scale}' in each.message for each in problems] == [True] * warns
+
+
+def test_network_that_cannot_be_checked_causes_only_a_warning():
+    assert dlvr('options new o --gt gt') == 0
+    (warning,) = check_starting_point(read_options(Path('o/1_pretrain.yml')), torch.nn.Linear(1, 1)).warnings
+    assert 'could not be compared' in warning

@@ -102,7 +102,7 @@ class SelfTrainingLoss(nn.Module):
         destination.update(self.learner.state_dict(prefix=prefix, keep_vars=keep_vars))
         getattr(destination, '_metadata', {}).get(prefix[:-1], {})['recipe'] = self.recipe
         name = getattr(self.learner, 'recipe_name', None)
-        if name is not None and not name.is_inference() and not self._is_name_overwritten():
+        if name is not None and not self._is_name_overwritten():
             self._exported_name = name, _version_of(name)
 
     def _is_name_overwritten(self) -> bool:
@@ -192,6 +192,8 @@ class SelfTrainingLoss(nn.Module):
 
 
 def _version_of(tensor: Tensor) -> int:
+    if tensor.is_inference():  # it has no version
+        return 0
     return private(tensor, '_version', 'you must call load_state_dict() after loading in place') or 0
 
 

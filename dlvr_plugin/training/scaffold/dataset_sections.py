@@ -129,7 +129,10 @@ def values_of_clips(
     shortest = statistics.median_low(sides.values()) if store.has_single_images else min(sides.values())
     crop = min(shortest, max(_LARGEST_CROP, smallest)) // step * step
     if crop < smallest:
-        raise DataError(f'Frame height and width must be at least {smallest} pixels, got {shortest}.')
+        raise DataError(
+            f'Frame height and width must be at least {smallest} pixels, got {shortest} in clip '
+            f'{min(sides, key=sides.__getitem__)}. Remove such clips, or prepare them with a smaller --downscale.'
+        )
     too_small = [key for key, side in sides.items() if side < crop or len(store.clips[key].frames) < num_frame]
     if len(too_small) == len(sides):  # the dataset then reports the required length
         too_small = []
