@@ -76,7 +76,7 @@ def main() -> None:
     write_outputs({PICTURE: image_bytes(PICTURE, images[len(images) // 2]), VIDEO: video_bytes(images + images[::-1])})
     means = {name: each['mean'] for name, each in read_evaluation(EVALUATION)['methods'].items()}
     files = f'  Picture: {PICTURE}\n  Video:   {VIDEO}'
-    print('\n== Results on three held-out clips\n', '\n'.join(describe(means)), '', files, '', NEXT_STEPS, sep='\n')
+    print('\n== Results on three test clips\n', '\n'.join(describe(means)), '', files, '', NEXT_STEPS, sep='\n')
 
 
 if __name__ == '__main__':

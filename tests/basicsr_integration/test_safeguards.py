@@ -188,3 +188,8 @@ def test_both_methods_train_without_patches(opt, python, tmp_path):
     output = python('-c', UNPATCHED, DLVR_PATCHES='0')
     assert all(name in output for name in ('l_g_content: ', 'l_percep: '))
     assert 'DLVR_PATCHES=0' in next(tmp_path.glob('paper/experiments/tiny/*.log')).read_text()
+
+
+def test_override_can_add_a_whole_section(entry_point, opt, host_log):
+    assert entry_point(opt, '--force_yml', 'train:perceptual_opt={type: AntialiasingLoss, loss_weight: 0.1}') == 0
+    assert any('l_g_percep' in line for line in host_log)

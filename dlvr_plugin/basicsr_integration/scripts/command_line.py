@@ -16,7 +16,7 @@ from dlvr_plugin.options.find_problems import check_options, find_problems, is_t
 from dlvr_plugin.options.given_options import GivenOptions
 from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
 from dlvr_plugin.options.output_paths import resolve_output_paths
-from dlvr_plugin.options.problems import OptionsError
+from dlvr_plugin.options.problems import OptionsError, value_at
 from dlvr_plugin.options.yaml_reader import Document, force, read_file
 
 
@@ -64,6 +64,15 @@ def adapt_argument(word: str) -> str:
         return word.replace('-rank', '_rank', 1)
     # --force_yml reads 1e-4 and -1 as strings. Outside of the train section, they may be names or paths.
     return re.sub(r'^(train:[\w:]+=)(?=.*[-eE])(-?\d+(\.\d*)?([eE][-+]?\d+)?)$', r'\1!!float \2', word)
+
+
+def read_forced_sections(opt: dict[str, Any], forced: Sequence[str]) -> None:
+    """Parse overrides such as ``train:pixel_opt={type: L1Loss}``, which BasicSR stores as strings."""
+    for key, _, text in (word.partition('=') for word in forced):
+        *path, name = key.strip().split(':')
+        if re.fullmatch(r'\{\s*\w+: .*\}', text) and value_at(opt, (*path, name)) == text:
+            force(parsed := Document('', {}), [f'section={text}'])
+            value_at(opt, tuple(path))[name] = parsed.value['section']
 
 
 def check_training_file(opt: Mapping[str, Any]) -> None:

@@ -20,6 +20,7 @@ from dlvr_plugin.basicsr_integration.scripts.command_line import (
     TolerantOptions,
     adapt_argument,
     check_training_file,
+    read_forced_sections,
     report_option_problems,
     warn_of_wrong_arguments,
 )
@@ -97,7 +98,8 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
     if root != Path(script_root):
         opt = PinnedOptions({**opt, 'root_path': str(root)})
     if rest:
-        apply_given_root(opt, rest[0].opt, getattr(rest[0], 'force_yml', None) or [])
+        read_forced_sections(opt, forced := getattr(rest[0], 'force_yml', None) or [])
+        apply_given_root(opt, rest[0].opt, forced)
     load_user_classes(opt.get('imports') or ())
     source = source_of(sys.modules.get(script['__name__']))
     reject_loop_options(opt, source, is_stock_loop=is_stock_loop)

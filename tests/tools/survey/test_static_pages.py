@@ -93,7 +93,7 @@ def test_participant_page_does_not_leak_other_tokens_or_keys(store):
 def test_collect_reads_or_names_every_file_in_a_folder(store, tmp_path, host_log):
     (sent := tmp_path / 'sent/first').mkdir(parents=True)
     command = ['survey', 'collect', str(store.path.parent), str(sent.parent)]
-    assert main(command) == 1
+    assert main(command) == 0
     for name in ('a.json', '../b.JSON', '../c.json.txt'):
         write_file(store, sent / name)
     for name in ('mail.zip', 'notes.txt'):

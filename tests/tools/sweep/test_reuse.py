@@ -2,7 +2,7 @@ import pytest
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InUseError
-from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
+from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside, lock_inside
 from dlvr_plugin.tools.sweep.cases import make_plan
 from dlvr_plugin.tools.sweep.reuse import find_reusable, reuse
 from dlvr_plugin.tools.sweep.run_state import is_trained
@@ -96,3 +96,10 @@ def test_reuse_replaces_the_curves_of_a_deleted_experiment(clip_root, finished):
     sweep.tb_folder(run).mkdir()
     reuse(sweep, run, other, source)
     assert (sweep.tb_folder(run) / 'events').read_text() == source.name
+
+
+def test_second_task_of_a_job_array_is_pointed_to_the_cluster_flag(clip_root, finished, monkeypatch, host_log):
+    monkeypatch.setenv('DLVR_ROOT', str(clip_root))
+    with FolderLock(lock_inside(finished.folder), finished.folder):
+        assert main(['sweep', 'run', str(write_tiny_sweep(clip_root, name='old'))]) == 1
+    assert '--cluster slurm' in host_log[-1]
