@@ -145,6 +145,8 @@ def _warn_of_hidden_fork(folder: Path) -> None:
     advice = f'set PYTHONPATH={forks[0].parent} or install the fork with pip install -e'
     if not (forks[0] / '__init__.py').is_file():
         advice = f'create the empty file {forks[0] / "__init__.py"}, and {advice}'
+    elif b'.version import' in (forks[0] / '__init__.py').read_bytes() and not (forks[0] / 'version.py').exists():
+        advice = f'run pip install --no-deps -e {forks[0].parent}, which also generates its version.py'
     # Avoid get_root_logger, because its first call determines whether the run gets a log file.
     logging.getLogger('basicsr').warning(
         f'dlvr_plugin: {forks[0]} is not used, because BasicSR was imported from {used[0]}. To use your copy, {advice}.'

@@ -46,7 +46,7 @@ def nearest_beside(path: Path) -> str:
     if not path.is_absolute() and (root / path).exists():
         return f' Did you mean {root / path}?'
     siblings = [each.name for each in path.parent.iterdir()] if path.parent.is_dir() else []
-    return nearest(path.name, siblings)
+    return nearest(path.name, (name for name in siblings if name.startswith('.') == path.name.startswith('.')))
 
 
 def why_not_a_folder(name: str) -> str:

@@ -68,6 +68,8 @@ class Safeguards:
         self.precision = Precision(
             model, amp=options.amp, channels_last=options.channels_last, compiled=options.networks_to_compile
         )
+        if options.amp:
+            self.logger.info(f'Training with mixed precision ({options.amp}).')
         for letter, scaler in self.precision.scalers.items():
             if state and letter in state.get('scalers', {}):
                 scaler.load_state_dict(state['scalers'][letter])

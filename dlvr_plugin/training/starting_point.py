@@ -33,8 +33,8 @@ _TIME_BONUS = 0.2  # in dB; a delay is the likelier cause if a panning camera ma
 _UNAUGMENTED = {'use_hflip': False, 'use_rot': False, 'random_reverse': False, 'flip_sequence': False}
 _PLAIN_CLIPS = {'interval_list': [1], 'moving_first_frame': 0.0, 'palindrome': False, 'gt_frames': 'all'}
 _DEGRADATIONS = (
-    'Use BI for REDS and BIx4 weights, BD_centered for the BDx4 weights of BasicVSR, IconVSR and BasicVSR++, BD for '
-    'TecoGAN and FRVSR, and realistic for models of real footage.'
+    'The right --degradation is BI for REDS and BIx4 weights, BD_centered for the BDx4 weights of BasicVSR, IconVSR '
+    'and BasicVSR++, BD for TecoGAN and FRVSR, and realistic for models of real footage.'
 )
 
 
@@ -117,7 +117,7 @@ def _describe_loss(opt: Mapping[str, Any], gain: float | None) -> Iterator[str]:
         unless = 'Unless it is a GAN model, its' if gain > -_TOLERATED_GAN_LOSS else 'Its'
         yield (
             f'The starting model is {-gain:.1f} dB worse than {baseline} on the training pairs. {unless} weights '
-            f'probably expect another degradation or value range. {_DEGRADATIONS}'
+            f'are poorly trained, or expect another degradation or value range. {_DEGRADATIONS}'
         )
 
 

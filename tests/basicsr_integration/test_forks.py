@@ -7,6 +7,7 @@ import pytest
 import torch
 from basicsr.data.data_util import generate_frame_indices
 
+from dlvr_plugin.basicsr_integration.registration import _warn_of_hidden_fork
 from dlvr_plugin.ops.frame_windows import window_indices
 from tests.basicsr_integration.conftest import INSTALLED
 from tests.conftest import make_clip
@@ -186,3 +187,9 @@ def test_fork_without_registries_warns_that_psnr_loss_drowns_the_learned_loss(ol
     train = {'pixel_opt': {'type': 'PSNRLoss'}, 'perceptual_opt': {'type': 'LearnedPerceptualLoss'}}
     code = f'import basicsr.losses, basicsr.models.base_model as m; m.BaseModel(dict(is_train=True, train={train}))'
     assert 'train.pixel_opt.type is PSNRLoss' in python('-c', code, path=[old_fork.parent])
+
+
+def test_fresh_checkout_of_basicsr_is_not_sent_to_pythonpath(old_fork, host_log):
+    (old_fork / '__init__.py').write_text('from .version import __version__')
+    _warn_of_hidden_fork(old_fork.parent)
+    assert 'version.py' in host_log[-1]

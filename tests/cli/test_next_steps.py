@@ -77,3 +77,9 @@ def test_all_suggested_commands_run_in_order(host_log, capsys):
     check, pretrain, train, *rest, _ = map(words_of, capsys.readouterr().out.splitlines()[1:])
     for command in ([*check, *short], [*pretrain, *short], [*train, *short, 'train:init_t_iters=1'], *rest):
         assert main(command) == 0, command
+
+
+def test_hidden_leftover_is_not_suggested_for_a_missing_dataset(host_log):
+    Path('.my_videos.lmdb.partial').mkdir()
+    assert main(['data', 'check', 'my_videos.lmdb']) == 1
+    assert 'partial' not in host_log[-1]
