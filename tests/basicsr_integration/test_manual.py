@@ -101,7 +101,9 @@ def run_script(python, file):
 
 
 def test_every_recommended_file_is_part_of_a_recipe():
-    assert set(re.findall(r'options/[\w/]+\.yml', TEXT)) == {file for pair in RECIPES for file in pair}
+    # The zoo's test files need no training.
+    recommended = {file for file in re.findall(r'options/[\w/]+\.yml', TEXT) if '_zoo_' not in file}
+    assert recommended == {file for pair in RECIPES for file in pair}
     assert {*REPOSITORY.glob('options/train/*/*LearnedLoss.yml')} < {REPOSITORY / train for train, _ in RECIPES}
 
 

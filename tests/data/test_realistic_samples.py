@@ -69,7 +69,7 @@ def test_samples_are_independent_of_worker_count_and_resume_point(clip_root):
 def test_invalid_degradation_type_is_rejected(clip_root):
     with pytest.raises(InvalidTypeError, match='clips.degradation.*got 3'):
         dataset_of(clip_root, 3)
-    with pytest.raises(InvalidValueError, match='degradation.type.*BI, BD, motion_blur'):
+    with pytest.raises(InvalidValueError, match='degradation.type.*BI, BD, .*motion_blur'):
         dataset_of(clip_root, {'type': 'BX'})
 
 

@@ -40,6 +40,7 @@ COMMAND_FLAGS = {
     for text in [
         *(parser.format_help() for parser in PARSERS.values()),
         *(path.read_text(encoding='utf-8') for path in REPOSITORY.glob('scripts/*/**/*.py')),
+        *re.findall('# Usage:.*', (REPOSITORY / 'scripts/test.sh').read_text(encoding='utf-8')),
     ]
     for flag in re.findall(r'--[a-z][\w-]*', text)
 }

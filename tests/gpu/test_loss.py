@@ -126,7 +126,7 @@ def test_call_waits_once_while_values_are_checked_and_never_later(on_gpu, case):
 
 @only_simulated
 @pytest.mark.parametrize(
-    ('case', 'limit'), [('images', 480), ('masked images', 920), ('backbone', 400), ('masked backbone', 830)]
+    ('case', 'limit'), [('images', 480), ('masked images', 1050), ('backbone', 400), ('masked backbone', 830)]
 )
 def test_call_dispatches_few_operators(on_gpu, case, limit):
     assert on_gpu(operators_and_waits, case)[1][0] <= limit

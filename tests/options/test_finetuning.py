@@ -51,7 +51,8 @@ def test_basicsr_checkpoint_needs_no_option_file(network, method):
     opt = generate(
         *pretrained(network), '--method', method, '--degradation', 'motion_blur' if 'hr_in' in network else 'BI'
     )
-    assert (network | {'type': network['type'].replace('VSR', 'VSRHead')}).items() <= opt['network_g'].items()
+    assert network.items() <= opt['network_g'].items()
+    assert ('spynet' in opt['train'].get('freeze_g', ())) == (network is BASICVSR)
     assert (
         (opt['model_type'] == 'DiscriminativeSpaceModel') == (method == 'paper') != ('perceptual_opt' in opt['train'])
     )
@@ -92,15 +93,15 @@ def test_wrong_choice_is_explained_and_nothing_is_written(host_log, flags, named
     ('network', 'name', 'flags', 'lr', 'expected'),
     [
         (COMPACT, 'net.pth', LOSS, 1e-4, []),
-        (COMPACT, '4x_BSRGAN.pth', LOSS, 4e-5, ['GAN model']),
-        (COMPACT, 'realesr-general-x4v3.pth', (), 1e-4, ['GAN model', 'optim_g.lr', '--degradation realistic']),
+        (COMPACT, '4x_BSRGAN.pth', LOSS, 4e-5, ['be a GAN']),
+        (COMPACT, 'realesr-general-x4v3.pth', (), 1e-4, ['be a GAN', 'optim_g.lr', '--degradation realistic']),
         (BASICVSR, 'net.pth', (), 1e-4, ['recurrent']),
         (BASICVSR, 'net.pth', LOSS, 4e-4, []),
     ],
 )
 def test_harmful_setup_causes_a_warning(host_log, network, name, flags, lr, expected):
     assert generate(*pretrained(network, name), *BI, *flags)['train']['optim_g']['lr'] == lr
-    parts = ('GAN model', 'optim_g.lr', '--degradation realistic', 'recurrent')
+    parts = ('be a GAN', 'optim_g.lr', '--degradation realistic', 'recurrent')
     assert [part for part in parts if part in ' '.join(host_log)] == expected
 
 
