@@ -8,10 +8,11 @@ source scripts/setup_env.sh
 
 if [ "${1:-}" = --slow ]; then
   shift
-  selection=slow report=build/slow_tests.xml
-  if is_windows; then echo 'Skipping the slow tests, which fork processes or send POSIX signals.' && exit; fi
+  selection='slow or extended' report=build/slow_tests.xml
+  # The slow tests fork processes or send POSIX signals.
+  if is_windows; then selection='extended and not slow'; fi
 else
-  selection='not slow' report=build/tests.xml
+  selection='not slow and not extended' report=build/tests.xml
   "$PYTHON" -m ruff check .
   "$PYTHON" -m ruff format --check --quiet .
   "$PYTHON" -m mypy --platform win32 --cache-dir .mypy_cache/win32 &

@@ -71,6 +71,12 @@ def pytest_xdist_auto_num_workers():
     return number if 'PYTEST_XDIST_AUTO_NUM_WORKERS' in os.environ else number + 1
 
 
+def pytest_itemcollected(item):
+    """Leave the convenience commands out of the first tier, which covers the method and BasicSR's scripts."""
+    if item.nodeid.startswith(('tests/benchmarks/', 'tests/cli/', 'tests/inference/', 'tests/tools/', 'tests/video/')):
+        item.add_marker('extended')
+
+
 def pytest_collection_modifyitems(config, items):
     """In a parallel run, start with the files that have slow tests, so that all workers finish together."""
     if hasattr(config, 'workerinput'):

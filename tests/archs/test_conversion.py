@@ -77,6 +77,7 @@ OTHER_VARIABLES = {
 }
 
 
+@pytest.mark.extended
 @torch.no_grad()
 def test_converted_tf_tecogan_matches_reference_output(tmp_path):
     """The fingerprint was computed from the published layer tables and the differences between the implementations."""

@@ -8,6 +8,7 @@ from dlvr_plugin.ops import deform_conv
 from tests.archs.small_edvr import NETWORKS, SMALL, build, host_forward
 
 
+@pytest.mark.extended
 @torch.no_grad()
 @pytest.mark.parametrize('arguments', NETWORKS.values(), ids=NETWORKS)
 def test_output_matches_basicsr_edvr(arguments, monkeypatch):
@@ -34,6 +35,7 @@ def train(forward):
     return torch.cat([parameter.detach().flatten() for parameter in net.parameters()])
 
 
+@pytest.mark.extended
 def test_weights_match_basicsr_edvr_after_short_training_run(monkeypatch):
     weights = train(edvr_parts.forward)
     monkeypatch.setattr(deform_conv, 'SAMPLED_ON', frozenset())

@@ -48,6 +48,7 @@ def restore_by_steps(net, spec, clip):
     return torch.stack(restored, dim=1)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize('with_gradients', [True, False])
 @pytest.mark.parametrize('size', [(16, 24), (13, 19), (9, 30)], ids=str)
 @pytest.mark.parametrize('name', RECURRENT)

@@ -69,6 +69,7 @@ LAYOUTS = {
 }
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize('zipped', [True, False])
 @pytest.mark.parametrize('layout', LAYOUTS)
 def test_each_layout_gives_the_ema_weights_without_executing_code(layout, zipped, monkeypatch):

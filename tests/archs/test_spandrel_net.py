@@ -31,6 +31,7 @@ def write(path, name, key=None, **changes):
     return weights
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ('name', 'key'), zip(NETWORKS, ['params', 'params_ema', None, 'params', 'state_dict'], strict=True)
 )

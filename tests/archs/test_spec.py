@@ -18,6 +18,7 @@ def run(net, spec, height, width, num_frame=None):
     return net(frames[:, 0] if spec.takes == 'frame' else frames)
 
 
+@pytest.mark.extended
 @pytest.mark.filterwarnings('ignore')
 @pytest.mark.parametrize(('network', 'scale', 'multiple', 'smallest'), NETWORKS, ids=lambda value: str(value)[:60])
 def test_basicsr_arch_specs_match_actual_network_behavior(network, scale, multiple, smallest):

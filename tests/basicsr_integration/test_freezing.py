@@ -35,6 +35,7 @@ def changed_layers(root):
     return {name.split('.')[0] for name in before if not before[name].equal(after[name])}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ('model', 'train', 'trained'),
     [
@@ -67,6 +68,7 @@ def test_two_processes_need_no_search_for_unused_parameters(python, clip_root):
     assert changed_layers(clip_root) == EDVR_HEAD
 
 
+@pytest.mark.extended
 @pytest.mark.filterwarnings('ignore')
 @pytest.mark.parametrize(
     'network', [*(each[0] for each in NETWORKS), *GENERATORS.values()], ids=lambda each: each['type']

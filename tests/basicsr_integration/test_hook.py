@@ -81,6 +81,7 @@ def test_register_command_uses_the_user_site_of_a_user_installation(site_package
     assert hook_state(user) == hook_state(site_packages) == 'not registered'
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize('first', ['basicsr', 'dlvr_plugin'])
 def test_checkout_in_working_directory_does_not_hide_editable_installation(python, plain_basicsr, tmp_path, first):
     (tmp_path / 'dlvr_plugin').mkdir()

@@ -15,6 +15,7 @@ from tests.helpers import tiny_options, write_options
 from tests.training.runs import assert_equal, go_back_to
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ('model', 'slot'),
     [('SRModel', 'perceptual_opt'), ('EDVRModel', 'pixel_opt'), ('VideoRecurrentModel', 'perceptual_opt')],

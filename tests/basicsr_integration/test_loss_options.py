@@ -88,6 +88,7 @@ def test_per_sample_values_are_not_unpacked_as_two_losses(clip_root, train, monk
 POINTWISE = {'recipe': 'pointwise'}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ('before', 'after', 'recipe', 'reason', 'restarts'),
     [
@@ -163,6 +164,7 @@ def steps_in(root, iteration):
     return {name: int(state['steps']) for name, state in losses.items()}
 
 
+@pytest.mark.extended
 def test_nested_losses_resume_exactly(nested_options, pipeline, tmp_path):
     pipeline(nested_options)
     expected = weights_in(tmp_path, 4)
@@ -172,6 +174,7 @@ def test_nested_losses_resume_exactly(nested_options, pipeline, tmp_path):
     assert_equal(weights_in(tmp_path, 4), expected)
 
 
+@pytest.mark.extended
 def test_resuming_without_loss_state_logs_the_restart(nested_options, pipeline, tmp_path, host_log):
     pipeline(nested_options)
     go_back_to(tmp_path, 'tiny', 2)

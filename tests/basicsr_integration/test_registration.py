@@ -28,6 +28,7 @@ sys.modules.setdefault('torchvision.transforms.functional_tensor', functional)
 """
 
 
+@pytest.mark.extended
 def test_importing_and_using_the_loss_loads_only_pytorch():
     code = """
 import sys, torch

@@ -49,6 +49,7 @@ def logged(host_log, text):
     return lambda *_: any(text in line for line in host_log)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(('number', 'method'), [(signal.SIGINT, 'paper'), (signal.SIGTERM, 'loss')])
 def test_signal_saves_a_checkpoint_that_resumes_exactly(
     entry_point, opt, tmp_path, before_call, host_log, number, method
@@ -65,6 +66,7 @@ def test_signal_saves_a_checkpoint_that_resumes_exactly(
     assert_equal(resumed, weights_in(tmp_path))
 
 
+@pytest.mark.extended
 def test_interrupted_validation_is_saved_and_repeated(entry_point, opt, tmp_path, before_call, host_log):
     opt['datasets']['val'] = video_test_set(tmp_path, num_frame=3)
     opt['val'] = {'val_freq': 2, 'save_img': True}
@@ -125,6 +127,7 @@ def test_run_without_a_seed_resumes_exactly(entry_point, opt, tmp_path):
     assert_equal(weights_in(tmp_path, 3), expected)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     'changes',
     [{'amp': 'bf16', 'channels_last': True}, {'amp': 'fp16'}, {'grad_clip_g': 1e-9}, {'compile': ['net_g']}],

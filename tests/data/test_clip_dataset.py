@@ -111,6 +111,7 @@ def test_dataset_supports_mixed_clip_formats_and_lengths(tmp_path):
     assert dataset[0]['gt'].shape == dataset[11]['gt'].shape == (3, 3, 32, 32)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ('context', 'codec'), [pytest.param('fork', 'png', marks=pytest.mark.posix('fork')), ('spawn', 'raw')]
 )

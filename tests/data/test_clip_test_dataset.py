@@ -103,6 +103,7 @@ def test_videos_are_decoded_once_with_bounded_cache(clip_root, videos, monkeypat
     assert len(own._lq._kept) <= 7
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ('scale', 'degradation'),
     [(4, None), (4, 'BI'), (2, {'type': 'BD', 'sigma': 1.0}), (1, None), (1, {'type': 'motion_blur', 'num_frame': 3})],

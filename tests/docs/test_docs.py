@@ -163,6 +163,7 @@ def test_commands_are_accepted(block):
         assert not (problem := accept(shlex.split(command))), f'{block}: {command}\n{problem}'
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize('page', RUN_PAGES)
 def test_commands_and_examples_run(page, tmp_path, monkeypatch):
     """Run a page's blocks that have no requirements, in order, in a small workspace."""

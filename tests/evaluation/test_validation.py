@@ -83,6 +83,7 @@ def test_logged_metrics_match_the_saved_frames(tmp_path, host_model, dataset_typ
     assert f'Best: {total[1]:.4f} @ 20 iter' in text
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize('skip_frames', [0, 2])
 def test_validation_metrics_match_dlvr_evaluate(tmp_path, skip_frames, host_log):
     metrics = {

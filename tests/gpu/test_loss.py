@@ -54,6 +54,7 @@ def assert_alike(found, expected):
     assert found['steps'] == expected['steps']
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize('case', CASES)
 def test_value_gradient_and_update_match_the_cpu(on_gpu, case):
     assert_alike(on_gpu(first_step, case, 'cuda'), first_step(case, 'cpu'))
@@ -118,12 +119,14 @@ def operators_and_waits(case):
     return counts[2:]
 
 
+@pytest.mark.extended
 @only_simulated
 @pytest.mark.parametrize('case', ['images', 'masked clips'])
 def test_call_waits_once_while_values_are_checked_and_never_later(on_gpu, case):
     assert [waits for _, waits in on_gpu(operators_and_waits, case)] == [1, 0]
 
 
+@pytest.mark.extended
 @only_simulated
 @pytest.mark.parametrize(
     ('case', 'limit'), [('images', 480), ('masked images', 1050), ('backbone', 400), ('masked backbone', 830)]

@@ -2,6 +2,7 @@
 
 from unittest.mock import patch
 
+import pytest
 import torch
 
 from dlvr_plugin.basicsr_integration.patches import numerics
@@ -15,5 +16,6 @@ def reported_offsets():
     return reported
 
 
+@pytest.mark.extended
 def test_training_reads_the_largest_offset_every_100_calls(on_gpu):
     assert on_gpu(reported_offsets) == [1, 500, 1]

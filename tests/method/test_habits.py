@@ -42,6 +42,7 @@ def test_swapped_arguments_raise_before_the_loss_network_is_trained():
     assert target.grad is None
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize('reduction', ['mean', 'none'])
 @pytest.mark.parametrize('is_reentrant', [True, False])
 @pytest.mark.parametrize(
@@ -138,6 +139,7 @@ def test_range_that_the_warning_suggests_restores_the_balance():
     assert 0.8 < found['gradient'].norm() / expected['gradient'].norm() < 1.25
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ('sample', 'value_range'),
     [
@@ -307,6 +309,7 @@ class NoListReads(TorchFunctionMode):
         return func(*args, **kwargs or {})
 
 
+@pytest.mark.extended
 @pytest.mark.skipif(torch.__version__ < '2.4', reason='requires the dispatch modes of PyTorch 2.4')
 @pytest.mark.parametrize('is_fused', [True, False])
 def test_training_call_reads_no_value_after_100_calls(is_fused, monkeypatch):

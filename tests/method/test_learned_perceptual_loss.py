@@ -113,6 +113,7 @@ def train(*, dtype=None, scaler=None, parts=1, wrap=lambda net: net, move=lambda
     return net.weight.grad, state_of(criterion)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     'options',
     [

@@ -25,6 +25,7 @@ def assert_same_step(found, expected, region, tolerance=2e-3):
     assert_near(found['exp_avg'], expected['exp_avg'], 5 * tolerance)  # a tenth of T's gradient
 
 
+@pytest.mark.extended
 @recipes
 @pytest.mark.parametrize('reduction', ['mean', 'none'])
 @pytest.mark.parametrize('shape', [(2, 3, 48, 52), (1, 3, 3, 40, 40)])
@@ -34,6 +35,7 @@ def test_sample_with_weight_0_equals_leaving_it_out(recipe, shape, reduction):
     assert_same_step(found, step(seeded_loss(**options), *batch), slice(1, -4))
 
 
+@pytest.mark.extended
 @recipes
 @pytest.mark.parametrize('steps', [0, 1, 2])  # with different offsets and flips
 @pytest.mark.parametrize('border', [(0, 31, 0, 0), (5, 9, 1, 2), (32, 32, 33, 31)])

@@ -126,6 +126,7 @@ class PlainGAN:
         self.optimizer_t.step()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize('host_model', ['EDVRModel', 'VideoRecurrentModel'])
 @pytest.mark.parametrize('fake', ['mixed', 'generated'])
 @pytest.mark.parametrize(

@@ -41,6 +41,7 @@ def generate(*flags, gt='GT'):
     return read_options(sorted(Path('mine').glob('*.yml'))[-2])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize('method', ['learned-loss', 'paper'])
 @pytest.mark.parametrize(
     'network',
@@ -52,7 +53,7 @@ def test_basicsr_checkpoint_needs_no_option_file(network, method):
         *pretrained(network), '--method', method, '--degradation', 'motion_blur' if 'hr_in' in network else 'BI'
     )
     assert network.items() <= opt['network_g'].items()
-    assert ('spynet' in opt['train'].get('freeze_g', ())) == (network is BASICVSR)
+    assert (opt['train'].get('freeze_g') == 'all_but_reconstruction') == (network is BASICVSR)
     assert (
         (opt['model_type'] == 'DiscriminativeSpaceModel') == (method == 'paper') != ('perceptual_opt' in opt['train'])
     )
@@ -89,6 +90,7 @@ def test_wrong_choice_is_explained_and_nothing_is_written(host_log, flags, named
     assert not Path('mine').exists()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ('network', 'name', 'flags', 'lr', 'expected'),
     [

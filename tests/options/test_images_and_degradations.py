@@ -67,6 +67,7 @@ def run_all():
     return found
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     'flags',
     [
@@ -119,6 +120,7 @@ def test_warns_when_clip_folder_contains_unrelated_images(host_log, capsys):
         assert ('unrelated images' in capsys.readouterr().out) == is_warned
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize('scale', [2, 3])
 def test_video_training_works_at_scales_unsupported_by_edvr(scale, host_log):
     assert new('--gt', 'GT', '--scale', str(scale)) == 0

@@ -70,6 +70,7 @@ def test_unsafe_tags_are_rejected(tmp_path, value):
     assert not marker.exists()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ('text', 'message'),
     [

@@ -143,6 +143,7 @@ def test_legacy_sweep_evaluates_non_ema_weights(release):
         measure_run(sweep, 'sweep_Ours_seed0', restore)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize('release', ['0.2.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0'], indirect=True)
 def test_legacy_user_study_can_be_resumed(release, capsys):
     for answered in (1, 2):

@@ -34,6 +34,7 @@ def everything(training):
     return copy.deepcopy((networks, optimizers, flags, numbers, len(vars(model))))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize('changes', [{}, {'amp': 'fp16'}, {'ema_decay': 0.9, 'accum_iter': 2}])
 def test_trial_step_leaves_training_state_unchanged(run, monkeypatch, changes):
     seen = []

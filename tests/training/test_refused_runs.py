@@ -43,6 +43,7 @@ def options(clip_root, kind, changes):
     return opt
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ('kind', 'changes', 'words'),
     [
@@ -135,6 +136,7 @@ def keys_of(section, path=()):
             yield from keys_of(value, (*path, name))
 
 
+@pytest.mark.extended
 def test_fuzzed_options_never_cause_unexpected_errors(clip_root, tmp_path, monkeypatch, host_log):
     """Random options are set to values of a different type or size, which must never cause an unexpected error."""
     draw = random.Random(0)

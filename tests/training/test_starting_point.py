@@ -34,6 +34,7 @@ def _clips(tmp_path, monkeypatch):
     shutil.copytree('gt/a', 'gt/b')
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ('flags', 'lq', 'warning'),
     [

@@ -35,6 +35,7 @@ def test_warp_moves_every_pixel_of_a_4k_line_equally(name, dtype, size):
     assert_close(warped[..., :-1, :-1].float(), frame[..., 1:, 1:].float(), atol=0.005, rtol=0)
 
 
+@pytest.mark.extended
 @torch.no_grad()
 @pytest.mark.parametrize('network', VIDEO_NETWORKS, ids=lambda network: network['type'])
 def test_black_clip_does_not_change_the_next_result(network):

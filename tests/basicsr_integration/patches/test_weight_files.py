@@ -58,6 +58,7 @@ def test_dfdnet_rejects_an_invalid_dictionary_file(tmp_path):
         DFDNet(8, str(path))
 
 
+@pytest.mark.extended
 def test_loading_cached_vgg_weights_does_not_execute_pickled_code(tmp_path, monkeypatch):
     monkeypatch.setenv('TORCH_HOME', str(tmp_path))
     monkeypatch.chdir(tmp_path)
@@ -88,6 +89,7 @@ def test_vgg_loads_cached_weights(tmp_path, monkeypatch):
     assert torch.equal(net.vgg_net.conv1_2.weight, weights['features.2.weight'])
 
 
+@pytest.mark.extended
 def test_vgg_loads_unofficial_local_weights_with_warning(tmp_path, monkeypatch, host_log):
     monkeypatch.chdir(tmp_path)
     own = tmp_path / vgg_arch.VGG_PRETRAIN_PATH

@@ -44,6 +44,7 @@ def test_demo_clips_use_reds_layout(tmp_path):
         make_demo_clips(tmp_path / 'odd', num_frames=3, size=(50, 64))
 
 
+@pytest.mark.extended
 def test_texture_script_writes_three_moving_clips_and_rejects_unused_flags(tmp_path):
     command = [REPOSITORY / 'scripts/data_preparation/make_demo_clips.py', '--textures', tmp_path / 'x']
     refused = run_python([*command, '--num_frames', '5'])

@@ -98,8 +98,10 @@ def test_reuse_replaces_the_curves_of_a_deleted_experiment(clip_root, finished):
     assert (sweep.tb_folder(run) / 'events').read_text() == source.name
 
 
-def test_second_task_of_a_job_array_is_pointed_to_the_cluster_flag(clip_root, finished, monkeypatch, host_log):
+def test_second_task_of_a_job_array_is_pointed_to_the_cluster_flag(clip_root, monkeypatch, host_log):
+    folder = sweep_named('old', clip_root).folder
+    folder.mkdir(parents=True)
     monkeypatch.setenv('DLVR_ROOT', str(clip_root))
-    with FolderLock(lock_inside(finished.folder), finished.folder):
+    with FolderLock(lock_inside(folder), folder):
         assert main(['sweep', 'run', str(write_tiny_sweep(clip_root, name='old'))]) == 1
     assert '--cluster slurm' in host_log[-1]
