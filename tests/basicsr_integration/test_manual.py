@@ -52,9 +52,9 @@ def side_for(file):
 
 
 @cache
-def prepare(tmp_path_factory, side):
+def prepare(parent, side):
     """Return a folder in which the preparation commands of the manual have run."""
-    root = tmp_path_factory.mktemp('manual')
+    root = parent / f'manual_{side}'
     write_published_layouts(root / 'datasets', side)
     for name in ('dlvr_plugin', 'options', 'scripts'):
         (root / name).symlink_to(REPOSITORY / name)
@@ -110,7 +110,7 @@ def test_every_recommended_file_is_part_of_a_recipe():
 @pytest.mark.slow
 @pytest.mark.parametrize(('train', 'test'), RECIPES, ids=[Path(train).stem for train, _ in RECIPES])
 def test_recommended_recipe_trains_validates_and_tests(tmp_path_factory, tmp_path, python, train, test):
-    for each in prepare(tmp_path_factory, side_for(train)).iterdir():
+    for each in prepare(tmp_path_factory.getbasetemp(), side_for(train)).iterdir():
         (tmp_path / each.name).symlink_to(each)
     opt = read_options(REPOSITORY / train)
     start, key = tmp_path / opt['path']['pretrain_network_g'], opt['path'].get('param_key_g', 'params')
