@@ -23,16 +23,19 @@ from dlvr_plugin.core.telemetry import disable_telemetry
 from dlvr_plugin.core.version import __version__
 
 if TYPE_CHECKING:
+    from dlvr_plugin.inference.loading import load_network
     from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
     from dlvr_plugin.method.plain_loss import PlainLoss
 
-__all__ = ['LearnedPerceptualLoss', 'PlainLoss', '__version__', 'host', 'register']
+__all__ = ['LearnedPerceptualLoss', 'PlainLoss', '__version__', 'host', 'load_network', 'register']
 
 
 def __getattr__(name: str) -> Any:
-    """Import the losses and the subpackages on first use."""
+    """Import the losses, ``load_network`` and the subpackages on first use."""
     if name in ('LearnedPerceptualLoss', 'PlainLoss'):
         return getattr(importlib.import_module(f'{__name__}.method.learned_perceptual_loss'), name)
+    if name == 'load_network':
+        return importlib.import_module(f'{__name__}.inference.loading').load_network
     if name.isidentifier() and not name.startswith('_') and importlib.util.find_spec(f'{__name__}.{name}'):
         return importlib.import_module(f'{__name__}.{name}')
     raise AttributeError(f'module {__name__!r} has no attribute {name!r}', name=name)

@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterator
 from pathlib import Path
 from typing import Any
 
+from dlvr_plugin import load_network
 from dlvr_plugin.cli.main import build_parser
 from dlvr_plugin.core.filesystem.files import write_atomic
 from dlvr_plugin.options.write import format_json_schema, format_reference
@@ -231,7 +232,7 @@ def format_api() -> str:
             definition = getattr(module, export)
             if inspect.isclass(definition) or inspect.isfunction(definition):
                 parts += format_definition(export, definition, options)
-    parts.append('## Setup')
+    parts += ['## Pretrained networks', *format_definition('dlvr_plugin.load_network', load_network), '## Setup']
     for name, export in SETUP_FUNCTIONS.items():
         parts += format_definition(f'{name}.{export}', getattr(importlib.import_module(name), export))
     return '\n\n'.join(filter(None, parts)) + '\n'

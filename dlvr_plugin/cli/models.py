@@ -6,28 +6,20 @@ import sys
 from typing import Any
 
 from dlvr_plugin.core.errors import CheckpointError, InvalidValueError, UserError
-from dlvr_plugin.inference.bundled_models import (
-    DEFAULT_MODEL,
-    DEFAULT_X2_MODEL,
-    DESCRIPTIONS,
-    SMOOTH_MODEL,
-    bundled_models,
-    suggest_model,
-)
+from dlvr_plugin.inference.bundled_models import DEFAULT_MODEL
 from dlvr_plugin.weights.model_zoo import (
-    BASICVSR,
-    FINETUNED_FOLDER,
-    FINETUNED_MODELS,
+    MODELS,
     NAMED_MODELS,
     NamedModel,
+    bundled_file,
     fetch_model,
     install_model,
     local_file,
+    suggest_model,
 )
 
 _HEADERS = ('Name', 'Scale', 'Size', 'License', 'Author', 'Status')
 _WRONG_FILE = 'wrong file'
-_BUNDLED_STATUS = {DEFAULT_MODEL: 'bundled, default', DEFAULT_X2_MODEL: 'bundled', SMOOTH_MODEL: 'bundled'}
 
 
 def add_parser(commands: Any) -> None:
@@ -35,7 +27,7 @@ def add_parser(commands: Any) -> None:
     parser = commands.add_parser(
         'models',
         help='list or download pretrained models',
-        description='List the bundled and downloadable models that dlvr restore --model accepts by name. Downloads '
+        description='List the bundled and downloadable models whose names work in place of a checkpoint. Downloads '
         "are verified by SHA-256 and stored in PyTorch's cache. Set TORCH_HOME to use a different folder.",
     )
     parser.add_argument(
@@ -60,20 +52,21 @@ def _download(names: list[str]) -> int:
     """Download the models in order. Continue after a failure, so that an offline user gets every address."""
     from dlvr_plugin.core.command import report_error
 
-    known = [*bundled_models(), *FINETUNED_MODELS, *NAMED_MODELS]
     for name in names:
-        if name not in known:
+        if name not in MODELS:
             raise InvalidValueError(
-                f'--download {name} is not the name of a model.{suggest_model(name, known)} The downloadable models '
-                f'are: {", ".join([*FINETUNED_MODELS, *NAMED_MODELS])}.'
+                f'--download {name} is not the name of a model.{suggest_model(name, list(MODELS))} The models are: '
+                f'{", ".join(MODELS)}.'
             )
     code = 0
     for name in names:
         try:
-            if name in FINETUNED_MODELS:
-                place = f'bundled, with the remaining layers from {fetch_model(BASICVSR)}'
+            if isinstance(model := MODELS[name], NamedModel):
+                place = str(install_model(name))
+            elif model.base:
+                place = f'bundled, with the remaining layers from {fetch_model(model.base)}'
             else:
-                place = str(install_model(name)) if name in NAMED_MODELS else 'bundled, no download needed'
+                place = 'bundled, no download needed'
             sys.stdout.write(f'{name}: {place}\n')
         except UserError as error:
             report_error(error)
@@ -86,21 +79,9 @@ def _listing() -> str:
     from dlvr_plugin.tools.report.text_table import format_table
     from dlvr_plugin.weights.downloads import cache_folder
 
-    rows, purposes = [], []
-    files = bundled_models()
-    for name, (scale, purpose) in DESCRIPTIONS.items():
-        status = _BUNDLED_STATUS.get(name, 'bundled, legacy')
-        rows.append((name, f'{scale}x', _megabytes(files[name].stat().st_size), 'Apache-2.0', 'dlvr_plugin', status))
-        purposes.append(purpose)
-    for name, purpose in FINETUNED_MODELS.items():
-        size = (base := NAMED_MODELS[BASICVSR]).size + (FINETUNED_FOLDER / f'{name}.safetensors').stat().st_size
-        rows.append((name, f'{base.scale}x', _megabytes(size), 'Apache-2.0', 'dlvr_plugin', _status(base)))
-        purposes.append(purpose)
-    for name, model in NAMED_MODELS.items():
-        rows.append((name, f'{model.scale}x', _megabytes(model.size), model.license, model.author, _status(model)))
-        purposes.append(model.purpose)
+    rows = [_row(name) for name in MODELS]
     header, rule, *lines = format_table(_HEADERS, rows).splitlines()
-    entries = [f'{line}\n    {purpose}' for line, purpose in zip(lines, purposes, strict=True)]
+    entries = [f'{line}\n    {model.purpose}' for line, model in zip(lines, MODELS.values(), strict=True)]
     notes = [
         'Use a model with: dlvr restore VIDEO --model NAME',
         'Models are downloaded on first use, or with: dlvr models --download NAME',
@@ -108,6 +89,16 @@ def _listing() -> str:
         *(f'For details on the {_WRONG_FILE}: dlvr models --download {row[0]}' for row in rows if _WRONG_FILE in row),
     ]
     return '\n'.join([header, rule, *entries, '', *notes, ''])
+
+
+def _row(name: str) -> tuple[str, ...]:
+    if isinstance(model := MODELS[name], NamedModel):
+        return name, f'{model.scale}x', _megabytes(model.size), model.license, model.author, _status(model)
+    size = bundled_file(name).stat().st_size
+    status = 'bundled' + ', default' * (name == DEFAULT_MODEL) + ', legacy' * model.is_legacy
+    if model.base:
+        size, status = size + NAMED_MODELS[model.base].size, _status(NAMED_MODELS[model.base])
+    return name, f'{model.scale}x', _megabytes(size), 'Apache-2.0', 'dlvr_plugin', status
 
 
 def _status(model: NamedModel) -> str:

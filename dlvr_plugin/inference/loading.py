@@ -29,6 +29,7 @@ from dlvr_plugin.weights.checkpoint import (
     weights_in,
 )
 from dlvr_plugin.weights.mmagic_format import from_mmagic
+from dlvr_plugin.weights.model_zoo import listed_network
 from dlvr_plugin.weights.onnx_files import is_onnx, reject_onnx
 
 _OTHER_KINDS = {
@@ -97,6 +98,29 @@ def load_generator(
     return _generator_in(read_checkpoint(path), path, network, param_key)
 
 
+def load_network(
+    model: str | Path, *, network: Mapping[str, Any] | None = None, param_key: str | None = None
+) -> nn.Module:
+    """Return the generator for a model name or a checkpoint, on the CPU and in evaluation mode.
+
+    Args:
+        model: A name that ``dlvr models`` lists, or the path of a .pth or .safetensors file. A file takes precedence
+            over a name. Weights that are not bundled are downloaded on first use.
+        network: The ``network_g`` section of an option file, if the architecture cannot be detected.
+        param_key: The key of the weights in the checkpoint. By default, the EMA weights are used if present.
+
+    Returns:
+        A network for RGB frames in [0, 1]. Single-image networks take (B, 3, h, w), and video networks take
+        (B, T, 3, h, w).
+
+    Raises:
+        CheckpointError: If the name is unknown, the file cannot be read, or its architecture cannot be detected.
+        DataError: If the weights cannot be downloaded.
+    """
+    check_kind(Path(model))
+    return load_generator(model, network=network, param_key=param_key).net
+
+
 @dataclass(frozen=True)
 class LoadedModel:
     """A loaded generator and the information that a worker process needs to reload it."""
@@ -156,7 +180,7 @@ def _generator_in(
     if network is not None:
         description['network'] = dict(network)
     if 'network' not in description:
-        section = section_of(weights)
+        section = section_of(weights) or listed_network(path)
         if section is None:
             return _find_by_weights(weights, path, description)
         description['network'] = section

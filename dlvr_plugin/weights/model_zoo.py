@@ -1,12 +1,14 @@
-"""The weights that can be used by name: published files, and our fine-tuned layers for the official BasicVSR.
+"""The table of all models that can be used by name, and the resolver for arguments that accept a name or a path.
 
 Importing this module does not import PyTorch.
 """
 
 import os
+from collections import ChainMap
+from collections.abc import Mapping
 from functools import cache
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
@@ -16,12 +18,18 @@ from dlvr_plugin.core.project_root import project_root
 BASICVSR = 'basicvsr-reds'
 BASE = 'dlvr_base'
 """The key in the metadata of a safetensors file that names the published model with its remaining layers."""
-FINETUNED_MODELS = {
-    'basicvsr-learned': 'Clean or lightly compressed video. BasicVSR with LearnedPerceptualLoss.',
-    'basicvsr-paper': "Clean or lightly compressed video. BasicVSR with the paper's method.",
-}
-"""The purpose of each model whose reconstruction layers are bundled. The other layers come from ``BASICVSR``."""
 FINETUNED_FOLDER = Path(__file__).with_name('finetuned')
+RESTORERS_FOLDER = Path(__file__).parents[1] / 'inference' / 'bundled'  # users' option files contain this path
+
+
+class BundledModel(NamedTuple):
+    """A model whose file, NAME.safetensors, is part of the package."""
+
+    purpose: str  # at most 76 characters, for ``dlvr models``
+    scale: int = 4
+    folder: Path = RESTORERS_FOLDER
+    base: str | None = None  # the downloadable model that provides the layers that are not in the file
+    is_legacy: bool = False
 
 
 class NamedModel(NamedTuple):
@@ -50,6 +58,27 @@ def _basicsr(purpose: str, *, file: str, drive_id: str, size: int, scale: int = 
     return NamedModel(purpose, scale, url, size, sha256 or path.stem[-8:], 'BasicSR', 'Apache-2.0', homepage, path)
 
 
+_BUNDLED_MODELS = {
+    'footage_sharp': BundledModel('Any video: compressed, soft or clean, live action or animation.'),
+    'footage': BundledModel('The same, with a softer result and no added grain.'),
+    'footage_x2': BundledModel('Like footage, for 720p and 1080p. The default for outputs of up to 2x.', scale=2),
+    'phone': BundledModel(
+        'Compressed video. Recurrent. Adds synthetic grain, which can form a mosaic.', is_legacy=True
+    ),
+    'photographs': BundledModel(
+        'Clean video without noise or compression. Recurrent, with little flicker.', is_legacy=True
+    ),
+    'phone_edsr': BundledModel('The phone model of version 0.2. Single-image.', is_legacy=True),
+    'photographs_edsr': BundledModel('The photographs model of version 0.2. Single-image.', is_legacy=True),
+    'basicvsr-learned': BundledModel(
+        'Clean or lightly compressed video. BasicVSR with LearnedPerceptualLoss.',
+        folder=FINETUNED_FOLDER,
+        base=BASICVSR,
+    ),
+    'basicvsr-paper': BundledModel(
+        "Clean or lightly compressed video. BasicVSR with the paper's method.", folder=FINETUNED_FOLDER, base=BASICVSR
+    ),
+}
 # Source: https://github.com/OpenModelDB/open-model-database for Real-ESRGAN, and scripts/download_pretrained_models.py
 # in BasicSR for its files. Rounded sizes are estimated from the number of parameters.
 NAMED_MODELS = {
@@ -130,7 +159,7 @@ NAMED_MODELS = {
         scale=1,
     ),
     'edsr-m': _basicsr(
-        'The official EDSR-M, trained on DIV2K. Requires an option file.',
+        'The official EDSR-M, trained on DIV2K with bicubic downsampling.',
         file='EDSR/EDSR_Mx4_f64b16_DIV2K_official-0c287733.pth',
         drive_id='1bCK6cFYU01uJudLgUUe-jgx-tZ3ikOWn',
         size=6_100_000,
@@ -144,6 +173,17 @@ NAMED_MODELS = {
         sha256='3d2a1287666aa71752ebaedc06999212886ef476f77d691a1b0006107088e714',
     ),
 }
+# ``network_g`` of the official files whose weights do not determine it.
+_NETWORKS = {'edsr-m': {'type': 'EDSR', 'num_in_ch': 3, 'num_out_ch': 3, 'num_feat': 64, 'num_block': 16, 'upscale': 4}}
+MODELS: Mapping[str, BundledModel | NamedModel] = ChainMap[str, Any](NAMED_MODELS, _BUNDLED_MODELS)
+"""All models by name, in the order that ``dlvr models`` lists them."""
+FINETUNED_MODELS = {name: model.purpose for name, model in _BUNDLED_MODELS.items() if model.base == BASICVSR}
+"""The purpose of each model that consists of our reconstruction layers and the official BasicVSR."""
+
+
+def bundled_file(name: str) -> Path:
+    """Return the file of a ``BundledModel``."""
+    return _BUNDLED_MODELS[name].folder / f'{name}.safetensors'
 
 
 def is_downloadable(name: str) -> bool:
@@ -152,24 +192,40 @@ def is_downloadable(name: str) -> bool:
 
 
 def is_model_name(path: str | Path) -> bool:
-    """Return True if an argument for weights is the name of a model in this module. A file takes precedence."""
-    return is_downloadable(str(path)) or (str(path) in FINETUNED_MODELS and not os.path.isfile(path))
+    """Return True if an argument for weights is a name in ``MODELS``. A file takes precedence."""
+    return is_downloadable(str(path)) or (str(path) in _BUNDLED_MODELS and not os.path.isfile(path))
 
 
 def resolve_weights(path: str | Path) -> Path:
     """Return the file for a model name, which may start a download (see ``fetch_model``). A path is not changed."""
     if not is_model_name(path):
         return Path(path)
-    return fetch_model(str(path)) if str(path) in NAMED_MODELS else FINETUNED_FOLDER / f'{path}.safetensors'
+    return fetch_model(str(path)) if str(path) in NAMED_MODELS else bundled_file(str(path))
+
+
+def _official_name(path: str | Path) -> str | None:
+    names = {model.option_path.name: name for name, model in NAMED_MODELS.items() if model.option_path}
+    return names.get(Path(path).name)
+
+
+def listed_network(path: str | Path) -> dict[str, Any] | None:
+    """Return the ``network_g`` section that the table specifies for a model name or its file, if any."""
+    name = str(path) if is_downloadable(str(path)) else _official_name(path)
+    return dict(_NETWORKS[name]) if name in _NETWORKS else None
+
+
+def suggest_model(name: str, known: list[str]) -> str:
+    """Return a "Did you mean" hint for a model name, ignoring case and preferring the names that start with it."""
+    name = name.lower()
+    longer = [each for each in known if name and each.startswith(name)]
+    return nearest(name, longer or known) or (f' Did you mean {" or ".join(longer)}?' if longer else '')
 
 
 def advise_on_missing(path: str | Path) -> str:
     """Return a hint, with a leading space, if a missing path is an official file or resembles the name of a model."""
-    for name, model in NAMED_MODELS.items():
-        if model.option_path and Path(path).name == model.option_path.name:
-            return f' To download it to {model.option_path.parent}, run: dlvr models --download {name}'
-    is_bare = Path(path).stem == str(path)
-    return nearest(str(path).lower(), [*FINETUNED_MODELS, *NAMED_MODELS]) if is_bare else ''
+    if (name := _official_name(path)) and (target := NAMED_MODELS[name].option_path):
+        return f' To download it to {target.parent}, run: dlvr models --download {name}'
+    return suggest_model(str(path), list(MODELS)) if Path(path).stem == str(path) else ''
 
 
 def local_file(model: NamedModel) -> Path:

@@ -13,11 +13,11 @@ from basicsr.archs.srvgg_arch import SRVGGNetCompact
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.inference.bundled_models import DESCRIPTIONS, bundled_models, find_model
+from dlvr_plugin.inference.bundled_models import bundled_models, find_model
 from dlvr_plugin.inference.loading import load_generator
 from dlvr_plugin.weights.checkpoint import checkpoint_bytes
 from dlvr_plugin.weights.downloads import cached_path
-from dlvr_plugin.weights.model_zoo import NAMED_MODELS, is_downloadable, local_file
+from dlvr_plugin.weights.model_zoo import MODELS, NAMED_MODELS, is_downloadable, local_file
 from tests.weights.file_server import serving
 
 
@@ -68,7 +68,7 @@ def test_named_models_have_hashes_and_distinct_cache_files():
 
 def test_every_bundled_model_is_described_with_its_scale():
     scales = {name: load_generator(path).spec.scale for name, path in bundled_models().items()}
-    assert {name: scale for name, (scale, _) in DESCRIPTIONS.items()} == scales
+    assert {name: MODELS[name].scale for name in scales} == scales
 
 
 def test_listing_has_every_model_and_fits_in_80_columns(capsys):

@@ -14,9 +14,10 @@ from basicsr.utils.matlab_functions import imresize
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.data.realistic import RealisticDegradation
-from dlvr_plugin.inference.bundled_models import DESCRIPTIONS, bundled_models, find_model
+from dlvr_plugin.inference.bundled_models import bundled_models, find_model
 from dlvr_plugin.inference.engine import to_image
 from dlvr_plugin.weights.lpips_network import load_lpips_network
+from dlvr_plugin.weights.model_zoo import MODELS
 from tests.cli.restore_files import read_frames, write_frames
 from tests.helpers import TEST_DATA, VID4, needs_data
 from tests.inference.restoring import engine_of, film, restore, restored
@@ -47,7 +48,7 @@ def lpips():
 
 
 def test_bundled_model_names_and_file_sizes_are_as_expected():
-    assert set(bundled_models()) == set(DESCRIPTIONS) >= {'phone', 'photographs', 'phone_edsr', 'photographs_edsr'}
+    assert set(MODELS) > set(bundled_models()) >= {'phone', 'photographs', 'phone_edsr', 'photographs_edsr'}
     assert find_model() == bundled_models()['footage_sharp']
     assert sum(path.stat().st_size for path in bundled_models().values()) < 7e6
 

@@ -27,7 +27,7 @@ _INPUTS_BY_NAME: dict[str, tuple[AnyDegradationType, RealisticPreset]] = {
     'realesr': ('realistic', 'real_esrgan'),
     'realbasicvsr': ('realistic', 'real_basicvsr'),
     '(basic|icon)vsr.*vimeo90k_bd': ('BD_centered', 'real_esrgan'),
-    '((basic|icon)vsr.*(reds4|vimeo90k_bi)|edvr_._x4_sr_)': ('BI', 'real_esrgan'),
+    '((basic|icon)vsr.*(reds4|vimeo90k_bi)|edvr_._x4_sr_|edsr_.x._f)': ('BI', 'real_esrgan'),
 }
 
 
