@@ -33,6 +33,7 @@ No row repeats one of the paper's experiments, so compare the changes, not the a
 - Model: this is EDVR-M, trained on REDS. The paper does not name its variant. Its 25.86 dB on Vid4 suggests the
   seven-frame EDVR-L trained on Vimeo-90K, for which BasicSR's model zoo lists 25.83 dB.
 - Clips: the paper's REDS rows are for val_sharp, on which the official weights were trained. These are for REDS4.
+- tOF: the paper does not name its norm. This is the mean squared error, which matches the size of its values.
 As a rough check, the model zoo lists 30.53 dB for the pretrained EDVR-M on REDS4."""
 
 
@@ -86,7 +87,9 @@ def evaluate(dataset: str, checkpoints: Mapping[str, Path], flags: list[str]) ->
         python('basicsr.test', '-opt', OPTIONS / f'test/EDVR/test_EDVR_M_x4_SR_{dataset}.yml', '--force_yml', *changes)
         results.append(f'{method}=results/{name}/visualization/{dataset}')
     inputs = ('--gt', f'datasets/{dataset}/GT', '--results', *results)
-    python('dlvr_plugin.cli', 'evaluate', *inputs, '--metrics', *DECIMALS, '--out', out, *flags)
+    python(
+        'dlvr_plugin.cli', 'evaluate', *inputs, '--metrics', *DECIMALS, '--tof-norm', 'squared', '--out', out, *flags
+    )
     methods = read_evaluation(out)['methods']
     return {method: tuple(methods[method]['mean'][metric] for metric in DECIMALS) for method in checkpoints}
 
@@ -102,7 +105,7 @@ def table(found: Mapping[str, Mapping[str, tuple[float, ...]]]) -> str:
         ]
         return rows | {'change': change}
 
-    lines = [['Test set', 'EDVR', 'LPIPS', 'tOF', 'PSNR', 'SSIM'], ['---'] * 6]
+    lines = [['Test set', 'EDVR', 'LPIPS', 'tOF (squared)', 'PSNR', 'SSIM'], ['---'] * 6]
     for dataset, scores in found.items():
         paper = cells(PAPER[dataset])
         for row, ours in cells(scores).items():

@@ -32,7 +32,8 @@ class Protocol:
         crop_border: Number of pixels to crop from each edge for PSNR, SSIM, NIQE, sharpness and grid, and for any
             metric whose crop is set to 'border'.
         color_space: Color space for PSNR and SSIM: 'rgb', or 'y' for BT.601 luma.
-        tof_norm: Norm that tOF applies to the difference between two flow vectors.
+        tof_norm: Norm that tOF applies to the difference between two flow vectors; use 'squared' to compare
+            with the paper.
         tof_crop: Region to evaluate for tOF: the whole frame ('none'), the frame without its border ('border'), or
             TecoGAN's center crop ('tecogan').
         lpips_net: Backbone network for LPIPS 0.1.

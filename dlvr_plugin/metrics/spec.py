@@ -86,7 +86,7 @@ class MetricSpec:
         function: Function in BasicSR's metric registry that option files refer to, or None.
         read_options: Function that converts the options of ``function`` to settings, or None if they are identical.
         needs_less: Function that takes the settings and returns overrides for the attributes above, for settings with
-            fewer requirements. None if the requirements do not depend on the settings.
+            fewer requirements or another unit. None if the attributes do not depend on the settings.
     """
 
     name: str

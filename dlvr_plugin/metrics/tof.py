@@ -11,6 +11,7 @@ from dlvr_plugin.metrics.optical_flow import farneback_flow
 from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, for_basicsr, register
 
 _STRIP_ROWS = 64
+_SQUARED = {'label': 'tOF (squared)', 'unit': 'squared pixels'}
 
 
 def tof(
@@ -30,13 +31,14 @@ def tof(
         img: Restored frame t.
         previous_img2: Ground-truth frame t-1.
         img2: Ground-truth frame t.
-        norm: Norm applied to the difference between two flow vectors.
+        norm: Norm applied to the difference between two flow vectors; 'squared' is the mean squared error of
+            their components, which appears to be the paper's definition.
         crop: Region to evaluate: the whole frame ('none'), the frame without its border ('border'), or TecoGAN's
             center crop ('tecogan').
         crop_border: Number of pixels to crop from each edge if crop is 'border'.
 
     Returns:
-        The mean distance in pixels per frame, which is 0 for identical motion. Lower is better.
+        The mean distance in pixels or squared pixels per frame, which is 0 for identical motion. Lower is better.
 
     Raises:
         InvalidValueError: If the images differ in size or are not uint8 arrays (h, w, 3).
@@ -65,7 +67,8 @@ def flow_distance(
     Args:
         flow: First flow field (h, w, 2).
         flow2: Second flow field (h, w, 2).
-        norm: 'euclidean' for the L2 norm, as in TecoGAN's script, or 'absolute' for the L1 norm.
+        norm: 'euclidean' for the L2 norm, as in TecoGAN's script, 'absolute' for the L1 norm, or 'squared' for the
+            mean of the two squared components.
         crop: Region to evaluate. See ``crop_slices``.
         crop_border: Number of pixels to crop from each edge if crop is 'border'.
 
@@ -80,6 +83,8 @@ def flow_distance(
         x, y = (flow[rows, :, axis] - flow2[rows, :, axis] for axis in (0, 1))
         if norm == 'absolute':
             distance = np.add(np.abs(x, out=x), np.abs(y, out=y), out=x)
+        elif norm == 'squared':
+            distance = (x * x + y * y) / 2
         else:  # cv2.magnitude is avoided because its rounding depends on memory alignment
             distance = np.sqrt(np.add(np.multiply(x, x, out=x), np.multiply(y, y, out=y), out=x), out=x)
         total += float(distance.sum(dtype=np.float64))
@@ -113,5 +118,6 @@ register(
         packages=('numpy', 'opencv-python'),
         measure=_measure,
         function=calculate_tof,
+        needs_less=lambda settings: _SQUARED if settings.get('norm') == 'squared' else {},
     )
 )

@@ -47,3 +47,10 @@ def test_tof_matches_reference_on_real_frames():
             difference = np.absolute(flows[0] - flows[1])
             expected = np.sqrt((difference * difference).sum(axis=-1)).mean()
             assert tof(restored[t - 1], restored[t], truth[t - 1], truth[t]) == pytest.approx(expected, abs=1e-5)
+
+
+def test_squared_tof_is_the_mean_squared_error_of_the_flow(moving):
+    truth, restored = moving(3, 1)[:2], moving(1, 0)[:2]
+    grays = [[cv2.cvtColor(frame, cv2.COLOR_BGR2GRAY) for frame in pair] for pair in (restored, truth)]
+    flows = [cv2.calcOpticalFlowFarneback(*pair, None, 0.5, 3, 15, 3, 5, 1.2, 0) for pair in grays]
+    assert tof(*restored, *truth, norm='squared') == pytest.approx(np.mean((flows[0] - flows[1]) ** 2), rel=1e-5)

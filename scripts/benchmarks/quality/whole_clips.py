@@ -10,7 +10,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-import numpy as np
 import torch
 import yaml
 from artifacts import phase_variation
@@ -28,21 +27,12 @@ from dlvr_plugin.core.filesystem.files import atomic_folder
 from dlvr_plugin.data.preparation.build import write_clip
 from dlvr_plugin.evaluation.evaluation_run import EvaluationRun
 from dlvr_plugin.evaluation.protocol import Protocol
-from dlvr_plugin.metrics import METRICS
-from dlvr_plugin.metrics.frames import Frame
-from dlvr_plugin.metrics.spec import MetricContext
-from dlvr_plugin.metrics.tof import flow_to
 from dlvr_plugin.weights.model_zoo import FINETUNED_MODELS, resolve_weights
 
 SOURCES = DATA / 'whole_clips/sources'
 SETS = {'REDS': ClipSet(SOURCES / 'REDS', rated=(2, 4)), 'Vid4': ClipSet(SOURCES / 'Vid4', rated=(2, 2))}
 TASK = replace(TASKS['video'], name='whole_clips', sets=SETS)
 _DISTS_STEP = 10  # frames; on a CPU, DISTS of all frames would take longer than everything else
-
-
-def flow_mse(restored: Frame, truth: Frame, context: MetricContext | None = None) -> float:
-    """Return the mean squared error of the flow's components, as another reading of the paper's tOF."""
-    return float(np.square(flow_to(restored) - flow_to(truth)).mean(dtype=np.float64))
 
 
 def thinned(folder: Path) -> Path:
@@ -60,17 +50,17 @@ class WholeClips(Comparison):
 
     def score(self, models: Sequence[Model]) -> list[Row]:
         """Return one row per set, model and clip."""
-        METRICS.setdefault('flow_mse', replace(METRICS['tof'], name='flow_mse', measure=flow_mse, function=None))
         rows: list[Row] = []
         for name in self.sets:
             gt, folders = self.restore(name, models)
-            rgb = self.evaluate(gt, folders, ['lpips', 'psnr', 'ssim', 'tof', 'flow_mse', 'grid'])
-            luma = self.evaluate(gt, folders, ['psnr'], color_space='y')
+            rgb = self.evaluate(gt, folders, ['lpips', 'psnr', 'ssim', 'tof', 'grid'])
+            variants = self.evaluate(gt, folders, ['psnr', 'tof'], color_space='y', tof_norm='squared')
             dists = self.evaluate(thinned(gt), list(map(thinned, folders)), ['dists'])
             for index, model in enumerate(models):
                 for clip, scores in rgb[index].items():
                     mosaic = phase_variation(ClipReader(folders[index]).read_frames(clip), TASK.scale)
-                    others = {**dists[index][clip], 'psnr_y': luma[index][clip]['psnr'], 'mosaic': float(mosaic)}
+                    psnr_y, flow_mse = (variants[index][clip][metric] for metric in ('psnr', 'tof'))
+                    others = {**dists[index][clip], 'psnr_y': psnr_y, 'flow_mse': flow_mse, 'mosaic': float(mosaic)}
                     rows.append({'set': name, 'method': model.method, 'clip': clip, **scores, **others})
         return rows
 
