@@ -187,7 +187,7 @@ def prepare(reds, monkeypatch):
             opt['train']['perceptual_opt']['random_weights'] = True
         if opt.get('train', {}).get('perceptual_opt', {}).get('type') == 'PerceptualLoss':
             put_random_vgg(opt['train']['perceptual_opt'].get('vgg_type', 'vgg19'))
-        if (loss := opt.get('train', {}).get('perceptual_opt')) and loss['type'] == 'DiscriminativeSpaceLoss':
+        if (loss := opt.get('train', {}).get('perceptual_opt')) and loss.get('path'):
             save_weights(opt['train']['perceptual_opt']['path'], LossNetT().state_dict())
         return opt
 

@@ -10,6 +10,7 @@ from dlvr_plugin.losses.antialiasing_loss import AntialiasingLoss
 from dlvr_plugin.losses.discriminative_space_loss import DiscriminativeSpaceLoss
 from dlvr_plugin.losses.huber_loss import HuberLoss
 from dlvr_plugin.losses.lpips_loss import LPIPSLoss
+from dlvr_plugin.losses.matching_losses import ContentMatchingLoss, RelationMatchingLoss
 from dlvr_plugin.losses.warping_loss import WarpingLoss
 from dlvr_plugin.method.learned_perceptual_loss import LearnedPerceptualLoss
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching, content_matching, relation_matching, total_loss
@@ -21,6 +22,7 @@ from dlvr_plugin.method.recipes.random_shift import shift_at_random
 __all__ = [
     'AmplitudeLoss',
     'AntialiasingLoss',
+    'ContentMatchingLoss',
     'DiscriminativeSpaceLoss',
     'FeatureMatching',
     'GanType',
@@ -28,6 +30,7 @@ __all__ = [
     'LPIPSLoss',
     'LearnedPerceptualLoss',
     'PlainLoss',
+    'RelationMatchingLoss',
     'SequenceLoss',
     'WarpingLoss',
     'add_up',

@@ -9,6 +9,7 @@ from torch import Tensor, nn
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, Built, FieldsOf, annotations_of, check_arguments
 from dlvr_plugin.core.errors import CheckpointError, InvalidTypeError, InvalidValueError
+from dlvr_plugin.losses.target_windows import around_center, is_window_of
 from dlvr_plugin.method._tensors.inputs import check_order
 from dlvr_plugin.method.paper.feature_matching import FeatureMatching, total_loss
 from dlvr_plugin.method.paper.huber import Weight
@@ -22,10 +23,76 @@ _NETWORKS = {'LossNetT': LossNetT, 'TextureNetT': TextureNetT}  # these work wit
 _USE_NET_T = 'Use the net_t_*.pth of a DiscriminativeSpaceModel run, or remove path to use the bundled T.'
 
 
-class DiscriminativeSpaceLoss(nn.Module):
+class FrozenMatchingLoss(nn.Module):
+    """Base class of the losses that match the features of a frozen T. See ``DiscriminativeSpaceLoss``."""
+
+    accepts_windows = True
+    loss_weight = 1.0  # for modules that 0.4 pickled
+
+    def __init__(
+        self,
+        loss_weight: Weight,
+        path: str | None,
+        param_key: str | None,
+        random_shift: Annotated[int, NOT_NEGATIVE],
+        network_t: Mapping[str, Any] | None,
+        matching: dict[str, Any],
+    ) -> None:
+        check_arguments(FrozenMatchingLoss, {'loss_weight': loss_weight, 'random_shift': random_shift})
+        super().__init__()
+        if path is None and network_t:
+            raise InvalidValueError('network_t requires a checkpoint to load. Set path, or remove network_t.')
+        if path is None:
+            path, network_t = str(BUNDLED_T), _BUNDLED_NETWORK
+        self.net_t = _load_network(path, param_key, network_t).requires_grad_(False).eval()
+        if matching.get('layers') is None:
+            matching['layers'] = FeatureMatching.layers[: self.net_t.num_layers]
+        self.matching = FeatureMatching(**matching, num_layers=self.net_t.num_layers)
+        self.loss_weight, self.random_shift = loss_weight, random_shift
+
+    def train(self, mode: bool = True) -> 'FrozenMatchingLoss':
+        """Set the training mode, but always keep the frozen loss network in evaluation mode."""
+        return super().train(False)
+
+    def _match(self, output: Tensor, gt: Tensor, *, with_relation: bool = True) -> tuple[Tensor, Tensor | None]:
+        """Return the content loss, and the relation loss if it is requested and ``gt`` has enough frames."""
+        check_order(name := type(self).__name__, output, gt)
+        radius = self.matching.radius if gt.dim() == 5 and gt.shape[1] > 2 * self.matching.radius else 0
+        if is_window_of(output, gt):
+            output, gt = output.unsqueeze(1), around_center(name, gt, radius)
+        elif output.dim() != gt.dim() or gt.dim() not in (4, 5):
+            raise InvalidValueError(
+                f'{name} got the shapes {tuple(output.shape)} and {tuple(gt.shape)}. Pass frames (B, C, H, W) or clips '
+                '(B, T, C, H, W) of the same shape, or frames with one ground-truth window each.'
+            )
+        elif gt.dim() == 4:  # (B, C, H, W) -> (B, 1, C, H, W)
+            output, gt = output.unsqueeze(1), gt.unsqueeze(1)
+        if radius and not with_relation:  # T does not need to run on the neighbors
+            output = output[:, radius:-radius] if output.shape[1] == gt.shape[1] else output
+            gt, radius = gt[:, radius:-radius], 0
+        if gt.shape[2] == 1 and getattr(self.net_t, 'num_in_ch', None) == 3:  # grayscale as three equal channels
+            output, gt = output.expand(-1, -1, 3, -1, -1), gt.expand(-1, -1, 3, -1, -1)
+        matching = self.matching if radius == self.matching.radius else replace(self.matching, radius=radius)
+        output, gt = shift_at_random((output, gt), self.random_shift)
+        return matching(self._features(output), self._features(gt))
+
+    def _features(self, clip: Tensor) -> tuple[Tensor, ...]:
+        features = self.net_t.extract(clip)  # a user's own network may define only this method
+        return self.net_t.matched_features(features) if isinstance(self.net_t, LossNetwork) else features
+
+    def _describe_missing_window(self, gt: Tensor) -> str:
+        return (
+            f'requires at least {2 * self.matching.radius + 1} ground-truth frames per sample, but got '
+            f'{gt.shape[1] if gt.dim() == 5 else 1}. Use a video model with a dataset that returns the neighbors, such '
+            'as REDSRecurrentDataset, or ClipDataset with gt_frames: all.'
+        )
+
+
+class DiscriminativeSpaceLoss(FrozenMatchingLoss):
     """Content and relation matching with a pretrained, frozen loss network T, for use as ``perceptual_opt``.
 
-    The loss works with any BasicSR model. T uses its running batch norm statistics and is never updated.
+    The loss is the sum of ``ContentMatchingLoss`` and ``RelationMatchingLoss``, and works with any BasicSR model.
+    T uses its running batch norm statistics and is never updated.
 
     Args:
         loss_weight: Weight of the loss.
@@ -46,8 +113,6 @@ class DiscriminativeSpaceLoss(nn.Module):
     Source: Equation 6 of the paper, without the pixel term.
     """
 
-    loss_weight = 1.0  # for modules that 0.4 pickled
-
     def __init__(
         self,
         *,
@@ -58,62 +123,32 @@ class DiscriminativeSpaceLoss(nn.Module):
         network_t: Annotated[Mapping[str, Any], Built('network')] | None = None,
         **matching: Annotated[Any, FieldsOf(FeatureMatching)],
     ) -> None:
-        check_arguments(DiscriminativeSpaceLoss, {'loss_weight': loss_weight, 'random_shift': random_shift})
         _check_names(matching)
-        super().__init__()
-        if path is None and network_t:
-            raise InvalidValueError('network_t requires a checkpoint to load. Set path, or remove network_t.')
-        if path is None:
-            path, network_t = str(BUNDLED_T), _BUNDLED_NETWORK
-        self.net_t = _load_network(path, param_key, network_t).requires_grad_(False).eval()
-        matching.setdefault('layers', FeatureMatching.layers[: self.net_t.num_layers])
-        self.matching = FeatureMatching(**matching, num_layers=self.net_t.num_layers)
-        self.loss_weight, self.random_shift = loss_weight, random_shift
+        super().__init__(loss_weight, path, param_key, random_shift, network_t, matching)
         self.said_no_window = False
-
-    def train(self, mode: bool = True) -> 'DiscriminativeSpaceLoss':
-        """Set the training mode, but always keep the frozen loss network in evaluation mode."""
-        return super().train(False)
 
     def forward(self, output: Tensor, gt: Tensor) -> tuple[Tensor, None]:
         """Compute the weighted sum of the content and relation losses.
 
-        For single frames and for clips with fewer than ``2 * radius + 1`` frames, only the content loss is computed.
+        If ``gt`` has fewer than ``2 * radius + 1`` frames per sample, only the content loss is computed.
 
         Args:
             output: Restored frames (B, C, H, W) or clips (B, T, C, H, W), in [0, 1]. A loss network for RGB also
                 accepts single-channel input.
-            gt: Ground truth of the same shape.
+            gt: Ground truth of the same shape, or a window (B, T, C, H, W) that is centered on each restored frame.
 
         Returns:
             The tuple ``(loss, None)``. BasicSR expects a style loss as the second item, and this loss has none.
 
         Raises:
-            InvalidValueError: If only ``gt`` requires a gradient, which means that the arguments are swapped.
+            InvalidValueError: If the arguments are swapped, or a window has an even number of frames.
         """
-        check_order('DiscriminativeSpaceLoss', output, gt)
-        if gt.dim() == 4:  # (B, C, H, W) -> (B, 1, C, H, W)
-            output, gt = output.unsqueeze(1), gt.unsqueeze(1)
-        if gt.shape[2] == 1 and getattr(self.net_t, 'num_in_ch', None) == 3:  # grayscale as three equal channels
-            output, gt = output.expand(-1, -1, 3, -1, -1), gt.expand(-1, -1, 3, -1, -1)
-        matching = self.matching
-        if gt.shape[1] < 2 * matching.radius + 1:
-            self._log_no_window_once(gt.shape[1])
-            matching = replace(matching, radius=0)
-        output, gt = shift_at_random((output, gt), self.random_shift)
-        return self.loss_weight * total_loss(*matching(self._features(output), self._features(gt))), None
-
-    def _features(self, clip: Tensor) -> tuple[Tensor, ...]:
-        features = self.net_t.extract(clip)  # a user's own network may define only this method
-        return self.net_t.matched_features(features) if isinstance(self.net_t, LossNetwork) else features
-
-    def _log_no_window_once(self, num_frame: int) -> None:
-        if not self.said_no_window:
-            get_logger().info(
-                f'DiscriminativeSpaceLoss: the relation loss is disabled, because it requires at least '
-                f'{2 * self.matching.radius + 1} frames per sample, but the model provides {num_frame}.'
-            )
+        content, relation = self._match(output, gt)
+        if relation is None and self.matching.radius and not self.said_no_window:
+            reason = self._describe_missing_window(gt)
+            get_logger().info(f'DiscriminativeSpaceLoss: the relation loss is disabled, because it {reason}')
             self.said_no_window = True
+        return self.loss_weight * total_loss(content, relation), None
 
 
 def _load_network(path: str, param_key: str | None, network_t: Mapping[str, Any] | None) -> Any:

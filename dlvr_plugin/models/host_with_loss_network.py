@@ -8,7 +8,8 @@ from basicsr.utils import get_root_logger
 from torch import Tensor, nn
 from torch.utils.data import DataLoader
 
-from dlvr_plugin.losses import SequenceLoss, add_up
+from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.losses import RelationMatchingLoss, SequenceLoss, add_up
 from dlvr_plugin.models.delayed_schedules import DelayedSchedules, replaced
 from dlvr_plugin.models.host_contract import PerceptualCalls
 from dlvr_plugin.models.host_models import find_generator_type, find_host_model, host_models
@@ -71,6 +72,13 @@ class HostWithLossNetwork(DelayedSchedules):
         self.perceptual_loss, self.cri_perceptual = self.cri_perceptual, self.learn_from_t
         if not self.has_pixel_loss:
             self.cri_pix = None
+        for key, loss in (('pixel_opt', vars(self).get('cri_pix')), ('perceptual_opt', self.perceptual_loss)):
+            # The loss itself would fail only after init_t_iters iterations.
+            if isinstance(loss, RelationMatchingLoss) and self.generator_type != 'recurrent':
+                raise InvalidValueError(
+                    f'train.{key}: RelationMatchingLoss requires neighboring frames, which {self.opt["model_type"]} '
+                    'passes only to its own T. Remove this loss, or use it with model_type: EDVRModel.'
+                )
 
     def _build_net_t(self) -> None:
         net_t = build_network(self.opt['network_t'])

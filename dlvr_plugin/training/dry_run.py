@@ -7,9 +7,11 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.log import muted
 from dlvr_plugin.evaluation.test_run import prepare_test
 from dlvr_plugin.evaluation.validation import validate
+from dlvr_plugin.options.error_context import naming_sections
 from dlvr_plugin.options.find_problems import is_training
 from dlvr_plugin.options.given_options import GivenOptions
 from dlvr_plugin.options.parse import complete_options
@@ -80,6 +82,9 @@ def _prepared_training(document: Document, root: Path) -> Iterator[Training]:
     """Yield a ``Training`` instance that has completed a trial step, without writing any files."""
     training = prepare(*_complete(document, root, is_train=True))
     try:
+        if training.doubts:  # a dry run has no log, and must not pass silently
+            with naming_sections(training.given):
+                raise InvalidValueError(training.doubts[0])
         yield training
     finally:
         training.batches.close()

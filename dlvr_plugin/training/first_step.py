@@ -20,6 +20,7 @@ from dlvr_plugin.archs import spec_of
 from dlvr_plugin.core.errors import DivergenceError, InvalidValueError
 from dlvr_plugin.core.log import muted
 from dlvr_plugin.core.random_state import random_states_kept
+from dlvr_plugin.losses.target_windows import is_window_of
 from dlvr_plugin.ops.nested_tensors import for_each_tensor
 from dlvr_plugin.training.step_errors import explain_shapes, explaining_step_errors
 from dlvr_plugin.training.updates import GuardedUpdates
@@ -41,7 +42,7 @@ def take_first_step(model: BaseModel, batch: Mapping[str, Any], updates: Guarded
         InvalidValueError: If the batch, the networks and the losses are incompatible.
     """
     with _state_restored(model, updates.scalers.values()), muted():
-        with explaining_step_errors(model):
+        with explaining_step_errors(model) as losses:
             with suppress(DivergenceError), updates.only_batch():
                 start = time.perf_counter()
                 model.feed_data(for_each_tensor(dict(batch), torch.clone))
@@ -49,7 +50,8 @@ def take_first_step(model: BaseModel, batch: Mapping[str, Any], updates: Guarded
                 model.optimize_parameters(last_iter)
             model.get_current_log()  # synchronizes with the GPU
             seconds = time.perf_counter() - start
-        if problem := explain_shapes(model):  # broadcasting can hide a shape mismatch
+        # Broadcasting can hide a shape mismatch. If it is over a window, report_broadcasts has seen the losses' inputs.
+        if (problem := explain_shapes(model)) and not (losses and is_window_of(model.output, model.gt)):
             raise InvalidValueError(problem)
     return seconds
 

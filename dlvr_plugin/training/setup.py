@@ -5,6 +5,7 @@ from typing import Any
 
 from basicsr.models import build_model
 
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.evaluation.validation import try_validation
 from dlvr_plugin.evaluation.validation_metrics import load_metrics
@@ -21,6 +22,7 @@ from dlvr_plugin.training.position import Position
 from dlvr_plugin.training.protocols import GivenOptions, networks_of
 from dlvr_plugin.training.resume import check_random_state
 from dlvr_plugin.training.safeguards import Safeguards
+from dlvr_plugin.training.step_errors import report_broadcasts
 from dlvr_plugin.weights.held_losses import log_recipes
 from dlvr_plugin.weights.training_state import load_resume_state
 
@@ -75,6 +77,7 @@ class Training:
         self.opt, self.given = opt, given
         self.options = options = RunOptions.from_options(opt)
         self.total_iter = int(opt['train']['total_iter'])
+        self.doubts: list[str] = []  # warnings from the trial step
         self.is_resumed = state is not None
         self.position = Position.at_start(state, opt, given)
         with naming_sections(given, 'datasets', 'train'):
@@ -105,8 +108,11 @@ class Training:
         """Run a trial training step and validate on one frame from each validation set, without side effects."""
         if self.first_batch is None:  # the run is finished
             return
+        report_broadcasts(self.model, self.doubts.append)
         with naming_sections(self.given), self.naming_operators():
             take_first_step(self.model, self.first_batch, self.updates, self.total_iter)
+        for doubt in self.doubts:
+            get_logger().warning(doubt)
         for phase, loader in self.val_loaders.items() if self.opt.get('val') is not None else ():
             with naming_sections(self.given, 'datasets', phase), self.naming_operators(), self.precision.suspended():
                 try_validation(self.model, loader)

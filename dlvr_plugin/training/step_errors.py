@@ -1,8 +1,9 @@
 """Traces a failed training step back to the option that caused it."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
+from functools import partial
 from typing import Any
 
 import torch
@@ -10,6 +11,7 @@ from basicsr.models.base_model import BaseModel
 from torch import nn
 
 from dlvr_plugin.core.errors import InvalidValueError, UserError
+from dlvr_plugin.losses.target_windows import is_window_of
 from dlvr_plugin.method._runtime.scalar_loss import ScalarLoss
 from dlvr_plugin.options.problems import value_at
 from dlvr_plugin.weights.held_losses import LOSS_OPTIONS
@@ -27,8 +29,7 @@ def explaining_step_errors(model: BaseModel) -> Iterator[dict[str, Any]]:
     results: dict[str, Any] = {}
     handles = [
         criterion.register_forward_hook(lambda _, __, result, name=name: results.update({name: result}))
-        for attribute, name in LOSS_OPTIONS.items()
-        if isinstance(criterion := vars(model).get(attribute), nn.Module)
+        for name, criterion in _losses_of(model).items()
     ]
     try:
         yield results
@@ -110,8 +111,43 @@ def explain_shapes(model: BaseModel) -> str | None:
     output, gt = (vars(model).get(name) for name in ('output', 'gt'))
     if not (torch.is_tensor(output) and torch.is_tensor(gt)) or {output.dim(), gt.dim()} != {4, 5}:
         return None
+    if is_window_of(output, gt) and _losses_of(model):
+        return next((_describe_broadcast(*each, gt) for each in _frame_losses_of(model).items()), None)
     frames, names = ('the center frame', 'middle') if output.dim() == 4 else ('all frames', 'all')
     return (
         f'datasets.train must return the ground truth for {frames} to match the output of network_g: expected '
         f'{tuple(output.shape)}, got {tuple(gt.shape)}. Set gt_frames: {names}, or use a different dataset.'
+    )
+
+
+def report_broadcasts(model: BaseModel, report: Callable[[str], object]) -> None:
+    """Pass a warning to ``report`` if the first call of a loss compares one frame with a whole window.
+
+    With a batch of one, or of as many samples as frames, such a call succeeds and trains toward blurred frames.
+    """
+    handles = {}
+
+    def check(name: str, loss: nn.Module, inputs: tuple[Any, ...], result: Any) -> None:
+        handles[name].remove()
+        if len(inputs) > 1 and all(map(torch.is_tensor, inputs[:2])) and is_window_of(*inputs[:2]):
+            report(_describe_broadcast(name, loss, inputs[1]))
+
+    for name, loss in _frame_losses_of(model).items():
+        handles[name] = loss.register_forward_hook(partial(check, name))
+
+
+def _losses_of(model: BaseModel) -> dict[str, nn.Module]:
+    return {name: loss for key, name in LOSS_OPTIONS.items() if isinstance(loss := vars(model).get(key), nn.Module)}
+
+
+def _frame_losses_of(model: BaseModel) -> dict[str, nn.Module]:
+    return {name: loss for name, loss in _losses_of(model).items() if not getattr(loss, 'accepts_windows', False)}
+
+
+def _describe_broadcast(name: str, loss: nn.Module, gt: torch.Tensor) -> str:
+    other = ' To keep the window for the relation loss, use HuberLoss, which selects the center frame.'
+    return (
+        f'train.{name}: {type(loss).__name__} gets one restored frame and a window of {gt.shape[1]} ground-truth '
+        'frames, so it would broadcast over the window and compare the wrong frames. Use a dataset that returns only '
+        f'the center frame, such as REDSDataset, or ClipDataset with gt_frames: middle.{other * (name == "pixel_opt")}'
     )

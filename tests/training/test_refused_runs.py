@@ -77,7 +77,9 @@ def options(clip_root, kind, changes):
         (SPACE, {'scale': 2}, ['scale', '2']),
         (SPACE, {'network_g': X2, 'host_model': 'SRModel'}, ['scale', 'EDSR']),
         (SPACE, {'datasets.train.batch_size_per_gpu': 99}, ['datasets.train', 'batch_size_per_gpu', '99']),
-        (PIXELS, {'datasets.train.gt_frames': 'all'}, ['gt_frames', 'middle']),
+        (PIXELS, {'datasets.train.gt_frames': 'all', 'train.pixel_opt': {'type': 'L1Loss'}}, ['gt_frames', 'middle']),
+        (PIXELS, {'train.perceptual_opt': {'type': 'RelationMatchingLoss'}}, ['RelationMatchingLoss', 'gt_frames']),
+        (SPACE, {'train.perceptual_opt': {'type': 'RelationMatchingLoss'}}, ['perceptual_opt', 'EDVRModel']),
         # Networks.
         (SPACE, {'network_g.num_feat': 12, 'network_g.deformable_groups': 8}, ['network_g', 'deformable_groups']),
         (SPACE, {'network_g.num_feat': 0}, ['network_g']),

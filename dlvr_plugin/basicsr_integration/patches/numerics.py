@@ -8,6 +8,7 @@ from torch import Tensor
 
 from dlvr_plugin.basicsr_integration.patch import Function, Patch, patches
 from dlvr_plugin.core.basicsr_api import from_basicsr
+from dlvr_plugin.core.versions import autocast_disabled
 from dlvr_plugin.ops.deform_conv import modulated_deform_conv
 from dlvr_plugin.ops.offset_warning import warn_of_large_offset
 
@@ -30,7 +31,7 @@ def forward_dcn(self: Any, x: Tensor, feat: Tensor) -> Tensor:
             torch.maximum(self.largest_offset, offset.abs().mean(), out=self.largest_offset)
     elif _has_values(offset):
         _check_offsets(self, offset.detach())
-    with torch.autocast(x.device.type, enabled=False):
+    with autocast_disabled(x.device):
         return modulated_deform_conv(
             x.to(self.weight.dtype),
             offset,

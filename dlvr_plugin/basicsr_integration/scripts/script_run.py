@@ -59,7 +59,7 @@ from dlvr_plugin.options.output_paths import resolve_output_paths
 from dlvr_plugin.training.determinism import chosen_algorithms
 from dlvr_plugin.training.freezing import freeze_generator
 from dlvr_plugin.training.progress import init_wandb_logger
-from dlvr_plugin.training.step_errors import explaining_step_errors
+from dlvr_plugin.training.step_errors import explaining_step_errors, report_broadcasts
 from dlvr_plugin.weights.held_losses import log_recipes
 from dlvr_plugin.weights.training_state import remove_old_states
 
@@ -148,6 +148,7 @@ def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any]) -> Any:
     with explaining_loss_options(opt):
         model = build(opt)
     loss_states.install(type(model))  # in case the model overrides saving or resuming
+    report_broadcasts(model, get_logger().warning)
     if opt['is_train'] and not opt['path'].get('resume_state'):
         log_recipes(model)
     return model

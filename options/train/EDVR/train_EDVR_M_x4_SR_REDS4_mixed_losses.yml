@@ -1,0 +1,111 @@
+# yaml-language-server: $schema=../../schema.json
+# Fine-tune BasicSR's official EDVR-M (x4) in the stock EDVRModel, with the paper's content, relation and Huber losses.
+# REDSRecurrentDataset returns the whole ground-truth window, which the relation loss requires. No patch is needed.
+# Differences from the paper: T is the bundled network and stays frozen, its input is shifted at random, and the pixel
+# loss has the weight 10. A frozen T can leave hatching on textures (docs/mix.md).
+# Download the weights first: dlvr models --download edvr-m-reds
+# This file has run only for a few iterations, with random weights and a small stand-in for the data.
+name: train_EDVR_M_x4_SR_REDS4_mixed_losses
+model_type: EDVRModel
+scale: 4
+num_gpu: auto  # set to 0 to run on the CPU
+manual_seed: 0
+
+datasets:
+  train:
+    name: REDS
+    type: REDSRecurrentDataset
+    dataroot_gt: datasets/REDS/train_sharp.lmdb
+    dataroot_lq: datasets/REDS/train_sharp_bicubic_X4.lmdb
+    meta_info_file: datasets/REDS/train_sharp.lmdb/meta_info_clips.txt
+    val_partition: REDS4  # the official weights were trained on all other clips
+    test_mode: false
+    io_backend:
+      type: lmdb
+
+    num_frame: 5
+    gt_size: 128
+    interval_list: [1]
+    random_reverse: false
+    use_hflip: true
+    use_rot: true
+
+    num_worker_per_gpu: 4
+    batch_size_per_gpu: 4
+    dataset_enlarge_ratio: 200
+    prefetch_mode: ~
+
+  val:
+    name: REDS4
+    type: VideoTestDataset
+    dataroot_gt: datasets/REDS4/GT
+    dataroot_lq: datasets/REDS4/BIx4
+    io_backend:
+      type: disk
+    cache_data: false
+    num_frame: 5
+    padding: reflection_circle
+
+network_g:
+  type: EDVR
+  num_in_ch: 3
+  num_out_ch: 3
+  num_feat: 64
+  num_frame: 5
+  deformable_groups: 8
+  num_extract_block: 5
+  num_reconstruct_block: 10
+  center_frame_idx: ~
+  hr_in: false
+  with_predeblur: false
+  with_tsa: true
+
+path:
+  pretrain_network_g: experiments/pretrained_models/EDVR/EDVR_M_x4_SR_REDS_official-32075921.pth
+  strict_load_g: true
+  resume_state: ~
+
+train:
+  optim_g:
+    type: Adam
+    lr: !!float 1e-5
+    weight_decay: 0
+    betas: [0.9, 0.99]
+  scheduler:
+    type: MultiStepLR
+    milestones: [200000]
+    gamma: 0.5
+
+  total_iter: 30000
+  warmup_iter: -1
+
+  pixel_opt:
+    type: HuberLoss
+    loss_weight: 10.0  # colors drift with a frozen T and a weight of 1
+    delta: 0.01
+  perceptual_opt:
+    type: DiscriminativeSpaceLoss  # ContentMatchingLoss plus RelationMatchingLoss
+    path: ~  # the bundled T, or a net_t_*.pth
+    random_shift: 16  # prevents grid artifacts
+    content_weight: 1.0
+    relation_weight: 1.0
+    radius: 1
+    layers: [1, 2, 3, 4]
+    delta: 0.01
+
+val:  # BasicSR's own validation supports these options. The test file adds LPIPS and tOF.
+  val_freq: !!float 5e3
+  save_img: false
+  metrics:
+    psnr:
+      type: calculate_psnr
+      crop_border: 8
+      test_y_channel: false
+
+logger:
+  print_freq: 100
+  save_checkpoint_freq: !!float 5e3
+  use_tb_logger: true
+  wandb:
+    project: ~
+    resume_id: ~
