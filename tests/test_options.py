@@ -108,7 +108,7 @@ def test_later_stage_chooses_its_weights_if_the_earlier_stage_saves_ema_weights(
 def test_no_run_is_evaluated_on_clips_of_reds_that_it_was_trained_on(name):
     opt = read_options(OPTIONS / name)
     partition, weights = opt['datasets']['train'].get('val_partition'), str(opt['path'].get('pretrain_network_g'))
-    if 'pretrained_models' in weights and 'REDS' in weights:
+    if 'pretrained_models' in weights and 'REDS' in weights and 'DVD' not in name:
         assert partition == 'REDS4'
     tests = [read_options(OPTIONS / each) for each in TEST_FILES]
     runs = [opt, *(each for each in tests if f'/{opt["name"]}/' in str(each['path'].get('pretrain_network_g')))]
@@ -120,8 +120,8 @@ def test_no_run_is_evaluated_on_clips_of_reds_that_it_was_trained_on(name):
 def test_learned_loss_file_is_a_fine_tuning_recipe(name):
     opt = read_options(OPTIONS / name)
     train = opt['train']
-    for_blur = {'recipe': 'backbone', 'excess_weight': 20} if 'deblur' in name else {}
-    assert train['perceptual_opt'] == {'type': 'LearnedPerceptualLoss', **for_blur}
+    recipe = {'recipe': 'backbone', 'excess_weight': 20} if 'deblur' in name else {'recipe': 'antialiased'}
+    assert train['perceptual_opt'] == {'type': 'LearnedPerceptualLoss', **recipe}
     assert (train['pixel_opt']['reduction'], train['pixel_opt']['loss_weight']) == ('mean', 1)
     assert train['scheduler']['periods'] == [train['total_iter']] == [3000]
     assert train['optim_g']['lr'] == (4e-4 if opt['network_g']['type'] == 'BasicVSRHead' else 1e-4)
@@ -138,3 +138,36 @@ def test_each_training_file_leads_to_a_test_file_or_a_later_stage():
 def test_frozen_loss_example_has_the_documented_weight_and_shift():
     train = read_options(OPTIONS / 'train/EDVR/train_EDVR_M_x4_SR_REDS_mixed_losses.yml')['train']
     assert (train['pixel_opt']['loss_weight'], train['perceptual_opt']['random_shift']) == (10, 16)
+
+
+@pytest.mark.parametrize('name', [name for name in TEST_FILES if '/small/' not in name])
+def test_full_size_test_file_reports_the_papers_metrics(name):
+    val = read_options(OPTIONS / name)['val']
+    motion = set() if 'RealESRGAN' in name else {'tof'}  # its test set has only photographs
+    assert {each['type'].split('_')[1] for each in val['metrics'].values()} >= {'lpips', 'psnr', 'ssim', *motion}
+    assert val['missing'] == 'leave-out'
+
+
+def test_each_row_of_the_paper_has_a_training_file_and_its_test_file():
+    page = (OPTIONS.parent / 'docs/train.md').read_text('utf-8')
+    rows = re.findall(r'^\| ([25][ab]).*Ours.*`(\S+\.yml)` \| `(\S+\.yml)`', page, re.MULTILINE)
+    assert [row[0] for row in rows] == ['2a', '2a', '2b', '5a', '5a', '5b']
+    for _, train, test in rows:
+        train, test = (read_options(next(OPTIONS.rglob(name))) for name in (train, test))
+        assert Path(test['path']['pretrain_network_g']).parts[1] == train['name']
+        assert {'type': 'calculate_tof', 'norm': 'squared'} in test['val']['metrics'].values()
+
+
+def test_header_that_claims_the_papers_settings_names_its_differences():
+    for path in OPTIONS.rglob('*.yml'):
+        header, _, body = path.read_text('utf-8').partition('\nname:')
+        if "the paper's settings" in header:
+            assert 'Differences:' in header, path
+            assert 'random_shift' in header or 'random_shift: 0' in body, path
+
+
+def test_exactly_the_listed_files_are_marked_as_unmaintained():
+    table = (OPTIONS / 'README.md').read_text('utf-8').partition('## Unmaintained')[2]
+    rows = filter(None, (re.findall('`(.*?)`', line) for line in table.splitlines()))
+    listed = {path for folder, *patterns in rows for each in patterns for path in (OPTIONS / folder).glob(each)}
+    assert listed == {path for path in OPTIONS.rglob('*.yml') if '# Unmaintained' in path.read_text('utf-8')}

@@ -73,6 +73,7 @@ train:
     loss_weight: 1.0
   perceptual_opt:
     type: LearnedPerceptualLoss
+    recipe: antialiased
 
 val:
   val_freq: 150

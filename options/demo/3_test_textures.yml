@@ -1,4 +1,5 @@
 # yaml-language-server: $schema=../schema.json
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Test the result of 2_learned_loss.yml: restore held-out clips of fur, grass and gravel, and compute metrics.
 name: demo_3_test_textures
 model_type: EDVRModel

@@ -1,4 +1,5 @@
 # yaml-language-server: $schema=../schema.json
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Pretrain a small DBN for deblurring with a pixel loss on the demo clips.
 # Measured speed on one CPU core: 0.13 s per iteration.
 name: demo_DBN_1_pretrain

@@ -1,4 +1,5 @@
 # yaml-language-server: $schema=../schema.json
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Evaluate a small DBN for deblurring on the held-out demo clip 000.
 name: demo_DBN_2_test
 model_type: VideoBaseModel

@@ -1,4 +1,5 @@
 # yaml-language-server: $schema=../schema.json
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Fine-tune a small STRCNN (the OVD network) for deblurring in the discriminative space on the demo clips.
 # The loss network T is trained for 150 iterations, followed by 200 iterations of alternating training.
 # See docs/train.md for the differences from the paper.

@@ -1,4 +1,5 @@
 # yaml-language-server: $schema=../schema.json
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Pretrain a small STFAN for deblurring with a pixel loss on the demo clips.
 # Measured speed on one CPU core: 0.45 s per iteration.
 name: demo_STFAN_1_pretrain

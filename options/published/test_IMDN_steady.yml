@@ -1,4 +1,5 @@
 # yaml-language-server: $schema=../schema.json
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Test IMDN (x4) with flicker removal, as in dlvr restore --steady, on Vid4 or any folder of clips.
 # The low-quality frames are generated from the ground truth.
 name: test_IMDN_steady

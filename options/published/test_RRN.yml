@@ -1,4 +1,5 @@
 # yaml-language-server: $schema=../schema.json
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Test the small RRN (x4) on Vid4 or any folder of clips.
 # The low-quality frames are generated from the ground truth.
 name: test_RRN

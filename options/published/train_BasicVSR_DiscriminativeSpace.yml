@@ -1,4 +1,5 @@
 # yaml-language-server: $schema=../schema.json
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Fine-tune BasicSR's official BasicVSR (x4) with the paper's method. It trains the same layers on the same data as
 # train_BasicVSR_LearnedLoss.yml.
 # Prepare the datasets: dlvr data prepare CLIPS datasets/clips.lmdb --degradation BI

@@ -1,4 +1,5 @@
 # yaml-language-server: $schema=../schema.json
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Baseline: fine-tune IMDN, a published single-image network (x4), with an LPIPS loss. Training starts from the official
 # weights.
 # Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI

@@ -1,4 +1,5 @@
 # yaml-language-server: $schema=../schema.json
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Fine-tune the small RRN, a published recurrent network (x4), in the discriminative space. Training starts from the
 # official weights.
 # Download the weights: python scripts/fetch_published.py rrn

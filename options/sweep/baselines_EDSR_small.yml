@@ -1,3 +1,4 @@
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # The baselines of Table 4 with the paper's VGG perceptual loss, both alone and with T as a discriminator.
 # The numbers in the case names are loss weights: the adversarial weight for the VGG cases (0.005 as in ESRGAN, or
 # higher), and the pixel loss weight for ours.

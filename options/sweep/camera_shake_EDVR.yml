@@ -1,3 +1,4 @@
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Small-scale version of Table 5 of the paper for EDVR on camera shake: a pixel loss vs. the discriminative space.
 # Prepare the datasets:
 #   dlvr data prepare CLIPS datasets/small.lmdb

@@ -1,5 +1,6 @@
 # Figure 6 of the paper: loss curves compared with adversarial training, and the metrics of each checkpoint.
 # Uses EDVR-M with the paper's settings, evaluated on Vid4. See docs/train.md for the datasets.
+# Differences: the method uses random_shift: 16 instead of 0, and the generator is pretrained from scratch.
 name: figure6
 base: options/train/EDVR/train_EDVR_M_x4_SR_REDS_DiscriminativeSpace.yml
 seeds: [0, 1, 2]
@@ -33,6 +34,7 @@ cases:
     base: options/train/EDVR/train_EDVR_M_x4_SR_REDS_Adversarial.yml
 
 measure:
+  protocol: {tof_norm: squared}  # comparable with the paper's tOF
   test: options/test/EDVR/test_EDVR_M_x4_SR_Vid4.yml
   metrics: [lpips, tof, psnr, ssim]
   checkpoints: all

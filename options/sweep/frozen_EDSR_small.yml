@@ -1,3 +1,4 @@
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Compare the bundled T as a frozen loss with other perceptual losses, using BasicSR's own SRModel. Takes 40 minutes on
 # one CPU core.
 # Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI

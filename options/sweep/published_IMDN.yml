@@ -1,3 +1,4 @@
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Fine-tune the published IMDN in the discriminative space and compare it with fine-tuning with other losses.
 # Download the weights: python scripts/fetch_published.py imdn. See options/published/mdf.py for the MDF weights.
 # Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI

@@ -1,3 +1,4 @@
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Compare three losses at equal LPIPS by interpolating the runs of published_IMDN.yml with the published weights.
 # Create each checkpoint with:
 #   dlvr blend experiments/pretrained_models/imdn_x4.pth experiments/published_IMDN_CASE_seedN/models/net_g_latest.pth \

@@ -1,3 +1,4 @@
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Fine-tune a fully converged recurrent network in the discriminative space, and test the effect of applying the loss to
 # all frames of a sample.
 # Download the weights: python scripts/fetch_published.py rrn

@@ -1,3 +1,4 @@
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Real-world super-resolution: adapt IMDN to compressed video with L1, and fine-tune the result with other losses.
 # The weights and the dataset are the same as for photos_IMDN.yml. The pretrained IMDN has never seen a GAN.
 # Compare the checkpoints with scripts/benchmarks/quality/compare_crops.py --preset web.

@@ -1,3 +1,4 @@
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Small-scale version of Table 2 of the paper for TecoGAN: its generator trained with its own pixel and flow losses vs.
 # in the discriminative space.
 # Uses FRNet with 32 features and 5 blocks. See table4_small.yml for the EDVR rows of Table 2.

@@ -1,5 +1,6 @@
 # Table 4 of the paper: an ablation of the method, with perceptual and adversarial baselines.
 # Uses EDVR-M with the paper's settings, evaluated on Vid4. See docs/train.md for the datasets.
+# Differences: the method uses random_shift: 16 instead of 0, and the generator is pretrained from scratch.
 name: table4
 base: options/train/EDVR/train_EDVR_M_x4_SR_REDS_DiscriminativeSpace.yml
 seeds: [0]
@@ -80,5 +81,6 @@ cases:
     options: *after_init_T
 
 measure:
+  protocol: {tof_norm: squared}  # comparable with the paper's tOF
   test: options/test/EDVR/test_EDVR_M_x4_SR_Vid4.yml
   metrics: [lpips, tof, psnr, ssim]

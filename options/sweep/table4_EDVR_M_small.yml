@@ -1,3 +1,4 @@
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # The main rows of Table 4 with EDVR-M and a short schedule. Takes six minutes on an H100 (--jobs 5).
 # Uses 32x32 low-quality crops as in the paper, and a batch size of 32.
 # The adversarial weight in the VGG baseline is 0.05, as in baselines_small.yml.

@@ -1,3 +1,4 @@
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Small-scale version of Table 5 of the paper for OVD: deblurring with a pixel loss vs. in the discriminative space.
 # Uses STRCNN with 16 features.
 # Prepare the training datasets:

@@ -1,5 +1,6 @@
 # Table 6 of the paper: feature matching in a single layer of T vs. in all layers.
 # Uses EDVR-M with the paper's settings, evaluated on Vid4. See docs/train.md for the datasets.
+# Differences: the method uses random_shift: 16 instead of 0, and the generator is pretrained from scratch.
 name: table6
 base: options/train/EDVR/train_EDVR_M_x4_SR_REDS_DiscriminativeSpace.yml
 seeds: [0]
@@ -35,5 +36,6 @@ cases:
   All: {options: {train.discriminative_opt.layers: [1, 2, 3, 4]}}
 
 measure:
+  protocol: {tof_norm: squared}  # comparable with the paper's tOF
   test: options/test/EDVR/test_EDVR_M_x4_SR_Vid4.yml
   metrics: [lpips, tof, psnr, ssim]

@@ -1,5 +1,6 @@
 # Table 7 of the paper: different weights of the content and relation losses.
 # Uses EDVR-M with the paper's settings, evaluated on Vid4. See docs/train.md for the datasets.
+# Differences: the method uses random_shift: 16 instead of 0, and the generator is pretrained from scratch.
 name: table7
 base: options/train/EDVR/train_EDVR_M_x4_SR_REDS_DiscriminativeSpace.yml
 seeds: [0]
@@ -40,5 +41,6 @@ cases:
     options: {train.discriminative_opt.content_weight: 1.0, train.discriminative_opt.relation_weight: 100.0}
 
 measure:
+  protocol: {tof_norm: squared}  # comparable with the paper's tOF
   test: options/test/EDVR/test_EDVR_M_x4_SR_Vid4.yml
   metrics: [lpips, tof, psnr, ssim]

@@ -1,3 +1,4 @@
+# Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Perception-distortion tradeoff of three losses: ours, a perceptual loss, and a perceptual loss with T as a
 # discriminator. The number in each case name is the pixel loss weight.
 # Uses EDSR, a single-image network, with 32 features.

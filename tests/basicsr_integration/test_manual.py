@@ -18,6 +18,7 @@ import torch
 from basicsr.archs import build_network
 
 from dlvr_plugin.cli.main import main
+from tests.basicsr_integration.conftest import INSTALLED
 from tests.conftest import make_clip
 from tests.docs.pages import BLOCKS
 from tests.helpers import REPOSITORY, make_lq, read_options, save_backbone
@@ -82,7 +83,7 @@ def smaller_network(opt):
     return {key: SMALL[key] for key in SMALL.keys() & opt['network_g'].keys() - fixed}
 
 
-def run_script(python, file):
+def run_script(python, file, *overrides, **environment):
     opt = read_options(REPOSITORY / file)
     changes = {f'network_g:{key}': value for key, value in smaller_network(opt).items()} | {'num_gpu': 0}
     if 'lpips' in opt.get('val', {}).get('metrics', ()):
@@ -95,9 +96,10 @@ def run_script(python, file):
         changes |= {'train:init_t_iters': 1} if 'init_t_iters' in opt['train'] else {}
         changes |= {'gt_size': 64, 'network_d:num_feat': 8} if 'network_d' in opt else {}
     script = 'basicsr.train' if 'train' in opt else 'basicsr.test'
-    output = python('-m', script, '-opt', file, '--force_yml', *(f'{key}={value}' for key, value in changes.items()))
-    assert not re.search('almost no effect|pairs by position', output)
-    return output, {name: float(value) for name, value in re.findall(r'\t # (\w+): (\S+)', output)}
+    flags = (f'{key}={value}' for key, value in changes.items())
+    output = python('-m', script, '-opt', file, '--force_yml', *flags, *overrides, **environment)
+    assert not re.search('almost no effect|pairs by position|broadcast|relation loss is disabled', output)
+    return output, {name: float(value) for name, value in re.findall(r'\n\t # (\w+): (\S+)', output)}
 
 
 def test_every_recommended_file_is_part_of_a_recipe():
@@ -124,10 +126,14 @@ def test_recommended_recipe_trains_validates_and_tests(tmp_path_factory, tmp_pat
     output, validated = run_script(python, train)
     assert re.search(r'iter: +2,.* (l_percep|l_g_percep|l_g_content): \d', output)
     _, tested = run_script(python, test)
-    assert all(map(math.isfinite, (validated['lpips'], *validated.values(), tested['psnr'])))
-    if 'demo' not in train:  # the demo tests other clips
+    assert all(
+        map(math.isfinite, ((tested if 'mixed' in train else validated)['lpips'], *validated.values(), tested['psnr']))
+    )
+    if not re.search('demo|mixed', train):  # these test other clips, or skip other frames
         # BasicSR's recurrent model validates the current weights, but the test loads the EMA weights.
-        assert tested == pytest.approx(validated, abs=2e-4, rel=0.03 if 'BasicVSR' in train else 0)
+        assert {key: tested[key] for key in validated} == pytest.approx(
+            validated, abs=2e-4, rel=0.03 if 'BasicVSR' in train else 0
+        )
     assert list(tmp_path.glob('results/*/visualization/**/*.png'))
 
     before, after = torch.load(start)[key], torch.load(tmp_path / f'experiments/{opt["name"]}/models/net_g_latest.pth')
@@ -141,3 +147,23 @@ def test_recommended_recipe_trains_validates_and_tests(tmp_path_factory, tmp_pat
             'conv_hr',
             'conv_last',
         }
+
+
+@pytest.mark.slow
+def test_mixed_losses_train_without_the_patches(tmp_path, python, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv('PATH', str(Path(sys.executable).parent), prepend=os.pathsep)
+    write_published_layouts(tmp_path / 'datasets', 64)
+    for name in ('options', 'scripts'):
+        Path(name).symlink_to(REPOSITORY / name)
+    # Without the patches, BasicSR writes its experiments next to its package.
+    shutil.copytree(INSTALLED, 'basicsr')
+    run_shell('bash scripts/data_preparation/prepare_reds.sh --codec png')
+    run_shell('bash scripts/data_preparation/prepare_reds4.sh')
+    opt = read_options(REPOSITORY / (file := 'options/train/EDVR/train_EDVR_M_x4_SR_REDS4_mixed_losses.yml'))
+    (start := Path(opt['path']['pretrain_network_g'])).parent.mkdir(parents=True)
+    torch.save({'params': build_network(opt['network_g'] | smaller_network(opt)).state_dict()}, start)
+    # BasicSR's own video validation requires a GPU.
+    output, _ = run_script(python, file, 'val=none', DLVR_PATCHES='0', warm=False)
+    assert re.search(r'(?s)DLVR_PATCHES=0.*iter: +2,.* l_pix: \d.* l_percep: \d', output)
+    assert Path(f'experiments/{opt["name"]}/models/net_g_latest.pth').exists()

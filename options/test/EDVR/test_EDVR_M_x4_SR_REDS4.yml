@@ -55,3 +55,6 @@ val:
       test_y_channel: false
     tof:
       type: calculate_tof
+    tof_squared:  # compare this value with the paper's tOF
+      type: calculate_tof
+      norm: squared

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../schema.json
-# Test the result of train_realesrgan_x4plus_LearnedLoss.yml.
+# Test the result of train_realesrgan_x4plus_LearnedLoss.yml. The photographs have no motion, so there is no tOF.
 name: test_realesrgan_x4plus_LearnedLoss
 model_type: SRModel
 scale: 4

@@ -28,7 +28,11 @@ val:
   save_img: true
   suffix: ~  # suffix of the saved images; ~ uses the name option
   skip_frames: 2
+  missing: leave-out  # if the LPIPS weights (233 MB) cannot be downloaded, continue without LPIPS
   metrics:
+    lpips:
+      type: calculate_lpips
+      weights: ~  # or a local copy of torchvision's AlexNet weights
     psnr:
       type: calculate_psnr_fast
       crop_border: 8
@@ -39,3 +43,6 @@ val:
       test_y_channel: false
     tof:
       type: calculate_tof
+    tof_squared:  # compare this value with the paper's tOF
+      type: calculate_tof
+      norm: squared

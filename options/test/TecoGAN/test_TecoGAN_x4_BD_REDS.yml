@@ -31,7 +31,11 @@ val:
   save_img: true
   suffix: ~  # suffix of the saved images; ~ uses the name option
   skip_frames: 2
+  missing: leave-out  # if the LPIPS weights (233 MB) cannot be downloaded, continue without LPIPS
   metrics:
+    lpips:
+      type: calculate_lpips
+      weights: ~  # or a local copy of torchvision's AlexNet weights
     psnr:
       type: calculate_psnr_fast
       crop_border: 8

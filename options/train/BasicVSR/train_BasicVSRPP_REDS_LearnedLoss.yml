@@ -80,6 +80,7 @@ train:
     reduction: mean
   perceptual_opt:
     type: LearnedPerceptualLoss
+    recipe: antialiased
 
 val:
   val_freq: 1000

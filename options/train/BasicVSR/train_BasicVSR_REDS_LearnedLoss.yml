@@ -82,6 +82,7 @@ train:
     reduction: mean
   perceptual_opt:
     type: LearnedPerceptualLoss
+    recipe: antialiased
 
 val:
   val_freq: 1000

@@ -1,5 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune EDVR-L for deblurring on REDS in the discriminative space (section 4.2 of the paper).
+# Differences: random_shift is 16 instead of 0, and the generator starts from your own pretraining run.
 name: train_EDVR_L_deblur_REDS_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel
@@ -61,7 +62,7 @@ network_t:
   norm: batch  # batch, frozen, or sync (synchronized across processes, GPU only)
 
 path:
-  # Alternatively, use BasicSR's pretrained weights.
+  # For the official weights, use train_EDVR_L_deblur_REDS4_DiscriminativeSpace.yml.
   pretrain_network_g: experiments/pretrain_EDVR_L_deblur_REDS/models/net_g_latest.pth
   param_key_g: params_ema  # the weights that validation and dlvr test use
   strict_load_g: true

@@ -1,5 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune EDVR-L (x4) on REDS in the discriminative space, with the paper's settings (section 4.1).
+# Differences: random_shift is 16 instead of 0, and the generator starts from your own pretraining run.
 name: train_EDVR_L_x4_SR_REDS_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel

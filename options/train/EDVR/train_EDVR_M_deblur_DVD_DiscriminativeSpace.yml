@@ -1,5 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
-# Fine-tune EDVR-M for deblurring on DVD in the discriminative space (section 4.2 of the paper).
+# Fine-tune EDVR-M for deblurring on DVD in the discriminative space, with the paper's schedule.
+# Differences: random_shift is 16 instead of 0, and the paper trains EDVR only on REDS.
 # Not measured with EDVR. docs/results.md has this schedule on BasicVSR, and a shorter one on DMPHN for deblurring.
 name: train_EDVR_M_deblur_DVD_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel

@@ -88,6 +88,7 @@ train:
     reduction: mean  # EDVR's usual sum would drown the perceptual loss
   perceptual_opt:
     type: LearnedPerceptualLoss
+    recipe: antialiased
 
 val:
   val_freq: 1000

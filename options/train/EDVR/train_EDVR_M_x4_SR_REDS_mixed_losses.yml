@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune EDVR-M (x4) with BasicSR's own EDVRModel, adding the plugin's losses through options only: a Huber pixel
 # loss, and a content loss on the features of a trained, frozen T. For the recommended loss, which needs no trained T,
-# see train_EDVR_M_x4_SR_REDS_LearnedLoss.yml.
+# see train_EDVR_M_x4_SR_REDS_LearnedLoss.yml. For the relation loss, see train_EDVR_M_x4_SR_REDS4_mixed_losses.yml.
 name: train_EDVR_M_x4_SR_REDS_mixed_losses
 model_type: EDVRModel
 scale: 4

@@ -1,6 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune the OVD generator for deblurring on DVD in the discriminative space, with the paper's settings (section
 # 4.2). The paper does not specify the number of frames per sample. 10 is close to SimDeblur's value.
+# Differences: random_shift is 16 instead of 0, and the generator starts from your own pretraining run.
 name: train_OVD_deblur_DVD_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: VideoRecurrentModel

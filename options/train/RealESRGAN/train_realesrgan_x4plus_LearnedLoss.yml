@@ -125,6 +125,7 @@ train:
     reduction: mean
   perceptual_opt:
     type: LearnedPerceptualLoss
+    recipe: antialiased
   gan_opt:
     type: GANLoss
     gan_type: vanilla

@@ -2,6 +2,7 @@
 # Fine-tune the TecoGAN generator (x4, BD) in the discriminative space, with the paper's settings (section 4.1).
 # This file uses REDS, whereas the paper used clips collected online. The paper does not specify the number of frames
 # per sample, so this file uses 10, as TecoGAN does.
+# Differences: random_shift is 16 instead of 0, and the generator starts from your own pretraining run.
 name: train_TecoGAN_x4_BD_REDS_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: FRVSRModel

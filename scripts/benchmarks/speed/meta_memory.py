@@ -1,4 +1,4 @@
-"""Count the peak of the live tensors of the learned loss and of the BasicVSR recipes on the meta device.
+"""Count the peak of the live tensors of the learned loss and of the largest recipes on the meta device.
 
 This needs no GPU. It excludes cuDNN's workspace and the overhead of the allocator.
 """
@@ -13,14 +13,17 @@ from typing import Any
 
 import torch
 import yaml
+from basicsr.models import build_model
 from torch.utils._python_dispatch import TorchDispatchMode
 from torch.utils._pytree import tree_leaves
 
 from dlvr_plugin import LearnedPerceptualLoss
 from dlvr_plugin.archs.detection import build_arch
+from dlvr_plugin.basicsr_integration import apply_patches
+from dlvr_plugin.basicsr_integration.patches import speedups
 from dlvr_plugin.training.freezing import freeze_generator
 
-OPTIONS = Path(__file__).parents[3] / 'options/train/BasicVSR'
+OPTIONS = Path(__file__).parents[3] / 'options/train'
 empty = partial(torch.empty, device='meta')
 
 
@@ -54,7 +57,7 @@ def step(output: torch.Tensor) -> None:
 
 def run_basicvsr(name: str, *, validates: bool) -> None:
     """Take a training step, or restore a clip of REDS4."""
-    opt = yaml.safe_load((OPTIONS / f'train_{name}_REDS_LearnedLoss.yml').read_bytes())
+    opt = yaml.safe_load((OPTIONS / f'BasicVSR/train_{name}_REDS_LearnedLoss.yml').read_bytes())
     net, data = build_arch(opt['network_g']).to('meta'), opt['datasets']['train']
     vars(net)['check_if_mirror_extended'] = lambda clip: None  # it reads values
     freeze_generator(SimpleNamespace(opt={**opt, 'is_train': True}, net_g=net, get_bare_model=lambda net: net))
@@ -66,6 +69,27 @@ def run_basicvsr(name: str, *, validates: bool) -> None:
             net(empty(1, length, 3, 180, 320))
     else:
         step(net(empty(data['batch_size_per_gpu'], data['num_frame'], 3, *[data['gt_size'] // 4] * 2)))
+
+
+def run_edvr_deblurring(*, validates: bool) -> None:
+    """Take two alternating steps of the paper's method, and optionally restore a 720p frame. DVD has the same sizes."""
+    opt = yaml.safe_load((OPTIONS / 'EDVR/train_EDVR_L_deblur_REDS4_DiscriminativeSpace.yml').read_bytes())
+    for name in ('optim_g', 'optim_t'):
+        opt['train'][name]['foreach'] = True  # the meta device has no fused Adam, which needs less memory
+    apply_patches()
+    speedups.install()
+    model = build_model(copy.deepcopy(opt) | {'is_train': True, 'dist': False, 'num_gpu': 0, 'path': {}})
+    model.device, model.opt['train'], data = torch.device('meta'), opt['train'], opt['datasets']['train']
+    model.net_g.to('meta')
+    model.net_t.to('meta')
+    model.setup_optimizers()
+    shape = data['batch_size_per_gpu'], data['num_frame'], 3, data['gt_size'], data['gt_size']
+    for _ in range(2):  # the second step also holds Adam's moments
+        model.feed_data({'lq': empty(shape), 'gt': empty(shape)})
+        model.optimize_parameters(opt['train']['total_iter'])
+    if validates:
+        with torch.no_grad():
+            model.net_g(empty(1, data['num_frame'], 3, 720, 1280))
 
 
 def report(label: str, run: Callable[[], None]) -> None:
@@ -81,3 +105,5 @@ if __name__ == '__main__':
     for name in ('BasicVSR', 'BasicVSRPP'):
         report(f'{name}, training', partial(run_basicvsr, name, validates=False))
         report(f'{name}, validation', partial(run_basicvsr, name, validates=True))
+    report('EDVR-L deblurring, training', partial(run_edvr_deblurring, validates=False))
+    report('EDVR-L deblurring, validation', partial(run_edvr_deblurring, validates=True))
