@@ -1,0 +1,99 @@
+"""Run pilots and pretraining stages of the small video networks, as runs.yml defines them.
+
+The command downloads the data, and writes the weights and validation scores of each run to experiments/edvr_s/NAME.
+A stage starts from the previous stage's result there or in the folder stages, and otherwise trains that stage first.
+Run the command again to resume.
+"""
+
+import argparse
+import sys
+import time
+from pathlib import Path
+
+import cv2
+import numpy as np
+import torch
+import yaml
+from material import DATA, fetch_material
+from pixel_training import PixelTraining, Run
+from safetensors.torch import save
+from validation_windows import score_windows, validation_windows
+
+from dlvr_plugin.basicsr_integration.bug_fixes import apply_patches
+from dlvr_plugin.core.command import exit_code_of
+from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_inside
+from dlvr_plugin.core.filesystem.outputs import write_outputs
+from dlvr_plugin.core.platforms import keep_freed_memory
+from dlvr_plugin.core.progress_bar import progress_bar
+
+HERE, OUTPUT = Path(__file__).resolve().parent, Path('experiments/edvr_s')
+RUNS = {name: Run(**each) for name, each in yaml.safe_load((HERE / 'runs.yml').read_bytes()).items()}
+_SECONDS_PER_CHECKPOINT = 180
+
+
+def weights_of(name: str, device: str) -> Path:
+    """Return the weights of a finished run, and train it if there are none."""
+    own, committed = OUTPUT / name / 'weights.safetensors', HERE / 'stages' / f'{name}.safetensors'
+    if committed.exists() and not own.exists():
+        return committed
+    train(name, device)
+    return own
+
+
+def train(name: str, device: str) -> None:
+    """Start or resume a run, and write its results."""
+    run, folder = RUNS[name], OUTPUT / name
+    with FolderLock(lock_inside(folder), folder):
+        training = PixelTraining(run, DATA, weights_of(run.start, device) if run.start else None, device)
+        if (state := folder / 'latest.state').exists():
+            training.resume(state)
+        with progress_bar(desc=name, total=100, initial=int(100 * training.progress), unit='%') as bar:
+            while training.progress < 1:
+                losses, deadline = [], time.monotonic() + _SECONDS_PER_CHECKPOINT
+                while training.progress < 1 and time.monotonic() < deadline:
+                    losses.append(training.step())
+                    pixel, offset = np.mean(losses[-100:], 0)
+                    bar.set_postfix(iteration=str(training.iteration), pixel=pixel, offset=offset, refresh=False)
+                    bar.update(int(100 * training.progress) - bar.n)
+                training.save(state)
+        write_results(name, training)
+
+
+def write_results(name: str, training: PixelTraining) -> None:
+    """Write the EMA weights in float16, and their validation scores."""
+    net, folder = training.averaged, OUTPUT / name
+    weights = {key: value.half().contiguous().cpu() for key, value in net.state_dict().items()}
+    net.load_state_dict(weights)
+    scores = score_windows(lambda lq: net(lq.to(training.device)), validation_windows(DATA, training.run.task))
+    table = 'run,iterations,cpu_minutes,clip,psnr,psnr_center_repeated\n' + ''.join(
+        f'{name},{training.iteration},{training.cpu_minutes:.1f},{clip},{psnr:.3f},{repeated:.3f}\n'
+        for clip, (psnr, repeated) in scores.items()
+    )
+    write_outputs({folder / 'weights.safetensors': save(weights), folder / 'validation.csv': table.encode()})
+    psnr, repeated = np.array(list(scores.values())).T
+    print(
+        f'{name}: {psnr.mean():.2f} dB after {training.iteration} iterations, and {repeated.mean():.2f} dB with the '
+        f'center frame repeated. The smallest gain from the neighbors is {min(psnr - repeated):+.2f} dB.',
+        flush=True,
+    )
+
+
+def main() -> None:
+    """Train the runs that the command line names."""
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument('names', nargs='+', choices=RUNS, metavar='NAME', help=f'one of: {", ".join(RUNS)}')
+    parser.add_argument('--device', choices=['cpu', 'cuda'], default='cpu', help='default: one CPU core')
+    parser.add_argument('--mirror', metavar='URL', help='host with the same paths as raw.githubusercontent.com')
+    args = parser.parse_args()
+    torch.set_num_threads(1)
+    torch.set_flush_denormal(True)
+    cv2.setNumThreads(1)
+    keep_freed_memory()
+    apply_patches()
+    fetch_material(args.mirror)
+    for name in args.names:
+        train(name, args.device)
+
+
+if __name__ == '__main__':
+    sys.exit(exit_code_of(main))

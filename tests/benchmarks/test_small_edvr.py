@@ -1,0 +1,89 @@
+"""The virtual camera and the pretraining in scripts/bundled_model/edvr_s."""
+
+import importlib
+import sys
+from dataclasses import replace
+from unittest.mock import patch
+
+import cv2
+import numpy as np
+import pytest
+import torch
+import yaml
+from basicsr.archs.arch_util import flow_warp
+from basicsr.archs.edvr_arch import EDVR
+from skimage import data
+
+from dlvr_plugin.core.errors import CheckpointError
+from tests.conftest import make_clip
+from tests.helpers import REPOSITORY
+
+FOLDER = REPOSITORY / 'scripts/bundled_model/edvr_s'
+with patch.object(sys, 'path', [str(FOLDER), *sys.path]):
+    camera, windows, short, training = map(
+        importlib.import_module, ('virtual_camera', 'training_windows', 'short_training', 'pixel_training')
+    )
+NETWORK = {'num_feat': 8, 'deformable_groups': 2, 'num_extract_block': 1, 'num_reconstruct_block': 1}
+
+
+@pytest.fixture
+def material(tmp_path):
+    (tmp_path / 'train').mkdir()
+    cv2.imwrite(str(tmp_path / 'train/photo.png'), cv2.GaussianBlur(data.astronaut(), (0, 0), 3))
+    for part in ('real', 'blurred'):
+        make_clip(tmp_path / part / 'clip', 5, (64, 64))
+    return tmp_path
+
+
+def test_pan_equals_a_moving_crop_and_its_blur_is_their_mean_in_linear_light():
+    photo = data.astronaut()
+    layers = [camera.Layer(photo, 115.5 + 215.5j, velocity=5)]
+    np.testing.assert_array_equal(camera.render(layers, 32, 2), photo[200:232, 90:122])
+    light = np.mean([photo[200:232, left : left + 32].astype(float) ** 2.2 for left in range(98, 103)], 0)
+    np.testing.assert_allclose(camera.expose(layers, 32, 0, 1), light ** (1 / 2.2), atol=0.51)
+
+
+def test_flow_aligns_the_neighbors_after_augmentation(material):
+    source, rng, ratios = windows.TrainingWindows(material, 'sr', 64, 8), np.random.default_rng(0), []
+    for lq, _, flow in (source.sample(rng).values() for _ in range(40)):
+        aligned = flow_warp(lq, flow.nan_to_num().flip(1).permute(0, 2, 3, 1), padding_mode='border')
+        if (moves := flow.norm(dim=1) > 1).any():
+            after, before = ((each - lq[2]).abs().mean(1)[moves].median() for each in (aligned, lq))
+            ratios.append(after / before)
+    assert len(ratios) > 20
+    assert np.quantile(ratios, 0.8) < 0.3
+
+
+def test_slim_network_equals_the_unmodified_class_after_widening():
+    slim, full, lq = EDVR(**NETWORK), EDVR(**NETWORK), torch.rand(1, 5, 3, 12, 12)
+    short.make_slim(slim)
+    short.initialize(slim)
+    for name, each in slim.named_parameters():
+        if 'conv_offset' in name or 'conv_last' in name:
+            torch.nn.init.normal_(each, std=0.5)
+    short.load_widening(full, slim.state_dict())
+    torch.testing.assert_close(full(lq), slim(lq), atol=1e-4, rtol=0)
+
+
+@pytest.mark.parametrize('task', ['sr', 'deblur'])
+def test_resumed_run_equals_an_uninterrupted_one(material, task):
+    network = {'type': 'EDVR', **NETWORK} if task == 'sr' else {'type': 'STRCNN', 'num_feat': 4, 'num_block': 1}
+    run = training.Run(
+        task=task, network=network, iterations=2, optimizer='Adam', rates=[0.1, 0], batch=1, size=32, typical_speed=2
+    )
+    whole, resumed, other = (training.PixelTraining(x, material, None, 'cpu') for x in (run, run, replace(run, seed=1)))
+    whole.step()
+    assert not next(whole.net.parameters()).equal(next(resumed.net.parameters()))
+    whole.save(state := material / 'latest.state')
+    resumed.resume(state)
+    assert whole.step() == resumed.step()
+    torch.testing.assert_close(whole.averaged.state_dict(), resumed.averaged.state_dict(), atol=0, rtol=0)
+    with pytest.raises(CheckpointError, match='seed'):
+        other.resume(state)
+
+
+def test_each_stage_has_one_length_and_new_samples():
+    runs = {name: training.Run(**each) for name, each in yaml.safe_load((FOLDER / 'runs.yml').read_bytes()).items()}
+    for run in runs.values():
+        assert bool(run.iterations) != bool(run.cpu_minutes)
+        assert run.start is None or run.seed > runs[run.start].seed
