@@ -98,7 +98,9 @@ def add_parser(commands: Any) -> None:
     add_jobs(parser)
     parser.add_argument('--device', help='device to compute metrics on: cpu, cuda or mps (default: a GPU if available)')
     parser.format_help = partial(_with_metrics, parser.format_help)
-    _add_protocol(parser.add_argument_group('evaluation protocol', 'The defaults follow the paper.'))
+    _add_protocol(
+        parser.add_argument_group('evaluation protocol', 'The defaults follow the paper, except for --tof-norm.')
+    )
     add_video_flags(
         parser.add_argument_group(
             'video files',

@@ -24,7 +24,7 @@ if TYPE_CHECKING:  # this module must import quickly, because --help uses it
 
 @dataclass(frozen=True, kw_only=True)
 class Protocol:
-    """Settings for evaluating clips. The defaults follow the paper.
+    """Settings for evaluating clips. The defaults follow the paper, except for ``tof_norm``.
 
     Attributes:
         skip_frames: Number of frames to skip at each end of a clip, for all metrics.

@@ -26,7 +26,6 @@ _USE_NET_T = 'Use the net_t_*.pth of a DiscriminativeSpaceModel run, or remove p
 class FrozenMatchingLoss(nn.Module):
     """Base class of the losses that match the features of a frozen T. See ``DiscriminativeSpaceLoss``."""
 
-    accepts_windows = True
     loss_weight = 1.0  # for modules that 0.4 pickled
 
     def __init__(
@@ -82,9 +81,9 @@ class FrozenMatchingLoss(nn.Module):
 
     def _describe_missing_window(self, gt: Tensor) -> str:
         return (
-            f'requires at least {2 * self.matching.radius + 1} ground-truth frames per sample, but got '
-            f'{gt.shape[1] if gt.dim() == 5 else 1}. Use a video model with a dataset that returns the neighbors, such '
-            'as REDSRecurrentDataset, or ClipDataset with gt_frames: all.'
+            f'requires at least {2 * self.matching.radius + 1} ground-truth frames per sample, but the model passes '
+            f'{gt.shape[1] if gt.dim() == 5 else 1}. The stock video models pass the neighbors if the dataset '
+            'is REDSRecurrentDataset, or ClipDataset with gt_frames: all.'
         )
 
 
@@ -112,6 +111,8 @@ class DiscriminativeSpaceLoss(FrozenMatchingLoss):
 
     Source: Equation 6 of the paper, without the pixel term.
     """
+
+    accepts_windows = True
 
     def __init__(
         self,

@@ -35,6 +35,8 @@ class ContentMatchingLoss(FrozenMatchingLoss):
     Source: Equation 2 of the paper, averaged as in equation 6.
     """
 
+    accepts_windows = True
+
     def __init__(
         self,
         *,
@@ -80,6 +82,8 @@ class RelationMatchingLoss(FrozenMatchingLoss):
 
     Source: Equation 4 of the paper, averaged as in equation 6.
     """
+
+    accepts_windows = True
 
     def __init__(
         self,

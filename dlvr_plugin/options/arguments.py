@@ -11,7 +11,7 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.names import nearest_beside
 from dlvr_plugin.core.program import describe_unlinked_tasks
 from dlvr_plugin.core.user_modules import add_import_flag
-from dlvr_plugin.weights.model_zoo import advise_on_missing, is_model_name
+from dlvr_plugin.weights.model_zoo import advise_on_missing, advise_on_names, is_model_name
 
 DEBUG_FREQ = 8  # validation and checkpoint interval with ``--debug``, in iterations
 
@@ -105,7 +105,7 @@ def missing_input(parser: argparse.ArgumentParser, args: argparse.Namespace) -> 
     weights = [getattr(args, action.dest) for action in parser._actions if action.type is input_weights]
     for path in _paths_in([*inputs, *(each for each in weights if not is_model_name(each))]):
         if not path.exists():
-            return describe_missing(path)
+            return describe_missing(path) + advise_on_names(path) * (path in weights)
     return None
 
 

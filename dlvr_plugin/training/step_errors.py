@@ -33,7 +33,9 @@ def explaining_step_errors(model: BaseModel) -> Iterator[dict[str, Any]]:
     ]
     try:
         yield results
-    except UserError:
+    except UserError as error:
+        if 'shape' in str(error) and (problem := explain_shapes(model)):  # a loss has rejected its inputs
+            raise InvalidValueError(f'{error} {problem}') from error
         raise
     except Exception as error:
         text = str(error)
@@ -112,7 +114,8 @@ def explain_shapes(model: BaseModel) -> str | None:
     if not (torch.is_tensor(output) and torch.is_tensor(gt)) or {output.dim(), gt.dim()} != {4, 5}:
         return None
     if is_window_of(output, gt) and _losses_of(model):
-        return next((_describe_broadcast(*each, gt) for each in _frame_losses_of(model).items()), None)
+        losses = _losses_of(model).items()
+        return next((_describe_broadcast(name, loss, gt) for name, loss in losses if not _accepts_windows(loss)), None)
     frames, names = ('the center frame', 'middle') if output.dim() == 4 else ('all frames', 'all')
     return (
         f'datasets.train must return the ground truth for {frames} to match the output of network_g: expected '
@@ -123,16 +126,22 @@ def explain_shapes(model: BaseModel) -> str | None:
 def report_broadcasts(model: BaseModel, report: Callable[[str], object]) -> None:
     """Pass a warning to ``report`` if the first call of a loss compares one frame with a whole window.
 
-    With a batch of one, or of as many samples as frames, such a call succeeds and trains toward blurred frames.
+    With a batch of one, or of as many samples as frames, such a call succeeds and trains toward blurred frames. A loss
+    that selects the center frame is reported only if the generator restores another frame.
     """
     handles = {}
 
     def check(name: str, loss: nn.Module, inputs: tuple[Any, ...], result: Any) -> None:
         handles[name].remove()
-        if len(inputs) > 1 and all(map(torch.is_tensor, inputs[:2])) and is_window_of(*inputs[:2]):
+        if len(inputs) < 2 or not all(map(torch.is_tensor, inputs[:2])) or not is_window_of(*inputs[:2]):
+            return
+        index, length = (value_at(model.opt, ('network_g', key)) for key in ('center_frame_idx', 'num_frame'))
+        if not _accepts_windows(loss):
             report(_describe_broadcast(name, loss, inputs[1]))
+        elif index not in (None, (length or inputs[1].shape[1]) // 2):
+            report(f'network_g.center_frame_idx is {index}, but train.{name} uses the center frame. Set it to ~.')
 
-    for name, loss in _frame_losses_of(model).items():
+    for name, loss in _losses_of(model).items():
         handles[name] = loss.register_forward_hook(partial(check, name))
 
 
@@ -140,14 +149,19 @@ def _losses_of(model: BaseModel) -> dict[str, nn.Module]:
     return {name: loss for key, name in LOSS_OPTIONS.items() if isinstance(loss := vars(model).get(key), nn.Module)}
 
 
-def _frame_losses_of(model: BaseModel) -> dict[str, nn.Module]:
-    return {name: loss for name, loss in _losses_of(model).items() if not getattr(loss, 'accepts_windows', False)}
+def _accepts_windows(loss: nn.Module) -> bool:
+    """Return the loss's ``accepts_windows``. A subclass with its own ``forward`` does not inherit it."""
+    owner = next(each for each in (loss, *type(loss).__mro__) if {'accepts_windows', 'forward'} & vars(each).keys())
+    return bool(vars(owner).get('accepts_windows'))
 
 
 def _describe_broadcast(name: str, loss: nn.Module, gt: torch.Tensor) -> str:
     other = ' To keep the window for the relation loss, use HuberLoss, which selects the center frame.'
+    other *= name == 'pixel_opt'
+    if not type(loss).__module__.startswith(('basicsr.', 'dlvr_plugin.')):
+        other += ' If this loss selects the center frame itself, set accepts_windows = True in its class.'
     return (
         f'train.{name}: {type(loss).__name__} gets one restored frame and a window of {gt.shape[1]} ground-truth '
         'frames, so it would broadcast over the window and compare the wrong frames. Use a dataset that returns only '
-        f'the center frame, such as REDSDataset, or ClipDataset with gt_frames: middle.{other * (name == "pixel_opt")}'
+        f'the center frame, such as REDSDataset, or ClipDataset with gt_frames: middle.{other}'
     )

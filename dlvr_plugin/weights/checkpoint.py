@@ -31,7 +31,14 @@ from dlvr_plugin.core.typed_values import as_yaml, plain
 from dlvr_plugin.core.version import __version__
 from dlvr_plugin.weights.legacy_format import MAX_STORAGES, convert_to_zip, is_legacy
 from dlvr_plugin.weights.mmagic_format import from_mmagic
-from dlvr_plugin.weights.model_zoo import BASE, NAMED_MODELS, advise_on_missing, fetch_model, resolve_weights
+from dlvr_plugin.weights.model_zoo import (
+    BASE,
+    NAMED_MODELS,
+    advise_on_missing,
+    advise_on_names,
+    fetch_model,
+    resolve_weights,
+)
 from dlvr_plugin.weights.unpickling import unpickle
 
 DESCRIPTION = 'description'  # key of the description in a checkpoint, and in the metadata of a safetensors file
@@ -85,7 +92,7 @@ def read_checkpoint(path: str | Path) -> dict[str, Any]:
         DataError: A model cannot be downloaded.
     """
     path = resolve_weights(path)
-    if not os.path.lexists(path) and (advice := advise_on_missing(path)):
+    if not os.path.lexists(path) and (advice := advise_on_missing(path) + advise_on_names(path)):
         raise CheckpointError(f'{path} does not exist.{advice}')
     if path.suffix.lower() == _SAFETENSORS:
         check_regular(path, error=CheckpointError)  # safetensors opens the file by path

@@ -218,7 +218,7 @@ def suggest_model(name: str, known: list[str]) -> str:
     """Return a "Did you mean" hint for a model name, ignoring case and preferring the names that start with it."""
     name = name.lower()
     longer = [each for each in known if name and each.startswith(name)]
-    return nearest(name, longer or known) or (f' Did you mean {" or ".join(longer)}?' if longer else '')
+    return f' Did you mean {" or ".join(longer)}?' if longer else nearest(name, known)
 
 
 def advise_on_missing(path: str | Path) -> str:
@@ -226,6 +226,11 @@ def advise_on_missing(path: str | Path) -> str:
     if (name := _official_name(path)) and (target := NAMED_MODELS[name].option_path):
         return f' To download it to {target.parent}, run: dlvr models --download {name}'
     return suggest_model(str(path), list(MODELS)) if Path(path).stem == str(path) else ''
+
+
+def advise_on_names(path: str | Path) -> str:
+    """Return a hint, with a leading space, if missing weights have the form of a name."""
+    return ' To list the model names, run: dlvr models' if Path(path).stem == str(path) else ''
 
 
 def local_file(model: NamedModel) -> Path:

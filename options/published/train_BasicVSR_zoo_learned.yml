@@ -46,6 +46,7 @@ train:
     loss_weight: 1.0
   perceptual_opt:
     type: LearnedPerceptualLoss
+    recipe: antialiased
 
 logger:
   print_freq: 50

@@ -41,7 +41,10 @@ def test_file_hides_a_restoration_model_except_in_the_model_flag():
     assert find_model('footage') == bundled_file('footage')
 
 
-@pytest.mark.parametrize(('typed', 'meant'), [('Footage-sharp', 'footage_sharp'), ('edvr', 'edvr-m-reds')])
+@pytest.mark.parametrize(
+    ('typed', 'meant'),
+    [('Footage-sharp', 'footage_sharp'), ('edvr', 'edvr-m-reds or edvr-l-deblur'), ('xyz', 'dlvr models')],
+)
 def test_unknown_name_lists_the_nearest_ones(typed, meant):
     with pytest.raises(CheckpointError, match=f'{typed} .*{meant}'):
         load_network(typed)

@@ -106,7 +106,8 @@ def _measure(sweep: Sweep, case: Case, run: Run, iteration: int | None) -> None:
     write_atomic(target, format_json(evaluation).encode())
     mark_stage(sweep, case, run, iteration, 'measured')
     means = evaluation['methods'][case.name]['mean']
-    values = ', '.join(f'{METRICS[name].label} {value:.{METRICS[name].decimals}f}' for name, value in means.items())
+    labels = {name: each['label'] for name, each in evaluation['metrics'].items()}
+    values = ', '.join(f'{labels[name]} {value:.{METRICS[name].decimals}f}' for name, value in means.items())
     get_root_logger().info(f'{target}: {values}')
     if iteration is not None:
         _remove_results(results_folder(sweep, run, iteration))

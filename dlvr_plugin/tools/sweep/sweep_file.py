@@ -97,7 +97,7 @@ def _measure() -> Section:
             'test': Option(TEXT, 'test option file', is_required=True),
             'options': _CHANGES,
             'metrics': Option(annotated(list_of(measurable), NOT_EMPTY), 'metrics to compute', is_required=True),
-            'protocol': section(section_of(Protocol), "overrides of the paper's evaluation protocol", or_nothing=True),
+            'protocol': section(section_of(Protocol), 'overrides of the default evaluation protocol', or_nothing=True),
             'lpips_weights': Option(TEXT | None, 'weights file for the LPIPS backbone'),
             'checkpoints': Option(Literal['last', 'all'], 'checkpoints to evaluate'),
         }

@@ -1,6 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune EDVR-M (x4) on REDS in the discriminative space, with the paper's schedule (section 4.1).
 # Differences: random_shift is 16 instead of 0, and the generator starts from your own pretraining run.
+# The paper probably uses the larger EDVR-L.
 name: train_EDVR_M_x4_SR_REDS_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel
