@@ -41,3 +41,10 @@ def test_interlaced_mask_neither_hides_a_pattern_nor_counts_as_one():
         assert term(OUTPUT, TARGET, weight=rows).mean() > 0.4 * term(OUTPUT, TARGET).mean(), term
     noisy = TARGET + 0.08 * torch.randn(64, 128)
     assert alias_penalty(noisy, TARGET, weight=rows) < 0.05 * alias_penalty(OUTPUT, TARGET)
+
+
+@pytest.mark.parametrize('name', TERMS)
+@pytest.mark.parametrize('low', [0.001, 0.1])
+def test_small_weights_keep_the_strength(name, low):
+    weight = (torch.rand(64, 128) >= 0.3).float().clamp_min(low).expand_as(TARGET)
+    assert 0.6 < TERMS[name](OUTPUT, TARGET, weight=weight).mean() / TERMS[name](OUTPUT, TARGET).mean() < 1.35

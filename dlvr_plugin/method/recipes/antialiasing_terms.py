@@ -134,5 +134,7 @@ def _filled(output: Tensor, target: Tensor, weight: Tensor) -> tuple[Tensor, Ten
         no pattern, so their weight goes to the other pixels.
     """
     output, target, closed = fill_planes(output, target, weight)
-    whole = -F.max_pool2d(-normalized(closed).flatten(0, -3), 3, stride=1).unflatten(0, weight.shape[:-2])
+    # Only the support is eroded. The minimum of the weights would spread each small weight to its neighbors.
+    support = -F.max_pool2d(-closed.sign().flatten(0, -3), 3, stride=1).unflatten(0, weight.shape[:-2])
+    whole = support * normalized(closed)[..., 1:-1, 1:-1]
     return output, target, normalized(whole * weight.sign()[..., 1:-1, 1:-1]) * whole.mean(), whole
