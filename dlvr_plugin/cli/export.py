@@ -89,6 +89,7 @@ def run(args: argparse.Namespace) -> None:
         weights_in,
     )
     from dlvr_plugin.weights.exported import is_exported_weights
+    from dlvr_plugin.weights.mmagic_format import PARAM_KEYS, from_mmagic, is_whole_model
     from dlvr_plugin.weights.onnx_files import is_onnx, reject_onnx
 
     if sum(each is not None for each in (args.target, args.safetensors, args.onnx)) > 1:
@@ -106,6 +107,8 @@ def run(args: argparse.Namespace) -> None:
     target = args.target or args.safetensors or args.checkpoint.with_suffix('.safetensors')
     check_output(target, is_exported_weights, force=args.force, inputs=[args.checkpoint])
     content = read_checkpoint(args.checkpoint)
+    if is_whole_model(content) and args.param_key not in content:
+        content, args.param_key = from_mmagic(content) or content, PARAM_KEYS.get(args.param_key, args.param_key)
     key = args.param_key or key_to_restore_with(content, args.checkpoint)
     if key is not None and key not in content:  # do not fall back to another key, as BasicSR would
         raise CheckpointError(

@@ -5,11 +5,12 @@ import socket
 import ssl
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from http.client import HTTPException
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from urllib.parse import urlparse
+from urllib.request import Request, urlopen
 
 import torch
 
@@ -89,12 +90,24 @@ def download_if_missing(url: str, digest: str, path: Path) -> None:
                 "Otherwise, set SSL_CERT_FILE to a file of root certificates, including your proxy's if you use one. "
                 f'You can also download {url} in a browser and copy the file to {path}.'
             ) from error
+        if isinstance(error, RuntimeError) and _is_web_page(url):
+            raise DataError(
+                f'{url} returned a web page instead of {path.name}. Google Drive does that for up to 24 hours after a '
+                f"file exceeds its download quota. Try again later, or copy the file to {path}. BasicSR's model zoo "
+                '(docs/ModelZoo.md in its repository) also links to a mirror on Baidu.'
+            ) from error
         # torch.hub reports both a truncated and a different file as a hash mismatch, with a RuntimeError.
         reason = f'the file is incomplete or was altered: {error}' if isinstance(error, RuntimeError) else error
         raise DataError(
             f'Failed to download {path.name} ({reason}). Try again, or download {url} on a machine with internet '
             f'access and copy the file to {path}.'
         ) from error
+
+
+def _is_web_page(url: str) -> bool:
+    with suppress(OSError, HTTPException), urlopen(Request(url, method='HEAD'), timeout=_DOWNLOAD_TIMEOUT) as response:
+        return bool(response.headers.get_content_type() == 'text/html')
+    return False
 
 
 @contextmanager

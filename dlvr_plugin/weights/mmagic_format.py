@@ -9,6 +9,8 @@ from typing import Any
 
 from torch import Tensor
 
+PARAM_KEYS = {'generator': 'params', 'generator_ema': 'params_ema'}
+"""The keys in the result of ``from_mmagic``, by MMagic's names."""
 _MARKER = re.compile(r'basic_module\.\d\.conv\.|pcd_alignment\.')  # each of the networks has one of these layers
 _OWNER = re.compile(r'(?:module\.)?(?:(generator|generator_ema)\.(?:module\.)?)?(.*)', re.DOTALL)
 # Parts of parameter names, in BasicSR and in MMagic.
@@ -64,6 +66,13 @@ def from_mmagic(content: Mapping[str, Any], wanted: Collection[str] = ()) -> dic
     if _has_mmagic_names(average := content.get('params_ema', {})):
         found['params_ema'] = _generators_in(average)['params']
     return found
+
+
+def is_whole_model(content: Mapping[str, Any]) -> bool:
+    """Return True if a checkpoint from MMagic contains other networks in addition to the generator."""
+    state = content.get('state_dict', content)
+    owners = {name.removeprefix('module.').partition('.')[0] for name in state} if _has_mmagic_names(state) else set()
+    return owners - {'step_counter'} > {'generator'}
 
 
 def to_mmagic(weights: Mapping[str, Tensor], arch: str) -> dict[str, Any]:

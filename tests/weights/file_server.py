@@ -11,6 +11,9 @@ class _Handler(BaseHTTPRequestHandler):
         self.server.on_request()
         self.wfile.write(self.server.response)
 
+    def do_HEAD(self):
+        self.wfile.write(self.server.response)
+
     def log_message(self, *args):
         pass
 

@@ -114,3 +114,10 @@ def test_finetuning_needs_only_the_name(server):
     opt = read_options(Path('o/1_learned_loss.yml'))
     assert opt['train']['freeze_g'] == 'all_but_reconstruction'
     torch.testing.assert_close(read_weights(opt['path']['pretrain_network_g']), read_weights('basicvsr-paper'))
+
+
+def test_quota_page_is_not_reported_as_a_corrupt_file(server, monkeypatch):
+    monkeypatch.setattr('dlvr_plugin.core.retries.sleep', lambda seconds: None)
+    server.response = b'HTTP/1.0 200 OK\r\nContent-Type: text/html; charset=utf-8\r\n\r\n<html>Too many users</html>'
+    with pytest.raises(DataError, match='quota.*Baidu'):
+        read_weights(BASICVSR)
