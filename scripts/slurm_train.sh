@@ -13,11 +13,18 @@ if [ $# -eq 0 ] || [ -z "${SLURM_JOB_ID:-}" ]; then
   exit 2
 fi
 
+log=$(mktemp) || exit
 # Slurm sends the signal only to the tasks of srun. Killing them after the first exit would change the exit code.
-srun --cpus-per-task="$SLURM_CPUS_PER_TASK" --kill-on-bad-exit=0 --wait=600 \
-  "${PYTHON:-python}" -m basicsr.train --launcher slurm --auto_resume -opt "$@"
-code=$?
-if [ $code -eq $((128 + $(kill -l USR1))) ]; then
-  exec scontrol requeue "$SLURM_JOB_ID"
+{
+  srun --cpus-per-task="$SLURM_CPUS_PER_TASK" --kill-on-bad-exit=0 --wait=600 \
+    "${PYTHON:-python}" -m basicsr.train --launcher slurm --auto_resume -opt "$@" 2>&1 >&3 | tee "$log" >&2
+  code=${PIPESTATUS[0]}
+} 3>&1
+saves=$(grep -cE 'Saving models and training states|Stopped and saved' "$log")
+rm "$log"
+# Without the safeguards, the signal kills the run, and the exit code is the same as after a clean stop.
+if [ "$code" -eq $((128 + $(kill -l USR1))) ]; then
+  if [ "$saves" -gt 0 ]; then exec scontrol requeue "$SLURM_JOB_ID"; fi
+  echo 'The job saved nothing, so it is not requeued. Lower logger.save_checkpoint_freq, or raise --time.' >&2
 fi
-exit $code
+exit "$code"

@@ -56,12 +56,14 @@ def test_launcher_errors_name_the_fix(launch):
 
 @pytest.mark.posix('signals')
 @pytest.mark.parametrize('end', [0, 1, 'SIGTERM', 'SIGUSR1'])
-def test_job_script_requeues_only_before_the_time_limit(end):
+@pytest.mark.parametrize('log', ['', 'Saving models and training states.'])
+def test_job_script_requeues_only_after_saving_before_the_time_limit(end, log):
     code = 128 + signal.Signals[end] if isinstance(end, str) else end
-    stubs = f'srun() {{ return {code}; }}; exec() {{ echo "$@"; exit; }}; source scripts/slurm_train.sh a.yml'
+    stubs = f'srun() {{ echo {log} >&2; return {code}; }}; exec() {{ echo "$@"; exit; }}; '
+    stubs += 'source scripts/slurm_train.sh a.yml'
     variables = {**os.environ, **TASK, 'SLURM_CPUS_PER_TASK': '1'}
     done = subprocess.run(['bash', '-c', stubs], cwd=REPOSITORY, env=variables, capture_output=True, text=True)
-    assert (done.returncode, done.stdout) == ((0, 'scontrol requeue 7\n') if end == 'SIGUSR1' else (code, ''))
+    assert (done.returncode, done.stdout) == ((0, 'scontrol requeue 7\n') if end == 'SIGUSR1' and log else (code, ''))
 
 
 @pytest.mark.parametrize(
