@@ -20,3 +20,25 @@ sr_pilot_low_rate: {<<: *matching, rates: [0.0008, 0.0008, 0]}
 sr_pilot_narrow: {<<: *matching, network: {<<: *edvr, num_feat: 24, num_reconstruct_block: 24}}
 sr_pilot_wide: {<<: *matching, network: {<<: *edvr, num_feat: 40, num_reconstruct_block: 4}}
 sr_pilot_full: {<<: *matching, slim: false}
+
+# Super-resolution stages. Only the last stage may decay the rate to 0.
+sr_stage_1:
+  <<: *matching
+  seed: 1
+  cpu_minutes: 0
+  iterations: 7000
+  rates: [0.0015, 0.001]
+  batch: 6
+
+# Deblurring pilots. With hr_in, EDVR needs 48 features to represent a block of 4x4 pixels.
+deblur_pilot_edvr: &deblur_pilot
+  <<: *matching
+  task: deblur
+  network: {<<: *edvr, num_feat: 48, num_extract_block: 1, num_reconstruct_block: 8, hr_in: true, with_predeblur: true}
+  cpu_minutes: 40
+  rates: [0.001, 0.001, 0]
+  batch: 2
+  typical_speed: 8
+deblur_pilot_stfan: &recurrent
+  {<<: *deblur_pilot, network: {type: STFAN, num_feat: 16}, slim: false, matching: false, offset_weight: 0, size: 64}
+deblur_pilot_ovd: {<<: *recurrent, network: {type: STRCNN, num_feat: 48, batch_norm: false}}
