@@ -8,6 +8,7 @@ from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.platforms import keep_freed_memory
 from dlvr_plugin.core.project_root import project_root
+from dlvr_plugin.core.run_resources import RUN_RESOURCES
 from dlvr_plugin.evaluation.test_run import test
 from dlvr_plugin.options.parse import parse_options, process_group
 
@@ -37,7 +38,7 @@ def run(args: argparse.Namespace) -> None:
 def _run(argv: Sequence[str] | None) -> None:
     apply_patches()
     keep_freed_memory()
-    with process_group():
+    with process_group(), RUN_RESOURCES:
         opt, args = parse_options(project_root(), is_train=False, argv=argv)
         test(opt, args.given)
 

@@ -260,6 +260,12 @@ NAMES = {  # old name -> new name, for objects that were renamed or moved out of
     'archs.loss_net_arch.load_loss_net': 'weights.checkpoint.load_weights',
     'basicsr_integration.patches.devices.init_dist_pytorch': 'basicsr_integration.patches.launchers.init_dist_pytorch',
     'checks.check_layers': 'method.paper.feature_matching.check_layers',
+    'basicsr_integration.patch.RUN_RESOURCES': 'core.run_resources.RUN_RESOURCES',
+    **{
+        f'{module}.plugin_options.{name}': f'_compat.option_search.{name}'
+        for module in ('basicsr_integration.scripts', 'basicsr_scripts')
+        for name in ('find_loop_options', 'is_mentioned', 'reject_loop_options', 'source_of_model')
+    },
     'cli.blend.blend': 'weights.blend.blend',
     'cli.export.is_exported_weights': 'weights.exported.is_exported_weights',
     'clips.clip_folders.check_one_kind': '_compat.clip_folders.check_one_kind',
@@ -306,6 +312,7 @@ NAMES = {  # old name -> new name, for objects that were renamed or moved out of
     'training.divergence.DivergenceOptions': 'options.run_options.DivergenceOptions',
     'training.divergence.Policy': 'options.run_options.Policy',
     'training.loop.train_pipeline': 'train.train_pipeline',
+    'training.resume.with_new_options': 'training.optimizer_states.with_new_options',
     'training.stop_request.ignore_stop_signals': 'core.workers.ignore_stop_signals',
     'weights.pretrained.cache_folder': 'weights.downloads.cache_folder',
     'weights.pretrained.download_file': 'weights.downloads.download_file',

@@ -14,7 +14,7 @@ from dlvr_plugin.core.basicsr_api import from_basicsr, hash_source
 BasicVSRPlusPlus = from_basicsr('archs.basicvsrpp_arch', 'BasicVSRPlusPlus')
 SecondOrderDeformableAlignment = from_basicsr('archs.basicvsrpp_arch', 'SecondOrderDeformableAlignment')
 
-STOCK_CONSTRUCTOR = '2b1147a9543b7e23'
+STOCK_CONSTRUCTOR = 'e7c87eac133358ea'
 
 
 def is_stock_basicvsrpp(net: nn.Module) -> bool:

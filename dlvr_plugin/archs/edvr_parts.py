@@ -89,4 +89,4 @@ def forward(net: 'EDVR', windows: Tensor) -> Tensor:
     return restore_from_features(net, extract_features(net, windows.flatten(0, 1)), windows)
 
 
-EDVR_PARTS = WindowParts(extract=extract_features, restore=restore_from_features, source='08608269a5ab6dc1')
+EDVR_PARTS = WindowParts(extract=extract_features, restore=restore_from_features, source='756efd15850ba24e')

@@ -5,16 +5,12 @@ import inspect
 import logging
 import sys
 from collections.abc import Callable
-from contextlib import ExitStack
 from dataclasses import dataclass
 from typing import Any
 
 from dlvr_plugin.core.basicsr_api import hash_source, is_missing
 
 Function = Callable[..., Any]
-
-RUN_RESOURCES = ExitStack()
-"""The folder lock and the signal handlers of a patched script's current run."""
 
 _MARK = '_patch_of_dlvr_plugin'
 _is_logged: dict[str, bool] = {}  # by the name of each skipped function
@@ -27,7 +23,7 @@ class Patch:
     defect: str  # one-line description of the bug
     owner: Any  # the class or module that defines the function
     name: str
-    source: str  # hash of the buggy source code in BasicSR 1.4.2; see ``hash_source``
+    source: str  # hash of the buggy code in BasicSR 1.4.2; see ``hash_source``
     build: Callable[[Function], Function]  # takes the original function and returns the patched function
     install: Callable[[Function, Function], None] | None = None  # by default, the attribute of the owner is replaced
 

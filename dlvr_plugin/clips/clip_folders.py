@@ -169,9 +169,12 @@ def _check_nested_folders(root: Path, folders: list[str]) -> None:
     found = common or sorted(first_parts)
     hint = ''
     if common:
+        common.sort(key=lambda part: 'raw' in part.lower().split('/'))  # sensor data, as in the BSD dataset
         wanted = next((part for part in common if part.lower().startswith(_SHARP)), common[0])
         command = format_command('dlvr', 'data', 'prepare', root, 'NEW_FOLDER', '--subfolder', wanted)
         hint = f' If they are versions of the same clip, select one: {command}'
+        if other := next((part for part in common if not part.lower().startswith(_SHARP) and part != wanted), None):
+            hint = f' For pairs, also prepare --subfolder {other}, and pass both results as --gt and --lq.{hint}'
     raise DataError(
         f'{root} contains no clips. The images are nested deeper, for example in {", ".join(found[:_SHOWN])} under '
         f'{root / above}. If these folders are the clips, pass {root / above}.{hint}'

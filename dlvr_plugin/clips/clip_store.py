@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
 from pathlib import Path
+from weakref import WeakSet
 
 import numpy as np
 
@@ -310,6 +311,7 @@ class ClipStore:
     def _find_record(self, clip: Clip, index: int) -> memoryview | bytes:
         if self._lmdb is None:
             self._lmdb = open_lmdb(self.root)
+            _open_stores.add(self)
         return self._lmdb.get(clip.frames[index])
 
     def read_frames(self, clip: Clip, indices: Iterable[int] | None = None) -> Iterator[np.ndarray]:
@@ -330,6 +332,15 @@ class ClipStore:
     def __getstate__(self) -> dict[str, object]:
         """Exclude the open LMDB reader from pickling, so that a spawned worker opens its own."""
         return {**self.__dict__, '_lmdb': None}
+
+
+_open_stores: WeakSet[ClipStore] = WeakSet()
+
+
+def release_lmdbs() -> None:
+    """Close the LMDB of every ``ClipStore``. Its next read opens the LMDB again."""
+    while _open_stores:
+        _open_stores.pop()._lmdb = None
 
 
 def _looks_like_lmdb(root: Path) -> bool:

@@ -4,7 +4,6 @@ Modules that must be importable with any fork use these functions instead of imp
 """
 
 import functools
-import hashlib
 import importlib
 import inspect
 import logging
@@ -13,6 +12,7 @@ from types import CodeType
 from typing import Any, ClassVar, NoReturn
 
 from dlvr_plugin.core.errors import UserError
+from dlvr_plugin.core.syntax import hash_syntax
 
 
 class MissingInBasicSRError(UserError, ImportError):
@@ -66,7 +66,7 @@ def get_logger() -> logging.Logger:
 
 
 def hash_source(function: Any) -> str:
-    """Return the first 16 digits of the SHA-256 of a function's source, or an empty string if it has no source.
+    """Return the hash of a function's syntax tree, or an empty string if it has no source.
 
     For a wrapped function, the source of the innermost function is used.
     """
@@ -77,14 +77,14 @@ def hash_source(function: Any) -> str:
 @functools.cache
 def _hash_code(code: CodeType, file: str) -> str:
     try:
-        return hashlib.sha256(inspect.getsource(code).encode()).hexdigest()[:16]
+        return hash_syntax(inspect.getsource(code))
     except OSError:
         return ''
 
 
 @functools.cache
 def source_of(definition: Any) -> str:
-    """Return the source of a class or module, or an empty string if it is not available."""
+    """Return the source of a class, function or module, or an empty string if it is not available."""
     try:
         return inspect.getsource(definition)
     except (OSError, TypeError):

@@ -4,7 +4,7 @@ import logging
 import logging.handlers
 import os
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -16,7 +16,10 @@ from basicsr.utils.dist_util import get_dist_info
 from basicsr.utils.options import dict2str
 
 from dlvr_plugin.core.basicsr_api import from_basicsr
+from dlvr_plugin.core.run_resources import RUN_RESOURCES
 from dlvr_plugin.core.version import __version__
+
+_RUN_LOG = 'dlvr_run_log'  # the name of the handler
 
 
 def shows_next_steps() -> bool:
@@ -69,14 +72,44 @@ def set_up_log(file: Path) -> logging.Logger:
     if get_dist_info()[0] != 0:
         return logger
     logger.setLevel(logging.DEBUG)
-    to_file = logging.FileHandler(file, encoding='utf-8')
-    to_file.setFormatter(logging.Formatter('%(asctime)s %(levelname)s: %(message)s'))
+    to_file = _open_file(file)
     for record in buffered:
         to_file.handle(record)
     logger.addHandler(to_file)
+    _close_after_run(to_file)
     if buffered:
         logger.info(f'The full options and network structures are logged to {file}.')
     return logger
+
+
+def open_script_log(get_logger: Callable[..., logging.Logger], *args: Any, **kwargs: Any) -> logging.Logger:
+    """Call a script's ``get_root_logger``, which opens ``log_file`` only in the first run of a process."""
+    logger, file = get_logger(*args, **kwargs), kwargs.get('log_file')
+    if file is not None and get_dist_info()[0] == 0:
+        for handler in [each for each in logger.handlers if isinstance(each, _BufferHandler) or each.name == _RUN_LOG]:
+            _close(handler)
+        opened = (each for each in logger.handlers if getattr(each, 'baseFilename', '') == os.path.abspath(file))
+        logger.addHandler(handler := next(opened, None) or _open_file(file))
+        logger.setLevel(kwargs.get('log_level', logging.INFO))
+        _close_after_run(handler)
+    return logger
+
+
+def _open_file(file: str | Path) -> logging.Handler:
+    handler = logging.FileHandler(file, encoding='utf-8')
+    handler.setFormatter(logging.Formatter('%(asctime)s %(levelname)s: %(message)s'))
+    return handler
+
+
+def _close_after_run(handler: logging.Handler) -> None:
+    """Close a log file when its run ends. After a failure, it stays open for the error until the next run starts."""
+    handler.name = _RUN_LOG
+    RUN_RESOURCES.push(lambda kind, error, trace: None if isinstance(error, Exception) else _close(handler))
+
+
+def _close(handler: logging.Handler) -> None:
+    logging.getLogger('basicsr').removeHandler(handler)
+    handler.close()
 
 
 class _BufferHandler(logging.handlers.MemoryHandler):
@@ -93,8 +126,7 @@ def _without_file() -> logging.Logger:
         logger.setLevel(logging.ERROR)
     for handler in list(logger.handlers):
         if isinstance(handler, (logging.FileHandler, _BufferHandler)):
-            logger.removeHandler(handler)
-            handler.close()
+            _close(handler)
         elif isinstance(handler, logging.StreamHandler) and _belongs_on_screen not in handler.filters:
             handler.addFilter(_belongs_on_screen)
     return logger

@@ -28,7 +28,8 @@ class StopRequest:
             return self
         protect_resource_tracker()
         for number in STOP_SIGNALS:
-            self._handlers[number] = signal.signal(number, self._remember)
+            if number.name != 'SIGHUP' or signal.getsignal(number) != signal.SIG_IGN:  # nohup ignores it
+                self._handlers[number] = signal.signal(number, self._remember)
         return self
 
     def __exit__(self, *error: object) -> None:

@@ -266,6 +266,8 @@ def _hint(value: Any, annotation: Any) -> str:
         return nearest(value, choices) or (_number_hint(value) if {int, float} & {*leaves} else '')
     if _is_number(value) and is_too_large(value) and (isinstance(value, int) or math.isfinite(value)):
         return ' The value is too large to compute with.'
+    if any(get_origin(each) is Literal for each in leaves):  # the quoted value would not be one of the choices
+        return ''
     return ' Put it in quotes.' if str in leaves and isinstance(value, (int, float, datetime.date)) else ''
 
 

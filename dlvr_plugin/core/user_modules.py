@@ -18,6 +18,7 @@ from importlib import metadata
 from pathlib import Path
 from types import ModuleType, TracebackType
 
+from dlvr_plugin.core.edited_modules import unload_if_edited, watching_imports
 from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.names import nearest
 
@@ -45,7 +46,7 @@ def add_import_flag(parser: argparse._ActionsContainer) -> None:
 def load_user_classes(names: Sequence[str] = ()) -> None:
     """Load the installed entry points, then import modules by name (``package.archs``) or path (``dir/my_archs.py``).
 
-    Modules that are already imported are not reloaded. The file's folder (or the current folder, for a module name) is
+    Modules are imported again only after an edit. The file's folder (or the current folder, for a module name) is
     appended to ``sys.path``, so that worker processes can also import the module.
 
     Raises:
@@ -53,8 +54,11 @@ def load_user_classes(names: Sequence[str] = ()) -> None:
     """
     for entry_point in metadata.entry_points(group=ENTRY_POINT_GROUP):
         _load_entry_point(entry_point)
+    if names:
+        unload_if_edited()
     for name in names:
-        module = _load_file(Path(name).expanduser()) if _is_path(name) else _load_module(name)
+        with watching_imports():
+            module = _load_file(Path(name).expanduser()) if _is_path(name) else _load_module(name)
         logging.getLogger('basicsr').info(f'Loaded module {name} from {getattr(module, "__file__", None)}.')
 
 

@@ -17,9 +17,11 @@ from torch.utils.data import DataLoader, Dataset
 from dlvr_plugin.core.platforms import FORKS_WORKERS, accept_sigterm_only_from_parent, keep_freed_memory
 
 STOP_SIGNALS = tuple(
-    getattr(signal, name) for name in ('SIGINT', 'SIGTERM', 'SIGUSR1', 'SIGUSR2', 'SIGBREAK') if hasattr(signal, name)
+    getattr(signal, name)
+    for name in ('SIGINT', 'SIGTERM', 'SIGHUP', 'SIGUSR1', 'SIGUSR2', 'SIGBREAK')
+    if hasattr(signal, name)
 )
-"""Ctrl-C, termination, and the signals that cluster schedulers send to all processes of a job before its time limit."""
+"""Ctrl-C, termination, a closed terminal, and the signals that cluster schedulers send before a job's time limit."""
 
 
 def load_items(dataset: Dataset[Any], num_workers: int, *, items_per_worker: int = 100) -> DataLoader[Any]:

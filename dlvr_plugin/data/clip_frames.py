@@ -7,7 +7,7 @@ from dlvr_plugin.core.basicsr_api import from_basicsr, hash_source
 from dlvr_plugin.core.registries import DATASET_REGISTRY
 from dlvr_plugin.data.clip_test_dataset import ClipTestDataset
 
-_STOCK_SAMPLE = 'ded8783a6979a8f9'  # VideoRecurrentTestDataset.__getitem__ in BasicSR 1.4.2 and master
+_STOCK_SAMPLE = '3346a4f1ae7e2375'  # VideoRecurrentTestDataset.__getitem__ in BasicSR 1.4.2 and master
 
 
 def disable_clip_caches(opt: Mapping[str, Any]) -> None:

@@ -6,6 +6,7 @@ checks, mismatched data could crash a run after hours, or outputs could be compa
 
 import os
 import re
+import weakref
 from collections.abc import Callable, Mapping, Sized
 from functools import lru_cache
 from pathlib import Path
@@ -14,9 +15,11 @@ from typing import Any
 from basicsr.data import build_dataset
 from basicsr.utils import scandir
 
-from dlvr_plugin.clips.clip_store import ClipStore, check_pair, read_meta_info
+from dlvr_plugin.clips.clip_store import ClipStore, check_pair, read_meta_info, release_lmdbs
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.core.filesystem.regular_files import check_regular
+from dlvr_plugin.core.filesystem.regular_files import check_regular, read_list
+from dlvr_plugin.core.run_resources import RUN_RESOURCES
 from dlvr_plugin.ops.frame_windows import Padding, window_indices
 
 _REDS_LENGTH = 100
@@ -53,12 +56,24 @@ def build_paired(build: Callable[[Mapping[str, Any]], Any], options: Mapping[str
     if pairs_by_position(options) and options.get('meta_info_file', '') is None:  # BasicSR would try to open None
         options = {key: value for key, value in options.items() if key != 'meta_info_file'}
     dataset = build(options)
+    if hasattr(dataset, '__dict__'):
+        RUN_RESOURCES.callback(_close_lmdbs, weakref.ref(dataset))
     if options.get('phase', 'train') != 'train' and isinstance(dataset, Sized) and not len(dataset):
         paths = [f'{key} ({value})' for key, value in options.items() if value and key.startswith(_PATH_KEYS)]
         raise DataError(f'The dataset {options.get("name")} is empty. Check {" and ".join(paths) or "its options"}.')
     if any(each.__name__ == 'VideoTestDataset' for each in type(dataset).__mro__):
         _check_partners(getattr(dataset, 'data_info', {}))
     return dataset
+
+
+def _close_lmdbs(reference: Callable[[], Any]) -> None:
+    """Close the LMDBs of a dataset that outlives its run, as in a traceback. A process cannot open an LMDB twice."""
+    release_lmdbs()
+    files: Any = getattr(dataset := reference(), 'file_client', None)
+    if getattr(files, 'backend', None) == 'lmdb' and hasattr(dataset, 'io_backend_opt'):
+        for environment in getattr(files.client, '_client', {}).values():
+            environment.close()
+        dataset.file_client, dataset.io_backend_opt['type'] = None, 'lmdb'  # as before its first sample
 
 
 def _check_partners(info: Mapping[str, Any]) -> None:
@@ -110,7 +125,13 @@ def _check_reds(options: Mapping[str, Any]) -> None:
         )
     held_out = _REDS_PARTITIONS.get(options.get('val_partition', ''), set())
     samples_held_out = kind == 'REDSRecurrentDataset' and bool(options.get('test_mode'))
-    for clip, (length, size) in read_meta_info(options['meta_info_file']).items():
+    clips = read_meta_info(options['meta_info_file'])
+    if leaked := [clip for clip in clips if clip not in held_out and re.split(r'\D', clip)[0] in held_out]:
+        get_logger().warning(
+            f'val_partition: {options["val_partition"]} matches only exact names, and does not hold out {len(leaked)} '
+            f'parts of its test clips, such as {leaked[0]}. Remove them from {options["meta_info_file"]}.'
+        )
+    for clip, (length, size) in clips.items():
         if (clip in held_out) != samples_held_out:
             continue
         if length < _REDS_LENGTH:
@@ -127,6 +148,16 @@ def _check_reds(options: Mapping[str, Any]) -> None:
         raise InvalidValueError(
             f'dataroot_gt and dataroot_lq must be different LMDBs, because {kind} cannot open the same LMDB twice.'
         )
+
+
+def _check_vimeo(options: Mapping[str, Any]) -> None:
+    """Warn about a line that is not a sequence. The dataset fails only when it samples that line."""
+    for number, line in read_list(file := options['meta_info_file']).items():
+        if line.split(' ')[0].count('/') != 1:
+            get_logger().warning(
+                f'{file}:{number}: expected a sequence such as 00001/0001, got {line[:60]!r}. Remove it.'
+            )
+            return
 
 
 def _check_test_clips(options: Mapping[str, Any]) -> None:
@@ -211,6 +242,8 @@ _CHECKS: dict[str, Callable[[Mapping[str, Any]], None]] = {
     'RealESRGANPairedDataset': _check_pair_names,
     'REDSDataset': _check_reds,
     'REDSRecurrentDataset': _check_reds,
+    'Vimeo90KDataset': _check_vimeo,
+    'Vimeo90KRecurrentDataset': _check_vimeo,
     'VideoTestDataset': _check_test_clips,
     'VideoTestDUFDataset': _check_test_clips,
     'VideoRecurrentTestDataset': _check_test_clips,

@@ -20,14 +20,14 @@ _METHODS = ('validation', 'dist_validation', 'nondist_validation')
 # Source hashes of these methods in BasicSR 1.4.2 and master: BaseModel, SRModel, VideoBaseModel, VideoRecurrentModel,
 # and the two Real-ESRGAN models, whose loops only switch off the training degradations.
 _STOCK = (
-    '0b8825204831cbc5',
-    '74e82b09b470ddbd',
-    '0f3b36907976340b',
-    'ef63d84273095373',
-    '143245f1737ce112',
-    '6c9e45bfd391fb50',
-    '091f278743506982',
-    '0b24ac6b9ef42a96',
+    'c9263109ffa59c49',
+    'f1f63143a1252e3a',
+    '5b2fbdd363cb3f30',
+    '68691f416c29e380',
+    'a4360e5bb44dc7c0',
+    '7cb18dd2ce2aee72',
+    '2a0a9978c080a3bd',
+    '54a5d44434dfe6dc',
 )
 
 

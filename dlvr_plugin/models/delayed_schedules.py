@@ -38,13 +38,13 @@ class DelayedSchedules(HostModel):
         with replaced(self, optimizers=[optimizer_t], opt={**self.opt, 'train': {**train, 'scheduler': scheduler_t}}):
             super().setup_schedulers()
 
-    def update_learning_rate(self, current_iter: int, warmup_iter: int = -1) -> None:
+    def update_learning_rate(self, current_iter: int, warmup_iter: int = -1, *args: Any, **kwargs: Any) -> None:
         """Step the schedulers. T's scheduler starts at iteration 1, and G's starts after ``init_t_iters``."""
         counts = self.schedule_iters(current_iter)
         for optimizer, schedule, count in zip(self.optimizers, self.schedulers, counts, strict=True):
             if count > 0:
                 with replaced(self, optimizers=[optimizer], schedulers=[schedule]):
-                    super().update_learning_rate(count, warmup_iter)
+                    super().update_learning_rate(count, warmup_iter, *args, **kwargs)
 
     def schedule_iters(self, current_iter: int) -> list[int]:
         """Return the iteration number for each learning rate scheduler.

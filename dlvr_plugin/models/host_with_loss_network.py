@@ -6,7 +6,6 @@ import torch
 from basicsr.archs import build_network
 from basicsr.utils import get_root_logger
 from torch import Tensor, nn
-from torch.utils.data import DataLoader
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.losses import RelationMatchingLoss, SequenceLoss, add_up
@@ -97,11 +96,13 @@ class HostWithLossNetwork(DelayedSchedules):
         self.optimizer_t = self.get_optimizer(optim_t.pop('type'), self.net_t.parameters(), **optim_t)
         self.optimizers.append(self.optimizer_t)
 
-    def feed_data(self, data: dict[str, Any]) -> None:
+    def feed_data(self, data: dict[str, Any], *args: Any, **kwargs: Any) -> None:
         """Pass the generator's input to the host model, and store the ground-truth window for T.
 
         Args:
             data: A batch with ``lq`` (B, C, h, w) or (B, T, C, h, w), and ``gt`` (B, C, H, W) or (B, T, C, H, W).
+            *args: Further arguments of the host model's method.
+            **kwargs: The same arguments by name.
 
         Raises:
             InvalidValueError: If a training batch is missing ``lq`` or ``gt``, or has too few frames for T's window.
@@ -114,14 +115,12 @@ class HostWithLossNetwork(DelayedSchedules):
         if self.generator_type == 'image' and data['lq'].dim() == 5:
             data['lq'] = data['lq'][:, data['lq'].shape[1] // 2]
         with explaining_batch(self, data):
-            super().feed_data(data)
+            super().feed_data(data, *args, **kwargs)
 
-    def validation(
-        self, dataloader: DataLoader, current_iter: int | str, tb_logger: Any, save_img: bool = False
-    ) -> None:
+    def validation(self, *args: Any, **kwargs: Any) -> Any:
         """Run the host model's validation, which does not use the loss network."""
         with replaced(self, is_train=False):
-            super().validation(dataloader, current_iter, tb_logger, save_img)
+            return super().validation(*args, **kwargs)
 
     def keep_for_log(self, losses: dict[str, Tensor]) -> None:
         """Accumulate generator losses for logging and for the divergence check before the optimizer step."""
@@ -149,7 +148,7 @@ class HostWithLossNetwork(DelayedSchedules):
         loss = add_up(self.sequence_losses)
         return {'l_t_real': loss.real, 'l_t_fake': loss.fake, 't_acc_real': loss.acc_real, 't_acc_fake': loss.acc_fake}
 
-    def save(self, epoch: int, current_iter: int) -> None:
+    def save(self, epoch: int, current_iter: int, *args: Any, **kwargs: Any) -> Any:
         """Save T, the host model's networks, and the training state, which includes T's optimizer and scheduler."""
         self.save_network(self.net_t, 'net_t', current_iter)
-        super().save(epoch, current_iter)
+        return super().save(epoch, current_iter, *args, **kwargs)

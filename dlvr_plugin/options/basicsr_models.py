@@ -18,6 +18,7 @@ from typing import Annotated, Any
 from dlvr_plugin.core.basicsr_api import from_basicsr, source_of
 from dlvr_plugin.core.declarations import NOT_NEGATIVE, POSITIVE, Range
 from dlvr_plugin.core.registries import MODEL_REGISTRY
+from dlvr_plugin.core.syntax import without_comments
 from dlvr_plugin.options.declare import declared_by, section_of
 from dlvr_plugin.options.registered import losses, once_a_registry, optimizers, schedulers
 from dlvr_plugin.options.sections import Option, section
@@ -115,7 +116,7 @@ def options_of(name: str) -> ModelOptions:
 
 def _with_keys_of_fork(model: Any, known: ModelOptions) -> ModelOptions:
     """Extend a model's schema with ``train`` options added by a BasicSR fork, such as SAFMN's ``fft_opt``."""
-    keys = re.findall(r"train_opt(?:\.get\(|\[)['\"](\w+)['\"]", source_of(model))
+    keys = re.findall(r"train_opt(?:\.get\(|\[)['\"](\w+)['\"]", without_comments(source_of(model)))
     added = {key: Option(doc='option added by the installed BasicSR fork') for key in keys if key not in known.train}
     return dataclasses.replace(known, train={**known.train, **added}) if added else known
 

@@ -15,6 +15,7 @@ from dlvr_plugin.options.problems import Problem, dotted, sections_in, value_at
 # The factor by which a pixel loss may outweigh one of the plugin's losses. The factor of a mean is visible in the file.
 _LARGEST_RATIO = {'sum': 100, 'mean': 10_000}
 _PSNR_GRADIENT = 275  # as a multiple of the gradient of L1: 8.7 / RMSE, at 30 dB
+_LARGEST_EMA_REMAINDER = 0.05  # the fraction of the initial weights in the final EMA weights
 _UNKNOWN_CROP = 64  # pixels; a small guess if the dataset has no gt_size
 # The section in which each model with a loss network has its own loss, and the keys of its weight with their defaults.
 _LOSSES_OF_MODELS = {
@@ -41,9 +42,10 @@ def warn_of_drowned_losses(opt: Mapping[str, Any]) -> None:
 
 
 def find_drowned_losses(opt: Mapping[str, Any]) -> Iterator[Problem]:
-    """Yield a warning for each pixel loss, warm-up or period that makes one of the plugin's losses ineffective."""
+    """Yield a warning for each pixel loss, EMA, warm-up or period that makes training or a loss ineffective."""
     losses = dict(_losses_in(opt))
     victims = dict(_plugin_weights(opt, losses))
+    yield from _find_slow_schedules(opt)
     yield from _find_wrong_periods(opt, losses)
     if any(weight and not name.startswith('train.pixel_opt') for name, weight in victims.items()):
         yield from _find_long_warmup(opt)
@@ -86,6 +88,32 @@ def _find_wrong_periods(opt: Mapping[str, Any], losses: Mapping[str, tuple[Any, 
                 f'upsampling causes. Set grid_period: {scale:g}.'
             )
             yield Problem((*key.split('.'), 'grid_period'), message, is_harmless=True)
+
+
+def _find_slow_schedules(opt: Mapping[str, Any]) -> Iterator[Problem]:
+    """Yield a warning if the EMA weights or the learning rate cannot catch up before the run ends."""
+    names = 'total_iter', 'init_t_iters', 'ema_decay', 'warmup_iter'
+    total, only_t, decay, warmup = (_number(value_at(opt, ('train', name)), 0) for name in names)
+    if (steps := int(total - only_t)) < 1:
+        return
+    if 0 < decay < 1 and decay**steps > _LARGEST_EMA_REMAINDER:
+        message = (
+            f'is {decay:g}, so after {steps} generator steps, {decay**steps:.0%} of the EMA weights are still the '
+            f'initial weights. Set it to {fitting_ema_decay(steps):g}, or train for longer.'
+        )
+        yield Problem(('train', 'ema_decay'), message, is_harmless=True)
+    if warmup > max(steps / 2, 1):
+        message = f'is {warmup:.0f}, which is over half of the {steps} generator steps. Set it to {steps // 10 or -1}.'
+        yield Problem(('train', 'warmup_iter'), message, is_harmless=True)
+
+
+def fitting_ema_decay(steps: int) -> float:
+    """Return the decay that averages about the last twentieth of a run.
+
+    >>> fitting_ema_decay(200), fitting_ema_decay(10)
+    (0.9, 0)
+    """
+    return max(round(1 - 20 / steps, len(str(steps))), 0)
 
 
 def _find_long_warmup(opt: Mapping[str, Any]) -> Iterator[Problem]:

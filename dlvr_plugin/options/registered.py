@@ -82,12 +82,12 @@ _Description = TypeVar('_Description')
 
 
 def once_a_registry(function: Callable[..., _Description]) -> Callable[..., _Description]:
-    """Cache a function's result, and invalidate the cache whenever a new class is added to a BasicSR registry."""
+    """Cache a function's result until a class is added to or replaced in a BasicSR registry."""
     cached = functools.lru_cache(lambda registered, *args: function(*args))
 
     @functools.wraps(function)
     def call(*args: Any) -> _Description:
-        return cached(tuple(tuple(registry.keys()) for registry in REGISTRIES), *args)
+        return cached(tuple(tuple((name, id(each)) for name, each in registry) for registry in REGISTRIES), *args)
 
     return call
 

@@ -122,9 +122,12 @@ def _trained_networks() -> Variants:
 
 
 _FREEZE_G = Option(
-    str | list[str] | None,
+    Literal['all_but_reconstruction'] | str | list[str] | None,
     'generator layers that are never trained: a list of names, which may contain *, or all_but_reconstruction',
     on_resume=OnResume('refused', 'the saved optimizer belongs to other layers'),
+)
+_FREEZE_NORM_G = Option(
+    bool | None, "whether the generator's normalization layers keep their running statistics; ~ warns if they change"
 )
 _DIST_PARAMS = Section(
     {
@@ -192,7 +195,7 @@ def _train(name: str, model: ModelOptions) -> Section:
     if 'fix_flow' in model.train:
         elsewhere['fix_iter'] = 'BasicSR renamed this option to fix_flow.'
     return Section(
-        {**loop.options, 'freeze_g': _FREEZE_G, **model.train},
+        {**loop.options, 'freeze_g': _FREEZE_G, 'freeze_norm_g': _FREEZE_NORM_G, **model.train},
         is_open=not model.is_known,
         elsewhere=elsewhere,
         unread=_unread(name, model, [key for key, is_host in _keys_of_train().items() if is_host], model.train),

@@ -4,49 +4,74 @@ import logging
 from collections.abc import Collection, Mapping, Sequence
 from fnmatch import fnmatchcase
 from functools import partial
-from typing import Any
+from typing import Any, Literal
 
 from torch import nn
 
 from dlvr_plugin.archs import spec_of
-from dlvr_plugin.core.basicsr_api import get_logger, source_of
+from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.declarations import check_value
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.names import nearest, shorten
-from dlvr_plugin.core.registries import is_of_plugin
+from dlvr_plugin.core.run_resources import RUN_RESOURCES
+from dlvr_plugin.training.capabilities import capabilities_of
+from dlvr_plugin.training.frozen_gradients import differentiable_checkpoints, watch_gradients
+from dlvr_plugin.training.frozen_statistics import apply_norm_option, keep_buffers
 from dlvr_plugin.training.protocols import WARM_UPS
 
 ALL_BUT_RECONSTRUCTION = 'all_but_reconstruction'
 
 
 def freeze_generator(model: Any) -> None:
-    """Freeze the layers for the whole run, and log the number of trained parameters. Repeated calls have no effect.
+    """Apply ``train.freeze_g`` and ``train.freeze_norm_g`` for the whole run. Repeated calls have no effect.
 
     Raises:
         InvalidValueError: A name matches no layer, or no parameter is left to train.
     """
-    train = (model.opt.get('is_train') and model.opt.get('train')) or {}
-    if not (option := train.get('freeze_g')) or hasattr(model, 'frozen_g') or _has_own_option(model):
+    opt = getattr(model, 'opt', {})
+    if not (opt.get('is_train') and opt.get('train') and hasattr(model, 'net_g')) or hasattr(model, 'frozen_g'):
         return
-    check_value('train.freeze_g', option, str | Sequence[str])
-    net = model.get_bare_model(model.net_g)
-    parameters = dict(net.named_parameters())
+    net, left = model.get_bare_model(model.net_g), capabilities_of(opt, type(model)).left_to_fork
+    model.frozen_g = _freeze(net, opt) if opt['train'].get('freeze_g') and 'train.freeze_g' not in left else set()
+    if 'train.freeze_norm_g' not in left:
+        apply_norm_option(net, opt)
+
+
+def finish_freezing(model: Any) -> None:
+    """Freeze a completely built model, in case it does not call ``model_to_device``, and check its gradients."""
+    freeze_generator(model)
+    if isinstance(frozen := vars(model).get('frozen_g'), set) and frozen:
+        watch_gradients(model)
+
+
+def _freeze(net: nn.Module, opt: Mapping[str, Any]) -> set[str]:
+    """Freeze the layers, log the number of trained parameters, and return the names of the frozen ones."""
+    option = opt['train']['freeze_g']
+    check_value('train.freeze_g', option, Literal['all_but_reconstruction'] | str | Sequence[str])
+    tensors = {  # a shared tensor has several names, and each of them freezes it
+        name: tensor
+        for path, layer in net.named_modules(remove_duplicate=False)
+        for name, tensor in (*layer.named_parameters(path, recurse=False), *layer.named_buffers(path, recurse=False))
+    }
     layers = [option] if isinstance(option, str) else option
-    frozen = model.frozen_g = {name for layer in layers for name in _select(layer, parameters, model.opt['network_g'])}
-    trained = [name for name, each in parameters.items() if each.requires_grad and name not in frozen]
-    _check_trained(trained, train)
-    norms = [name for name, each in net.named_modules() if hasattr(each, 'running_mean') and f'{name}.weight' in frozen]
-    keep_frozen = partial(_keep_frozen, [parameters[name] for name in frozen], norms)
-    keep_frozen(net)
+    selected = {tensors[name] for layer in layers for name in _select(layer, tensors, opt['network_g'])}
+    frozen = {name: each for name, each in net.named_parameters() if each in selected}
+    trained = {name: each for name, each in net.named_parameters() if each.requires_grad and name not in frozen}
+    _check_trained(list(trained), opt['train'])
+    for layer in net.modules():
+        has_buffer = not selected.isdisjoint(layer.buffers(recurse=False))
+        is_frozen_norm = hasattr(layer, 'running_mean') and (has_buffer or getattr(layer, 'weight', None) in selected)
+        if is_frozen_norm or (has_buffer and selected.issuperset(layer.parameters())):
+            keep_buffers(layer)
+    keep_frozen = partial(_keep_frozen, list(frozen.values()))
+    keep_frozen()
     net.register_forward_pre_hook(keep_frozen)  # BasicSR unfreezes all layers at the end of fix_flow and tsa_iter
-    count, total = (sum(parameters[name].numel() for name in names) for names in (trained, parameters))
+    RUN_RESOURCES.enter_context(differentiable_checkpoints())
+    count, total = (sum(each.numel() for each in part) for part in (trained.values(), net.parameters()))
     get_logger().info(f'train.freeze_g: training {count:,d} of {total:,d} parameters, in {_list_layers(trained)}.')
     get_logger().addFilter(_is_not_about_one_parameter)
-
-
-def _has_own_option(model: Any) -> bool:
-    """Return True if a custom model reads an option of the same name."""
-    return any('freeze_g' in source_of(base) for base in type(model).__mro__ if not is_of_plugin(base))
+    RUN_RESOURCES.callback(get_logger().removeFilter, _is_not_about_one_parameter)
+    return set(frozen)
 
 
 def _select(layer: str, names: Collection[str], network: Mapping[str, Any]) -> set[str]:
@@ -85,11 +110,9 @@ def _check_trained(trained: Sequence[str], train: Mapping[str, Any]) -> None:
             )
 
 
-def _keep_frozen(parameters: Sequence[nn.Parameter], norms: Sequence[str], net: nn.Module, *inputs: Any) -> None:
+def _keep_frozen(parameters: Sequence[nn.Parameter], *call: Any) -> None:
     for parameter in parameters:
         parameter.requires_grad = False
-    for name in norms:
-        net.get_submodule(name).eval()
 
 
 def _list_layers(names: Collection[str]) -> str:

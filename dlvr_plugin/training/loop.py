@@ -15,6 +15,7 @@ from dlvr_plugin.core.log import log_start, set_up_log
 from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.core.system import name_device
 from dlvr_plugin.evaluation.validation import validate
+from dlvr_plugin.training.capabilities import capabilities_of
 from dlvr_plugin.training.determinism import chosen_algorithms
 from dlvr_plugin.training.progress import Progress, init_wandb_logger
 from dlvr_plugin.training.protocols import GivenOptions
@@ -43,6 +44,7 @@ def train(opt: dict[str, Any], opt_file: str, given: GivenOptions) -> None:
     option_file = Path(opt_file).read_bytes() if opt['rank'] == 0 else b''  # read now: its folder may be archived
     with RunFolder(opt, tb_folder) as folder, chosen_algorithms(deterministic=opt.get('deterministic', False)):
         log_start(opt)
+        capabilities_of(opt).log()
         with StopRequest() as stop_request:
             training = prepare(opt, given)
             done = training.position.current_iter

@@ -1,4 +1,4 @@
-"""Utilities for resuming training: replaying learning rate schedules, checking seeds and applying changed options.
+"""Utilities for resuming training: replaying learning rate schedules, and checking seeds and optimizers.
 
 BasicSR's schedulers compute each learning rate from the previous value, and warm-up overwrites it, so a schedule must
 be replayed from the start. To speed this up, iterations that do not change the learning rate are skipped.
@@ -78,21 +78,8 @@ def _iterations_to_replay(schedule: Any, current_iter: int, warmup_iter: int) ->
     return {each for each in (*changes, last_of_warmup, before, current_iter) if 1 <= each <= current_iter}
 
 
-def with_new_options(model: Any, state: Mapping[str, Any], *, warmup_iter: int, total_iter: int) -> dict[str, Any]:
-    """Return a copy of a training state, updated to reflect the model's current options.
-
-    Per-parameter optimizer state is preserved, while optimizer hyperparameters are taken from the current options.
-    Learning rates and schedulers are set as if these options had been used from the start of training.
-
-    Args:
-        model: A newly built BasicSR model. Its schedulers are advanced to the state's iteration.
-        state: The training state.
-        warmup_iter: Number of learning rate warm-up iterations, or -1 for no warm-up.
-        total_iter: The last iteration of the run.
-
-    Raises:
-        CheckpointError: If the state was saved with incompatible optimizers.
-    """
+def check_optimizers(model: Any, state: Mapping[str, Any]) -> None:
+    """Raise CheckpointError if a training state was saved with incompatible optimizers."""
     if len(state['optimizers']) != len(model.optimizers):
         raise CheckpointError(
             f'Expected {len(model.optimizers)} optimizers in the training state from iteration {state["iter"]}, found '
@@ -105,24 +92,15 @@ def with_new_options(model: Any, state: Mapping[str, Any], *, warmup_iter: int, 
                 f'The training state from iteration {state["iter"]} was saved with amsgrad: {str(kinds[0]).lower()}. '
                 'Set the same value in train.optim_* to resume from it.'
             )
-    advance_schedules(model, min(state['iter'], total_iter), warmup_iter)
-    optimizers = model.optimizers
-    if any(map(_param_groups_differ, optimizers, state['optimizers'])):
-        optimizers = _rebuild_saved_optimizers(model, state)
-    return {
-        **state,
-        'optimizers': list(map(_remap_state, state['optimizers'], optimizers, model.optimizers)),
-        'schedulers': [schedule.state_dict() for schedule in model.schedulers],
-    }
 
 
-def _param_groups_differ(optimizer: Optimizer, saved: Mapping[str, Any]) -> bool:
+def param_groups_differ(optimizer: Optimizer, saved: Mapping[str, Any]) -> bool:
     """Return True if the optimizer's parameter groups differ in size from the groups in a saved state dict."""
     sizes = [[len(group['params']) for group in groups] for groups in (optimizer.param_groups, saved['param_groups'])]
     return sizes[0] != sizes[1]
 
 
-def _rebuild_saved_optimizers(model: Any, state: Mapping[str, Any]) -> list[Optimizer]:
+def rebuild_saved_optimizers(model: Any, state: Mapping[str, Any]) -> list[Optimizer]:
     """Rebuild the model's optimizers with the parameter groups that were used when the checkpoint was saved."""
     attributes, logger = dict(vars(model)), get_root_logger()
     try:
@@ -135,29 +113,13 @@ def _rebuild_saved_optimizers(model: Any, state: Mapping[str, Any]) -> list[Opti
         logger.disabled = False
         vars(model).clear()
         vars(model).update(attributes)
-    if any(map(_param_groups_differ, found, state['optimizers'])):
+    if any(map(param_groups_differ, found, state['optimizers'])):
         raise CheckpointError(
             f'The optimizer parameter groups do not match the training state from iteration {state["iter"]}, which '
-            'does not record its options. Resume with the original values of train.dcn_lr_mul and train.flow_lr_mul.'
+            'does not name its tensors. Resume with the original values of train.dcn_lr_mul, train.flow_lr_mul and '
+            'train.freeze_g.'
         )
     return found
-
-
-def _remap_state(saved: Mapping[str, Any], before: Optimizer, after: Optimizer) -> dict[str, Any]:
-    """Convert an optimizer state dict for use with a differently configured optimizer.
-
-    The state was saved by ``before``. The result has the parameter order and hyperparameters of ``after``.
-    """
-    indices = {id(weight): index for index, weight in enumerate(_weights_of(after))}
-    order = [indices[id(weight)] for weight in _weights_of(before)]
-    return {
-        'state': {order[place]: values for place, values in saved['state'].items()},
-        'param_groups': after.state_dict()['param_groups'],
-    }
-
-
-def _weights_of(optimizer: Optimizer) -> list[Any]:
-    return [weight for group in optimizer.param_groups for weight in group['params']]
 
 
 def check_random_state(state: Mapping[str, Any], file: Path, *, manual_seed: int | None) -> None:

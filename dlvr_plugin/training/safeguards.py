@@ -12,14 +12,16 @@ from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import CheckpointError, DataError, DivergenceError, StopRequested
 from dlvr_plugin.core.stop_request import StopRequest
+from dlvr_plugin.options.given_options import changed_training_keys
 from dlvr_plugin.options.run_options import RunOptions
 from dlvr_plugin.training.determinism import OperatorWatch
 from dlvr_plugin.training.loaders import DataOrder, describe_loader_error, random_numbers_of
+from dlvr_plugin.training.optimizer_states import name_weights, with_new_options
 from dlvr_plugin.training.position import Position
 from dlvr_plugin.training.precision import Precision
 from dlvr_plugin.training.processes import any_process, check_unused_parameters, gather
 from dlvr_plugin.training.protocols import GivenOptions, HasPhases
-from dlvr_plugin.training.resume import compare_divisions, with_new_options
+from dlvr_plugin.training.resume import compare_divisions
 from dlvr_plugin.training.updates import BalanceMonitor, GuardedUpdates
 from dlvr_plugin.weights.training_state import add_validation, remove_old_states, remove_state
 
@@ -87,6 +89,7 @@ class Safeguards:
         """Return the plugin-specific fields to save in a training state."""
         return {
             'options': self.given.values or None,
+            'optimized': name_weights(self.model, self.model.optimizers),
             'seed': self.position.seed,
             'rollbacks': self.position.rollbacks,
             'division': self.order.division,
@@ -110,10 +113,10 @@ class Safeguards:
             )
         for line in filter(None, (*(changes or ()), compare_divisions(state.get('division'), self.order.division))):
             self.logger.info(line)
-        if changes != []:
-            state = with_new_options(
-                self.model, state, warmup_iter=self.options.warmup_iter, total_iter=self.options.total_iter
-            )
+        changed = None if changes is None else changed_training_keys(state, self.given.values)
+        state = with_new_options(
+            self.model, state, warmup_iter=self.options.warmup_iter, total_iter=self.options.total_iter, changed=changed
+        )
         self.model.resume_training(state)
 
     def read(self, load: Callable[[], Data]) -> Data:

@@ -12,7 +12,7 @@ from dlvr_plugin.evaluation.validation_metrics import load_metrics
 from dlvr_plugin.options.error_context import naming_sections
 from dlvr_plugin.options.run_options import RunOptions
 from dlvr_plugin.training.first_step import take_first_step
-from dlvr_plugin.training.freezing import freeze_generator
+from dlvr_plugin.training.freezing import finish_freezing
 from dlvr_plugin.training.loaders import (
     build_train_loader,
     build_val_loaders,
@@ -94,7 +94,7 @@ class Training:
             self.model: Any = build_model(opt)  # a BasicSR model, which may also implement ``protocols``
             if not networks_of(self.model, 'g'):
                 raise InvalidValueError(f'model_type: {opt["model_type"]} does not define a generator (net_g).')
-            freeze_generator(self.model)  # in case the model does not call model_to_device
+            finish_freezing(self.model)
             if not state:
                 log_recipes(self.model)
             self.guards = guards = Safeguards(

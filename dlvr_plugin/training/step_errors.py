@@ -83,6 +83,10 @@ def _explain_error(model: BaseModel, error: str) -> str | None:
             'datasets.train.batch_size_per_gpu must be at least 2, because a batch norm layer needs more than one '
             'value per channel. To save memory, reduce gt_size instead.'
         )
+    if "argument: 'x_size'" in error and value_at(model.opt, ('network_g', 'use_checkpoint')):
+        return (
+            "network_g.use_checkpoint must be false, because BasicSR's SwinIR fails with it. Reduce the batch instead."
+        )
     lq, output = (vars(model).get(name) for name in ('lq', 'output'))
     if not (torch.is_tensor(lq) and lq.dim() == 5 and 'conv2d' in error):
         return None
@@ -129,7 +133,7 @@ def report_broadcasts(model: BaseModel, report: Callable[[str], object]) -> None
     With a batch of one, or of as many samples as frames, such a call succeeds and trains toward blurred frames. A loss
     that selects the center frame is reported only if the generator restores another frame.
     """
-    handles = {}
+    handles: dict[str, Any] = {}
 
     def check(name: str, loss: nn.Module, inputs: tuple[Any, ...], result: Any) -> None:
         handles[name].remove()

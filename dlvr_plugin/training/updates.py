@@ -13,7 +13,7 @@ from torch import Tensor, nn
 from torch.nn.parallel import DistributedDataParallel
 from torch.optim import Optimizer
 
-from dlvr_plugin.core.basicsr_api import from_basicsr
+from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger
 from dlvr_plugin.core.errors import DivergenceError
 from dlvr_plugin.core.versions import GradScaler, clip_gradients, private, total_norm
 from dlvr_plugin.ops.offset_warning import LARGE_OFFSET, warn_of_large_offset
@@ -91,6 +91,7 @@ class GuardedUpdates:
         grad_norms: Gradient norms before clipping for the optimizers that stepped in this iteration, keyed by suffix.
         offset: Largest mean absolute offset in pixels before this iteration's generator update. It is None if there
             are no deformable convolutions or the generator was not updated.
+        stops_on_losses: If False, a loss that is not finite causes only a warning, as long as the gradients are finite.
 
     Raises:
         DivergenceError: During the model's training step, if a loss or gradient is not finite or the offsets exceed
@@ -110,6 +111,7 @@ class GuardedUpdates:
         self.grad_norms: dict[str, Tensor] = {}
         self.offset: Tensor | None = None
         self._losses: list[Tensor] = []
+        self.stops_on_losses, self._has_warned = True, False
         self._batch = 0
         self._asked: dict[str, set[int]] = {}  # the batches that called step, by letter
         self._late_steps: dict[str, Callable[[], None]] = {}  # steps requested before, but not in, the last batch
@@ -261,18 +263,29 @@ class GuardedUpdates:
         bad_loss, bad_gradient, large_offset, bad_offset, *_ = (value > 0 for value in (*found.tolist(), 0, 0))
         if large_offset and self.offset is not None:
             warn_of_large_offset(self.offset.item())
-        if bad_gradient and not bad_loss and scaler is not None and scaler.get_scale() >= 1:
+        is_overflow = bad_gradient and scaler is not None and scaler.get_scale() >= 1
+        if bad_loss and not self.stops_on_losses and (is_overflow or not bad_gradient):
+            bad_loss = False
+            self._warn_of_dropped_loss()
+        if is_overflow and not bad_loss:
             return  # the loss scale overflowed fp16, and the scaler will reduce it
-        name = f'net_{letter}'
-        if bad_loss:
-            raise DivergenceError(f'a loss is NaN or infinite before the update of {name}')
-        if bad_gradient:
-            raise DivergenceError(f'the gradient of {name} is NaN or infinite')
+        if bad_loss or bad_gradient:
+            what = (
+                'a loss is NaN or infinite before the update of {}'
+                if bad_loss
+                else 'the gradient of {} is NaN or infinite'
+            )
+            raise DivergenceError(what.format(f'net_{letter}'))
         if bad_offset:
             raise DivergenceError(
                 f'the mean offset of a deformable convolution reached {self.offset:.0f} pixels, which exceeds '
                 f'train.divergence.max_offset ({self.max_offset:g})'
             )
+
+    def _warn_of_dropped_loss(self) -> None:
+        if not self._has_warned:
+            get_logger().warning('A loss is NaN or infinite. Training continues as long as the gradients are finite.')
+        self._has_warned = True
 
     def _losses_of_model(self) -> list[Tensor]:
         losses = self.model.current_losses() if isinstance(self.model, HasOwnLosses) else []

@@ -2,17 +2,22 @@
 
 import os
 import re
+import shutil
 
 import cv2
 import numpy as np
 import pytest
 import torch
 
-from tests.basicsr_integration.reference_cases import CASES, options_of, write_data
-from tests.helpers import write_options
+from tests.basicsr_integration.reference_cases import CASES, IMAGE, options_of, write_data
+from tests.helpers import REPOSITORY, write_options
+from tests.own_classes import forgetting_classes
 from tests.warm_python import run_python
 
 pytestmark = pytest.mark.slow
+
+UNUSUAL = REPOSITORY / 'tests/basicsr_integration/unusual_classes.txt'
+UNUSUAL_CASES = [(name, IMAGE, 'Constant', 'PairedImage') for name in ('PassesMore', 'DropsNaN', 'LowersRate')]
 
 # Only the calls that need a GPU are replaced, and the module that torchvision has removed.
 REFERENCE = """
@@ -22,7 +27,7 @@ zeros, to = torch.zeros, torch.Tensor.to
 torch.zeros = lambda *size, device=None, **options: zeros(*size, **options)
 torch.Tensor.cuda = torch.nn.Module.cuda = lambda self: self
 torch.Tensor.to = lambda self, *args, **options: to(self, *args, **options).view_as(self)  # a transfer is a new tensor
-import basicsr
+import basicsr, unusual_classes
 for file in sys.argv[1:]:
     sys.argv[1:] = '-opt', file
     print(f'@{file}', file=sys.stderr)
@@ -34,9 +39,10 @@ assert 'dlvr_plugin' not in sys.modules
 @pytest.fixture(scope='module')
 def reference(tmp_path_factory):
     write_data(root := tmp_path_factory.mktemp('reference'))
+    shutil.copy(UNUSUAL, root / 'unusual_classes.py')
     files = [
         write_options(opt, root / f'{kind}_{case[0]}.yml').name
-        for case in CASES
+        for case in (*CASES, *UNUSUAL_CASES)
         for kind, opt in zip(('train', 'test'), options_of(root, *case), strict=True)
     ]
     done = run_python(['-c', REFERENCE, *files], cwd=root, env={**os.environ, 'DLVR_REGISTER': '0'})
@@ -81,3 +87,15 @@ def test_model_matches_unpatched_basicsr(reference, pipeline, tmp_path, host_log
         assert list(found) == list(frames)
         np.testing.assert_allclose(list(found.values()), list(frames.values()), atol=1)
         assert psnr_in('\n'.join(host_log)) == pytest.approx(scores, abs=1e-3)
+
+
+@pytest.mark.parametrize('case', UNUSUAL_CASES, ids=lambda case: case[0])
+def test_unusual_model_with_the_safeguards_matches_unpatched_basicsr(reference, pipeline, tmp_path, case):
+    root, file = reference[0], shutil.copy(UNUSUAL, tmp_path / 'unusual_classes.py')
+    with forgetting_classes(tmp_path):
+        pipeline(options_of(root, *case)[0] | {'imports': [str(file)]})
+    found, expected = (
+        files_in(x / 'experiments' / case[0], '*.pth', read_networks) for x in (tmp_path, root / 'reference')
+    )
+    assert expected
+    torch.testing.assert_close(found, expected, atol=1e-5, rtol=0)

@@ -50,13 +50,17 @@ def logged(host_log, text):
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize(('number', 'method'), [(signal.SIGINT, 'paper'), (signal.SIGTERM, 'loss')])
+@pytest.mark.parametrize(
+    ('number', 'method'),
+    [(signal.SIGINT, 'paper'), (signal.SIGTERM, 'loss'), (getattr(signal, 'SIGHUP', signal.SIGTERM), 'paper')],
+)
 def test_signal_saves_a_checkpoint_that_resumes_exactly(
     entry_point, opt, tmp_path, before_call, host_log, number, method
 ):
     opt = opt if method == 'paper' else stock_options(tmp_path, 'EDVRModel', 'perceptual_opt')
     opt['train']['total_iter'] = opt['logger']['save_checkpoint_freq'] = 3
-    handler = signal.getsignal(number)
+    if (handler := signal.getsignal(number)) == signal.SIG_IGN and number.name == 'SIGHUP':
+        pytest.skip('the tests run under nohup')
     before_call(EDVRModel, 'feed_data', logged(host_log, 'iter:       1,'), lambda *_: signal.raise_signal(number))
     assert entry_point(opt) == 128 + number
     assert (saved_iterations(tmp_path), signal.getsignal(number)) == ([2], handler)

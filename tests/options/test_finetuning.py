@@ -178,3 +178,16 @@ def test_printed_commands_compare_before_and_after_and_restore_a_video(capsys, m
     methods = read_evaluation(Path('results/2024_comparison'))['methods']
     assert methods['before']['mean']['lpips'] != methods['after']['mean']['lpips']
     assert cv2.VideoCapture('out.mp4').read()[1].shape == (36 * scale, 36 * scale, 3)
+
+
+def test_stored_bicubic_frames_do_not_replace_the_known_degradation():
+    make_lq(Path('GT'), Path('GT_BIx4'))
+    opt = generate(*pretrained(COMPACT, 'BasicVSR_Vimeo90K_BDx4.pth'), *LOSS)
+    assert (opt['datasets']['train']['dataroot_lq'], opt['datasets']['train']['degradation']) == (None, 'BD_centered')
+
+
+@pytest.mark.parametrize('method', ['learned-loss', 'paper'])
+def test_short_run_keeps_the_statistics_and_has_a_fast_ema(method):
+    train = generate(*pretrained(COMPACT), *BI, '--method', method, '--hours', '0.00001')['train']
+    assert train['freeze_norm_g']
+    assert 0 < train['ema_decay'] ** (train['total_iter'] - train.get('init_t_iters', 0)) < 1e-6

@@ -18,7 +18,7 @@ VideoBaseModel = from_basicsr('models.video_base_model', 'VideoBaseModel')
 VideoRecurrentModel = from_basicsr('models.video_recurrent_model', 'VideoRecurrentModel')
 
 
-@patches('the DDP wrapper requests a CUDA device even on a CPU', (BaseModel, 'model_to_device', 'e3172982283d2c12'))
+@patches('the DDP wrapper requests a CUDA device even on a CPU', (BaseModel, 'model_to_device', '6afad4f624bd276f'))
 def _wrap_on_cpu(original: Function, self: BaseModel, net: nn.Module) -> nn.Module:
     if self.opt['dist'] and self.device.type == 'cpu':
         return DistributedDataParallel(
@@ -29,8 +29,8 @@ def _wrap_on_cpu(original: Function, self: BaseModel, net: nn.Module) -> nn.Modu
 
 @patches(
     'validation allocates its metric buffers on CUDA, and only for the first dataset',
-    (VideoBaseModel, 'dist_validation', 'ef63d84273095373'),
-    (VideoRecurrentModel, 'dist_validation', '6c9e45bfd391fb50'),
+    (VideoBaseModel, 'dist_validation', '68691f416c29e380'),
+    (VideoRecurrentModel, 'dist_validation', '7cb18dd2ce2aee72'),
 )
 def _keep_metrics_on_device(
     original: Function, self: BaseModel, dataloader: DataLoader, *args: Any, **kwargs: Any
@@ -47,7 +47,7 @@ def _keep_metrics_on_device(
 
 @patches(
     'on a CPU, the validation of recurrent models squeezes the model inputs in place',
-    (VideoRecurrentModel, 'feed_data', '9c397e655ee4deaf'),
+    (VideoRecurrentModel, 'feed_data', '92abff731d2089cb'),
 )
 def _keep_dimensions(original: Function, self: BaseModel, data: dict[str, Any]) -> None:
     original(self, data)
@@ -59,8 +59,8 @@ def _keep_dimensions(original: Function, self: BaseModel, data: dict[str, Any]) 
 
 @patches(
     'the Real-ESRGAN models move their filters to CUDA even on a CPU',
-    (RealESRGANModel, '__init__', '9d8887b366b73c5e'),
-    (RealESRNetModel, '__init__', '0c905a7bb324f0f2'),
+    (RealESRGANModel, '__init__', '18f57fd1f227378c'),
+    (RealESRNetModel, '__init__', 'd156b605f16a5c8a'),
 )
 def _keep_filters_on_cpu(original: Function, self: BaseModel, opt: dict[str, Any]) -> None:
     filters = [original.__globals__[name] for name in ('DiffJPEG', 'USMSharp')] if opt['num_gpu'] == 0 else []
@@ -75,8 +75,8 @@ def _keep_filters_on_cpu(original: Function, self: BaseModel, opt: dict[str, Any
 
 @patches(
     'the Real-ESRGAN models allocate their pool of samples on CUDA even on a CPU, and reject most batch sizes',
-    (RealESRGANModel, '_dequeue_and_enqueue', 'e9863aea102173ad'),
-    (RealESRNetModel, '_dequeue_and_enqueue', 'e9863aea102173ad'),
+    (RealESRGANModel, '_dequeue_and_enqueue', 'ee6af355f65e46e0'),
+    (RealESRNetModel, '_dequeue_and_enqueue', 'ee6af355f65e46e0'),
 )
 def _keep_pool_on_cpu(original: Function, self: BaseModel) -> None:
     if not hasattr(self, 'queue_lr') and (missing := -self.queue_size % len(self.lq)):
@@ -90,7 +90,7 @@ def _keep_pool_on_cpu(original: Function, self: BaseModel) -> None:
 
 @patches(
     'filter2D fails for a batch that is not contiguous, as after the JPEG compression of Real-ESRGAN on a CPU',
-    (from_basicsr('utils.img_process_util'), 'filter2D', 'c2e60a9359a8ef4a'),
+    (from_basicsr('utils.img_process_util'), 'filter2D', '4707b63df8fd0710'),
     install=replace_everywhere,
 )
 def _filter_any_layout(original: Function, img: torch.Tensor, kernel: torch.Tensor) -> torch.Tensor:

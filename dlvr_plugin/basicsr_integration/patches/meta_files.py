@@ -13,6 +13,7 @@ from typing import Any
 from dlvr_plugin.clips.clip_store import format_meta_line, read_meta_info
 from dlvr_plugin.core.basicsr_api import source_of
 from dlvr_plugin.core.filesystem.regular_files import read_list
+from dlvr_plugin.core.syntax import without_comments
 
 # Only these modules are patched, because modules added by a fork may read other kinds of text files.
 _DATASETS = ('realesrgan', 'realesrgan_paired', 'reds', 'single_image', 'video_test', 'vimeo90k')
@@ -34,7 +35,8 @@ def _open_list(path: Any, mode: str = 'r', **kwargs: Any) -> Any:
 def _open_clip_list(path: Any, mode: str = 'r', **kwargs: Any) -> Any:
     lines = read_list(path).values() if mode == 'r' and os.path.isfile(path) else ()
     # A fork may use the columns after the frame count differently, so a list of clips is passed on unchanged.
-    is_stock = "frame_num, _ = line.split(' ')" in source_of(sys.modules['basicsr.data.reds_dataset'])
+    code = without_comments(source_of(sys.modules['basicsr.data.reds_dataset']))
+    is_stock = re.search(r"frame_num, _\)? = line\.split\(' '\)", code)  # Python 3.10 adds the parenthesis
     pattern = r'[^\s"]+ \d+ \S+' + ('$' if is_stock else '')
     if mode != 'r' or (lines and all(re.match(pattern, line) for line in lines)):
         return _open_list(path, mode, **kwargs)

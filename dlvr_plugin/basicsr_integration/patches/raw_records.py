@@ -16,7 +16,7 @@ from dlvr_plugin.core.errors import DataError
 
 reds_dataset, img_util = from_basicsr('data.reds_dataset'), from_basicsr('utils.img_util')
 LmdbBackend = from_basicsr('utils.file_client', 'LmdbBackend')
-_STOCK_CROP = '459dc574dc48749f'  # paired_random_crop in BasicSR 1.4.2
+_STOCK_CROP = 'acafc71b88e4788d'  # paired_random_crop in BasicSR 1.4.2
 
 
 @functools.cache
@@ -32,7 +32,7 @@ def install() -> None:
 
 def _map_lmdb_records() -> None:
     original_init, original_get = LmdbBackend.__init__, LmdbBackend.get
-    is_stock = hash_source(original_get) == 'c3e519380b23126c'  # a fork's version may translate keys or records
+    is_stock = hash_source(original_get) == 'cb730943e663116c'  # a fork's version may translate keys or records
 
     @functools.wraps(original_init)
     def init(self: Any, *args: Any, **kwargs: Any) -> None:

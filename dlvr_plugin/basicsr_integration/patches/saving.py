@@ -23,7 +23,7 @@ from dlvr_plugin.weights.checkpoint import (
     write_checkpoint,
 )
 from dlvr_plugin.weights.held_losses import loss_states_of
-from dlvr_plugin.weights.mmagic_format import from_mmagic
+from dlvr_plugin.weights.mmagic_format import PARAM_KEYS, from_mmagic
 from dlvr_plugin.weights.model_zoo import advise_on_missing, is_model_name
 from dlvr_plugin.weights.training_state import best_metrics_of
 
@@ -99,8 +99,7 @@ def load_network(
         )
     net, content, paths = self.get_bare_model(net), read_checkpoint(load_path), self.opt['path']
     if translated := from_mmagic(content, net.state_dict()):
-        content = translated
-        param_key = param_key if param_key in content else key_to_restore_with(content, load_path)
+        content, param_key = translated, _translate_key(translated, load_path, param_key)
     is_open, has_both = 'param_key_g' not in paths, {'params', 'params_ema'} <= content.keys()
     if is_open and not self.is_train:
         preferred = 'params_ema' if self.opt.get('prefer_ema', True) else param_key
@@ -118,7 +117,7 @@ def load_network(
         )
     weights = weights_in(content, load_path, param_key)
     get_root_logger().info(f'Loading {type(net).__name__} model from {load_path}, with param key: [{param_key}].')
-    if strict or paths.get('resume_state'):
+    if strict or paths.get('resume_state') or not self.is_train:
         match_alignment(net, weights)
     if strict:
         option = f'path.strict_load_{letter}'
@@ -129,7 +128,17 @@ def load_network(
     net.load_state_dict(weights, strict=strict)
 
 
-@patches('the best metrics are lost when resuming', (BaseModel, 'resume_training', 'bfbdea3b99ef63d7'))
+def _translate_key(content: dict[str, Any], path: str | Path, key: str | None) -> str | None:
+    """Return the key in a translated checkpoint from MMagic."""
+    if (key := PARAM_KEYS.get(key or '', key)) in content:
+        return key
+    default = key_to_restore_with(content, path)
+    if key not in (None, 'state_dict', 'params_ema'):
+        get_root_logger().warning(f'{path} has no key {key}, so {default} is loaded. Use generator or generator_ema.')
+    return default
+
+
+@patches('the best metrics are lost when resuming', (BaseModel, 'resume_training', 'fabd7c110d28e89a'))
 def _remember_best_metrics(original: Function, self: BaseModel, resume_state: dict[str, Any]) -> None:
     original(self, resume_state)
     if resume_state.get('best_metric_results'):
@@ -142,8 +151,8 @@ _LOADING = (
     'and validation use different weights, and EMA cannot be initialized from published weights'
 )
 PATCHES = (
-    Patch(_PARTS, BaseModel, 'save_network', 'bce5aca626e377e4', lambda broken: save_network),
-    Patch(_PARTS, BaseModel, 'save_training_state', '58fc551a477f37b6', lambda broken: save_training_state),
-    Patch(_LOADING, BaseModel, 'load_network', '719e2df3d186ebc0', lambda broken: load_network),
+    Patch(_PARTS, BaseModel, 'save_network', '8fa233751a8a5e10', lambda broken: save_network),
+    Patch(_PARTS, BaseModel, 'save_training_state', '41bdf662eb9ddbfc', lambda broken: save_training_state),
+    Patch(_LOADING, BaseModel, 'load_network', 'eea528add512259a', lambda broken: load_network),
     *_remember_best_metrics,
 )

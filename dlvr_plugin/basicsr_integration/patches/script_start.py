@@ -10,8 +10,9 @@ import warnings
 from collections.abc import Callable
 from typing import Any
 
-from dlvr_plugin.basicsr_integration.patch import RUN_RESOURCES, replace_everywhere
+from dlvr_plugin.basicsr_integration.patch import replace_everywhere
 from dlvr_plugin.core.basicsr_api import from_basicsr, is_missing
+from dlvr_plugin.core.run_resources import RUN_RESOURCES
 
 
 @functools.cache

@@ -27,7 +27,7 @@ EDVR = from_basicsr('archs.edvr_arch', 'EDVR')
 
 
 _BASICSR_GET_OPTIMIZER = getattr(BaseModel, 'get_optimizer', None)
-_STOCK_GET_OPTIMIZER = ('928a2c27a9618108', 'fc6805abeb75588b')  # BasicSR 1.4.2 and master
+_STOCK_GET_OPTIMIZER = ('303bb6afa1d2f344', '5ed556d407824b52')  # BasicSR 1.4.2 and master
 
 
 def get_optimizer(self: BaseModel, optim_type: str, params: Iterable[Any], lr: float, **kwargs: Any) -> Optimizer:
@@ -67,7 +67,7 @@ def get_current_log(self: BaseModel) -> dict[str, float]:
 
 
 # These two only work as a pair. The values are the source hashes of the methods that they replace.
-_LOSS_PATCHES: dict[Any, str] = {reduce_loss_dict: 'b14c18fe64b64077', get_current_log: '5ccd722ebb827b0b'}
+_LOSS_PATCHES: dict[Any, str] = {reduce_loss_dict: 'df6f00573416ba82', get_current_log: '2cb4ed8b8a0eb4d9'}
 
 
 def add_optimizers() -> None:

@@ -39,6 +39,6 @@ _CONVOLUTION = 'the deformable convolution is slow on a CPU, and crashes on NaN 
 PATCHES = (
     *_complete,
     Patch(
-        _CONVOLUTION, basicvsrpp.SecondOrderDeformableAlignment, 'forward', '6807ef6ce4a886b8', _with_own_convolution
+        _CONVOLUTION, basicvsrpp.SecondOrderDeformableAlignment, 'forward', '906a3b6ae4b8d206', _with_own_convolution
     ),
 )

@@ -1,8 +1,10 @@
 """Handles mistakes on the command line of BasicSR's scripts, which they would ignore or report with a traceback."""
 
 import argparse
+import ast
 import re
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +19,7 @@ from dlvr_plugin.options.given_options import GivenOptions
 from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
 from dlvr_plugin.options.output_paths import resolve_output_paths
 from dlvr_plugin.options.problems import OptionsError, value_at
-from dlvr_plugin.options.yaml_reader import Document, force, read_file
+from dlvr_plugin.options.yaml_reader import Document, force, read_file, read_text
 
 
 class TolerantOptions(GivenOptions):
@@ -46,7 +48,7 @@ class TolerantOptions(GivenOptions):
             self.warnings.append(f'The options are not checked: {explain_missing_package(error) or error}')
 
     def changes_since(self, state: Mapping[str, Any]) -> list[str]:
-        """List the changed options. If they are unknown, the saved optimizer settings stay, as in BasicSR."""
+        """List the changed options. If they are unknown, only a changed learning rate is detected."""
         return (super().changes_since(state) or []) if self.values else []
 
     def check_resumable(self, state: Mapping[str, Any], file: Path) -> None:
@@ -62,8 +64,20 @@ def adapt_argument(word: str) -> str:
     """Return a command-line argument in the spelling that BasicSR's parser understands."""
     if word.startswith('--local-rank'):  # passed by launchers since PyTorch 2.0
         return word.replace('-rank', '_rank', 1)
+    if match := re.fullmatch(r'(\w[\w:]*=)(\[.*\])', word):
+        return match[1] + _as_python_list(match[2])
     # --force_yml reads 1e-4 and -1 as strings. Outside of the train section, they may be names or paths.
     return re.sub(r'^(train:[\w:]+=)(?=.*[-eE])(-?\d+(\.\d*)?([eE][-+]?\d+)?)$', r'\1!!float \2', word)
+
+
+def _as_python_list(text: str) -> str:
+    """Translate a YAML list such as ``[conv_first, body]``, which BasicSR would evaluate as Python."""
+    with suppress(SyntaxError):
+        nodes = list(ast.walk(ast.parse(text)))
+        is_computed = any(isinstance(each, (ast.Call, ast.ListComp)) for each in nodes)
+        if is_computed or not any(isinstance(each, ast.Name) for each in nodes):
+            return text
+    return repr(read_text(text, f'--force_yml {text}', with_lines=False).value)
 
 
 def read_forced_sections(opt: dict[str, Any], forced: Sequence[str]) -> None:

@@ -4,7 +4,6 @@ A fork's dataset may accept other layouts, so the layout is blamed only after th
 """
 
 import re
-import traceback
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any
@@ -12,6 +11,7 @@ from typing import Any
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidValueError, UserError
 from dlvr_plugin.data.dataset_checks import build_paired, check_layout, pairs_by_position
+from dlvr_plugin.data.sample_errors import missing_option
 from dlvr_plugin.options.problems import advise_on_missing, dotted
 
 
@@ -36,6 +36,8 @@ def build_explained_dataset(
         ) from error
     if pairs_by_position(options) and (problem := _find_layout_problem(options)):
         get_logger().warning(f'{options["name"]}: {problem} Continuing with the clips that BasicSR pairs by position.')
+    elif options.get('phase') == 'train' and (problem := _find_layout_problem(options)):
+        get_logger().warning(f'{options.get("name")}: {problem} Continuing, but such a sample will abort the run.')
     return dataset
 
 
@@ -50,9 +52,7 @@ def _find_layout_problem(options: Mapping[str, Any]) -> UserError | None:
 
 def _find_missing(options: Mapping[str, Any], error: Exception) -> str | None:
     if isinstance(error, KeyError):
-        # Other dictionaries, such as an index of clips, also raise KeyError.
-        name, line = str(*error.args[:1]), traceback.extract_tb(error.__traceback__)[-1].line or ''
-        return name if name not in options and f"opt['{name}']" in line.replace('"', "'") else None
+        return name if (name := missing_option(error)) not in options else None
     unset = [name for name in ('dataroot_gt', 'dataroot_lq') if options.get(name, '') is None]
     # An image dataset takes None for the current folder, and then finds a different number of images.
     return unset[0] if unset and re.search('NoneType|different number', str(error)) else None

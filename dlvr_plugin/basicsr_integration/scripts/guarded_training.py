@@ -1,5 +1,6 @@
 """Connects ``training.safeguards`` to the calls that BasicSR's unmodified training loop makes."""
 
+import inspect
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
@@ -11,15 +12,13 @@ import torch.distributed as dist
 from dlvr_plugin.basicsr_integration.patch import note_skipped
 from dlvr_plugin.basicsr_integration.scripts.command_line import TolerantOptions
 from dlvr_plugin.basicsr_integration.scripts.seeded_training import SeededTraining
-from dlvr_plugin.core.basicsr_api import hash_source
 from dlvr_plugin.core.errors import DivergenceError, StopRequested
 from dlvr_plugin.evaluation.validation import validate
 from dlvr_plugin.options.run_options import RunOptions
+from dlvr_plugin.training.capabilities import capabilities_of
 from dlvr_plugin.training.loaders import protect_workers, without_racing_thread
 from dlvr_plugin.training.position import Position
 from dlvr_plugin.training.safeguards import DIVERGENCE_ADVICE, Safeguards
-
-_STOCK_SAMPLER = 'b3d4fc2c5a1334c7'  # EnlargedSampler.__iter__ in BasicSR 1.4.2 and master
 
 
 class GuardedTraining:
@@ -37,6 +36,7 @@ class GuardedTraining:
     def __init__(self, opt: dict[str, Any], options: RunOptions, given: TolerantOptions, resources: ExitStack) -> None:
         self._opt, self._options, self._given, self._resources = opt, options, given, resources
         self._tb_logger = self._batch = None
+        self._is_stepping = False
         self._step = resources.enter_context(ExitStack())
 
     @property
@@ -59,10 +59,10 @@ class GuardedTraining:
     def build_dataloader(self, build: Callable[..., Any], dataset: Any, options: Any, *args: Any, **kwargs: Any) -> Any:
         """Build the training loader with the data order of ``dlvr train``, unless a fork has its own sampler."""
         self._sampler = SeededTraining(self._opt, dataset, kwargs.get('sampler'), self._position)
-        if hash_source(getattr(kwargs.get('sampler'), '__iter__', None)) == _STOCK_SAMPLER:
+        if capabilities_of(self._opt).has_data_order and type(kwargs.get('sampler')).__name__ == 'EnlargedSampler':
             dataset, kwargs['sampler'] = self._sampler.dataset, self._sampler
-        else:
-            note_skipped('EnlargedSampler')
+        elif capabilities_of(self._opt).has_data_order:
+            note_skipped('EnlargedSampler')  # the script has built another class
         return protect_workers(build(dataset, without_racing_thread(options), *args, **kwargs))
 
     def attach(self, model: Any, val_loaders: list[Any]) -> None:
@@ -76,14 +76,16 @@ class GuardedTraining:
             order=self._sampler.order,
             state=state,
         )
+        guards.updates.stops_on_losses = False  # a custom model may drop a NaN term itself
         guards.tb_logger = self._tb_logger
         self._resources.enter_context(guards.stop_request)
         model.resume_training = lambda state: state.update(epoch=self._sampler.first_epoch)
-        model.validation = self._validate
+        model.validation = partial(_unless_extended, self._validate, partial(type(model).validation, model))
         model.update_learning_rate = partial(self._start_iteration, model.update_learning_rate)
         model.optimize_parameters = partial(self._optimize, model.optimize_parameters)
-        model.get_current_log = partial(lambda get: guards.complete_log(get()), model.get_current_log)
-        model.save = partial(self._save, model.save)
+        get_log = model.get_current_log
+        model.get_current_log = partial(_unless_extended, lambda: guards.complete_log(get_log()), get_log)
+        model.save = partial(_unless_extended, partial(self._save, model.save), model.save)
 
     def _build_prefetcher(self, build: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
         prefetcher = build(*args, **kwargs)
@@ -95,35 +97,51 @@ class GuardedTraining:
             self._batch = self._guards.read(load)
         return self._batch
 
-    def _start_iteration(
-        self, update_learning_rate: Callable[..., None], current_iter: int, warmup_iter: int = -1
-    ) -> None:
+    def _start_iteration(self, update_learning_rate: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+        if self._is_stepping or args[:1] != (self._position.current_iter + 1,):  # the model's own call
+            return update_learning_rate(*args, **kwargs)
         with _exiting_on_stop():
             self._guards.stop_if_asked()
         for loader in self._val_loaders if self._guards.is_validation_due else ():
-            self._validate(loader, current_iter - 1, self._tb_logger, self._opt['val']['save_img'])
+            self._validate(loader, self._position.current_iter, self._tb_logger, self._opt['val']['save_img'])
         self._guards.start_iteration([self._batch])
-        update_learning_rate(current_iter, warmup_iter=warmup_iter)
+        result = update_learning_rate(*args, **kwargs)
         self._step.enter_context(self._guards.stepping())  # the loop calls feed_data next, which may also sample
+        return result
 
-    def _optimize(self, optimize_parameters: Callable[[int], None], current_iter: int) -> None:
+    def _optimize(self, optimize_parameters: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+        if self._is_stepping:  # the model repeats its step
+            return optimize_parameters(*args, **kwargs)
+        self._is_stepping = True
         try:
             with self._step:
-                optimize_parameters(current_iter)
+                return optimize_parameters(*args, **kwargs)
         except DivergenceError as error:
             raise DivergenceError(f'{self._guards.describe_divergence(error)} {DIVERGENCE_ADVICE}') from error
+        finally:
+            self._is_stepping = False
 
-    def _save(self, save: Callable[..., None], epoch: Any, current_iter: Any) -> None:
+    def _save(self, save: Callable[..., Any], epoch: Any, current_iter: Any) -> Any:
         if current_iter == self._position.current_iter:
-            self._guards.save(epoch)
-        else:
-            save(epoch, current_iter)
+            return self._guards.save(epoch)
+        if current_iter == -1 and self._position.current_iter >= self._options.total_iter:
+            self._guards.save_if_needed()  # so that the run can be extended
+        return save(epoch, current_iter)
 
     def _validate(self, loader: Any, current_iter: int, tb_logger: Any, save_img: bool = False) -> None:
         with _exiting_on_stop(), self._guards.validating():
             validate(self._guards.model, loader, current_iter, tb_logger, save_img, self._guards.stop_request)
         if loader in self._val_loaders[-1:]:
             self._guards.record_validation()
+
+
+def _unless_extended(guarded: Callable[..., Any], original: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+    """Call ``guarded``, unless a custom model passes arguments that only its own method accepts."""
+    try:
+        inspect.signature(guarded).bind(*args, **kwargs)
+    except TypeError:
+        return original(*args, **kwargs)
+    return guarded(*args, **kwargs)
 
 
 @contextmanager

@@ -8,7 +8,6 @@ from contextlib import contextmanager
 from copy import deepcopy
 from typing import Any, get_origin
 
-from dlvr_plugin.basicsr_integration.scripts.plugin_options import is_mentioned, source_of_model
 from dlvr_plugin.core.errors import InvalidValueError, UserError
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.registries import LOSS_REGISTRY, is_of_plugin
@@ -16,6 +15,7 @@ from dlvr_plugin.options.declare import section_of
 from dlvr_plugin.options.loss_checks import find_loop_arguments
 from dlvr_plugin.options.loss_checks import warn_of_drowned_losses as warn_of_drowned_losses
 from dlvr_plugin.options.problems import dotted, sections_in
+from dlvr_plugin.training.capabilities import capabilities_of
 from dlvr_plugin.weights.held_losses import modules_of
 
 
@@ -50,13 +50,13 @@ def reject_misplaced_losses(opt: Mapping[str, Any], model: Any) -> None:
     """Raise InvalidValueError if the model has ignored one of the plugin's losses, or cannot use it in its section."""
     if problem := next(find_loop_arguments(opt), None):
         raise InvalidValueError(f'{dotted(problem.key)} {problem.message}')
-    name, source = opt['model_type'], source_of_model(opt)
+    name, read = opt['model_type'], capabilities_of(opt).model_keys
     built = {type(each) for _, each in modules_of(model)}
     for key, section in sections_in(opt):
         if section['type'] not in LOSS_REGISTRY or not is_of_plugin(loss := LOSS_REGISTRY.get(section['type'])):
             continue
         parts = key.split('.')
-        is_read = len(parts) == 2 and parts[0] == 'train' and is_mentioned(parts[1], source)  # it may be built later
+        is_read = len(parts) == 2 and parts[0] == 'train' and parts[1] in read  # it may be built later
         if loss not in built and not is_read:
             raise InvalidValueError(
                 f'{key}: {name} does not use this {loss.__name__}. Move it to train.pixel_opt or train.perceptual_opt.'
@@ -66,5 +66,5 @@ def reject_misplaced_losses(opt: Mapping[str, Any], model: Any) -> None:
             raise InvalidValueError(f'{key}: {loss.__name__} returns two values. Move it to train.perceptual_opt.')
     used = getattr(getattr(model, 'options', None), 'section', None)
     for key, wanted in (('discriminative_opt', 'DiscriminativeSpaceModel'), ('adversarial_opt', 'AdversarialModel')):
-        if (key in opt or (key in opt['train'] and key != used)) and not is_mentioned(key, source):
+        if (key in opt or (key in opt['train'] and key != used)) and key not in read:
             raise InvalidValueError(f'{key} has no effect. It belongs in the train section of model_type: {wanted}.')

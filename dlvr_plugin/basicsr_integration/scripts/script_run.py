@@ -14,7 +14,7 @@ from types import FrameType, TracebackType
 from typing import Any
 
 from dlvr_plugin.basicsr_integration.bug_fixes import bug_fixes, fix_bugs
-from dlvr_plugin.basicsr_integration.patch import RUN_RESOURCES, log_skipped, note_skipped
+from dlvr_plugin.basicsr_integration.patch import log_skipped
 from dlvr_plugin.basicsr_integration.patches import loss_states, speedups
 from dlvr_plugin.basicsr_integration.scripts.command_line import (
     TolerantOptions,
@@ -32,9 +32,8 @@ from dlvr_plugin.basicsr_integration.scripts.loss_options import (
     warn_of_drowned_losses,
 )
 from dlvr_plugin.basicsr_integration.scripts.plugin_options import (
-    find_loop_options,
     read_run_options,
-    reject_loop_options,
+    reject_ignored_options,
     types_in,
     uses_plugin,
 )
@@ -48,6 +47,8 @@ from dlvr_plugin.basicsr_integration.scripts.run_folders import (
 from dlvr_plugin.core.basicsr_api import get_logger, hash_source, source_of
 from dlvr_plugin.core.command import explain_environment, report_error
 from dlvr_plugin.core.errors import UserError
+from dlvr_plugin.core.log import open_script_log
+from dlvr_plugin.core.run_resources import RUN_RESOURCES, close_with_caller
 from dlvr_plugin.core.system import LESS_MEMORY, is_out_of_memory
 from dlvr_plugin.core.user_modules import load_user_classes
 from dlvr_plugin.data.clip_frames import disable_clip_caches
@@ -56,15 +57,18 @@ from dlvr_plugin.evaluation.validation_metrics import load_metrics
 from dlvr_plugin.options.arguments import check_launcher
 from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
 from dlvr_plugin.options.output_paths import resolve_output_paths
+from dlvr_plugin.training.capabilities import Capabilities, decide_capabilities
 from dlvr_plugin.training.determinism import chosen_algorithms
-from dlvr_plugin.training.freezing import freeze_generator
+from dlvr_plugin.training.freezing import finish_freezing
+from dlvr_plugin.training.loaders import check_prefetch_mode
 from dlvr_plugin.training.progress import init_wandb_logger
 from dlvr_plugin.training.step_errors import explaining_step_errors, report_broadcasts
 from dlvr_plugin.weights.held_losses import log_recipes
 from dlvr_plugin.weights.training_state import remove_old_states
 
-_STOCK_TRAINING_LOOP = 'daf6515cece632b4'  # train_pipeline in BasicSR 1.4.2 and master
-_STOCK_TEST_LOOP, _STOCK_WANDB = '6500d8cc3c47150b', 'd458e069b2f5595b'
+_STOCK_TRAINING_LOOP = '01b7aebcd600c859'  # train_pipeline in BasicSR 1.4.2 and master
+_STOCK_TEST_LOOP, _STOCK_WANDB = '3746b1dd9ed0f5ad', 'd072907eba99bb93'
+_STOCK_SAMPLER = '5fbe7528598cc4d4'  # EnlargedSampler.__iter__ in BasicSR 1.4.2 and master
 _ADAPTED = ('build_dataloader', 'build_model', 'init_wandb_logger')
 
 
@@ -87,13 +91,14 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
     sys.argv[1:] = map(adapt_argument, sys.argv[1:])
     script = pipeline.f_globals
     restore_functions(script)
+    RUN_RESOURCES.callback(restore_functions, script)
     _patch_basicsr(script)
     root = choose_root(script_root)
     with accepting_lists_of_roots():
         parsed = parse(str(root))
     opt, *rest = parsed if isinstance(parsed, tuple) else (parsed,)
     check_launcher(is_distributed=opt['dist'])
-    if is_stock_loop := hash_source(pipeline.f_code) == _STOCK_TRAINING_LOOP:
+    if hash_source(pipeline.f_code) == _STOCK_TRAINING_LOOP:
         check_training_file(opt)
     if root != Path(script_root):
         opt = PinnedOptions({**opt, 'root_path': str(root)})
@@ -101,17 +106,22 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
         read_forced_sections(opt, forced := getattr(rest[0], 'force_yml', None) or [])
         apply_given_root(opt, rest[0].opt, forced)
     load_user_classes(opt.get('imports') or ())
-    source = source_of(sys.modules.get(script['__name__']))
-    reject_loop_options(opt, source, is_stock_loop=is_stock_loop)
+    capabilities = RUN_RESOURCES.enter_context(_inspect_script(opt, pipeline).in_effect())
+    if capabilities.has_safeguards:  # these loops keep the arguments until they return
+        close_with_caller(rest[0])
+        check_prefetch_mode(opt)
+    reject_ignored_options(opt, capabilities)
+    if 'get_root_logger' in script:
+        script['get_root_logger'] = _Adapter(open_script_log, script['get_root_logger'])
     _choose_default_weights(opt)
     if 'build_dataset' in script:
         script['build_dataset'] = _Adapter(build_explained_dataset, script['build_dataset'], run_options=opt)
-    if (loop_options := find_loop_options(opt, source)) or uses_plugin(opt):
+    if capabilities.loop_options or uses_plugin(opt):
         notes = resolve_output_paths(opt, root) + find_existing_lmdbs(opt)
         disable_clip_caches(opt)
-        run = _ScriptRun(opt, notes=notes)
-        if hash_source(pipeline.f_code) in (_STOCK_TRAINING_LOOP, _STOCK_TEST_LOOP):
-            run.guard(TolerantOptions(rest[0], root, is_train=opt['is_train']), loop_options)
+        run = _ScriptRun(opt, capabilities, notes=notes)
+        if capabilities.has_safeguards:
+            run.guard(TolerantOptions(rest[0], root, is_train=opt['is_train']))
         run.adapt(script)
     elif 'build_model' in script:
         script['build_model'] = _Adapter(_build_plain_model, script['build_model'])
@@ -126,8 +136,19 @@ def build_without_start(build_model: Callable[..., Any], opt: dict[str, Any], pi
     _shorten_user_errors()
     _patch_basicsr(pipeline.f_globals)
     load_user_classes(opt.get('imports') or ())
-    reject_loop_options(opt, source_of(sys.modules.get(pipeline.f_globals['__name__'])))
-    return _ScriptRun(opt).build_model(build_model, opt)
+    reject_ignored_options(opt, capabilities := _inspect_script(opt, pipeline))
+    with capabilities.in_effect():
+        return _ScriptRun(opt, capabilities).build_model(build_model, opt)
+
+
+def _inspect_script(opt: dict[str, Any], pipeline: FrameType) -> Capabilities:
+    script = pipeline.f_globals
+    return replace(
+        decide_capabilities(opt, source_of(sys.modules.get(script['__name__']))),
+        has_safeguards=hash_source(pipeline.f_code) in (_STOCK_TRAINING_LOOP, _STOCK_TEST_LOOP),
+        has_data_order=hash_source(getattr(script.get('EnlargedSampler'), '__iter__', None)) == _STOCK_SAMPLER,
+        has_wandb_setup=hash_source(script.get('init_wandb_logger')) == _STOCK_WANDB,
+    )
 
 
 def _choose_default_weights(opt: dict[str, Any]) -> None:
@@ -149,6 +170,7 @@ def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any]) -> Any:
         model = build(opt)
     loss_states.install(type(model))  # in case the model overrides saving or resuming
     report_broadcasts(model, get_logger().warning)
+    finish_freezing(model)
     if opt['is_train'] and not opt['path'].get('resume_state'):
         log_recipes(model)
     return model
@@ -159,18 +181,19 @@ class _ScriptRun:
 
     Args:
         opt: The parsed options.
+        capabilities: The record of this run.
         notes: Lines for the log, which does not exist yet.
     """
 
-    def __init__(self, opt: dict[str, Any], *, notes: Sequence[str] = ()) -> None:
-        self._opt, self._notes, self._is_deterministic = opt, notes, False
+    def __init__(self, opt: dict[str, Any], capabilities: Capabilities, *, notes: Sequence[str] = ()) -> None:
+        self._opt, self._notes, self._capabilities = opt, notes, capabilities
         self._val_loaders: list[Any] = []
         self._warnings: list[str] = []
         self._training: GuardedTraining | None = None
 
-    def guard(self, given: TolerantOptions, loop_options: dict[str, Any]) -> None:
+    def guard(self, given: TolerantOptions) -> None:
         """Add the safeguards, which rely on the order of the calls in BasicSR's unmodified scripts."""
-        self._warnings, self._is_deterministic = given.warnings, 'deterministic' in loop_options
+        self._warnings, loop_options = given.warnings, self._capabilities.loop_options
         self._warnings += lock_run_folder(self._opt, RUN_RESOURCES)
         if self._opt['is_train']:
             self._training = GuardedTraining(self._opt, read_run_options(self._opt, loop_options), given, RUN_RESOURCES)
@@ -191,7 +214,7 @@ class _ScriptRun:
         return build(dataset, options, *args, **kwargs)
 
     def init_wandb_logger(self, original: Callable[..., Any], opt: dict[str, Any]) -> None:
-        (init_wandb_logger if hash_source(original) == _STOCK_WANDB else original)(opt)
+        (init_wandb_logger if self._capabilities.has_wandb_setup else original)(opt)
 
     def build_model(self, build: Callable[..., Any], opt: dict[str, Any]) -> Any:
         """Build the model, install the safeguards and the plugin's validation loop, and try each validation set."""
@@ -199,7 +222,6 @@ class _ScriptRun:
         model = _build_plain_model(build, opt)
         model.validation = partial(validate, model)
         if opt['is_train']:
-            freeze_generator(model)  # in case the model does not call model_to_device
             reject_misplaced_losses(opt, model)
             _explain_first_steps(model)
         for loader in self._val_loaders if opt.get('val') is not None else ():
@@ -215,14 +237,15 @@ class _ScriptRun:
             get_logger().info(note)
         for warning in self._warnings:
             get_logger().warning(warning)
-        if self._is_deterministic:  # only now, because the script switches on cuDNN's benchmark mode after parsing
+        if opt['is_train']:
+            self._capabilities.log()
+        # Only now, because the script switches on cuDNN's benchmark mode after parsing.
+        if 'deterministic' in self._capabilities.loop_options:
             RUN_RESOURCES.enter_context(chosen_algorithms(deterministic=True))
         if self._training:
             speedups.install()
-        elif opt['is_train']:
-            note_skipped('the training loop (it keeps its own data order, and gets no safeguards)')
-            if {'AdamW', 'Muon'}.intersection(types_in(opt)):
-                speedups.add_optimizers()
+        elif opt['is_train'] and {'AdamW', 'Muon'}.intersection(types_in(opt)):
+            speedups.add_optimizers()
         load_metrics(opt.get('val'))
 
 
@@ -254,9 +277,10 @@ def _explain_first_steps(model: Any) -> None:
     model.optimize_parameters = optimize_parameters
 
 
-def _save_and_prune(save: Callable[..., None], opt: dict[str, Any], keep: int, epoch: int, current_iter: int) -> None:
-    save(epoch, current_iter)
+def _save_and_prune(save: Callable[..., Any], opt: dict[str, Any], keep: int, /, *args: Any, **kwargs: Any) -> Any:
+    result = save(*args, **kwargs)
     remove_old_states(opt, keep)
+    return result
 
 
 def _patch_basicsr(script: dict[str, Any]) -> None:

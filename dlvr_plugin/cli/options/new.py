@@ -129,10 +129,12 @@ def run(args: argparse.Namespace) -> None:
     scale = _scale_of_pairs(args) or args.scale
     if args.scale not in (4, scale):
         LOG.warning(f'Ignoring --scale {args.scale}, because the pairs have scale {scale}.')
+    elif scale != args.scale:
+        LOG.info(f'Using the scale {scale} of the pairs instead of --scale 4, which is the default.')
     if args.finetune is not None:
         texts, net = _finetune(args, clips)
     else:
-        _check_scale(scale)
+        _check_scale(scale, '--scale' if scale == args.scale else 'The scale of the pairs')
         make = partial(
             make_texts, args.folder, args.gt, args.lq, name=name, scale=scale, val_clips=args.val_clips, **choices
         )
@@ -234,10 +236,10 @@ def _find_data_problem(path: Path, net: 'nn.Module | None') -> str | None:
     return next(iter(start.warnings), None)
 
 
-def _check_scale(scale: int) -> None:
+def _check_scale(scale: int, source: str = '--scale') -> None:
     if not 1 <= scale <= 4:
         raise InvalidValueError(
-            f'--scale must be between 1 and 4, got {scale}. To use a different scale, pass a pretrained model with '
+            f'{source} must be between 1 and 4, got {scale}. To use a different scale, pass a pretrained model with '
             '--finetune FILE.'
         )
 
@@ -297,8 +299,11 @@ def _finetune(args: argparse.Namespace, clips: 'Clips') -> 'tuple[dict[Path, str
     generator = model.generator
     _check_model_scale(args, generator.spec.scale if generator.spec else None)
     scale = (generator.spec and generator.spec.scale) or 1
-    if generator.spec is not None and args.degradation is None and clips.stored_lq(scale) is None:
-        if (known := known_degradation(weights)) is None:
+    known = known_degradation(weights)
+    # Weights for one kind of downsampling would learn another kind, and report that as a gain.
+    prefers_known = clips.stored_lq(scale) is None or (clips.lq is None and known and known[0] != 'realistic')
+    if generator.spec is not None and args.degradation is None and prefers_known:
+        if known is None:
             raise InvalidValueError(
                 f'--finetune requires --degradation or --lq, because {args.finetune} does not record which degradation '
                 "it was trained on. Use BI for bicubic super-resolution (as in BasicSR's REDS and BIx4 models), "

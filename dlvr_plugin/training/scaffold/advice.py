@@ -60,6 +60,8 @@ def find_risks(opt: Mapping[str, Any], clips: Clips, weights: Path, generator: L
             f'{weights.name} removes noise and compression, which the degradation {chosen} does not contain. For real '
             'footage, pass --degradation realistic.'
         )
+    elif known and chosen not in (known[0], 'realistic') and clips.lq is None:
+        yield f'{weights.name} was trained on {known[0]}, so part of any gain will come from adapting to {chosen}.'
     if (spec := generator.spec) and spec.is_recurrent and network != 'BasicVSRHead' and 'freeze_g' not in train:
         can_freeze = has_separate_recurrence(spec)
         fix = 'Pass --method to train only the reconstruction layers' if can_freeze else 'Test a long clip'

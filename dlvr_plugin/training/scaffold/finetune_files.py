@@ -28,6 +28,7 @@ from dlvr_plugin.weights.mmagic_format import from_mmagic
 FILES = ('1_discriminative_space.yml', '2_test.yml')
 _DEBLURRING_RECIPE = '\n    recipe: backbone  # rated more natural on blur (docs/results.md)\n    excess_weight: 20'
 _FROZEN = '  freeze_g: all_but_reconstruction  # a recurrence that is trained on short samples can diverge\n'
+_FROZEN_NORM = '  freeze_norm_g: true  # small batches would damage any pretrained batch norm statistics\n'
 _FRAMES_OF_IMAGES, _FRAMES_OF_CLIPS = 3, 7  # frames per sample; T also needs the neighboring frames
 
 
@@ -106,7 +107,7 @@ def make_finetuning(
         'batch_size': str(length.batch_size),
         'tuning_lr': _choose_lr(clips, weights, network['type']),
         'recipe': _DEBLURRING_RECIPE * (uses_loss and clips.degradation == 'motion_blur'),
-        'frozen': _FROZEN * is_frozen,
+        'frozen': _FROZEN * is_frozen + _FROZEN_NORM,
         'imports': f'imports: {json.dumps(list(imports))}\n' if imports else '',
         'network_g': yaml.safe_dump({'network_g': network}, sort_keys=False, allow_unicode=True),
         'weights': quoted_path(weights),

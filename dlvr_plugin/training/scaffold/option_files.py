@@ -11,6 +11,7 @@ from string import Template
 from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset, TrainingMethod
 from dlvr_plugin.core.filesystem.files import write_atomic
+from dlvr_plugin.options.loss_checks import fitting_ema_decay
 from dlvr_plugin.training.scaffold.dataset_sections import VALIDATION_FRAMES
 from dlvr_plugin.training.scaffold.dataset_sections import Clips as Clips
 from dlvr_plugin.training.scaffold.dataset_sections import values_of_clips as values_of_clips
@@ -197,6 +198,8 @@ def fill_in_learned_loss(file: str, values: Mapping[str, str]) -> str:
 
 def fill_in(template: str, values: Mapping[str, str]) -> str:
     """Return the contents of a template with the values substituted."""
+    if 'together' in values:  # the number of generator steps in fine-tuning
+        values = {**values, 'tuning_ema': str(min(fitting_ema_decay(int(values['together']) or 1), 0.99))}
     return Template((_TEMPLATES / template).read_text('utf-8')).substitute(values)
 
 

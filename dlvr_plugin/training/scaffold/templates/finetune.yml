@@ -50,7 +50,7 @@ path:
   resume_state: ~
 
 train:
-$frozen  ema_decay: 0.99
+$frozen  ema_decay: $tuning_ema
   optim_g:
     type: Adam
     lr: !!float $tuning_lr

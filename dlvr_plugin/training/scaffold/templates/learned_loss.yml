@@ -44,7 +44,7 @@ path:
   resume_state: ~
 
 train:
-$precision$frozen  ema_decay: 0.99
+$precision$frozen  ema_decay: $tuning_ema
   optim_g:
     type: Adam
     lr: !!float $tuning_lr

@@ -1,0 +1,41 @@
+"""Unloads the user's modules after an edit, so that the next run in a notebook imports the current code."""
+
+import importlib
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+_loaded: dict[str, tuple[Path, bytes]] = {}  # the file and its content, by module name
+
+
+@contextmanager
+def watching_imports() -> Iterator[None]:
+    """Record the user's modules that are imported in this context, including their own helper modules."""
+    before = set(sys.modules)
+    try:
+        yield
+    finally:
+        for name in sys.modules.keys() - before:
+            file = Path(getattr(sys.modules[name], '__dict__', {}).get('__file__') or '')
+            is_library = name.partition('.')[0] in (*sys.stdlib_module_names, 'basicsr', 'dlvr_plugin', 'torch')
+            is_library = is_library or bool({'site-packages', 'dist-packages'}.intersection(file.parts))
+            if file.suffix == '.py' and not is_library and file.is_file():
+                _loaded[name] = file, file.read_bytes()
+
+
+def unload_if_edited() -> None:
+    """If one recorded file has changed, unload all of them with their registrations, since they import each other."""
+    if all(not file.is_file() or file.read_bytes() == content for file, content in _loaded.values()):
+        return
+    from dlvr_plugin.core.registries import REGISTRIES  # imports BasicSR
+
+    metrics = getattr(sys.modules.get('dlvr_plugin.metrics.spec'), 'METRICS', {})
+    for table in (metrics, *(each._obj_map for each in REGISTRIES)):
+        for name, value in list(table.items()):
+            if getattr(value.measure if table is metrics else value, '__module__', None) in _loaded:
+                del table[name]
+    for name in _loaded:
+        sys.modules.pop(name, None)
+    _loaded.clear()
+    importlib.invalidate_caches()

@@ -1,0 +1,203 @@
+"""Freezing, resuming and cleaning up with a user's own classes."""
+
+import logging
+import runpy
+import shutil
+import signal
+import sys
+from copy import deepcopy
+from pathlib import Path
+
+import lmdb
+import pytest
+import torch
+from basicsr.archs import build_network
+from hypothesis import HealthCheck, example, given, settings
+from hypothesis import strategies as st
+
+from dlvr_plugin.core.user_modules import load_user_classes
+from tests.basicsr_integration.conftest import INSTALLED
+from tests.basicsr_integration.stock_runs import weights_in
+from tests.conftest import make_clip
+from tests.helpers import make_lmdb, make_lq, write_options
+from tests.own_classes import forgetting_classes
+from tests.training.runs import assert_equal, go_back_to
+
+pytestmark = pytest.mark.extended
+
+
+@pytest.fixture
+def opt(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    shutil.copy(Path(__file__).with_name('unusual_classes.txt'), 'mine.py')
+    train = {'total_iter': 2, 'optim_g': {'type': 'Adam', 'lr': 0.01}, 'pixel_opt': {'type': 'MSELoss'}}
+    data = {'name': 'data', 'type': 'ConstantDataset', 'batch_size_per_gpu': 2, 'num_worker_per_gpu': 0}
+    with forgetting_classes(tmp_path):
+        load_user_classes(['mine.py'])
+        yield {
+            **{'name': 'tiny', 'model_type': 'SRModel', 'scale': 4, 'num_gpu': 0, 'manual_seed': 0},
+            **{'imports': ['mine.py'], 'datasets': {'train': data}, 'network_g': {'type': 'Chain'}, 'path': {}},
+            'train': train | {'scheduler': {'type': 'MultiStepLR', 'milestones': [99]}},
+            'logger': {'print_freq': 1, 'save_checkpoint_freq': 99, 'use_tb_logger': False},
+        }
+
+
+def changed_by(entry_point, opt, *flags):
+    torch.save({'params': (start := build_network(opt['network_g']).state_dict())}, 'start.pth')
+    opt['path']['pretrain_network_g'] = 'start.pth'
+    assert entry_point(opt, *flags) == 0
+    return {name for name, value in weights_in(Path())[0]['params'].items() if not value.equal(start[name])}
+
+
+def state_file(iteration):
+    return f'experiments/tiny/training_states/{iteration}.state'
+
+
+def extend(entry_point, opt, *, without=(), **train):
+    """Resume a finished run for one iteration, and return the exit code. ``without`` imitates an older state."""
+    torch.save({key: value for key, value in torch.load(state_file(2)).items() if key not in without}, state_file(2))
+    opt['train'].update(total_iter=3, **train)
+    return entry_point(opt, '--auto_resume')
+
+
+@settings(max_examples=8, deadline=None, derandomize=True, database=None, suppress_health_check=list(HealthCheck))
+@example(kinds=['plain', 'instance', 'spectral'], frozen={1, 2, 3}, recomputes=False, keeps_norms=False)
+@example(kinds=['batch', 'conv', 'shared'], frozen={3}, recomputes=True, keeps_norms=True)
+@given(
+    kinds=st.lists(
+        st.sampled_from(['conv', 'batch', 'plain', 'instance', 'spectral', 'shared']), min_size=3, max_size=3
+    ),
+    frozen=st.sets(st.integers(0, 3), min_size=1),
+    recomputes=st.booleans(),
+    keeps_norms=st.booleans(),
+)
+def test_exactly_the_logged_tensors_change_and_resuming_is_exact(
+    entry_point, opt, host_log, kinds, frozen, recomputes, keeps_norms
+):
+    opt = deepcopy(opt)
+    host_log.clear()
+    opt['network_g'].update(kinds=['conv', *kinds], recomputes=recomputes)
+    opt['train'].update(freeze_g=[f'body.{index}' for index in frozen], freeze_norm_g=keeps_norms)
+    opt['logger']['save_checkpoint_freq'] = 1
+    net, changed = build_network(opt['network_g']), changed_by(entry_point, opt)
+    fixed = {tensor for index in frozen for tensor in net.body[index].state_dict(keep_vars=True).values()}
+    for name, tensor in net.state_dict(keep_vars=True).items():
+        if tensor in fixed or (keeps_norms and 'running' in name):
+            assert name not in changed
+        elif tensor.is_floating_point():
+            assert name in changed
+    count = sum(each.numel() for name, each in net.named_parameters() if name in changed)
+    assert any(f'training {count} of' in line for line in host_log)
+    whole = weights_in(Path())
+    go_back_to(Path(), 'tiny', 1)
+    assert entry_point(opt, '--auto_resume') == 0
+    assert_equal(weights_in(Path()), whole)
+    shutil.rmtree('experiments')
+
+
+@pytest.mark.parametrize('option', [None, False])
+def test_updating_pretrained_statistics_causes_a_warning_unless_confirmed(entry_point, opt, host_log, option):
+    opt['network_g']['kinds'], opt['train']['freeze_norm_g'] = ['batch'], option
+    assert 'body.0.running_mean' in changed_by(entry_point, opt)
+    assert sum('Set train.freeze_norm_g' in line for line in host_log) == (option is None)
+
+
+@pytest.mark.parametrize('model', ['SimilarName', 'OwnFreezing'])
+def test_option_is_left_only_to_a_model_that_reads_its_key(entry_point, opt, host_log, model):
+    opt['model_type'], opt['train']['grad_clip_g'] = model, 1.0
+    changed = changed_by(entry_point, opt, '--force_yml', 'train:freeze_g=[body.0,tail]')
+    assert ('tail.weight' in changed) == sum('is left to' in line for line in host_log) == (model == 'OwnFreezing')
+
+
+def test_layer_without_a_gradient_is_named_once(entry_point, opt, host_log):
+    opt['network_g']['detaches'], opt['train']['freeze_g'] = True, ['body.0']
+    assert entry_point(opt) == 0
+    assert sum('does not train them: body.1.weight, body.1.bias.' in line for line in host_log) == 1
+
+
+@pytest.mark.parametrize(('change', 'rate'), [({}, 0.001), ({'eps': 0.1}, 0.001), ({'lr': 0.5}, 0.5)])
+def test_extending_a_finished_run_changes_only_the_changed_settings(entry_point, opt, change, rate):
+    opt['model_type'] = 'LowersRate'
+    assert entry_point(opt) == extend(entry_point, opt, optim_g=opt['train']['optim_g'] | change) == 0
+    (group,) = torch.load(state_file(3))['optimizers'][0]['param_groups']
+    assert (group['lr'], group['eps'], group['learned']) == (rate, change.get('eps', 1e-8), 7)
+    files = {each.name for each in Path('experiments').glob('*/*/*')}
+    assert files == {'2.state', '3.state', 'net_g_2.pth', 'net_g_3.pth', 'net_g_latest.pth'}
+
+
+def test_changed_rate_applies_to_a_state_without_options(entry_point, opt):
+    assert entry_point(opt) == 0
+    assert extend(entry_point, opt, without=['options', 'optimized'], optim_g={'type': 'Adam', 'lr': 0.5}) == 0
+    assert torch.load(state_file(3))['optimizers'][0]['param_groups'][0]['lr'] == 0.5
+
+
+@pytest.mark.parametrize('entry_point', ['script'], indirect=True)
+@pytest.mark.parametrize(('layers', 'steps'), [(['body.1'], [1, 3]), (['tail'], [1, 3]), (None, [1, 3, 3])])
+def test_moments_stay_with_their_tensors_if_the_frozen_layers_change(entry_point, opt, host_log, layers, steps):
+    opt['train']['freeze_g'] = ['body.0']
+    assert entry_point(opt) == extend(entry_point, opt, freeze_g=layers) == 0
+    moments = torch.load(state_file(3))['optimizers'][0]['state']
+    assert [moments[index]['step'] for index in range(0, len(moments), 2)] == steps
+    go_back_to(Path(), 'tiny', 2)
+    assert extend(entry_point, opt, without=['optimized']) == 1
+    assert 'train.freeze_g has changed' in host_log[-1]
+
+
+def test_second_run_has_its_own_log_and_the_edited_code(entry_point, opt):
+    assert entry_point(opt | {'name': 'first'}) == 0
+    Path('mine.py').write_text(Path('mine.py').read_text().replace('self.tail', 'self.renamed'))
+    assert entry_point(opt) == 0
+    assert 'renamed.weight' in weights_in(Path())[0]['params']
+    assert [each.read_text().count('l_pix: ') for each in Path('experiments').glob('*/*.log')] == [2, 2]
+
+
+def test_commented_script_keeps_the_safeguards_and_releases_them(opt, monkeypatch, host_log):
+    source = (INSTALLED / 'train.py').read_text()
+    Path('fork').mkdir()
+    Path('fork/train.py').write_text(source.replace('    # parse options', '    """Trains."""\n    # no \'amp\''))
+    monkeypatch.setattr(sys, 'argv', ['train.py', '-opt', str(write_options(opt, Path('run.yml')))])
+    monkeypatch.setattr(sys, 'excepthook', sys.excepthook)
+    handler = signal.getsignal(signal.SIGTERM)
+    runpy.run_path(str(Path('fork/train.py').resolve()), run_name='__main__')
+    assert 'seed' in torch.load(state_file(2))
+    assert not any('differ' in line for line in host_log)
+    assert signal.getsignal(signal.SIGTERM) == handler
+    assert not list(Path('experiments').glob('.*.lock'))
+    assert not any(isinstance(each, logging.FileHandler) for each in logging.getLogger('basicsr').handlers)
+
+
+@pytest.fixture
+def reds(opt):
+    make_clip(Path('GT/000_s001'), 99, (16, 16))
+    make_lq(Path('GT'), Path('X4'))
+    data = opt['datasets']['train']
+    for key, name in (('dataroot_gt', 'GT'), ('dataroot_lq', 'X4')):
+        make_lmdb(Path(name), Path(data.setdefault(key, f'{name}.lmdb')))
+    data.update(type='REDSDataset', io_backend={'type': 'lmdb'}, meta_info_file='GT.lmdb/meta_info_clips.txt')
+    data.update(
+        val_partition='REDS4', num_frame=3, gt_size=16, interval_list=[1], dataroot_flow=None, random_reverse=False
+    )
+    return opt
+
+
+def test_script_diagnoses_a_dataset_and_closes_it_after_the_failure(pipeline, reds, host_log):
+    with pytest.raises(ValueError, match='requires the option use_hflip') as held:
+        pipeline(reds)
+    assert all(any(text in line for line in host_log) for text in ('Use type: ClipDataset', 'does not hold out'))
+    with lmdb.open('GT.lmdb', readonly=True, lock=False) as environment:
+        assert (environment.stat()['entries'], bool(held.traceback)) == (99, True)
+
+
+@pytest.mark.parametrize(
+    ('override', 'code', 'text'),
+    [
+        ('train:ema_decay=0.99', 0, '98% of the EMA'),
+        ('train:warmup_iter=20', 0, 'over half of the 2'),
+        ('train:freeze_g=true', 1, 'all_but_reconstruction'),
+        ('datasets:train:prefetch_mode=cuda', 1, 'no GPU is available'),
+    ],
+)
+def test_unsuitable_option_is_named(entry_point, opt, host_log, monkeypatch, override, code, text):
+    monkeypatch.setattr(torch.cuda, 'is_available', bool)
+    assert entry_point(opt, '--force_yml', override) == code
+    assert any(text in line for line in host_log)
