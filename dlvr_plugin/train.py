@@ -49,6 +49,7 @@ def train_pipeline(root_path: str | Path, argv: Sequence[str] | None = None) -> 
         UserError: The options, data or weights are invalid.
         OSError: A file cannot be read or written.
     """
+    RUN_RESOURCES.close()  # in case a script has failed in this process
     apply_patches()
     speedups.install()
     keep_freed_memory()

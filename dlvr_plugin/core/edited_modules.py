@@ -2,7 +2,8 @@
 
 import importlib
 import sys
-from collections.abc import Iterator
+import traceback
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -15,6 +16,10 @@ def watching_imports() -> Iterator[None]:
     before = set(sys.modules)
     try:
         yield
+    except Exception as error:  # Python forgets a module that fails, but the registries would keep its classes
+        frames = traceback.walk_tb((error.__cause__ or error).__traceback__)
+        _unregister({frame.f_globals.get('__name__', '') for frame, _ in frames} - sys.modules.keys())
+        raise
     finally:
         for name in sys.modules.keys() - before:
             file = Path(getattr(sys.modules[name], '__dict__', {}).get('__file__') or '')
@@ -28,14 +33,17 @@ def unload_if_edited() -> None:
     """If one recorded file has changed, unload all of them with their registrations, since they import each other."""
     if all(not file.is_file() or file.read_bytes() == content for file, content in _loaded.values()):
         return
-    from dlvr_plugin.core.registries import REGISTRIES  # imports BasicSR
-
-    metrics = getattr(sys.modules.get('dlvr_plugin.metrics.spec'), 'METRICS', {})
-    for table in (metrics, *(each._obj_map for each in REGISTRIES)):
-        for name, value in list(table.items()):
-            if getattr(value.measure if table is metrics else value, '__module__', None) in _loaded:
-                del table[name]
+    _unregister(_loaded)
     for name in _loaded:
         sys.modules.pop(name, None)
     _loaded.clear()
     importlib.invalidate_caches()
+
+
+def _unregister(modules: Collection[str]) -> None:
+    registries = getattr(sys.modules.get('dlvr_plugin.core.registries'), 'REGISTRIES', ())
+    metrics = getattr(sys.modules.get('dlvr_plugin.metrics.spec'), 'METRICS', {})
+    for table in (metrics, *(each._obj_map for each in registries)):
+        for name, value in list(table.items()):
+            if getattr(value.measure if table is metrics else value, '__module__', None) in modules:
+                del table[name]

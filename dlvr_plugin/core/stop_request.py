@@ -1,5 +1,6 @@
 """Graceful handling of stop signals, so that a run can finish its current step and save before it exits."""
 
+import os
 import signal
 import threading
 from types import FrameType
@@ -22,6 +23,7 @@ class StopRequest:
     def __init__(self, what_follows: str = 'finishing this iteration and saving a checkpoint') -> None:
         self._signal, self._what_follows = 0, what_follows
         self._handlers: dict[int, Any] = {}
+        self._terminals = [descriptor for descriptor in (1, 2) if os.isatty(descriptor)]
 
     def __enter__(self) -> 'StopRequest':
         if threading.current_thread() is not threading.main_thread():  # only that thread can handle signals
@@ -39,6 +41,10 @@ class StopRequest:
     def _remember(self, number: int, frame: FrameType | None) -> None:
         if self._signal == number == signal.SIGINT:
             raise KeyboardInterrupt
+        for descriptor in self._terminals:
+            if not os.isatty(descriptor):  # printing to a closed terminal would abort the step
+                with open(os.devnull, 'wb') as nowhere:
+                    os.dup2(nowhere.fileno(), descriptor)
         self._signal = self._signal or number
         get_root_logger().warning(
             f'Received {signal.Signals(number).name}: {self._what_follows}. Press Ctrl-C again to exit immediately.'

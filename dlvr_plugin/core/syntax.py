@@ -17,9 +17,9 @@ def hash_syntax(source: str) -> str:
 
 @functools.lru_cache(maxsize=1024)
 def keys_read_in(source: str) -> frozenset[str]:
-    """Return the string literals with which code can look up an option. Keys that it only writes are excluded.
+    """Return the strings and attributes with which code can look up an option. Keys that it only writes are excluded.
 
-    >>> sorted(keys_read_in("log['a'] = {'b': opt.get('c')}  # opt['d']"))
+    >>> sorted(keys_read_in("log['a'] = opt.get('c')  # opt['d']"))
     ['c']
     """
     nodes = [node for statement in _parse(source) for node in ast.walk(statement)]
@@ -27,12 +27,15 @@ def keys_read_in(source: str) -> frozenset[str]:
     for node in nodes:
         if isinstance(node, ast.Subscript) and isinstance(node.ctx, ast.Store):
             ignored.add(node.slice)
-        elif isinstance(node, ast.Dict):
-            ignored.update(node.keys)
+        elif isinstance(node, ast.Call):
+            ignored.add(node.func)
         elif isinstance(node, (ast.Expr, ast.JoinedStr)):
             ignored.update(ast.iter_child_nodes(node))
     values = (node.value for node in nodes if isinstance(node, ast.Constant) and node not in ignored)
-    return frozenset(value for value in values if isinstance(value, str))
+    # As in cfg.freeze_g. A single word would also match modules, such as torch.amp.
+    fields = [node for node in nodes if isinstance(node, ast.Attribute) and '_' in node.attr and node not in ignored]
+    names = (node.attr for node in fields if getattr(node.value, 'id', '') != 'self')
+    return frozenset(value for value in (*values, *names) if isinstance(value, str))
 
 
 @functools.lru_cache

@@ -120,19 +120,10 @@ def find_differences(before: Mapping[str, Any], after: Mapping[str, Any]) -> lis
     return list(_differences(run_options(True), before, after, (), OnResume()))
 
 
-def changed_training_keys(state: Mapping[str, Any], values: Mapping[str, Any]) -> list[KeyPath]:
-    """Return the keys within ``train`` that are known to have changed since a training state was saved."""
-    before = _options_in(state)
-    found = find_differences(before, values) if before and values else []
-    keys = [(each.key[1:], each) for each in found if each.key[0] == 'train' and each.key[1:]]
-    # A section without a schema, such as a custom optimizer's, is reported as a whole.
-    return [key for key, _ in keys] + [
-        (*key, name)
-        for key, each in keys
-        if isinstance(each.before, dict) and isinstance(each.after, dict)
-        for name in each.before | each.after
-        if each.before.get(name) != each.after.get(name)
-    ]
+def changed_keys(state: Mapping[str, Any], values: Mapping[str, Any]) -> list[str]:
+    """Return the dotted keys of the options that affect training and are known to differ from a training state's."""
+    found = find_differences(before, values) if (before := _options_in(state)) and values else []
+    return [dotted(each.key) for each in found if each.on_resume.rule != 'free']
 
 
 def _differences(

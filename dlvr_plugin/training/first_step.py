@@ -48,7 +48,7 @@ def take_first_step(model: BaseModel, batch: Mapping[str, Any], updates: Guarded
                 model.feed_data(for_each_tensor(dict(batch), torch.clone))
                 _check_input(model)
                 model.optimize_parameters(last_iter)
-            model.get_current_log()  # synchronizes with the GPU
+                model.get_current_log()  # synchronizes with the GPU
             seconds = time.perf_counter() - start
         # Broadcasting can hide a shape mismatch. If it is over a window, report_broadcasts has seen the losses' inputs.
         if (problem := explain_shapes(model)) and not (losses and is_window_of(model.output, model.gt)):

@@ -6,7 +6,7 @@ from fnmatch import fnmatchcase
 from functools import partial
 from typing import Any, Literal
 
-from torch import nn
+from torch import Tensor, nn
 
 from dlvr_plugin.archs import spec_of
 from dlvr_plugin.core.basicsr_api import get_logger
@@ -15,7 +15,7 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.names import nearest, shorten
 from dlvr_plugin.core.run_resources import RUN_RESOURCES
 from dlvr_plugin.training.capabilities import capabilities_of
-from dlvr_plugin.training.frozen_gradients import differentiable_checkpoints, watch_gradients
+from dlvr_plugin.training.frozen_gradients import FrozenTensors, differentiable_checkpoints
 from dlvr_plugin.training.frozen_statistics import apply_norm_option, keep_buffers
 from dlvr_plugin.training.protocols import WARM_UPS
 
@@ -29,10 +29,10 @@ def freeze_generator(model: Any) -> None:
         InvalidValueError: A name matches no layer, or no parameter is left to train.
     """
     opt = getattr(model, 'opt', {})
-    if not (opt.get('is_train') and opt.get('train') and hasattr(model, 'net_g')) or hasattr(model, 'frozen_g'):
+    if not (opt.get('is_train') and opt.get('train') and hasattr(model, 'net_g')) or hasattr(model, '_dlvr_frozen'):
         return
     net, left = model.get_bare_model(model.net_g), capabilities_of(opt, type(model)).left_to_fork
-    model.frozen_g = _freeze(net, opt) if opt['train'].get('freeze_g') and 'train.freeze_g' not in left else set()
+    model._dlvr_frozen = _freeze(net, opt) if opt['train'].get('freeze_g') and 'train.freeze_g' not in left else None
     if 'train.freeze_norm_g' not in left:
         apply_norm_option(net, opt)
 
@@ -40,12 +40,12 @@ def freeze_generator(model: Any) -> None:
 def finish_freezing(model: Any) -> None:
     """Freeze a completely built model, in case it does not call ``model_to_device``, and check its gradients."""
     freeze_generator(model)
-    if isinstance(frozen := vars(model).get('frozen_g'), set) and frozen:
-        watch_gradients(model)
+    if frozen := vars(model).get('_dlvr_frozen'):
+        frozen.watch(model)
 
 
-def _freeze(net: nn.Module, opt: Mapping[str, Any]) -> set[str]:
-    """Freeze the layers, log the number of trained parameters, and return the names of the frozen ones."""
+def _freeze(net: nn.Module, opt: Mapping[str, Any]) -> FrozenTensors:
+    """Freeze the layers, and log the number of trained parameters."""
     option = opt['train']['freeze_g']
     check_value('train.freeze_g', option, Literal['all_but_reconstruction'] | str | Sequence[str])
     tensors = {  # a shared tensor has several names, and each of them freezes it
@@ -58,11 +58,7 @@ def _freeze(net: nn.Module, opt: Mapping[str, Any]) -> set[str]:
     frozen = {name: each for name, each in net.named_parameters() if each in selected}
     trained = {name: each for name, each in net.named_parameters() if each.requires_grad and name not in frozen}
     _check_trained(list(trained), opt['train'])
-    for layer in net.modules():
-        has_buffer = not selected.isdisjoint(layer.buffers(recurse=False))
-        is_frozen_norm = hasattr(layer, 'running_mean') and (has_buffer or getattr(layer, 'weight', None) in selected)
-        if is_frozen_norm or (has_buffer and selected.issuperset(layer.parameters())):
-            keep_buffers(layer)
+    keep_buffers(net, [name for name, layer in net.named_modules() if _is_frozen_norm(layer, selected)])
     keep_frozen = partial(_keep_frozen, list(frozen.values()))
     keep_frozen()
     net.register_forward_pre_hook(keep_frozen)  # BasicSR unfreezes all layers at the end of fix_flow and tsa_iter
@@ -71,10 +67,19 @@ def _freeze(net: nn.Module, opt: Mapping[str, Any]) -> set[str]:
     get_logger().info(f'train.freeze_g: training {count:,d} of {total:,d} parameters, in {_list_layers(trained)}.')
     get_logger().addFilter(_is_not_about_one_parameter)
     RUN_RESOURCES.callback(get_logger().removeFilter, _is_not_about_one_parameter)
-    return set(frozen)
+    buffers = [name for name, each in net.named_buffers() if each in selected]
+    return FrozenTensors(net, list(frozen.values()), trained, buffers)
 
 
-def _select(layer: str, names: Collection[str], network: Mapping[str, Any]) -> set[str]:
+def _is_frozen_norm(layer: nn.Module, selected: Collection[Tensor]) -> bool:
+    own = dict(layer.named_buffers(recurse=False))
+    statistics = [own[name] for name in ('running_mean', 'weight_u', '_u') if name in own]
+    return bool(statistics) and any(
+        each in selected for each in (*statistics, dict(layer.named_parameters()).get('weight'))
+    )
+
+
+def _select(layer: str, names: Mapping[str, Tensor], network: Mapping[str, Any]) -> set[str]:
     if layer != ALL_BUT_RECONSTRUCTION:
         if found := names_in_layers(names, [layer]):
             return found
@@ -88,7 +93,8 @@ def _select(layer: str, names: Collection[str], network: Mapping[str, Any]) -> s
             f'train.freeze_g: {layer} requires an ArchSpec that names the reconstruction layers of {network["type"]}. '
             f'Instead, list some of {_list_layers(names)}.'
         )
-    return set(names) - names_in_layers(names, spec.reconstruction)
+    trained = {names[name] for name in names_in_layers(names, spec.reconstruction)}
+    return {name for name, tensor in names.items() if tensor not in trained}
 
 
 def names_in_layers(names: Collection[str], layers: Sequence[str]) -> set[str]:

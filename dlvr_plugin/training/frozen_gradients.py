@@ -1,11 +1,12 @@
 """Makes the layers after frozen ones receive gradients, and checks that exactly those layers do."""
 
-import functools
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
 from typing import Any
 
 import torch
+from torch import nn
 from torch.optim import Optimizer
 from torch.utils import checkpoint
 
@@ -32,30 +33,51 @@ def differentiable_checkpoints() -> Iterator[None]:
         vars(checkpoint)['CheckpointFunction'] = original
 
 
-def watch_gradients(model: Any) -> None:
-    """Compare the gradients with ``model.frozen_g`` before each update of the generator."""
-    parameters = dict(model.get_bare_model(model.net_g).named_parameters())
-    own = set(parameters.values())
-    for optimizer in model.optimizers:
-        if own.intersection(weights_of(optimizer)) and hasattr(optimizer, 'register_step_pre_hook'):  # PyTorch 2
-            optimizer.register_step_pre_hook(functools.partial(_check_gradients, model, parameters))
-
-
 def weights_of(optimizer: Optimizer) -> list[Any]:
     """Return an optimizer's parameters in the order of its state dict."""
     return [weight for group in optimizer.param_groups for weight in group['params']]
 
 
-def _check_gradients(model: Any, parameters: dict[str, Any], *step: Any) -> None:
-    for name in model.frozen_g:  # the model may have unfrozen them, and called its layers directly
-        parameters[name].grad = None
-    if vars(model).get('has_checked_gradients'):  # on the model, so that a trial step does not count
-        return
-    model.has_checked_gradients = True
-    updated = {each for optimizer in model.optimizers for each in weights_of(optimizer) if each.grad is not None}
-    idle = [name for name, each in parameters.items() if each.requires_grad and each not in updated]
-    if idle := [name for name in idle if name not in model.frozen_g]:
-        get_logger().warning(
-            f'train.freeze_g: {len(idle)} tensors are not frozen, but the first step does not train them: '
-            f'{shorten(", ".join(idle), 300)}. Check that they affect the loss and belong to an optimizer.'
-        )
+@dataclass
+class FrozenTensors:
+    """The frozen parameters, the trained parameters by name, and the names of the frozen buffers of a generator."""
+
+    net: nn.Module
+    frozen: list[nn.Parameter]
+    trained: dict[str, nn.Parameter]
+    buffers: list[str]
+    is_checked: bool = False
+
+    def watch(self, model: Any) -> None:
+        """Guard each update of the generator. Its weights must already be loaded."""
+        saved = self.net.state_dict()
+        self._values = {name: saved[name].clone() for name in self.buffers if name in saved}
+        for optimizer in model.optimizers:
+            # The hook requires PyTorch 2.
+            if {*self.trained.values()} & {*weights_of(optimizer)} and hasattr(optimizer, 'register_step_pre_hook'):
+                with suppress(AttributeError):  # a wrapper that does not call the constructor of Optimizer
+                    optimizer.register_step_pre_hook(lambda *step: self._before_step(model.optimizers))
+
+    @torch.no_grad()
+    def _before_step(self, optimizers: list[Optimizer]) -> None:
+        for parameter in self.frozen:  # the model may have unfrozen them, and called its layers directly
+            parameter.grad = None
+        if not self.is_checked:
+            self._check(optimizers)
+        for name, value in self._values.items():
+            self.net.get_buffer(name).copy_(value)
+
+    def _check(self, optimizers: list[Optimizer]) -> None:
+        """Find the buffers that custom layers update, and warn about trainable tensors without a gradient."""
+        self.is_checked, now = True, self.net.state_dict()
+        self._values = {
+            name: old
+            for name, old in self._values.items()
+            if old.shape == now[name].shape and not old.to(now[name]).equal(now[name])
+        }
+        updated = {each for optimizer in optimizers for each in weights_of(optimizer) if each.grad is not None}
+        if idle := [name for name, each in self.trained.items() if each.requires_grad and each not in updated]:
+            get_logger().warning(
+                f'train.freeze_g: {len(idle)} tensors are not frozen, but the first step does not train them: '
+                f'{shorten(", ".join(idle), 300)}. Check that they affect the loss and belong to an optimizer.'
+            )

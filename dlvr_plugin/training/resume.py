@@ -11,14 +11,11 @@ import re
 import sys
 import time
 from collections.abc import Iterable, Mapping
-from copy import deepcopy
 from pathlib import Path
 from typing import Any
 
 from basicsr.models.base_model import BaseModel
 from basicsr.models.lr_scheduler import CosineAnnealingRestartLR, MultiStepRestartLR
-from basicsr.utils import get_root_logger
-from torch.optim import Optimizer
 
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.filesystem.files import free_name, write_atomic
@@ -92,34 +89,6 @@ def check_optimizers(model: Any, state: Mapping[str, Any]) -> None:
                 f'The training state from iteration {state["iter"]} was saved with amsgrad: {str(kinds[0]).lower()}. '
                 'Set the same value in train.optim_* to resume from it.'
             )
-
-
-def param_groups_differ(optimizer: Optimizer, saved: Mapping[str, Any]) -> bool:
-    """Return True if the optimizer's parameter groups differ in size from the groups in a saved state dict."""
-    sizes = [[len(group['params']) for group in groups] for groups in (optimizer.param_groups, saved['param_groups'])]
-    return sizes[0] != sizes[1]
-
-
-def rebuild_saved_optimizers(model: Any, state: Mapping[str, Any]) -> list[Optimizer]:
-    """Rebuild the model's optimizers with the parameter groups that were used when the checkpoint was saved."""
-    attributes, logger = dict(vars(model)), get_root_logger()
-    try:
-        logger.disabled = True  # messages about these temporary optimizers would be misleading
-        model.opt = {**model.opt, 'train': deepcopy((state.get('options') or model.opt)['train'])}
-        model.optimizers = []
-        model.setup_optimizers()
-        found: list[Optimizer] = model.optimizers
-    finally:
-        logger.disabled = False
-        vars(model).clear()
-        vars(model).update(attributes)
-    if any(map(param_groups_differ, found, state['optimizers'])):
-        raise CheckpointError(
-            f'The optimizer parameter groups do not match the training state from iteration {state["iter"]}, which '
-            'does not name its tensors. Resume with the original values of train.dcn_lr_mul, train.flow_lr_mul and '
-            'train.freeze_g.'
-        )
-    return found
 
 
 def check_random_state(state: Mapping[str, Any], file: Path, *, manual_seed: int | None) -> None:

@@ -12,11 +12,11 @@ from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.errors import CheckpointError, DataError, DivergenceError, StopRequested
 from dlvr_plugin.core.stop_request import StopRequest
-from dlvr_plugin.options.given_options import changed_training_keys
+from dlvr_plugin.options.given_options import changed_keys
 from dlvr_plugin.options.run_options import RunOptions
 from dlvr_plugin.training.determinism import OperatorWatch
 from dlvr_plugin.training.loaders import DataOrder, describe_loader_error, random_numbers_of
-from dlvr_plugin.training.optimizer_states import name_weights, with_new_options
+from dlvr_plugin.training.optimizer_states import describe_optimizers, with_new_options
 from dlvr_plugin.training.position import Position
 from dlvr_plugin.training.precision import Precision
 from dlvr_plugin.training.processes import any_process, check_unused_parameters, gather
@@ -64,6 +64,7 @@ class Safeguards:
         self.tb_logger: Any = None
         self._save_model, self._balance, self._phase = model.save, BalanceMonitor(), ''
         self._sample_names: list[Any] = []
+        self._setups = describe_optimizers(model)
         check_unused_parameters(model, position.current_iter, options.total_iter)
         if state:
             self._resume(state)
@@ -89,7 +90,7 @@ class Safeguards:
         """Return the plugin-specific fields to save in a training state."""
         return {
             'options': self.given.values or None,
-            'optimized': name_weights(self.model, self.model.optimizers),
+            'setups': self._setups,
             'seed': self.position.seed,
             'rollbacks': self.position.rollbacks,
             'division': self.order.division,
@@ -113,7 +114,7 @@ class Safeguards:
             )
         for line in filter(None, (*(changes or ()), compare_divisions(state.get('division'), self.order.division))):
             self.logger.info(line)
-        changed = None if changes is None else changed_training_keys(state, self.given.values)
+        changed = None if changes is None else changed_keys(state, self.given.values)
         state = with_new_options(
             self.model, state, warmup_iter=self.options.warmup_iter, total_iter=self.options.total_iter, changed=changed
         )

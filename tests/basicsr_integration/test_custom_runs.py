@@ -15,6 +15,7 @@ from basicsr.archs import build_network
 from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
+from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.core.user_modules import load_user_classes
 from tests.basicsr_integration.conftest import INSTALLED
 from tests.basicsr_integration.stock_runs import weights_in
@@ -116,9 +117,10 @@ def test_layer_without_a_gradient_is_named_once(entry_point, opt, host_log):
 
 
 @pytest.mark.parametrize(('change', 'rate'), [({}, 0.001), ({'eps': 0.1}, 0.001), ({'lr': 0.5}, 0.5)])
-def test_extending_a_finished_run_changes_only_the_changed_settings(entry_point, opt, change, rate):
+@pytest.mark.parametrize('without', [[], ['setups']])
+def test_extending_a_finished_run_changes_only_the_changed_settings(entry_point, opt, change, rate, without):
     opt['model_type'] = 'LowersRate'
-    assert entry_point(opt) == extend(entry_point, opt, optim_g=opt['train']['optim_g'] | change) == 0
+    assert entry_point(opt) == extend(entry_point, opt, without=without, optim_g=opt['train']['optim_g'] | change) == 0
     (group,) = torch.load(state_file(3))['optimizers'][0]['param_groups']
     assert (group['lr'], group['eps'], group['learned']) == (rate, change.get('eps', 1e-8), 7)
     files = {each.name for each in Path('experiments').glob('*/*/*')}
@@ -127,7 +129,7 @@ def test_extending_a_finished_run_changes_only_the_changed_settings(entry_point,
 
 def test_changed_rate_applies_to_a_state_without_options(entry_point, opt):
     assert entry_point(opt) == 0
-    assert extend(entry_point, opt, without=['options', 'optimized'], optim_g={'type': 'Adam', 'lr': 0.5}) == 0
+    assert extend(entry_point, opt, without=['options', 'setups'], optim_g={'type': 'Adam', 'lr': 0.5}) == 0
     assert torch.load(state_file(3))['optimizers'][0]['param_groups'][0]['lr'] == 0.5
 
 
@@ -139,13 +141,15 @@ def test_moments_stay_with_their_tensors_if_the_frozen_layers_change(entry_point
     moments = torch.load(state_file(3))['optimizers'][0]['state']
     assert [moments[index]['step'] for index in range(0, len(moments), 2)] == steps
     go_back_to(Path(), 'tiny', 2)
-    assert extend(entry_point, opt, without=['optimized']) == 1
+    assert extend(entry_point, opt, without=['setups']) == 1
     assert 'train.freeze_g has changed' in host_log[-1]
 
 
 def test_second_run_has_its_own_log_and_the_edited_code(entry_point, opt):
     assert entry_point(opt | {'name': 'first'}) == 0
-    Path('mine.py').write_text(Path('mine.py').read_text().replace('self.tail', 'self.renamed'))
+    Path('mine.py').write_text((code := Path('mine.py').read_text()) + 'typo')
+    assert entry_point(opt) == 1
+    Path('mine.py').write_text(code.replace('self.tail', 'self.renamed'))
     assert entry_point(opt) == 0
     assert 'renamed.weight' in weights_in(Path())[0]['params']
     assert [each.read_text().count('l_pix: ') for each in Path('experiments').glob('*/*.log')] == [2, 2]
@@ -201,3 +205,27 @@ def test_unsuitable_option_is_named(entry_point, opt, host_log, monkeypatch, ove
     monkeypatch.setattr(torch.cuda, 'is_available', bool)
     assert entry_point(opt, '--force_yml', override) == code
     assert any(text in line for line in host_log)
+
+
+@pytest.mark.parametrize('without', [[], ['setups']])
+def test_settings_that_a_model_derives_follow_their_options(entry_point, opt, without):
+    opt['model_type'] = 'OwnSchedule'
+    assert entry_point(opt) == extend(entry_point, opt, without=without, decay=0.25) == 0
+    (group,) = torch.load(state_file(3))['optimizers'][0]['param_groups']
+    assert (group['lr'], group['weight_decay']) == pytest.approx((0.01 * (1 - 2 / 4), 0.25))
+
+
+def test_custom_and_converted_layers_keep_their_buffers(entry_point, opt):
+    opt['model_type'], opt['network_g']['kinds'], opt['train']['freeze_g'] = 'Converts', ['batch', 'counter'], 'body'
+    assert entry_point(opt) == 0
+    weights = weights_in(Path())[0]['params']
+    assert weights['0.body.0.num_batches_tracked'] == weights['0.body.1.calls'] == 0
+
+
+@pytest.mark.posix('signals')
+def test_run_under_nohup_ignores_a_hangup():
+    before = signal.signal(signal.SIGHUP, signal.SIG_IGN)
+    with StopRequest() as request:
+        signal.raise_signal(signal.SIGHUP)
+    signal.signal(signal.SIGHUP, before)
+    assert not request.is_seen

@@ -74,10 +74,13 @@ def _as_python_list(text: str) -> str:
     """Translate a YAML list such as ``[conv_first, body]``, which BasicSR would evaluate as Python."""
     with suppress(SyntaxError):
         nodes = list(ast.walk(ast.parse(text)))
-        is_computed = any(isinstance(each, (ast.Call, ast.ListComp)) for each in nodes)
+        is_computed = any(
+            isinstance(each, (ast.Call, ast.ListComp)) or getattr(each, 'id', '') == 'torch' for each in nodes
+        )
         if is_computed or not any(isinstance(each, ast.Name) for each in nodes):
             return text
-    return repr(read_text(text, f'--force_yml {text}', with_lines=False).value)
+    quoted = re.sub(r'(?<=[\[, ])(0\d+)(?=[\], ])', r"'\1'", text)  # clip names such as 011 are not octal numbers
+    return repr(read_text(quoted, f'--force_yml {text}', with_lines=False).value)
 
 
 def read_forced_sections(opt: dict[str, Any], forced: Sequence[str]) -> None:

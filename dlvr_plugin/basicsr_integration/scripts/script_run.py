@@ -107,8 +107,8 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
         apply_given_root(opt, rest[0].opt, forced)
     load_user_classes(opt.get('imports') or ())
     capabilities = RUN_RESOURCES.enter_context(_inspect_script(opt, pipeline).in_effect())
-    if capabilities.has_safeguards:  # these loops keep the arguments until they return
-        close_with_caller(rest[0])
+    if capabilities.has_safeguards:  # a fork may parse its options in a function that returns at once
+        close_with_caller(pipeline)
         check_prefetch_mode(opt)
     reject_ignored_options(opt, capabilities)
     if 'get_root_logger' in script:
