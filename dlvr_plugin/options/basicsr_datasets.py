@@ -189,7 +189,5 @@ def datasets(phase: str) -> Variants:
             found = Section({}, is_open=True)
         is_known = not found.is_open or is_of_basicsr(dataset)
         unread = {**found.unread, **(_NO_LONGER_READ if is_known else {})}
-        if key == 'ClipTestDataset':  # it detects the format, but its section is often copied from ClipDataset
-            unread['io_backend'] = key
         sections[key] = found.with_options(common, elsewhere=derived, unread=unread)
     return Variants(f'dataset_{phase}', sections, 'class name of the dataset')

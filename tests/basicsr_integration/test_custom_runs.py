@@ -18,6 +18,7 @@ from hypothesis import strategies as st
 from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.core.user_modules import load_user_classes
 from tests.basicsr_integration.conftest import INSTALLED
+from tests.basicsr_integration.reference_cases import SWIN
 from tests.basicsr_integration.stock_runs import weights_in
 from tests.conftest import make_clip
 from tests.helpers import make_lmdb, make_lq, write_options
@@ -229,3 +230,9 @@ def test_run_under_nohup_ignores_a_hangup():
         signal.raise_signal(signal.SIGHUP)
     signal.signal(signal.SIGHUP, before)
     assert not request.is_seen
+
+
+def test_swinirs_broken_checkpointing_is_named(entry_point, opt, host_log):
+    opt['network_g'] = SWIN | {'use_checkpoint': True, 'img_size': 4, 'window_size': 4}
+    assert entry_point(opt) == 1
+    assert 'network_g.use_checkpoint' in host_log[-1]

@@ -7,6 +7,7 @@ import pytest
 from basicsr.data import build_dataset
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.data.dataset_checks import check_layout
 from tests.helpers import video_test_set
 from tests.options.checking import lines, refusal
 
@@ -118,3 +119,9 @@ def test_malformed_meta_line_is_named(tmp_path, line):
     roots = {'dataroot_gt': 'a', 'dataroot_lq': 'b', 'dataroot_flow': None}
     with pytest.raises(DataError, match='meta.txt, line 2'):
         build_dataset({'type': 'REDSDataset', 'num_frame': 3, 'meta_info_file': str(file), **roots})
+
+
+def test_title_row_in_a_vimeo_list_is_named(tmp_path, host_log):
+    (file := tmp_path / 'meta.txt').write_text('clip frames shape\n00001/0001 7 (256,448,3)\n')
+    check_layout({'type': 'Vimeo90KDataset', 'meta_info_file': str(file)})
+    assert f'{file}:1:' in host_log[-1]

@@ -86,3 +86,11 @@ def test_ambiguous_folder_layout_is_rejected_with_a_hint(tmp_path, names, messag
     pattern = message.replace('X/', 'X' + re.escape(os.sep)).replace('X', re.escape(str(tmp_path)))
     with pytest.raises(DataError, match=pattern):
         ClipStore(tmp_path, allow_images=False)
+
+
+def test_hint_prefers_rgb_frames_to_sensor_data(tmp_path):
+    for part in ('Sharp/RAW', 'Sharp/RGB', 'Blur/RAW', 'Blur/RGB'):
+        (folder := tmp_path / '000' / part).mkdir(parents=True)
+        (folder / '0.tiff').touch()
+    with pytest.raises(ValueError, match='--subfolder Blur/RGB.*--lq.*--subfolder Sharp/RGB'):
+        find_clip_folders(tmp_path)

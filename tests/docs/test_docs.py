@@ -264,8 +264,11 @@ def test_custom_classes_page_trains_a_model(tmp_path):
         for block in blocks
         for command in (block.commands if block.language == 'bash' else ())
     ]
-    commands += [['-c', block.code] for block in blocks if block.language == 'python' and not block.recipe]
+    commands[:0] = [['-c', block.code] for block in blocks if block.language == 'python' and not block.recipe]
     for words in commands:
         done = run_python(words, cwd=tmp_path, env=environment)
         assert done.returncode == 0, f'{words}\n{done.stdout[-2000:]}{done.stderr[-2000:]}'
-    assert (tmp_path / 'experiments/my_own/models/net_g_latest.pth').is_file()
+    assert {each.parts[-3] for each in tmp_path.glob('experiments/*/models/net_g_latest.pth')} == {
+        'my_own',
+        'my_denoiser',
+    }

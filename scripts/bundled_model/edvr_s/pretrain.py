@@ -17,7 +17,7 @@ import yaml
 from material import DATA, fetch_material
 from pixel_training import PixelTraining, Run
 from safetensors.torch import save
-from validation_windows import score_windows, validation_windows
+from validation_windows import HEADER, format_scores, score_windows, validation_windows
 
 from dlvr_plugin.basicsr_integration.bug_fixes import apply_patches
 from dlvr_plugin.core.command import exit_code_of
@@ -65,10 +65,7 @@ def write_results(name: str, training: PixelTraining) -> None:
     weights = {key: value.half().contiguous().cpu() for key, value in net.state_dict().items()}
     net.load_state_dict(weights)
     scores = score_windows(lambda lq: net(lq.to(training.device)), validation_windows(DATA, training.run.task))
-    table = 'run,iterations,cpu_minutes,clip,psnr,psnr_center_repeated\n' + ''.join(
-        f'{name},{training.iteration},{training.cpu_minutes:.1f},{clip},{psnr:.3f},{repeated:.3f}\n'
-        for clip, (psnr, repeated) in scores.items()
-    )
+    table = HEADER + format_scores(name, scores, training.iteration, training.cpu_minutes)
     write_outputs({folder / 'weights.safetensors': save(weights), folder / 'validation.csv': table.encode()})
     psnr, repeated = np.array(list(scores.values())).T
     print(

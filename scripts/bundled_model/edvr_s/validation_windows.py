@@ -10,6 +10,7 @@ from training_windows import CENTER, NUM_FRAME, Task, downscale, read_clips, to_
 
 from dlvr_plugin.ops.resize import round_to_eight_bits
 
+HEADER = 'run,iterations,cpu_minutes,clip,psnr,psnr_center_repeated\n'
 _BORDER = 8
 _MULTIPLE = 16  # of EDVR's output size
 
@@ -48,3 +49,8 @@ def score_windows(
         return -10 * error[:, _BORDER:-_BORDER, _BORDER:-_BORDER].square().mean().log10().item()
 
     return {name: (psnr(lq, gt), psnr(lq[[CENTER] * NUM_FRAME], gt)) for name, (lq, gt) in windows.items()}
+
+
+def format_scores(run: str, scores: Mapping[str, tuple[float, float]], iterations: int = 0, minutes: float = 0) -> str:
+    """Return the CSV rows that follow ``HEADER``."""
+    return ''.join(f'{run},{iterations},{minutes:.1f},{clip},{a:.3f},{b:.3f}\n' for clip, (a, b) in scores.items())
