@@ -125,13 +125,14 @@ def test_fork_class_takes_precedence_on_name_conflict(fork, python, is_inside):
 
 @pytest.mark.slow
 def test_skipped_patches_are_logged_in_one_line(fork, tmp_path, python):
-    for file, text in (('models/base_model.py', 'def model_ema(self, decay=0.999):'), ('train.py', '# create model')):
-        (fork / file).write_text((fork / file).read_text().replace(text, f'{text}  # changed'))
+    for file, text in (('models/base_model.py', 'decay=0.999'), ('train.py', 'start_epoch = 0')):
+        (fork / file).write_text((fork / file).read_text().replace(text, f'{text} * 1'))
     file = write_options(mixed_loss_options(tmp_path), tmp_path / 'mixed.yml')
     python(fork / 'train.py', '-opt', file, path=[fork.parent])
     log = next(fork.parent.glob('experiments/mixed/*.log')).read_text()
     (line,) = (line for line in log.splitlines() if 'not patched' in line)
-    assert 'BaseModel.model_ema, the training loop' in line
+    assert 'BaseModel.model_ema' in line
+    assert log.count('gets no safeguards') == 1
 
 
 @pytest.mark.slow
