@@ -22,13 +22,22 @@ sr_pilot_wide: {<<: *matching, network: {<<: *edvr, num_feat: 40, num_reconstruc
 sr_pilot_full: {<<: *matching, slim: false}
 
 # Super-resolution stages. Only the last stage may decay the rate to 0.
-sr_stage_1:
+sr_stage_1: &sr_stage
   <<: *matching
   seed: 1
   cpu_minutes: 0
   iterations: 7000
   rates: [0.0015, 0.001]
   batch: 6
+sr_stage_2:  # larger crops keep faster motion inside the frame
+  <<: *sr_stage
+  start: sr_stage_1
+  seed: 2
+  rates: [0.001, 0.0007]
+  batch: 4
+  size: 128
+  typical_speed: 6
+  offset_weight: 0.005
 
 # Deblurring pilots. With hr_in, EDVR needs 48 features to represent a block of 4x4 pixels.
 deblur_pilot_edvr: &deblur_pilot
