@@ -164,6 +164,6 @@ def test_mixed_losses_train_without_the_patches(tmp_path, python, monkeypatch):
     (start := Path(opt['path']['pretrain_network_g'])).parent.mkdir(parents=True)
     torch.save({'params': build_network(opt['network_g'] | smaller_network(opt)).state_dict()}, start)
     # BasicSR's own video validation requires a GPU.
-    output, _ = run_script(python, file, 'val=none', DLVR_PATCHES='0', warm=False)
+    output, _ = run_script(python, file, 'val=~', DLVR_PATCHES='0', warm=False)
     assert re.search(r'(?s)DLVR_PATCHES=0.*iter: +2,.* l_pix: \d.* l_percep: \d', output)
     assert Path(f'experiments/{opt["name"]}/models/net_g_latest.pth').exists()

@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune BasicSR's official EDVR-M (x4) in the stock EDVRModel, with the paper's content, relation and Huber losses.
 # REDSRecurrentDataset returns the whole ground-truth window, which the relation loss requires.
-# To train with DLVR_PATCHES=0, pass --codec png to prepare_reds.sh. On a CPU, also pass --force_yml val=none.
+# To train with DLVR_PATCHES=0, pass --codec png to prepare_reds.sh. On a CPU, also pass --force_yml 'val=~'.
 # Differences from the paper: T is the bundled network and stays frozen, its input is shifted at random, and the pixel
 # loss has the weight 10. A frozen T can leave hatching on textures (docs/mix.md).
 # Download the weights first: dlvr models --download edvr-m-reds
