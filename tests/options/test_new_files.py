@@ -204,7 +204,7 @@ def test_built_package_includes_the_templates(tmp_path):
 @pytest.mark.parametrize('has_hardware', [True, False])
 def test_time_budget_config_uses_one_gpu_and_avoids_emulated_bfloat16(here, monkeypatch, has_hardware):
     measured = []
-    monkeypatch.setattr(torch.cuda, 'is_available', lambda: True)
+    monkeypatch.setattr(time_budget, 'has_usable_gpu', lambda: True)
     monkeypatch.setattr(torch.cuda, 'get_device_name', lambda device: 'one of two')
     monkeypatch.setattr(
         torch.cuda, 'is_bf16_supported', lambda including_emulation=True: including_emulation or has_hardware

@@ -43,6 +43,8 @@ class Length(NamedTuple):
         val_frames: Maximum number of validation frames per clip.
         batch_size: Batch size per GPU.
         num_frame: Number of frames per sample for a whole-clip network.
+        num_gpu: The value of ``num_gpu`` in the training file.
+        precision: The ``amp`` line of the ``train`` section, or an empty string.
     """
 
     alone: int = 750
@@ -52,6 +54,8 @@ class Length(NamedTuple):
     val_frames: int = VALIDATION_FRAMES
     batch_size: int = 4
     num_frame: int = _FRAMES_OF_CLIPS
+    num_gpu: str = 'auto'
+    precision: str = ''
 
 
 def make_finetuning(
@@ -105,6 +109,8 @@ def make_finetuning(
         ),
         **samples,
         'batch_size': str(length.batch_size),
+        'num_gpu': length.num_gpu,
+        'precision': length.precision,
         'tuning_lr': _choose_lr(clips, weights, network['type']),
         'recipe': _DEBLURRING_RECIPE * (uses_loss and clips.degradation == 'motion_blur'),
         'frozen': _FROZEN * is_frozen + _FROZEN_NORM,

@@ -18,6 +18,7 @@ from dlvr_plugin.training.scaffold.dataset_sections import values_of_clips as va
 
 _TEMPLATES = files('dlvr_plugin.training.scaffold') / 'templates'
 FILES = ('1_pretrain.yml', '2_discriminative_space.yml', '3_test.yml')
+_SHORT_RUN = 700  # generator steps; a shorter run is still improving at its end, so its rate does not decay to 0
 _EDVR = Template("""\
 network_g:  # $network
   type: EDVR
@@ -62,7 +63,7 @@ class Size:
         precision: The ``amp`` line of the ``train`` section, or an empty string.
         time: The estimated duration, for a comment in the files.
         lr: Learning rate for pretraining the generator.
-        ema_decay: Decay of the generator's EMA weights.
+        ema_decay: Largest decay of the generator's EMA weights. A short run gets a lower one.
         space_lr: Learning rate of both networks during discriminative-space training.
         validations: Number of validation runs during pretraining.
         num_gpu: The value of ``num_gpu`` in the training files.
@@ -87,6 +88,7 @@ class Size:
     def values(self) -> dict[str, str]:
         """Return the values to substitute into the templates."""
         others = {
+            'ema_decay': min(float(self.ema_decay), fitting_ema_decay(self.pretrain_iters or 1)),
             'deformable_groups': self.num_feat // 8,
             'num_conv': self.num_extract_block + self.num_reconstruct_block + 1,
             'space_iters': self.pretrain_iters // 2,
@@ -173,14 +175,14 @@ def make_texts(
 
 def fill_in_for_images(file: str, values: Mapping[str, str]) -> str:
     """Return the text of an option file that fine-tunes a network on single images if no method was chosen."""
-    samples = {'num_frame': '1', 'test_frames': '1', 'gt_frames': 'middle', 'batch_size': '4'}
-    run = {'host_model': 'SRModel', 'num_gpu': 'auto', 'precision': '', 'schedule': ''}
-    return fill_in_learned_loss(file, {'val_freq': values['save_every'], **values, **samples, **run})
+    samples = {'num_frame': '1', 'test_frames': '1', 'gt_frames': 'middle'}
+    run = {'host_model': 'SRModel', 'schedule': ''}
+    return fill_in_learned_loss(file, {'val_freq': values['save_every'], 'batch_size': '4', **values, **samples, **run})
 
 
 def fill_in_learned_loss(file: str, values: Mapping[str, str]) -> str:
     """Return the text of an option file that fine-tunes a network with ``LearnedPerceptualLoss``."""
-    scale = int(values['scale'])
+    scale, warmup = int(values['scale']), min(int(values['together']) // 10, 20)
     offsets = '  dcn_lr_mul: 0.25  # keeps the offsets of the deformable convolutions stable\n'
     defaults = {
         'step': Path(file).stem,
@@ -188,9 +190,7 @@ def fill_in_learned_loss(file: str, values: Mapping[str, str]) -> str:
         'recipe': '',
         'frozen': '',
         'tuning_lr': '1e-4',
-        'num_gpu': 'auto',
-        'precision': '',
-        'schedule': '  warmup_iter: 20\n' + offsets * (values['host_model'] == 'EDVRModel'),
+        'schedule': f'  warmup_iter: {warmup}\n' + offsets * (values['host_model'] == 'EDVRModel'),
         'skipped': '  skip_frames: 2  # at each end of a clip, as in the paper\n' * (values['skip_frames'] != '0'),
     }
     return fill_in('learned_loss.yml', {**defaults, **values})
@@ -199,8 +199,18 @@ def fill_in_learned_loss(file: str, values: Mapping[str, str]) -> str:
 def fill_in(template: str, values: Mapping[str, str]) -> str:
     """Return the contents of a template with the values substituted."""
     if 'together' in values:  # the number of generator steps in fine-tuning
-        values = {**values, 'tuning_ema': str(min(fitting_ema_decay(int(values['together']) or 1), 0.99))}
+        schedule = _fit_schedule(int(values['together']) or 1, float(values.get('tuning_lr', 1e-4)))
+        values = {'num_gpu': 'auto', 'precision': '', **values, **schedule}
     return Template((_TEMPLATES / template).read_text('utf-8')).substitute(values)
+
+
+def _fit_schedule(steps: int, lr: float) -> dict[str, str]:
+    """Return the template variables that depend on the number of generator steps."""
+    return {
+        'tuning_ema': str(min(fitting_ema_decay(steps), 0.99)),
+        'final_lr': f'{lr / 10:g}' if steps < _SHORT_RUN else '1e-6',
+        'print_freq': str(min(max(steps // 50 * 10, 10), 100)),
+    }
 
 
 def check_new(texts: Mapping[Path, str]) -> None:

@@ -3,6 +3,7 @@
 import gc
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -11,7 +12,7 @@ from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.choices import TrainingMethod
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.system import is_out_of_memory, name_device
+from dlvr_plugin.core.system import has_usable_gpu, is_out_of_memory, name_device
 from dlvr_plugin.options.yaml_reader import read_text
 from dlvr_plugin.training.dry_run import measure_step, measure_validation
 from dlvr_plugin.training.scaffold.dataset_sections import FEWEST_VALIDATION_FRAMES, VALIDATION_FRAMES
@@ -35,7 +36,7 @@ _LARGEST_BATCH = 32
 # Settings for short runs. After 500 iterations on the demo clips, they reached 23.6 dB, versus 23.3 dB by default.
 _SHORT_RUN_SETTINGS = {'lr': '1e-3', 'ema_decay': '0.99', 'space_lr': '1e-4', 'validations': 5}
 _MOST_LOSS_ITERS = 15_000  # the longest measured run of the learned loss, which gained little after 3,000
-_ENOUGH_TUNING_ITERS = 1000
+_ENOUGH_TUNING_ITERS = 1000  # a shorter run spends its time on iterations instead of a larger batch
 _SAVING_FRACTION = 0.05  # of the time budget, for starting and saving
 _VALIDATION_FRACTIONS = 0.05, 0.1  # always reserved, and exceeded only by the shortest possible validation
 _SECONDS = 3600
@@ -66,10 +67,7 @@ def fit_hours(make_texts: Texts, hours: float, root: Path) -> Size:
     Raises:
         UserError: The clips cannot be used for training.
     """
-    device = name_device(torch.device('cuda' if torch.cuda.is_available() else 'cpu'))
-    precision = '  amp: bf16  # mixed precision: faster, and uses less memory\n' if _has_bf16() else ''
-    # amp does not work with DataParallel, which num_gpu: auto would use on a machine with several GPUs.
-    machine: dict[str, Any] = {'precision': precision, 'num_gpu': '1' if torch.cuda.is_available() else 'auto'}
+    device, machine = name_device(torch.device('cuda' if has_usable_gpu() else 'cpu')), _machine_settings()
     found: Size | None = None
     for size in _SIZES:
         get_root_logger().info(f'Benchmarking a network with {size.num_feat} feature channels on {device}.')
@@ -119,7 +117,7 @@ def _measured(make_texts: Texts, size: Size, hours: float, root: Path) -> Size |
 def fit_length(
     make_texts: Callable[[Length], Mapping[Path, str]], hours: float, root: Path, method: TrainingMethod | None = None
 ) -> Length:
-    """Choose the number of fine-tuning iterations that fit in the time budget.
+    """Choose the batch, the validation and the number of fine-tuning iterations that fit in the time budget.
 
     With the paper's method, only the loss network is trained during the first half of these iterations.
 
@@ -127,7 +125,7 @@ def fit_length(
         make_texts: Function that generates the option files for a ``Length``. The first file is benchmarked.
         hours: The time budget.
         root: The parent folder of ``experiments``. Nothing is written to it.
-        method: The chosen method. If it is set, a short budget or little memory also results in smaller batches.
+        method: The chosen method. None is the paper's method for clips.
 
     Raises:
         UserError: The clips cannot be used for training.
@@ -137,18 +135,20 @@ def fit_length(
         return _measure(*next(iter(make_texts(length).items())), root)
 
     get_root_logger().info('Benchmarking training and validation.')
-    length = full = Length()
+    full = Length(**_machine_settings())
     texts = make_texts(full)
     validation = _fit_validation(hours, _measure_frame(texts, root), full.validations)
-    if method:
-        # Short samples are safe only if the recurrence is frozen.
-        is_frozen = 'freeze_g' in read_text(next(iter(texts.values())), 'train').value['train']
-        length = Length(batch_size=2, num_frame=3 if is_frozen else full.num_frame)
+    # Short samples are safe only if the recurrence is frozen.
+    is_frozen = 'freeze_g' in read_text(next(iter(texts.values())), 'train').value['train']
+    length = full._replace(batch_size=1, num_frame=3 if is_frozen else full.num_frame)
     seconds = measure(length)
-    growth = full.batch_size * full.num_frame / (length.batch_size * length.num_frame)
-    has_time = _count_iterations(hours, growth * seconds, validation.seconds) >= _ENOUGH_TUNING_ITERS
-    if method and has_time and (larger := _unless_out_of_memory(lambda: measure(full))):
-        length, seconds = full, larger
+    for larger in (length._replace(batch_size=2), full):
+        # On a GPU, a larger batch can take hardly any longer, so its time is measured and not extrapolated.
+        has_time = _count_iterations(hours, seconds, validation.seconds) >= _ENOUGH_TUNING_ITERS
+        needed = has_time and _unless_out_of_memory(partial(measure, larger))
+        if not needed or _count_iterations(hours, needed, validation.seconds) < _ENOUGH_TUNING_ITERS:
+            break
+        length, seconds = larger, needed
     iters = _count_iterations(hours, seconds, validation.seconds)
     if method == 'learned-loss':
         iters = min(iters, _MOST_LOSS_ITERS)
@@ -220,5 +220,9 @@ def _log_plan(iters: int, time: str) -> None:
     log(f'With {iters:,} iterations and validation, {time.rstrip("; ")}.')
 
 
-def _has_bf16() -> bool:
-    return torch.cuda.is_available() and torch.cuda.is_bf16_supported(including_emulation=False)
+def _machine_settings() -> dict[str, Any]:
+    """Return the settings for timing one GPU. With several, num_gpu: auto would use DataParallel, which rejects amp."""
+    if not has_usable_gpu():
+        return {}
+    amp = '  amp: bf16  # mixed precision: faster, and uses less memory\n'
+    return {'num_gpu': '1', 'precision': amp * torch.cuda.is_bf16_supported(including_emulation=False)}

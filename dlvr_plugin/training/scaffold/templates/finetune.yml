@@ -5,7 +5,7 @@ ${imports}name: ${name}_1_discriminative_space
 model_type: DiscriminativeSpaceModel
 host_model: $host_model
 scale: $scale  # upscaling factor
-num_gpu: auto  # 0 for the CPU
+num_gpu: $num_gpu  # 0 for the CPU
 manual_seed: 0  # makes the run reproducible
 
 datasets:
@@ -50,7 +50,7 @@ path:
   resume_state: ~
 
 train:
-$frozen  ema_decay: $tuning_ema
+$precision$frozen  ema_decay: $tuning_ema
   optim_g:
     type: Adam
     lr: !!float $tuning_lr
@@ -63,7 +63,7 @@ $frozen  ema_decay: $tuning_ema
     type: CosineAnnealingRestartLR
     periods: [$together]
     restart_weights: [1]
-    eta_min: !!float 1e-6
+    eta_min: !!float $final_lr
   scheduler_t:
     type: MultiStepLR
     milestones: [1000000]  # never reached, so the learning rate is constant
@@ -97,7 +97,7 @@ $metrics
       test_y_channel: false
 $temporal_metrics
 logger:
-  print_freq: 100
+  print_freq: $print_freq
   save_checkpoint_freq: $save_every
   use_tb_logger: true  # tensorboard --logdir tb_logger
   keep_last: 3  # number of checkpoints to keep; ~ keeps all

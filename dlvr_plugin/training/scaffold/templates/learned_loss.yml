@@ -53,7 +53,7 @@ $precision$frozen  ema_decay: $tuning_ema
     type: CosineAnnealingRestartLR
     periods: [$together]
     restart_weights: [1]
-    eta_min: !!float 1e-6
+    eta_min: !!float $final_lr
   total_iter: $together  # ${time}keep it equal to the period above
 $schedule  pixel_opt:
     type: L1Loss
@@ -76,7 +76,7 @@ $skipped$metrics
       test_y_channel: false
 $temporal_metrics
 logger:
-  print_freq: 100
+  print_freq: $print_freq
   save_checkpoint_freq: $save_every
   use_tb_logger: true  # tensorboard --logdir tb_logger
   keep_last: 3  # number of checkpoints to keep; ~ keeps all
