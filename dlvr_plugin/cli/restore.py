@@ -174,13 +174,16 @@ def _add_network(group: argparse._ArgumentGroup) -> None:
         '--chunk',
         type=int,
         default=30,
+        action=RecordValues,
         metavar='N',
-        help='number of frames per chunk for whole-clip models such as BasicVSR (default: 30)',
+        help='restore chunks of N frames without fading, for whole-clip models such as BasicVSR (default: short '
+        'windows that fade into each other, or 30 with --chunk-overlap)',
     )
     group.add_argument(
         '--chunk-overlap',
         type=int,
         default=10,
+        action=RecordValues,
         metavar='N',
         help='number of extra context frames before and after each chunk of frames (see --chunk; default: 10)',
     )

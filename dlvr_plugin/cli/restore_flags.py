@@ -17,6 +17,7 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.system import choose_device
 from dlvr_plugin.inference.bundled_models import DEFAULT_MODEL, PREVIOUS_DEFAULT, is_steady_by_default
 from dlvr_plugin.inference.engine import EngineOptions
+from dlvr_plugin.inference.fading_windows import FADED_FRAMES, WINDOW_FRAMES
 from dlvr_plugin.tools.report.preview_page import write_preview_page
 from dlvr_plugin.tools.restoration.batch import RestoreRequest
 from dlvr_plugin.tools.restoration.job import RestoreOptions, TargetSize, VideoRestoration
@@ -73,6 +74,7 @@ def read_options(args: argparse.Namespace) -> RestoreOptions:
     check_least(args, 0, 'chunk_overlap', 'tile_overlap')
     if args.tile != 'auto' and not (args.tile.isascii() and args.tile.isdigit()):
         raise InvalidValueError(f'--tile must be auto, 0, or a number of pixels, got {args.tile!r}.')
+    has_chunks = bool({'chunk', 'chunk_overlap'} & args.given.keys()) or (args.chunk, args.chunk_overlap) != (30, 10)
     engine = EngineOptions(
         bf16=args.bf16,
         fp16=args.fp16,
@@ -81,6 +83,9 @@ def read_options(args: argparse.Namespace) -> RestoreOptions:
         padding=args.padding,
         chunk_frames=args.chunk,
         chunk_overlap=args.chunk_overlap,
+        window=0 if has_chunks else WINDOW_FRAMES,
+        fade=0 if has_chunks else FADED_FRAMES,
+        has_old_tiles=has_chunks and args.tile != 'auto',  # these flags determine the result, so it must not change
         strength=args.strength,
         runtime=args.engine,
     )

@@ -25,6 +25,7 @@ from dlvr_plugin.core.declarations import NOT_NEGATIVE, POSITIVE, Range, check_a
 from dlvr_plugin.core.errors import InvalidValueError, NonFiniteOutputError, UserError
 from dlvr_plugin.core.system import name_device
 from dlvr_plugin.inference import openvino_backend, winograd
+from dlvr_plugin.inference.fading_windows import FadingWindows
 from dlvr_plugin.inference.feature_cache import WindowCache
 from dlvr_plugin.inference.loading import LoadedGenerator
 from dlvr_plugin.inference.onnx_network import OnnxNetwork
@@ -38,7 +39,7 @@ from dlvr_plugin.inference.strategies import (
     SlidingWindow,
     StepByStep,
 )
-from dlvr_plugin.inference.tiling import ALIGNMENT, Tile, Tiled, tiles_of
+from dlvr_plugin.inference.tiling import ALIGNMENT, Tile, Tiled, blending_weights, tiles_of
 from dlvr_plugin.ops.nested_tensors import for_each_tensor
 from dlvr_plugin.ops.steady import steady_step
 
@@ -63,8 +64,12 @@ class EngineOptions:
     padding: Padding = 'replicate'  # temporal padding at scene boundaries, for sliding-window networks
     chunk_frames: Annotated[int, POSITIVE] = 30  # frames per chunk, for whole-clip networks
     chunk_overlap: Annotated[int, NOT_NEGATIVE] = 10  # context frames on each side of a chunk
+    window: Annotated[int, NOT_NEGATIVE] = 0  # frames per fading window, which replaces the chunks; 0 for chunks
+    fade: Annotated[int, NOT_NEGATIVE] = 0  # frames that consecutive windows share
     tile: Annotated[int, NOT_NEGATIVE] = 0  # tile size in input pixels, including the overlap; 0 for no tiling
     tile_overlap: Annotated[int, NOT_NEGATIVE] = 32  # pixels that a tile extends past the center of a seam
+    tile_bits: Literal[8, 16] = 16  # bit depth at which the tiled frames of a whole-clip network wait
+    has_old_tiles: bool = False  # reproduce version 0.8, with tiles of the full size and chunks in float32
     # Weight of the restored frame when it is blended with the bicubically upscaled input.
     strength: Annotated[float, Range(minimum=0, maximum=1)] = 1.0
     # Strength of the flicker removal for single-image networks (see ``steady_step``); 0 disables it.
@@ -74,6 +79,8 @@ class EngineOptions:
         check_arguments(type(self), vars(self))
         if self.bf16 and self.fp16:
             raise InvalidValueError('--bf16 and --fp16 cannot be combined. Pass only one of them.')
+        if 2 * self.fade > self.window:
+            raise InvalidValueError(f'fade must be at most half of window, got {self.fade} and {self.window}.')
 
     @property
     def autocast(self) -> torch.dtype | None:
@@ -176,6 +183,8 @@ class Engine:
         overlap = self.options.tile_overlap
         tiles = self.tiles(size, self.options.tile, overlap)
         size = self.spec.padded(size[0]), self.spec.padded(size[1])
+        if self.way == 'chunks' and (self.options.window or (tiles and not self.options.has_old_tiles)):
+            return self._windows(tiles, blending_weights(tiles, size, overlap, self.scale) if tiles else [])
         per_tile = partial(self._plain_restorer, is_tile=True)
         restorer = (
             Tiled(per_tile, tiles, size=size, overlap=overlap, scale=self.scale) if tiles else self._plain_restorer()
@@ -193,7 +202,9 @@ class Engine:
             return []
         alignment = math.lcm(ALIGNMENT, self.spec.multiple)
         side = max(-(-side // alignment) * alignment, self.spec.padded(1))
-        return tiles_of(size, side, overlap, alignment)
+        tiles = tiles_of(size, side, overlap, alignment, balanced=not self.options.has_old_tiles)
+        is_too_small = min(min(tile.size) for tile in tiles) < self.spec.padded(1)
+        return tiles_of(size, side, overlap, alignment) if is_too_small else tiles
 
     def restore(self, restorer: SceneRestorer, images: Iterable[np.ndarray], part: ScenePart) -> Iterator[Tensor]:
         """Run the network on a range of frames within one scene.
@@ -258,6 +269,19 @@ class Engine:
         # The restored chunks of all tiles are in memory at once, which would fill a GPU even with small tiles.
         return self.chunks(options.chunk_frames, options.chunk_overlap, hold_on_cpu=is_tile)
 
+    def _windows(self, tiles: list[Tile], masks: list[Tensor]) -> FadingWindows:
+        options, min_frames = self.options, self.spec.min_frames
+        return FadingWindows(
+            self._forward,
+            step=max(options.window - options.fade, min_frames) if options.window else options.chunk_frames,
+            fade=options.fade,
+            context=0 if options.window else options.chunk_overlap,
+            min_frames=min_frames,
+            tiles=list(zip(tiles, masks, strict=True)),
+            scale=self.scale,
+            bits=options.tile_bits,
+        )
+
     def chunks(self, length: int, overlap: int, *, hold_on_cpu: bool = False) -> OverlappingChunks:
         """Return an inference strategy that processes a scene in overlapping chunks of ``length`` frames."""
         return OverlappingChunks(
@@ -317,8 +341,8 @@ def to_tensor(image: np.ndarray, device: str | torch.device = 'cpu') -> Tensor:
 
 def to_image(frame: Tensor, bits: Literal[8, 16] = 8) -> np.ndarray:
     """Convert an RGB tensor (1, 3, H, W) in [0, 1] to a uint8 or uint16 image (H, W, 3)."""
-    values = frame[0].clamp(0, 1).mul_(2**bits - 1).round_().cpu().numpy()
-    return np.dstack(tuple(values.astype(np.uint8 if bits == 8 else np.uint16)))
+    planes = (plane.clamp(0, 1).mul_(2**bits - 1).round_().cpu().numpy() for plane in frame[0])  # one at a time
+    return np.dstack([plane.astype(np.uint8 if bits == 8 else np.uint16) for plane in planes])
 
 
 def resize(frame: Tensor, size: tuple[int, int]) -> Tensor:

@@ -5,7 +5,7 @@ V is the overlap in low-quality pixels: a tile extends V pixels past the center 
 """
 
 from collections.abc import Callable, Iterator, Sequence
-from itertools import tee
+from itertools import pairwise, tee
 from typing import NamedTuple
 
 import torch
@@ -27,6 +27,11 @@ class Tile(NamedTuple):
     bottom: int
     left: int
     right: int
+
+    @property
+    def size(self) -> tuple[int, int]:
+        """The height and the width."""
+        return self.bottom - self.top, self.right - self.left
 
     def crop(self, frame: Tensor, scale: int = 1) -> Tensor:
         """Crop this tile from an input frame (..., h, w) or, given the scale, from a restored frame (..., H, W)."""
@@ -56,10 +61,35 @@ def spans(length: int, side: int, overlap: int, alignment: int = ALIGNMENT) -> l
     return [*found, ((length - side) // alignment * alignment, length)]
 
 
-def tiles_of(size: tuple[int, int], side: int, overlap: int, alignment: int = ALIGNMENT) -> list[Tile]:
+def balanced_spans(length: int, side: int, overlap: int, alignment: int = ALIGNMENT) -> list[tuple[int, int]]:
+    """Return as many tiles as ``spans``, but shrink them evenly until they overlap no more than necessary.
+
+    >>> balanced_spans(100, 64, 16, alignment=4)
+    [(0, 52), (20, 76), (44, 100)]
+    """
+    count, shared = len(spans(length, side, overlap, alignment)), -(-2 * overlap // alignment) * alignment
+    units = -(-(length - shared) // alignment)
+    starts = [index * units // count * alignment for index in range(count + 1)]
+    return [(start, min(following + shared, length)) for start, following in pairwise(starts)]
+
+
+def tiles_of(
+    size: tuple[int, int], side: int, overlap: int, alignment: int = ALIGNMENT, *, balanced: bool = False
+) -> list[Tile]:
     """Return the tiles that cover a frame of size (h, w)."""
-    rows, columns = (spans(length, side, overlap, alignment) for length in size)
+    rows, columns = ((balanced_spans if balanced else spans)(length, side, overlap, alignment) for length in size)
     return [Tile(*row, *column) for row in rows for column in columns]
+
+
+def blending_weights(tiles: Sequence[Tile], size: tuple[int, int], overlap: int, scale: int) -> list[Tensor]:
+    """Return the weight mask of each restored tile. At every pixel of the frame, the masks sum to 1."""
+    masks, total = (
+        [weights_of(tile, size, overlap, scale) for tile in tiles],
+        torch.zeros(size[0] * scale, size[1] * scale),
+    )
+    for tile, mask in zip(tiles, masks, strict=True):
+        tile.crop(total, scale).add_(mask)
+    return [mask.div_(tile.crop(total, scale)) for tile, mask in zip(tiles, masks, strict=True)]
 
 
 def weights_of(tile: Tile, size: tuple[int, int], overlap: int, scale: int) -> Tensor:
@@ -101,11 +131,7 @@ class Tiled(SceneRestorer):
         self._restorers = [make() for _ in tiles]
         self.has_state = self._restorers[0].has_state
         self._result_size = size[0] * scale, size[1] * scale
-        self._weights = [weights_of(tile, size, overlap, scale) for tile in tiles]
-        total = torch.zeros(self._result_size)
-        for tile, weights in zip(tiles, self._weights, strict=True):
-            tile.crop(total, scale).add_(weights)
-        self._weights = [weights / tile.crop(total, scale) for tile, weights in zip(tiles, self._weights, strict=True)]
+        self._weights = blending_weights(tiles, size, overlap, scale)
 
     def starts(self, scene: range) -> range:
         """Return the frame indices in a scene at which processing can start or resume."""

@@ -63,7 +63,10 @@ def rgb_to_yuv(rgb: np.ndarray, *, matrix: str, is_full_range: bool, bit_depth: 
         most = np.iinfo(rgb.dtype).max
     luma, offset, chroma = _code_ranges(is_full_range, bit_depth)
     scaled = _to_yuv(matrix) * np.array([[luma], [chroma], [chroma]]) / most
-    return _rounded(_transform(rgb, scaled, np.array([offset, 2.0**15, 2.0**15])), 16)
+    yuv = np.empty(rgb.shape, np.uint16)
+    for rows in (slice(top, top + 256) for top in range(0, len(rgb), 256)):  # limits the float32 copies
+        yuv[rows] = _rounded(_transform(rgb[rows], scaled, np.array([offset, 2.0**15, 2.0**15])), 16)
+    return yuv
 
 
 def round_codes(fine: np.ndarray, bit_depth: int) -> np.ndarray:

@@ -39,6 +39,9 @@ VideoCodec = str
 SEGMENT_SUFFIX = '.nut'
 """The file extension of segments. NUT preserves any time base exactly, and a partly written file is still readable."""
 
+SHORT_LOOKAHEAD_PIXELS = 2 * 10**7
+"""For larger frames, x264 looks ahead by 4 frames instead of 40, which would need 5 GiB at 8K."""
+
 _NOT_IN_NUT = ('prores', 'dnxhd', 'qtrle')  # segments with these codecs are QuickTime files with the same extension
 # These encoders reject fine time bases. They get numbered frames, and their packets get the exact timestamps back.
 _NUMBERED = ('mpeg1video', 'mpeg2video', 'mpeg4')
@@ -333,6 +336,8 @@ class VideoWriter:
             pixel_format=self.encoding.pixel_format,
             pixels_per_second=math.prod(self.size) * float(rate),
         )
+        if self.encoding.codec == 'x264' and math.prod(self.size) > SHORT_LOOKAHEAD_PIXELS:
+            options['rc-lookahead'] = '4'
         if self.encoding.codec == 'av1':
             os.environ.setdefault('SVT_LOG', '1')  # log only errors, instead of a long banner per segment
         options |= {name: str(number) for name, number in self.info.color_numbers.items()}

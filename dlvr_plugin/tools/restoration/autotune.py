@@ -1,5 +1,6 @@
 """Profiles the first frames of a video to choose the backend and tiles, and to estimate speed and chunking error."""
 
+import gc
 import math
 import time
 from collections import deque
@@ -16,6 +17,7 @@ from dlvr_plugin.core.platforms import available_memory, measure_added_memory
 from dlvr_plugin.inference.engine import Engine, Runtime
 from dlvr_plugin.inference.strategies import ScenePart, difference_of_chunks
 from dlvr_plugin.inference.tiling import ALIGNMENT
+from dlvr_plugin.tools.restoration.main_memory import tiling_bytes
 from dlvr_plugin.tools.restoration.scan import Scan
 from dlvr_plugin.tools.restoration.sources import FrameSource
 
@@ -23,6 +25,7 @@ _ALWAYS_WHOLE = 2**16  # frames with up to this many pixels are never tiled auto
 _PROBE = 128  # size of the crop that is used to measure memory per pixel
 _MEMORY_FRACTION = 0.7  # fraction of the free memory to use
 _OVERLAPS, _CENTER, _LARGEST_OVERLAP = (16, 32, 48), 32, 64
+_SMALLEST_SIDE = 2 * _LARGEST_OVERLAP + 4 * ALIGNMENT
 _NEGLIGIBLE = 1.0  # in gray levels out of 255
 _CHUNK_PROBE = 96  # size of the crop on which chunked and whole-clip inference are compared
 # Starting OpenVINO takes several seconds, so backends are only timed for jobs that are expected to take much longer.
@@ -56,31 +59,77 @@ def with_runtime(engine: Engine, runtime: Runtime) -> Engine:
 
 
 def choose_tiles(
-    engine: Engine, source: FrameSource, scan: Scan, *, tile: int | None, overlap: int | None
+    engine: Engine, source: FrameSource, scan: Scan, *, tile: int | None, overlap: int | None, reserved: int = 0
 ) -> tuple[int, int]:
     """Return the tile size (0 for no tiling) and the tile overlap.
 
     If ``tile`` is None, the size is chosen based on available memory. If ``overlap`` is None, it is determined with
-    ``measure_overlap``.
+    ``measure_overlap``. ``reserved`` is the main memory in bytes that the output needs.
 
     Raises:
         InvalidValueError: The requested tile size is too small for the overlap.
     """
-    largest = max(scan.size)
-    if tile == 0 or (tile is not None and tile >= largest):
+    side = _side_that_fits(engine, source, scan, reserved) if tile is None else tile
+    if side == 0 or side >= max(scan.size):
         return 0, 0
-    if tile is None:
-        tile = _side_that_fits(engine, source, scan)
-        if tile == 0 or tile >= largest:
-            return 0, 0
+    seams = ''
     if overlap is None:
         overlap, difference = measure_overlap(engine, _first_images(engine, source, scan))
-        get_logger().info(
-            f'{source.name}: using tiles of {tile} pixels to fit in memory. At the tile borders, the output differs '
-            f'from untiled inference by at most {difference:.2f}/255.'
+        seams = f' At the tile borders, the output differs from untiled inference by at most {difference:.2f}/255.'
+    if tile is None:
+        side = _side_with_least_work(engine, scan.size, side, overlap)
+    tiles = engine.tiles(scan.size, side, overlap)  # rejects an invalid combination before processing starts
+    get_logger().info(f'{source.name}: using {len(tiles)} tiles of {side} pixels or less.{seams}')
+    return side, overlap
+
+
+def _side_with_least_work(engine: Engine, size: tuple[int, int], side: int, overlap: int) -> int:
+    """Return the best limit on the tile size, given that a square of ``side`` fits. Oblong tiles can exceed that."""
+    areas = {
+        each: [math.prod(tile.size) for tile in engine.tiles(size, each, overlap)]
+        for each in range(side, min(2 * side, max(size)), ALIGNMENT)
+    }
+    return min((sum(found), each) for each, found in areas.items() if each == side or max(found) <= side**2)[1]
+
+
+def check_memory(
+    engine: Engine, source: FrameSource, scan: Scan, reserved: int, *, processes: int, is_fitted: bool
+) -> None:
+    """Warn if a job is expected to exceed the main memory. It still runs, because swap space may be enough.
+
+    Args:
+        engine: The engine, with the job's tiles.
+        source: The input.
+        scan: Its size and scenes.
+        reserved: The bytes that the output needs.
+        processes: The number of processes that work on the job.
+        is_fitted: Whether the tiles were chosen so that one process can run the network.
+    """
+    options, free = engine.options, available_memory()
+    tiles = engine.tiles(scan.size, options.tile, options.tile_overlap)
+    needed = reserved + float(tiling_bytes(engine, scan) if tiles else 0)
+    area = max((math.prod(tile.size) for tile in tiles), default=math.prod(scan.size))
+    has_room = is_fitted and processes == 1 and not 0 < options.tile < 2 * _SMALLEST_SIDE
+    if _uses_main_memory(engine) and not has_room and math.prod(scan.size) > _ALWAYS_WHOLE:
+        needed += area * _probe_memory(engine.configured(tile=0, tile_overlap=0), source, scan)
+    if processes * needed > free:
+        fixes = ['--write frames', 'a smaller --outscale', *['--tile auto'] * (not is_fitted)]
+        fixes += ['--chunk 4 --chunk-overlap 2'] * (engine.way == 'chunks') + ['fewer --devices'] * (processes > 1)
+        get_logger().warning(
+            f'{source.name}: this job needs about {processes * needed / 2**30:.1f} GiB of main memory, but only '
+            f'{free / 2**30:.1f} GiB is available, so it may swap or be killed. Close other programs, or start over '
+            f'with --force and one of these: {", ".join(fixes)}.'
         )
-    engine.tiles(scan.size, tile, overlap)  # reject an invalid combination before processing starts
-    return tile, overlap
+
+
+def _uses_main_memory(engine: Engine) -> bool:
+    return torch.device(engine.options.device).type != 'cuda'
+
+
+def _probe_memory(engine: Engine, source: FrameSource, scan: Scan) -> float:
+    return _bytes_per_pixel(
+        engine, next(source.read(scan.times[0])).image[:_PROBE, :_PROBE], _largest_part(engine, scan)
+    )
 
 
 def _first_images(engine: Engine, source: FrameSource, scan: Scan) -> list[np.ndarray]:
@@ -133,27 +182,17 @@ def _middle(side: int, overlap: int) -> tuple[int, int]:
     return begin, min(side // 2 + _CENTER // 2 + overlap, side)
 
 
-def _side_that_fits(engine: Engine, source: FrameSource, scan: Scan) -> int:
+def _side_that_fits(engine: Engine, source: FrameSource, scan: Scan, reserved: int) -> int:
     """Return a tile size based on available memory, or 0 if no tiling is needed."""
-    height, width = scan.size
-    free = _free_bytes(engine.options.device)
-    if height * width <= _ALWAYS_WHOLE:
+    if math.prod(scan.size) <= _ALWAYS_WHOLE:
         return 0
-    part = _largest_part(engine, scan)
-    bytes_per_pixel = _bytes_per_pixel(engine, next(source.read(scan.times[0])).image[:_PROBE, :_PROBE], part)
-    pixels = _MEMORY_FRACTION * free / bytes_per_pixel
-    if pixels >= height * width:
+    is_shared = _uses_main_memory(engine)
+    free = _MEMORY_FRACTION * (_free_bytes(engine.options.device) - is_shared * reserved)
+    bytes_per_pixel = _probe_memory(engine, source, scan)
+    if free / bytes_per_pixel >= math.prod(scan.size):
         return 0
-    if engine.way == 'chunks' and torch.device(engine.options.device).type == 'cpu':
-        # The restored chunk of every tile waits in the same memory: three float32 channels per pixel.
-        waiting = (part.stop - part.start) * height * width * engine.scale**2 * 12
-        if waiting > free:
-            get_logger().warning(
-                f'{source.name}: one restored chunk needs {waiting / 2**30:.1f} GiB of memory, but only '
-                f'{free / 2**30:.1f} GiB is available. Use a smaller --chunk.'
-            )
-        pixels = max(pixels - waiting / bytes_per_pixel, 0)
-    return max(int(math.sqrt(pixels)) // ALIGNMENT * ALIGNMENT, 2 * _LARGEST_OVERLAP + 4 * ALIGNMENT)
+    pixels = max(free - is_shared * tiling_bytes(engine, scan), 0) / bytes_per_pixel
+    return max(int(math.sqrt(pixels)) // ALIGNMENT * ALIGNMENT, _SMALLEST_SIDE)
 
 
 def _largest_part(engine: Engine, scan: Scan) -> ScenePart:
@@ -165,6 +204,8 @@ def _largest_part(engine: Engine, scan: Scan) -> ScenePart:
     begin, end = max(pairwise(scan.scenes), key=lambda scene: scene[1] - scene[0])
     if engine.way != 'chunks':
         return ScenePart(begin, end, begin, min(begin + 3, end))
+    if length := min(engine.options.window, end - begin):
+        return ScenePart(0, length, 0, length)
     restorer = engine.restorer(scan.size)
     chunks = (ScenePart(begin, end, *each) for each in pairwise([*restorer.starts(range(begin, end)), end]))
     return max(chunks, key=lambda chunk: len(restorer.needed(chunk)))
@@ -193,6 +234,8 @@ def _bytes_per_pixel(engine: Engine, crop: np.ndarray, part: ScenePart) -> float
 
 def _free_bytes(device: str) -> int:
     if torch.device(device).type == 'cuda':
+        gc.collect()
+        torch.cuda.empty_cache()  # the cache of the previous video would count as occupied
         return int(torch.cuda.mem_get_info(device)[0])
     if device == 'mps':  # the GPU shares the system's memory
         return min(available_memory(), torch.mps.recommended_max_memory() - torch.mps.current_allocated_memory())
@@ -209,7 +252,7 @@ def measure_seconds(engine: Engine, source: FrameSource, plan: Scan) -> float:
     is_gpu = device.type == 'cuda'
     is_whole = is_gpu or (engine.onnx is not None and engine.onnx.needs_whole_frames)
     images = [image if is_whole else image[:_PROBE, :_PROBE] for image in _first_images(engine, source, plan)]
-    seconds = 0.0
+    images, seconds = images[: max(3, engine.spec.min_frames)] if engine.way == 'chunks' else images, 0.0
     for _ in range(2):  # the first pass includes one-time set-up
         started = time.perf_counter()
         count = len(_restore(engine, images))
@@ -220,7 +263,8 @@ def measure_seconds(engine: Engine, source: FrameSource, plan: Scan) -> float:
         seconds = (time.perf_counter() - started) / count
     if engine.way == 'chunks':  # the probe and the real chunks differ in how many extra frames they restore
         part = _largest_part(engine, plan)
-        seconds *= count / len(images) * len(engine.restorer(plan.size).needed(part)) / (part.stop - part.start)
+        new_frames = part.stop - part.start - engine.options.fade * (part.stop == engine.options.window)
+        seconds *= count / len(images) * len(engine.restorer(plan.size).needed(part)) / new_frames
     return seconds * math.prod(plan.size) / math.prod(images[0].shape[:2])
 
 

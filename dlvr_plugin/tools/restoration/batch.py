@@ -26,6 +26,7 @@ from dlvr_plugin.tools.restoration.job import (
     load_bundled,
     parameters_of,
     suited_model,
+    without_windows,
 )
 from dlvr_plugin.tools.restoration.journal import RestoreJournal
 from dlvr_plugin.tools.restoration.old_jobs import as_started, earlier_model_file, earlier_versions, looks_restored
@@ -122,6 +123,8 @@ def _loaded(request: RestoreRequest) -> Iterator[tuple[LoadedModel, RestoreOptio
     )
     if isinstance(net := model.generator.net, OnnxNetwork) and net.fixed_size and options.tile is None:
         options = replace(options, tile=0)  # smaller tiles would be padded back to the graph's size
+    if not ((spec := model.generator.spec) and spec.takes == 'clip' and spec.step is None):
+        options = without_windows(options)  # they have no effect, and must not change the tags of the outputs
     if request.blend is None:
         yield model, options
         return
@@ -246,9 +249,9 @@ def without_results(jobs: Sequence[VideoRestoration], model: LoadedModel) -> lis
         if target is not None and target.resolve() != job.source.path.resolve()
     }
     marks = [read_mark(job.source.path) for job in jobs]
-    is_first_pass = None not in marks and _mark_of(jobs[0], model).options not in {
-        mark.options for mark in marks if mark is not None
-    }
+    is_first_pass = None not in marks and {mark.options for mark in marks if mark is not None}.isdisjoint(
+        _mark_of(each, model).options for each in (jobs[0], _in_chunks(jobs[0]))
+    )
     left = []
     for job, mark in zip(jobs, marks, strict=True):
         path = job.source.path.resolve()
@@ -325,12 +328,18 @@ def _mark_of(job: VideoRestoration, model: LoadedModel) -> Mark:
     return mark_of(parameters_of(job, suited_model(job, model)), job.without if job.targets.video is not None else ())
 
 
+def _in_chunks(job: VideoRestoration) -> VideoRestoration:
+    return replace(job, options=without_windows(job.options))
+
+
 def _marks_of_results(job: VideoRestoration) -> set[Mark | None]:
     return {read_mark(target) for target in job.targets if target is not None}
 
 
 def _why_done_earlier(job: VideoRestoration, model: LoadedModel, earlier: Path | None) -> str:
     """Like ``_why_done``, for the models that earlier releases used. ``--force`` replaces their results."""
+    if job.options.engine.window and not job.replaces and _marks_of_results(job) == {_mark_of(_in_chunks(job), model)}:
+        return 'skipped, because it was restored in chunks of 30 frames. Use --force to restore it with fading windows.'
     for old_job, file in [] if job.replaces else earlier_versions(job, earlier):
         if _marks_of_results(job) == {_mark_of(old_job, load_bundled(file))}:
             current = suited_model(job, model).file.stem

@@ -2,7 +2,7 @@
 
 import hashlib
 import json
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from fractions import Fraction
 from functools import cache
 from pathlib import Path
@@ -17,7 +17,8 @@ from dlvr_plugin.tools.restoration.output import Targets, VideoOptions, size_mul
 from dlvr_plugin.tools.restoration.scan import Position
 from dlvr_plugin.tools.restoration.sources import FrameSource, VideoSource
 
-_LATER_OPTIONS = ('target_size', 'fp16', 'steady')  # recorded only if set, so that jobs of older versions still match
+# These are recorded only if they are set, so that jobs of older versions still match.
+_LATER_OPTIONS = ('target_size', 'fp16', 'steady', 'window', 'fade')
 
 
 class TargetSize(NamedTuple):
@@ -54,6 +55,11 @@ class VideoRestoration:
     replaces: bool = False  # overwrite existing outputs, and discard saved progress that does not match
     without: tuple[Kind, ...] = ()  # stream types of the source to omit from the output video
     has_default_model: bool = False  # the user named no model, so the job may use another bundled one
+
+
+def without_windows(options: RestoreOptions) -> RestoreOptions:
+    """Return the options that the same command had up to version 0.8, which restored whole clips in chunks."""
+    return replace(options, engine=replace(options.engine, window=0, fade=0))
 
 
 def parameters_of(job: VideoRestoration, model: LoadedModel) -> dict[str, Any]:

@@ -39,6 +39,7 @@ _NAMES = {  # how error messages refer to parameters whose name is not also a fl
     'frame_bits': '--bits',
     'segment_frames': '--segment',
     'chunk_frames': '--chunk',
+    'window': '--chunk or --chunk-overlap',
     'target_size': '--height or --size',
     'field_mode': '--double-rate or --inverse-telecine',
     'steady': '--steady or --steady-strength',
@@ -46,7 +47,7 @@ _NAMES = {  # how error messages refer to parameters whose name is not also a fl
     'deinterlace': '--deinterlace or --field-order',
 }
 _WORK_FILE = re.compile(r'\d{6,}\.\w+|(plan|scan)\.(json|lock)|finishing|frames|joined\.\w+|\..+\.partial')
-_VALUES_NOT_SHOWN = ('model', 'network', 'input', 'video', 'start', 'end', 'target_size')  # hashes and compound values
+_VALUES_NOT_SHOWN = ('model', 'network', 'input', 'video', 'start', 'end', 'target_size', 'window')  # not as typed
 
 
 @dataclass(frozen=True)
@@ -60,6 +61,7 @@ class Plan(Scan):
     has_old_times: bool = True  # whether ``times`` were computed by an older version, whose plans omit this field
     # Plans up to version 0.3 keep odd --outscale sizes and a fixed HDR peak, so that all their segments match.
     has_old_output: bool = True
+    has_old_tiles: bool = True  # see ``EngineOptions``; saved hidden states depend on the layout
     colors: str | None = None  # see ``VideoSegments.colors``; None without a video, and up to version 0.4
     runtime: Runtime = 'auto'  # the backend that started the job, because backends round differently
 

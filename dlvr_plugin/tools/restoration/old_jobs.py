@@ -10,7 +10,7 @@ from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.inference.bundled_models import EARLIER_MODELS, PREVIOUS_DEFAULT, SMOOTH_MODEL, find_model
 from dlvr_plugin.inference.loading import LoadedModel
-from dlvr_plugin.tools.restoration.job import VideoRestoration, load_bundled, parameters_of
+from dlvr_plugin.tools.restoration.job import VideoRestoration, load_bundled, parameters_of, without_windows
 from dlvr_plugin.tools.restoration.journal import Plan, RestoreJournal, differing, find_work, follow_link
 from dlvr_plugin.tools.restoration.sources import FrameSource, ImageSource, VideoSource
 
@@ -44,6 +44,7 @@ def as_started(job: VideoRestoration, model: LoadedModel, earlier: Path | None) 
     appearance partway through. Otherwise, the arguments are returned unchanged.
     """
     _keep_flagged_order(job, model)
+    job = _keep_chunks(job, model)
     for old_job, file in earlier_versions(job, earlier):
         for found, known in find_work(RestoreJournal(job.targets.first), job.source.path):
             # Compare the model first, because the other parameters require a pass over the whole input.
@@ -58,13 +59,28 @@ def as_started(job: VideoRestoration, model: LoadedModel, earlier: Path | None) 
     return job, model
 
 
+def _keep_chunks(job: VideoRestoration, model: LoadedModel) -> VideoRestoration:
+    """Return the job without fading windows if it was started without them, as all jobs were up to version 0.8."""
+    old_job = replace(job, options=without_windows(job.options))
+    for found, known in (
+        find_work(RestoreJournal(job.targets.first), job.source.path) if job.options.engine.window else ()
+    ):
+        if known.get('model') == model.sha256 and not differing(known, parameters_of(old_job, model)):
+            get_logger().info(
+                f'{job.source.path}: resuming in the chunks that this job was started with. To start over with fading '
+                f'windows, delete {follow_link(found)}.'
+            )
+            return old_job
+    return job
+
+
 def _keep_flagged_order(job: VideoRestoration, model: LoadedModel) -> None:
     """Follow the interlace flags if an unfinished job did, as all jobs did up to version 0.4."""
     source = job.source
     if not isinstance(source, VideoSource) or source.field_order == source.flagged_order:
         return
     for found, known in find_work(RestoreJournal(job.targets.first), source.path):
-        changed = set(differing(known, parameters_of(job, model))) - {'model', 'network', 'steady'}
+        changed = set(differing(known, parameters_of(job, model))) - {'model', 'network', 'steady', 'window', 'fade'}
         if changed == {'deinterlace'} and known.get('deinterlace') == source.flagged_order:
             get_logger().warning(
                 f'{source.path}: resuming with the flagged field order, which this job was started with. To start over '

@@ -19,6 +19,7 @@ from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.inference.engine import Engine
 from dlvr_plugin.inference.loading import LoadedModel
 from dlvr_plugin.tools.restoration.autotune import (
+    check_memory,
     choose_runtime,
     choose_tiles,
     measure_chunks,
@@ -33,6 +34,7 @@ from dlvr_plugin.tools.restoration.job import (
     result_size,
 )
 from dlvr_plugin.tools.restoration.journal import Plan, RestoreJournal, take_over
+from dlvr_plugin.tools.restoration.main_memory import output_bytes
 from dlvr_plugin.tools.restoration.old_jobs import read_as_planned
 from dlvr_plugin.tools.restoration.output import Results, VideoSegments
 from dlvr_plugin.tools.restoration.output_checks import check_targets
@@ -74,9 +76,12 @@ def restore_video(job: VideoRestoration, model: LoadedModel, *, devices: Sequenc
     video = _video(job, size)
     log_target_size(job.source, input_size, engine, job.options)
     _warn_about_frames(job)
+    reserved = output_bytes(size, video.encoding if video else None)
+    engine.options = replace(engine.options, tile_bits=16 if video and video.needs_16_bits else job.options.frame_bits)
 
     # Plan, or load the plan of an interrupted job. Earlier versions did not round the size.
-    plan = _plan(job, model, engine, journal, colors=video.colors if video else None)
+    plan = _plan(job, model, engine, journal, colors=video.colors if video else None, reserved=reserved)
+    engine.options = replace(engine.options, has_old_tiles=plan.has_old_tiles)
     unrounded = result_size(input_size, engine, job.options, source=job.source)
     if read_as_planned(job.source, plan) or (plan.has_old_output and size != unrounded):
         size, video = unrounded, _video(job, unrounded)
@@ -90,6 +95,8 @@ def restore_video(job: VideoRestoration, model: LoadedModel, *, devices: Sequenc
     results = Results(job.targets, job.source, plan, journal, size=size, frame_bits=job.options.frame_bits, video=video)
     try:
         if not journal.is_finishing():
+            tiled = engine.configured(tile=plan.tile, tile_overlap=plan.tile_overlap)
+            check_memory(tiled, job.source, plan, reserved, processes=len(devices), is_fitted=job.options.tile is None)
             _run(job, model, engine, results, devices=devices, share=share)
     except KeyboardInterrupt:
         count = count_kept(results.plan, results.plan.segments, engine.restorer(plan.size), journal)
@@ -228,7 +235,13 @@ def _finish(job: VideoRestoration, plan: Plan, journal: RestoreJournal, results:
 
 
 def _plan(
-    job: VideoRestoration, model: LoadedModel, engine: Engine, journal: RestoreJournal, *, colors: str | None
+    job: VideoRestoration,
+    model: LoadedModel,
+    engine: Engine,
+    journal: RestoreJournal,
+    *,
+    colors: str | None,
+    reserved: int,
 ) -> Plan:
     """Return the job's split into segments and tiles, loading it from disk if the job is being resumed.
 
@@ -242,7 +255,7 @@ def _plan(
                     take_over(journal, job.source.path, parameters)
                 if (known := _known_plan(job, journal, parameters)) is not None:
                     return known
-                plan = replace(_make_plan(job, engine, parameters, journal), colors=colors)
+                plan = replace(_make_plan(job, engine, parameters, journal, reserved), colors=colors)
                 journal.clear()
                 journal.write_plan(plan)
                 return plan
@@ -264,7 +277,9 @@ def _known_plan(job: VideoRestoration, journal: RestoreJournal, parameters: dict
     return plan
 
 
-def _make_plan(job: VideoRestoration, engine: Engine, parameters: dict[str, Any], journal: RestoreJournal) -> Plan:
+def _make_plan(
+    job: VideoRestoration, engine: Engine, parameters: dict[str, Any], journal: RestoreJournal, reserved: int
+) -> Plan:
     options, source = job.options, job.source
     resumed = journal.read_scan(parameters)
     with frame_progress(source.announced or None, f'Scanning {source.name}', None) as on_frame:
@@ -282,8 +297,10 @@ def _make_plan(job: VideoRestoration, engine: Engine, parameters: dict[str, Any]
     segments = plan_segments(
         scan.scenes, length=options.segment_frames, starts=restorer.starts, has_state=restorer.has_state
     )
-    tile, overlap = choose_tiles(engine, source, scan, tile=options.tile, overlap=options.tile_overlap)
-    if engine.way == 'chunks':
+    tile, overlap = choose_tiles(
+        engine, source, scan, tile=options.tile, overlap=options.tile_overlap, reserved=reserved
+    )
+    if engine.way == 'chunks' and not options.engine.window:
         measure_chunks(engine, source, scan)
     return Plan(
         **vars(scan),
@@ -293,6 +310,7 @@ def _make_plan(job: VideoRestoration, engine: Engine, parameters: dict[str, Any]
         tile_overlap=overlap,
         has_old_times=False,
         has_old_output=False,
+        has_old_tiles=options.engine.has_old_tiles,
         runtime=choose_runtime(engine, source, scan) if options.engine.runtime == 'auto' else options.engine.runtime,
     )
 

@@ -358,6 +358,8 @@ def _restore(engine: Engine, shown: _Shown, options: RestoreOptions, size: tuple
     index, images = scene.number, scene.images
     restorer = engine.restorer(scene.scan.size)
     start = 0 if restorer.has_state else max(place for place in restorer.starts(range(len(images))) if place <= index)
+    if engine.way == 'chunks' and engine.options.window:  # otherwise, the previous window would always be restored
+        start = index
     part = ScenePart(0, len(images), start, index + 1)
     results = engine.restore(restorer, (images[needed] for needed in restorer.needed(part)), part)
     return resize(next(islice(results, index - start, None)), size)
