@@ -2,8 +2,10 @@
 
 BasicSR's setup.py reads its version from ``locals()`` after calling ``exec``, which no longer works in Python 3.13.
 This script patches ``exec`` and ``locals`` for the duration of the build. BasicSR itself runs on all these versions.
+If PyTorch is installed, the script also runs on older versions, because an isolated build would download it again.
 """
 
+import importlib.util
 import os
 import subprocess
 import sys
@@ -30,7 +32,7 @@ builtins.exec, builtins.locals = run, lambda: {**found, **sys._getframe(1).f_loc
 
 def main() -> None:
     """Build and install BasicSR if the workaround is needed. Its dependencies are installed with the plugin."""
-    if sys.version_info < (3, 13):
+    if sys.version_info < (3, 13) and (importlib.util.find_spec('basicsr') or not importlib.util.find_spec('torch')):
         return
     pip = [sys.executable, '-m', 'pip', 'install', '--quiet']
     subprocess.run([*pip, 'setuptools<82', 'wheel'], check=True)

@@ -33,6 +33,9 @@ setup_env() {
   if [ ! -x "$PYTHON" ]; then "$python" -m venv .venv; fi
   # Old versions of pip fail to build basicsr.
   "$PYTHON" -m pip install --quiet ${constraints:+--constraint "$constraints"} --upgrade pip wheel
+  if command -v nvidia-smi >/dev/null; then
+    "$PYTHON" scripts/install_pytorch.py --quiet ${constraints:+--constraint "$constraints"}
+  fi
   "$PYTHON" scripts/install_basicsr.py
   # BasicSR is built from source, so its build tools also need the constraints.
   "$PYTHON" -m pip install --quiet ${constraints:+--constraint "$constraints" --build-constraint "$constraints"} \

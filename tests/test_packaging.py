@@ -54,7 +54,8 @@ def set_up(checkout, extras='', **variables):
     inherited = {name: value for name, value in os.environ.items() if name != 'DLVR_CONSTRAINTS'}
     script, environment = 'source scripts/setup_env.sh', {**inherited, 'DLVR_EXTRAS': extras, **variables}
     subprocess.run(['bash', '-euc', script], cwd=checkout, check=True, capture_output=True, env=environment)
-    return calls.read_text().splitlines() if calls.is_file() else []
+    commands = calls.read_text().splitlines() if calls.is_file() else []
+    return [each for each in commands if 'PATH' in variables or 'install_pytorch' not in each]  # ignores a real GPU
 
 
 @pytest.mark.posix('shell')
@@ -72,6 +73,16 @@ def test_venv_reinstalls_only_when_package_metadata_changes(checkout):
         path.write_text(path.read_text() + '\n')
         assert set_up(checkout) == installed, name
         assert set_up(checkout) == []
+
+
+@pytest.mark.posix('shell')
+def test_pytorch_is_chosen_before_anything_depends_on_it(checkout):
+    (checkout / 'nvidia-smi').touch(0o755)
+    calls = set_up(checkout, PATH=f'{checkout}:{os.environ["PATH"]}')
+    assert calls[1:3] == [
+        f'scripts/install_pytorch.py --quiet --constraint {CONSTRAINTS}',
+        'scripts/install_basicsr.py',
+    ]
 
 
 @pytest.mark.posix('shell')
