@@ -29,6 +29,8 @@ export DLVR_NEXT=0  # this script runs the next steps itself
 logs=results/demo_logs textures=datasets/demo_textures
 mkdir -p "$logs"
 
+gpus=${CUDA_VISIBLE_DEVICES-0}
+export CUDA_VISIBLE_DEVICES=${gpus%%,*}  # BasicSR would multiply the batch by the number of GPUs
 export OMP_NUM_THREADS=${OMP_NUM_THREADS:-1}  # the networks are too small to profit from more
 # Let glibc reuse freed tensors instead of returning their pages to the system after every operator.
 export MALLOC_MMAP_THRESHOLD_=33554432 MALLOC_TRIM_THRESHOLD_=268435456
@@ -38,7 +40,7 @@ trap 'kill $(jobs -p) 2>/dev/null || true' EXIT
 pids=() names=()
 
 start() {  # start NAME ARGUMENT...: run Python in the background, log its output, and show only the progress lines
-  "$PYTHON" "${@:2}" > >(tee "$logs/$1.log" | grep --line-buffered -E ' iter:|# (psnr|lpips)|frames (of|from)|ERROR' |
+  "$PYTHON" "${@:2}" > >(tee "$logs/$1.log" | grep --line-buffered -E ' iter:|# (psnr|lpips)|frames (of|from)|Training on|ERROR' |
     while IFS= read -r line; do printf '%-18s %s\n' "$1" "${line#* INFO: }"; done) 2>&1 &
   pids+=($!) names+=("$1")
 }
@@ -54,6 +56,11 @@ finish() {  # wait for the started steps
   done
   pids=() names=()
 }
+
+# Show the fix for an unusable GPU once, instead of leaving it in the logs.
+if command -v nvidia-smi >/dev/null; then
+  "$PYTHON" -c 'from dlvr_plugin.core.system import choose_device; choose_device(None, "")'
+fi
 
 printf '\n== Create the demo clips (real textures, known motion) as PNG frames and raw LMDB datasets\n'
 if [ ! -d $textures ]; then start 0_textures scripts/data_preparation/make_demo_clips.py --textures $textures; fi

@@ -12,11 +12,10 @@ import sys
 from collections.abc import Mapping
 from pathlib import Path
 
-import torch
-
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import DataError, InvalidValueError, UserError
 from dlvr_plugin.core.platforms import IS_WINDOWS
+from dlvr_plugin.core.system import count_usable_gpus
 from dlvr_plugin.evaluation.evaluation_file import read_evaluation
 from dlvr_plugin.metrics.lpips_distance import LpipsDistance
 from dlvr_plugin.weights.model_zoo import install_model
@@ -134,7 +133,7 @@ def reproduce(args: argparse.Namespace) -> None:
 def main() -> int:
     """Parse the arguments and run the reproduction."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    gpus = max(torch.cuda.device_count(), 1)
+    gpus = max(count_usable_gpus(), 1)
     parser.add_argument('--processes', type=int, default=gpus, help='training processes (default: one per GPU)')
     parser.add_argument('--weights', type=Path, help='EDVR-M weights to start from (default: download the official)')
     parser.add_argument('--lpips-weights', type=Path, help="AlexNet weights (default: download torchvision's)")

@@ -6,6 +6,7 @@ import torch
 
 from dlvr_plugin.core.errors import with_causes
 from dlvr_plugin.core.names import shorten
+from dlvr_plugin.core.torch_builds import Card, describe_fix, find_cards
 
 PYTORCH_BUILDS = 'https://pytorch.org/get-started/locally'
 
@@ -51,11 +52,11 @@ def explain_unsupported_gpu(error: BaseException) -> str:
     """Return the cause and the fix if an error means that PyTorch has no kernels for the GPU, and otherwise ''."""
     if not (match := _UNSUPPORTED_GPU.search(str(error))):
         return ''
-    return (
-        f'This build of PyTorch {torch.__version__} does not support the GPU ({match[0]}). Run "pip uninstall torch '
-        f'torchvision", and install a matching build from {PYTORCH_BUILDS}. NVIDIA cards older than the GTX 16 and RTX '
-        '20 series need a CUDA 12.6 build, and the RTX 50 series needs CUDA 12.8 or later.'
-    )
+    count = torch.cuda.device_count() if torch.cuda.is_available() else 0
+    visible = (Card(None, major + minor / 10) for major, minor in map(torch.cuda.get_device_capability, range(count)))
+    cards = find_cards() or list(visible)
+    fix = describe_fix(cards) if cards else f'Install a matching build from {PYTORCH_BUILDS}. Old cards need CUDA 12.6.'
+    return f'This build of PyTorch {torch.__version__} does not support the GPU ({match[0]}). {fix}'
 
 
 def explain_machine_error(error: BaseException | None) -> str:

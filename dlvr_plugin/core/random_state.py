@@ -63,7 +63,7 @@ def cpu_states_kept() -> Iterator[None]:
 @contextmanager
 def random_states_kept() -> Iterator[None]:
     """Restore the states of the CPU and GPU random generators when the context exits."""
-    cuda_states = torch.cuda.get_rng_state_all() if torch.cuda.is_available() else []
+    cuda_states = torch.cuda.get_rng_state_all() if torch.cuda.is_initialized() else []
     with cpu_states_kept():
         try:
             yield

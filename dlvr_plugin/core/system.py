@@ -8,8 +8,9 @@ import re
 import torch
 
 from dlvr_plugin.core.errors import InvalidValueError, with_causes
-from dlvr_plugin.core.machine_errors import PYTORCH_BUILDS, explain_unsupported_gpu
+from dlvr_plugin.core.machine_errors import explain_unsupported_gpu
 from dlvr_plugin.core.platforms import has_nvidia_driver
+from dlvr_plugin.core.torch_builds import BUILDS, Card, describe_fix, find_cards
 
 LESS_MEMORY = (
     'Lower batch_size_per_gpu or gt_size for training. For testing, use smaller frames, or split long clips with '
@@ -40,9 +41,15 @@ def name_device(device: torch.device) -> str:
     return 'the CPU as the options specify, although a GPU is available' if torch.cuda.is_available() else 'the CPU'
 
 
+def count_usable_gpus() -> int:
+    """Return the number of CUDA devices, from device 0 on, that work with the driver and the PyTorch build."""
+    count = torch.cuda.device_count() if torch.cuda.is_available() else 0  # device_count ignores the driver's version
+    return next((index for index in range(count) if _kernel_problem(index)), count)
+
+
 def has_usable_gpu() -> bool:
-    """Return True if there is a CUDA device that the PyTorch build supports."""
-    return torch.cuda.is_available() and not _kernel_problem(0)
+    """Return True if the default CUDA device is usable."""
+    return count_usable_gpus() > 0
 
 
 @functools.cache
@@ -62,18 +69,19 @@ def _kernel_problem(index: int) -> str:
 def unused_gpu_problem() -> str:
     """Return a message that explains why PyTorch cannot use an installed NVIDIA GPU, or '' if there is no problem."""
     if torch.cuda.is_available():
-        return _kernel_problem(0)
+        index, count = count_usable_gpus(), torch.cuda.device_count()
+        others = f'To skip GPU {index}, list the others in CUDA_VISIBLE_DEVICES. ' * (count > 1)
+        return others + _kernel_problem(index) if index < count else ''
     if not has_nvidia_driver() or os.environ.get('CUDA_VISIBLE_DEVICES') in ('', '-1'):
         return ''
-    if torch.version.cuda:
-        return (
-            f'An NVIDIA GPU is present, but PyTorch {torch.__version__} needs a driver for CUDA {torch.version.cuda}. '
-            f'Update the driver, or install a matching PyTorch build from {PYTORCH_BUILDS}'
-        )
-    return (
-        f'An NVIDIA GPU is present, but PyTorch {torch.__version__} was built without CUDA. To use the GPU, run '
-        f'"pip uninstall torch torchvision", and then the install command for your CUDA version from {PYTORCH_BUILDS}'
-    )
+    start, cards = f'An NVIDIA GPU is present, but PyTorch {torch.__version__}', find_cards()
+    if not torch.version.cuda:
+        return f'{start} was built without CUDA. {describe_fix(cards or [Card(None, None)])}'
+    needed = next((each.driver for each in BUILDS if each.cuda[:2] == torch.version.cuda[:2]), 0)
+    cards = cards or [Card(needed - 1, None)] * torch.cuda.device_count()
+    if cards and (cards[0].driver or 0) < needed:
+        return f'{start} needs driver {needed} or later for CUDA {torch.version.cuda}. {describe_fix(cards)}'
+    return 'An NVIDIA driver is installed, but CUDA does not start. Check nvidia-smi and CUDA_VISIBLE_DEVICES.'
 
 
 def default_device() -> str:
@@ -92,14 +100,16 @@ def choose_device(name: str | None, flag: str) -> str:
         InvalidValueError: If the name is not 'cpu', 'mps', 'cuda' or 'cuda:N', or the device is not available.
     """
     if name is None:
-        if problem := unused_gpu_problem():
+        if not has_usable_gpu() and (problem := unused_gpu_problem()):
             logging.getLogger('basicsr').warning(f'Running on the CPU. {problem}')
         return default_device()
     if not (match := re.fullmatch(r'cpu|mps|cuda(?::([0-9]+))?', name)):
         raise InvalidValueError(f'{flag} must be cpu, cuda, cuda:N or mps, got {name!r}.')
     if name == 'mps' and not torch.backends.mps.is_available():
         raise InvalidValueError(f'{flag} mps is not available. MPS requires a Mac with an Apple GPU.')
-    if name.startswith('cuda') and int(match[1] or 0) >= (count := torch.cuda.device_count()):
+    if name.startswith('cuda') and int(match[1] or 0) >= (
+        count := torch.cuda.device_count() * torch.cuda.is_available()
+    ):
         raise InvalidValueError(
             f'{flag} {name} is not available: PyTorch found {count} GPU(s). {unused_gpu_problem()}'.strip()
         )

@@ -14,6 +14,7 @@ from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.run_folder import RunFolder
 from dlvr_plugin.core.log import log_start, set_up_log, shows_next_steps
 from dlvr_plugin.core.platforms import format_command
+from dlvr_plugin.core.run_devices import describe_devices
 from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.data.clip_frames import disable_clip_caches
 from dlvr_plugin.data.dataset_checks import build_checked_dataset
@@ -45,6 +46,7 @@ def test(opt: dict[str, Any], given: Refuses) -> None:
         model, loaders = prepare_test(opt, given)
         folder.take(resumes=False)
         logger = set_up_log(Path(opt['path']['log']) / f'test_{opt["name"]}_{get_time_str()}.log')
+        logger.info(describe_devices(opt))
         with StopRequest('stopping after the current frame or clip') as stop_request:
             for loader in loaders:
                 logger.info(f'Testing {loader.dataset.opt["name"]}...')

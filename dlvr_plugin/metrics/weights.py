@@ -11,7 +11,7 @@ import torch
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.choices import WeightedNetwork
-from dlvr_plugin.core.system import has_usable_gpu
+from dlvr_plugin.core.run_devices import gpus_of_run
 from dlvr_plugin.weights.pretrained import check_one_source
 
 
@@ -57,7 +57,7 @@ class WeightsSpec:
         Args:
             weights: Path to the weights. None loads the published weights, downloading them if they are not cached.
             random_weights: Whether to use seeded random weights. The metric's values are then not valid scores.
-            device: Device to compute on. None selects this process's GPU if available.
+            device: Device to compute on. None selects this process's GPU if the run may use one.
             **settings: Settings that select the network.
 
         Raises:
@@ -67,7 +67,7 @@ class WeightsSpec:
             InvalidValueError: If the arguments conflict.
         """
         file = str(weights) if weights else None
-        return load_network(self, file, random_weights, device, tuple(sorted(settings.items())))
+        return load_network(self, file, random_weights, device or _default_device(), tuple(sorted(settings.items())))
 
     def check(self, *, weights: str | None = None, random_weights: bool = False, **settings: Any) -> str | None:
         """Check that the weights are usable, without downloading them. Takes the same arguments as ``load``.
@@ -89,15 +89,18 @@ class WeightsSpec:
         return {name: options[name] for name in self.arguments if name in options}
 
 
+def _default_device() -> str:
+    # Use an explicit index, because validation computes metrics in threads, which default to the first GPU.
+    return f'cuda:{int(os.environ.get("LOCAL_RANK", 0)) % count}' if (count := gpus_of_run()) else 'cpu'
+
+
 @functools.cache
 def load_network(
     spec: WeightsSpec, weights: str | None, random_weights: bool, device: str | None, settings: tuple[Any, ...]
 ) -> MetricNetwork:
     """Build and cache a metric network. See ``WeightsSpec.load`` for the arguments."""
     check_one_source(spec.label, weights, random_weights)
-    if device is None:
-        # Use an explicit index, because validation computes metrics in threads, which default to the first GPU.
-        device = f'cuda:{os.environ.get("LOCAL_RANK", 0)}' if has_usable_gpu() else 'cpu'
+    device = device or _default_device()
     network = spec.build(weights=weights, random_weights=random_weights, device=device, **dict(settings))
     if not network.is_published:
         get_root_logger().warning(f'{spec.label} is not using the published weights: {network.origin}.')

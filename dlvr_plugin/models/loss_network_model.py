@@ -164,7 +164,8 @@ class LossNetworkModel(HostWithLossNetwork):
 
     @torch.no_grad()
     def _restore_without_graph(self, lq: Tensor) -> Any:
-        net_g = self.get_bare_model(self.net_g)
+        # DataParallel spreads the batch over its GPUs. DDP would only add a synchronization.
+        net_g = self.net_g if isinstance(self.net_g, torch.nn.DataParallel) else self.get_bare_model(self.net_g)
         net_g.eval()
         output = net_g(lq[:, 0] if self.generator_type == 'image' and lq.dim() == 5 else lq)
         net_g.train()

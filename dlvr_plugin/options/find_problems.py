@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 from typing import Any
 
+from dlvr_plugin.core.system import unused_gpu_problem
 from dlvr_plugin.core.typed_values import show_number
 from dlvr_plugin.options.loss_checks import find_drowned_losses, find_loop_arguments
 from dlvr_plugin.options.problems import KeyPath, OptionsError, Problem, dotted, format_report
@@ -36,7 +37,7 @@ def _find_wrong_numbers(opt: Mapping[str, Any], num_gpu: int | None) -> Iterator
     wanted = opt.get('num_gpu')
     if num_gpu is not None and isinstance(wanted, int) and wanted > num_gpu:
         advice = f'only {num_gpu}. Set it to {num_gpu} or auto' if num_gpu else 'no GPU. Set it to 0 or auto'
-        yield ('num_gpu',), f'is {wanted}, but this machine has {advice}.'
+        yield ('num_gpu',), f'is {wanted}, but this machine has {advice}. {unused_gpu_problem()}'.strip()
     limit = max(_MAX_WORKERS_PER_CORE * (os.cpu_count() or 1), _WORKERS_ALWAYS_ALLOWED)
     for phase, dataset in (opt.get('datasets') or {}).items():
         if (number := dataset.get('num_worker_per_gpu') or 0) > limit:

@@ -7,11 +7,11 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-import torch
 import torch.distributed as dist
 from basicsr.utils import dist_util, set_random_seed
 
 from dlvr_plugin.core.errors import StopRequested
+from dlvr_plugin.core.run_devices import gpus_of_run, request_gpus, resolve_devices
 from dlvr_plugin.options.arguments import DEBUG_FREQ, add_run_arguments, check_launcher
 from dlvr_plugin.options.find_problems import check_options, find_warnings
 from dlvr_plugin.options.given_options import GivenOptions
@@ -67,17 +67,15 @@ def complete_options(
         OptionsError: The options are invalid.
     """
     notes = resolve_output_paths(document.value, root) + find_existing_lmdbs(document.value)
+    request_gpus(document.value.get('num_gpu'))
     # With a launcher, the launcher determines the number of processes, one per GPU.
-    num_gpu = torch.cuda.device_count() if launcher == 'none' else None
-    opt = check_options(document, is_train=is_train, num_gpu=num_gpu)
+    opt = check_options(document, is_train=is_train, num_gpu=gpus_of_run() if launcher == 'none' else None)
     given = GivenOptions(document, opt)
     _start_processes(opt, launcher)
     _seed(opt)
     opt['auto_resume'], opt['is_train'] = False, is_train
     if is_debugged and not opt['name'].startswith('debug'):
         opt['name'] = f'debug_{opt["name"]}'
-    if opt['num_gpu'] == 'auto':
-        opt['num_gpu'] = torch.cuda.device_count()
     for phase, dataset in opt['datasets'].items():
         dataset['phase'] = phase.split('_')[0]
         if 'scale' in opt:
@@ -85,7 +83,7 @@ def complete_options(
     _set_folders(opt, root, is_train)
     if notes:
         opt['notes'] = notes
-    if warnings := find_warnings(document, is_train=is_train):
+    if warnings := resolve_devices(opt) + find_warnings(document, is_train=is_train):
         opt['warnings'] = warnings
     return opt, given
 

@@ -258,18 +258,10 @@ def prefetch(
     loader: DataLoader, opt: Mapping[str, Any]
 ) -> tuple[dict[str, Any] | None, Generator[dict[str, Any], None, None]]:
     """Start the prefetcher selected by ``prefetch_mode``. Return the first batch and a generator over all batches."""
-    check_prefetch_mode(opt)
     on_gpu = opt['datasets']['train'].get('prefetch_mode') == 'cuda'
     prefetcher = CUDAPrefetcher(loader, opt) if on_gpu else CPUPrefetcher(loader)
     first = prefetcher.next()
     return first, _batches(prefetcher, first)
-
-
-def check_prefetch_mode(opt: Mapping[str, Any]) -> None:
-    """Raise InvalidValueError if a training run prefetches to a GPU that does not exist."""
-    mode = opt['is_train'] and (opt['datasets'].get('train') or {}).get('prefetch_mode')
-    if mode == 'cuda' and not torch.cuda.is_available():
-        raise InvalidValueError('datasets.train.prefetch_mode is cuda, but no GPU is available. Set it to ~.')
 
 
 def describe_loader_error(error: Exception) -> str:

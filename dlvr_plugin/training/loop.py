@@ -12,8 +12,8 @@ from torch.utils.tensorboard import SummaryWriter
 from dlvr_plugin.core.errors import DivergenceError
 from dlvr_plugin.core.filesystem.run_folder import RunFolder
 from dlvr_plugin.core.log import log_start, set_up_log
+from dlvr_plugin.core.run_devices import describe_devices
 from dlvr_plugin.core.stop_request import StopRequest
-from dlvr_plugin.core.system import name_device
 from dlvr_plugin.evaluation.validation import validate
 from dlvr_plugin.training.capabilities import capabilities_of
 from dlvr_plugin.training.determinism import chosen_algorithms
@@ -58,7 +58,7 @@ def train(opt: dict[str, Any], opt_file: str, given: GivenOptions) -> None:
                 if tb_folder is not None:
                     # Purge events that a killed run logged after its last checkpoint, since those iterations repeat.
                     tb_logger = SummaryWriter(str(tb_folder), purge_step=done + 1 if folder.goes_on else None)
-            get_root_logger().info(f'Training on {name_device(training.model.device)}.')
+            get_root_logger().info(describe_devices(opt, opt['train'].get('accum_iter') or 1))
             try:
                 while state := TrainingLoop(training, tb_logger, stop_request).run():
                     val_loaders = training.val_loaders

@@ -1,11 +1,13 @@
-"""Applies ``train.freeze_g`` before a model wraps its generator for several GPUs and builds its optimizer."""
+"""Applies ``train.freeze_g`` and the memory format before a model wraps its generator and builds its optimizer."""
 
 import functools
 from typing import Any
 
+import torch
 from basicsr.models.base_model import BaseModel
 from torch import nn
 
+from dlvr_plugin.training.capabilities import capabilities_of
 from dlvr_plugin.training.freezing import freeze_generator
 
 
@@ -19,6 +21,9 @@ def install() -> None:
     def model_to_device(self: BaseModel, net: nn.Module, *args: Any, **kwargs: Any) -> Any:
         if vars(self).get('net_g') is net:
             freeze_generator(self)
+            opt = getattr(self, 'opt', {})
+            if opt.get('dist') and opt.get('is_train') and 'train.channels_last' in capabilities_of(opt).loop_options:
+                net.to(memory_format=torch.channels_last)  # type: ignore[call-overload]  # DDP records the strides
         return original(self, net, *args, **kwargs)
 
     BaseModel.model_to_device = model_to_device

@@ -10,6 +10,7 @@ from basicsr.utils import dist_util
 
 from dlvr_plugin.basicsr_integration.patch import Patch
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.run_devices import gpus_of_run
 
 _PORTS = range(15000, 29000)  # below PyTorch's default and the ports that Linux assigns by itself
 
@@ -18,7 +19,7 @@ def init_dist_pytorch(backend: str = 'nccl', **kwargs: Any) -> None:
     """Initialize the process group from the environment variables that torchrun sets.
 
     Args:
-        backend: The backend to use with GPUs. Without a GPU or without NCCL, as on Windows, gloo is used.
+        backend: The backend to use with GPUs. On a CPU or without NCCL, as on Windows, gloo is used.
         **kwargs: Passed to ``torch.distributed.init_process_group``.
 
     Raises:
@@ -30,7 +31,7 @@ def init_dist_pytorch(backend: str = 'nccl', **kwargs: Any) -> None:
             f'--launcher pytorch requires torchrun, but these environment variables are not set: {", ".join(missing)}. '
             'Use scripts/dist_train.sh, or torchrun --nproc_per_node=N -m dlvr_plugin.train ...'
         )
-    num_gpus = torch.cuda.device_count()
+    num_gpus = gpus_of_run()
     if num_gpus == 0 or (backend == 'nccl' and not dist.is_nccl_available()):
         backend = 'gloo'
     if num_gpus:
@@ -67,7 +68,7 @@ def init_dist_slurm(backend: str = 'nccl', port: int | None = None) -> None:
         WORLD_SIZE=env['SLURM_NTASKS'],
         RANK=env['SLURM_PROCID'],
         # With --gpus-per-task, each task sees only its own GPU.
-        LOCAL_RANK=str(int(env.get('SLURM_LOCALID', env['SLURM_PROCID'])) % max(torch.cuda.device_count(), 1)),
+        LOCAL_RANK=str(int(env.get('SLURM_LOCALID', env['SLURM_PROCID'])) % max(gpus_of_run(), 1)),
     )
     try:
         init_dist_pytorch(backend)

@@ -8,12 +8,13 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-import torch
+import yaml
 
 from dlvr_plugin.basicsr_integration.scripts.plugin_options import uses_plugin
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.requirements import explain_missing_package
+from dlvr_plugin.core.run_devices import gpus_of_run
 from dlvr_plugin.options.find_problems import check_options, find_problems, is_training, refuse
 from dlvr_plugin.options.given_options import GivenOptions
 from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
@@ -110,12 +111,30 @@ def warn_of_wrong_arguments(opt: Mapping[str, Any]) -> None:
             get_logger().warning(f'{key} has no effect. With --force_yml, write {key.replace(".", ":")}=VALUE.')
 
 
-def report_option_problems(argv: Sequence[str]) -> None:
-    """Log the problems in the option file and the overrides of a script that has failed."""
+def _read_arguments(argv: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(add_help=False, exit_on_error=False)
     parser.add_argument('-opt')
     parser.add_argument('--force_yml', nargs='*', default=[])
-    args, _ = parser.parse_known_args(argv)
+    return parser.parse_known_args(argv)[0]
+
+
+def read_num_gpu(argv: Sequence[str]) -> object:
+    """Return ``num_gpu`` before BasicSR's parser resolves it and starts the launcher, or None if it is unknown."""
+    with suppress(argparse.ArgumentError, OSError, UnicodeError, yaml.YAMLError):  # BasicSR reports these
+        args = _read_arguments(argv)
+        forced = [
+            value for key, _, value in (each.partition('=') for each in args.force_yml) if key.strip() == 'num_gpu'
+        ]
+        if not forced and args.opt and Path(args.opt).is_file():  # a pipe can be read only once
+            content = yaml.load(Path(args.opt).read_bytes(), yaml.BaseLoader)  # accepts a fork's own tags
+            forced = [content.get('num_gpu')] if isinstance(content, dict) else []
+        return yaml.safe_load(str(forced[-1])) if forced else None
+    return None
+
+
+def report_option_problems(argv: Sequence[str]) -> None:
+    """Log the problems in the option file and the overrides of a script that has failed."""
+    args = _read_arguments(argv)
     if args.opt is None:
         return
     try:
@@ -123,7 +142,7 @@ def report_option_problems(argv: Sequence[str]) -> None:
         Path(args.opt).read_text(encoding=None)  # BasicSR accepts fewer encodings
         force(document, args.force_yml)
         if uses_plugin(document.value):
-            num_gpu = None if torch.cuda.device_count() else 0  # BasicSR runs with fewer GPUs, but not with none
+            num_gpu = None if gpus_of_run() else 0  # BasicSR runs with fewer GPUs, but not with none
             check_options(document, is_train=is_training(document.value), num_gpu=num_gpu)
     except UnicodeDecodeError as error:
         get_logger().error(f'BasicSR cannot decode {args.opt} as {error.encoding}. Save it as plain ASCII text.')

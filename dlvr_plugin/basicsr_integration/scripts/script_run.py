@@ -21,6 +21,7 @@ from dlvr_plugin.basicsr_integration.scripts.command_line import (
     adapt_argument,
     check_training_file,
     read_forced_sections,
+    read_num_gpu,
     report_option_problems,
     warn_of_wrong_arguments,
 )
@@ -48,6 +49,7 @@ from dlvr_plugin.core.basicsr_api import get_logger, hash_source, source_of
 from dlvr_plugin.core.command import explain_environment, report_error
 from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.log import open_script_log
+from dlvr_plugin.core.run_devices import describe_devices, request_gpus, resolve_devices
 from dlvr_plugin.core.run_resources import RUN_RESOURCES, close_with_caller
 from dlvr_plugin.core.system import LESS_MEMORY, is_out_of_memory
 from dlvr_plugin.core.user_modules import load_user_classes
@@ -60,7 +62,6 @@ from dlvr_plugin.options.output_paths import resolve_output_paths
 from dlvr_plugin.training.capabilities import Capabilities, decide_capabilities
 from dlvr_plugin.training.determinism import chosen_algorithms
 from dlvr_plugin.training.freezing import finish_freezing
-from dlvr_plugin.training.loaders import check_prefetch_mode
 from dlvr_plugin.training.progress import init_wandb_logger
 from dlvr_plugin.training.step_errors import explaining_step_errors, report_broadcasts
 from dlvr_plugin.weights.held_losses import log_recipes
@@ -94,6 +95,7 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
     RUN_RESOURCES.callback(restore_functions, script)
     _patch_basicsr(script)
     root = choose_root(script_root)
+    request_gpus(read_num_gpu(sys.argv[1:]))
     with accepting_lists_of_roots():
         parsed = parse(str(root))
     opt, *rest = parsed if isinstance(parsed, tuple) else (parsed,)
@@ -105,11 +107,11 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
     if rest:
         read_forced_sections(opt, forced := getattr(rest[0], 'force_yml', None) or [])
         apply_given_root(opt, rest[0].opt, forced)
+    warnings = resolve_devices(opt)
     load_user_classes(opt.get('imports') or ())
     capabilities = RUN_RESOURCES.enter_context(_inspect_script(opt, pipeline).in_effect())
     if capabilities.has_safeguards:  # a fork may parse its options in a function that returns at once
         close_with_caller(pipeline)
-        check_prefetch_mode(opt)
     reject_ignored_options(opt, capabilities)
     if 'get_root_logger' in script:
         script['get_root_logger'] = _Adapter(open_script_log, script['get_root_logger'])
@@ -119,12 +121,12 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
     if capabilities.loop_options or uses_plugin(opt):
         notes = resolve_output_paths(opt, root) + find_existing_lmdbs(opt)
         disable_clip_caches(opt)
-        run = _ScriptRun(opt, capabilities, notes=notes)
+        run = _ScriptRun(opt, capabilities, notes=notes, warnings=warnings)
         if capabilities.has_safeguards:
             run.guard(TolerantOptions(rest[0], root, is_train=opt['is_train']))
         run.adapt(script)
     elif 'build_model' in script:
-        script['build_model'] = _Adapter(_build_plain_model, script['build_model'])
+        script['build_model'] = _Adapter(_build_plain_model, script['build_model'], warnings=warnings)
     return (opt, *rest) if isinstance(parsed, tuple) else opt
 
 
@@ -160,8 +162,11 @@ def _choose_default_weights(opt: dict[str, Any]) -> None:
         opt['prefer_ema'] = False
 
 
-def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any]) -> Any:
+def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any], *, warnings: Sequence[str] = ()) -> Any:
     """Build the model as the script would. Even a file without the plugin's classes may hold a self-training loss."""
+    for warning in warnings:
+        get_logger().warning(warning)
+    get_logger().info(describe_devices(opt))
     log_skipped()
     warn_of_wrong_arguments(opt)
     if opt['is_train']:
@@ -183,16 +188,25 @@ class _ScriptRun:
         opt: The parsed options.
         capabilities: The record of this run.
         notes: Lines for the log, which does not exist yet.
+        warnings: Warnings for the log.
     """
 
-    def __init__(self, opt: dict[str, Any], capabilities: Capabilities, *, notes: Sequence[str] = ()) -> None:
+    def __init__(
+        self,
+        opt: dict[str, Any],
+        capabilities: Capabilities,
+        *,
+        notes: Sequence[str] = (),
+        warnings: Sequence[str] = (),
+    ) -> None:
         self._opt, self._notes, self._capabilities = opt, notes, capabilities
         self._val_loaders: list[Any] = []
-        self._warnings: list[str] = []
+        self._warnings = list(warnings)
         self._training: GuardedTraining | None = None
 
     def guard(self, given: TolerantOptions) -> None:
         """Add the safeguards, which rely on the order of the calls in BasicSR's unmodified scripts."""
+        given.warnings += self._warnings  # it appends to this list on resuming
         self._warnings, loop_options = given.warnings, self._capabilities.loop_options
         self._warnings += lock_run_folder(self._opt, RUN_RESOURCES)
         if self._opt['is_train']:

@@ -34,11 +34,10 @@ def add_parser(commands: Any) -> None:
 
 def run(args: argparse.Namespace) -> int:
     """Check each file and print its problems. Return 1 if there are any problems, and 0 otherwise."""
-    import torch
-
     from dlvr_plugin.basicsr_integration import apply_patches
     from dlvr_plugin.basicsr_integration.patches import speedups
     from dlvr_plugin.core.project_root import project_root
+    from dlvr_plugin.core.system import count_usable_gpus
     from dlvr_plugin.options.find_problems import check_options, find_warnings, is_training
     from dlvr_plugin.options.output_paths import resolve_output_paths
     from dlvr_plugin.options.problems import OptionsError
@@ -59,7 +58,7 @@ def run(args: argparse.Namespace) -> int:
             sys.stdout.writelines(f'WARNING: {each}\n' for each in find_warnings(document, is_train=is_train))
             if args.no_files:
                 resolve_output_paths(document.value, project_root())
-                check_options(document, is_train=is_train, num_gpu=torch.cuda.device_count())
+                check_options(document, is_train=is_train, num_gpu=count_usable_gpus())
             else:
                 errors += _dry_run_errors(document, project_root(), mismatches)
         except OptionsError as error:

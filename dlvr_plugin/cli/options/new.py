@@ -213,8 +213,7 @@ def _scale_of(gt: Path, lq: Path) -> int:
 
 def _find_data_problem(path: Path, net: 'nn.Module | None') -> str | None:
     """Open the datasets of a generated option file, run the starting model on them, and return the first problem."""
-    import torch
-
+    from dlvr_plugin.core.system import has_usable_gpu
     from dlvr_plugin.data import ClipDataset, ClipTestDataset
     from dlvr_plugin.options.yaml_reader import read_file
     from dlvr_plugin.training.starting_point import check_starting_point
@@ -226,7 +225,7 @@ def _find_data_problem(path: Path, net: 'nn.Module | None') -> str | None:
         held_out = ClipTestDataset({**options['datasets']['val'], 'scale': options['scale']}).folders
         if unused := [name for name in options['datasets']['train']['exclude_clips'] if name not in held_out]:
             LOG.warning(f'{path} excludes {len(unused)} clip(s) that are too short or too small, such as {unused[0]}.')
-        start = check_starting_point(options, net.cuda() if net is not None and torch.cuda.is_available() else net)
+        start = check_starting_point(options, net.cuda() if net is not None and has_usable_gpu() else net)
     except UserError as error:
         return str(error)
     finally:

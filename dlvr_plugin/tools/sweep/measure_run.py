@@ -16,6 +16,7 @@ from dlvr_plugin.core.filesystem.files import write_atomic
 from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_inside
 from dlvr_plugin.core.filesystem.removal import is_temporary, remove_own
 from dlvr_plugin.core.filesystem.stamps import has_stamp
+from dlvr_plugin.core.system import has_usable_gpu
 from dlvr_plugin.evaluation.compared_clips import ComparedClips, pair_clips
 from dlvr_plugin.evaluation.evaluation_file import Evaluation, format_json
 from dlvr_plugin.evaluation.evaluation_run import EvaluationRun
@@ -122,7 +123,9 @@ def _remove_results(folder: Path) -> None:
 def _evaluate(sweep: Sweep, case: Case, run: Run, iteration: int | None) -> Evaluation:
     section = dataset_options(sweep, run)
     measure, protocol = sweep.measure, Protocol(**sweep.measure.protocol)
-    device = torch.device('cuda') if torch.cuda.is_available() else None
+    device = (
+        torch.device('cuda') if test_options(sweep, run, iteration).get('num_gpu') != 0 and has_usable_gpu() else None
+    )
     networks: dict[str, MetricNetwork] = {}
     for name in measure.metrics:
         networks |= load_network(protocol.specify(METRICS[name]), measure, protocol, str(device or 'cpu'))

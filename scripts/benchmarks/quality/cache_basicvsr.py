@@ -18,6 +18,7 @@ from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import CheckpointError, DataError
 from dlvr_plugin.core.filesystem.files import atomic_folder, write_atomic
 from dlvr_plugin.core.filesystem.regular_files import hash_file
+from dlvr_plugin.core.system import has_usable_gpu
 from dlvr_plugin.evaluation.journal import digest_of
 from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
 from dlvr_plugin.weights.checkpoint import read_weights
@@ -30,7 +31,7 @@ SMALLEST = 33 * SCALE  # the flow network requires inputs larger than 32 pixels
 
 def cache_clips(weights: Path, clips: Path, target: Path, *, restored: bool = False) -> None:
     """Downsample each clip with the bicubic kernel, and save its features and its RGB frames with channels last."""
-    net, device = CachedBasicVSR(), 'cuda' if torch.cuda.is_available() else 'cpu'
+    net, device = CachedBasicVSR(), 'cuda' if has_usable_gpu() else 'cpu'
     try:
         net.load_state_dict(read_weights(weights))
     except RuntimeError as error:

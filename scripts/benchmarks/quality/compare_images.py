@@ -24,6 +24,7 @@ from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.progress_bar import progress_bar
+from dlvr_plugin.core.system import has_usable_gpu
 from dlvr_plugin.inference.loading import load_model
 from dlvr_plugin.metrics.dists_network import DistsDistance
 from dlvr_plugin.metrics.lpips_distance import LpipsDistance
@@ -117,7 +118,7 @@ def main() -> int:
     """Parse the arguments and run the comparison."""
     parser = comparison_parser(__doc__)
     parser.add_argument('--gt', type=Path, nargs='+', required=True, help='one folder of images per test set')
-    device = 'cuda' if torch.cuda.is_available() else 'cpu'
+    device = 'cuda' if has_usable_gpu() else 'cpu'
     parser.add_argument('--device', default=device, help='PyTorch device (default: cuda if available)')
     args = parser.parse_args()
     return exit_code_of(lambda: compare(args))

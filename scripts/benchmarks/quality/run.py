@@ -101,11 +101,11 @@ def main() -> int:
     enter_checkout(args)
     if (jobs := min(args.jobs, len(args.tasks))) > 1:
         os.environ.setdefault('OMP_NUM_THREADS', str(max((os.cpu_count() or 1) // jobs, 1)))
-    import torch  # only now, because PyTorch reads the number of threads and the visible GPUs once
-
+    # Only now, because PyTorch reads the number of threads and the visible GPUs once.
     from dlvr_plugin.core.command import exit_code_of
+    from dlvr_plugin.core.system import has_usable_gpu
 
-    args.device = args.device or ('cuda' if torch.cuda.is_available() else 'cpu')
+    args.device = args.device or ('cuda' if has_usable_gpu() else 'cpu')
 
     def run() -> int:
         _fetch(args)

@@ -10,7 +10,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-import torch
 import yaml
 from artifacts import phase_variation
 from clean_photos import HOST
@@ -24,6 +23,7 @@ from tasks import DATA, TASKS, ClipSet
 from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.filesystem.files import atomic_folder
+from dlvr_plugin.core.system import has_usable_gpu
 from dlvr_plugin.data.preparation.build import write_clip
 from dlvr_plugin.evaluation.evaluation_run import EvaluationRun
 from dlvr_plugin.evaluation.protocol import Protocol
@@ -95,5 +95,5 @@ if __name__ == '__main__':
     parser.add_argument('--mirror', default=HOST, metavar='URL', help=f'host with the same paths as {HOST}')
     add_shared_flags(parser)
     enter_checkout(args := parser.parse_args(namespace=argparse.Namespace(mode='test')))
-    args.device = args.device or ('cuda' if torch.cuda.is_available() else 'cpu')
+    args.device = args.device or ('cuda' if has_usable_gpu() else 'cpu')
     sys.exit(exit_code_of(lambda: run(args)))
