@@ -199,11 +199,10 @@ def test_script_diagnoses_a_dataset_and_closes_it_after_the_failure(pipeline, re
         ('train:ema_decay=0.99', 0, '98% of the EMA'),
         ('train:warmup_iter=20', 0, 'over half of the 2'),
         ('train:freeze_g=true', 1, 'all_but_reconstruction'),
-        ('datasets:train:prefetch_mode=cuda', 1, 'no GPU is available'),
+        ('datasets:train:prefetch_mode=cuda', 0, 'Ignoring datasets.train.prefetch_mode'),
     ],
 )
-def test_unsuitable_option_is_named(entry_point, opt, host_log, monkeypatch, override, code, text):
-    monkeypatch.setattr(torch.cuda, 'is_available', bool)
+def test_unsuitable_option_is_named(entry_point, opt, host_log, override, code, text):
     assert entry_point(opt, '--force_yml', override) == code
     assert any(text in line for line in host_log)
 

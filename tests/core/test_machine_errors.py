@@ -27,6 +27,11 @@ ERRORS = {
 }
 
 
+@pytest.fixture(autouse=True)
+def _no_real_cards(monkeypatch):
+    monkeypatch.setattr('dlvr_plugin.core.machine_errors.find_cards', list)
+
+
 @pytest.mark.parametrize(('text', 'fix'), ERRORS.items(), ids=range(len(ERRORS)))
 def test_commands_and_basicsr_scripts_report_the_fix(text, fix, host_log, monkeypatch):
     error, misattributed = RuntimeError(text), InvalidValueError('The generator does not accept this input.')

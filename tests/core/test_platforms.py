@@ -178,11 +178,13 @@ def no_cuda(monkeypatch):
 @pytest.mark.usefixtures('no_cuda')
 def test_unused_gpu_warning_suggests_reinstalling_pytorch(monkeypatch, host_log):
     monkeypatch.setattr(platforms.shutil, 'which', lambda name: name if name == 'nvidia-smi' else None)
+    monkeypatch.delenv('CUDA_VISIBLE_DEVICES', raising=False)
+    monkeypatch.setattr(system, 'find_cards', list)
     monkeypatch.setattr(torch.version, 'cuda', None)
     assert system.choose_device(None, '--devices') == 'cpu'
-    assert 'pip uninstall torch' in host_log[-1]
-    assert 'pip uninstall torch' in system.name_device(torch.device('cpu'))
-    with pytest.raises(InvalidValueError, match='--devices cuda .*pip uninstall torch'):
+    assert 'pip uninstall -y torch' in host_log[-1]
+    assert 'pip uninstall -y torch' in system.name_device(torch.device('cpu'))
+    with pytest.raises(InvalidValueError, match='(?s)--devices cuda .*pip uninstall -y torch'):
         system.choose_device('cuda', '--devices')
 
 

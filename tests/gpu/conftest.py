@@ -1,4 +1,4 @@
-"""Runs functions in a process that has a GPU: a real one if available, and otherwise a simulated one."""
+"""Runs functions in a process that has a GPU: a real one with DLVR_TEST_GPU=1, and otherwise a simulated one."""
 
 import multiprocessing
 from concurrent.futures import ProcessPoolExecutor
@@ -7,6 +7,7 @@ import pytest
 import torch
 
 IS_REAL = torch.cuda.is_available()
+CAN_SIMULATE = hasattr(getattr(torch.utils, 'backend_registration', None), '_setup_privateuseone_for_python_backend')
 
 
 def prepare(is_real):
@@ -20,8 +21,7 @@ def prepare(is_real):
 @pytest.fixture(scope='package', params=['real GPU' if IS_REAL else 'simulated GPU'])
 def on_gpu():
     """A function that calls a module-level function in that process, and returns its result."""
-    hooks = getattr(torch.utils, 'backend_registration', None)
-    if not IS_REAL and not hasattr(hooks, '_setup_privateuseone_for_python_backend'):
+    if not (IS_REAL or CAN_SIMULATE):
         pytest.skip(f'requires a GPU, because PyTorch {torch.__version__} cannot simulate one')
     with ProcessPoolExecutor(1, multiprocessing.get_context('spawn'), prepare, (IS_REAL,)) as pool:
         yield lambda function, *args: pool.submit(function, *args).result()

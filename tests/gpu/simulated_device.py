@@ -1,4 +1,4 @@
-"""A simulated NVIDIA GPU: tensors report ``cuda:0``, compute on the CPU, and follow CUDA's rules.
+"""Simulated NVIDIA GPUs: tensors report ``cuda:N``, compute on the CPU, and follow CUDA's rules.
 
 ``install()`` cannot be undone, so it must run in a subprocess. The tensors belong to a PrivateUse1 backend, because
 autograd needs a driver for CUDA tensors.
@@ -6,12 +6,14 @@ autograd needs a driver for CUDA tensors.
 The simulation catches operands on different devices, ``numpy()`` on a GPU tensor, CPU generators, and fused Adam with
 mismatched layouts. It counts operators and synchronizations, roughly imitates autocast, and has the pooling bug of
 PyTorch 2.13 and older. It cannot catch other bugs of real kernels, or problems with streams, memory, speed or NCCL.
+
+The folder ``machine`` runs whole commands on these GPUs. With SIM_REPORT=1, each process prints the GPUs that it used.
 """
 
+import atexit
 import os
 import sys
 import threading
-import traceback
 from collections import Counter
 from contextlib import nullcontext
 from types import SimpleNamespace
@@ -19,9 +21,11 @@ from types import SimpleNamespace
 import torch
 from torch.overrides import TorchFunctionMode
 from torch.utils._python_dispatch import TorchDispatchMode, return_and_correct_aliasing
-from torch.utils._pytree import tree_leaves, tree_map
+from torch.utils._pytree import tree_leaves, tree_map, tree_map_only
 
 launches, waits = Counter(), Counter()  # by operator, and by the line that makes the CPU wait for the GPU
+used_gpus, _owners, _current = set(), set(), threading.local()
+_card = SimpleNamespace(has_kernels=True)
 
 _NO_KERNEL = ('empty', 'new_empty', 'detach', '_unsafe_view', 'set_', 'resize_', '_local_scalar_dense')
 _READS = {'_local_scalar_dense', 'equal', 'nonzero', 'masked_select', '_unique2'}
@@ -82,7 +86,7 @@ class _Names(TorchFunctionMode):
     def __torch_function__(self, function, types, args=(), kwargs=None):
         name = getattr(function, '__name__', '')
         if name == 'cuda':
-            return args[0].to('sim:0', non_blocking=(kwargs or {}).get('non_blocking', False))
+            return args[0].to(_renamed('cuda'), non_blocking=(kwargs or {}).get('non_blocking', False))
         if name == '__set__' and function.__self__ is torch._C.TensorBase.data and isinstance(args[0], GpuTensor):
             args[0].host = args[1].host
         if name not in ('device', '_parse_to'):
@@ -94,8 +98,18 @@ class _Names(TorchFunctionMode):
 
 
 def _renamed(value):
-    is_cuda = isinstance(value, (str, torch.device)) and str(value).startswith('cuda')
-    return torch.device('sim', torch.device(value).index or 0) if is_cuda else value
+    if not (isinstance(value, (str, torch.device)) and str(value).startswith('cuda')):
+        return value
+    return torch.device('sim', _current_device() if (index := torch.device(value).index) is None else index)
+
+
+def _current_device():
+    return getattr(_current, 'index', 0)
+
+
+def _set_device(device):
+    _current.index = device if isinstance(device, int) else torch.device(device).index or 0
+    used_gpus.add(_current.index)
 
 
 class _Factories(TorchDispatchMode):
@@ -132,9 +146,19 @@ def _run(op, args, kwargs):
     return return_and_correct_aliasing(op, args, kwargs, result) if op.is_view else result
 
 
+def _check_machine(op):
+    _owners.add(os.getpid())
+    if len(_owners) > 1:
+        raise RuntimeError('Cannot re-initialize CUDA in forked subprocess.')
+    if not (_card.has_kernels or op.is_view or op._opname.startswith((*_NO_KERNEL, '_to_copy', 'copy_'))):
+        raise RuntimeError('CUDA error: no kernel image is available for execution on the device')
+
+
 def _check(op, args, kwargs, on_cpu, gpus, index):
     """Raise the errors that CUDA would raise, and record the synchronizations."""
     name = op._opname
+    used_gpus.update(gpus or {index})
+    _check_machine(op)
     if name in ('_to_copy', 'copy_'):
         if (on_cpu or index is None) and not (kwargs.get('non_blocking') or args[2:] == (True,)):
             _wait('copy')
@@ -158,12 +182,17 @@ def _check(op, args, kwargs, on_cpu, gpus, index):
 
 
 def _wait(reason):
-    frame = next(f for f in traceback.extract_stack()[::-1] if '/torch/' not in f.filename and f.filename != __file__)
-    waits[f'{os.path.basename(frame.filename)}:{frame.lineno} {reason}'] += 1
+    frame = sys._getframe()
+    while frame.f_back and any(part in frame.f_code.co_filename for part in ('/torch/', '/simulated_')):
+        frame = frame.f_back
+    waits[f'{os.path.basename(frame.f_code.co_filename)}:{frame.f_lineno} {reason}'] += 1
 
 
 def _compute(op, args, kwargs):
     """Run an operator on the CPU, with the bug of pytorch/pytorch#188344."""
+    if op._opname.startswith('convolution') and args[0].element_size() == args[1].element_size() == 2:
+        result = op(*tree_map_only(torch.Tensor, torch.Tensor.float, args), **kwargs)  # 16 bits are slow on most CPUs
+        return tree_map_only(torch.Tensor, lambda each: each.to(args[0].dtype), result)
     is_padded_pooling = op._opname == 'avg_pool2d_backward' and any(args[4])
     if is_padded_pooling and torch._prims_common.suggest_memory_format(args[1]) == torch.channels_last:
         return _faulty_pooling_backward(*args).contiguous(memory_format=torch.channels_last)
@@ -189,21 +218,25 @@ def _enter_thread():
     _Factories().__enter__()
 
 
-def install():
-    """Make a simulated GPU available in this thread, and in all threads that start later."""
+def install(count=1, *, has_kernels=True):
+    """Make simulated GPUs available in this thread, and in all threads that start later."""
+    _card.has_kernels = has_kernels
+    if os.environ.get('SIM_REPORT'):
+        atexit.register(lambda: sys.stdout.write(f'Used GPUs: {sorted(used_gpus)}\n'))
     torch.utils.backend_registration._setup_privateuseone_for_python_backend('sim')
     torch.sim.get_rng_state = torch.sim.set_rng_state = lambda *args: None  # random numbers come from the CPU
     stream = SimpleNamespace(wait_stream=lambda other: None)
     answers = {
-        'is_available': True, 'device_count': 1, 'current_device': 0, 'is_bf16_supported': True,
-        'get_device_name': 'simulated', 'get_device_capability': (9, 0), 'get_arch_list': ['sm_90'],
+        'is_available': True, 'device_count': count, 'is_bf16_supported': True,
+        'get_device_name': 'simulated', 'get_device_capability': (9 if has_kernels else 6, 0),
         'mem_get_info': (2**33, 2**33), 'memory_allocated': 0, 'max_memory_allocated': 2**20,
         'is_current_stream_capturing': False, 'get_rng_state_all': [], 'Stream': stream, 'current_stream': stream,
-        'stream': nullcontext(),
+        'stream': nullcontext(), 'get_arch_list': ['sm_90'],
     }  # fmt: skip
-    ignored = ('_lazy_init', 'set_device', 'empty_cache', 'reset_peak_memory_stats', 'manual_seed_all', 'synchronize')
+    ignored = ('_lazy_init', 'empty_cache', 'reset_peak_memory_stats', 'manual_seed_all', 'synchronize')
     for name, answer in {**answers, **dict.fromkeys(ignored)}.items():
         setattr(torch.cuda, name, lambda *args, answer=answer, **kwargs: answer)
+    torch.cuda.current_device, torch.cuda.set_device = _current_device, _set_device
     torch.accelerator.is_available = lambda: False  # keeps DataLoader and the optimizers away from the driver
     for module in ('torch.optim.optimizer', 'torch.utils._foreach_utils'):
         sys.modules[module]._foreach_supported_types.append(GpuTensor)

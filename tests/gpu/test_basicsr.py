@@ -61,3 +61,20 @@ def run_checkpoint(path, name):
 def test_video_network_matches_mmagic(on_gpu, tmp_path, name):
     found = on_gpu(run_checkpoint, save_mmagic(tmp_path / 'net.pth', name), name)
     assert found == pytest.approx(REFERENCE[name]['output'], abs=2e-3)
+
+
+def warp(device):
+    """Return the result, its gradient and the number of times that the CPU waited for the GPU."""
+    from basicsr.archs.arch_util import flow_warp
+
+    from tests.gpu.simulated_device import waits
+
+    x, flow = (each.to(device) for each in (torch.arange(210.0).view(2, 3, 5, 7).sin(), torch.arange(140.0).cos() * 3))
+    waits.clear()
+    warped = flow_warp(x, flow.requires_grad_().view(2, 5, 7, 2), padding_mode='border')
+    count = waits.total()
+    return warped.detach().cpu(), torch.autograd.grad(warped.sum(), flow)[0].cpu(), count
+
+
+def test_flow_warp_matches_basicsr_without_waiting_for_the_gpu(on_gpu):
+    torch.testing.assert_close(on_gpu(warp, 'cuda'), warp('cpu'))

@@ -24,7 +24,10 @@ def launch(monkeypatch):
     monkeypatch.setattr(torch.cuda, 'set_device', Mock())
 
     def launch(variables, gpus=0, **options):
-        with patch.dict(os.environ, variables, clear=True), patch('torch.cuda.device_count', lambda: gpus):
+        with (
+            patch.dict(os.environ, variables, clear=True),
+            patch('dlvr_plugin.core.run_devices.count_usable_gpus', lambda: gpus),
+        ):
             dist_util._init_dist_slurm('nccl', **options)
             return dict(os.environ)
 
