@@ -10,6 +10,7 @@ from dlvr_plugin.basicsr_integration.patches import speedups
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.platforms import keep_freed_memory
 from dlvr_plugin.core.project_root import project_root
+from dlvr_plugin.core.run_devices import requesting_gpus
 from dlvr_plugin.core.run_resources import RUN_RESOURCES
 from dlvr_plugin.options.parse import parse_options, process_group
 from dlvr_plugin.training.capabilities import decide_capabilities
@@ -56,6 +57,7 @@ def train_pipeline(root_path: str | Path, argv: Sequence[str] | None = None) -> 
     with process_group(), RUN_RESOURCES:
         opt, args = parse_options(root_path, is_train=True, argv=argv)
         RUN_RESOURCES.enter_context(decide_capabilities(opt).in_effect())
+        RUN_RESOURCES.enter_context(requesting_gpus(opt['num_gpu']))
         train({**opt, 'root_path': str(root_path)}, args.opt, args.given)
 
 

@@ -19,7 +19,8 @@ def main() -> None:
     if (build := fitting_build(cards)) is None:
         print(f'WARNING: {describe_fix(cards)} The plugin will run on the CPU.', file=sys.stderr)
     elif build != BUILDS[0] or sys.platform == 'win32':  # PyPI's build for Windows has no GPU support
-        print(f'Installing the CUDA {build.cuda} build of PyTorch, which fits this GPU and its driver.', flush=True)
+        fit = 'this GPU and its driver' if cards[0].capability else 'this driver, but no card before the GTX 900 series'
+        print(f'Installing the CUDA {build.cuda} build of PyTorch, which fits {fit}.', flush=True)
         if subprocess.call([sys.executable, '-m', 'pip', 'install', *sys.argv[1:], *build.pip_arguments]):
             print(
                 f"WARNING: That failed, and PyPI's build will only use the CPU. {describe_fix(cards)}", file=sys.stderr

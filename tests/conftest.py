@@ -19,7 +19,6 @@ import torch
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.basicsr_integration.patches import speedups
 from dlvr_plugin.clips.clip_folders import log_once
-from dlvr_plugin.core import run_devices
 from dlvr_plugin.core.program import freeze_objects, garbage_collection_paused
 from dlvr_plugin.metrics.weights import load_network
 
@@ -31,7 +30,7 @@ _REMEDIES = {
     'mmcv': "pip install --editable '.[mmcv]'",
     'wandb': "pip install --editable '.[wandb]'",
     'ffmpeg': "pip install --editable '.[vmaf]'",
-    'GPU': 'DLVR_TEST_GPU=1 pytest -m slow tests/gpu tests/training/test_on_gpu.py, with an NVIDIA GPU',
+    'GPU': 'DLVR_TEST_GPU=1 pytest -m "" tests/gpu tests/training/test_on_gpu.py, with an NVIDIA GPU',
     'root': 'use a non-root user',
     'DLVR_TEST_DATA': 'see "Test data" in .github/CONTRIBUTING.md',
 }
@@ -101,12 +100,6 @@ def skip_lines(reasons: Counter[str]) -> list[str]:
         remedy = next((how for part, how in _REMEDIES.items() if part in reason), None)
         lines.append(f'{count} skipped: {reason}.' + (f' To run: {remedy}.' if remedy else ''))
     return lines
-
-
-@pytest.fixture(autouse=True)
-def _no_requested_gpus():
-    """Forget ``num_gpu`` of the previous test, which may have parsed options without running them."""
-    run_devices._request.clear()
 
 
 @pytest.fixture(autouse=True)

@@ -23,10 +23,13 @@ def convert_to_channels_last(net: nn.Module) -> None:
     On a GPU, ``nn.AvgPool2d`` layers with padding, as in EDVR's TSA fusion, still receive the default format. Their
     channels-last gradient is wrong on CUDA up to PyTorch 2.13 (pytorch/pytorch#188344).
     """
-    net.to(memory_format=torch.channels_last)  # type: ignore[call-overload]
+    for tensor in (*net.parameters(), *net.buffers()):
+        if tensor.ndim == 4:  # Module.to fails for 3-D convolutions
+            tensor.data = tensor.data.to(memory_format=torch.channels_last)
     for layer in net.modules():
-        if isinstance(layer, nn.AvgPool2d) and layer.padding not in (0, (0, 0)):
+        if isinstance(layer, nn.AvgPool2d) and layer.padding not in (0, (0, 0)) and not hasattr(layer, '_dlvr_hook'):
             layer.register_forward_pre_hook(_default_format_on_gpu)
+            vars(layer)['_dlvr_hook'] = True
 
 
 def _default_format_on_gpu(layer: nn.Module, inputs: tuple[Tensor, ...]) -> tuple[Tensor, ...]:

@@ -6,7 +6,7 @@ import torch
 
 from dlvr_plugin.core.errors import with_causes
 from dlvr_plugin.core.names import shorten
-from dlvr_plugin.core.torch_builds import Card, describe_fix, find_cards
+from dlvr_plugin.core.torch_builds import Card, describe_fix, find_cards, fitting_build
 
 PYTORCH_BUILDS = 'https://pytorch.org/get-started/locally'
 
@@ -54,8 +54,10 @@ def explain_unsupported_gpu(error: BaseException) -> str:
         return ''
     count = torch.cuda.device_count() if torch.cuda.is_available() else 0
     visible = (Card(None, major + minor / 10) for major, minor in map(torch.cuda.get_device_capability, range(count)))
-    cards = find_cards() or list(visible)
+    cards = [] if torch.version.hip else find_cards() or list(visible)
     fix = describe_fix(cards) if cards else f'Install a matching build from {PYTORCH_BUILDS}. Old cards need CUDA 12.6.'
+    if cards and (build := fitting_build(cards)) and build.cuda == re.sub(r'^13\..*', '13.0', torch.version.cuda or ''):
+        fix = 'It fits the newest card. Hide older cards with CUDA_VISIBLE_DEVICES, and rebuild any CUDA extensions.'
     return f'This build of PyTorch {torch.__version__} does not support the GPU ({match[0]}). {fix}'
 
 

@@ -4,6 +4,7 @@ import functools
 import logging
 import os
 import re
+import sys
 
 import torch
 
@@ -41,23 +42,29 @@ def name_device(device: torch.device) -> str:
     return 'the CPU as the options specify, although a GPU is available' if torch.cuda.is_available() else 'the CPU'
 
 
-def count_usable_gpus() -> int:
+def count_usable_gpus(limit: int = sys.maxsize) -> int:
     """Return the number of CUDA devices, from device 0 on, that work with the driver and the PyTorch build."""
-    count = torch.cuda.device_count() if torch.cuda.is_available() else 0  # device_count ignores the driver's version
+    # device_count ignores the driver's version.
+    count = min(torch.cuda.device_count(), limit) if torch.cuda.is_available() else 0
     return next((index for index in range(count) if _kernel_problem(index)), count)
 
 
 def has_usable_gpu() -> bool:
     """Return True if the default CUDA device is usable."""
-    return count_usable_gpus() > 0
+    return count_usable_gpus(1) > 0
 
 
 @functools.cache
 def _kernel_problem(index: int) -> str:
     """Return the cause and the fix if PyTorch cannot run kernels on a GPU. ``is_available`` only checks the driver."""
     major, minor = torch.cuda.get_device_capability(index)
+    if index and torch.cuda.get_device_capability(0) == (major, minor):
+        return _kernel_problem(0)
     # Kernels also run on later minor versions. This check avoids a CUDA context, which occupies GPU memory.
-    if any(f'sm_{major}{earlier}' in torch.cuda.get_arch_list() for earlier in range(minor + 1)):
+    names = {f'sm_{major}{earlier}' for earlier in range(minor + 1)}
+    if torch.version.hip:
+        names = {getattr(torch.cuda.get_device_properties(index), 'gcnArchName', '').partition(':')[0]}
+    if names.intersection(torch.cuda.get_arch_list()):
         return ''
     try:
         torch.ones(1, device=f'cuda:{index}').item()

@@ -4,6 +4,7 @@ Source: RELEASE.md of pytorch/pytorch, and NVIDIA's "CUDA Compatibility" guide (
 """
 
 import functools
+import importlib.util
 import platform
 import re
 import subprocess
@@ -33,6 +34,8 @@ class Build(NamedTuple):
     def supports(self, card: Card) -> bool:
         """Return True unless a known property of the card or of this Python rules the build out."""
         is_arm = platform.machine() == 'aarch64'
+        if _is_jetson():
+            return False
         if self.cuda == '11.8' and (is_arm or sys.version_info >= (3, 14)):  # its last release is PyTorch 2.7
             return False
         has_kernels = card.capability is None or (8.0 if is_arm else self.oldest) <= card.capability <= self.newest
@@ -58,6 +61,10 @@ BUILDS = (
 )
 
 
+def _is_jetson() -> bool:
+    return 'tegra' in platform.release()
+
+
 @functools.cache
 def find_cards() -> list[Card]:
     """Return the cards that ``nvidia-smi`` lists, or none if it is missing or fails."""
@@ -78,10 +85,14 @@ def fitting_build(cards: Sequence[Card]) -> Build | None:
 
 def describe_fix(cards: Sequence[Card]) -> str:
     """Return the commands that install the fitting build in this environment, or the reason why no build fits."""
+    if _is_jetson():
+        return "On a Jetson, install NVIDIA's PyTorch build for your JetPack version."
     if build := fitting_build(cards):
-        pip = functools.partial(format_command, sys.executable, '-m', 'pip')
-        commands = pip('uninstall', '-y', 'torch', 'torchvision'), pip('install', *build.pip_arguments)
-        return '\n  '.join([f'To install the CUDA {build.cuda} build, run:', *commands]) + '\n'
+        commands = [['pip', 'uninstall', '-y', 'torch', 'torchvision'], ['pip', 'install', *build.pip_arguments]]
+        commands[:0] = [] if importlib.util.find_spec('pip') else [['ensurepip']]  # as in the environments of uv
+        lines = [format_command(sys.executable, '-m', *words) for words in commands]
+        hint = ' (in PowerShell, start each line with &)' * lines[0].startswith('"')
+        return '\n  '.join([f'To install the CUDA {build.cuda} build, run{hint}:', *lines]) + '\n'
     if build := fitting_build([card._replace(driver=None) for card in cards]):
         return (
             f'No supported PyTorch build runs on NVIDIA driver {cards[0].driver}. Update it to {build.driver} or later.'

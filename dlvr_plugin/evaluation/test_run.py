@@ -14,7 +14,7 @@ from dlvr_plugin.core.errors import DataError, InvalidValueError
 from dlvr_plugin.core.filesystem.run_folder import RunFolder
 from dlvr_plugin.core.log import log_start, set_up_log, shows_next_steps
 from dlvr_plugin.core.platforms import format_command
-from dlvr_plugin.core.run_devices import describe_devices
+from dlvr_plugin.core.run_devices import describe_devices, requesting_gpus
 from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.data.clip_frames import disable_clip_caches
 from dlvr_plugin.data.dataset_checks import build_checked_dataset
@@ -41,7 +41,7 @@ def test(opt: dict[str, Any], given: Refuses) -> None:
         StopRequested: If a signal interrupts the test.
     """
     torch.backends.cudnn.benchmark = True
-    with RunFolder(opt) as folder:
+    with RunFolder(opt) as folder, requesting_gpus(opt['num_gpu']):
         log_start(opt)
         model, loaders = prepare_test(opt, given)
         folder.take(resumes=False)

@@ -36,7 +36,7 @@ def find_problems(
 def _find_wrong_numbers(opt: Mapping[str, Any], num_gpu: int | None) -> Iterator[tuple[KeyPath, str]]:
     wanted = opt.get('num_gpu')
     if num_gpu is not None and isinstance(wanted, int) and wanted > num_gpu:
-        advice = f'only {num_gpu}. Set it to {num_gpu} or auto' if num_gpu else 'no GPU. Set it to 0 or auto'
+        advice = f'only {num_gpu}. Set it to {num_gpu} or auto' if num_gpu else 'no usable GPU. Set it to 0 or auto'
         yield ('num_gpu',), f'is {wanted}, but this machine has {advice}. {unused_gpu_problem()}'.strip()
     limit = max(_MAX_WORKERS_PER_CORE * (os.cpu_count() or 1), _WORKERS_ALWAYS_ALLOWED)
     for phase, dataset in (opt.get('datasets') or {}).items():

@@ -11,7 +11,7 @@ import torch.distributed as dist
 from basicsr.utils import dist_util, set_random_seed
 
 from dlvr_plugin.core.errors import StopRequested
-from dlvr_plugin.core.run_devices import gpus_of_run, request_gpus, resolve_devices
+from dlvr_plugin.core.run_devices import gpus_of_run, requesting_gpus, resolve_devices
 from dlvr_plugin.options.arguments import DEBUG_FREQ, add_run_arguments, check_launcher
 from dlvr_plugin.options.find_problems import check_options, find_warnings
 from dlvr_plugin.options.given_options import GivenOptions
@@ -67,11 +67,11 @@ def complete_options(
         OptionsError: The options are invalid.
     """
     notes = resolve_output_paths(document.value, root) + find_existing_lmdbs(document.value)
-    request_gpus(document.value.get('num_gpu'))
-    # With a launcher, the launcher determines the number of processes, one per GPU.
-    opt = check_options(document, is_train=is_train, num_gpu=gpus_of_run() if launcher == 'none' else None)
-    given = GivenOptions(document, opt)
-    _start_processes(opt, launcher)
+    with requesting_gpus(document.value.get('num_gpu')):
+        # With a launcher, the launcher determines the number of processes, one per GPU.
+        opt = check_options(document, is_train=is_train, num_gpu=gpus_of_run() if launcher == 'none' else None)
+        given = GivenOptions(document, opt)
+        _start_processes(opt, launcher)
     _seed(opt)
     opt['auto_resume'], opt['is_train'] = False, is_train
     if is_debugged and not opt['name'].startswith('debug'):
@@ -83,7 +83,7 @@ def complete_options(
     _set_folders(opt, root, is_train)
     if notes:
         opt['notes'] = notes
-    if warnings := resolve_devices(opt) + find_warnings(document, is_train=is_train):
+    if warnings := resolve_devices(opt, opt['num_gpu']) + find_warnings(document, is_train=is_train):
         opt['warnings'] = warnings
     return opt, given
 

@@ -9,6 +9,7 @@ from typing import Any
 
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.log import muted
+from dlvr_plugin.core.run_devices import requesting_gpus
 from dlvr_plugin.evaluation.test_run import prepare_test
 from dlvr_plugin.evaluation.validation import validate
 from dlvr_plugin.options.error_context import naming_sections
@@ -33,7 +34,7 @@ def try_run(document: Document, root: Path, *, is_train: bool | None = None) -> 
         UserError: If the run cannot start. The message includes the location in the option file.
     """
     is_train = is_training(document.value) if is_train is None else is_train
-    with muted():
+    with muted(), requesting_gpus(document.value.get('num_gpu')):
         if is_train:
             with _prepared_training(document, root):
                 return
@@ -42,7 +43,12 @@ def try_run(document: Document, root: Path, *, is_train: bool | None = None) -> 
 
 def try_training(document: Document, root: Path) -> StartingPoint:
     """Like ``try_run`` for a training run, but also check that its starting weights fit its data."""
-    with muted(), _prepared_training(document, root) as training, training.precision.suspended():
+    with (
+        muted(),
+        requesting_gpus(document.value.get('num_gpu')),
+        _prepared_training(document, root) as training,
+        training.precision.suspended(),
+    ):
         model, opt = training.model, training.given.values
         files = {key: value for key, value in training.opt['datasets']['train'].items() if isinstance(value, str)}
         opt['datasets']['train'].update(files)  # a missing LMDB may have been replaced by its counterpart
@@ -57,7 +63,7 @@ def measure_step(document: Document, root: Path) -> float:
     ``try_run`` for the arguments and exceptions.
     """
     workers = document.value['datasets']['train']['num_worker_per_gpu']
-    with muted(), _prepared_training(document, root) as training:
+    with muted(), requesting_gpus(document.value.get('num_gpu')), _prepared_training(document, root) as training:
         next(training.batches)  # skip the first batch, which is already loaded
         start = time.perf_counter()
         batch = next(training.batches)
@@ -69,7 +75,7 @@ def measure_step(document: Document, root: Path) -> float:
 
 def measure_validation(document: Document, root: Path) -> float:
     """Measure the duration of one pass over the datasets of a test file in seconds. See ``try_run``."""
-    with muted():
+    with muted(), requesting_gpus(document.value.get('num_gpu')):
         model, loaders = prepare_test(*_complete(document, root, is_train=False))
         start = time.perf_counter()
         for loader in loaders:

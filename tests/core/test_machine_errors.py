@@ -10,6 +10,7 @@ from dlvr_plugin.basicsr_integration.scripts import script_run
 from dlvr_plugin.core import system
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.run_devices import gpus_of_run, requesting_gpus, resolve_devices
 from dlvr_plugin.options.error_context import naming_sections
 from tests.warm_python import run_python
 
@@ -89,6 +90,8 @@ def gpu(monkeypatch):
     monkeypatch.setattr(torch.cuda, 'device_count', lambda: 1)
     monkeypatch.setattr(torch.cuda, 'get_arch_list', lambda: ['sm_75', 'sm_80', 'sm_86', 'sm_120', 'compute_120'])
 
+    monkeypatch.setattr(torch.version, 'cuda', '13.0')
+
     def install(capability, error):
         monkeypatch.setattr(torch.cuda, 'get_device_capability', lambda index: capability)
         monkeypatch.setattr(torch, 'ones', Mock(side_effect=error))
@@ -115,3 +118,41 @@ def test_unsupported_gpu_falls_back_to_cpu_unless_it_is_requested(gpu, capabilit
 def test_supported_gpu_is_selected(gpu, capability, error):
     gpu(capability, error)
     assert system.choose_device(None, '--devices') == system.choose_device('cuda', '--devices') == 'cuda'
+
+
+@pytest.mark.parametrize(
+    ('parsed', 'wanted', 'expected'), [(1, 'auto', 0), (1, None, 0), ('auto', 'auto', 0), (0, 0, 0)]
+)
+def test_automatic_count_excludes_an_unsupported_gpu(gpu, parsed, wanted, expected):
+    gpu((6, 1), RuntimeError(NO_KERNEL))
+    assert len(resolve_devices(opt := {'num_gpu': parsed}, wanted)) == (wanted != 0)
+    assert opt['num_gpu'] == expected
+
+
+def test_choice_of_a_fork_is_kept_and_a_request_ends_with_its_run(gpu, monkeypatch):
+    gpu((8, 6), None)
+    assert (resolve_devices(opt := {'num_gpu': 0}, 'auto'), opt) == ([], {'num_gpu': 0})
+    optimizer = torch.optim.Adam([torch.zeros(1, requires_grad=True)])
+    monkeypatch.setattr(torch.cuda, 'is_current_stream_capturing', pytest.fail)
+    monkeypatch.setattr(torch.accelerator, 'current_stream', pytest.fail)
+    with requesting_gpus(0):
+        optimizer.step()
+        assert gpus_of_run() == 0
+    assert gpus_of_run() == 1
+
+
+def test_equal_gpus_are_probed_once(gpu, monkeypatch):
+    gpu((13, 0), None)
+    monkeypatch.setattr(torch.cuda, 'device_count', lambda: 8)
+    assert (system.count_usable_gpus(), torch.ones.call_count) == (8, 1)
+
+
+def test_one_unsupported_gpu_rules_out_data_parallel(gpu, monkeypatch):
+    gpu(None, RuntimeError(NO_KERNEL))
+    monkeypatch.setattr(torch.version, 'cuda', '13.2')
+    monkeypatch.setattr(torch.cuda, 'device_count', lambda: 3)
+    monkeypatch.setattr(torch.cuda, 'get_device_capability', [(12, 0), (12, 0), (6, 1)].__getitem__)
+    (warning,) = resolve_devices(opt := {'num_gpu': 3}, 'auto')
+    assert (opt['num_gpu'], 'skip GPU 2' in warning, 'pip' in warning) == (1, True, False)
+    with pytest.raises(InvalidValueError, match='num_gpu is 2'):
+        resolve_devices({'num_gpu': 2}, 2)

@@ -13,10 +13,14 @@ from basicsr.archs import build_network
 from tests.basicsr_integration import conftest
 from tests.basicsr_integration.test_manual import RECIPES, SIDE, prepare, run_script, smaller_network
 from tests.cli.restore_files import decoded, write_model, write_video
-from tests.gpu.conftest import CAN_SIMULATE
+from tests.gpu.conftest import CAN_SIMULATE, IS_REAL
 from tests.helpers import REPOSITORY, read_options, tiny_options, write_options
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not CAN_SIMULATE, reason='requires a newer PyTorch')]
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(IS_REAL or not CAN_SIMULATE, reason='requires the simulation'),
+    pytest.mark.posix('shell'),
+]
 python = conftest.python  # a fixture
 LEARNED = 'options/train/BasicVSR/train_BasicVSR_REDS_LearnedLoss.yml'
 PAPER = 'options/train/EDVR/train_EDVR_M_x4_SR_REDS4_DiscriminativeSpace.yml'
@@ -123,7 +127,7 @@ def test_unusable_gpu_is_skipped_unless_it_is_requested(on, tiny, machine, modul
 @pytest.mark.parametrize('module', ENTRY_POINTS)
 def test_run_on_the_cpu_never_uses_the_gpu(on, tiny, module):
     output = on(1, '-m', module, '-opt', tiny, '--force_yml', 'num_gpu=0', ranks=2)
-    assert 'the CPU in each of 2 processes' in output
+    assert 'the CPU (num_gpu: 0) in each of 2 processes' in output
     assert set(re.findall(r'Used GPUs: (\[.*?\])', output)) == {'[]'}
 
 

@@ -3,10 +3,10 @@
 import functools
 from typing import Any
 
-import torch
 from basicsr.models.base_model import BaseModel
 from torch import nn
 
+from dlvr_plugin.archs.memory_format import convert_to_channels_last
 from dlvr_plugin.training.capabilities import capabilities_of
 from dlvr_plugin.training.freezing import freeze_generator
 
@@ -23,7 +23,7 @@ def install() -> None:
             freeze_generator(self)
             opt = getattr(self, 'opt', {})
             if opt.get('dist') and opt.get('is_train') and 'train.channels_last' in capabilities_of(opt).loop_options:
-                net.to(memory_format=torch.channels_last)  # type: ignore[call-overload]  # DDP records the strides
+                convert_to_channels_last(net)  # DDP records the strides
         return original(self, net, *args, **kwargs)
 
     BaseModel.model_to_device = model_to_device

@@ -11,6 +11,7 @@ from basicsr.utils import dist_util
 from dlvr_plugin.basicsr_integration.patch import Patch
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.run_devices import gpus_of_run
+from dlvr_plugin.core.system import unused_gpu_problem
 
 _PORTS = range(15000, 29000)  # below PyTorch's default and the ports that Linux assigns by itself
 
@@ -39,7 +40,7 @@ def init_dist_pytorch(backend: str = 'nccl', **kwargs: Any) -> None:
         if local_rank >= num_gpus:
             raise InvalidValueError(
                 f'Local rank {local_rank} has no GPU: found only {num_gpus} GPU(s) on this node. Set --nproc_per_node '
-                f'to at most {num_gpus}.'
+                f'to at most {num_gpus}. {unused_gpu_problem()}'.strip()
             )
         torch.cuda.set_device(local_rank)
     dist.init_process_group(backend=backend, **kwargs)

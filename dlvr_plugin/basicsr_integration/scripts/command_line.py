@@ -113,7 +113,7 @@ def warn_of_wrong_arguments(opt: Mapping[str, Any]) -> None:
 
 def _read_arguments(argv: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(add_help=False, exit_on_error=False)
-    parser.add_argument('-opt')
+    parser.add_argument('-opt', '--opt')
     parser.add_argument('--force_yml', nargs='*', default=[])
     return parser.parse_known_args(argv)[0]
 

@@ -49,7 +49,7 @@ from dlvr_plugin.core.basicsr_api import get_logger, hash_source, source_of
 from dlvr_plugin.core.command import explain_environment, report_error
 from dlvr_plugin.core.errors import UserError
 from dlvr_plugin.core.log import open_script_log
-from dlvr_plugin.core.run_devices import describe_devices, request_gpus, resolve_devices
+from dlvr_plugin.core.run_devices import describe_devices, requesting_gpus, resolve_devices
 from dlvr_plugin.core.run_resources import RUN_RESOURCES, close_with_caller
 from dlvr_plugin.core.system import LESS_MEMORY, is_out_of_memory
 from dlvr_plugin.core.user_modules import load_user_classes
@@ -95,8 +95,7 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
     RUN_RESOURCES.callback(restore_functions, script)
     _patch_basicsr(script)
     root = choose_root(script_root)
-    request_gpus(read_num_gpu(sys.argv[1:]))
-    with accepting_lists_of_roots():
+    with accepting_lists_of_roots(), requesting_gpus(num_gpu := read_num_gpu(sys.argv[1:])):
         parsed = parse(str(root))
     opt, *rest = parsed if isinstance(parsed, tuple) else (parsed,)
     check_launcher(is_distributed=opt['dist'])
@@ -107,7 +106,8 @@ def start_run(parse: Callable[[str], Any], script_root: str | Path, pipeline: Fr
     if rest:
         read_forced_sections(opt, forced := getattr(rest[0], 'force_yml', None) or [])
         apply_given_root(opt, rest[0].opt, forced)
-    warnings = resolve_devices(opt)
+    warnings = resolve_devices(opt, num_gpu)
+    RUN_RESOURCES.enter_context(requesting_gpus(opt.get('num_gpu')))
     load_user_classes(opt.get('imports') or ())
     capabilities = RUN_RESOURCES.enter_context(_inspect_script(opt, pipeline).in_effect())
     if capabilities.has_safeguards:  # a fork may parse its options in a function that returns at once

@@ -37,7 +37,7 @@ def run(args: argparse.Namespace) -> int:
     from dlvr_plugin.basicsr_integration import apply_patches
     from dlvr_plugin.basicsr_integration.patches import speedups
     from dlvr_plugin.core.project_root import project_root
-    from dlvr_plugin.core.system import count_usable_gpus
+    from dlvr_plugin.core.system import count_usable_gpus, unused_gpu_problem
     from dlvr_plugin.options.find_problems import check_options, find_warnings, is_training
     from dlvr_plugin.options.output_paths import resolve_output_paths
     from dlvr_plugin.options.problems import OptionsError
@@ -56,6 +56,8 @@ def run(args: argparse.Namespace) -> int:
             load_classes_of(document, args.imports)
             is_train = is_training(document.value)
             sys.stdout.writelines(f'WARNING: {each}\n' for each in find_warnings(document, is_train=is_train))
+            if document.value.get('num_gpu') == 'auto' and (problem := unused_gpu_problem()):
+                mismatches.append(problem)
             if args.no_files:
                 resolve_output_paths(document.value, project_root())
                 check_options(document, is_train=is_train, num_gpu=count_usable_gpus())

@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 import torch
 
 from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.system import choose_device
 
 Share = Callable[[int], Mapping[str, str]]  # maps a slot index to the environment variables that limit its resources
 
@@ -25,6 +26,8 @@ def find_gpus(text: str | None) -> list[str]:
     if missing := [part for part in numbers if int(part) >= count]:
         detected = f'{count} GPU(s), numbered from 0' if count else 'no GPUs'
         raise InvalidValueError(f'--gpus {text}: GPU {missing[0]} does not exist. PyTorch detects {detected}.')
+    for part in numbers:
+        choose_device(f'cuda:{int(part)}', '--gpus')  # the runs would otherwise fall back to the CPU
     visible = os.environ.get('CUDA_VISIBLE_DEVICES')
     names = visible.split(',') if visible else [str(number) for number in range(count)]
     return [names[int(part)].strip() for part in numbers]

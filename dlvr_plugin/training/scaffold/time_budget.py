@@ -67,7 +67,7 @@ def fit_hours(make_texts: Texts, hours: float, root: Path) -> Size:
     Raises:
         UserError: The clips cannot be used for training.
     """
-    device, machine = name_device(torch.device('cuda' if has_usable_gpu() else 'cpu')), _machine_settings()
+    device, machine = _device_name(), _machine_settings()
     found: Size | None = None
     for size in _SIZES:
         get_root_logger().info(f'Benchmarking a network with {size.num_feat} feature channels on {device}.')
@@ -134,7 +134,7 @@ def fit_length(
     def measure(length: Length) -> float:
         return _measure(*next(iter(make_texts(length).items())), root)
 
-    get_root_logger().info('Benchmarking training and validation.')
+    get_root_logger().info(f'Benchmarking training and validation on {_device_name()}.')
     full = Length(**_machine_settings())
     texts = make_texts(full)
     validation = _fit_validation(hours, _measure_frame(texts, root), full.validations)
@@ -218,6 +218,10 @@ def _describe_duration(hours: float, seconds: float) -> str:
 def _log_plan(iters: int, time: str) -> None:
     log = get_root_logger().warning if _OVER_BUDGET in time else get_root_logger().info
     log(f'With {iters:,} iterations and validation, {time.rstrip("; ")}.')
+
+
+def _device_name() -> str:
+    return name_device(torch.device('cuda' if has_usable_gpu() else 'cpu')).rstrip('.')
 
 
 def _machine_settings() -> dict[str, Any]:

@@ -20,6 +20,10 @@ def test_parallel_runs_split_cores_and_gpus(monkeypatch):
 
 def test_gpu_indices_respect_cuda_visible_devices(monkeypatch):
     monkeypatch.setattr('torch.cuda.device_count', lambda: 2)
+    monkeypatch.setattr('dlvr_plugin.core.system._kernel_problem', lambda index: '')
+    with pytest.raises(InvalidValueError, match='--gpus cuda:0'):  # counted, but the driver does not start
+        find_gpus('0')
+    monkeypatch.setattr('torch.cuda.is_available', lambda: True)
     monkeypatch.delenv('CUDA_VISIBLE_DEVICES', raising=False)
     assert find_gpus(None) == []
     assert find_gpus('1, 0') == ['1', '0']
