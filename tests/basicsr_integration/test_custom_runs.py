@@ -24,6 +24,7 @@ from tests.conftest import make_clip
 from tests.helpers import make_lmdb, make_lq, write_options
 from tests.own_classes import forgetting_classes
 from tests.training.runs import assert_equal, go_back_to
+from tests.warm_python import run_python
 
 pytestmark = pytest.mark.extended
 
@@ -229,6 +230,28 @@ def test_run_under_nohup_ignores_a_hangup():
         signal.raise_signal(signal.SIGHUP)
     signal.signal(signal.SIGHUP, before)
     assert not request.is_seen
+
+
+HANGUP = """
+import os, signal
+from dlvr_plugin.core.stop_request import StopRequest
+signal.signal(signal.SIGHUP, signal.SIG_DFL)  # the tests may run under nohup
+window, terminal = os.openpty()
+os.dup2(terminal, {descriptor})
+with StopRequest():
+    os.close(window)
+    signal.raise_signal(signal.SIGHUP)
+    os.write(1, b'progress')
+    os.write(2, b'progress')
+"""
+
+
+@pytest.mark.posix('terminals')
+@pytest.mark.parametrize('descriptor', [1, 2])
+def test_printing_survives_a_closed_terminal_and_still_reaches_a_file(descriptor):
+    done = run_python(['-c', HANGUP.format(descriptor=descriptor)])
+    assert done.returncode == 0, done.stderr
+    assert 'progress' in done.stdout + done.stderr
 
 
 def test_swinirs_broken_checkpointing_is_named(entry_point, opt, host_log):

@@ -88,6 +88,13 @@ def test_frozen_leading_layers_keep_no_activations_and_the_log_counts_the_rest(h
     assert [each.grad_fn for each in inputs] == [None, None]
 
 
+def test_reconstruction_layer_with_a_second_name_is_trained():
+    net, opt = build_network(EDVR), {'is_train': True, 'network_g': EDVR, 'train': {'freeze_g': HEAD}}
+    net.alias = net.conv_last
+    freeze_generator(SimpleNamespace(opt=opt, net_g=net, get_bare_model=lambda net: net))
+    assert (net.conv_first.weight.requires_grad, net.conv_last.weight.requires_grad) == (False, True)
+
+
 def test_frozen_batch_norm_keeps_its_statistics():
     net = frozen(GENERATORS['DBN']).train()
     net(torch.rand(1, 5, 3, 16, 16))

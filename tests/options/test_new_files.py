@@ -234,3 +234,19 @@ def test_time_budget_config_limits_model_and_batch_size_to_memory(here, monkeypa
 def test_unsupported_scale_error_suggests_finetune_flag(here, host_log):
     assert main(['options', 'new', 'mine', '--gt', 'GT', '--scale', '8']) == 1
     assert '--finetune' in host_log[-1]
+
+
+@pytest.mark.parametrize(
+    ('scale', 'flags', 'code', 'text'),
+    [
+        (2, ['--scale', '4'], 0, 'Using the scale 2 of the pairs'),
+        (2, ['--scale', '3'], 0, 'Ignoring --scale 3'),
+        (8, [], 1, 'The scale of the pairs must be between'),
+    ],
+)
+def test_scale_that_comes_from_the_pairs_is_reported(here, host_log, scale, flags, code, text):
+    for clip in 'ab':
+        make_clip(here / 'large' / clip, 7, (64, 64))
+        make_clip(here / 'small' / clip, 7, (64 // scale, 64 // scale))
+    assert main(['options', 'new', 'mine', '--gt', 'large', '--lq', 'small', *flags]) == code
+    assert any(text in line for line in host_log)

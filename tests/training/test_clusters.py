@@ -5,12 +5,14 @@ import signal
 import subprocess
 import sys
 from contextlib import suppress
+from unittest.mock import patch
 
 import pytest
 import torch.distributed as dist
 
 from dlvr_plugin.core.errors import DataError, StopRequested
 from dlvr_plugin.options.parse import process_group
+from dlvr_plugin.training import torchrun
 from tests.helpers import REPOSITORY, tiny_options, write_options
 from tests.training.runs import TIMEOUT, finish, start_together, wait_for_text
 
@@ -69,3 +71,12 @@ def test_checkpoint_is_saved_when_launcher_receives_sigusr1(clip_root, tmp_path)
     assert 'Traceback' not in (tmp_path / 'run.log').read_text()
     (state,) = (tmp_path / 'experiments/tiny/training_states').glob('*.state')
     assert 2 <= int(state.stem) < 500
+
+
+@pytest.mark.skipif(not hasattr(torchrun.run.LaunchConfig, 'shutdown_timeout'), reason='the limit is fixed')
+@pytest.mark.parametrize(('variables', 'seconds'), [({}, 600), ({'TORCH_ELASTIC_SHUTDOWN_TIMEOUT': '5'}, 5)])
+def test_launcher_gives_its_workers_time_to_save(monkeypatch, tmp_path, variables, seconds):
+    monkeypatch.setattr(sys, 'argv', ['torchrun', '--log-dir', str(tmp_path), 'train.py'])
+    with patch.dict(os.environ, variables, clear=True), patch.object(torchrun.run, 'elastic_launch') as launch:
+        assert torchrun.main() == 0
+    assert launch.call_args.kwargs['config'].shutdown_timeout == seconds

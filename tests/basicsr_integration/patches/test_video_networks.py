@@ -63,6 +63,15 @@ def test_basicvsrpp_that_was_trained_without_alignment_still_loads(tmp_path):
         assert_close(dict(each.state_dict()), weights)
 
 
+@pytest.mark.parametrize('is_train', [False, True])
+def test_basicvsrpp_gets_random_alignment_layers_only_for_training(tmp_path, is_train):
+    net = build_network(PLUS_PLUS)
+    weights = {key: value for key, value in net.state_dict().items() if 'deform' not in key}
+    torch.save({'params': weights}, path := tmp_path / 'net.pth')
+    BaseModel({'num_gpu': 0, 'is_train': is_train, 'path': {}}).load_network(net, path, strict=False)
+    assert net.is_with_alignment == bool(net.deform_align) == is_train
+
+
 def test_basicvsrpp_loads_in_a_program_without_patches(tmp_path):
     torch.save(build_network(PLUS_PLUS).state_dict(), tmp_path / 'net.pth')
     code = 'import sys; from dlvr_plugin.inference.loading import *\n'
