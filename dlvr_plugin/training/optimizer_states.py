@@ -4,7 +4,6 @@ A model can derive any setting from any option, and can change it during trainin
 optimizers are therefore compared with the settings that the saved run was built with, not with its latest ones.
 """
 
-import itertools
 from collections.abc import Collection, Mapping
 from copy import deepcopy
 from typing import Any
@@ -16,46 +15,20 @@ from torch.optim import Optimizer
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.core.log import muted
+from dlvr_plugin.core.registries import is_of_plugin
 from dlvr_plugin.training.frozen_gradients import weights_of
+from dlvr_plugin.training.optimizer_setups import (
+    TENSOR_KEYS,
+    Setup,
+    describe_optimizers,
+    differs,
+    is_scheduled_by,
+    plain,
+)
 from dlvr_plugin.training.resume import advance_schedules, check_optimizers
 
-Setup = dict[str, Any]
-"""One newly built optimizer in plain values: its ``type``, tensor ``names``, ``groups`` and ``schedule``."""
-_RATES, _TENSORS = {'lr', 'initial_lr'}, {'params', 'param_names'}
+_RATES = {'lr', 'initial_lr'}
 _SHIFTS_SCHEDULE = {'train.warmup_iter', 'train.init_t_iters'}
-
-
-def describe_optimizers(model: Any) -> list[Setup]:
-    """Describe the optimizers of a newly built model. Tensors outside the model's modules are numbered."""
-    names, count = dict[Any, str](), itertools.count()
-    for attribute, module in sorted(vars(model).items(), key=lambda item: item[0] != 'net_g'):
-        for name, weight in model.get_bare_model(module).named_parameters() if isinstance(module, nn.Module) else ():
-            names.setdefault(weight, f'{attribute}.{name}'.replace('._orig_mod', ''))  # added by torch.compile
-    return [
-        {
-            'type': type(each).__name__,
-            'names': [names.get(weight) or str(next(count)) for weight in weights_of(each)],
-            'groups': [
-                {key: _plain(group[key]) for key in group if key not in _TENSORS} for group in each.param_groups
-            ],
-            'schedule': _plain([own for own in model.schedulers if getattr(own, 'optimizer', each) is each]),
-        }
-        for each in model.optimizers
-    ]
-
-
-def _plain(value: Any, depth: int = 8) -> Any:
-    if isinstance(value, (int, float)):
-        return float(value)
-    if isinstance(value, (Optimizer, nn.Module)) or not depth:
-        return None
-    if hasattr(value, 'tolist'):
-        return value.tolist()
-    if hasattr(value, 'state_dict') and not isinstance(value, type):
-        value = {**value.state_dict(), 'class': type(value).__name__}
-    if isinstance(value, (Mapping, list, tuple)):
-        return [_plain(each, depth - 1) for each in (value.items() if isinstance(value, Mapping) else value)]
-    return str(value) if isinstance(value, str) else type(value).__name__
 
 
 def with_new_options(
@@ -81,29 +54,62 @@ def with_new_options(
         return dict(state)
     if changed != []:
         check_optimizers(model, state)
+    steps = state['iter'] - (model.opt['train'].get('init_t_iters') or 0)
+    if changed and max(state['options']['train'].get('warmup_iter') or 0, warmup_iter) < steps:
+        changed = [key for key in changed if key != 'train.warmup_iter']  # both warm-ups are over
     after = describe_optimizers(model)
     before = state.get('setups') or _infer_setups(model, state, after, changed or ())
     optimizers = list(zip(saved, before, after, strict=True))
     settings = [_changed_settings(*each, changed, has_options=bool(state.get('options'))) for each in optimizers]
+    if changed == [] and not state.get('options') and (edited := _edited_settings(model, state)):
+        get_logger().info(f'Using the options instead of the saved values for {", ".join(sorted(edited))}.')
+        settings = [each | edited for each in settings]
     result = dict(state)
     if moved := [each for each, keys in zip(model.optimizers, settings, strict=True) if 'lr' in keys]:
         advance_schedules(model, min(state['iter'], total_iter), warmup_iter)
         result['schedulers'] = [
-            each.state_dict() if getattr(each, 'optimizer', moved[0]) in moved else state['schedulers'][index]
+            each.state_dict() if any(is_scheduled_by(own, each) for own in moved) else state['schedulers'][index]
             for index, each in enumerate(model.schedulers)
         ]
-    return result | {'optimizers': list(map(_adapt, model.optimizers, settings, saved, before, after))}
+    names = state.get('tensor_names') or [each['names'] for each in before]
+    for index, held in enumerate(names):
+        # The model has changed this optimizer during training, and will do so again in resume_training.
+        if held != before[index]['names'] and set(held) != set(after[index]['names']) and _resumes_itself(model):
+            if before[index]['names'] != after[index]['names']:
+                raise _mismatch_error()
+            names = [*names[:index], None, *names[index + 1 :]]
+    return result | {'optimizers': list(map(_adapt, model.optimizers, settings, saved, names, after))}
+
+
+def _resumes_itself(model: Any) -> bool:
+    custom = (each for each in type(model).__mro__ if each.__name__ != 'BaseModel' and not is_of_plugin(each))
+    return any('resume_training' in vars(each) for each in custom)
+
+
+def _edited_settings(model: Any, state: Mapping[str, Any]) -> set[str]:
+    """Return the settings in the option file that differ from a state without options. Others may have been learned."""
+    sections = (each for name, each in model.opt['train'].items() if str(name).startswith(('optim', 'scheduler')))
+    written = {key for each in sections if isinstance(each, Mapping) for key in each} - {'lr', 'last_epoch', 'params'}
+
+    def edited(old: Mapping[str, Any], new: Mapping[str, Any]) -> set[str]:
+        return {key for key in written & old.keys() & new.keys() if plain(old[key]) != plain(new[key])}
+
+    pairs = zip(state['optimizers'], model.optimizers, strict=True)
+    found = set[str]().union(*(edited(old['param_groups'][0], new.param_groups[0]) for old, new in pairs)) - {'amsgrad'}
+    schedules = map(edited, state.get('schedulers', ()), (each.state_dict() for each in model.schedulers))
+    return found | _RATES if any(schedules) else found
 
 
 def _changed_settings(
     saved: Mapping[str, Any], before: Setup, after: Setup, changed: Collection[str] | None, *, has_options: bool
 ) -> set[str]:
     """Return the keys of one optimizer's parameter groups that must come from the current options."""
-    if changed is None or (before['type'], len(before['groups'])) != (after['type'], len(after['groups'])):
+    counts = len(before['groups']), len(saved['param_groups'])
+    if changed is None or before['type'] != after['type'] or len(after['groups']) not in counts:
         return {key for group in after['groups'] for key in group}
-    pairs = zip(before['groups'], after['groups'], strict=True)
+    pairs = zip(before['groups'], after['groups'], strict=False)
     found = {key for old, new in pairs for key in new if changed and old.get(key) != new[key]}
-    if changed and (found & _RATES or before['schedule'] != after['schedule'] or _SHIFTS_SCHEDULE & {*changed}):
+    if changed and (found & _RATES or differs(before['schedule'], after['schedule']) or _SHIFTS_SCHEDULE & {*changed}):
         return found | _RATES
     used, given = ([group.get('initial_lr') for group in each] for each in (saved['param_groups'], after['groups']))
     if used[: len(given)] == given or None in used + given:
@@ -118,12 +124,16 @@ def _changed_settings(
 
 def _infer_setups(model: Any, state: Mapping[str, Any], current: list[Setup], changed: Collection[str]) -> list[Setup]:
     """Return the setups of a state from version 0.8 or earlier, which does not record them."""
-    setups = _rebuild(model, state['options'], current) if changed else deepcopy(current)
+    setups = _rebuild(model, state['options'], current, changed) if changed else deepcopy(current)
     net = model.get_bare_model(getattr(model, 'net_g', nn.Identity()))
     generator = [f'net_g.{name}' for name, _ in net.named_parameters()]
     for setup, saved in zip(setups, state['optimizers'], strict=True):
         sizes, names = [len(each['params']) for each in saved['param_groups']], set(setup['names'])
-        if sizes == [len(generator)] and names < {*generator}:
+        has_same_layout = (len(sizes), sum(sizes)) == (len(setup['groups']), len(setup['names']))
+        is_frozen = model.opt['train'].get('freeze_g') or 'train.freeze_g' in changed
+        if not (has_same_layout or is_frozen) and _resumes_itself(model):
+            setup['names'] = None
+        elif sizes == [len(generator)] and names < {*generator}:
             setup['names'] = generator  # nothing was frozen
         elif 'train.freeze_g' in changed and names & {*generator} and sum(sizes) != len(generator):
             raise CheckpointError(
@@ -131,12 +141,14 @@ def _infer_setups(model: Any, state: Mapping[str, Any], current: list[Setup], ch
                 f'of its optimizer. Restore the value {state["options"]["train"].get("freeze_g")}, or start a '
                 'new run from its weights.'
             )
-        elif len(sizes) < (count := len(setup['groups'])) or sum(sizes[:count]) != len(setup['names']):
-            raise _mismatch_error()
+        elif not has_same_layout:
+            if not _resumes_itself(model):
+                raise _mismatch_error()
+            setup['names'] = None
     return setups
 
 
-def _rebuild(model: Any, options: Mapping[str, Any], current: list[Setup]) -> list[Setup]:
+def _rebuild(model: Any, options: Mapping[str, Any], current: list[Setup], changed: Collection[str]) -> list[Setup]:
     """Describe temporary optimizers that are built with a state's options."""
     attributes = dict(vars(model))
     try:
@@ -146,6 +158,8 @@ def _rebuild(model: Any, options: Mapping[str, Any], current: list[Setup]) -> li
             model.setup_schedulers()
         return [setup for setup, _ in zip(describe_optimizers(model), current, strict=True)]
     except Exception as error:  # a custom model may build them in another way
+        if not any(key.startswith(('train.optim', 'train.scheduler')) or 'lr' in key for key in changed):
+            return deepcopy(current)
         get_logger().warning(f'All optimizer settings are reset, because the earlier ones cannot be rebuilt ({error}).')
         return [{**each, 'type': None} for each in current]
     finally:
@@ -153,17 +167,31 @@ def _rebuild(model: Any, options: Mapping[str, Any], current: list[Setup]) -> li
         vars(model).update(attributes)
 
 
-def _adapt(optimizer: Optimizer, settings: set[str], saved: Mapping[str, Any], before: Setup, after: Setup) -> Any:
-    """Return a state dict for ``optimizer``."""
-    groups, moments = optimizer.state_dict()['param_groups'], saved['state']
-    for group, old in zip(groups, saved['param_groups'], strict=False):
-        group.update({key: value for key, value in old.items() if key not in settings | _TENSORS})
-    groups += saved['param_groups'][len(before['groups']) :]  # the model has added these during training
-    if before['names'] != after['names']:
+def _adapt(
+    optimizer: Optimizer, settings: set[str], saved: Mapping[str, Any], names: list[str] | None, after: Setup
+) -> Any:
+    """Return a state dict for ``optimizer``. ``names`` has the saved tensors, or is None to keep their positions."""
+    groups, moments = [dict(each) for each in saved['param_groups']], saved['state']
+    for group, new in zip(groups, optimizer.param_groups, strict=False):
+        group.update({key: new[key] for key in new.keys() - TENSOR_KEYS if key in settings or key not in group})
+    if names is None:
+        return {**saved, 'param_groups': groups}
+    indices = {weight: index for index, weight in enumerate(weights_of(optimizer))}
+    groups = [
+        {
+            **group,
+            **{key: new[key] for key in new.keys() & TENSOR_KEYS},
+            'params': [indices[each] for each in new['params']],
+        }
+        for group, new in zip([*groups, *optimizer.param_groups[len(groups) :]], optimizer.param_groups, strict=False)
+    ]
+    if names != after['names']:
         places = {name: index for index, name in enumerate(after['names'])}
-        if new := sorted(places.keys() - before['names']):
-            get_logger().warning(f'{len(new)} tensors start without a saved optimizer state, such as {new[0]}.')
-        moved = {old: places.get(name) for old, name in enumerate(before['names'])}
+        if added := sorted(places.keys() - names):
+            get_logger().warning(f'{len(added)} tensors start without a saved optimizer state, such as {added[0]}.')
+        if removed := sorted({*names} - places.keys()):
+            get_logger().warning(f'{len(removed)} tensors are no longer in the optimizer, such as {removed[0]}.')
+        moved = {old: places.get(name) for old, name in enumerate(names)}
         moments = {moved.get(key, key): value for key, value in moments.items() if moved.get(key, key) is not None}
     # A fused step would write outside moments of another shape.
     for index, weight in enumerate(weights_of(optimizer) if type(optimizer).__module__.startswith('torch.') else ()):

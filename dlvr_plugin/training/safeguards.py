@@ -16,7 +16,8 @@ from dlvr_plugin.options.given_options import changed_keys
 from dlvr_plugin.options.run_options import RunOptions
 from dlvr_plugin.training.determinism import OperatorWatch
 from dlvr_plugin.training.loaders import DataOrder, describe_loader_error, random_numbers_of
-from dlvr_plugin.training.optimizer_states import describe_optimizers, with_new_options
+from dlvr_plugin.training.optimizer_setups import describe_optimizers, name_tensors
+from dlvr_plugin.training.optimizer_states import with_new_options
 from dlvr_plugin.training.position import Position
 from dlvr_plugin.training.precision import Precision
 from dlvr_plugin.training.processes import any_process, check_unused_parameters, gather
@@ -91,6 +92,7 @@ class Safeguards:
         return {
             'options': self.given.values or None,
             'setups': self._setups,
+            'tensor_names': name_tensors(self.model),  # a model may have changed its optimizers since the start
             'seed': self.position.seed,
             'rollbacks': self.position.rollbacks,
             'division': self.order.division,

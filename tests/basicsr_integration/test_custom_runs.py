@@ -58,6 +58,7 @@ def state_file(iteration):
 
 def extend(entry_point, opt, *, without=(), **train):
     """Resume a finished run for one iteration, and return the exit code. ``without`` imitates an older state."""
+    without = [*without, 'tensor_names'] if without else ()
     torch.save({key: value for key, value in torch.load(state_file(2)).items() if key not in without}, state_file(2))
     opt['train'].update(total_iter=3, **train)
     return entry_point(opt, '--auto_resume')
@@ -258,3 +259,32 @@ def test_swinirs_broken_checkpointing_is_named(entry_point, opt, host_log):
     opt['network_g'] = SWIN | {'use_checkpoint': True, 'img_size': 4, 'window_size': 4}
     assert entry_point(opt) == 1
     assert 'network_g.use_checkpoint' in host_log[-1]
+
+
+@pytest.mark.parametrize('entry_point', ['script'], indirect=True)
+@pytest.mark.parametrize('how', ['adds early', 'adds late', 'rebuilds early', 'rebuilds late'])
+@pytest.mark.parametrize('without', [[], ['setups']])
+def test_model_that_changes_its_optimizer_resumes_exactly(entry_point, opt, how, without):
+    opt['model_type'], opt['logger']['save_checkpoint_freq'] = 'Unfreezes', 1
+    opt['train'].update(how=how, total_iter=3)
+    assert entry_point(opt) == 0
+    whole = weights_in(Path())
+    go_back_to(Path(), 'tiny', 2)
+    assert extend(entry_point, opt, without=without) == 0
+    assert_equal(weights_in(Path()), whole)
+
+
+def test_tensor_outside_a_module_keeps_its_own_moments(entry_point, opt):
+    opt['model_type'], opt['train']['terms'] = 'LearnsLossWeights', [1000, 1]
+    assert entry_point(opt) == extend(entry_point, opt, terms=[1]) == 0
+    assert torch.load(state_file(3))['optimizers'][0]['state'][0]['exp_avg'] == pytest.approx(1 - 0.9**3)
+
+
+def test_changed_settings_and_schedule_apply_to_a_state_without_options(entry_point, opt):
+    changes = {
+        'optim_g': opt['train']['optim_g'] | {'eps': 0.1},
+        'scheduler': {'type': 'MultiStepLR', 'milestones': [1]},
+    }
+    assert entry_point(opt) == extend(entry_point, opt, without=['options', 'setups'], **changes) == 0
+    (group,) = torch.load(state_file(3))['optimizers'][0]['param_groups']
+    assert (group['lr'], group['eps']) == pytest.approx((0.001, 0.1))
