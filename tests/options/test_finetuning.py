@@ -1,5 +1,6 @@
 """``dlvr options new --method``: the settings, the time budget, the warnings and the printed commands."""
 
+import math
 from pathlib import Path
 
 import cv2
@@ -8,6 +9,7 @@ import torch
 from basicsr.archs import build_network
 
 from dlvr_plugin.cli.main import main
+from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.data import ClipTestDataset
 from dlvr_plugin.evaluation.evaluation_file import read_evaluation
 from dlvr_plugin.training.scaffold import dataset_sections, time_budget
@@ -127,7 +129,7 @@ def test_validation_is_bounded_and_counts_toward_the_budget(monkeypatch, per_fra
     assert len(ClipTestDataset(test['datasets']['test'] | {'scale': 4})) == 100
 
 
-@pytest.mark.parametrize(('hours', 'batch', 'iters'), [('0.001', 2, 100), ('24', 4, 15_000)])
+@pytest.mark.parametrize(('hours', 'batch', 'iters'), [('0.001', 1, 100), ('24', 4, 15_000)])
 def test_extreme_budget_is_limited_and_reported(monkeypatch, host_log, hours, batch, iters):
     monkeypatch.setattr(time_budget, 'measure_step', lambda document, root: 1.0)
     opt = generate(*pretrained(COMPACT), *BI, *LOSS, '--hours', hours)
@@ -190,4 +192,33 @@ def test_stored_bicubic_frames_do_not_replace_the_known_degradation():
 def test_short_run_keeps_the_statistics_and_has_a_fast_ema(method):
     train = generate(*pretrained(COMPACT), *BI, '--method', method, '--hours', '0.00001')['train']
     assert train['freeze_norm_g']
+    assert train.get('warmup_iter', 0) <= train['total_iter'] / 10
+    assert train['scheduler']['eta_min'] == pytest.approx(train['optim_g']['lr'] / 10)
     assert 0 < train['ema_decay'] ** (train['total_iter'] - train.get('init_t_iters', 0)) < 1e-6
+
+
+@pytest.mark.parametrize(('hours', 'batch', 'frames'), [('0.15', 1, 3), ('2', 2, 3), ('24', 4, 7)])
+def test_batch_grows_only_if_enough_iterations_remain(monkeypatch, hours, batch, frames):
+    def size(opt):
+        return opt['datasets']['train']['batch_size_per_gpu'], opt['datasets']['train']['num_frame']
+
+    monkeypatch.setattr(time_budget, 'measure_step', lambda document, root: math.prod(size(document.value)) / 2)
+    monkeypatch.setattr(time_budget, 'measure_validation', lambda document, root: 1.0)
+    assert size(generate(*pretrained(BASICVSR), *BI, *LOSS, '--hours', hours)) == (batch, frames)
+
+
+def test_budget_avoids_a_precision_and_a_batch_that_fail(monkeypatch):
+    def measure(document, root):
+        if 'amp' in document.value['train'] or document.value['datasets']['train']['batch_size_per_gpu'] > 2:
+            raise DataError('unsupported')
+        return 1.0
+
+    monkeypatch.setattr(time_budget, 'measure_step', measure)
+    monkeypatch.setattr(time_budget, '_machine_settings', lambda: {'precision': '  amp: bf16\n'})
+    opt = generate(*pretrained(COMPACT), *BI, *LOSS, '--hours', '9')
+    assert (opt['train'].get('amp'), opt['datasets']['train']['batch_size_per_gpu']) == (None, 2)
+
+
+def test_another_degradation_than_the_known_one_causes_a_warning(host_log):
+    generate(*pretrained(COMPACT, 'BasicVSR_Vimeo90K_BDx4.pth'), *BI)
+    assert any('trained on BD_centered' in line for line in host_log)

@@ -2,6 +2,7 @@
 
 import gc
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -11,7 +12,7 @@ import torch
 from basicsr.utils import get_root_logger
 
 from dlvr_plugin.core.choices import TrainingMethod
-from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.core.errors import InvalidValueError, UserError
 from dlvr_plugin.core.system import has_usable_gpu, is_out_of_memory, name_device
 from dlvr_plugin.options.yaml_reader import read_text
 from dlvr_plugin.training.dry_run import measure_step, measure_validation
@@ -141,11 +142,21 @@ def fit_length(
     # Short samples are safe only if the recurrence is frozen.
     is_frozen = 'freeze_g' in read_text(next(iter(texts.values())), 'train').value['train']
     length = full._replace(batch_size=1, num_frame=3 if is_frozen else full.num_frame)
-    seconds = measure(length)
+    try:
+        seconds = measure(length)
+    except Exception as error:  # some operators, such as the FFT, have no kernel for bfloat16
+        if not full.precision or is_out_of_memory(error):
+            raise
+        get_root_logger().info(f'Using float32, because the step failed with bfloat16: {error}')
+        length, full = length._replace(precision=''), full._replace(precision='')
+        seconds = measure(length)
     for larger in (length._replace(batch_size=2), full):
-        # On a GPU, a larger batch can take hardly any longer, so its time is measured and not extrapolated.
-        has_time = _count_iterations(hours, seconds, validation.seconds) >= _ENOUGH_TUNING_ITERS
-        needed = has_time and _unless_out_of_memory(partial(measure, larger))
+        # On a GPU, a larger batch can take hardly any longer. On a CPU, a needless try could exhaust the memory.
+        growth = larger.batch_size * larger.num_frame / (length.batch_size * length.num_frame)
+        shortest, needed = seconds * (1 if has_usable_gpu() else growth / 2), None
+        if _count_iterations(hours, shortest, validation.seconds) >= _ENOUGH_TUNING_ITERS:
+            with suppress(UserError):  # a tiny dataset has too few samples for this batch
+                needed = _unless_out_of_memory(partial(measure, larger))
         if not needed or _count_iterations(hours, needed, validation.seconds) < _ENOUGH_TUNING_ITERS:
             break
         length, seconds = larger, needed
