@@ -210,6 +210,7 @@ def available_memory() -> int:
     """Return the available memory in bytes, excluding swap and respecting container or job (cgroup) limits."""
     import psutil
 
+    release_freed_memory()  # it would count as occupied
     return min([int(psutil.virtual_memory().available), *cgroup_headroom()])
 
 
@@ -281,8 +282,7 @@ def _reset_peak_memory() -> bool:
     """Release freed memory and reset the peak memory counter. Return False if the system does not support this."""
     if sys.platform != 'linux':
         return False
-    if (trim := getattr(ctypes.CDLL(None), 'malloc_trim', None)) is not None:
-        trim(0)
+    release_freed_memory()
     try:
         Path('/proc/self/clear_refs').write_text('5')
     except OSError:
@@ -301,5 +301,10 @@ def keep_freed_memory(*, any_size: bool = False) -> None:
     if mallopt is not None:
         mallopt(_M_MMAP_THRESHOLD, _LARGEST_MMAP_THRESHOLD)
         mallopt(_M_TRIM_THRESHOLD, _LARGEST_TRIM_THRESHOLD)
-        if any_size:
-            mallopt(_M_MMAP_MAX, 0)
+        mallopt(_M_MMAP_MAX, 0 if any_size else 2**16)  # the latter is the default
+
+
+def release_freed_memory() -> None:
+    """Return the memory that the glibc allocator keeps for reuse to the operating system."""
+    if sys.platform == 'linux' and (trim := getattr(ctypes.CDLL(None), 'malloc_trim', None)):
+        trim(0)

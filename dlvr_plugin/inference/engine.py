@@ -108,6 +108,7 @@ class Engine:
                 'Remove the flag.'
             )
         self._skips_repeats = True
+        self.probed_memory: dict[ScenePart, float] = {}  # bytes per input pixel; shared with the engine's copies
         self._forward = self._prepared(_in_fast_format(self._net) if self.spec.channels_last else self._net)
         step = getattr(self._net, self.spec.step) if self.way == 'steps' and self.spec.step else None
         self._step = step and self._prepared(step)
@@ -229,8 +230,7 @@ class Engine:
                 kept.append(image)
             return self.prepare(image)
 
-        numbers = itertools.count(restorer.needed(part).start)
-        for number, restored in enumerate(restorer.restore(map(prepare, numbers, images), part), part.start):
+        def finish(number: int, restored: Tensor) -> Tensor:
             if not restored.sum().isfinite():  # it would otherwise be written as a black frame
                 raise NonFiniteOutputError(number)
             height, width = size
@@ -246,7 +246,11 @@ class Engine:
             if strength < 1:
                 plain = resize(to_tensor(kept.popleft(), result.device), (result.shape[-2], result.shape[-1]))
                 result = torch.lerp(plain, result, strength)
-            yield result
+            return result
+
+        # Unlike a loop variable, map does not keep a frame alive while the next one is restored.
+        numbers = itertools.count(restorer.needed(part).start)
+        yield from map(finish, itertools.count(part.start), restorer.restore(map(prepare, numbers, images), part))
 
     def prepare(self, image: np.ndarray) -> Tensor:
         """Convert an RGB image (h, w, 3) to a padded network input (1, 3, h, w) on the device."""

@@ -193,6 +193,7 @@ class FrameEncoder:
         """Convert an RGB array (h, w, 3) to a video frame. The array is uint8, uint16, or float in [0, 1]."""
         yuv = rgb_to_yuv(rgb, matrix=self.matrix, is_full_range=self.is_full_range, bit_depth=self.bit_depth)
         fine = list(cv2.split(yuv))
+        del yuv  # 0.2 GiB at 8K
         if self._fine_format != 'yuv444p16le':
             made = self._filters(_frame_of_planes(fine, 'yuv444p16le'), self._scale, self._fine_format)
             fine = [_read_plane(plane, 2) for plane in made.planes]

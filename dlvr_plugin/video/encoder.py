@@ -39,9 +39,6 @@ VideoCodec = str
 SEGMENT_SUFFIX = '.nut'
 """The file extension of segments. NUT preserves any time base exactly, and a partly written file is still readable."""
 
-SHORT_LOOKAHEAD_PIXELS = 2 * 10**7
-"""For larger frames, x264 looks ahead by 4 frames instead of 40, which would need 5 GiB at 8K."""
-
 _NOT_IN_NUT = ('prores', 'dnxhd', 'qtrle')  # segments with these codecs are QuickTime files with the same extension
 # These encoders reject fine time bases. They get numbered frames, and their packets get the exact timestamps back.
 _NUMBERED = ('mpeg1video', 'mpeg2video', 'mpeg4')
@@ -83,6 +80,7 @@ class Encoding:
     codec: VideoCodec
     quality: Quality | None  # on the encoder's scale (lower is better); None for a bit rate or a profile
     pixel_format: str  # FFmpeg's name of the pixel format
+    saves_memory: bool = False  # x264 looks ahead by 4 frames instead of 40, which would need 5 GiB at 8K
 
     @property
     def bit_depth(self) -> int:
@@ -336,7 +334,7 @@ class VideoWriter:
             pixel_format=self.encoding.pixel_format,
             pixels_per_second=math.prod(self.size) * float(rate),
         )
-        if self.encoding.codec == 'x264' and math.prod(self.size) > SHORT_LOOKAHEAD_PIXELS:
+        if self.encoding.codec == 'x264' and self.encoding.saves_memory:
             options['rc-lookahead'] = '4'
         if self.encoding.codec == 'av1':
             os.environ.setdefault('SVT_LOG', '1')  # log only errors, instead of a long banner per segment

@@ -17,6 +17,8 @@ from dlvr_plugin.core.platforms import available_memory, measure_added_memory
 from dlvr_plugin.inference.engine import Engine, Runtime
 from dlvr_plugin.inference.strategies import ScenePart, difference_of_chunks
 from dlvr_plugin.inference.tiling import ALIGNMENT
+from dlvr_plugin.tools.restoration.job import VideoRestoration
+from dlvr_plugin.tools.restoration.journal import RestoreJournal
 from dlvr_plugin.tools.restoration.main_memory import tiling_bytes
 from dlvr_plugin.tools.restoration.scan import Scan
 from dlvr_plugin.tools.restoration.sources import FrameSource
@@ -80,6 +82,11 @@ def choose_tiles(
         side = _side_with_least_work(engine, scan.size, side, overlap)
     tiles = engine.tiles(scan.size, side, overlap)  # rejects an invalid combination before processing starts
     get_logger().info(f'{source.name}: using {len(tiles)} tiles of {side} pixels or less.{seams}')
+    if tile is None and (work := sum(math.prod(each.size) for each in tiles) / math.prod(scan.size)) > 2:
+        get_logger().warning(
+            f'{source.name}: these tiles compute {work:.1f} times the frame. For more speed, free some memory or pass '
+            f'a smaller --tile-overlap than {overlap}.'
+        )
     return side, overlap
 
 
@@ -92,33 +99,30 @@ def _side_with_least_work(engine: Engine, size: tuple[int, int], side: int, over
     return min((sum(found), each) for each, found in areas.items() if each == side or max(found) <= side**2)[1]
 
 
-def check_memory(
-    engine: Engine, source: FrameSource, scan: Scan, reserved: int, *, processes: int, is_fitted: bool
-) -> None:
+def check_memory(engine: Engine, job: VideoRestoration, scan: Scan, reserved: int, *, processes: int) -> None:
     """Warn if a job is expected to exceed the main memory. It still runs, because swap space may be enough.
 
-    Args:
-        engine: The engine, with the job's tiles.
-        source: The input.
-        scan: Its size and scenes.
-        reserved: The bytes that the output needs.
-        processes: The number of processes that work on the job.
-        is_fitted: Whether the tiles were chosen so that one process can run the network.
+    ``engine`` has the job's tiles, and ``reserved`` is the memory in bytes that the output needs in each process.
     """
     options, free = engine.options, available_memory()
     tiles = engine.tiles(scan.size, options.tile, options.tile_overlap)
     needed = reserved + float(tiling_bytes(engine, scan) if tiles else 0)
-    area = max((math.prod(tile.size) for tile in tiles), default=math.prod(scan.size))
-    has_room = is_fitted and processes == 1 and not 0 < options.tile < 2 * _SMALLEST_SIDE
-    if _uses_main_memory(engine) and not has_room and math.prod(scan.size) > _ALWAYS_WHOLE:
-        needed += area * _probe_memory(engine.configured(tile=0, tile_overlap=0), source, scan)
+    is_fixed = engine.onnx is not None and engine.onnx.fixed_size  # it would pad the probe to its own size
+    if _uses_main_memory(engine) and not is_fixed and math.prod(scan.size) > _ALWAYS_WHOLE:
+        area = max((math.prod(tile.size) for tile in tiles), default=math.prod(scan.size))
+        needed += area * _probe_memory(engine.configured(tile=0, tile_overlap=0), job.source, scan)
     if processes * needed > free:
-        fixes = ['--write frames', 'a smaller --outscale', *['--tile auto'] * (not is_fitted)]
-        fixes += ['--chunk 4 --chunk-overlap 2'] * (engine.way == 'chunks') + ['fewer --devices'] * (processes > 1)
+        fixes = {
+            'the default windows instead of --chunk': engine.way == 'chunks' and not options.window,
+            'fewer --devices': processes > 1,
+            '--tile auto': job.options.tile is not None and not is_fixed,
+            '--write frames': job.targets.video is not None,
+            'a smaller --outscale': True,
+        }
         get_logger().warning(
-            f'{source.name}: this job needs about {processes * needed / 2**30:.1f} GiB of main memory, but only '
-            f'{free / 2**30:.1f} GiB is available, so it may swap or be killed. Close other programs, or start over '
-            f'with --force and one of these: {", ".join(fixes)}.'
+            f'{job.source.name}: this job needs about {processes * needed / 2**30:.1f} GiB of main memory, but only '
+            f'{free / 2**30:.1f} GiB is available, so it may swap or be killed. Close other programs, or delete '
+            f'{RestoreJournal(job.targets.first).folder} and start over with {" or ".join(filter(fixes.get, fixes))}.'
         )
 
 
@@ -127,9 +131,10 @@ def _uses_main_memory(engine: Engine) -> bool:
 
 
 def _probe_memory(engine: Engine, source: FrameSource, scan: Scan) -> float:
-    return _bytes_per_pixel(
-        engine, next(source.read(scan.times[0])).image[:_PROBE, :_PROBE], _largest_part(engine, scan)
-    )
+    if (part := _largest_part(engine, scan)) not in engine.probed_memory:
+        crop = next(source.read(scan.times[0])).image[:_PROBE, :_PROBE]
+        engine.probed_memory[part] = _bytes_per_pixel(engine, crop, part)
+    return engine.probed_memory[part]
 
 
 def _first_images(engine: Engine, source: FrameSource, scan: Scan) -> list[np.ndarray]:
@@ -191,7 +196,7 @@ def _side_that_fits(engine: Engine, source: FrameSource, scan: Scan, reserved: i
     bytes_per_pixel = _probe_memory(engine, source, scan)
     if free / bytes_per_pixel >= math.prod(scan.size):
         return 0
-    pixels = max(free - is_shared * tiling_bytes(engine, scan), 0) / bytes_per_pixel
+    pixels = max(free - is_shared * _MEMORY_FRACTION * tiling_bytes(engine, scan), 0) / bytes_per_pixel
     return max(int(math.sqrt(pixels)) // ALIGNMENT * ALIGNMENT, _SMALLEST_SIDE)
 
 
@@ -263,7 +268,9 @@ def measure_seconds(engine: Engine, source: FrameSource, plan: Scan) -> float:
         seconds = (time.perf_counter() - started) / count
     if engine.way == 'chunks':  # the probe and the real chunks differ in how many extra frames they restore
         part = _largest_part(engine, plan)
-        new_frames = part.stop - part.start - engine.options.fade * (part.stop == engine.options.window)
+        new_frames = (
+            part.stop - part.start - engine.options.fade * (part.stop > engine.options.window - engine.options.fade)
+        )
         seconds *= count / len(images) * len(engine.restorer(plan.size).needed(part)) / new_frames
     return seconds * math.prod(plan.size) / math.prod(images[0].shape[:2])
 

@@ -218,7 +218,7 @@ def _explaining_failures(job: VideoRestoration, request: RestoreRequest) -> Iter
             raise
         raise InvalidValueError(
             f'{job.source.path}: out of memory. Close other programs and run the same command again to resume, or '
-            'start over with --force and a smaller --tile (or a smaller --chunk for whole-clip models).'
+            'start over with --force and a smaller --tile. Whole-clip models need the least memory without --chunk.'
         ) from error
 
 

@@ -5,7 +5,10 @@ from itertools import pairwise
 
 from dlvr_plugin.inference.engine import Engine
 from dlvr_plugin.tools.restoration.scan import Scan
-from dlvr_plugin.video.encoder import SHORT_LOOKAHEAD_PIXELS, Encoding, chroma_of_encoding
+from dlvr_plugin.video.encoder import Encoding, chroma_of_encoding
+
+HUGE_FRAME = 2 * 10**7
+"""Above this number of pixels, as at 8K, a job gives up some speed to save memory."""
 
 # In bytes per pixel. The encoders were measured at 1080p in 4:2:0, and are given for 8 bits.
 _RESTORED_FRAME, _OUTPUT_QUEUE = 30, 35
@@ -16,7 +19,7 @@ def output_bytes(size: tuple[int, int], encoding: Encoding | None) -> int:
     """Return the memory for converting, queueing and encoding frames of size (H, W)."""
     pixels, encoder = math.prod(size), 0.0
     if encoding is not None:
-        is_short = encoding.codec == 'x264' and pixels > SHORT_LOOKAHEAD_PIXELS
+        is_short = encoding.codec == 'x264' and encoding.saves_memory
         encoder = _OTHER_ENCODER if is_short else _ENCODERS.get(encoding.codec, _OTHER_ENCODER)
         encoder *= (1, 4 / 3, 2)[chroma_of_encoding(encoding)] * math.ceil(encoding.bit_depth / 8)
     return int(pixels * (_OUTPUT_QUEUE + encoder))

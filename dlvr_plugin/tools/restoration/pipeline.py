@@ -15,6 +15,7 @@ from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import InUseError, UserError
 from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.folder_lock import FolderLock, lock_beside
+from dlvr_plugin.core.platforms import keep_freed_memory
 from dlvr_plugin.core.system import is_out_of_memory
 from dlvr_plugin.inference.engine import Engine
 from dlvr_plugin.inference.loading import LoadedModel
@@ -34,7 +35,7 @@ from dlvr_plugin.tools.restoration.job import (
     result_size,
 )
 from dlvr_plugin.tools.restoration.journal import Plan, RestoreJournal, take_over
-from dlvr_plugin.tools.restoration.main_memory import output_bytes
+from dlvr_plugin.tools.restoration.main_memory import HUGE_FRAME, output_bytes
 from dlvr_plugin.tools.restoration.old_jobs import read_as_planned
 from dlvr_plugin.tools.restoration.output import Results, VideoSegments
 from dlvr_plugin.tools.restoration.output_checks import check_targets
@@ -73,6 +74,8 @@ def restore_video(job: VideoRestoration, model: LoadedModel, *, devices: Sequenc
     engine = Engine(model.generator, replace(job.options.engine, device=devices[0], runtime='torch'))
     input_size = next(job.source.read()).image.shape[:2]
     size = result_size(input_size, engine, job.options, job.source if job.targets.video else None, source=job.source)
+    # Reusing huge blocks fragments the heap.
+    keep_freed_memory(any_size=engine.way != 'chunks' or math.prod(input_size) * engine.scale**2 <= HUGE_FRAME)
     video = _video(job, size)
     log_target_size(job.source, input_size, engine, job.options)
     _warn_about_frames(job)
@@ -95,9 +98,7 @@ def restore_video(job: VideoRestoration, model: LoadedModel, *, devices: Sequenc
     results = Results(job.targets, job.source, plan, journal, size=size, frame_bits=job.options.frame_bits, video=video)
     try:
         if not journal.is_finishing():
-            tiled = engine.configured(tile=plan.tile, tile_overlap=plan.tile_overlap)
-            check_memory(tiled, job.source, plan, reserved, processes=len(devices), is_fitted=job.options.tile is None)
-            _run(job, model, engine, results, devices=devices, share=share)
+            _run(job, model, engine, results, devices=devices, share=share, reserved=reserved)
     except KeyboardInterrupt:
         count = count_kept(results.plan, results.plan.segments, engine.restorer(plan.size), journal)
         get_logger().warning(
@@ -119,6 +120,7 @@ def _run(
     *,
     devices: Sequence[str],
     share: tuple[int, int],
+    reserved: int,
 ) -> None:
     """Restore the unfinished segments. If out of memory, retry with smaller tiles unless the user set a tile size."""
     runtime = job.options.engine.runtime
@@ -132,6 +134,7 @@ def _run(
         plan = results.plan
         try:
             engine = engine.configured(tile=plan.tile, tile_overlap=plan.tile_overlap, runtime=runtime)
+            check_memory(engine, job, plan, reserved, processes=len(devices))
             _log_estimate(job, plan, engine, results.size, devices)
             with frame_progress(plan.num_frames, f'Restoring {job.source.name}', devices[0]) as on_frame:
                 if len(devices) == 1:
@@ -179,6 +182,9 @@ def _video(job: VideoRestoration, size: tuple[int, int]) -> VideoSegments | None
         options=job.options.video,
         without=job.without,
         has_square_pixels=job.options.target_size is not None,
+    )
+    video.encoding = replace(
+        video.encoding, saves_memory=job.options.engine.window > 0 and math.prod(size) > HUGE_FRAME
     )
     if video.changes:
         get_logger().warning(f'{job.targets.video}: {_describe_changes(video.changes)}'.rstrip())

@@ -5,6 +5,7 @@ from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import groupby, islice
 from pathlib import Path
 
@@ -21,6 +22,7 @@ from dlvr_plugin.inference.engine import Engine, resize, to_image
 from dlvr_plugin.inference.strategies import SavedState, ScenePart, SceneRestorer
 from dlvr_plugin.inference.tiling import ALIGNMENT
 from dlvr_plugin.tools.restoration.journal import Plan, RestoreJournal, read_state, write_state
+from dlvr_plugin.tools.restoration.main_memory import HUGE_FRAME
 from dlvr_plugin.tools.restoration.output import Results
 from dlvr_plugin.tools.restoration.scan import parts_of
 from dlvr_plugin.tools.restoration.segments import Segment
@@ -121,7 +123,8 @@ def restore_segments(
         cache.drop(segment)  # a killed process may have left these frames behind
     parts = [part for segment, first in first_frames.items() for part in _parts(plan, first, segment.stop)]
     images = _images(results.source, plan, parts, restorer)
-    with ExitStack() as locks, results, made_ahead(images, _READ_AHEAD) as frames, done_behind(_WAITING) as submit:
+    waiting = 1 if results.size[0] * results.size[1] > HUGE_FRAME else _WAITING
+    with ExitStack() as locks, results, made_ahead(images, _READ_AHEAD) as frames, done_behind(waiting) as submit:
         loop = _SegmentLoop(results, engine, restorer, frames, _Writer(results, cache, on_frame), submit)
         for chain, members in groupby(first_frames, lambda segment: segment.chain):
             lock = locks.enter_context(ExitStack())
@@ -159,8 +162,10 @@ class _SegmentLoop:
         results, restorer, writer = self.results, self.restorer, self.writer
         saved_at, restorer.num_reused = time.monotonic(), 0
         restored = _restore(self.engine, restorer, _parts(results.plan, first, segment.stop), self.frames)
-        for index, frame in enumerate(restored, start=first):
-            self.submit(writer.write, segment, index, to_image(resize(frame, results.size), results.bits))
+        # A generator expression would keep each float32 frame alive while the next one is restored.
+        images = map(partial(to_image, bits=results.bits), map(partial(resize, size=results.size), restored))
+        for index, image in enumerate(images, start=first):
+            self.submit(writer.write, segment, index, image)
             if restorer.has_state and index + 1 < segment.stop and time.monotonic() > saved_at + _STATE_SECONDS:
                 self.submit(writer.keep_state, segment, index + 1, restorer.save_state())
                 saved_at = time.monotonic()

@@ -14,6 +14,7 @@ from basicsr.archs.basicvsr_arch import BasicVSR
 from restore_video import make_clip
 
 from dlvr_plugin.cli.main import main
+from dlvr_plugin.tools.restoration import autotune
 
 
 def repeat_first_frame(net: BasicVSR, clip: torch.Tensor) -> torch.Tensor:
@@ -23,9 +24,10 @@ def repeat_first_frame(net: BasicVSR, clip: torch.Tensor) -> torch.Tensor:
 
 if __name__ == '__main__':
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    for flag, default in (('--frames', 40), ('--height', 1080), ('--tile', 608)):
+    for flag, default in (('--frames', 28), ('--height', 1080), ('--tile', 608)):
         parser.add_argument(flag, type=int, default=default, help='default: %(default)s')
     args, BasicVSR.forward = parser.parse_args(), repeat_first_frame
+    autotune._uses_main_memory = lambda engine: False  # its probe would reset the peak
     with tempfile.TemporaryDirectory() as folder:
         make_clip(clip := Path(folder, 'clip.mp4'), args.frames, (args.height, args.height * 8 // 9 * 2))
         torch.save({'params': BasicVSR(num_block=30).state_dict()}, model := Path(folder, 'net.pth'))
