@@ -24,12 +24,15 @@ def describe_optimizers(model: Any) -> list[Setup]:
             ],
             'schedule': [plain(own) for own in model.schedulers if is_scheduled_by(each, own)],
         }
-        for each, names in zip(model.optimizers, name_tensors(model), strict=True)
+        for each, names in zip(model.optimizers, name_tensors(model, {}), strict=True)
     ]
 
 
-def name_tensors(model: Any) -> list[list[str]]:
-    """Return the names of each optimizer's tensors. Tensors that have only a position include their count."""
+def name_tensors(model: Any, known: dict[Tensor, str]) -> list[list[str]]:
+    """Return the names of each optimizer's tensors. Tensors that have only a position include their count.
+
+    ``known`` collects the names, so that a tensor keeps its first name if the model later stores it elsewhere.
+    """
     names: dict[Tensor, str] = {}
     for attribute, value in sorted(
         vars(model).items(), key=lambda x: (x[0] != 'net_g', not isinstance(x[1], nn.Module))
@@ -38,10 +41,10 @@ def name_tensors(model: Any) -> list[list[str]]:
             value = dict(model.get_bare_model(value).named_parameters())
         for name, weight in value.items() if isinstance(value, dict) else [('', value)]:
             if isinstance(weight, Tensor):
-                names.setdefault(weight, f'{attribute}.{name}'.replace('._orig_mod', ''))  # added by torch.compile
+                names.setdefault(weight, f'{attribute}.{name}'.rstrip('.').replace('._orig_mod', ''))  # torch.compile
     others = [weight for each in model.optimizers for weight in weights_of(each) if weight not in names]
     names |= {weight: f'tensor {index} of {len(others)}' for index, weight in enumerate(others, 1)}
-    return [[names[weight] for weight in weights_of(each)] for each in model.optimizers]
+    return [[known.setdefault(weight, names[weight]) for weight in weights_of(each)] for each in model.optimizers]
 
 
 def is_scheduled_by(optimizer: Optimizer, scheduler: Any) -> bool:
@@ -58,12 +61,16 @@ def plain(value: Any, depth: int = 8) -> Any:
     if hasattr(value, 'tolist'):
         return value.tolist()
     if hasattr(value, 'state_dict') and not isinstance(value, type):
-        return {key: plain(each, depth - 1) for key, each in value.state_dict().items()} | {
-            'class': type(value).__name__
-        }
+        state = as_mapping(value.state_dict())
+        return {key: plain(each, depth - 1) for key, each in state.items()} | {'class': type(value).__name__}
     if isinstance(value, (Mapping, list, tuple)):
         return [plain(each, depth - 1) for each in (value.items() if isinstance(value, Mapping) else value)]
     return str(value) if isinstance(value, str) else type(value).__name__
+
+
+def as_mapping(state: Any) -> Mapping[str, Any]:
+    """Return the fields of a scheduler's state, which can have any type in a custom scheduler."""
+    return state if isinstance(state, Mapping) else {}
 
 
 def differs(old: Any, new: Any) -> bool:

@@ -20,6 +20,7 @@ from dlvr_plugin.training.frozen_gradients import weights_of
 from dlvr_plugin.training.optimizer_setups import (
     TENSOR_KEYS,
     Setup,
+    as_mapping,
     describe_optimizers,
     differs,
     is_scheduled_by,
@@ -92,7 +93,9 @@ def _edited_settings(model: Any, state: Mapping[str, Any]) -> set[str]:
     written = {key for each in sections if isinstance(each, Mapping) for key in each} - {'lr', 'last_epoch', 'params'}
 
     def edited(old: Mapping[str, Any], new: Mapping[str, Any]) -> set[str]:
-        return {key for key in written & old.keys() & new.keys() if plain(old[key]) != plain(new[key])}
+        return {
+            key for key in written.intersection(as_mapping(old), as_mapping(new)) if plain(old[key]) != plain(new[key])
+        }
 
     pairs = zip(state['optimizers'], model.optimizers, strict=True)
     found = set[str]().union(*(edited(old['param_groups'][0], new.param_groups[0]) for old, new in pairs)) - {'amsgrad'}
@@ -124,7 +127,7 @@ def _changed_settings(
 
 def _infer_setups(model: Any, state: Mapping[str, Any], current: list[Setup], changed: Collection[str]) -> list[Setup]:
     """Return the setups of a state from version 0.8 or earlier, which does not record them."""
-    setups = _rebuild(model, state['options'], current, changed) if changed else deepcopy(current)
+    setups = _rebuild(model, state, current, changed) if changed else deepcopy(current)
     net = model.get_bare_model(getattr(model, 'net_g', nn.Identity()))
     generator = [f'net_g.{name}' for name, _ in net.named_parameters()]
     for setup, saved in zip(setups, state['optimizers'], strict=True):
@@ -148,9 +151,9 @@ def _infer_setups(model: Any, state: Mapping[str, Any], current: list[Setup], ch
     return setups
 
 
-def _rebuild(model: Any, options: Mapping[str, Any], current: list[Setup], changed: Collection[str]) -> list[Setup]:
+def _rebuild(model: Any, state: Mapping[str, Any], current: list[Setup], changed: Collection[str]) -> list[Setup]:
     """Describe temporary optimizers that are built with a state's options."""
-    attributes = dict(vars(model))
+    attributes, options = dict(vars(model)), state['options']
     try:
         with muted():
             model.opt, model.optimizers, model.schedulers = {**model.opt, 'train': deepcopy(options['train'])}, [], []
@@ -158,8 +161,14 @@ def _rebuild(model: Any, options: Mapping[str, Any], current: list[Setup], chang
             model.setup_schedulers()
         return [setup for setup, _ in zip(describe_optimizers(model), current, strict=True)]
     except Exception as error:  # a custom model may build them in another way
-        if not any(key.startswith(('train.optim', 'train.scheduler')) or 'lr' in key for key in changed):
-            return deepcopy(current)
+        if all(key == 'train.total_iter' or not key.startswith('train.') for key in changed):
+            # Only a schedule can depend on the length. Its progress is not a setting.
+            old = [
+                {k: plain(v) for k, v in as_mapping(each).items() if k != 'last_epoch' and k[0] != '_'}
+                for each in state['schedulers']
+            ]
+            is_stale = differs(old, plain(attributes['schedulers']))
+            return [each | {'schedule': None if is_stale else each['schedule']} for each in current]
         get_logger().warning(f'All optimizer settings are reset, because the earlier ones cannot be rebuilt ({error}).')
         return [{**each, 'type': None} for each in current]
     finally:

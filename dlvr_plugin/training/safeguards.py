@@ -65,7 +65,8 @@ class Safeguards:
         self.tb_logger: Any = None
         self._save_model, self._balance, self._phase = model.save, BalanceMonitor(), ''
         self._sample_names: list[Any] = []
-        self._setups = describe_optimizers(model)
+        self._setups, self._tensor_names = describe_optimizers(model), dict[Any, str]()
+        name_tensors(model, self._tensor_names)
         check_unused_parameters(model, position.current_iter, options.total_iter)
         if state:
             self._resume(state)
@@ -92,7 +93,7 @@ class Safeguards:
         return {
             'options': self.given.values or None,
             'setups': self._setups,
-            'tensor_names': name_tensors(self.model),  # a model may have changed its optimizers since the start
+            'tensor_names': name_tensors(self.model, self._tensor_names),  # the optimizers may have changed
             'seed': self.position.seed,
             'rollbacks': self.position.rollbacks,
             'division': self.order.division,
