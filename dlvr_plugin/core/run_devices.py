@@ -51,7 +51,8 @@ def resolve_devices(opt: dict[str, Any], wanted: object) -> list[str]:
     elif num_gpu and (problem := unused_gpu_problem()):
         count = count_usable_gpus()
         if not (count and (num_gpu == 1 or opt.get('dist'))):
-            raise InvalidValueError(f'num_gpu is {num_gpu}, but {count} GPU(s) are usable. Set it to auto. {problem}')
+            cause = 'DataParallel would include an unusable GPU' if count else 'no GPU is usable. For the CPU, set 0'
+            raise InvalidValueError(f'num_gpu is {num_gpu}, but {cause}. {problem}')
     for phase, dataset in (opt.get('datasets') or {}).items() if opt.get('num_gpu') == 0 else ():
         if dataset.get('pin_memory'):
             dataset['pin_memory'] = False

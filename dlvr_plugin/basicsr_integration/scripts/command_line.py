@@ -113,7 +113,7 @@ def warn_of_wrong_arguments(opt: Mapping[str, Any]) -> None:
 
 def _read_arguments(argv: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(add_help=False, exit_on_error=False)
-    parser.add_argument('-opt', '--opt')
+    parser.add_argument('-opt', *['--opt'] * ('-opt' not in argv))  # in some forks, --opt names the optimizer
     parser.add_argument('--force_yml', nargs='*', default=[])
     return parser.parse_known_args(argv)[0]
 
@@ -127,7 +127,7 @@ def read_num_gpu(argv: Sequence[str]) -> object:
         ]
         if not forced and args.opt and Path(args.opt).is_file():  # a pipe can be read only once
             content = yaml.load(Path(args.opt).read_bytes(), yaml.BaseLoader)  # accepts a fork's own tags
-            forced = [content.get('num_gpu')] if isinstance(content, dict) else []
+            forced = [content.get('num_gpu', '~')] if isinstance(content, dict) else []
         return yaml.safe_load(str(forced[-1])) if forced else None
     return None
 
