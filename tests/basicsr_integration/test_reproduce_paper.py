@@ -75,7 +75,8 @@ def test_one_process_runs_on_one_gpu_without_a_launcher(tmp_path, monkeypatch, p
 def test_gpus_use_gloo_if_nccl_is_missing(monkeypatch, backend):
     for name in ('RANK', 'LOCAL_RANK', 'WORLD_SIZE', 'MASTER_ADDR'):
         monkeypatch.setenv(name, '1')
-    monkeypatch.setattr(launchers, 'torch', gpus := Mock(**{'cuda.device_count.return_value': 2}))
+    monkeypatch.setattr(launchers, 'torch', gpus := Mock())
+    monkeypatch.setattr(launchers, 'gpus_of_run', lambda: 2)
     monkeypatch.setattr(launchers, 'dist', dist := Mock(is_nccl_available=lambda: backend == 'nccl'))
     launchers.init_dist_pytorch()
     dist.init_process_group.assert_called_once_with(backend=backend)

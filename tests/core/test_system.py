@@ -69,4 +69,4 @@ def test_worker_malloc_thresholds_are_valid_for_all_glibc_versions(monkeypatch):
     monkeypatch.setattr('ctypes.CDLL', lambda name: library)
     monkeypatch.setattr('cv2.setNumThreads', Mock())
     workers._set_up_worker(0)
-    assert library.mallopt.call_args_list == [call(-3, 2**25), call(-1, 2**31 - 1)]
+    assert library.mallopt.call_args_list == [call(-3, 2**25), call(-1, 2**31 - 1), call(-4, 2**16)]

@@ -6,6 +6,7 @@ from concurrent.futures import ProcessPoolExecutor
 import pytest
 import torch
 
+collect_ignore = ['machine']  # Python may already have imported another sitecustomize
 IS_REAL = torch.cuda.is_available()
 CAN_SIMULATE = hasattr(getattr(torch.utils, 'backend_registration', None), '_setup_privateuseone_for_python_backend')
 

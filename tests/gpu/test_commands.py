@@ -11,7 +11,7 @@ import torch
 from basicsr.archs import build_network
 
 from tests.basicsr_integration import conftest
-from tests.basicsr_integration.test_manual import RECIPES, SIDE, prepare, run_script, smaller_network
+from tests.basicsr_integration.manual_runs import RECIPES, SIDE, prepare, run_script, smaller_network
 from tests.cli.restore_files import decoded, write_model, write_video
 from tests.gpu.conftest import CAN_SIMULATE, IS_REAL
 from tests.helpers import REPOSITORY, read_options, tiny_options, write_options

@@ -142,7 +142,7 @@ def test_generated_config_fits_time_budget(here, monkeypatch, hours, seconds, nu
 
 def test_time_budget_config_enables_bfloat16_on_supported_gpus(here, monkeypatch):
     monkeypatch.setattr(time_budget, 'measure_step', lambda document, root: 0.1)
-    monkeypatch.setattr(time_budget, '_has_bf16', lambda: True)
+    monkeypatch.setattr(time_budget, '_machine_settings', lambda: {'precision': '  amp: bf16\n'})
     assert main(['options', 'new', 'mine', '--gt', 'GT', '--hours', '1']) == 0
     assert [read_options(here / 'mine' / file)['train']['amp'] for file in FILES[:2]] == ['bf16', 'bf16']
 
