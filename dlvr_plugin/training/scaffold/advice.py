@@ -18,6 +18,7 @@ GAN_LR = '4e-5'
 LOSS_ITERS = 3000
 """The recommended length of a run with the learned loss."""
 _FEWEST_ITERS = 500  # the shortest runs in the results
+_FEWEST_BASICVSR_ITERS = 200  # its reconstruction layers adapt to the learned loss sooner
 _BUNDLED_INPUTS: dict[str, tuple[AnyDegradationType, RealisticPreset]] = {
     'footage': ('realistic', 'web'),
     'phone': ('realistic', 'phone'),
@@ -69,10 +70,12 @@ def find_risks(opt: Mapping[str, Any], clips: Clips, weights: Path, generator: L
             f'This run trains the recurrent layers of {network}. With BasicVSR, short runs of this kind looked worse '
             f'than the original weights, and short samples made long clips diverge (docs/learned_loss.md). {fix}.'
         )
-    if (iters := train['total_iter'] - train.get('init_t_iters', 0)) < _FEWEST_ITERS:
+    adapts_quickly = network in ('BasicVSR', 'BasicVSRHead') and 'network_t' not in opt
+    fewest = _FEWEST_BASICVSR_ITERS if adapts_quickly else _FEWEST_ITERS
+    if (iters := train['total_iter'] - train.get('init_t_iters', 0)) < fewest:
         yield (
-            f'The generator is trained for only {iters} iterations. With fewer than {_FEWEST_ITERS}, expect little '
+            f'The generator is trained for only {iters} iterations. With fewer than {fewest}, expect little '
             'change or a blocky texture. Increase --hours.'
         )
-    elif iters < LOSS_ITERS and 'network_t' not in opt:
+    elif iters < LOSS_ITERS and 'network_t' not in opt and not adapts_quickly:
         yield f'The run has {iters} of the recommended {LOSS_ITERS} iterations. If it looks blocky, increase --hours.'

@@ -8,6 +8,7 @@ import argparse
 import os
 import subprocess
 import sys
+from contextlib import redirect_stdout
 from pathlib import Path
 
 import cv2
@@ -39,15 +40,16 @@ def measure(words: list[object], checkout: Path, folder: Path) -> str:
 
 if __name__ == '__main__':
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument('clip', type=Path, help='ground-truth PNG frames, of which the central 256x160 pixels are used')
+    parser.add_argument('clip', type=Path, help='ground-truth PNG frames, which are downscaled to 256x144')
     parser.add_argument('older', type=Path, help='checkout of an older version')
     parser.add_argument('script', type=Path, help="BasicSR's inference/inference_basicvsr.py")
     parser.add_argument('out', type=Path, help='new folder for the results')
     args, checkout = parser.parse_args(), Path(__file__).parents[3]
     args.out.mkdir(parents=True)
-    if main(['export', 'basicvsr-learned', str(args.out / 'net.pth')]):
-        sys.exit(1)
-    frames = [each[len(each) // 2 - 80 :, each.shape[1] // 2 - 128 :][:160, :256].copy() for each in read(args.clip)]
+    with redirect_stdout(sys.stderr):
+        if main(['export', 'basicvsr-learned', str(args.out / 'net.pth')]):
+            sys.exit(1)
+    frames = [cv2.resize(each, (256, 144), interpolation=cv2.INTER_AREA) for each in read(args.clip)]
     print(f'kind,command,seconds,gib,{HEADER}')
     for kind in ('tripod', 'moving'):
         gt, lq = make_pair(frames, kind)
