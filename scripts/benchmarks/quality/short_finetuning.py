@@ -21,7 +21,7 @@ METRICS = ('lpips', 'psnr', 'tof')
 
 
 def run(module: str, *words: object) -> float:
-    """Run a module with one thread, and return its CPU minutes, including those of the data loaders."""
+    """Run a module with one thread, and return its CPU minutes, including the data loader workers."""
     before = sum(os.times()[2:4])
     subprocess.run(
         [sys.executable, '-m', module, *map(str, words)], check=True, env=os.environ | {'OMP_NUM_THREADS': '1'}
