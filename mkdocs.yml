@@ -37,6 +37,7 @@ nav:
       - how_it_works.md
       - results.md
       - ablations.md
+      - performance.md
   - Extras:
       - restore.md
       - models.md

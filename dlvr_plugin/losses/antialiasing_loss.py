@@ -1,4 +1,4 @@
-"""The three extra terms of the default recipe of ``LearnedPerceptualLoss``, for use with any other loss."""
+"""The three antialiasing terms of the default recipe of ``LearnedPerceptualLoss``, for use with any other loss."""
 
 from typing import Annotated
 

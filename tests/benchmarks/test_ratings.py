@@ -23,8 +23,8 @@ def answer(folders, choose, encoding='utf-8'):
 @pytest.mark.parametrize(
     ('count', 'natural', 'expected'),
     [
-        (6, np.argmax, ['| 6 of 6 | 6 of 6 | Sharper, more natural |', '| 0 of 6 | Less sharp, less natural |']),
-        (6, np.argmin, ['| 0 of 6 | Sharper, less natural |', '| 6 of 6 | Less sharp, more natural |']),
+        (6, np.argmax, ['| 6 of 6 | 6 of 6 | Preferred, more natural |', '| 0 of 6 | Rival preferred, less natural |']),
+        (6, np.argmin, ['| 0 of 6 | Preferred, less natural |', '| 6 of 6 | Rival preferred, more natural |']),
         (5, np.argmax, ['| None |'] * 2),  # p = 2 / 32; a second rater of the same crops does not lower it
     ],
 )

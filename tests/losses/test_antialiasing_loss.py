@@ -1,4 +1,4 @@
-"""``AntialiasingLoss`` has the extra terms of ``LearnedPerceptualLoss``, and fits both of BasicSR's loss options."""
+"""``AntialiasingLoss`` has three terms of ``LearnedPerceptualLoss``, and fits both of BasicSR's loss options."""
 
 import pytest
 import torch

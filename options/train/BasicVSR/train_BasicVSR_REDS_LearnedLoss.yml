@@ -2,7 +2,8 @@
 # Fine-tune the reconstruction layers of the official BasicVSR (x4) on REDS with LearnedPerceptualLoss.
 # docs/train.md describes the data and the weights. Training and validation fit in 8 GiB.
 # Measured (docs/results.md): these losses, layers and rate lower LPIPS on Vid4 by 35% for 1 dB PSNR in 1,000 iterations.
-# A run of this length has less mosaic. Both trained on four 96-pixel frames of DAVIS per batch, and not on REDS.
+# That run used DAVIS, with four crops of 96x96 pixels per batch. This file has not been run on REDS.
+# It trains for 3,000 iterations, which reduces blocky texture (docs/ablations.md).
 # Short runs that also trained the propagation layers looked worse than the official weights.
 name: train_BasicVSR_REDS_LearnedLoss
 model_type: VideoRecurrentModel

@@ -46,7 +46,7 @@ class Benchmark(Comparison):
         return Method(loss | {'weights': file and str(file)}, round(iterations * _LPIPS_LENGTHS[net]))
 
     def with_terms(self, length: int) -> dict[str, Method]:
-        """Return the paper's method, and both it and LPIPS with the extra terms of our loss."""
+        """Return the paper's method, and both it and LPIPS with the antialiasing terms of our loss."""
         terms, paper = {'type': 'AntialiasingLoss'}, Method(None, round(length * _PAPER_LENGTH), is_paper=True)
         lpips = self.lpips('alex', self.task.lpips['alex'], length)
         return {

@@ -13,10 +13,10 @@ _HEADLINE = {
     START: 'Official weights',
     L1: 'L1',
     'L1 + LPIPS-VGG': 'L1 + LPIPS-VGG',
-    LPIPS_TERMS: 'L1 + LPIPS-Alex + our extra terms',
+    LPIPS_TERMS: 'L1 + LPIPS-Alex + antialiasing terms',
     FROZEN: 'Our variant with only frozen features',
     PAPER: 'Paper method',
-    PAPER_TERMS: 'Paper method + our extra terms',
+    PAPER_TERMS: 'Paper method + antialiasing terms',
     OURS: 'Our variant',
 }
 

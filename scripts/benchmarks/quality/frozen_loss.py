@@ -11,7 +11,7 @@ from dlvr_plugin.method.recipes.builtin import ANTIALIASED
 
 @LOSS_REGISTRY.register()
 class FrozenBackboneLoss(LearnedPerceptualLoss):
-    """The default recipe with all of its extra terms, in which the generator matches only the frozen features."""
+    """The default recipe with its antialiasing terms, in which the generator matches only the frozen features."""
 
     def __init__(self) -> None:
         recipe = replace(ANTIALIASED, name='frozen backbone', network=partial(ANTIALIASED.network, learned_weight=0))

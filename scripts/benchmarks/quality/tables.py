@@ -13,7 +13,8 @@ from runs import format_mean, markdown
 from scipy.stats import binomtest
 
 Row = Mapping[str, Any]
-QUESTIONS = {'sharp': ('sharper', 'less sharp'), 'natural': ('more natural', 'less natural')}
+# The question 'sharp' asks for overall quality. Stored ratings contain that key.
+QUESTIONS = {'sharp': ('preferred', 'rival preferred'), 'natural': ('more natural', 'less natural')}
 RATERS = 2  # per question
 COLUMNS = {  # the heading and the decimals
     'lpips': ('LPIPS ↓', 3),
@@ -107,5 +108,5 @@ def rating_table(rows: Sequence[Row]) -> str:
             if total and binomtest(wins, total).pvalue < 0.05:
                 findings.append(better if wins > losses else worse)
         lines.append([f'{method} against {rival}', *cells, ', '.join(findings).capitalize() or 'None'])
-    headings = (f'Wins, {question}' for question in QUESTIONS)
+    headings = (better.capitalize() for better, _ in QUESTIONS.values())
     return markdown(['Model-labelled pairs', *headings, 'Significant difference'], lines)
