@@ -8,12 +8,14 @@ from contextlib import contextmanager
 from pathlib import Path
 
 _loaded: dict[str, tuple[Path, bytes]] = {}  # the file and its content, by module name
+_added_paths: set[str] = set()
+_requested: dict[Path, Path] = {}  # the file that a relative path referred to when it was loaded
 
 
 @contextmanager
 def watching_imports() -> Iterator[None]:
     """Record the user's modules that are imported in this context, including their own helper modules."""
-    before = set(sys.modules)
+    before, paths = set(sys.modules), set(sys.path)
     try:
         yield
     except Exception as error:  # Python forgets a module that fails, but the registries would keep its classes
@@ -21,22 +23,28 @@ def watching_imports() -> Iterator[None]:
         _unregister({frame.f_globals.get('__name__', '') for frame, _ in frames} - sys.modules.keys())
         raise
     finally:
+        _added_paths.update(set(sys.path) - paths)
         for name in sys.modules.keys() - before:
             file = Path(getattr(sys.modules[name], '__dict__', {}).get('__file__') or '')
             is_library = name.partition('.')[0] in (*sys.stdlib_module_names, 'basicsr', 'dlvr_plugin', 'torch')
             is_library = is_library or bool({'site-packages', 'dist-packages'}.intersection(file.parts))
             if file.suffix == '.py' and not is_library and file.is_file():
                 _loaded[name] = file, file.read_bytes()
+                if file.is_relative_to(Path.cwd()):
+                    _requested[file.relative_to(Path.cwd())] = file.resolve()
 
 
 def unload_if_edited() -> None:
     """If one recorded file has changed, unload all of them with their registrations, since they import each other."""
-    if all(not file.is_file() or file.read_bytes() == content for file, content in _loaded.values()):
+    if any(path.is_file() and path.resolve() != file for path, file in _requested.items()):  # another project folder
+        sys.path[:] = [each for each in sys.path if each not in _added_paths]
+    elif all(not file.is_file() or file.read_bytes() == content for file, content in _loaded.values()):
         return
     _unregister(_loaded)
     for name in _loaded:
         sys.modules.pop(name, None)
     _loaded.clear()
+    _requested.clear()
     importlib.invalidate_caches()
 
 

@@ -2,7 +2,9 @@
 
 import os
 import signal
+import stat
 import threading
+from contextlib import suppress
 from types import FrameType
 from typing import Any
 
@@ -41,14 +43,16 @@ class StopRequest:
     def _remember(self, number: int, frame: FrameType | None) -> None:
         if self._signal == number == signal.SIGINT:
             raise KeyboardInterrupt
-        for descriptor in self._terminals:
-            if not os.isatty(descriptor):  # printing to a closed terminal would abort the step
-                with open(os.devnull, 'wb') as nowhere:
-                    os.dup2(nowhere.fileno(), descriptor)
         self._signal = self._signal or number
         get_root_logger().warning(
             f'Received {signal.Signals(number).name}: {self._what_follows}. Press Ctrl-C again to exit immediately.'
         )
+        # Printing to a closed terminal would abort the step. A hangup also ends the reader of a pipe, such as tee.
+        for descriptor in (1, 2):
+            with suppress(OSError), open(os.devnull, 'wb') as nowhere:
+                is_cut = signal.Signals(number).name == 'SIGHUP' and stat.S_ISFIFO(os.fstat(descriptor).st_mode)
+                if is_cut or (descriptor in self._terminals and not os.isatty(descriptor)):
+                    os.dup2(nowhere.fileno(), descriptor)
 
     @property
     def is_seen(self) -> bool:

@@ -164,7 +164,8 @@ def _name_taken(error: Exception) -> str | None:
     last = max(index for index, is_outside in enumerate(asking) if is_outside)
     return (
         f'the name {name} is already registered at {_place(known[name])}, and '
-        f'{frames[last].f_code.co_filename}:{lines[last]} registers it again. Rename one of the two.'
+        f'{frames[last].f_code.co_filename}:{lines[last]} registers it again. Rename one of the two. In a '
+        'notebook, restart the kernel after you move a class.'
     )
 
 

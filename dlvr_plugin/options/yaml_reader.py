@@ -103,6 +103,7 @@ def read_text(text: str, name: str, *, with_lines: bool = True) -> Document:
         where = f'{name}:{mark.line + 1}' if with_lines else name
         cause = _find_odd_space(text, mark) if with_lines else ''
         cause = BACKSLASH_HINT if 'escape' in problem else cause
+        cause = ' Put a value that starts with * in quotes.' if 'alias' in problem else cause
         raise OptionsError(f'{where}, column {mark.column + 1}: invalid YAML: {problem}.{cause}') from error
     except yaml.YAMLError as error:
         raise OptionsError(f'{name}: invalid YAML: {" ".join(str(error).split())}.') from error

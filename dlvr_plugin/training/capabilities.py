@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from dlvr_plugin.core.basicsr_api import get_logger, source_of
-from dlvr_plugin.core.registries import MODEL_REGISTRY, is_of_plugin
+from dlvr_plugin.core.registries import HAS_REGISTRIES, MODEL_REGISTRY, is_of_plugin
 from dlvr_plugin.core.syntax import keys_read_in
 from dlvr_plugin.options.problems import value_at
 
@@ -73,7 +73,7 @@ def decide_capabilities(
 ) -> Capabilities:
     """Inspect the model, and the script unless the loop is the plugin's own, which applies all loop options."""
     names = [opt.get(key) for key in ('model_type', 'host_model')]
-    models = [model_class, *(MODEL_REGISTRY.get(name) for name in names if name in MODEL_REGISTRY)]
+    models = [model_class, *(MODEL_REGISTRY.get(name) for name in names if HAS_REGISTRIES and name in MODEL_REGISTRY)]
     classes = {base for model in models for base in getattr(model, '__mro__', ()) if not is_of_plugin(base)}
     model_keys = frozenset(key for each in classes for source in _sources_of(each) for key in keys_read_in(source))
     loop_keys = frozenset() if script_source is None else model_keys | keys_read_in(script_source)

@@ -1,8 +1,9 @@
 """Makes the layers after frozen ones receive gradients, and checks that exactly those layers do."""
 
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import wraps
 from typing import Any
 
 import torch
@@ -38,6 +39,19 @@ def weights_of(optimizer: Optimizer) -> list[Any]:
     return [weight for group in optimizer.param_groups for weight in group['params']]
 
 
+def _call_before_step(optimizer: Any, hook: Callable[..., None]) -> None:
+    try:
+        optimizer.register_step_pre_hook(hook)
+    except AttributeError:  # PyTorch 1.13, or a wrapper that does not call the constructor of Optimizer
+
+        @wraps(original := optimizer.step)
+        def step(*args: Any, **kwargs: Any) -> Any:
+            hook()
+            return original(*args, **kwargs)
+
+        optimizer.step = step
+
+
 @dataclass
 class FrozenTensors:
     """The frozen parameters, the trained parameters by name, and the names of the frozen buffers of a generator."""
@@ -53,10 +67,8 @@ class FrozenTensors:
         saved = self.net.state_dict()
         self._values = {name: saved[name].clone() for name in self.buffers if name in saved}
         for optimizer in model.optimizers:
-            # The hook requires PyTorch 2.
-            if {*self.trained.values()} & {*weights_of(optimizer)} and hasattr(optimizer, 'register_step_pre_hook'):
-                with suppress(AttributeError):  # a wrapper that does not call the constructor of Optimizer
-                    optimizer.register_step_pre_hook(lambda *step: self._before_step(model.optimizers))
+            if {*self.trained.values()} & {*weights_of(optimizer)}:
+                _call_before_step(optimizer, lambda *step: self._before_step(model.optimizers))
 
     @torch.no_grad()
     def _before_step(self, optimizers: list[Optimizer]) -> None:

@@ -35,7 +35,7 @@ def apply_norm_option(net: nn.Module, opt: Mapping[str, Any]) -> None:
     norms = [
         name
         for name, each in net.named_modules()
-        if getattr(each, 'track_running_stats', False) and 'train' not in vars(each)
+        if getattr(each, 'track_running_stats', hasattr(each, 'running_mean')) and 'train' not in vars(each)
     ]
     paths = opt.get('path') or {}
     is_pretrained = paths.get('pretrain_network_g') or (opt.get('network_g') or {}).get('type') == 'SpandrelNet'

@@ -4,6 +4,7 @@ A model can derive any setting from any option, and can change it during trainin
 optimizers are therefore compared with the settings that the saved run was built with, not with its latest ones.
 """
 
+import re
 from collections.abc import Collection, Mapping
 from copy import deepcopy
 from typing import Any
@@ -29,6 +30,7 @@ from dlvr_plugin.training.optimizer_setups import (
 from dlvr_plugin.training.resume import advance_schedules, check_optimizers
 
 _RATES = {'lr', 'initial_lr'}
+_NOT_OF_OPTIMIZERS = re.compile(r'(?!train\.)|train\.(total_iter|ema_decay|\w+_opt\.\w*weight)$')
 _SHIFTS_SCHEDULE = {'train.warmup_iter', 'train.init_t_iters'}
 
 
@@ -72,6 +74,12 @@ def with_new_options(
             each.state_dict() if any(is_scheduled_by(own, each) for own in moved) else state['schedulers'][index]
             for index, each in enumerate(model.schedulers)
         ]
+        if _changes_only_later_milestones(model, state, changed):
+            settings = [each - _RATES for each in settings]
+        else:
+            old = [each['param_groups'][0]['lr'] for each, keys in zip(saved, settings, strict=True) if 'lr' in keys]
+            new = [each.param_groups[0]['lr'] for each in moved]
+            get_logger().info(f'The options give the learning rates {new}, which replace the saved {old}.')
     names = state.get('tensor_names') or [each['names'] for each in before]
     for index, held in enumerate(names):
         # The model has changed this optimizer during training, and will do so again in resume_training.
@@ -80,6 +88,13 @@ def with_new_options(
                 raise _mismatch_error()
             names = [*names[:index], None, *names[index + 1 :]]
     return result | {'optimizers': list(map(_adapt, model.optimizers, settings, saved, names, after))}
+
+
+def _changes_only_later_milestones(model: Any, state: Mapping[str, Any], changed: Collection[str] | None) -> bool:
+    if {key for key in changed or () if not _NOT_OF_OPTIMIZERS.match(key)} != {'train.scheduler.milestones'}:
+        return False
+    old, new = (each['train']['scheduler'].get('milestones') or () for each in (state['options'], model.opt))
+    return [each for each in old if each < state['iter']] == [each for each in new if each < state['iter']]
 
 
 def _resumes_itself(model: Any) -> bool:
@@ -161,7 +176,7 @@ def _rebuild(model: Any, state: Mapping[str, Any], current: list[Setup], changed
             model.setup_schedulers()
         return [setup for setup, _ in zip(describe_optimizers(model), current, strict=True)]
     except Exception as error:  # a custom model may build them in another way
-        if all(key == 'train.total_iter' or not key.startswith('train.') for key in changed):
+        if all(map(_NOT_OF_OPTIMIZERS.match, changed)):
             # Only a schedule can depend on the length. Its progress is not a setting.
             old = [
                 {k: plain(v) for k, v in as_mapping(each).items() if k != 'last_epoch' and k[0] != '_'}

@@ -15,6 +15,9 @@ from basicsr.archs import build_network
 from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
+from dlvr_plugin.cli.main import main
+from dlvr_plugin.core.errors import CheckpointError
+from dlvr_plugin.core.run_resources import RUN_RESOURCES
 from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.core.user_modules import load_user_classes
 from tests.basicsr_integration.conftest import INSTALLED
@@ -113,7 +116,10 @@ def test_option_is_left_only_to_a_model_that_reads_its_key(entry_point, opt, hos
     assert ('tail.weight' in changed) == sum('is left to' in line for line in host_log) == (model == 'OwnFreezing')
 
 
-def test_layer_without_a_gradient_is_named_once(entry_point, opt, host_log):
+@pytest.mark.parametrize('has_hooks', [True, False], ids=['PyTorch 2', 'PyTorch 1'])
+def test_layer_without_a_gradient_is_named_once(entry_point, opt, host_log, monkeypatch, has_hooks):
+    if not has_hooks:
+        monkeypatch.delattr(torch.optim.Optimizer, 'register_step_pre_hook')
     opt['network_g']['detaches'], opt['train']['freeze_g'] = True, ['body.0']
     assert entry_point(opt) == 0
     assert sum('does not train them: body.1.weight, body.1.bias.' in line for line in host_log) == 1
@@ -237,7 +243,7 @@ HANGUP = """
 import os, signal
 from dlvr_plugin.core.stop_request import StopRequest
 signal.signal(signal.SIGHUP, signal.SIG_DFL)  # the tests may run under nohup
-window, terminal = os.openpty()
+window, terminal = os.{kind}()
 os.dup2(terminal, {descriptor})
 with StopRequest():
     os.close(window)
@@ -249,8 +255,9 @@ with StopRequest():
 
 @pytest.mark.posix('terminals')
 @pytest.mark.parametrize('descriptor', [1, 2])
-def test_printing_survives_a_closed_terminal_and_still_reaches_a_file(descriptor):
-    done = run_python(['-c', HANGUP.format(descriptor=descriptor)])
+@pytest.mark.parametrize('kind', ['openpty', 'pipe'])
+def test_printing_survives_a_closed_terminal_and_still_reaches_a_file(descriptor, kind):
+    done = run_python(['-c', HANGUP.format(descriptor=descriptor, kind=kind)])
     assert done.returncode == 0, done.stderr
     assert 'progress' in done.stdout + done.stderr
 
@@ -288,3 +295,51 @@ def test_changed_settings_and_schedule_apply_to_a_state_without_options(entry_po
     assert entry_point(opt) == extend(entry_point, opt, without=['options', 'setups'], **changes) == 0
     (group,) = torch.load(state_file(3))['optimizers'][0]['param_groups']
     assert (group['lr'], group['eps']) == pytest.approx((0.001, 0.1))
+
+
+@pytest.mark.parametrize('name', ['mine', 'mine.py'])
+def test_run_in_another_folder_uses_that_folders_module(opt, monkeypatch, name):
+    Path('other').mkdir()
+    Path('other/mine.py').write_text(Path('mine.py').read_text().replace('self.tail', 'self.renamed'))
+    monkeypatch.chdir('other')
+    load_user_classes([name])
+    assert 'renamed.weight' in build_network(opt['network_g']).state_dict()
+
+
+def test_norm_option_covers_custom_layers_and_enables_the_safeguards(entry_point, opt):
+    opt['imports'], opt['network_g']['kinds'], opt['train']['freeze_norm_g'] = None, ['own'], True
+    assert changed_by(entry_point, opt) == {'tail.weight', 'tail.bias'}
+    assert Path(state_file(2)).exists()
+
+
+@pytest.mark.parametrize(('milestone', 'rate'), [(50, 0.001), (2, 0.0005), (1, 0.005)])
+def test_later_milestone_keeps_a_rate_that_the_model_lowered(entry_point, opt, milestone, rate):
+    opt['model_type'], opt['train']['scheduler']['gamma'] = 'LowersRate', 0.5
+    scheduler = opt['train']['scheduler'] | {'milestones': [milestone, 99]}
+    assert entry_point(opt) == extend(entry_point, opt, scheduler=scheduler) == 0
+    assert torch.load(state_file(3))['optimizers'][0]['param_groups'][0]['lr'] == pytest.approx(rate)
+
+
+def test_option_check_names_an_option_that_is_left_to_the_model(opt, capsys):
+    opt['model_type'], opt['train']['freeze_g'] = 'OwnFreezing', ['tail']
+    assert main(['options', 'check', str(write_options(opt, Path('run.yml')))]) == 0
+    assert 'train.freeze_g is left to the model' in capsys.readouterr().out
+
+
+@pytest.mark.parametrize('layers', [['body.1'], None])
+def test_modified_loop_does_not_give_moments_to_other_layers(opt, monkeypatch, layers):
+    Path('fork').mkdir()
+    Path('fork/train.py').write_text((INSTALLED / 'train.py').read_text().replace('epoch = 0', 'epoch = 0 * 1'))
+    monkeypatch.setattr(sys, 'argv', ['train.py', '-opt', 'run.yml', '--auto_resume'])
+    monkeypatch.setattr(sys, 'excepthook', sys.excepthook)
+    opt['logger']['save_checkpoint_freq'] = 1
+
+    def train(**changes):
+        write_options(opt | {'train': opt['train'] | changes}, Path('run.yml'))
+        with RUN_RESOURCES:
+            runpy.run_path(str(Path('fork/train.py').resolve()), run_name='__main__')
+
+    train(freeze_g=['body.0'])
+    train(freeze_g='body.0', total_iter=3)
+    with pytest.raises(CheckpointError, match='freeze_g'):
+        train(freeze_g=layers, total_iter=4)

@@ -1,7 +1,7 @@
 """Wraps ``save_training_state`` and ``resume_training``, so that self-training losses survive a resume.
 
-The wrappers do not depend on the source of these methods, so they also work in forks that have changed them. They do
-nothing for a model without such a loss.
+The wrappers do not depend on the source of these methods, so they also work in forks that have changed them. They
+also record the result of ``train.freeze_g``, because a fork's own loop assigns the optimizer state by position.
 """
 
 import functools
@@ -34,18 +34,29 @@ def _wrapped(original: Callable[..., Any], wrapper: Callable[..., Any]) -> Calla
 
 
 def _save(original: Callable[..., Any], self: Any, *args: Any, **kwargs: Any) -> Any:
-    if self.opt.get('rank') or not (states := loss_states_of(self)):
+    if self.opt.get('rank') or not (additions := additions_to_state(self)):
         return original(self, *args, **kwargs)
     folder = Path(self.opt['path']['training_states'])
     before = _states_in(folder)
     result = original(self, *args, **kwargs)
     for path, _ in _states_in(folder) - before:
         try:
-            if 'losses' not in (state := read_checkpoint(path)):
-                write_checkpoint(path, {**state, 'losses': states})
+            if additions.keys() - (state := read_checkpoint(path)).keys():
+                write_checkpoint(path, {**additions, **state})
         except CheckpointError as error:
-            get_logger().warning(f'The loss network T was not saved, and will restart if the run resumes: {error}')
+            if 'losses' in additions:
+                get_logger().warning(f'The loss network T was not saved, and will restart if the run resumes: {error}')
     return result
+
+
+def additions_to_state(model: Any) -> dict[str, Any]:
+    """Return the entries of a training state that the wrapper of ``resume_training`` reads."""
+    trained = None if hasattr(model, 'run_state') else _trained_names(model)  # the safeguards match tensors by name
+    return {key: value for key, value in (('losses', loss_states_of(model)), ('trained_g', trained)) if value}
+
+
+def _trained_names(model: Any) -> list[str]:
+    return list(getattr(vars(model).get('_dlvr_frozen'), 'trained', ()))
 
 
 def _states_in(folder: Path) -> set[tuple[Path, int]]:
@@ -55,6 +66,14 @@ def _states_in(folder: Path) -> set[tuple[Path, int]]:
 def _resume(original: Callable[..., Any], self: Any, resume_state: dict[str, Any], *args: Any, **kwargs: Any) -> Any:
     if vars(self).get('_is_resuming'):  # a subclass's method, which is also wrapped, has called this one
         return original(self, resume_state, *args, **kwargs)
+    if (saved := resume_state.get('trained_g')) and saved != _trained_names(self):
+        held = {each for optimizer in self.optimizers for group in optimizer.param_groups for each in group['params']}
+        sizes = (len(group['params']) for each in resume_state['optimizers'] for group in each['param_groups'])
+        if not held.issuperset(self.net_g.parameters()) or len(held) != sum(sizes):
+            raise CheckpointError(
+                f'train.freeze_g is {self.opt["train"].get("freeze_g")}, but the saved optimizer belongs to other '
+                'layers. Restore the earlier value, or start a new run from the saved weights.'
+            )
     self._is_resuming = True
     try:
         result = original(self, resume_state, *args, **kwargs)

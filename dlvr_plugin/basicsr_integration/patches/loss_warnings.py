@@ -1,15 +1,17 @@
 """Wraps the constructor of ``BaseModel`` in forks without registries, whose scripts the plugin does not patch."""
 
 import functools
+import sys
 from typing import Any
 
-from dlvr_plugin.core.basicsr_api import from_basicsr, is_missing
+from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger, is_missing, source_of
 from dlvr_plugin.options.loss_checks import warn_of_drowned_losses
+from dlvr_plugin.training.capabilities import decide_capabilities
 
 
 @functools.cache
 def install() -> None:
-    """Make every model warn about drowned losses. Repeated calls have no effect."""
+    """Make every model warn about drowned losses and ignored options. Repeated calls have no effect."""
     model = from_basicsr('models.base_model', 'BaseModel')
     if is_missing(model):
         return
@@ -20,5 +22,9 @@ def install() -> None:
         original(self, *args, **kwargs)
         if isinstance(opt := getattr(self, 'opt', None), dict) and opt.get('is_train'):
             warn_of_drowned_losses(opt)
+            found = decide_capabilities(opt, source_of(sys.modules['__main__']), type(self))
+            frozen = (f'train.{key}' for key in ('freeze_g', 'freeze_norm_g') if (opt.get('train') or {}).get(key))
+            for key in sorted({*found.loop_options, *frozen} - {*found.left_to_fork}):
+                get_logger().warning(f'dlvr_plugin: {key} has no effect in a fork without registries. Remove it.')
 
     model.__init__ = initialize

@@ -11,6 +11,7 @@ from torch import nn
 
 from dlvr_plugin.archs.basicvsrpp import match_alignment
 from dlvr_plugin.basicsr_integration.patch import Function, Patch, patches
+from dlvr_plugin.basicsr_integration.patches.loss_states import additions_to_state
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.weights.checkpoint import (
     DESCRIPTION,
@@ -22,7 +23,6 @@ from dlvr_plugin.weights.checkpoint import (
     weights_in,
     write_checkpoint,
 )
-from dlvr_plugin.weights.held_losses import loss_states_of
 from dlvr_plugin.weights.mmagic_format import PARAM_KEYS, from_mmagic
 from dlvr_plugin.weights.model_zoo import advise_on_missing, is_model_name
 from dlvr_plugin.weights.training_state import best_metrics_of
@@ -72,9 +72,8 @@ def save_training_state(self: BaseModel, epoch: int, current_iter: int) -> None:
         'networks': {name: digest for name, digest in networks.items() if name.endswith(f'_{current_iter}.pth')},
         'best_metric_results': best_metrics_of(self),
         **getattr(self, 'run_state', dict)(),
+        **additions_to_state(self),
     }
-    if losses := loss_states_of(self):
-        state['losses'] = losses
     write_checkpoint(Path(self.opt['path']['training_states']) / f'{current_iter}.state', state)
 
 

@@ -58,7 +58,7 @@ class TolerantOptions(GivenOptions):
             if self.values:
                 super().check_resumable(state, file)
         except OptionsError as error:
-            self.warnings.append(f'Continuing, although the option check failed. {error}')
+            self.warnings.append(f'Continuing, although the option check failed. dlvr train would stop with: {error}')
 
 
 def adapt_argument(word: str) -> str:
@@ -113,7 +113,8 @@ def warn_of_wrong_arguments(opt: Mapping[str, Any]) -> None:
 
 def _read_arguments(argv: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(add_help=False, exit_on_error=False)
-    parser.add_argument('-opt', *['--opt'] * ('-opt' not in argv))  # in some forks, --opt names the optimizer
+    flags = [word.partition('=')[0] for word in argv]
+    parser.add_argument('-opt', *['--opt'] * ('-opt' not in flags))  # in some forks, --opt names the optimizer
     parser.add_argument('--force_yml', nargs='*', default=[])
     return parser.parse_known_args(argv)[0]
 

@@ -21,7 +21,7 @@ def uses_plugin(opt: Mapping[str, Any]) -> bool:
         own.intersection([opt.get('model_type'), *types_in(opt)])
         or _VALIDATION_KEYS.intersection(opt.get('val') or ())
         or opt.get('imports')
-        or (opt.get('train') or {}).get('freeze_g')
+        or any(map((opt.get('train') or {}).get, ('freeze_g', 'freeze_norm_g')))
         or (opt.get('logger') or {}).get('keep_last')
     )
 

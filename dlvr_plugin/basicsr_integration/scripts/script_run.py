@@ -59,7 +59,7 @@ from dlvr_plugin.evaluation.validation_metrics import load_metrics
 from dlvr_plugin.options.arguments import check_launcher
 from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
 from dlvr_plugin.options.output_paths import resolve_output_paths
-from dlvr_plugin.training.capabilities import Capabilities, decide_capabilities
+from dlvr_plugin.training.capabilities import Capabilities, capabilities_of, decide_capabilities
 from dlvr_plugin.training.determinism import chosen_algorithms
 from dlvr_plugin.training.freezing import finish_freezing
 from dlvr_plugin.training.progress import init_wandb_logger
@@ -171,6 +171,8 @@ def _build_plain_model(build: Callable[..., Any], opt: dict[str, Any], *, warnin
     warn_of_wrong_arguments(opt)
     if opt['is_train']:
         warn_of_drowned_losses(opt)
+        if not (uses_plugin(opt) or capabilities_of(opt).loop_options):
+            get_logger().info('dlvr_plugin: this option file does not use the plugin, so the safeguards are off.')
     with explaining_loss_options(opt):
         model = build(opt)
     loss_states.install(type(model))  # in case the model overrides saving or resuming

@@ -80,11 +80,14 @@ def _dry_run_errors(document: 'Document', root: Path, warnings: list[str]) -> li
     """
     from dlvr_plugin.options.find_problems import is_training
     from dlvr_plugin.options.problems import OptionsError
+    from dlvr_plugin.training.capabilities import decide_capabilities
     from dlvr_plugin.training.dry_run import try_run, try_training
 
     try:
         if is_training(document.value):
             warnings += [f'{document.name}: {each}' for each in try_training(document, root).warnings]
+            left = decide_capabilities({**document.value, 'is_train': True}).left_to_fork
+            warnings += [f'{document.name}: {key} is left to the model, whose code reads this key.' for key in left]
         else:
             try_run(document, root)
     except OptionsError as error:
