@@ -29,7 +29,7 @@ sr_stage_1: &sr_stage
   iterations: 7000
   rates: [0.0015, 0.001]
   batch: 6
-sr_stage_2:  # larger crops keep faster motion inside the frame
+sr_stage_2: &large_crops  # larger crops keep faster motion inside the frame
   <<: *sr_stage
   start: sr_stage_1
   seed: 2
@@ -38,6 +38,8 @@ sr_stage_2:  # larger crops keep faster motion inside the frame
   size: 128
   typical_speed: 6
   offset_weight: 0.005
+sr_stage_3: {<<: *large_crops, start: sr_stage_2, seed: 3, iterations: 5000, rates: [0.0007, 0.00015], offset_weight: 0.002}
+sr_stage_4: {<<: *large_crops, start: sr_stage_3, seed: 4, iterations: 800, rates: [0.00015, 0], offset_weight: 0, slim: false}
 
 # Deblurring pilots. With hr_in, EDVR needs 48 features to represent a block of 4x4 pixels.
 deblur_pilot_edvr: &deblur_pilot
