@@ -64,11 +64,14 @@ def reds(tmp_path_factory):
         make_lq(root / 'datasets/Vid4/GT', root / f'datasets/Vid4/{degradation}x4', degradation)
     for part in ('GT', 'input'):
         make_lmdb(root / 'datasets/DVD/train' / part, root / f'datasets/DVD/train_{part}.lmdb')
+    (root / 'datasets/edvr_s').mkdir()
     for target, source in {
         'small': 'train_sharp',
         'small_BIx4': 'train_sharp_bicubic/X4',
         'clips': 'train_sharp',
         'clips_BIx4': 'train_sharp_bicubic/X4',
+        'edvr_s/filmed': 'train_sharp',
+        'edvr_s/filmed_BIx4': 'train_sharp_bicubic/X4',
         'small_sharp': 'train_sharp',
         'small_sharp_motion_blur': 'train_blur',
         'REDS/train_sharp': 'train_sharp',
@@ -82,6 +85,7 @@ def reds(tmp_path_factory):
         shutil.copytree(root / 'datasets/small_BIx4.lmdb', root / f'datasets/small_realisticx4_{version}.lmdb')
     for name, part in {
         'demo_textures': 'GT',
+        'edvr_s/val_crops': 'GT',
         'small_test': 'GT',
         'small_test_motion_blur': 'input',
         'shake_test': 'GT',

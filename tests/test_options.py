@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from dlvr_plugin import train as train_command
-from dlvr_plugin.weights.model_zoo import FINETUNED_MODELS
+from dlvr_plugin.weights.model_zoo import MODELS
 from tests import option_workspace
 from tests.conftest import make_clip
 from tests.helpers import make_lq, read_options, write_options
@@ -32,7 +32,7 @@ def test_each_run_has_its_own_folder_and_later_stages_read_from_an_earlier_one()
     runs = [read_options(OPTIONS / name) for name in TRAIN_FILES + TEST_FILES + DEMO_FILES]
     names = {opt['name'] for opt in runs}
     assert len(names) == len(runs)
-    paths = {opt['path'].get('pretrain_network_g') for opt in runs} - {None, *FINETUNED_MODELS}
+    paths = {opt['path'].get('pretrain_network_g') for opt in runs} - {None, *MODELS}
     sources = {Path(path).parts[1] for path in paths}
     comments = ''.join((OPTIONS / name).read_text(encoding='utf-8') for name in TRAIN_FILES)
     renamed = re.findall(r'--force_yml name=(\w+)', comments)

@@ -19,6 +19,7 @@ BASICVSR = 'basicvsr-reds'
 BASE = 'dlvr_base'
 """The key in the metadata of a safetensors file that names the published model with its remaining layers."""
 FINETUNED_FOLDER = Path(__file__).with_name('finetuned')
+EDVR_FOLDER = Path(__file__).with_name('edvr_s')
 RESTORERS_FOLDER = Path(__file__).parents[1] / 'inference' / 'bundled'  # users' option files contain this path
 
 
@@ -77,6 +78,9 @@ _BUNDLED_MODELS = {
     ),
     'basicvsr-paper': BundledModel(
         "Clean or lightly compressed video. BasicVSR with the paper's method.", folder=FINETUNED_FOLDER, base=BASICVSR
+    ),
+    'edvr-s-pixel': BundledModel(
+        'Clean video. A small EDVR with a pixel loss, to start fine-tuning from.', folder=EDVR_FOLDER
     ),
 }
 # Source: https://github.com/OpenModelDB/open-model-database for Real-ESRGAN, and scripts/download_pretrained_models.py
@@ -201,6 +205,12 @@ def resolve_weights(path: str | Path) -> Path:
     if not is_model_name(path):
         return Path(path)
     return fetch_model(str(path)) if str(path) in NAMED_MODELS else bundled_file(str(path))
+
+
+def portable_path(file: Path) -> Path:
+    """Return the name of a bundled model, which also works in other installations. Other paths are not changed."""
+    is_bundled = file.stem in _BUNDLED_MODELS and file == bundled_file(file.stem)
+    return Path(file.stem) if is_bundled and is_model_name(file.stem) else file
 
 
 def _official_name(path: str | Path) -> str | None:

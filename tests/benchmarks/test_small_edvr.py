@@ -1,6 +1,7 @@
 """The virtual camera and the pretraining in scripts/bundled_model/edvr_s."""
 
 import importlib
+import os
 import sys
 from dataclasses import replace
 from unittest.mock import patch
@@ -14,9 +15,13 @@ from basicsr.archs.arch_util import flow_warp
 from basicsr.archs.edvr_arch import EDVR
 from skimage import data
 
+from dlvr_plugin import load_network
 from dlvr_plugin.core.errors import CheckpointError
+from dlvr_plugin.weights.checkpoint import read_weights
+from dlvr_plugin.weights.model_zoo import EDVR_FOLDER
 from tests.conftest import make_clip
 from tests.helpers import REPOSITORY
+from tests.warm_python import run_python
 
 FOLDER = REPOSITORY / 'scripts/bundled_model/edvr_s'
 with patch.object(sys, 'path', [str(FOLDER), *sys.path]):
@@ -87,3 +92,48 @@ def test_each_stage_has_one_length_and_new_samples():
     for run in runs.values():
         assert bool(run.iterations) != bool(run.cpu_minutes)
         assert run.start is None or run.seed > runs[run.start].seed
+
+
+@torch.no_grad()
+def test_shipped_pixel_model_beats_bicubic_and_gains_from_its_neighbors():
+    assert sum(each.stat().st_size for each in EDVR_FOLDER.iterdir()) < 7e6
+    gt = windows.to_frames(np.stack([data.astronaut()[300 + t : 396 + t, 120 + 3 * t : 216 + 3 * t] for t in range(5)]))
+    net, lq = load_network('edvr-s-pixel'), windows.downscale(gt)
+    bicubic = torch.nn.functional.interpolate(lq[2:3], scale_factor=4, mode='bicubic')
+    errors = [(each - gt[2]).square().mean() for each in (net(lq[None]), net(lq[None, [2] * 5]), bicubic)]
+    assert type(net) is EDVR
+    assert errors[0] < 0.9 * errors[1] < 0.8 * errors[2]
+
+
+# It runs in its own process, because importing the script registers the benchmark's networks.
+BUILD = """
+import runpy, sys
+import build_model
+from dlvr_plugin.cli.main import main
+name, *short = sys.argv[1:]
+
+def call(words):
+    if words[2] == 'dlvr_plugin.cli':
+        return main([*words[3:], '--jobs', '1'])
+    sys.argv[1:] = *words[3:], *short
+    runpy.run_module(words[2], run_name='__main__', alter_sys=True)
+
+build_model.subprocess.call = call
+build_model.write_clips(build_model.DATA, 2)
+build_model.fine_tune(name, 'cpu').rename('trained.pth')
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize('name', ['edvr-s-learned', 'edvr-s-paper', 'control-l1', 'control-paper'])
+def test_fine_tuning_recipe_trains_all_layers_from_its_own_dataset(tmp_path, name):
+    for folder, size in (('train', (256, 256)), ('real/clip', (160, 160)), ('val/clip', (88, 148))):
+        make_clip(tmp_path / 'datasets/edvr_s' / folder, 5, size)
+    short = ['train:total_iter=2', 'logger:print_freq=1', 'val:metrics:lpips:random_weights=true']
+    short += ['train:init_t_iters=1'] * ('paper' in name)
+    variables = {'DLVR_ROOT': str(tmp_path), 'PYTHONPATH': f'{FOLDER}{os.pathsep}{REPOSITORY}'}
+    done = run_python(['-c', BUILD, name, *short], cwd=tmp_path, env=os.environ | variables)
+    assert done.returncode == 0, done.stderr
+    assert ('# lpips' in done.stderr, 'percep: ' in done.stderr) == (True, 'control' not in name)
+    trained, start = read_weights(tmp_path / 'trained.pth'), load_network('edvr-s-pixel').state_dict()
+    assert not any(trained[key].equal(start[key]) for key in ('conv_first.weight', 'conv_last.weight'))

@@ -11,7 +11,7 @@ from dlvr_plugin.inference.bundled_models import bundled_models
 from dlvr_plugin.inference.loading import LoadedGenerator
 from dlvr_plugin.training.scaffold.dataset_sections import Clips
 from dlvr_plugin.training.starting_point import is_gan_model
-from dlvr_plugin.weights.model_zoo import FINETUNED_FOLDER
+from dlvr_plugin.weights.model_zoo import EDVR_FOLDER, FINETUNED_FOLDER
 
 GAN_LR = '4e-5'
 """The learning rate at which a clean GAN model gained grain, but no mosaic."""
@@ -36,7 +36,7 @@ def known_degradation(weights: Path) -> tuple[AnyDegradationType, RealisticPrese
     """Return the degradation and preset that suit a model with a known file name, or None for other models."""
     if weights in bundled_models().values():
         return _BUNDLED_INPUTS[weights.stem.partition('_')[0]]
-    if weights.parent == FINETUNED_FOLDER:
+    if weights.parent in (FINETUNED_FOLDER, EDVR_FOLDER):
         return _BUNDLED_INPUTS['photographs']
     return next((each for pattern, each in _INPUTS_BY_NAME.items() if re.match(pattern, weights.name.lower())), None)
 

@@ -78,11 +78,25 @@ class WholeClips(Comparison):
         return [{clip: each['mean'] for clip, each in methods[folder.name]['clips'].items()} for folder in folders]
 
 
+def parse_flags(parser: argparse.ArgumentParser) -> argparse.Namespace:
+    """Parse the command line with the shared flags, and enter the checkout."""
+    parser.add_argument('--mirror', default=HOST, metavar='URL', help=f'host with the same paths as {HOST}')
+    add_shared_flags(parser)
+    enter_checkout(args := parser.parse_args(namespace=argparse.Namespace(mode='test')))
+    args.device = args.device or ('cuda' if has_usable_gpu() else 'cpu')
+    return args
+
+
+def fetch_clips(host: str) -> None:
+    """Download the test sets, unless they are complete."""
+    sources = yaml.safe_load(Path(__file__).with_suffix('.yml').read_bytes())['sources']
+    fetch_listed(sources, SOURCES, host, [each.source for each in SETS.values()])
+
+
 def run(args: argparse.Namespace) -> None:
     """Download the clips and the official weights, and write the results."""
     fetch_weights(TASK.weights, args.mirror)
-    sources = yaml.safe_load(Path(__file__).with_suffix('.yml').read_bytes())['sources']
-    fetch_listed(sources, SOURCES, args.mirror, [each.source for each in SETS.values()])
+    fetch_clips(args.mirror)
     rivals = [Model('LPIPS rival', args.rival)] if args.rival else []
     shipped = [Model(name, resolve_weights(name)) for name in reversed(FINETUNED_MODELS)]
     WholeClips(TASK, args).report([Model('Official weights', TASK.weights), *rivals, *shipped])
@@ -92,8 +106,4 @@ if __name__ == '__main__':
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     text = "checkpoint of the video benchmark's row 'L1 + LPIPS-Alex + terms', to test it in addition"
     parser.add_argument('--rival', type=existing_file, metavar='FILE', help=text)
-    parser.add_argument('--mirror', default=HOST, metavar='URL', help=f'host with the same paths as {HOST}')
-    add_shared_flags(parser)
-    enter_checkout(args := parser.parse_args(namespace=argparse.Namespace(mode='test')))
-    args.device = args.device or ('cuda' if has_usable_gpu() else 'cpu')
-    sys.exit(exit_code_of(lambda: run(args)))
+    sys.exit(exit_code_of(lambda: run(parse_flags(parser))))

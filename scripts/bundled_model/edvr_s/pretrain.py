@@ -44,8 +44,11 @@ def train(name: str, device: str) -> None:
     """Start or resume a run, and write its results."""
     run, folder = RUNS[name], OUTPUT / name
     with FolderLock(lock_inside(folder), folder):
-        training = PixelTraining(run, DATA, weights_of(run.start, device) if run.start else None, device)
-        if (state := folder / 'latest.state').exists():
+        resumes = (state := folder / 'latest.state').exists()
+        training = PixelTraining(
+            run, DATA, weights_of(run.start, device) if run.start and not resumes else None, device
+        )
+        if resumes:
             training.resume(state)
         with progress_bar(desc=name, total=100, initial=int(100 * training.progress), unit='%') as bar:
             while training.progress < 1:
@@ -75,10 +78,8 @@ def write_results(name: str, training: PixelTraining) -> None:
     )
 
 
-def main() -> None:
-    """Train the runs that the command line names."""
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument('names', nargs='+', choices=RUNS, metavar='NAME', help=f'one of: {", ".join(RUNS)}')
+def set_up(parser: argparse.ArgumentParser) -> argparse.Namespace:
+    """Parse the command line with the shared flags, configure the process and download the data."""
     parser.add_argument('--device', choices=['cpu', 'cuda'], default='cpu', help='default: one CPU core')
     parser.add_argument('--mirror', metavar='URL', help='host with the same paths as raw.githubusercontent.com')
     args = parser.parse_args()
@@ -88,6 +89,14 @@ def main() -> None:
     keep_freed_memory()
     apply_patches()
     fetch_material(args.mirror)
+    return args
+
+
+def main() -> None:
+    """Train the runs that the command line names."""
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument('names', nargs='+', choices=RUNS, metavar='NAME', help=f'one of: {", ".join(RUNS)}')
+    args = set_up(parser)
     for name in args.names:
         train(name, args.device)
 

@@ -1,0 +1,79 @@
+"""Test the small EDVR models beside the single-image IMDN, with the clips and the protocol of whole_clips.py.
+
+The command downloads the clips and IMDN, and writes to results/benchmark/whole_clips_edvr. Run it again to resume, or
+to count new answers of raters.
+"""
+
+import argparse
+import sys
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+
+import numpy as np
+from clip_sets import prepare_set
+from derived_folders import ORIGIN
+from downloads import fetch_weights
+from fine_tuning import Model
+from flags import existing_file
+from generators import FEATURES
+from tasks import MODELS
+from whole_clips import TASK, WholeClips, fetch_clips, parse_flags
+
+from dlvr_plugin.basicsr_integration import apply_patches
+from dlvr_plugin.core.command import exit_code_of
+from dlvr_plugin.core.filesystem.files import atomic_folder
+from dlvr_plugin.core.filesystem.regular_files import hash_file
+from dlvr_plugin.core.progress_bar import progress_bar
+from dlvr_plugin.data.preparation.build import write_clip
+from dlvr_plugin.evaluation.journal import digest_of
+from dlvr_plugin.inference.engine import Engine, EngineOptions, to_image
+from dlvr_plugin.inference.loading import load_model
+from dlvr_plugin.inference.strategies import ScenePart
+from dlvr_plugin.weights.model_zoo import EDVR_FOLDER
+
+IMDN = MODELS / 'imdn_x4.pth'
+
+
+class WholeNetworks(WholeClips):
+    """A comparison of models that share no layers."""
+
+    def restore(self, name: str, models: Sequence[Model]) -> tuple[Path, list[Path]]:
+        """Return the folder of a set's ground truth, and one folder of restored clips per model."""
+        folder = prepare_set(self.task, name, self.task.sets[name], self.args.device)
+        return folder / 'gt', [self._restore_set(folder, each.weights) for each in models]
+
+    def _restore_set(self, folder: Path, weights: Path) -> Path:
+        target = self.root / 'frames' / folder.name / digest_of([hash_file(weights), hash_file(folder / ORIGIN)])[:12]
+        if target.exists():
+            return target
+        model = load_model(
+            weights, option_file=Path('options/published/test_IMDN_photos.yml') if weights == IMDN else None
+        )
+        engine = Engine(model.generator, EngineOptions(device=self.args.device, padding='reflection_circle'))
+        with atomic_folder(target) as partial:
+            for file in sorted(folder.glob(f'input/*/{FEATURES}')):
+                lq, clip = np.rint(np.load(file).astype(np.float32) * 255).astype(np.uint8), file.parent.name
+                frames = engine.restore(engine.restorer(lq.shape[1:3]), lq, ScenePart(0, len(lq), 0, len(lq)))
+                frames = progress_bar(frames, desc=f'{weights.stem} on {clip}', total=len(lq), unit='frame')
+                write_clip(partial / clip, (to_image(each)[..., ::-1] for each in frames))
+        return target
+
+
+def run(args: argparse.Namespace) -> None:
+    """Download the clips and IMDN, and write the results."""
+    apply_patches()
+    fetch_weights(IMDN, args.mirror)
+    fetch_clips(args.mirror)
+    files = [
+        *args.controls,
+        *sorted(EDVR_FOLDER.glob('*.safetensors')),
+    ]  # the pixel model is last, so it is in all pairs
+    comparison = WholeNetworks(replace(TASK, name='whole_clips_edvr', cached=None), args)
+    comparison.report([Model('IMDN', IMDN), *(Model(each.stem, each) for each in files)])
+
+
+if __name__ == '__main__':
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument('controls', nargs='*', type=existing_file, metavar='FILE', help='further checkpoints to test')
+    sys.exit(exit_code_of(lambda: run(parse_flags(parser))))
