@@ -37,6 +37,7 @@ _REMEDIES = {
 
 # Tests run on the CPU, also in subprocesses. Virtual Macs report an Apple GPU that does not work.
 os.environ.setdefault('DLVR_MPS', '0')
+sys.modules.pop('_dlvr_plugin_hook', None)  # the printed commands must not depend on dlvr register
 if sys.platform == 'linux':
     # Syncing takes a tenth of the suite's time. It matters only if the system crashes, not if a test kills a process.
     os.fsync = os.fstat

@@ -18,12 +18,12 @@ _EPILOG = """
 getting started:
   bash scripts/demo.sh                   run a short demo on built-in clips (requires a checkout)
   dlvr options check FILE.yml            validate an option file before a run
-  dlvr train -opt FILE.yml               see options/demo and options/train for ready-to-run files
-  dlvr test -opt FILE.yml
+  python -m basicsr.train -opt FILE.yml  after dlvr register; or: dlvr train -opt FILE.yml
+  python -m basicsr.test -opt FILE.yml   the folder options has ready-to-run files
   dlvr restore VIDEO --model CHECKPOINT  or a name that dlvr models lists
   dlvr evaluate --gt DIR --results ours=DIR --out DIR    then: dlvr report DIR
 
-Outputs are written to experiments/ and results/ under $DLVR_ROOT. If it is not set,
+dlvr writes its outputs to experiments/ and results/ under $DLVR_ROOT. If it is not set,
 the checkout is used, or the current folder if there is no checkout.
 """
 _GROUPS = {  # the help text and subcommands of each command group

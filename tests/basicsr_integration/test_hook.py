@@ -7,7 +7,8 @@ import pytest
 
 from dlvr_plugin.basicsr_integration.hook_files import hook_state, install_hook
 from dlvr_plugin.cli.main import main
-from tests.helpers import REPOSITORY
+from tests.conftest import make_clip
+from tests.helpers import REPOSITORY, read_options, split_command
 
 PRINT_STATE = "; import sys; print('plugin loaded:', 'dlvr_plugin' in sys.modules)"
 
@@ -131,3 +132,21 @@ def test_idle_threads_sleep_under_basicsr_scripts(python, plain_basicsr, monkeyp
 @pytest.mark.slow
 def test_basicsr_module_starts_without_a_runtime_warning(python):
     assert 'RuntimeWarning' not in python('-m', 'basicsr.train', '--help')
+
+
+@pytest.mark.slow
+def test_printed_commands_fine_tune_a_bundled_model_with_basicsrs_scripts(python, tmp_path):
+    for name in 'ab':
+        make_clip(tmp_path / 'GT' / name, 6, (64, 72))
+    flags = ['--gt', 'GT', '--finetune', 'edvr-s-pixel', '--method', 'learned-loss']
+    python('-m', 'dlvr_plugin.cli', 'options', 'new', 'mine', *flags)
+    assert read_options(tmp_path / 'mine/1_learned_loss.yml')['path']['pretrain_network_g'] == 'edvr-s-pixel'
+    assert '# python -m basicsr.test -opt' in (tmp_path / 'mine/2_test.yml').read_text()
+    _, train, after, before, *rest = map(split_command, (tmp_path / 'mine/commands.txt').read_text().splitlines())
+    assert (train[2], after[2], before[2]) == ('basicsr.train', 'basicsr.test', 'basicsr.test')
+    offline = 'val:metrics:lpips:random_weights=true'
+    python(*train[1:], '--force_yml', 'train:total_iter=1', 'datasets:train:batch_size_per_gpu=1', offline)
+    python(*after[1:], '--force_yml', offline)
+    python(*before[1:], offline)
+    outputs = [word.partition('=')[2] for word in rest[0] if '=' in word] + rest[2][-1:]
+    assert [(tmp_path / each).exists() for each in outputs] == [True] * 3

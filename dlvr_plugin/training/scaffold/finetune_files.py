@@ -24,6 +24,7 @@ from dlvr_plugin.training.scaffold.option_files import (
 from dlvr_plugin.training.starting_point import is_gan_model
 from dlvr_plugin.weights.checkpoint import key_to_restore_with, read_checkpoint
 from dlvr_plugin.weights.mmagic_format import from_mmagic
+from dlvr_plugin.weights.model_zoo import portable_path
 
 FILES = ('1_discriminative_space.yml', '2_test.yml')
 _DEBLURRING_RECIPE = '\n    recipe: backbone  # rated more natural on blur (docs/results.md)\n    excess_weight: 20'
@@ -116,7 +117,7 @@ def make_finetuning(
         'frozen': _FROZEN * is_frozen + _FROZEN_NORM,
         'imports': f'imports: {json.dumps(list(imports))}\n' if imports else '',
         'network_g': yaml.safe_dump({'network_g': network}, sort_keys=False, allow_unicode=True),
-        'weights': quoted_path(weights),
+        'weights': quoted_path(portable_path(weights)),
         'param_key': key_to_restore_with(content, weights) or '~',
         'alone': str(length.alone),
         'together': str(length.together),

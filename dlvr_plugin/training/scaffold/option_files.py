@@ -15,6 +15,7 @@ from dlvr_plugin.options.loss_checks import fitting_ema_decay
 from dlvr_plugin.training.scaffold.dataset_sections import VALIDATION_FRAMES
 from dlvr_plugin.training.scaffold.dataset_sections import Clips as Clips
 from dlvr_plugin.training.scaffold.dataset_sections import values_of_clips as values_of_clips
+from dlvr_plugin.training.scaffold.next_steps import uses_basicsr_scripts
 
 _TEMPLATES = files('dlvr_plugin.training.scaffold') / 'templates'
 FILES = ('1_pretrain.yml', '2_discriminative_space.yml', '3_test.yml')
@@ -201,7 +202,8 @@ def fill_in(template: str, values: Mapping[str, str]) -> str:
     if 'together' in values:  # the number of generator steps in fine-tuning
         schedule = _fit_schedule(int(values['together']) or 1, float(values.get('tuning_lr', 1e-4)))
         values = {'num_gpu': 'auto', 'precision': '', **values, **schedule}
-    return Template((_TEMPLATES / template).read_text('utf-8')).substitute(values)
+    start = 'python -m basicsr.' if uses_basicsr_scripts() else 'dlvr '
+    return Template((_TEMPLATES / template).read_text('utf-8')).substitute(values, start=start)
 
 
 def _fit_schedule(steps: int, lr: float) -> dict[str, str]:

@@ -1,6 +1,6 @@
 # yaml-language-server: $$schema=schema.json
 # Step 1: pretrain the generator with a pixel loss. This step uses a standard BasicSR model.
-# dlvr train -opt $folder/1_pretrain.yml --auto_resume
+# ${start}train -opt $folder/1_pretrain.yml --auto_resume
 name: ${name}_1_pretrain
 model_type: $host_model
 scale: $scale  # upscaling factor

@@ -1,6 +1,6 @@
 # yaml-language-server: $$schema=schema.json
 # Step 2: train only the loss network T, then alternate between T and the pretrained generator G.
-# dlvr train -opt $folder/2_discriminative_space.yml --auto_resume
+# ${start}train -opt $folder/2_discriminative_space.yml --auto_resume
 name: ${name}_2_discriminative_space
 model_type: DiscriminativeSpaceModel
 host_model: $host_model

@@ -1,6 +1,6 @@
 # yaml-language-server: $$schema=schema.json
 # Restore the validation clips and compute their metrics.
-# dlvr test -opt $folder/$test.yml
+# ${start}test -opt $folder/$test.yml
 ${imports}name: ${name}_$test
 model_type: $host_model
 scale: $scale  # upscaling factor

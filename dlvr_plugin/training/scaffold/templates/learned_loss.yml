@@ -1,6 +1,6 @@
 # yaml-language-server: $$schema=schema.json
 # Fine-tune a network with an L1 loss and the learned perceptual loss.
-# dlvr train -opt $folder/$step.yml --auto_resume
+# ${start}train -opt $folder/$step.yml --auto_resume
 ${imports}name: ${name}_$step
 model_type: $host_model
 scale: $scale  # upscaling factor
