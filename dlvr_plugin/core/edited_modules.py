@@ -34,10 +34,13 @@ def watching_imports() -> Iterator[None]:
                     _requested[file.relative_to(Path.cwd())] = file.resolve()
 
 
-def unload_if_edited() -> None:
+def unload_if_edited(names: Collection[str]) -> None:
     """If one recorded file has changed, unload all of them with their registrations, since they import each other."""
-    if any(path.is_file() and path.resolve() != file for path, file in _requested.items()):  # another project folder
+    paths = {Path(each) for name in names for each in (name, f'{name.replace(".", "/")}.py', f'{name}/__init__.py')}
+    # In another project folder, the requested names can refer to other files.
+    if any(path.is_file() and path.resolve() != _requested[path] for path in paths & _requested.keys()):
         sys.path[:] = [each for each in sys.path if each not in _added_paths]
+        _added_paths.clear()
     elif all(not file.is_file() or file.read_bytes() == content for file, content in _loaded.values()):
         return
     _unregister(_loaded)

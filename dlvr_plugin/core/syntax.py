@@ -29,10 +29,10 @@ def keys_read_in(source: str) -> frozenset[str]:
             ignored.add(node.slice)
         elif isinstance(node, ast.Call):
             ignored.add(node.func)
-        elif isinstance(node, ast.JoinedStr):  # printing an option does not apply it
-            ignored.update(ast.walk(node))
-        elif isinstance(node, ast.Expr):
-            ignored.add(node.value)
+            if getattr(node.func, 'attr', getattr(node.func, 'id', '')) in ('print', 'debug', 'info', 'warning'):
+                ignored.update(ast.walk(node))  # printing an option does not apply it
+        elif isinstance(node, (ast.Expr, ast.JoinedStr)):
+            ignored.update(ast.iter_child_nodes(node))
     values = (node.value for node in nodes if isinstance(node, ast.Constant) and node not in ignored)
     # As in cfg.freeze_g. A single word would also match modules, such as torch.amp.
     fields = [node for node in nodes if isinstance(node, ast.Attribute) and '_' in node.attr and node not in ignored]

@@ -55,7 +55,7 @@ def load_user_classes(names: Sequence[str] = ()) -> None:
     for entry_point in metadata.entry_points(group=ENTRY_POINT_GROUP):
         _load_entry_point(entry_point)
     if names:
-        unload_if_edited()
+        unload_if_edited(names)
     for name in names:
         with watching_imports():
             module = _load_file(Path(name).expanduser()) if _is_path(name) else _load_module(name)

@@ -74,7 +74,8 @@ def with_new_options(
             each.state_dict() if any(is_scheduled_by(own, each) for own in moved) else state['schedulers'][index]
             for index, each in enumerate(model.schedulers)
         ]
-        if _changes_only_later_milestones(model, state, changed):
+        has_same_groups = all(first['groups'] == last['groups'] for _, first, last in optimizers)
+        if has_same_groups and _changes_only_later_milestones(model, state, changed):
             settings = [each - _RATES for each in settings]
         else:
             old = [each['param_groups'][0]['lr'] for each, keys in zip(saved, settings, strict=True) if 'lr' in keys]

@@ -343,3 +343,12 @@ def test_modified_loop_does_not_give_moments_to_other_layers(opt, monkeypatch, l
     train(freeze_g='body.0', total_iter=3)
     with pytest.raises(CheckpointError, match='freeze_g'):
         train(freeze_g=layers, total_iter=4)
+
+
+def test_unrelated_import_in_another_folder_keeps_the_loaded_modules(opt, monkeypatch):
+    Path('other').mkdir()
+    monkeypatch.chdir('other')
+    for name in ('mine.py', 'unrelated.py'):
+        Path(name).touch()
+    load_user_classes(['unrelated.py'])
+    assert 'tail.weight' in build_network(opt['network_g']).state_dict()
