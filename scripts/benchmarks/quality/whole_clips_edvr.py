@@ -69,6 +69,8 @@ def run(args: argparse.Namespace) -> None:
         *args.controls,
         *sorted(EDVR_FOLDER.glob('*.safetensors')),
     ]  # the pixel model is last, so it is in all pairs
+    if len({each.stem for each in files}) < len(files):
+        sys.exit(f'The rows are named after the files, so rename the duplicates among {[each.name for each in files]}.')
     comparison = WholeNetworks(replace(TASK, name='whole_clips_edvr', cached=None), args)
     comparison.report([Model('IMDN', IMDN), *(Model(each.stem, each) for each in files)])
 

@@ -6,6 +6,7 @@ an LMDB dataset of the same material (2 GB with its frames). The command downloa
 
 import argparse
 import json
+import os
 import subprocess
 import sys
 from collections.abc import Mapping
@@ -60,6 +61,7 @@ def pack(name: str, weights: Mapping[str, Tensor]) -> bytes:
 def fine_tune(name: str, device: str) -> Path:
     """Prepare the dataset and train, unless that is done. Return the last checkpoint."""
     write_clips(DATA)
+    os.environ['DLVR_ROOT'] = os.getcwd()
     file, *changes = FINE_TUNED[name]
     changes += [f'name={name}', f'num_gpu={int(device == "cuda")}']
     for words in (
