@@ -1,10 +1,12 @@
 """Graceful handling of stop signals, so that a run can finish its current step and save before it exits."""
 
+import errno
+import functools
 import os
 import signal
-import stat
+import sys
 import threading
-from contextlib import suppress
+from collections.abc import Callable
 from types import FrameType
 from typing import Any
 
@@ -25,7 +27,6 @@ class StopRequest:
     def __init__(self, what_follows: str = 'finishing this iteration and saving a checkpoint') -> None:
         self._signal, self._what_follows = 0, what_follows
         self._handlers: dict[int, Any] = {}
-        self._terminals = [descriptor for descriptor in (1, 2) if os.isatty(descriptor)]
 
     def __enter__(self) -> 'StopRequest':
         if threading.current_thread() is not threading.main_thread():  # only that thread can handle signals
@@ -44,15 +45,10 @@ class StopRequest:
         if self._signal == number == signal.SIGINT:
             raise KeyboardInterrupt
         self._signal = self._signal or number
+        _tolerate_closed_output()
         get_root_logger().warning(
             f'Received {signal.Signals(number).name}: {self._what_follows}. Press Ctrl-C again to exit immediately.'
         )
-        # Printing to a closed terminal would abort the step. A hangup also ends the reader of a pipe, such as tee.
-        for descriptor in (1, 2):
-            with suppress(OSError), open(os.devnull, 'wb') as nowhere:
-                is_cut = signal.Signals(number).name == 'SIGHUP' and stat.S_ISFIFO(os.fstat(descriptor).st_mode)
-                if is_cut or (descriptor in self._terminals and not os.isatty(descriptor)):
-                    os.dup2(nowhere.fileno(), descriptor)
 
     @property
     def is_seen(self) -> bool:
@@ -66,3 +62,22 @@ class StopRequest:
         seen = torch.tensor(self._signal, device=device)
         dist.all_reduce(seen, dist.ReduceOp.MAX)
         return int(seen)
+
+
+@functools.cache
+def _tolerate_closed_output() -> None:
+    """Keep printing from aborting the last step. The signal may also end the terminal, or a reader such as tee."""
+    for descriptor, stream in enumerate((sys.__stdout__, sys.__stderr__), 1):
+        for name in ('write', 'flush') if stream else ():
+            setattr(stream, name, functools.partial(_call_or_discard, getattr(stream, name), descriptor))
+
+
+def _call_or_discard(method: Callable[..., Any], descriptor: int, *args: str) -> Any:
+    try:
+        return method(*args)
+    except OSError as error:
+        if error.errno not in (errno.EPIPE, errno.EIO, errno.EINVAL):  # Windows reports a closed pipe as EINVAL
+            raise
+    with open(os.devnull, 'wb') as nowhere:
+        os.dup2(nowhere.fileno(), descriptor)
+    return method(*args)

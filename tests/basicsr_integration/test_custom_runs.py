@@ -240,24 +240,25 @@ def test_run_under_nohup_ignores_a_hangup():
 
 
 HANGUP = """
-import os, signal
+import os, signal, sys
 from dlvr_plugin.core.stop_request import StopRequest
 signal.signal(signal.SIGHUP, signal.SIG_DFL)  # the tests may run under nohup
 window, terminal = os.{kind}()
 os.dup2(terminal, {descriptor})
 with StopRequest():
+    signal.raise_signal(signal.{name})
     os.close(window)
-    signal.raise_signal(signal.SIGHUP)
-    os.write(1, b'progress')
-    os.write(2, b'progress')
+    print('progress', flush=True)
+    print('progress', file=sys.stderr)
+print('stopped')
 """
 
 
 @pytest.mark.posix('terminals')
 @pytest.mark.parametrize('descriptor', [1, 2])
-@pytest.mark.parametrize('kind', ['openpty', 'pipe'])
-def test_printing_survives_a_closed_terminal_and_still_reaches_a_file(descriptor, kind):
-    done = run_python(['-c', HANGUP.format(descriptor=descriptor, kind=kind)])
+@pytest.mark.parametrize(('kind', 'name'), [('openpty', 'SIGHUP'), ('pipe', 'SIGINT')])
+def test_printing_survives_a_closed_terminal_and_still_reaches_a_file(descriptor, kind, name):
+    done = run_python(['-c', HANGUP.format(descriptor=descriptor, kind=kind, name=name)])
     assert done.returncode == 0, done.stderr
     assert 'progress' in done.stdout + done.stderr
 
