@@ -1,4 +1,4 @@
-"""The functions that ``training.capabilities`` has replaced."""
+"""The functions that ``options.capabilities`` has replaced."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -8,7 +8,7 @@ from dlvr_plugin.basicsr_integration.scripts.plugin_options import reject_ignore
 from dlvr_plugin.core.basicsr_api import source_of
 from dlvr_plugin.core.registries import MODEL_REGISTRY, is_of_plugin
 from dlvr_plugin.core.syntax import keys_read_in
-from dlvr_plugin.training.capabilities import decide_capabilities
+from dlvr_plugin.options.capabilities import decide_capabilities
 
 
 def find_loop_options(opt: Mapping[str, Any], script_source: str) -> dict[str, Any]:

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from dlvr_plugin.core.basicsr_api import hash_source, is_missing
+from dlvr_plugin.core.run_resources import RUN_RESOURCES
 
 Function = Callable[..., Any]
 
@@ -87,9 +88,10 @@ def note_skipped(name: str) -> None:
 
 
 def log_skipped() -> None:
-    """Log one line with the functions that were skipped since the last call."""
+    """Log one line with the functions that were skipped, once per run."""
     if names := [name for name, is_logged in _is_logged.items() if not is_logged]:
         _is_logged.update(dict.fromkeys(names, True))
+        RUN_RESOURCES.callback(_is_logged.update, dict.fromkeys(names, False))
         logging.getLogger('basicsr').warning(  # the first call of get_root_logger must be left to the program
             f'dlvr_plugin: not patched, because they differ from BasicSR 1.4.2: {", ".join(names)}. See '
             'docs/basicsr.md for the effects.'

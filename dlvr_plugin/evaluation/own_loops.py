@@ -10,32 +10,17 @@ from typing import Any
 
 from torch import Tensor
 
-from dlvr_plugin.core.basicsr_api import from_basicsr, hash_source
+from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.core.registries import is_of_plugin
 from dlvr_plugin.evaluation.validation_metrics import find_spec
+from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.options.validation_options import ValidationOptions
-
-_METHODS = ('validation', 'dist_validation', 'nondist_validation')
-# Source hashes of these methods in BasicSR 1.4.2 and master: BaseModel, SRModel, VideoBaseModel, VideoRecurrentModel,
-# and the two Real-ESRGAN models, whose loops only switch off the training degradations.
-_STOCK = (
-    'c9263109ffa59c49',
-    'f1f63143a1252e3a',
-    '5b2fbdd363cb3f30',
-    '68691f416c29e380',
-    'a4360e5bb44dc7c0',
-    '7cb18dd2ce2aee72',
-    '2a0a9978c080a3bd',
-    '54a5d44434dfe6dc',
-)
 
 
 def has_stock_loop(model: type[Any]) -> bool:
     """Return True if a model class uses one of BasicSR's standard validation loops, which the plugin replaces."""
-    methods = [vars(base)[name] for base in model.__mro__ for name in _METHODS if name in vars(base)]
     is_restoring = issubclass(model, from_basicsr('models.sr_model', 'SRModel'))
-    return is_restoring and all(is_of_plugin(each) or hash_source(each) in _STOCK for each in methods)
+    return is_restoring and not capabilities_of({}, model).own_validation.intersection(model.__mro__)
 
 
 def keeps_own_loop(model: Any, dataset: Any) -> bool:

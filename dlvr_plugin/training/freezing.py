@@ -14,7 +14,7 @@ from dlvr_plugin.core.declarations import check_value
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.names import nearest, shorten
 from dlvr_plugin.core.run_resources import RUN_RESOURCES
-from dlvr_plugin.training.capabilities import capabilities_of
+from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.training.frozen_gradients import FrozenTensors, differentiable_checkpoints
 from dlvr_plugin.training.frozen_statistics import apply_norm_option, keep_buffers
 from dlvr_plugin.training.protocols import WARM_UPS

@@ -15,7 +15,7 @@ from dlvr_plugin.core.log import log_start, set_up_log
 from dlvr_plugin.core.run_devices import describe_devices
 from dlvr_plugin.core.stop_request import StopRequest
 from dlvr_plugin.evaluation.validation import validate
-from dlvr_plugin.training.capabilities import capabilities_of
+from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.training.determinism import chosen_algorithms
 from dlvr_plugin.training.progress import Progress, init_wandb_logger
 from dlvr_plugin.training.protocols import GivenOptions

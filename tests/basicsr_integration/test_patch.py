@@ -6,6 +6,7 @@ import re
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.basicsr_integration.bug_fixes import bug_fixes
 from dlvr_plugin.basicsr_integration.patch import Patch, hash_source, log_skipped
+from dlvr_plugin.core.run_resources import RUN_RESOURCES
 from tests.helpers import REPOSITORY
 from tests.warm_python import run_python
 
@@ -58,12 +59,15 @@ def test_function_is_patched_if_its_source_hash_matches():
     assert Fork().broken() == 'no longer broken'
 
 
-def test_modified_function_is_skipped_and_logged_once(host_log):
+def test_modified_function_is_skipped_and_logged_once_per_run(host_log, monkeypatch):
+    monkeypatch.setattr('dlvr_plugin.basicsr_integration.patch._is_logged', {})
     for _ in range(2):
         assert not repair_of('of_another_version', hash_source(Fork.broken)).apply()
-        log_skipped()
+        with RUN_RESOURCES:
+            log_skipped()
+            log_skipped()
     assert Fork().of_another_version() == 'other'
-    assert ['Fork.of_another_version' in line for line in host_log] == [True]
+    assert ['Fork.of_another_version' in line for line in host_log] == [True, True]
 
 
 def test_docs_list_every_patch():

@@ -7,7 +7,7 @@ from basicsr.models.base_model import BaseModel
 from torch import nn
 
 from dlvr_plugin.archs.memory_format import convert_to_channels_last
-from dlvr_plugin.training.capabilities import capabilities_of
+from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.training.freezing import freeze_generator
 
 

@@ -46,6 +46,8 @@ def _save(original: Callable[..., Any], self: Any, *args: Any, **kwargs: Any) ->
         except CheckpointError as error:
             if 'losses' in additions:
                 get_logger().warning(f'The loss network T was not saved, and will restart if the run resumes: {error}')
+            if 'trained_g' in additions:
+                get_logger().warning(f'Do not change train.freeze_g when resuming, as it cannot be checked: {error}')
     return result
 
 

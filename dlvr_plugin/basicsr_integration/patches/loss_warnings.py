@@ -5,8 +5,8 @@ import sys
 from typing import Any
 
 from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger, is_missing, source_of
+from dlvr_plugin.options.capabilities import decide_capabilities
 from dlvr_plugin.options.loss_checks import warn_of_drowned_losses
-from dlvr_plugin.training.capabilities import decide_capabilities
 
 
 @functools.cache

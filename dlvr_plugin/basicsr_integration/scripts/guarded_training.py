@@ -14,8 +14,8 @@ from dlvr_plugin.basicsr_integration.scripts.command_line import TolerantOptions
 from dlvr_plugin.basicsr_integration.scripts.seeded_training import SeededTraining
 from dlvr_plugin.core.errors import DivergenceError, StopRequested
 from dlvr_plugin.evaluation.validation import validate
+from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.options.run_options import RunOptions
-from dlvr_plugin.training.capabilities import capabilities_of
 from dlvr_plugin.training.loaders import protect_workers, without_racing_thread
 from dlvr_plugin.training.position import Position
 from dlvr_plugin.training.safeguards import DIVERGENCE_ADVICE, Safeguards

@@ -11,11 +11,11 @@ from typing import Any, get_origin
 from dlvr_plugin.core.errors import InvalidValueError, UserError
 from dlvr_plugin.core.names import nearest
 from dlvr_plugin.core.registries import LOSS_REGISTRY, is_of_plugin
+from dlvr_plugin.options.capabilities import capabilities_of
 from dlvr_plugin.options.declare import section_of
 from dlvr_plugin.options.loss_checks import find_loop_arguments
 from dlvr_plugin.options.loss_checks import warn_of_drowned_losses as warn_of_drowned_losses
 from dlvr_plugin.options.problems import dotted, sections_in
-from dlvr_plugin.training.capabilities import capabilities_of
 from dlvr_plugin.weights.held_losses import modules_of
 
 

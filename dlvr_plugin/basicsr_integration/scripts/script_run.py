@@ -57,9 +57,9 @@ from dlvr_plugin.data.clip_frames import disable_clip_caches
 from dlvr_plugin.evaluation.validation import try_validation, validate
 from dlvr_plugin.evaluation.validation_metrics import load_metrics
 from dlvr_plugin.options.arguments import check_launcher
+from dlvr_plugin.options.capabilities import Capabilities, capabilities_of, decide_capabilities
 from dlvr_plugin.options.lmdb_names import find_existing_lmdbs
 from dlvr_plugin.options.output_paths import resolve_output_paths
-from dlvr_plugin.training.capabilities import Capabilities, capabilities_of, decide_capabilities
 from dlvr_plugin.training.determinism import chosen_algorithms
 from dlvr_plugin.training.freezing import finish_freezing
 from dlvr_plugin.training.progress import init_wandb_logger

@@ -78,9 +78,9 @@ def _dry_run_errors(document: 'Document', root: Path, warnings: list[str]) -> li
     Pretrained weights may not exist yet if they are produced by an earlier training stage. If that is the only error,
     the dry run is repeated without the weights so that it does not mask other errors.
     """
+    from dlvr_plugin.options.capabilities import decide_capabilities
     from dlvr_plugin.options.find_problems import is_training
     from dlvr_plugin.options.problems import OptionsError
-    from dlvr_plugin.training.capabilities import decide_capabilities
     from dlvr_plugin.training.dry_run import try_run, try_training
 
     try:

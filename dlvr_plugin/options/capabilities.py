@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
-from dlvr_plugin.core.basicsr_api import get_logger, source_of
+from dlvr_plugin.core.basicsr_api import get_logger, hash_source, source_of
 from dlvr_plugin.core.registries import HAS_REGISTRIES, MODEL_REGISTRY, is_of_plugin
 from dlvr_plugin.core.syntax import keys_read_in
 from dlvr_plugin.options.problems import value_at
@@ -23,6 +23,19 @@ _LOOP_OPTIONS: dict[str, tuple[Any, ...]] = {
     'train.divergence': (None, {}),
 }
 _MODEL_OPTIONS: dict[str, tuple[Any, ...]] = {'train.freeze_g': (None, False, []), 'train.freeze_norm_g': (None,)}
+_VALIDATION_METHODS = ('validation', 'dist_validation', 'nondist_validation')
+# Source hashes of these methods in BasicSR 1.4.2 and master: BaseModel, SRModel, VideoBaseModel, VideoRecurrentModel,
+# and the two Real-ESRGAN models, whose loops only switch off the training degradations.
+_STOCK_VALIDATION = (
+    'c9263109ffa59c49',
+    'f1f63143a1252e3a',
+    '5b2fbdd363cb3f30',
+    '68691f416c29e380',
+    'a4360e5bb44dc7c0',
+    '7cb18dd2ce2aee72',
+    '2a0a9978c080a3bd',
+    '54a5d44434dfe6dc',
+)
 _current: list['Capabilities'] = []
 
 
@@ -31,7 +44,9 @@ class Capabilities:
     """The decisions that depend on the code of the script and the model.
 
     Attributes:
-        model_keys: The option keys that the model's classes outside the plugin read.
+        model_classes: The model's class and its base classes, except for the plugin's.
+        own_validation: The classes among them with a custom validation loop.
+        model_keys: The option keys that these classes read.
         loop_options: The values of the loop options that are set and that the plugin must apply, by dotted key.
         left_to_fork: The dotted keys of the plugin's options that the script or the model reads itself.
         has_safeguards: Whether the loop is the plugin's or BasicSR's unmodified one.
@@ -39,6 +54,8 @@ class Capabilities:
         has_wandb_setup: Whether the plugin may replace the setup of Weights & Biases.
     """
 
+    model_classes: frozenset[type]
+    own_validation: frozenset[type]
     model_keys: frozenset[str]
     loop_options: Mapping[str, Any]
     left_to_fork: tuple[str, ...]
@@ -50,6 +67,8 @@ class Capabilities:
         """Log the options that the plugin does not apply, and the safeguards that are off."""
         for key in self.left_to_fork:
             get_logger().warning(f'dlvr_plugin: {key} is left to the script or the model, whose code reads this key.')
+        for name in sorted(each.__name__ for each in self.own_validation):
+            get_logger().info(f'dlvr_plugin: {name} restores the validation frames with its own loop.')
         if not self.has_safeguards:
             get_logger().warning(
                 'dlvr_plugin: the training loop differs from BasicSR 1.4.2, so it keeps its own data order, and gets '
@@ -74,7 +93,7 @@ def decide_capabilities(
     """Inspect the model, and the script unless the loop is the plugin's own, which applies all loop options."""
     names = [opt.get(key) for key in ('model_type', 'host_model')]
     models = [model_class, *(MODEL_REGISTRY.get(name) for name in names if HAS_REGISTRIES and name in MODEL_REGISTRY)]
-    classes = {base for model in models for base in getattr(model, '__mro__', ()) if not is_of_plugin(base)}
+    classes = _classes_of(*models)
     model_keys = frozenset(key for each in classes for source in _sources_of(each) for key in keys_read_in(source))
     loop_keys = frozenset() if script_source is None else model_keys | keys_read_in(script_source)
     applied, left = {}, []
@@ -85,12 +104,29 @@ def decide_capabilities(
             left.append(key)
         elif key in _LOOP_OPTIONS:
             applied[key] = value
-    return Capabilities(model_keys=model_keys, loop_options=applied, left_to_fork=tuple(left))
+    return Capabilities(
+        model_classes=classes,
+        own_validation=frozenset(filter(_has_own_validation, classes)),
+        model_keys=model_keys,
+        loop_options=applied,
+        left_to_fork=tuple(left),
+    )
 
 
 def capabilities_of(opt: Mapping[str, Any], model_class: type | None = None) -> Capabilities:
-    """Return the record of the current run. A model that a program builds outside a run gets a new one."""
-    return _current[-1] if _current else decide_capabilities(opt, model_class=model_class)
+    """Return the record of the current run. A model that the run's options do not name gets a new one."""
+    if _current and _classes_of(model_class) <= _current[-1].model_classes:
+        return _current[-1]
+    return decide_capabilities(opt, model_class=model_class)
+
+
+def _classes_of(*models: object) -> frozenset[type]:
+    return frozenset(base for model in models for base in getattr(model, '__mro__', ()) if not is_of_plugin(base))
+
+
+def _has_own_validation(model_class: type) -> bool:
+    methods = [vars(model_class)[name] for name in _VALIDATION_METHODS if name in vars(model_class)]
+    return not all(is_of_plugin(each) or hash_source(each) in _STOCK_VALIDATION for each in methods)
 
 
 def _sources_of(model_class: type) -> list[str]:
