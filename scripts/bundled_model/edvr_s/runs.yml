@@ -52,4 +52,7 @@ deblur_pilot_edvr: &deblur_pilot
   typical_speed: 8
 deblur_pilot_stfan: &recurrent
   {<<: *deblur_pilot, network: {type: STFAN, num_feat: 16}, slim: false, matching: false, offset_weight: 0, size: 64}
-deblur_pilot_ovd: {<<: *recurrent, network: {type: STRCNN, num_feat: 48, batch_norm: false}}
+deblur_pilot_ovd: &ovd {<<: *recurrent, network: {type: STRCNN, num_feat: 48, batch_norm: false}}
+
+# Deblurring stages, which continue the best pilot.
+deblur_stage_1: &deblur_stage {<<: *ovd, start: deblur_pilot_ovd, seed: 1, cpu_minutes: 0, iterations: 5000, rates: [0.001, 0.001]}
