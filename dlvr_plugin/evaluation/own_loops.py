@@ -66,7 +66,7 @@ def restore_with_own_loop(model: Any, dataset: Any, batch: dict[str, Any]) -> di
     Metrics and image saving are disabled while the loop runs.
 
     Raises:
-        InvalidValueError: If the loop does not call ``get_current_visuals`` exactly once.
+        InvalidValueError: If the loop does not call ``get_current_visuals`` exactly once, or acts on its results.
     """
     opt, get_visuals, found = model.opt, model.get_current_visuals, []
 
@@ -75,12 +75,18 @@ def restore_with_own_loop(model: Any, dataset: Any, batch: dict[str, Any]) -> di
         return {name: value.clone() for name, value in found[-1].items()}  # tensor2img clamps in place
 
     model.opt = {**opt, 'dist': False, 'val': {'suffix': None, **opt['val'], 'metrics': None, 'pbar': False}}
-    model.get_current_visuals = record
+    model.get_current_visuals, rates = record, _rates_of(model)
     try:
         type(model).validation(model, _OneSample(dataset, batch), 0, None, False)
+    except AttributeError as error:
+        if 'metric_results' not in str(error):
+            raise
+        raise _needs_whole_loop(model, 'reads the metrics') from error
     finally:
         model.opt = opt
         del model.get_current_visuals
+    if _rates_of(model) != rates:
+        raise _needs_whole_loop(model, 'changes the learning rate')
     if len(found) != 1 or 'result' not in found[0]:
         raise InvalidValueError(
             f'The model {_name(model)} has a custom validation loop that does not return its output through '
@@ -88,6 +94,17 @@ def restore_with_own_loop(model: Any, dataset: Any, batch: dict[str, Any]) -> di
             'PairedImageDataset with per-frame metrics, or override test() instead of the validation loop.'
         )
     return {**{name: batch[name] for name in ('lq', 'gt') if name in batch}, **found[0]}
+
+
+def _needs_whole_loop(model: Any, action: str) -> InvalidValueError:
+    return InvalidValueError(
+        f"The validation loop of {_name(model)} {action}, but clip datasets and the plugin's val options call it once "
+        "per frame, without metrics. Use PairedImageDataset with only BasicSR's val options and metrics."
+    )
+
+
+def _rates_of(model: Any) -> list[Any]:
+    return [group.get('lr') for each in model.optimizers for group in each.param_groups]
 
 
 def _name(model: Any) -> str:

@@ -130,6 +130,8 @@ def _differences(
     section: Section | Variants | None, before: Any, after: Any, key: KeyPath, on_resume: OnResume
 ) -> Iterator[Difference]:
     kinds = {type(each) for each in (before, after)}
+    if key == ('train', 'freeze_g') and _as_names(before) == _as_names(after):
+        return
     if section is None or dict not in kinds or not kinds <= {dict, type(None)}:
         if before != after or (isinstance(before, bool) != isinstance(after, bool)):
             yield Difference(key, before, after, on_resume)
@@ -145,6 +147,10 @@ def _differences(
             (*key, name),
             option.on_resume or on_resume,
         )
+
+
+def _as_names(value: Any) -> set[str]:
+    return {str(each) for each in (value if isinstance(value, list) else [value]) if each}
 
 
 def _value(section: Mapping[str, Any], name: str, option: Option | None) -> Any:

@@ -40,8 +40,21 @@ def freeze_generator(model: Any) -> None:
 def finish_freezing(model: Any) -> None:
     """Freeze a completely built model, in case it does not call ``model_to_device``, and check its gradients."""
     freeze_generator(model)
-    if frozen := vars(model).get('_dlvr_frozen'):
-        frozen.watch(model)
+    if '_dlvr_frozen' not in vars(model):
+        return
+    net, left = model.get_bare_model(model.net_g), capabilities_of(model.opt, type(model)).left_to_fork
+    # The model may have replaced its generator or some layers after calling model_to_device.
+    if model._dlvr_frozen and set(model._dlvr_frozen.frozen) - set(net.parameters()):
+        try:
+            if not getattr(model.net_g, 'find_unused_parameters', True):  # DDP already waits for their gradients
+                raise InvalidValueError('To freeze them, set find_unused_parameters: true.')
+            model._dlvr_frozen = _freeze(net, model.opt)
+        except InvalidValueError as error:
+            get_logger().warning(f'The model has replaced frozen layers, and the new ones are trained. {error}')
+    if model.opt['train'].get('freeze_norm_g') and 'train.freeze_norm_g' not in left:
+        apply_norm_option(net, model.opt)
+    if model._dlvr_frozen:
+        model._dlvr_frozen.watch(model)
 
 
 def _freeze(net: nn.Module, opt: Mapping[str, Any]) -> FrozenTensors:

@@ -88,6 +88,9 @@ class FrozenTensors:
             if old.shape == now[name].shape and not old.to(now[name]).equal(now[name])
         }
         updated = {each for optimizer in optimizers for each in weights_of(optimizer) if each.grad is not None}
+        unlisted = updated - {*self.trained.values()}
+        if added := [name for name, each in self.net.named_parameters() if each in unlisted]:
+            get_logger().warning(f'train.freeze_g: the model also trains {shorten(", ".join(added), 300)}.')
         if idle := [name for name, each in self.trained.items() if each.requires_grad and each not in updated]:
             get_logger().warning(
                 f'train.freeze_g: {len(idle)} tensors are not frozen, but the first step does not train them: '

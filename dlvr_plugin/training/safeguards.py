@@ -16,7 +16,7 @@ from dlvr_plugin.options.given_options import changed_keys
 from dlvr_plugin.options.run_options import RunOptions
 from dlvr_plugin.training.determinism import OperatorWatch
 from dlvr_plugin.training.loaders import DataOrder, describe_loader_error, random_numbers_of
-from dlvr_plugin.training.optimizer_setups import describe_optimizers, name_tensors
+from dlvr_plugin.training.optimizer_setups import describe_optimizers, name_tensors, plain
 from dlvr_plugin.training.optimizer_states import with_new_options
 from dlvr_plugin.training.position import Position
 from dlvr_plugin.training.precision import Precision
@@ -86,7 +86,11 @@ class Safeguards:
             scalers=self.precision.scalers,
         )
         self.naming_operators = OperatorWatch(model).naming if model.opt.get('deterministic') else nullcontext
-        model.run_state = self._run_state
+        model.run_state, self._saved_rates = self._run_state, self._rates()
+
+    def _rates(self) -> Any:
+        groups = (group for each in self.model.optimizers for group in each.param_groups)
+        return plain([[group.get('lr') for group in groups], self.model.schedulers])
 
     def _run_state(self) -> dict[str, Any]:
         """Return the plugin-specific fields to save in a training state."""
@@ -118,6 +122,8 @@ class Safeguards:
         for line in filter(None, (*(changes or ()), compare_divisions(state.get('division'), self.order.division))):
             self.logger.info(line)
         changed = None if changes is None else changed_keys(state, self.given.values)
+        if 'train.freeze_norm_g' in (changed or ()) and self.model.opt['train'].get('freeze_norm_g') is None:
+            self.logger.warning('Without train.freeze_norm_g, the normalization statistics change. Set it again.')
         state = with_new_options(
             self.model, state, warmup_iter=self.options.warmup_iter, total_iter=self.options.total_iter, changed=changed
         )
@@ -203,24 +209,29 @@ class Safeguards:
 
     def record_validation(self) -> None:
         """Mark the last iteration as validated, and add the best metrics to its training state."""
+        was_due = self.is_validation_due
         done = self.position.last_validated = self.position.current_iter
+        is_outdated = self.position.last_saved == done and self._rates() != self._saved_rates
+        if was_due and any_process(is_outdated, self.model.device):
+            self._save_model(self.order.epoch_of(done), done)  # the model adapts its rate to the validation
         self._flush_log()
         if self.model.opt['rank'] == 0 and self.position.last_saved == done:
             with suppress(CheckpointError):  # a fork may save its states in another format
                 add_validation(self.model.opt, self.model, done)
 
-    def save(self, epoch: int | None = None, *, is_spare: bool = False) -> None:
+    def save(self, epoch: int | None = None, *, is_spare: bool = False) -> Any:
         """Save the last iteration, and remove outdated checkpoints. The next save removes a spare checkpoint."""
         self._flush_log()
         done, opt = self.position.current_iter, self.model.opt
         last_spare, self.position.spare = self.position.spare, done if is_spare else 0
-        self._save_model(self.order.epoch_of(done) if epoch is None else epoch, done)
-        self.position.last_saved = done
+        result = self._save_model(self.order.epoch_of(done) if epoch is None else epoch, done)
+        self.position.last_saved, self._saved_rates = done, self._rates()
         if opt['rank'] == 0:
             if last_spare:
                 remove_state(opt, last_spare)
             if self.options.keep_last:
                 remove_old_states(opt, self.options.keep_last)
+        return result
 
     def save_if_needed(self, *, is_spare: bool = False) -> None:
         """Save the last iteration, unless it is already saved."""

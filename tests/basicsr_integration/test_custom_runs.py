@@ -1,6 +1,7 @@
 """Freezing, resuming and cleaning up with a user's own classes."""
 
 import logging
+import multiprocessing
 import runpy
 import shutil
 import signal
@@ -353,3 +354,41 @@ def test_unrelated_import_in_another_folder_keeps_the_loaded_modules(opt, monkey
         Path(name).touch()
     load_user_classes(['unrelated.py'])
     assert 'tail.weight' in build_network(opt['network_g']).state_dict()
+
+
+def test_layers_that_the_model_replaces_are_also_frozen(entry_point, opt):
+    opt['model_type'], opt['network_g']['kinds'] = 'ReplacesLayers', ['batch', 'batch']
+    opt['train'].update(freeze_g=['body.0'], freeze_norm_g=True)
+    assert changed_by(entry_point, opt) == {'body.1.weight', 'body.1.bias', 'tail.weight', 'tail.bias'}
+
+
+def test_resuming_accepts_another_spelling_and_warns_of_released_statistics(entry_point, opt, host_log):
+    opt['train'].update(freeze_g=['tail'], freeze_norm_g=True)
+    assert entry_point(opt) == extend(entry_point, opt, freeze_g='tail', freeze_norm_g=None) == 0
+    assert not any('other layers' in line for line in host_log)
+    assert any('Without train.freeze_norm_g' in line for line in host_log)
+
+
+def test_rate_that_follows_the_validation_changes_once_and_is_saved(entry_point, opt, clip_root, host_log):
+    data = {'type': 'ClipTestDataset', 'dataroot_gt': str(clip_root / 'GT'), 'degradation': 'BI', 'num_frame': 1}
+    opt['datasets']['val'], opt['logger']['save_checkpoint_freq'] = {'name': 'clips', **data}, 2
+    opt['val'] = {'val_freq': 2, 'save_img': False, 'metrics': {'psnr': {'type': 'calculate_psnr', 'crop_border': 0}}}
+    for model, action in (('AdaptsRate', 'reads the metrics'), ('AdaptsRateInOwnLoop', 'changes the learning rate')):
+        assert entry_point(opt | {'name': model, 'model_type': model}) == 1
+        assert action in host_log[-1]
+    roots = {
+        f'dataroot_{key}': str(min((clip_root / part).glob('[!.]*'))) for key, part in (('gt', 'GT'), ('lq', 'X4'))
+    }
+    opt['datasets']['val'] = {'name': 'images', 'type': 'PairedImageDataset', 'io_backend': {'type': 'disk'}, **roots}
+    assert entry_point(opt | {'model_type': 'AdaptsRate'}) == 0
+    assert torch.load(state_file(2))['optimizers'][0]['param_groups'][0]['lr'] == 0.005
+
+
+@pytest.mark.parametrize('entry_point', ['script'], indirect=True)
+def test_workers_end_although_the_loop_is_still_referenced(entry_point, opt, monkeypatch):
+    opt['datasets']['train'].update(num_worker_per_gpu=1, persistent_workers=True)
+    kept, before = [], set(multiprocessing.active_children())
+    monkeypatch.setattr('basicsr.data.prefetch_dataloader.CPUPrefetcher.reset', lambda self: kept.append(self))
+    assert entry_point(opt) == 0
+    assert kept
+    assert set(multiprocessing.active_children()) <= before

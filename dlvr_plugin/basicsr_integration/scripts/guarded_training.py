@@ -54,6 +54,7 @@ class GuardedTraining:
 
     def _build_tb_logger(self, build: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
         self._tb_logger = build(*args, **kwargs)
+        self._resources.callback(getattr(self._tb_logger, 'close', lambda: None))
         return self._tb_logger
 
     def build_dataloader(self, build: Callable[..., Any], dataset: Any, options: Any, *args: Any, **kwargs: Any) -> Any:
@@ -90,6 +91,9 @@ class GuardedTraining:
     def _build_prefetcher(self, build: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
         prefetcher = build(*args, **kwargs)
         prefetcher.next = partial(self._read, prefetcher.next)
+        # The workers end with their iterator, which a notebook's traceback would keep alive.
+        self._resources.callback(setattr, prefetcher, 'loader', None)
+        self._resources.callback(setattr, getattr(prefetcher, 'ori_loader', prefetcher), '_iterator', None)
         return prefetcher
 
     def _read(self, load: Callable[[], Any]) -> Any:
