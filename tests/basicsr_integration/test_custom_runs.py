@@ -356,6 +356,11 @@ def test_unrelated_import_in_another_folder_keeps_the_loaded_modules(opt, monkey
     assert 'tail.weight' in build_network(opt['network_g']).state_dict()
 
 
+def test_null_switches_off_a_section(entry_point, opt):
+    assert entry_point(opt | {'val': {'val_freq': 'never'}}, '--force_yml', 'val=null', 'train:total_iter=1') == 0
+    assert Path(state_file(1)).exists()
+
+
 def test_layers_that_the_model_replaces_are_also_frozen(entry_point, opt):
     opt['model_type'], opt['network_g']['kinds'] = 'ReplacesLayers', ['batch', 'batch']
     opt['train'].update(freeze_g=['body.0'], freeze_norm_g=True)

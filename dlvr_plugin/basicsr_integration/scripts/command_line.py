@@ -65,6 +65,8 @@ def adapt_argument(word: str) -> str:
     """Return a command-line argument in the spelling that BasicSR's parser understands."""
     if word.startswith('--local-rank'):  # passed by launchers since PyTorch 2.0
         return word.replace('-rank', '_rank', 1)
+    if re.fullmatch(r'[\w:]+(?<!name)(?<!suffix)=null', word):  # BasicSR knows only ~, which shells expand
+        return word.removesuffix('null') + '~'
     if match := re.fullmatch(r'(\w[\w:]*=)(\[.*\])', word):
         return match[1] + _as_python_list(match[2])
     # --force_yml reads 1e-4 and -1 as strings. Outside of the train section, they may be names or paths.
