@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# End-to-end demo: fine-tune a small EDVR with the paper's method and with the one-line loss, and compare the results.
+# End-to-end demo: fine-tune a small EDVR with the paper's method and with the learned loss, and test it on a video.
 # It runs both side by side on two CPU cores. docs/tutorial.md explains each step.
 # Usage: scripts/demo.sh [--seed N] [--lpips-weights FILE]. Without FILE, the LPIPS weights (233 MB) are downloaded once.
 set -euo pipefail
@@ -24,9 +24,10 @@ while [ $# -gt 0 ]; do
   esac
 done
 cd "$(dirname "$0")/.."
+DLVR_EXTRAS='[demo]'
 source scripts/setup_env.sh
-export DLVR_NEXT=0  # this script runs the next steps itself
-logs=results/demo_logs textures=datasets/demo_textures
+export DLVR_NEXT=0 DLVR_ROOT=.  # this script runs the next steps itself, and expects their results here
+logs=results/demo_logs data=datasets/demo_video
 mkdir -p "$logs"
 
 gpus=${CUDA_VISIBLE_DEVICES-0}
@@ -39,21 +40,28 @@ export MALLOC_MMAP_THRESHOLD_=33554432 MALLOC_TRIM_THRESHOLD_=268435456
 trap 'kill $(jobs -p) 2>/dev/null || true' EXIT
 pids=() names=()
 
-start() {  # start NAME ARGUMENT...: run Python in the background, log its output, and show only the progress lines
-  "$PYTHON" "${@:2}" > >(tee "$logs/$1.log" | grep --line-buffered -E ' iter:|# (psnr|lpips)|frames (of|from)|Training on|ERROR' |
-    while IFS= read -r line; do printf '%-18s %s\n' "$1" "${line#* INFO: }"; done) 2>&1 &
+start() {  # start NAME ARGUMENT...: run Python in the background, and log its output
+  : >"$logs/$1.log"
+  "$PYTHON" "${@:2}" >>"$logs/$1.log" 2>&1 &
   pids+=($!) names+=("$1")
 }
 
-finish() {  # wait for the started steps
-  local index
+finish() {  # finish TEXT: wait for the started steps, and show their progress in one line
+  local index left started=$SECONDS
+  printf '%s ... ' "$1"
   for index in "${!pids[@]}"; do
+    while [ -t 1 ] && kill -0 "${pids[index]}" 2>/dev/null; do
+      left=$(sed -n 's/.*\[eta: \([0-9:]*\).*/\1 left/p' "$logs/${names[index]}.log" | tail -n 1)
+      printf '\r%s ... %s\033[K' "$1" "$left" && sleep 1
+    done
+    if [ -t 1 ]; then printf '\r%s ... \033[K' "$1"; fi
     if ! wait "${pids[index]}"; then
-      printf 'This step failed. The full output is in %s. Last lines:\n' "$logs/${names[index]}.log" >&2
+      printf '\nThis step failed. The full output is in %s. Last lines:\n' "$logs/${names[index]}.log" >&2
       tail -n 15 "$logs/${names[index]}.log" >&2
       exit 1
     fi
   done
+  printf '%d s\n' $((SECONDS - started))
   pids=() names=()
 }
 
@@ -62,32 +70,22 @@ if command -v nvidia-smi >/dev/null; then
   "$PYTHON" -c 'from dlvr_plugin.core.system import choose_device; choose_device(None, "")'
 fi
 
-printf '\n== Create the demo clips (real textures, known motion) as PNG frames and raw LMDB datasets\n'
-if [ ! -d $textures ]; then start 0_textures scripts/data_preparation/make_demo_clips.py --textures $textures; fi
-if [ ! -d datasets/demo ]; then "$PYTHON" scripts/data_preparation/make_demo_clips.py datasets/demo; fi
-"$PYTHON" -m dlvr_plugin.cli data prepare datasets/demo/train_sharp datasets/demo/train_sharp.lmdb \
-  --lq-source datasets/demo/train_sharp_bicubic/X4 --lq-target datasets/demo/train_sharp_bicubic_X4.lmdb
+start data scripts/data_preparation/make_demo_data.py $data
+finish '[1/4] Preparing the LMDB datasets and the test video'
 
-printf '\n== Phase 1: pretrain the generator, a small EDVR (x4), with a pixel loss\n'
-start 1_pretrain -m basicsr.train -opt options/demo/1_pretrain.yml --force_yml "manual_seed=$seed"
-finish
-
-printf '\n== Phases 2 and 3: train the loss network T, then alternate. In parallel: L1 + LearnedPerceptualLoss\n'
-for name in 2_finetune_{paper,loss}; do
+for name in train_{paper,learned}; do
   start "$name" -m basicsr.train -opt "options/demo/$name.yml" --force_yml "manual_seed=$seed" ${weights[@]+"${weights[@]}"}
 done
-start 3_test_pretrained -m basicsr.test -opt options/demo/3_test_pretrained.yml
-finish
+finish '[2/4] Fine-tuning edvr-s-pixel with both methods'
 
-printf '\n== Test both results on held-out clips of fur, grass and gravel\n'
-for name in 3_test_{paper,loss}; do start "$name" -m basicsr.test -opt "options/demo/$name.yml"; done
-finish
+results=("bicubic=$data/bicubic" "truth=$data/GT")
+for name in pixel paper learned; do
+  start "test_$name" -m basicsr.test -opt "options/demo/test_$name.yml"
+  results+=("$name=results/demo_test_$name/visualization/video")
+done
+finish '[3/4] Restoring the test video with the three models'
 
-printf '\n== Compare the three models\n'
-start 4_evaluate -m dlvr_plugin.cli evaluate --gt $textures --out results/demo_textures --jobs 1 \
-  --metrics lpips psnr --missing leave-out ${lpips[@]+"${lpips[@]}"} --results \
-  pretrained=results/demo_3_test_pretrained/visualization/textures \
-  'paper method=results/demo_3_test_paper/visualization/textures' \
-  'learned loss=results/demo_3_test_loss/visualization/textures'
-finish
+start evaluate -m dlvr_plugin.cli evaluate --gt $data/GT --out results/demo_video --jobs 1 --results "${results[@]}" \
+  --metrics lpips psnr ssim tof sharpness --missing leave-out ${lpips[@]+"${lpips[@]}"}
+finish '[4/4] Computing the metrics'
 "$PYTHON" scripts/demo_summary.py

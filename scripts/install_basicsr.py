@@ -34,7 +34,7 @@ def main() -> None:
     """Build and install BasicSR if the workaround is needed. Its dependencies are installed with the plugin."""
     if sys.version_info < (3, 13) and (importlib.util.find_spec('basicsr') or not importlib.util.find_spec('torch')):
         return
-    pip = [sys.executable, '-m', 'pip', 'install', '--quiet']
+    pip = [sys.executable, '-m', 'pip', 'install', '-qq']
     subprocess.run([*pip, 'setuptools<82', 'wheel'], check=True)
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, 'sitecustomize.py').write_text(PATCH, encoding='utf-8')

@@ -26,19 +26,19 @@ setup_env() {
     ${constraints:+"$constraints"} | cksum)
   PYTHON=$PWD/.venv/bin/python
   if is_windows; then PYTHON=$PWD/.venv/Scripts/python.exe; fi
-  case $(cat "$stamp" 2>/dev/null) in "$wanted$extras" | "$wanted[test]") return ;; esac
+  case $(cat "$stamp" 2>/dev/null) in "$wanted$extras"* | "$wanted[test]") return ;; esac
   local python=$PYTHON
   if [ ! -x "$PYTHON" ]; then python=$(find_python); fi
   echo "== Setting up .venv with $python (first run only; this takes several minutes)"
   if [ ! -x "$PYTHON" ]; then "$python" -m venv .venv; fi
   # Old versions of pip fail to build basicsr.
-  "$PYTHON" -m pip install --quiet ${constraints:+--constraint "$constraints"} --upgrade pip wheel
+  "$PYTHON" -m pip install -qq ${constraints:+--constraint "$constraints"} --upgrade pip wheel
   if command -v nvidia-smi >/dev/null; then
-    "$PYTHON" scripts/install_pytorch.py --quiet ${constraints:+--constraint "$constraints"}
+    "$PYTHON" scripts/install_pytorch.py -qq ${constraints:+--constraint "$constraints"}
   fi
   "$PYTHON" scripts/install_basicsr.py
   # BasicSR is built from source, so its build tools also need the constraints.
-  "$PYTHON" -m pip install --quiet ${constraints:+--constraint "$constraints" --build-constraint "$constraints"} \
+  "$PYTHON" -m pip install -qq ${constraints:+--constraint "$constraints" --build-constraint "$constraints"} \
     --editable ".$extras"
   # Make BasicSR's own train.py and test.py load the plugin.
   "$PYTHON" -m dlvr_plugin.cli register

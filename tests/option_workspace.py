@@ -113,7 +113,12 @@ def add_basicvsr_caches(root):
 
 def add_demo_layout(root):
     """Add the paths that the demo's option files use."""
-    demo = root / 'datasets' / 'demo'
+    video, demo = root / 'datasets/demo_video', root / 'datasets/demo'
+    for seed, clip in enumerate(('chelsea_fast', 'chelsea_slow', 'coffee_fast')):
+        make_clip(video / 'GT' / clip, 7, (144, 144), seed=seed)
+    make_lq(video / 'GT', video / 'X4')
+    make_lmdb(video / 'GT', video / 'train.lmdb')
+    make_lmdb(video / 'X4', video / 'train_BIx4.lmdb')
     (demo / 'train_sharp_bicubic').mkdir(parents=True)
     for clip in DEMO_CLIPS:
         make_clip(demo / 'GT' / clip, 7, (144, 144), seed=int(clip))

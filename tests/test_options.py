@@ -17,7 +17,7 @@ prepare, reds = option_workspace.prepare, option_workspace.reds  # fixtures
 TRAIN_FILES = sorted(path.relative_to(OPTIONS).as_posix() for path in OPTIONS.glob('train/*/*.yml'))
 TEST_FILES = sorted(path.relative_to(OPTIONS).as_posix() for path in OPTIONS.glob('test/*/*.yml'))
 DEMO_FILES = sorted(path.relative_to(OPTIONS).as_posix() for path in OPTIONS.glob('demo/*.yml'))
-DEMO_TEST_FILES = [name for name in DEMO_FILES if '_test' in name]
+DEMO_TEST_FILES = [name for name in DEMO_FILES if 'test' in name]
 DEMO_TRAIN_FILES = [name for name in DEMO_FILES if name not in DEMO_TEST_FILES]
 
 

@@ -61,9 +61,9 @@ def set_up(checkout, extras='', **variables):
 @pytest.mark.posix('shell')
 def test_venv_reinstalls_only_when_package_metadata_changes(checkout):
     installed = [
-        f'-m pip install --quiet --constraint {CONSTRAINTS} --upgrade pip wheel',
+        f'-m pip install -qq --constraint {CONSTRAINTS} --upgrade pip wheel',
         'scripts/install_basicsr.py',
-        f'-m pip install --quiet --constraint {CONSTRAINTS} --build-constraint {CONSTRAINTS} --editable .',
+        f'-m pip install -qq --constraint {CONSTRAINTS} --build-constraint {CONSTRAINTS} --editable .',
         '-m dlvr_plugin.cli register',
     ]
     assert set_up(checkout) == installed
@@ -80,7 +80,7 @@ def test_pytorch_is_chosen_before_anything_depends_on_it(checkout):
     (checkout / 'nvidia-smi').touch(0o755)
     calls = set_up(checkout, PATH=f'{checkout}:{os.environ["PATH"]}')
     assert calls[1:3] == [
-        f'scripts/install_pytorch.py --quiet --constraint {CONSTRAINTS}',
+        f'scripts/install_pytorch.py -qq --constraint {CONSTRAINTS}',
         'scripts/install_basicsr.py',
     ]
 
@@ -96,7 +96,7 @@ def test_test_tools_are_installed_on_request_and_then_kept(checkout):
 def test_constraints_can_be_replaced_or_disabled(checkout):
     (checkout / 'my pins.txt').write_text('torch==2.6')
     assert '--constraint my pins.txt' in set_up(checkout, DLVR_CONSTRAINTS='my pins.txt')[2]
-    assert '-m pip install --quiet --editable .' in set_up(checkout, DLVR_CONSTRAINTS='')
+    assert '-m pip install -qq --editable .' in set_up(checkout, DLVR_CONSTRAINTS='')
 
 
 @pytest.fixture

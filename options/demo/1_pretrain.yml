@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../schema.json
-# Step 1 of the demo: adapt a small pretrained EDVR (x4) to the demo clips with a pixel loss, using BasicSR's own model
+# Step 1 for the tiny EDVR: adapt a small pretrained EDVR (x4) to the demo clips with a pixel loss, using BasicSR's own model
 # class. The result is the baseline. scripts/bundled_model/train_demo.sh trains the initial weights.
 name: demo_1_pretrain
 model_type: EDVRModel

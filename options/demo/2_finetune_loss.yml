@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
-# Step 2 of the demo, with the one-line loss: fine-tune the EDVR with LearnedPerceptualLoss in BasicSR's own model class.
-# docs/tutorial.md has the results.
+# Step 2 for the tiny EDVR, with the learned loss: fine-tune the EDVR with LearnedPerceptualLoss in BasicSR's own model class.
+# options/README.md prepares the data.
 name: demo_2_finetune_loss
 model_type: EDVRModel
 scale: 4

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../schema.json
-# Step 3 of the demo: restore held-out clips of fur, grass and gravel with the result of 1_pretrain.yml.
+# Step 3 for the tiny EDVR: restore held-out clips of fur, grass and gravel with the result of 1_pretrain.yml.
 name: demo_3_test_pretrained
 model_type: EDVRModel
 scale: 4

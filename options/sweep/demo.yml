@@ -1,7 +1,6 @@
 # Four cases on the demo clips. This takes about four minutes on two CPU cores (--jobs 2), which is too short for a
 # meaningful comparison.
-# Create the clips with scripts/data_preparation/make_demo_clips.py datasets/demo, then prepare the LMDB datasets as in
-# scripts/demo.sh.
+# options/README.md has the commands that prepare the clips.
 name: demo_sweep
 base: options/demo/2_discriminative_space.yml
 seeds: [0, 1]

@@ -18,6 +18,7 @@ from tests.warm_python import run_shell
 
 TEXT = ''.join((REPOSITORY / page).read_text('utf-8') for page in ('README.md', 'options/README.md'))
 RECIPES = re.findall(r'`(options/\S+\.yml)` \| `(options/\S+\.yml)`', TEXT)
+RECIPES += [(f'options/demo/2_finetune_{name}.yml', f'options/demo/3_test_{name}.yml') for name in ('loss', 'paper')]
 DVD_TEST = ['720p_240fps_2', *(f'IMG_{number:04d}' for number in (3, 21, 30, 31, 32, 33, 37, 39, 49))]
 SMALL = {'num_feat': 8, 'deformable_groups': 1, 'num_block': 1, 'num_extract_block': 1, 'num_reconstruct_block': 1}
 SMALL |= {'mid_channels': 8, 'num_blocks': 1}
@@ -51,7 +52,7 @@ def prepare(parent, side):
     write_published_layouts(root / 'datasets', side)
     for name in ('dlvr_plugin', 'options', 'scripts'):
         (root / name).symlink_to(REPOSITORY / name)
-    pages = ('docs/train.md', 'docs/tutorial.md')
+    pages = ('docs/train.md', 'docs/tutorial.md', 'options/README.md')
     with pytest.MonkeyPatch.context() as patch:
         patch.chdir(root)
         patch.setenv('PATH', str(Path(sys.executable).parent), prepend=os.pathsep)
@@ -60,7 +61,7 @@ def prepare(parent, side):
                 run_shell(command + ' --num_frames 6 --size 64 64' * command.endswith('datasets/demo'))
             elif command.startswith('dlvr data prepare datasets/demo'):
                 assert main(shlex.split(command)[1:]) == 0
-    for frame in root.glob('datasets/demo_textures/*/*.png'):
+    for frame in (*root.glob('datasets/demo_textures/*/*.png'), *root.glob('datasets/demo_video/GT/*/*.png')):
         if int(frame.stem) >= 6:
             frame.unlink()
     save_backbone(root / 'alexnet.pth')

@@ -32,7 +32,7 @@ from tests.warm_python import run_shell
 def test_every_recommended_file_is_part_of_a_recipe():
     # The zoo's test files need no training.
     recommended = {file for file in re.findall(r'options/[\w/]+\.yml', TEXT) if '_zoo_' not in file}
-    assert recommended == {file for pair in RECIPES for file in pair}
+    assert recommended == {file for pair in RECIPES if '2_finetune' not in pair[0] for file in pair}
     assert {*REPOSITORY.glob('options/train/*/*LearnedLoss.yml')} < {REPOSITORY / train for train, _ in RECIPES}
 
 
@@ -47,7 +47,7 @@ def test_recommended_recipe_trains_validates_and_tests(tmp_path_factory, tmp_pat
         assert any(start.name in (REPOSITORY / f'docs/{x}.md').read_text('utf-8') for x in ('generators', 'pretrained'))
         start.parent.mkdir(parents=True, exist_ok=True)
         torch.save({key: build_network(opt['network_g'] | smaller_network(opt)).state_dict()}, start)
-    elif not start.exists():
+    elif start.suffix and not start.exists():
         run_script(python, Path(train).with_stem(start.parts[-3].removeprefix('demo_')).as_posix())
 
     output, validated = run_script(python, train)

@@ -1,0 +1,37 @@
+# yaml-language-server: $schema=../schema.json
+# The demo: restore the test video with the starting model.
+name: demo_test_pixel
+model_type: EDVRModel
+scale: 4
+num_gpu: auto
+manual_seed: 0
+
+datasets:
+  test:
+    name: video
+    type: ClipTestDataset
+    dataroot_gt: datasets/demo_video/GT
+    degradation: BI
+    num_frame: 5
+    padding: reflection_circle
+
+network_g:
+  type: EDVR
+  num_feat: 32
+  deformable_groups: 4
+  num_extract_block: 2
+  num_reconstruct_block: 16
+  center_frame_idx: 2
+
+path:
+  pretrain_network_g: edvr-s-pixel
+
+val:
+  save_img: true
+  suffix: out
+  skip_frames: 2
+  metrics:
+    psnr:
+      type: calculate_psnr_fast
+      crop_border: 8
+      test_y_channel: false

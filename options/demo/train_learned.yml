@@ -1,0 +1,86 @@
+# yaml-language-server: $schema=../schema.json
+# The demo: fine-tune edvr-s-pixel with LearnedPerceptualLoss in BasicSR's own model class (docs/tutorial.md).
+name: demo_train_learned
+model_type: EDVRModel
+scale: 4
+num_gpu: auto
+manual_seed: 0
+
+datasets:
+  train:
+    name: demo
+    type: ClipDataset
+    dataroot_gt: datasets/demo_video/train.lmdb
+    dataroot_lq: datasets/demo_video/train_BIx4.lmdb
+    exclude_clips: [chelsea_slow, chelsea_fast]  # held out for validation
+    io_backend:
+      type: lmdb
+
+    num_frame: 5
+    gt_frames: middle
+    gt_size: 96
+    random_reverse: true
+    use_hflip: true
+    use_rot: true
+
+    num_worker_per_gpu: 0
+    batch_size_per_gpu: 1
+    dataset_enlarge_ratio: 20
+
+  val:
+    name: demo
+    type: ClipTestDataset
+    dataroot_gt: datasets/demo_video/train.lmdb
+    dataroot_lq: datasets/demo_video/train_BIx4.lmdb
+    clips: [chelsea_fast]
+    max_frames: 3
+    num_frame: 5
+
+network_g:
+  type: EDVR
+  num_feat: 32
+  deformable_groups: 4
+  num_extract_block: 2
+  num_reconstruct_block: 16
+  center_frame_idx: 2
+
+path:
+  pretrain_network_g: edvr-s-pixel
+
+train:
+  freeze_g: all_but_reconstruction  # skips the slow backward pass of the alignment
+  ema_decay: 0.95
+  optim_g:
+    type: Adam
+    lr: !!float 4e-4
+    betas: [0.9, 0.99]
+  scheduler:
+    type: CosineAnnealingRestartLR
+    periods: [320]
+    restart_weights: [1]
+    eta_min: !!float 4e-5
+  total_iter: 320
+  warmup_iter: 10
+  pixel_opt:
+    type: L1Loss
+    loss_weight: 1.0
+  perceptual_opt:
+    type: LearnedPerceptualLoss
+    recipe: antialiased
+
+val:
+  val_freq: 200
+  save_img: false
+  missing: leave-out  # if the LPIPS weights (233 MB) cannot be downloaded, continue without LPIPS
+  metrics:
+    lpips:
+      type: calculate_lpips
+      weights: ~  # or a local copy of torchvision's AlexNet weights
+    psnr:
+      type: calculate_psnr_fast
+      crop_border: 8
+
+logger:
+  print_freq: 10
+  save_checkpoint_freq: 150
+  use_tb_logger: true
