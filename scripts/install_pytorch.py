@@ -4,6 +4,7 @@ The arguments are passed to ``pip install``. An installed PyTorch is left unchan
 """
 
 import importlib.util
+import os
 import subprocess
 import sys
 from pathlib import Path
@@ -21,7 +22,11 @@ def main() -> None:
     elif build != BUILDS[0] or sys.platform == 'win32':  # PyPI's build for Windows has no GPU support
         fit = 'this GPU and its driver' if cards[0].capability else 'this driver, but no card before the GTX 900 series'
         print(f'Installing the CUDA {build.cuda} build of PyTorch, which fits {fit}.', flush=True)
-        if subprocess.call([sys.executable, '-m', 'pip', 'install', *sys.argv[1:], *build.pip_arguments]):
+        # From other configured sources, pip could take another build, or a torchvision that does not match.
+        only_index = os.environ | dict.fromkeys(('PIP_EXTRA_INDEX_URL', 'PIP_FIND_LINKS'), ' ')  # it ignores ''
+        if subprocess.call(
+            [sys.executable, '-m', 'pip', 'install', *sys.argv[1:], *build.pip_arguments], env=only_index
+        ):
             print(
                 f"WARNING: That failed, and PyPI's build will only use the CPU. {describe_fix(cards)}", file=sys.stderr
             )

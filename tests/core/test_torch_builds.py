@@ -32,10 +32,13 @@ OLDEST = 'cu118' if sys.version_info < (3, 14) else 'Update it'
 )
 def test_set_up_installs_the_fitting_build_or_explains_that_none_fits(tmp_path, smi, expected):
     venv.create(tmp_path, symlinks=True)
-    (tmp_path / 'pip.py').write_text('import sys; print("pip", *sys.argv[1:])')
+    (tmp_path / 'pip.py').write_text(
+        'import os, sys; print("pip", *os.environ["PIP_FIND_LINKS"].split(), *sys.argv[1:])'
+    )
     (tmp_path / 'nvidia-smi').write_text(f'#!/bin/sh\n{smi}')
     (tmp_path / 'nvidia-smi').chmod(0o755)
     command = [tmp_path / 'bin/python', REPOSITORY / 'scripts/install_pytorch.py', '--quiet']
-    output = subprocess.check_output(command, cwd=tmp_path, env={'PATH': tmp_path}, stderr=subprocess.STDOUT, text=True)
+    variables = {'PATH': tmp_path, 'PIP_FIND_LINKS': 'other_builds'}
+    output = subprocess.check_output(command, cwd=tmp_path, env=variables, stderr=subprocess.STDOUT, text=True)
     assert expected in output if expected else not output
     assert ('pip install --quiet torch torchvision --index-url' in output) == expected.startswith('cu')
