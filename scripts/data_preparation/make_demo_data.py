@@ -26,9 +26,10 @@ from dlvr_plugin.ops.resize import bicubic_downsample
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 from demo_summary import video_bytes
 
-PHOTOGRAPHS = ('astronaut', 'chelsea', 'coffee', 'grass', 'gravel', 'immunohistochemistry', 'motorcycle')
+# Gravel is omitted, because it teaches the generator to draw cracks.
+PHOTOGRAPHS = ('astronaut', 'chelsea', 'coffee', 'grass', 'immunohistochemistry', 'motorcycle')
 MOTIONS = {'slow': Motion(pan=(0.4, 0.2)), 'fast': Motion(pan=(-3.1, 1.7), rotation=0.3, foreground=(4, 2))}
-FRAMES, REGION = (14, 38), np.s_[80:656, 280:792]  # the rabbit leaves its burrow
+FRAMES, REGION = (16, 36), np.s_[80:656, 280:792]  # the rabbit leaves its burrow
 
 
 def halved(frames: Iterable[np.ndarray]) -> list[np.ndarray]:
