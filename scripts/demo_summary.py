@@ -73,7 +73,7 @@ def describe(means: dict[str, dict[str, float]]) -> list[str]:
         keys = shown.keys() & {'sharpness'} if name == 'truth' else shown
         if cells := ''.join(f'{means[name][key]:11.{shown[key][1]}f}' for key in keys):
             lines.append(f'  {title:16}{cells:>{11 * len(shown)}}')
-    lines += ['', 'Both methods add plausible detail, so lower PSNR and SSIM values are expected.']
+    lines += ['', 'Both methods invent detail, which lowers PSNR and SSIM and can look painted.']
     if 'lpips' not in shown:
         return [
             *lines,
