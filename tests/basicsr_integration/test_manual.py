@@ -15,6 +15,8 @@ import pytest
 import torch
 from basicsr.archs import build_network
 
+from dlvr_plugin.weights.checkpoint import read_weights
+from dlvr_plugin.weights.model_zoo import resolve_weights
 from tests.basicsr_integration.conftest import INSTALLED
 from tests.basicsr_integration.manual_runs import (
     RECIPES,
@@ -42,12 +44,12 @@ def test_recommended_recipe_trains_validates_and_tests(tmp_path_factory, tmp_pat
     for each in prepare(tmp_path_factory.getbasetemp(), side_for(train)).iterdir():
         (tmp_path / each.name).symlink_to(each)
     opt = read_options(REPOSITORY / train)
-    start, key = tmp_path / opt['path']['pretrain_network_g'], opt['path'].get('param_key_g', 'params')
+    start, key = tmp_path / resolve_weights(opt['path']['pretrain_network_g']), opt['path'].get('param_key_g', 'params')
     if 'pretrained_models' in start.parts:
         assert any(start.name in (REPOSITORY / f'docs/{x}.md').read_text('utf-8') for x in ('generators', 'pretrained'))
         start.parent.mkdir(parents=True, exist_ok=True)
         torch.save({key: build_network(opt['network_g'] | smaller_network(opt)).state_dict()}, start)
-    elif start.suffix and not start.exists():
+    elif not start.exists():
         run_script(python, Path(train).with_stem(start.parts[-3].removeprefix('demo_')).as_posix())
 
     output, validated = run_script(python, train)
@@ -63,7 +65,8 @@ def test_recommended_recipe_trains_validates_and_tests(tmp_path_factory, tmp_pat
         )
     assert list(tmp_path.glob('results/*/visualization/**/*.png'))
 
-    before, after = torch.load(start)[key], torch.load(tmp_path / f'experiments/{opt["name"]}/models/net_g_latest.pth')
+    before = {name: each.float() for name, each in read_weights(start, key).items()}
+    after = torch.load(tmp_path / f'experiments/{opt["name"]}/models/net_g_latest.pth')
     changed = {name.split('.')[0] for name in before if not torch.equal(before[name], after['params'][name])}
     assert 'conv_last' in changed
     if 'BasicVSR' in train:
