@@ -10,7 +10,7 @@ from typing import Any
 
 from torch import Tensor
 
-from dlvr_plugin.core.basicsr_api import from_basicsr
+from dlvr_plugin.core.basicsr_api import from_basicsr, get_logger
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.evaluation.validation_metrics import find_spec
 from dlvr_plugin.options.capabilities import capabilities_of
@@ -66,7 +66,7 @@ def restore_with_own_loop(model: Any, dataset: Any, batch: dict[str, Any]) -> di
     Metrics and image saving are disabled while the loop runs.
 
     Raises:
-        InvalidValueError: If the loop does not call ``get_current_visuals`` exactly once, or acts on its results.
+        InvalidValueError: If the loop does not call ``get_current_visuals`` exactly once, or reads the metrics.
     """
     opt, get_visuals, found = model.opt, model.get_current_visuals, []
 
@@ -75,18 +75,20 @@ def restore_with_own_loop(model: Any, dataset: Any, batch: dict[str, Any]) -> di
         return {name: value.clone() for name, value in found[-1].items()}  # tensor2img clamps in place
 
     model.opt = {**opt, 'dist': False, 'val': {'suffix': None, **opt['val'], 'metrics': None, 'pbar': False}}
-    model.get_current_visuals, rates = record, _rates_of(model)
+    model.get_current_visuals, rates = (
+        record,
+        [(group, group.get('lr')) for each in model.optimizers for group in each.param_groups],
+    )
     try:
         type(model).validation(model, _OneSample(dataset, batch), 0, None, False)
     except AttributeError as error:
         if 'metric_results' not in str(error):
             raise
-        raise _needs_whole_loop(model, 'reads the metrics') from error
+        raise InvalidValueError(_describe_conflict(model, 'reads the metrics')) from error
     finally:
         model.opt = opt
         del model.get_current_visuals
-    if _rates_of(model) != rates:
-        raise _needs_whole_loop(model, 'changes the learning rate')
+    _undo_rate_changes(model, rates)
     if len(found) != 1 or 'result' not in found[0]:
         raise InvalidValueError(
             f'The model {_name(model)} has a custom validation loop that does not return its output through '
@@ -96,15 +98,19 @@ def restore_with_own_loop(model: Any, dataset: Any, batch: dict[str, Any]) -> di
     return {**{name: batch[name] for name in ('lq', 'gt') if name in batch}, **found[0]}
 
 
-def _needs_whole_loop(model: Any, action: str) -> InvalidValueError:
-    return InvalidValueError(
+def _describe_conflict(model: Any, action: str) -> str:
+    return (
         f"The validation loop of {_name(model)} {action}, but clip datasets and the plugin's val options call it once "
         "per frame, without metrics. Use PairedImageDataset with only BasicSR's val options and metrics."
     )
 
 
-def _rates_of(model: Any) -> list[Any]:
-    return [group.get('lr') for each in model.optimizers for group in each.param_groups]
+def _undo_rate_changes(model: Any, rates: list[tuple[dict[str, Any], Any]]) -> None:
+    for group, rate in rates:
+        if group.get('lr') != rate:
+            if not hasattr(model, '_dlvr_keeps_rates'):
+                get_logger().warning(f'{_describe_conflict(model, "changes the learning rate")} Ignoring the change.')
+            group['lr'], model._dlvr_keeps_rates = rate, True
 
 
 def _name(model: Any) -> str:

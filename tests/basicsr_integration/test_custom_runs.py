@@ -378,9 +378,11 @@ def test_rate_that_follows_the_validation_changes_once_and_is_saved(entry_point,
     data = {'type': 'ClipTestDataset', 'dataroot_gt': str(clip_root / 'GT'), 'degradation': 'BI', 'num_frame': 1}
     opt['datasets']['val'], opt['logger']['save_checkpoint_freq'] = {'name': 'clips', **data}, 2
     opt['val'] = {'val_freq': 2, 'save_img': False, 'metrics': {'psnr': {'type': 'calculate_psnr', 'crop_border': 0}}}
-    for model, action in (('AdaptsRate', 'reads the metrics'), ('AdaptsRateInOwnLoop', 'changes the learning rate')):
-        assert entry_point(opt | {'name': model, 'model_type': model}) == 1
-        assert action in host_log[-1]
+    assert entry_point(opt | {'name': 'fails', 'model_type': 'AdaptsRate'}) == 1
+    assert 'reads the metrics' in host_log[-1]
+    assert entry_point(opt | {'model_type': 'AdaptsRateInOwnLoop'}) == 0
+    assert sum('changes the learning rate' in line for line in host_log) == 1
+    assert torch.load(state_file(2))['optimizers'][0]['param_groups'][0]['lr'] == 0.01
     roots = {
         f'dataroot_{key}': str(min((clip_root / part).glob('[!.]*'))) for key, part in (('gt', 'GT'), ('lq', 'X4'))
     }
