@@ -260,7 +260,6 @@ NAMES = {  # old name -> new name, for objects that were renamed or moved out of
     'archs.loss_net_arch.load_loss_net': 'weights.checkpoint.load_weights',
     'basicsr_integration.patches.devices.init_dist_pytorch': 'basicsr_integration.patches.launchers.init_dist_pytorch',
     'checks.check_layers': 'method.paper.feature_matching.check_layers',
-    'basicsr_integration.patch.RUN_RESOURCES': 'core.run_resources.RUN_RESOURCES',
     **{
         f'{module}.plugin_options.{name}': f'_compat.option_search.{name}'
         for module in ('basicsr_integration.scripts', 'basicsr_scripts')
