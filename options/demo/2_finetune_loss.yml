@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../schema.json
-# Step 2 for the tiny EDVR, with the learned loss: fine-tune the EDVR with LearnedPerceptualLoss in BasicSR's own model class.
+# Step 2 for the tiny EDVR, with the learned loss: add LearnedPerceptualLoss to BasicSR's own model class.
 # options/README.md prepares the data.
 name: demo_2_finetune_loss
 model_type: EDVRModel

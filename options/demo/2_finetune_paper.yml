@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
-# Step 2 for the tiny EDVR, with the paper's method: train only the loss network T, then alternate between T and the EDVR.
-# The settings differ from the paper's so that training takes minutes (docs/train.md). options/README.md prepares the data.
+# Step 2 for the tiny EDVR, with the paper's method: train only the loss network T, then alternate.
+# The settings differ from the paper's so that training takes minutes. options/README.md prepares the data.
 name: demo_2_finetune_paper
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel
