@@ -246,6 +246,11 @@ def install(count=1, *, has_kernels=True):
         with _Names():  # custom backward functions also create tensors
             return run_backward(*args, **kwargs)
 
+    def run_with_modes(thread):
+        if thread.name != 'tqdm_monitor':  # it ends during shutdown, when releasing a mode can abort the process
+            _enter_thread()
+        run_thread(thread)
+
     torch.autograd._engine_run_backward = backward
-    threading.Thread._bootstrap_inner = lambda self: (_enter_thread(), run_thread(self))
+    threading.Thread._bootstrap_inner = run_with_modes
     _enter_thread()
