@@ -15,7 +15,7 @@ import os
 import sys
 import threading
 from collections import Counter
-from contextlib import nullcontext
+from contextlib import ExitStack, nullcontext
 from types import SimpleNamespace
 
 import torch
@@ -212,10 +212,13 @@ def _faulty_pooling_backward(gradient, x, size, stride, padding, ceil_mode, coun
 
 
 def _enter_thread():
+    """Enter the modes, and return a context manager that leaves them."""
     torch._C._set_only_lift_cpu_tensors(True)  # makes torch.tensor(..., device='cuda') a visible copy
     torch.autograd.set_multithreading_enabled(False)
-    _Names().__enter__()
-    _Factories().__enter__()
+    modes = ExitStack()
+    modes.enter_context(_Names())
+    modes.enter_context(_Factories())
+    return modes
 
 
 def install(count=1, *, has_kernels=True):
@@ -247,8 +250,15 @@ def install(count=1, *, has_kernels=True):
             return run_backward(*args, **kwargs)
 
     def run_with_modes(thread):
-        if thread.name != 'tqdm_monitor':  # it ends during shutdown, when releasing a mode can abort the process
-            _enter_thread()
+        run = thread.run
+
+        def run_and_leave():
+            del thread.run
+            # A mode that outlives its thread is released by a C++ destructor, which aborts if Python is shutting down.
+            with _enter_thread():
+                run()
+
+        thread.run = run_and_leave
         run_thread(thread)
 
     torch.autograd._engine_run_backward = backward

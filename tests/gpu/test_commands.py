@@ -1,5 +1,6 @@
 """The README's training, test and restore commands on simulated machines, in the tiny form of test_manual.py."""
 
+import platform
 import re
 import socket
 import sys
@@ -144,3 +145,31 @@ def test_time_budget_is_measured_on_one_usable_device(on, clip_root, tmp_path, m
 
 def test_tests_do_not_see_the_gpus_of_the_machine(on):
     assert on(2, '-c', 'import os, tests; print(os.environ["CUDA_VISIBLE_DEVICES"])').startswith('-1')
+
+
+LATE_THREAD = """
+import atexit, ctypes, sys, threading, time, torch
+libc, stop = ctypes.PyDLL(None), threading.Event()  # calls through PyDLL hold the GIL
+sys.setswitchinterval(1)
+atexit._clear()
+atexit.register(libc.usleep, 600_000)
+atexit.register(lambda: (stop.set(), thread.join()))
+
+class SlowShutdown:
+    def __del__(self, sleep=time.sleep):
+        sleep(0.3)
+
+def run():
+    print(torch.ones(1, device='cuda').is_cuda)
+    libc.__cxa_thread_atexit_impl(libc.usleep, ctypes.c_void_p(200_000), libc.usleep)  # delays the destructors
+    stop.wait()
+
+slow = SlowShutdown()
+(thread := threading.Thread(target=run, daemon=True)).start()
+"""
+
+
+@pytest.mark.skipif(platform.libc_ver()[0] != 'glibc', reason='requires glibc')
+def test_thread_that_ends_during_shutdown_does_not_abort_the_simulation(on):
+    """Reproduces the timing that tqdm's monitor thread sometimes has on a busy machine."""
+    assert 'True' in on(1, '-c', LATE_THREAD)
