@@ -87,6 +87,18 @@ def test_resumed_run_equals_an_uninterrupted_one(material, task):
         other.resume(state)
 
 
+@pytest.mark.parametrize('stateless', [True, False])
+def test_trained_residual_ovd_still_copies_the_frame_and_equals_the_unmodified_class(material, stateless):
+    pilot = training.Run(**yaml.safe_load((FOLDER / 'runs.yml').read_bytes())['deblur_pilot_residual'])
+    run = replace(pilot, optimizer='Muon', rates=[0.1, 0.1], batch=1, size=16, stateless=stateless)
+    (state := training.PixelTraining(run, material, None, 'cpu')).step()
+    net, clip = state.net.requires_grad_(False), torch.rand(1, 5, 3, 8, 12)
+    torch.testing.assert_close(training.first_step(net, clip), net.step(clip)[0])
+    assert not torch.allclose(net(clip), clip, atol=1e-3)
+    net.decoder.m2[2].weight[:, 3:] = net.decoder.m2[2].bias[:] = 0  # removes the learned correction
+    torch.testing.assert_close(net(clip), clip)
+
+
 def test_each_stage_has_one_length_and_new_samples():
     runs = {name: training.Run(**each) for name, each in yaml.safe_load((FOLDER / 'runs.yml').read_bytes()).items()}
     for run in runs.values():

@@ -10,6 +10,7 @@ import numpy as np
 import torch
 from basicsr.archs import build_network
 from basicsr.losses.basic_loss import charbonnier_loss
+from residual_ovd import drop_copying_gradients, first_step, initialize_residual, reset_copying
 from short_training import initialize, initialize_matching, load_widening, make_slim, offset_loss, recorded_offsets
 from torch import Tensor, nn
 from torch.utils.data import default_collate
@@ -33,6 +34,8 @@ class Run:
         network: The generator, like ``network_g`` in an option file.
         slim: Whether to train the slim form of EDVR (see ``make_slim``).
         matching: Whether to initialize EDVR's alignment with ``initialize_matching``.
+        residual: Whether OVD learns only a correction of the center frame (see residual_ovd.py).
+        stateless: Whether a residual OVD trains only on the center frame, which allows five times as many scenes.
         start: The run whose weights this run continues.
         iterations: The length of a reproducible run.
         cpu_minutes: The length of a pilot, including data generation but not validation.
@@ -49,6 +52,8 @@ class Run:
     network: dict[str, Any]
     slim: bool = False
     matching: bool = False
+    residual: bool = False
+    stateless: bool = False
     start: str | None = None
     iterations: int = 0
     cpu_minutes: float = 0
@@ -70,6 +75,8 @@ def build_generator(run: Run, weights: Path | None) -> nn.Module:
     initialize(net)
     if run.matching:
         initialize_matching(net)
+    if run.residual:
+        initialize_residual(net)
     if weights:
         load_widening(net, read_weights(weights))
     convert_to_channels_last(net)
@@ -116,7 +123,7 @@ class PixelTraining:
         batch = default_collate([self.windows.sample(rng) for _ in range(run.batch)])
         lq, gt, flow = (batch[key].to(self.device) for key in ('lq', 'gt', 'flow'))
         with recorded_offsets(self.net) as offsets:
-            output = edvr_parts.forward(self.net, lq) if run.network['type'] == 'EDVR' else self.net(lq)
+            output = self._forward(lq)
         pixel = charbonnier_loss(output, gt if output.ndim == 5 else gt[:, CENTER], eps=1e-4)
         offset = offset_loss(offsets, flow)
         self.net.zero_grad()
@@ -125,15 +132,24 @@ class PixelTraining:
         self.cpu_minutes += (time.process_time() - started) / 60
         return pixel.item(), offset.item()
 
+    def _forward(self, lq: Tensor) -> Tensor:
+        if self.run.network['type'] == 'EDVR':
+            return edvr_parts.forward(self.net, lq)
+        return first_step(self.net, lq) if self.run.stateless else self.net(lq)
+
     @torch.no_grad()
     def _update(self) -> None:
         rate = float(np.interp(self.progress, np.linspace(0, 1, len(self.run.rates)), self.run.rates))
         self.iteration += 1
         self.optimizer.param_groups[0]['lr'] = rate * min(self.iteration / _WARMUP, 1)
+        if self.run.residual:
+            drop_copying_gradients(self.net)
         nn.utils.clip_grad_norm_(self.net.parameters(), 0.2, error_if_nonfinite=True)
         for matrix, parameter in zip(self.matrices, self.net.parameters(), strict=True):
-            matrix.grad = _as_matrix(parameter.grad)
+            matrix.grad = None if parameter.grad is None else _as_matrix(parameter.grad)
         self.optimizer.step()
+        if self.run.residual:
+            reset_copying(self.net)
         for mean, parameter in zip(self.averaged.parameters(), self.net.parameters(), strict=True):
             mean.lerp_(parameter, min(30 / self.iteration, 1))  # averages about the last 3% of the iterations
 
@@ -145,7 +161,7 @@ class PixelTraining:
     def resume(self, path: Path) -> None:
         """Continue from a saved state. Raise CheckpointError if the run's settings have changed since."""
         state = read_checkpoint(path)
-        if changed := [key for key, value in asdict(self.run).items() if state['run'].get(key) != value]:
+        if changed := [key for key, value in asdict(self.run).items() if state['run'].get(key, False) != value]:
             raise CheckpointError(f'{path} was saved with other settings ({", ".join(changed)}). Move its folder.')
         for name in ('net', 'averaged', 'optimizer'):
             getattr(self, name).load_state_dict(state[name])

@@ -53,6 +53,9 @@ deblur_pilot_edvr: &deblur_pilot
 deblur_pilot_stfan: &recurrent
   {<<: *deblur_pilot, network: {type: STFAN, num_feat: 16}, slim: false, matching: false, offset_weight: 0, size: 64}
 deblur_pilot_ovd: &ovd {<<: *recurrent, network: {type: STRCNN, num_feat: 48, batch_norm: false}}
+deblur_pilot_residual: &residual
+  {<<: *ovd, residual: true, stateless: true, cpu_minutes: 6, batch: 6, size: 48, typical_speed: 5}
 
-# Deblurring stages, which continue the best pilot.
-deblur_stage_1: &deblur_stage {<<: *ovd, start: deblur_pilot_ovd, seed: 1, cpu_minutes: 0, iterations: 5000, rates: [0.001, 0.001]}
+# Deblurring stages. The blur and the crops grow, because slight blur is learned first.
+deblur_stage_1: &deblur_stage
+  {<<: *residual, seed: 1, cpu_minutes: 0, iterations: 8000, rates: [0.0015, 0.001], batch: 8, typical_speed: 4}
