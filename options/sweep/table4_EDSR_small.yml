@@ -1,5 +1,5 @@
 # Minimal version of Table 4 of the paper: an ablation of the method, with perceptual and adversarial baselines.
-# Uses EDSR, a single-image network, with 32 features. Takes a few hours on one CPU core.
+# Uses EDSR, a single-image network, with 32 features. Takes hours on a CPU.
 # Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
 # To load weights from local files instead of downloading them, see docs/sweeps.md.
 name: table4_EDSR_small

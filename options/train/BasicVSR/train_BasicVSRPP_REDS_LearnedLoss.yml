@@ -1,7 +1,8 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune the reconstruction layers of MMagic's BasicVSR++ (x4) on REDS with LearnedPerceptualLoss.
 # docs/train.md describes the data, and docs/generators.md the weights. Training and validation fit in 8 GiB.
-# This file has not run with the official weights. It follows the BasicVSR recipe, with a lower rate for more layers.
+# This file has not run with the official weights. It follows the BasicVSR recipe, at a lower learning rate
+# because it trains more layers.
 name: train_BasicVSRPP_REDS_LearnedLoss
 model_type: VideoRecurrentModel
 scale: 4

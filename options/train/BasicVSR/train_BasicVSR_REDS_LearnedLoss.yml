@@ -1,10 +1,9 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune the reconstruction layers of the official BasicVSR (x4) on REDS with LearnedPerceptualLoss.
 # docs/train.md describes the data and the weights. Training and validation fit in 8 GiB.
-# Measured (docs/results.md): these losses, layers and rate lower LPIPS on Vid4 by 35% for 1 dB PSNR in 1,000 iterations.
-# That run used DAVIS, with four crops of 96x96 pixels per batch. This file has not been run on REDS.
-# It trains for 3,000 iterations, which reduces blocky texture (docs/ablations.md).
-# Short runs that also trained the propagation layers looked worse than the official weights.
+# The losses, layers and learning rate come from the video benchmark (docs/results.md), which trains on small crops of
+# DAVIS. This file trains longer to reduce the mosaic (docs/ablations.md), and has not been run on REDS.
+# The propagation layers are frozen, because training them in a short run makes the result look worse.
 name: train_BasicVSR_REDS_LearnedLoss
 model_type: VideoRecurrentModel
 scale: 4

@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune EDVR-M for deblurring on DVD in the discriminative space, with the paper's schedule.
 # Differences: random_shift is 16 instead of 0, and the paper trains EDVR only on REDS.
-# Not measured with EDVR. docs/results.md has this schedule on BasicVSR, and a shorter one on DMPHN for deblurring.
+# Not measured with EDVR. docs/ablations.md has the results of this schedule on BasicVSR.
 name: train_EDVR_M_deblur_DVD_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel

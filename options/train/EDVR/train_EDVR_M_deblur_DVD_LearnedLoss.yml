@@ -1,8 +1,8 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune EDVR-M for deblurring on DVD with LearnedPerceptualLoss, after pretrain_EDVR_M_deblur_DVD.yml.
 # docs/train.md describes the data and the weights.
-# Measured (docs/results.md): these losses and this rate on DMPHN, for 500 iterations of synthetic camera shake.
-# The loss has no clear lead in deblurring, so compare the frames. It has not been run with EDVR.
+# The losses and the learning rate come from the deblurring benchmark on DMPHN (docs/results.md).
+# The loss can sharpen the remaining streaks, so compare the frames. It has not been measured with EDVR.
 name: train_EDVR_M_deblur_DVD_LearnedLoss
 model_type: EDVRModel
 scale: 1

@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune BasicSR's official EDVR-M (x4) with the paper's settings (section 4.1). scripts/reproduce_paper.py runs it.
 # Differences: REDS4 replaces the paper's test set, val_sharp, and the paper probably uses the larger EDVR-L.
-# Not measured with EDVR. docs/results.md has this schedule on BasicVSR, and a shorter one on DMPHN for deblurring.
+# Not measured with EDVR. docs/ablations.md has the results of this schedule on BasicVSR.
 name: train_EDVR_M_x4_SR_REDS4_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel

@@ -1,8 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune the official EDVR-M (x4) on REDS with LearnedPerceptualLoss. docs/train.md describes the data and the weights.
-# Measured: these losses on the demo's small EDVR (docs/tutorial.md), and this length on BasicVSR (docs/ablations.md).
-# Both used the rate 4e-4. This file uses a quarter of it, because EDVR's alignment can diverge.
-# It has not been run on REDS or with the official weights.
+# The losses and the length follow train_BasicVSR_REDS_LearnedLoss.yml. The learning rate is lower, because EDVR's
+# alignment can diverge. This file has not been run on REDS or with the official weights.
 name: train_EDVR_M_x4_SR_REDS_LearnedLoss
 model_type: EDVRModel
 scale: 4

@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune Real-ESRNet (x4) with LearnedPerceptualLoss in place of Real-ESRGAN's VGG loss.
 # docs/train.md describes the data and the weights. The degradations and the rate are BasicSR's (Apache-2.0).
-# Measured: the gradient ratio of the two losses, which sets the GAN weight (docs/ablations.md), and L1 with this loss
-# on PCARN-M for 1,000 iterations (docs/results.md). This file has not been run at full size.
-# Do not start from RealESRGAN_x4plus.pth: a GAN model that already looked clean gained grain.
+# The GAN weight follows from the gradient ratio of the two losses (docs/ablations.md).
+# This file has not been run at full size.
+# Do not start from RealESRGAN_x4plus.pth: a GAN model that already looks clean gains grain.
 name: train_realesrgan_x4plus_LearnedLoss
 model_type: RealESRGANModel
 scale: 4

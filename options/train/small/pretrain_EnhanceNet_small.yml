@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
 # Pretrain EnhanceNet (x4), a single-image network, with a pixel loss and a short schedule (minutes instead of days).
-# Next step: train_EnhanceNet_small_DiscriminativeSpace.yml. See docs/generators.md for results.
+# Next step: train_EnhanceNet_small_DiscriminativeSpace.yml.
 # Prepare the dataset: dlvr data prepare CLIPS datasets/small.lmdb
 name: pretrain_EnhanceNet_small
 model_type: SRModel

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
 # Pretrain FRVSR (x4, BD), the TecoGAN generator, with a pixel loss and a short schedule (minutes instead of days).
-# Next step: train_TecoGAN_small_DiscriminativeSpace.yml. See docs/generators.md for results.
+# Next step: train_TecoGAN_small_DiscriminativeSpace.yml.
 # Prepare the dataset: dlvr data prepare CLIPS datasets/small.lmdb
 name: pretrain_FRVSR_small
 model_type: FRVSRModel

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../schema.json
-# Pretrain SteadyNet (x4), the architecture of the bundled models, with a pixel loss. Takes 30 minutes on one CPU core.
+# Pretrain SteadyNet (x4), the architecture of the legacy models, with a pixel loss. Takes 30 minutes on one CPU core.
 # Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
 name: pretrain_SteadyNet_small
 model_type: VideoRecurrentModel
