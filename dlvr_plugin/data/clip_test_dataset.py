@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields
 from functools import partial
 from pathlib import Path
-from typing import Annotated, Any, ClassVar, Literal
+from typing import Annotated, Any, ClassVar
 
 import numpy as np
 from basicsr.utils import get_root_logger
@@ -25,9 +25,7 @@ from dlvr_plugin.data.any_degradation import log_degradation
 from dlvr_plugin.data.clip_lists import read_clip_names
 from dlvr_plugin.data.crops import check_scale, crop_frames, to_float
 from dlvr_plugin.data.degradations import ComputedType, Degradation, degrade_images
-from dlvr_plugin.ops.frame_windows import window_indices
-
-Padding = Literal['replicate', 'reflection', 'reflection_circle', 'circle']
+from dlvr_plugin.ops.frame_windows import Padding, window_indices
 
 WHOLE_CLIPS = -1
 """The ``num_frame`` value for networks that accept whole clips of any length."""
