@@ -4,7 +4,6 @@ import shutil
 import time
 from collections import Counter
 from collections.abc import Sequence
-from pathlib import Path
 from typing import TextIO
 
 from dlvr_plugin.tools.report.text_table import format_table
@@ -59,16 +58,13 @@ class LiveTable:
     def _row(self, status: RunStatus) -> list[str]:
         total = int(status.run.options['train']['total_iter']) if status.run.trains else 0
         iteration, left, losses = '', '', ''
-        progress = read_progress(self._log_of(status)) if total and status.state != 'finished' else None
+        progress = read_progress(self._sweep.log_file(status.run)) if total and status.state != 'finished' else None
         if total and status.state == 'finished':
             iteration = f'{total}/{total}'
         elif progress is not None:
             iteration, losses = f'{progress.iteration}/{total}', progress.losses
             left = progress.left if status.state == 'running' and progress.iteration < total else ''
         return [status.case.name, _seed(status), _state_of(status), iteration, left, losses]
-
-    def _log_of(self, status: RunStatus) -> Path:
-        return self._sweep.log_file(status.run)
 
 
 def _state_of(status: RunStatus) -> str:
