@@ -117,6 +117,16 @@ def test_shipped_pixel_model_beats_bicubic_and_gains_from_its_neighbors():
     assert errors[0] < 0.9 * errors[1] < 0.8 * errors[2]
 
 
+@torch.no_grad()
+@pytest.mark.parametrize('name', ['edvr-s-paper', 'edvr-s-learned'])
+def test_shipped_fine_tuned_model_adds_detail_for_less_than_2_db(name):
+    gt = windows.to_frames(np.stack([data.chelsea()[60 + t : 156 + t, 200 + 3 * t : 296 + 3 * t] for t in range(5)]))
+    before, after = (load_network(each)(windows.downscale(gt)[None])[0] for each in ('edvr-s-pixel', name))
+    soft, sharp, true = (each.diff(n=2).abs().mean() for each in (before, after, gt[2]))
+    assert 1.2 * soft < sharp < 1.2 * true
+    assert (after - gt[2]).square().mean() < 10**0.2 * (before - gt[2]).square().mean()
+
+
 # It runs in its own process, because importing the script registers the benchmark's networks.
 BUILD = """
 import runpy, sys

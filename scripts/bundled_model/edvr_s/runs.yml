@@ -59,3 +59,5 @@ deblur_pilot_residual: &residual
 # Deblurring stages. The blur and the crops grow, because slight blur is learned first.
 deblur_stage_1: &deblur_stage
   {<<: *residual, seed: 1, cpu_minutes: 0, iterations: 8000, rates: [0.0015, 0.001], batch: 8, typical_speed: 4}
+deblur_stage_2: &more_blur
+  {<<: *deblur_stage, start: deblur_stage_1, seed: 2, iterations: 8000, rates: [0.001, 0.0007], batch: 6, size: 64, typical_speed: 6}
