@@ -89,7 +89,8 @@ def main() -> None:
     """Read the results of scripts/demo.sh from the current folder."""
     columns = (column(*each) for each in ROWS.values())
     images = [with_label(line_up(each), CREDIT, 20) for each in zip(*columns, strict=True)]
-    write_outputs({PICTURE: image_bytes(PICTURE, images[len(images) // 2]), VIDEO: video_bytes(images + images[::-1])})
+    files = {PICTURE: image_bytes(PICTURE, images[len(images) // 2]), VIDEO: video_bytes(images + images[::-1])}
+    write_outputs(files, keep_aside=True)
     means = {name: each['mean'] for name, each in read_evaluation(EVALUATION)['methods'].items()}
     print('\nResults at 4x on a video that no network was trained on:\n', *describe(means), '', NEXT_STEPS, sep='\n')
 
