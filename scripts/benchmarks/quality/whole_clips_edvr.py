@@ -17,7 +17,7 @@ from downloads import fetch_weights
 from fine_tuning import Model
 from flags import existing_file
 from generators import FEATURES
-from tasks import MODELS
+from tasks import MODELS, TASKS
 from whole_clips import TASK, WholeClips, fetch_clips, parse_flags
 
 from dlvr_plugin.basicsr_integration import apply_patches
@@ -32,11 +32,12 @@ from dlvr_plugin.inference.loading import load_model
 from dlvr_plugin.inference.strategies import ScenePart
 from dlvr_plugin.weights.model_zoo import EDVR_FOLDER
 
-IMDN = MODELS / 'imdn_x4.pth'
+IMDN, DMPHN = MODELS / 'imdn_x4.pth', TASKS['deblurring'].weights
+_OPTION_FILES = {IMDN: Path('options/published/test_IMDN_photos.yml'), DMPHN: Path('options/published/test_DMPHN.yml')}
 
 
 class WholeNetworks(WholeClips):
-    """A comparison of models that share no layers."""
+    """A comparison of models that share no layers. A folder in place of the weights contains finished clips."""
 
     def restore(self, name: str, models: Sequence[Model]) -> tuple[Path, list[Path]]:
         """Return the folder of a set's ground truth, and one folder of restored clips per model."""
@@ -44,12 +45,12 @@ class WholeNetworks(WholeClips):
         return folder / 'gt', [self._restore_set(folder, each.weights) for each in models]
 
     def _restore_set(self, folder: Path, weights: Path) -> Path:
+        if weights.is_dir():
+            return weights
         target = self.root / 'frames' / folder.name / digest_of([hash_file(weights), hash_file(folder / ORIGIN)])[:12]
         if target.exists():
             return target
-        model = load_model(
-            weights, option_file=Path('options/published/test_IMDN_photos.yml') if weights == IMDN else None
-        )
+        model = load_model(weights, option_file=_OPTION_FILES.get(weights))
         engine = Engine(model.generator, EngineOptions(device=self.args.device, padding='reflection_circle'))
         with atomic_folder(target) as partial:
             for file in sorted(folder.glob(f'input/*/{FEATURES}')):
@@ -60,19 +61,21 @@ class WholeNetworks(WholeClips):
         return target
 
 
+def named_after_files(files: Sequence[Path]) -> list[Model]:
+    """Return one model per checkpoint. Exit if two would have the same name."""
+    if len({each.stem for each in files}) < len(files):
+        sys.exit(f'The rows are named after the files, so rename the duplicates among {[each.name for each in files]}.')
+    return [Model(each.stem, each) for each in files]
+
+
 def run(args: argparse.Namespace) -> None:
     """Download the clips and IMDN, and write the results."""
+    shipped = sorted(EDVR_FOLDER.glob('*.safetensors'))  # the pixel model is last, so it is in all pairs
+    models = [Model('IMDN', IMDN), *named_after_files([*args.controls, *shipped])]
     apply_patches()
     fetch_weights(IMDN, args.mirror)
     fetch_clips(args.mirror)
-    files = [
-        *args.controls,
-        *sorted(EDVR_FOLDER.glob('*.safetensors')),
-    ]  # the pixel model is last, so it is in all pairs
-    if len({each.stem for each in files}) < len(files):
-        sys.exit(f'The rows are named after the files, so rename the duplicates among {[each.name for each in files]}.')
-    comparison = WholeNetworks(replace(TASK, name='whole_clips_edvr', cached=None), args)
-    comparison.report([Model('IMDN', IMDN), *(Model(each.stem, each) for each in files)])
+    WholeNetworks(replace(TASK, name='whole_clips_edvr', cached=None), args).report(models)
 
 
 if __name__ == '__main__':

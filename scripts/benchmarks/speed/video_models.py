@@ -1,0 +1,49 @@
+"""Compare the CPU time per frame of the small EDVR and BasicVSR, excluding decoding and encoding.
+
+The command downloads the official BasicVSR.
+"""
+
+import argparse
+import statistics
+import time
+
+import torch
+from arguments import add_measurement, write_json
+from stock_step import hardware
+
+from dlvr_plugin.basicsr_integration import apply_patches
+from dlvr_plugin.core.platforms import keep_freed_memory
+from dlvr_plugin.data.preparation.demo_clips import Motion, load_photograph, render_clip
+from dlvr_plugin.inference.engine import Engine, EngineOptions
+from dlvr_plugin.inference.fading_windows import FADED_FRAMES, WINDOW_FRAMES
+from dlvr_plugin.inference.loading import load_generator
+from dlvr_plugin.inference.strategies import ScenePart
+
+SIZE, FRAMES = (64, 96), 40  # three of BasicVSR's overlapping windows
+
+
+def main() -> None:
+    """Restore the same clip with both models in turn, and print the median times."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    add_measurement(parser, rounds=3)
+    if (args := parser.parse_args()).device != 'cpu':
+        parser.error('This benchmark only supports --device cpu.')
+    apply_patches()
+    keep_freed_memory(any_size=True)
+    torch.set_num_threads(args.threads)
+    images = [*render_clip(load_photograph('coffee'), Motion(pan=(1.3, 0.6)), num_frames=FRAMES, size=SIZE)]
+    seconds: dict[str, list[float]] = {'edvr-s-learned': [], 'basicvsr-learned': []}
+    for name in [*seconds] * args.rounds:
+        engine = Engine(load_generator(name), EngineOptions(window=WINDOW_FRAMES, fade=FADED_FRAMES))
+        restorer, start = engine.restorer(SIZE), time.process_time()
+        count = sum(1 for _ in engine.restore(restorer, images, ScenePart(0, FRAMES, 0, FRAMES)))
+        seconds[name].append((time.process_time() - start) / count)
+    print(f'{hardware("cpu")}, {args.threads} threads, {FRAMES} frames of {SIZE[1]}x{SIZE[0]}')
+    for name, each in seconds.items():
+        print(f'{name:18} {statistics.median(each):.2f} s per frame')
+    if args.json:
+        write_json(args.json, seconds)
+
+
+if __name__ == '__main__':
+    main()
