@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
-# A variant of step 2 of the demo that uses realistic degradations to simulate compressed phone video.
-# Run bash scripts/demo.sh first, then dlvr train -opt options/demo/realistic.yml.
+# A variant of 2_finetune_paper.yml that uses realistic degradations to simulate compressed phone video.
+# First prepare the data of the tiny EDVR (options/README.md), and run 1_pretrain.yml.
 name: demo_realistic
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel
