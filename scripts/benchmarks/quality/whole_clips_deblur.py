@@ -15,7 +15,7 @@ from fine_tuning import Model
 from flags import existing_file
 from tasks import DATA
 from whole_clips import SETS, TASK, fetch_clips, parse_flags
-from whole_clips_edvr import DMPHN, WholeNetworks, named_after_files
+from whole_clips_edvr import DMPHN, WholeNetworks, with_checkpoints
 
 from dlvr_plugin.basicsr_integration import apply_patches
 from dlvr_plugin.core.command import exit_code_of
@@ -25,7 +25,7 @@ BLURRED = DATA / 'whole_clips_deblur/sources/blurred'
 
 def run(args: argparse.Namespace) -> None:
     """Download the clips and DMPHN, and write the results."""
-    models = [Model('Blurred input', BLURRED), Model('DMPHN', DMPHN), *named_after_files(args.files)]
+    models = with_checkpoints([Model('Blurred input', BLURRED), Model('DMPHN', DMPHN)], args.files)
     apply_patches()
     fetch_weights(DMPHN, args.mirror)
     fetch_clips(args.mirror)

@@ -11,7 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import numpy as np
-from clip_sets import prepare_set
+from clip_sets import hash_images, prepare_set
 from derived_folders import ORIGIN
 from downloads import fetch_weights
 from fine_tuning import Model
@@ -21,6 +21,7 @@ from tasks import MODELS, TASKS
 from whole_clips import TASK, WholeClips, fetch_clips, parse_flags
 
 from dlvr_plugin.basicsr_integration import apply_patches
+from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.filesystem.files import atomic_folder
 from dlvr_plugin.core.filesystem.regular_files import hash_file
@@ -44,9 +45,18 @@ class WholeNetworks(WholeClips):
         folder = prepare_set(self.task, name, self.task.sets[name], self.args.device)
         return folder / 'gt', [self._restore_set(folder, each.weights) for each in models]
 
+    def _renumbered(self, clips: Path) -> Path:
+        """Return a copy of finished clips, whose frames have the same names as the ground truth."""
+        if not (target := self.root / 'frames' / clips.name / hash_images(clips)[:12]).exists():
+            reader = ClipReader(clips)
+            with atomic_folder(target) as partial:
+                for clip in reader.names:
+                    write_clip(partial / clip, reader.read_frames(clip))
+        return target
+
     def _restore_set(self, folder: Path, weights: Path) -> Path:
         if weights.is_dir():
-            return weights
+            return self._renumbered(weights)
         target = self.root / 'frames' / folder.name / digest_of([hash_file(weights), hash_file(folder / ORIGIN)])[:12]
         if target.exists():
             return target
@@ -61,17 +71,18 @@ class WholeNetworks(WholeClips):
         return target
 
 
-def named_after_files(files: Sequence[Path]) -> list[Model]:
-    """Return one model per checkpoint. Exit if two would have the same name."""
-    if len({each.stem for each in files}) < len(files):
-        sys.exit(f'The rows are named after the files, so rename the duplicates among {[each.name for each in files]}.')
-    return [Model(each.stem, each) for each in files]
+def with_checkpoints(rivals: Sequence[Model], files: Sequence[Path]) -> list[Model]:
+    """Return the rivals, followed by one model per checkpoint. Exit if two would have the same name."""
+    models = [*rivals, *(Model(each.stem, each) for each in files)]
+    if len(set(names := [each.method for each in models])) < len(models):
+        sys.exit(f'The rows are named after the files, so rename the duplicates among {names}.')
+    return models
 
 
 def run(args: argparse.Namespace) -> None:
     """Download the clips and IMDN, and write the results."""
     shipped = sorted(EDVR_FOLDER.glob('*.safetensors'))  # the pixel model is last, so it is in all pairs
-    models = [Model('IMDN', IMDN), *named_after_files([*args.controls, *shipped])]
+    models = with_checkpoints([Model('IMDN', IMDN)], [*args.controls, *shipped])
     apply_patches()
     fetch_weights(IMDN, args.mirror)
     fetch_clips(args.mirror)
