@@ -65,6 +65,10 @@ class Run:
     offset_weight: float = 0
     seed: int = 0
 
+    def __post_init__(self) -> None:
+        if self.stateless and not self.residual:
+            raise UserError('stateless: true skips the blending, which only a residual OVD disables. Set residual too.')
+
 
 def build_generator(run: Run, weights: Path | None) -> nn.Module:
     """Return the generator of a run, with the given or with initial weights."""

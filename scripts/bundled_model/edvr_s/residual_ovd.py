@@ -2,6 +2,7 @@
 
 OVD has no skip connection from its input to its output. From random weights, it spends most of a short run on learning
 to copy the frame. Here, the first channels of every layer copy it exactly, and only the other channels are trained.
+This permanently disables OVD's temporal blending, whose gradient becomes zero.
 """
 
 from collections.abc import Iterator
