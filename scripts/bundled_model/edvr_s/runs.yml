@@ -61,3 +61,4 @@ deblur_stage_1: &deblur_stage
   {<<: *residual, seed: 1, cpu_minutes: 0, iterations: 8000, rates: [0.0015, 0.001], batch: 8, typical_speed: 4}
 deblur_stage_2: &more_blur
   {<<: *deblur_stage, start: deblur_stage_1, seed: 2, iterations: 8000, rates: [0.001, 0.0007], batch: 6, size: 64, typical_speed: 6}
+deblur_stage_3: {<<: *more_blur, start: deblur_stage_2, seed: 3, iterations: 14000, rates: [0.0007, 0.0005], typical_speed: 8}
