@@ -83,7 +83,9 @@ _BUNDLED_MODELS = {
         'Clean video. A small EDVR with a pixel loss, to start fine-tuning from.', folder=EDVR_FOLDER
     ),
     'edvr-s-learned': BundledModel('Clean video. The small EDVR with LearnedPerceptualLoss.', folder=EDVR_FOLDER),
-    'edvr-s-paper': BundledModel("Clean video. The small EDVR with the paper's method.", folder=EDVR_FOLDER),
+    'edvr-s-paper': BundledModel(
+        "For comparisons. The small EDVR with the paper's method. Looks painted.", folder=EDVR_FOLDER
+    ),
 }
 # Source: https://github.com/OpenModelDB/open-model-database for Real-ESRGAN, and scripts/download_pretrained_models.py
 # in BasicSR for its files. Rounded sizes are estimated from the number of parameters.

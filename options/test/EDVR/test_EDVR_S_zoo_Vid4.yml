@@ -29,7 +29,7 @@ network_g:
   center_frame_idx: 2
 
 path:
-  pretrain_network_g: edvr-s-pixel
+  pretrain_network_g: edvr-s-pixel  # or edvr-s-learned, edvr-s-paper
   strict_load_g: true
 
 val:
