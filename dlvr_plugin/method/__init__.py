@@ -2,7 +2,7 @@
 
 Read it in this order:
 
-1. ``plain_loss``: the whole loss, from T's features to the extra terms.
+1. ``plain_loss``: the whole loss, from T's features to the antialiasing terms.
 2. ``paper``: the loss network T, the equations and the training step.
 3. ``recipes``: the departures from the paper, each described by one ``Recipe`` object.
 4. ``learned_perceptual_loss``: the wrapper that also trains T. ``_runtime`` fits it into any training loop.

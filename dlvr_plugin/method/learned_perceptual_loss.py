@@ -51,7 +51,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
 
     Args:
         loss_weight: Weight of the loss. A weight of 1 pairs well with an L1 loss of weight 1.
-        recipe: The loss network and the extra terms: learned heads on a frozen ResNet, with ('antialiased') or without
+        recipe: The loss network and the loss terms: learned heads on a frozen ResNet, with ('antialiased') or without
             ('backbone') terms against aliasing, ``TextureNetT`` ('texture'), or the paper's ``LossNetT`` ('pointwise').
             The default is 'antialiased' for RGB and grayscale, 'texture' for other channel counts, and 'pointwise' if
             ``layers`` is set or ``start`` is 'bundled'. If no argument selects a recipe, a loaded state does. In

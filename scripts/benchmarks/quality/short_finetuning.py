@@ -1,4 +1,4 @@
-"""Fine-tune a model with the README's commands on videos of DAVIS 2016, and score it before and after.
+"""Fine-tune a model with the manual's commands on videos of DAVIS 2016, and score it before and after.
 
 The command works in the current folder, and appends to short_finetuning.csv there. Without --method, it scores the
 starting model. Choose settings on the validation set, and use --long only to check the chosen ones.
