@@ -10,14 +10,14 @@ from tasks import PREVIOUS
 RESULTS = Path(__file__).with_name('results')
 _BRIEF = ('set', 'method', 'lpips', 'dists', 'dinov2', 'psnr', 'tof')
 _HEADLINE = {
-    'IMDN': 'Rival: IMDN, for single images',
-    'edvr-s-pixel': '`edvr-s-pixel`',
-    'edvr-s-paper': '`edvr-s-paper`',
-    'edvr-s-learned': '`edvr-s-learned`',
+    'IMDN': 'IMDN, a single-image rival',
+    'edvr-s-pixel': 'edvr-s-pixel',
+    'edvr-s-paper': 'edvr-s-paper',
+    'edvr-s-learned': 'edvr-s-learned',
     'Official weights': 'Official BasicVSR',
-    'LPIPS rival': 'Rival: BasicVSR with LPIPS and our antialiasing terms',
-    'basicvsr-paper': '`basicvsr-paper`',
-    'basicvsr-learned': '`basicvsr-learned`',
+    'LPIPS rival': 'Rival BasicVSR with LPIPS and our antialiasing terms',
+    'basicvsr-paper': 'basicvsr-paper',
+    'basicvsr-learned': 'basicvsr-learned',
 }
 
 
