@@ -3,6 +3,7 @@
 import argparse
 import json
 import os
+import statistics
 from pathlib import Path
 
 # The baselines must run BasicSR without the plugin, even after dlvr register. Explicit imports are not affected.
@@ -42,6 +43,14 @@ def write_json(path: Path, figures: object) -> None:
     from dlvr_plugin.core.filesystem.outputs import write_outputs
 
     write_outputs({path: (json.dumps(figures, indent=2) + '\n').encode()})
+
+
+def report_medians(seconds: dict[str, list[float]], path: Path | None) -> None:
+    """Print the median time of each name, and write all times to the ``--json`` file if there is one."""
+    for name, each in seconds.items():
+        print(f'{name:22} {statistics.median(each):.3f} s')
+    if path:
+        write_json(path, seconds)
 
 
 def add_measurement(parser: argparse.ArgumentParser, *, rounds: int) -> None:

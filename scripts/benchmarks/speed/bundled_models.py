@@ -5,14 +5,13 @@ If the package ncnn is installed, the architecture of realesr-general is timed i
 
 import argparse
 import importlib.util
-import statistics
 import tempfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import torch
-from arguments import add_measurement, write_json
+from arguments import add_measurement, report_medians
 from restore_video import write_compact
 from stock_step import hardware
 
@@ -57,10 +56,7 @@ def main() -> None:
             next(frames)
             seconds[name].append(time.process_time() - start)
     print(f'{hardware("cpu")}, {args.threads} threads, {args.rounds} frames of {SIZE[1]}x{SIZE[0]}')
-    for name, each in seconds.items():
-        print(f'{name:22} {statistics.median(each):.3f} s')
-    if args.json:
-        write_json(args.json, seconds)
+    report_medians(seconds, args.json)
 
 
 if __name__ == '__main__':

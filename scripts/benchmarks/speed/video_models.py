@@ -4,11 +4,10 @@ The command downloads the official BasicVSR.
 """
 
 import argparse
-import statistics
 import time
 
 import torch
-from arguments import add_measurement, write_json
+from arguments import add_measurement, report_medians
 from stock_step import hardware
 
 from dlvr_plugin.basicsr_integration import apply_patches
@@ -39,10 +38,7 @@ def main() -> None:
         count = sum(1 for _ in engine.restore(restorer, images, ScenePart(0, FRAMES, 0, FRAMES)))
         seconds[name].append((time.process_time() - start) / count)
     print(f'{hardware("cpu")}, {args.threads} threads, {FRAMES} frames of {SIZE[1]}x{SIZE[0]}')
-    for name, each in seconds.items():
-        print(f'{name:18} {statistics.median(each):.2f} s per frame')
-    if args.json:
-        write_json(args.json, seconds)
+    report_medians(seconds, args.json)
 
 
 if __name__ == '__main__':
