@@ -66,6 +66,9 @@ def initialize_residual(net: nn.Module) -> None:
 
 
 def first_step(net: nn.Module, window: Tensor) -> Tensor:
-    """Return the frame of ``net.step(window)``, without computing the next state or the disabled blending."""
+    """Restore the center frame (B, 3, H, W) of a window (B, 5, 3, H, W) in [0, 1], with even H and W.
+
+    The result equals ``net.step(window)[0]``, but skips the next state and the disabled blending.
+    """
     features = net.encoder.m1(window.flatten(1, 2).contiguous(memory_format=torch.channels_last))
     return net.decoder.m2(net.decoder.m1(net.encoder.m2(torch.cat([features, torch.zeros_like(features)], 1))))
