@@ -14,7 +14,7 @@ import numpy as np
 from torch import Tensor
 
 from dlvr_plugin.clips.images import decode_image
-from dlvr_plugin.core.errors import DataError
+from dlvr_plugin.core.errors import DataError, InUseError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.filesystem.regular_files import read_regular
 from dlvr_plugin.core.filesystem.removal import remove_own
@@ -130,6 +130,11 @@ def restore_segments(
             lock = locks.enter_context(ExitStack())
             lock.enter_context(journal.lock(chain))
             for number, segment in enumerate(members):
+                if journal.is_done(segment) or not journal.exists():  # the progress was read before the lock was held
+                    raise InUseError(
+                        f'Another process has restored the same frames of {results.source.path}. Use its result, or '
+                        'split the job with --share.'
+                    )
                 loop.resume(segment, first_frames[segment], has_previous_state=number > 0)
                 loop.restore(segment, first_frames[segment])
             submit(lock.close)  # runs after the last frames of the chain are written

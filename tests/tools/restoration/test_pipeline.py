@@ -61,6 +61,7 @@ def test_frames_are_checkpointed_only_when_inference_is_slow(tmp_path, monkeypat
 
     def work(journal, stop=None):
         found, counts = Frames(source, plan, journal), []
+        journal.write_plan(plan)
 
         def on_frame(count):
             counts.append(count)
@@ -114,7 +115,7 @@ def test_segment_lock_is_held_until_the_last_frame_is_written(tmp_path):
         path='video', info=None, read=lambda start: (SimpleNamespace(image=images[i], pts=i) for i in range(start, 6))
     )
     journal, unlocked = RestoreJournal(tmp_path / 'work'), {}
-    journal.folder.mkdir()
+    journal.write_plan(plan)
 
     @contextlib.contextmanager
     def lock(chain):
