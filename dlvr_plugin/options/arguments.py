@@ -11,7 +11,7 @@ from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.names import nearest_beside
 from dlvr_plugin.core.program import describe_unlinked_tasks
 from dlvr_plugin.core.user_modules import add_import_flag
-from dlvr_plugin.weights.model_zoo import advise_on_missing, advise_on_names, is_model_name
+from dlvr_plugin.weights.model_zoo import advise_on_missing, advise_on_names, is_model_name, is_name_with_suffix
 
 DEBUG_FREQ = 8  # validation and checkpoint interval with ``--debug``, in iterations
 
@@ -111,7 +111,8 @@ def missing_input(parser: argparse.ArgumentParser, args: argparse.Namespace) -> 
 
 def describe_missing(path: Path) -> str:
     """Return the error message for an input path that does not exist."""
-    return f'{path} does not exist.{nearest_beside(path) or advise_on_missing(path)}'
+    similar = '' if is_name_with_suffix(path) else nearest_beside(path)
+    return f'{path} does not exist.{similar or advise_on_missing(path)}'
 
 
 def split_named_path(text: str) -> tuple[str, str]:

@@ -239,7 +239,13 @@ def advise_on_missing(path: str | Path) -> str:
     """Return a hint, with a leading space, if a missing path is an official file or resembles the name of a model."""
     if (name := _official_name(path)) and (target := NAMED_MODELS[name].option_path):
         return f' To download it to {target.parent}, run: dlvr models --download {name}'
-    return suggest_model(str(path), list(MODELS)) if Path(path).stem == str(path) else ''
+    stem = Path(path).stem
+    return suggest_model(stem, list(MODELS)) if stem == str(path) or is_name_with_suffix(path) else ''
+
+
+def is_name_with_suffix(path: str | Path) -> bool:
+    """Return True for a path such as ``edvr-s-pixel.pth``, which users type in place of the model name."""
+    return any(str(path) == name + suffix for name in MODELS for suffix in ('.pth', '.safetensors'))
 
 
 def advise_on_names(path: str | Path) -> str:

@@ -50,6 +50,12 @@ def test_unknown_name_lists_the_nearest_ones(typed, meant):
         load_network(typed)
 
 
+def test_name_with_a_suffix_suggests_the_model_instead_of_a_similar_file(capsys, host_log):
+    Path('edvr-s-paper.mp4').touch()
+    assert main(['restore', 'edvr-s-paper.mp4', '--model', 'edvr-s-paper.pth']) != 0
+    assert 'Did you mean edvr-s-paper?' in capsys.readouterr().err + ''.join(host_log)
+
+
 def test_official_edsr_loads_without_an_option_file(monkeypatch):
     model, net, image = NAMED_MODELS['edsr-m'], EDSR(3, 3), torch.rand(1, 3, 8, 8)
     model.option_path.parent.mkdir(parents=True)
