@@ -104,4 +104,5 @@ def test_job_that_another_process_overtakes_leaves_its_files_alone(folder, monke
 
     monkeypatch.setattr(RestoreJournal, 'lock', lock_after_the_other_process)
     assert main(words) == 1
-    assert 'InUseError' in host_log[-1] and files() == before
+    assert 'InUseError' in host_log[-1]
+    assert files() == before
