@@ -64,7 +64,8 @@ def reds(tmp_path_factory):
         make_lq(root / 'datasets/Vid4/GT', root / f'datasets/Vid4/{degradation}x4', degradation)
     for part in ('GT', 'input'):
         make_lmdb(root / 'datasets/DVD/train' / part, root / f'datasets/DVD/train_{part}.lmdb')
-    (root / 'datasets/edvr_s').mkdir()
+    for part in ('train', 'val'):
+        (root / 'datasets/edvr_s/deblur' / part).mkdir(parents=True)
     for target, source in {
         'small': 'train_sharp',
         'small_BIx4': 'train_sharp_bicubic/X4',
@@ -72,6 +73,8 @@ def reds(tmp_path_factory):
         'clips_BIx4': 'train_sharp_bicubic/X4',
         'edvr_s/filmed': 'train_sharp',
         'edvr_s/filmed_BIx4': 'train_sharp_bicubic/X4',
+        'edvr_s/deblur/train/gt': 'train_sharp',
+        'edvr_s/deblur/train/lq': 'train_blur',
         'small_sharp': 'train_sharp',
         'small_sharp_motion_blur': 'train_blur',
         'REDS/train_sharp': 'train_sharp',
@@ -86,6 +89,8 @@ def reds(tmp_path_factory):
     for name, part in {
         'demo_textures': 'GT',
         'edvr_s/val_crops': 'GT',
+        'edvr_s/deblur/val/gt': 'GT',
+        'edvr_s/deblur/val/lq': 'input',
         'small_test': 'GT',
         'small_test_motion_blur': 'input',
         'shake_test': 'GT',

@@ -141,9 +141,19 @@ def call(words):
     runpy.run_module(words[2], run_name='__main__', alter_sys=True)
 
 build_model.subprocess.call = call
-build_model.write_clips(build_model.DATA, 2)
-build_model.fine_tune(name, 'cpu').rename('trained.pth')
+build_model.write_clips(build_model.DATA, build_model.pretraining_of(name), 2)
+build_model.build(name, 'cpu')
 """
+
+
+def build_briefly(tmp_path, name):
+    """Return the log and the weights after two iterations."""
+    short = ['train:total_iter=2', 'logger:print_freq=1', 'val:metrics:lpips:random_weights=true']
+    short += ['train:init_t_iters=1'] * ('paper' in name)
+    variables = {'DLVR_ROOT': str(tmp_path), 'PYTHONPATH': f'{FOLDER}{os.pathsep}{REPOSITORY}'}
+    done = run_python(['-c', BUILD, name, *short], cwd=tmp_path, env=os.environ | variables)
+    assert done.returncode == 0, done.stderr
+    return done.stderr, read_weights(tmp_path / f'experiments/{name}/models/net_g_latest.pth')
 
 
 @pytest.mark.slow
@@ -151,11 +161,21 @@ build_model.fine_tune(name, 'cpu').rename('trained.pth')
 def test_fine_tuning_recipe_trains_all_layers_from_its_own_dataset(tmp_path, name):
     for folder, size in (('train', (256, 256)), ('real/clip', (160, 160)), ('val/clip', (88, 148))):
         make_clip(tmp_path / 'datasets/edvr_s' / folder, 5, size)
-    short = ['train:total_iter=2', 'logger:print_freq=1', 'val:metrics:lpips:random_weights=true']
-    short += ['train:init_t_iters=1'] * ('paper' in name)
-    variables = {'DLVR_ROOT': str(tmp_path), 'PYTHONPATH': f'{FOLDER}{os.pathsep}{REPOSITORY}'}
-    done = run_python(['-c', BUILD, name, *short], cwd=tmp_path, env=os.environ | variables)
-    assert done.returncode == 0, done.stderr
-    assert ('# lpips' in done.stderr, 'percep: ' in done.stderr) == (True, 'control' not in name)
-    trained, start = read_weights(tmp_path / 'trained.pth'), load_network('edvr-s-pixel').state_dict()
+    log, trained = build_briefly(tmp_path, name)
+    assert ('# lpips' in log, 'percep: ' in log) == (True, 'control' not in name)
+    start = load_network('edvr-s-pixel').state_dict()
     assert not any(trained[key].equal(start[key]) for key in ('conv_first.weight', 'conv_last.weight'))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize('name', ['ovd-s-learned', 'ovd-s-paper', 'ovd-s-l1'])
+def test_deblurring_recipe_trains_all_but_the_recurrent_state(tmp_path, name):
+    for folder in ('train', 'real/clip', 'blurred/clip', 'val_blurred/clip'):
+        make_clip(tmp_path / 'datasets/edvr_s' / folder, 5, (96, 96))
+    log, trained = build_briefly(tmp_path, name)
+    assert ('# lpips' in log, 'percep: ' in log) == (True, 'learned' in name)
+    start = read_weights(tmp_path / 'experiments/edvr_s/ovd-s-pixel.safetensors')
+    unchanged = {key for key in start if trained[key].equal(start[key].float())}
+    assert unchanged == {key for key in start if key.startswith(('dtb.', 'decoder.f.'))}
+    clip = torch.rand(1, 3, 3, 16, 16)
+    assert load_network(tmp_path / f'experiments/edvr_s/{name}.safetensors')(clip).shape == clip.shape

@@ -1,7 +1,8 @@
-"""Rebuild one of the edvr-s models or a control, and write it to experiments/edvr_s/NAME.safetensors.
+"""Rebuild a small model or a control, and write it to experiments/edvr_s/NAME.safetensors.
 
-edvr-s-pixel is the last stage of pretrain.py. The others fine-tune the shipped edvr-s-pixel with BasicSR's script, on
-an LMDB dataset of the same material (2 GB with its frames). The command downloads the data. Run it again to resume.
+The edvr-s models and the controls upscale, and the ovd-s models deblur. A pixel model is the last stage of pretrain.py.
+The others fine-tune it with BasicSR's script, on an LMDB dataset of the same material (2 GB with its frames). For EDVR,
+they start from the shipped weights. The command downloads the data. Run it again to resume.
 """
 
 import argparse
@@ -12,47 +13,43 @@ import sys
 from collections.abc import Mapping
 from pathlib import Path
 
-import numpy as np
+from fine_tuning_data import write_clips
 from material import DATA
+from pixel_training import Run
 from pretrain import HERE, OUTPUT, RUNS, set_up, weights_of
 from safetensors.torch import save
 from torch import Tensor
-from training_windows import TrainingWindows, read_clips
+from training_windows import SCALE
 
 from dlvr_plugin.core.command import exit_code_of
-from dlvr_plugin.core.filesystem.files import atomic_folder
+from dlvr_plugin.core.filesystem.files import make_folder
 from dlvr_plugin.core.filesystem.outputs import write_outputs
-from dlvr_plugin.core.progress_bar import progress_bar
-from dlvr_plugin.data.preparation.build import write_clip
 from dlvr_plugin.weights.checkpoint import DESCRIPTION, describe_network, read_weights
+from dlvr_plugin.weights.model_zoo import is_model_name
 
-PIXEL, LAST_STAGE = 'edvr-s-pixel', 'sr_stage_4'
-# The option file of each fine-tuned model, and the changes to it.
+LAST_STAGES = {'edvr-s-pixel': 'sr_stage_4', 'ovd-s-pixel': 'deblur_stage_3'}
+# The start of each fine-tuned model, its option file, and the changes to that file.
 FINE_TUNED = {
-    'edvr-s-learned': ('train_EDVR_S_learned.yml',),
-    'edvr-s-paper': ('train_EDVR_S_paper.yml',),
-    'control-l1': ('train_EDVR_S_learned.yml', 'train:perceptual_opt=~'),
-    'control-paper': ('train_EDVR_S_paper.yml', 'train:perceptual_opt=~'),
+    'edvr-s-learned': ('edvr-s-pixel', 'train_EDVR_S_learned.yml'),
+    'edvr-s-paper': ('edvr-s-pixel', 'train_EDVR_S_paper.yml'),
+    'control-l1': ('edvr-s-pixel', 'train_EDVR_S_learned.yml', 'train:perceptual_opt=~'),
+    'control-paper': ('edvr-s-pixel', 'train_EDVR_S_paper.yml', 'train:perceptual_opt=~'),
+    'ovd-s-learned': ('ovd-s-pixel', 'train_OVD_S_learned.yml'),
+    'ovd-s-paper': ('ovd-s-pixel', 'train_OVD_S_paper.yml'),
+    'ovd-s-l1': ('ovd-s-pixel', 'train_OVD_S_learned.yml', 'train:perceptual_opt=~'),
 }
 
 
-def write_clips(data: Path, count: int = 2000) -> None:
-    """Write five-frame training clips to the folder filmed, and the centers of the validation clips to val_crops."""
-    if not (data / 'filmed').exists():
-        windows = TrainingWindows(data, 'sr', 160, RUNS[LAST_STAGE].typical_speed)
-        with atomic_folder(data / 'filmed') as partial:
-            for index in progress_bar(range(count), desc='Filming', unit='clip'):
-                clip = windows.sample(np.random.default_rng([100, index]))['gt']  # no stage has this seed
-                write_clip(partial / f'{index:04d}', clip.mul(255).round().byte().flip(1).permute(0, 2, 3, 1).numpy())
-    if not (data / 'val_crops').exists():
-        with atomic_folder(data / 'val_crops') as partial:
-            for name, frames in read_clips(data / 'val').items():
-                write_clip(partial / name, frames[:, 24:216, 84:340, ::-1])
+def pretraining_of(name: str) -> Run:
+    """Return the last pretraining stage of a model."""
+    return RUNS[LAST_STAGES[FINE_TUNED[name][0] if name in FINE_TUNED else name]]
 
 
 def pack(name: str, weights: Mapping[str, Tensor]) -> bytes:
     """Return a safetensors file with float16 weights and their architecture."""
-    description = describe_network({'name': name, 'scale': 4, 'network_g': RUNS[LAST_STAGE].network}, 'net_g')
+    run = pretraining_of(name)
+    scale = SCALE if run.task == 'sr' else 1
+    description = describe_network({'name': name, 'scale': scale, 'network_g': run.network}, 'net_g')
     return save(
         {key: each.half().contiguous() for key, each in weights.items()}, {DESCRIPTION: json.dumps(description)}
     )
@@ -60,12 +57,13 @@ def pack(name: str, weights: Mapping[str, Tensor]) -> bytes:
 
 def fine_tune(name: str, device: str) -> Path:
     """Prepare the dataset and train, unless that is done. Return the last checkpoint."""
-    write_clips(DATA)
     os.environ['DLVR_ROOT'] = os.getcwd()
-    file, *changes = FINE_TUNED[name]
+    start, file, *changes = FINE_TUNED[name]
+    if not is_model_name(start):
+        build(start, device)
     changes += [f'name={name}', f'num_gpu={int(device == "cuda")}']
     for words in (
-        ['dlvr_plugin.cli', 'data', 'prepare', DATA / 'filmed', DATA / 'filmed.lmdb', '--degradation', 'BI'],
+        ['dlvr_plugin.cli', 'data', 'prepare', *write_clips(DATA, pretraining_of(name))],
         [
             'basicsr.train',
             '-opt',
@@ -80,17 +78,23 @@ def fine_tune(name: str, device: str) -> Path:
     return Path('experiments', name, 'models/net_g_latest.pth')
 
 
+def build(name: str, device: str) -> None:
+    """Train a model, unless that is done, and write its file."""
+    if name in LAST_STAGES:
+        weights = read_weights(weights_of(LAST_STAGES[name], device))
+    else:
+        weights = read_weights(fine_tune(name, device), 'params_ema')
+    make_folder(OUTPUT)
+    write_outputs({(target := OUTPUT / f'{name}.safetensors'): pack(name, weights)})
+    print(f'Wrote {target}.')
+
+
 def main() -> None:
     """Build the model that the command line names."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument('name', choices=[PIXEL, *FINE_TUNED])
+    parser.add_argument('name', choices=[*LAST_STAGES, *FINE_TUNED])
     args = set_up(parser)
-    if args.name == PIXEL:
-        weights = read_weights(weights_of(LAST_STAGE, args.device))
-    else:
-        weights = read_weights(fine_tune(args.name, args.device), 'params_ema')
-    write_outputs({(target := OUTPUT / f'{args.name}.safetensors'): pack(args.name, weights)})
-    print(f'Wrote {target}.')
+    build(args.name, args.device)
 
 
 if __name__ == '__main__':
