@@ -91,6 +91,10 @@ def read_state(path: Path) -> SavedState:
     return state
 
 
+class OvertakenError(InUseError):
+    """Raised when another process has finished a segment, so that the job must read its progress again."""
+
+
 class RestoreJournal:
     """Tracks the progress of a restoration job on disk, so that the job can be resumed.
 
@@ -149,6 +153,23 @@ class RestoreJournal:
     def is_done(self, segment: Segment) -> bool:
         """Return True if a segment is finished."""
         return (self.folder / f'{segment.number:06d}.done').exists()
+
+    def check_pending(self, segment: Segment, plan: Plan | None) -> None:
+        """Raise InUseError if another process has finished the segment or the job, or has replaced ``plan``."""
+        is_done = self.is_done(segment) or self.is_finishing()
+        if not self.exists() or (plan and differing(self.read_plan().parameters, plan.parameters)):
+            raise InUseError(
+                f'Another process has finished or restarted the job in {self.folder}. Use its result, or choose '
+                'another output path.'
+            )
+        if is_done:
+            raise OvertakenError(f'Another process has finished a segment in {self.folder}. Run the command again.')
+
+    def check_idle(self) -> None:
+        """Raise InUseError if another process is restoring a segment."""
+        for file in self.folder.glob('[0-9]*.lock'):
+            with FolderLock(file, self.folder):
+                pass
 
     def mark_done(self, segment: Segment, num_reused: int = 0) -> None:
         """Record that a segment is finished and all of its files are complete."""

@@ -3,7 +3,8 @@
 import gc
 import math
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from datetime import timedelta
 from functools import partial
@@ -34,7 +35,7 @@ from dlvr_plugin.tools.restoration.job import (
     parameters_of,
     result_size,
 )
-from dlvr_plugin.tools.restoration.journal import Plan, RestoreJournal, take_over
+from dlvr_plugin.tools.restoration.journal import OvertakenError, Plan, RestoreJournal, take_over
 from dlvr_plugin.tools.restoration.main_memory import HUGE_FRAME, output_bytes
 from dlvr_plugin.tools.restoration.old_jobs import read_as_planned
 from dlvr_plugin.tools.restoration.output import Results, VideoSegments
@@ -130,7 +131,7 @@ def _run(
             engine, choose_runtime(engine, job.source, results.plan) if planned == 'auto' else planned
         )
     runtime = engine.options.runtime if runtime == 'auto' else runtime
-    while True:
+    while not results.journal.is_finishing():
         plan = results.plan
         try:
             engine = engine.configured(tile=plan.tile, tile_overlap=plan.tile_overlap, runtime=runtime)
@@ -142,6 +143,8 @@ def _run(
                 else:
                     work_in_processes(results, engine.options, model, devices=devices, share=share, on_frame=on_frame)
             return
+        except OvertakenError:
+            continue
         except Exception as error:
             # With --share, other machines are working from the same plan, so it must not change.
             may_retry = is_out_of_memory(error) and job.options.tile is None and share[1] == 1
@@ -217,27 +220,37 @@ def _describe_changes(changes: Sequence[str]) -> str:
     return f'Changes from the source: {"; ".join(changes)}.\n' if changes else ''
 
 
+@contextmanager
+def _when_free(lock: FolderLock) -> Iterator[None]:
+    """Wait for a lock, and hold it."""
+    with ExitStack() as held:
+        while True:
+            try:
+                held.enter_context(lock)
+                break
+            except InUseError:
+                time.sleep(_WAIT_SECONDS)
+        yield
+
+
 def _finish(job: VideoRestoration, plan: Plan, journal: RestoreJournal, results: Results) -> int:
     """Assemble the final output if all segments are done, and return the number of unfinished segments.
 
     A lock ensures that only one process assembles the output.
     """
-    while True:
-        try:
-            with FolderLock(lock_beside(journal.folder), journal.folder):  # an open file inside blocks removal on NFS
-                if not journal.exists():  # another process has already assembled the output
-                    return 0
-                remaining = 0 if journal.is_finishing() else sum(not journal.is_done(each) for each in plan.segments)
-                if remaining == 0:
-                    if num_reused := journal.count_reused():
-                        get_logger().info(
-                            f'{job.source.path.name}: {num_reused} of {plan.num_frames} frames repeat the previous '
-                            'frame, so its result was reused.'
-                        )
-                    results.finish(replaces=job.replaces)
-                return remaining
-        except InUseError:
-            time.sleep(_WAIT_SECONDS)
+    lock = FolderLock(lock_beside(journal.folder), journal.folder)  # an open file inside blocks removal on NFS
+    with _when_free(lock):
+        if not journal.exists():  # another process has already assembled the output
+            return 0
+        remaining = 0 if journal.is_finishing() else sum(not journal.is_done(each) for each in plan.segments)
+        if remaining == 0:
+            if num_reused := journal.count_reused():
+                get_logger().info(
+                    f'{job.source.path.name}: {num_reused} of {plan.num_frames} frames repeat the previous '
+                    'frame, so its result was reused.'
+                )
+            results.finish(replaces=job.replaces)
+        return remaining
 
 
 def _plan(
@@ -254,19 +267,16 @@ def _plan(
     For a new job, the split is computed under a lock so that concurrent processes do not repeat the work.
     """
     parameters = parameters_of(job, model)
-    while True:
-        try:
-            with FolderLock(journal.folder / 'plan.lock', journal.folder):
-                if not journal.exists():
-                    take_over(journal, job.source.path, parameters)
-                if (known := _known_plan(job, journal, parameters)) is not None:
-                    return known
-                plan = replace(_make_plan(job, engine, parameters, journal, reserved), colors=colors)
-                journal.clear()
-                journal.write_plan(plan)
-                return plan
-        except InUseError:
-            time.sleep(_WAIT_SECONDS)
+    with _when_free(FolderLock(journal.folder / 'plan.lock', journal.folder)):
+        if not journal.exists():
+            take_over(journal, job.source.path, parameters)
+        if (known := _known_plan(job, journal, parameters)) is not None:
+            return known
+        plan = replace(_make_plan(job, engine, parameters, journal, reserved), colors=colors)
+        journal.check_idle()
+        journal.clear()
+        journal.write_plan(plan)
+        return plan
 
 
 def _known_plan(job: VideoRestoration, journal: RestoreJournal, parameters: dict[str, Any]) -> Plan | None:

@@ -14,7 +14,7 @@ import numpy as np
 from torch import Tensor
 
 from dlvr_plugin.clips.images import decode_image
-from dlvr_plugin.core.errors import DataError, InUseError
+from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.filesystem.regular_files import read_regular
 from dlvr_plugin.core.filesystem.removal import remove_own
@@ -110,7 +110,7 @@ def restore_segments(
 
     Raises:
         DataError: A frame cannot be read.
-        InUseError: Another process is working on one of the segments.
+        InUseError: Another process is working on one of the segments, or has finished one since this call started.
         OSError: A file cannot be written.
     """
     plan, journal = results.plan, results.journal
@@ -130,11 +130,8 @@ def restore_segments(
             lock = locks.enter_context(ExitStack())
             lock.enter_context(journal.lock(chain))
             for number, segment in enumerate(members):
-                if journal.is_done(segment) or not journal.exists():  # the progress was read before the lock was held
-                    raise InUseError(
-                        f'Another process has restored the same frames of {results.source.path}. Use its result, or '
-                        'split the job with --share.'
-                    )
+                # The progress was read before the lock was held. The plan is large, so it is read only once.
+                journal.check_pending(segment, plan if segment is next(iter(first_frames)) else None)
                 loop.resume(segment, first_frames[segment], has_previous_state=number > 0)
                 loop.restore(segment, first_frames[segment])
             submit(lock.close)  # runs after the last frames of the chain are written

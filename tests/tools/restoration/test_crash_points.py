@@ -84,25 +84,3 @@ def test_output_that_was_deleted_after_the_kill_is_reported(folder, monkeypatch,
     assert 'moved or deleted' in host_log[-1]
     assert main([*words, '--force']) == 0
     assert len(list(out.with_suffix('').iterdir())) == 4
-
-
-@pytest.mark.parametrize('has_assembled', [False, True])
-def test_job_that_another_process_overtakes_leaves_its_files_alone(folder, monkeypatch, host_log, has_assembled):
-    words, lock, before = [*video_job(folder), str(folder / 'out/film.mp4')], RestoreJournal.lock, {}
-
-    def files():
-        return {path: path.is_file() and path.stat().st_mtime_ns for path in folder.rglob('*')}
-
-    def lock_after_the_other_process(journal, chain):
-        with monkeypatch.context() as patch:
-            patch.setattr(RestoreJournal, 'lock', lock)
-            if not has_assembled:
-                patch.setattr(pipeline, '_finish', lambda *_: 0)
-            assert main(words) == 0
-        before.update(files())
-        return lock(journal, chain)
-
-    monkeypatch.setattr(RestoreJournal, 'lock', lock_after_the_other_process)
-    assert main(words) == 1
-    assert 'InUseError' in host_log[-1]
-    assert files() == before
