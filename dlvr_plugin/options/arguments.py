@@ -111,7 +111,8 @@ def missing_input(parser: argparse.ArgumentParser, args: argparse.Namespace) -> 
 
 def describe_missing(path: Path) -> str:
     """Return the error message for an input path that does not exist."""
-    similar = '' if is_name_with_suffix(path) else nearest_beside(path)
+    means_name = is_name_with_suffix(path) and not any(map(is_name_with_suffix, Path().glob(f'{path.stem}.*')))
+    similar = '' if means_name else nearest_beside(path)
     return f'{path} does not exist.{similar or advise_on_missing(path)}'
 
 

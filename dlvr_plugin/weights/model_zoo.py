@@ -245,7 +245,8 @@ def advise_on_missing(path: str | Path) -> str:
 
 def is_name_with_suffix(path: str | Path) -> bool:
     """Return True for a path such as ``edvr-s-pixel.pth``, which users type in place of the model name."""
-    return any(str(path) == name + suffix for name in MODELS for suffix in ('.pth', '.safetensors'))
+    stem, suffix = os.path.splitext(str(path).lower())
+    return suffix in ('.pt', '.pth', '.safetensors') and not {stem, stem.replace('_', '-')}.isdisjoint(MODELS)
 
 
 def advise_on_names(path: str | Path) -> str:

@@ -50,9 +50,10 @@ def test_unknown_name_lists_the_nearest_ones(typed, meant):
         load_network(typed)
 
 
-def test_name_with_a_suffix_suggests_the_model_instead_of_a_similar_file(capsys, host_log):
+@pytest.mark.parametrize('typed', ['edvr-s-paper.pth', 'EDVR_S_paper.pt'])
+def test_name_with_a_suffix_suggests_the_model_instead_of_a_similar_file(typed, capsys, host_log):
     Path('edvr-s-paper.mp4').touch()
-    assert main(['restore', 'edvr-s-paper.mp4', '--model', 'edvr-s-paper.pth']) != 0
+    assert main(['restore', 'edvr-s-paper.mp4', '--model', typed]) != 0
     assert 'Did you mean edvr-s-paper?' in capsys.readouterr().err + ''.join(host_log)
 
 
