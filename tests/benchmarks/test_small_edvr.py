@@ -179,3 +179,10 @@ def test_deblurring_recipe_trains_all_but_the_recurrent_state(tmp_path, name):
     assert unchanged == {key for key in start if key.startswith(('dtb.', 'decoder.f.'))}
     clip = torch.rand(1, 3, 3, 16, 16)
     assert load_network(tmp_path / f'experiments/edvr_s/{name}.safetensors')(clip).shape == clip.shape
+    if name == 'ovd-s-l1':
+        other_start = "build_model.weights_of = lambda *_: 'experiments/ovd-s-l1/models/net_g_latest.pth'"
+        code = f"import build_model; {other_start}; build_model.build('ovd-s-l1', 'cpu')"
+        done = run_python(
+            ['-c', code], cwd=tmp_path, env=os.environ | {'PYTHONPATH': f'{FOLDER}{os.pathsep}{REPOSITORY}'}
+        )
+        assert 'was trained from other weights' in done.stderr

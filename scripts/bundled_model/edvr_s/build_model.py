@@ -13,6 +13,7 @@ import sys
 from collections.abc import Mapping
 from pathlib import Path
 
+import yaml
 from fine_tuning_data import write_clips
 from material import DATA
 from pixel_training import Run
@@ -22,10 +23,13 @@ from torch import Tensor
 from training_windows import SCALE
 
 from dlvr_plugin.core.command import exit_code_of
-from dlvr_plugin.core.filesystem.files import make_folder
+from dlvr_plugin.core.errors import UserError
+from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.filesystem.outputs import write_outputs
+from dlvr_plugin.core.filesystem.regular_files import hash_file
+from dlvr_plugin.evaluation.journal import digest_of
 from dlvr_plugin.weights.checkpoint import DESCRIPTION, describe_network, read_weights
-from dlvr_plugin.weights.model_zoo import is_model_name
+from dlvr_plugin.weights.model_zoo import bundled_file, is_model_name
 
 LAST_STAGES = {'edvr-s-pixel': 'sr_stage_4', 'ovd-s-pixel': 'deblur_stage_3'}
 # The start of each fine-tuned model, its option file, and the changes to that file.
@@ -55,31 +59,34 @@ def pack(name: str, weights: Mapping[str, Tensor]) -> bytes:
     )
 
 
+def check_origin(result: Path, origin: object) -> None:
+    """Record the inputs of a folder that will be written. Raise UserError if it exists and had other inputs."""
+    record, digest = result.with_name(f'.{result.name}.origin'), digest_of(origin).encode()
+    if result.exists() and record.exists() and record.read_bytes() != digest:
+        raise UserError(f'{result} was trained from other weights or with other settings. Move this folder.')
+    make_folder(record.parent)
+    write_atomic(record, digest)
+
+
 def fine_tune(name: str, device: str) -> Path:
     """Prepare the dataset and train, unless that is done. Return the last checkpoint."""
     os.environ['DLVR_ROOT'] = os.getcwd()
     start, file, *changes = FINE_TUNED[name]
-    if not is_model_name(start):
-        build(start, device)
+    options = HERE.parents[2] / 'options/published' / file
+    weights = bundled_file(start) if is_model_name(start) else build(start, device)
+    check_origin(Path('experiments', name), [hash_file(weights), yaml.safe_load(options.read_bytes()), changes])
     changes += [f'name={name}', f'num_gpu={int(device == "cuda")}']
     for words in (
         ['dlvr_plugin.cli', 'data', 'prepare', *write_clips(DATA, pretraining_of(name))],
-        [
-            'basicsr.train',
-            '-opt',
-            HERE.parents[2] / 'options/published' / file,
-            '--auto_resume',
-            '--force_yml',
-            *changes,
-        ],
+        ['basicsr.train', '-opt', options, '--auto_resume', '--force_yml', *changes],
     ):
         if code := subprocess.call([sys.executable, '-m', *map(str, words)]):
             sys.exit(code)
     return Path('experiments', name, 'models/net_g_latest.pth')
 
 
-def build(name: str, device: str) -> None:
-    """Train a model, unless that is done, and write its file."""
+def build(name: str, device: str) -> Path:
+    """Train a model, unless that is done, and return its file."""
     if name in LAST_STAGES:
         weights = read_weights(weights_of(LAST_STAGES[name], device))
     else:
@@ -87,6 +94,7 @@ def build(name: str, device: str) -> None:
     make_folder(OUTPUT)
     write_outputs({(target := OUTPUT / f'{name}.safetensors'): pack(name, weights)})
     print(f'Wrote {target}.')
+    return target
 
 
 def main() -> None:
