@@ -9,7 +9,7 @@ while [ $# -gt 0 ]; do
     --seed) seed=${2:?--seed requires a number} && shift 2 ;;
     --lpips-weights)
       file=$(realpath -- "${2:?--lpips-weights requires a file}")
-      if [ ! -f "$file" ]; then printf '%s does not exist.\n' "$2" >&2 && exit 1; fi
+      if [ ! -f "$file" ]; then printf '%s is not a file.\n' "$2" >&2 && exit 1; fi
       lpips=(--lpips-weights "$file") weights=("val:metrics:lpips:weights=$file")
       shift 2
       ;;
