@@ -62,5 +62,6 @@ deblur_stage_1: &deblur_stage
 deblur_stage_2: &more_blur
   {<<: *deblur_stage, start: deblur_stage_1, seed: 2, iterations: 8000, rates: [0.001, 0.0007], batch: 6, size: 64, typical_speed: 6}
 deblur_stage_3: {<<: *more_blur, start: deblur_stage_2, seed: 3, iterations: 14000, rates: [0.0007, 0.0005], typical_speed: 8}
-deblur_stage_4:
+deblur_stage_4: &largest_crops
   {<<: *more_blur, start: deblur_stage_3, seed: 4, iterations: 4000, rates: [0.0005, 0.0004], batch: 4, size: 80, typical_speed: 8}
+deblur_stage_5: {<<: *largest_crops, start: deblur_stage_4, seed: 5, iterations: 14000, rates: [0.0004, 0.0002]}
