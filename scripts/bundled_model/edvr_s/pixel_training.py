@@ -36,6 +36,7 @@ class Run:
         matching: Whether to initialize EDVR's alignment with ``initialize_matching``.
         residual: Whether OVD learns only a correction of the center frame (see residual_ovd.py).
         stateless: Whether a residual OVD trains only on the center frame, which allows five times as many scenes.
+        bfloat16: Whether the convolutions run in bfloat16. This is faster only on a GPU or on a CPU with AMX.
         start: The run whose weights this run continues.
         iterations: The length of a reproducible run.
         cpu_minutes: The length of a pilot, including data generation but not validation.
@@ -54,6 +55,7 @@ class Run:
     matching: bool = False
     residual: bool = False
     stateless: bool = False
+    bfloat16: bool = False
     start: str | None = None
     iterations: int = 0
     cpu_minutes: float = 0
@@ -126,8 +128,8 @@ class PixelTraining:
         rng = np.random.default_rng([run.seed, self.iteration])
         batch = default_collate([self.windows.sample(rng) for _ in range(run.batch)])
         lq, gt, flow = (batch[key].to(self.device) for key in ('lq', 'gt', 'flow'))
-        with recorded_offsets(self.net) as offsets:
-            output = self._forward(lq)
+        with recorded_offsets(self.net) as offsets, torch.autocast(self.device, torch.bfloat16, enabled=run.bfloat16):
+            output = self._forward(lq).float()
         pixel = charbonnier_loss(output, gt if output.ndim == 5 else gt[:, CENTER], eps=1e-4)
         offset = offset_loss(offsets, flow)
         self.net.zero_grad()

@@ -64,4 +64,6 @@ deblur_stage_2: &more_blur
 deblur_stage_3: {<<: *more_blur, start: deblur_stage_2, seed: 3, iterations: 14000, rates: [0.0007, 0.0005], typical_speed: 8}
 deblur_stage_4: &largest_crops
   {<<: *more_blur, start: deblur_stage_3, seed: 4, iterations: 4000, rates: [0.0005, 0.0004], batch: 4, size: 80, typical_speed: 8}
-deblur_stage_5: {<<: *largest_crops, start: deblur_stage_4, seed: 5, iterations: 14000, rates: [0.0004, 0.0002]}
+deblur_stage_5: &larger_batch
+  {<<: *largest_crops, start: deblur_stage_4, seed: 5, iterations: 14000, rates: [0.0006, 0.0003], batch: 6, bfloat16: true}
+deblur_stage_6: {<<: *larger_batch, start: deblur_stage_5, seed: 6, rates: [0.0003, 0]}
