@@ -3,6 +3,7 @@
 import errno
 import os
 from collections.abc import Collection, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from fractions import Fraction
 from pathlib import Path
@@ -15,7 +16,7 @@ import numpy as np
 from dlvr_plugin.clips.png_metadata import to_srgb, write_png
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.choices import Kind
-from dlvr_plugin.core.errors import DataError, InvalidValueError
+from dlvr_plugin.core.errors import DataError, InUseError, InvalidValueError
 from dlvr_plugin.core.filesystem.files import make_folder, write_atomic
 from dlvr_plugin.core.filesystem.outputs import move_aside
 from dlvr_plugin.core.filesystem.removal import remove_own
@@ -305,11 +306,12 @@ class Results:
             self._video.end()
 
     def discard_parts(self, segments: Iterable[Segment]) -> None:
-        """Delete the partial segment files that a terminated process left behind."""
-        prefixes = tuple(f'.{segment.number:06d}.' for segment in segments)  # videos, states and completion markers
-        for path in self.journal.folder.glob('.*.partial'):
-            if path.name.startswith(prefixes):
-                remove_own(path)
+        """Delete the partial segment files that a terminated process left behind, but not those of a running job."""
+        chains = {f'{segment.number:06d}': segment.chain for segment in segments}
+        for path in self.journal.folder.glob('.*.partial'):  # videos, states and completion markers
+            if (chain := chains.get(path.name.split('.')[1])) is not None:
+                with suppress(InUseError), self.journal.lock(chain):
+                    remove_own(path)
 
     def __enter__(self) -> 'Results':
         return self

@@ -6,6 +6,7 @@ import pytest
 
 from dlvr_plugin.cli.main import main
 from dlvr_plugin.tools.restoration.journal import RestoreJournal
+from dlvr_plugin.video import encoder
 from tests.cli.restore_files import assert_same_results, write_model, write_video
 
 OTHER_SETTINGS = ['--force', '--outscale', '2']
@@ -19,15 +20,16 @@ def run_both(tmp_path, monkeypatch):
     words = ['restore', source, '--model', model, '--segment', '2', '--write', 'both', '-o']
     assert main([*words, 'alone.mp4']) == 0
 
-    def run(method, flags):
-        original, codes = getattr(RestoreJournal, method), []
+    def run(method, flags, owner=RestoreJournal, when=lambda *_: True):
+        original, codes = getattr(owner, method), []
 
         def after_second_job(*args):
-            monkeypatch.setattr(RestoreJournal, method, original)
-            codes.append(main([*words, 'out.mp4', *flags]))
+            if when(*args):
+                monkeypatch.setattr(owner, method, original)
+                codes.append(main([*words, 'out.mp4', *flags]))
             return original(*args)
 
-        monkeypatch.setattr(RestoreJournal, method, after_second_job)
+        monkeypatch.setattr(owner, method, after_second_job)
         return main([*words, 'out.mp4']), *codes
 
     return run
@@ -48,3 +50,9 @@ def test_job_does_not_add_segments_to_a_job_with_other_settings(run_both, host_l
     assert run_both('lock', [*OTHER_SETTINGS, '--share', '2/3']) == (1, 0)
     assert 'restarted' in host_log[-1]
     assert not Path('out.mp4').exists()
+
+
+@pytest.mark.slow
+def test_rejected_job_on_several_devices_keeps_the_partial_segment_of_the_first(run_both):
+    assert run_both('rename', ['--devices', 'cpu,cpu'], encoder, lambda _, path: path.stem == '000000') == (0, 1)
+    assert_same_results(Path('alone.mp4'), Path('out.mp4'))
