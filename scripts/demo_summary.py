@@ -12,6 +12,7 @@ from dlvr_plugin.clips.clip_reader import ClipReader
 from dlvr_plugin.clips.images import draw_label, image_bytes, line_up
 from dlvr_plugin.core.command import exit_code_of
 from dlvr_plugin.core.filesystem.outputs import write_outputs
+from dlvr_plugin.core.platforms import IS_WINDOWS
 from dlvr_plugin.evaluation.evaluation_file import read_evaluation
 
 EVALUATION, PICTURE, VIDEO = Path('results/demo_video'), Path('results/demo.png'), Path('results/demo.mp4')
@@ -24,13 +25,14 @@ ROWS = {  # the title and the frames of each method in the evaluation
 }
 COLUMNS = {'lpips': ('LPIPS', 3), 'psnr': ('PSNR (dB)', 2), 'ssim': ('SSIM', 3), 'tof': ('tOF', 3)}
 CREDIT = 'Big Buck Bunny, (c) Blender Foundation, www.bigbuckbunny.org, CC BY 3.0. Cropped and rescaled.'
+ACTIVATE = '.venv/Scripts/activate' if IS_WINDOWS else '.venv/bin/activate'
 NEXT_STEPS = f"""\
   Picture: {PICTURE}
   Video:   {VIDEO}
   Logs:    results/demo_logs
 
 Next, upscale a video file with the model that you have trained:
-  source .venv/bin/activate
+  source {ACTIVATE}
   dlvr restore datasets/demo_video/bunny.mp4 \\
     --model experiments/demo_train_learned/models/net_g_latest.pth"""
 
