@@ -1,4 +1,27 @@
-"""A private name that PyTorch renames costs at most one feature. The contributor guide lists these names."""
+"""A private name that PyTorch renames costs at most one feature.
+
+The private names, and the behavior without each:
+
+- torch.utils._python_dispatch, with _get_current_dispatch_mode and _pop_mode_temporarily: the loss must stay outside
+  selective checkpointing (warns).
+- Optimizer._accelerator_graph_capture_health_check, or its older name with _cuda: with num_gpu: 0, the optimizers query
+  the GPU.
+- Tensor._base: flattened clips are not detected, and reduction='none' needs more memory (warns).
+- Tensor._version: the loss waits for the GPU, and in-place changes to gt are not detected (warns).
+- Module._apply: the loss moves to a device only when it is called (warns).
+- Module._save_to_state_dict, _load_from_state_dict: save and load criterion.learner instead of the loss (warns).
+- Module._buffers: distributed checkpoints and accelerate cannot load the loss's state (warns).
+- torch._foreach_div_: gradient accumulation is slower (warns).
+- A state dict's _metadata, with assign_to_params_buffers: only the tensors identify the recipe, and assign=True does
+  not move the loss.
+- torch._dynamo.config.nontraceable_tensor_subclasses: compiled code may fail on the result of the loss.
+- A scheduler's _step_count: no effect, because it is only written.
+- The functions unpack* and recompute* of torch.utils.checkpoint, found on the call stack: either suffices. Without
+  both, checkpointing trains the loss network twice, and its tests fail.
+
+torch._dynamo.disable, torch._utils.is_compiling and torch._utils._rebuild_tensor_v2 are used only with PyTorch versions
+before 2.1, 2.3 and 2.6, respectively.
+"""
 
 import inspect
 import re
@@ -97,9 +120,8 @@ def test_training_helpers_warn_and_work_without_their_names(monkeypatch):
         assert (gradient, version_of(gradient)) == (2, 0)
 
 
-def test_guide_lists_the_private_names_in_the_package():
+def test_docstring_lists_the_private_names_in_the_package():
     source = ''.join(path.read_text(encoding='utf-8') for path in (REPOSITORY / 'dlvr_plugin').rglob('*.py'))
-    guide = (REPOSITORY / '.github/CONTRIBUTING.md').read_text(encoding='utf-8')
     names = re.findall(r"(?:\btorch[\w.]*(?:\.| import )|\bprivate\([\w.]+, ')(_[a-zA-Z]\w*)", source)
     assert names
-    assert [name for name in names if name not in guide] == []
+    assert [name for name in names if name not in __doc__] == []

@@ -3,6 +3,9 @@
 # This takes about three hours on one CPU core. If interrupted, run the same command again to resume.
 # Usage: train_footage.sh PHOTOS TEACHER [OPTION=VALUE ...]    Output: experiments/footage*/footage*.safetensors
 # On a CPU without bfloat16 instructions, pass train:amp=~.
+# Half of the targets are photographs that the teacher has upscaled, 30% are the photographs themselves, and 20% are
+# generated line art and text. Each input is filmed with a moving camera, and then blurred, previously upscaled,
+# compressed or left nearly clean. footage_sharp adds saturated text and dither, and is blended with 35% of footage.
 set -euo pipefail
 usage='usage: train_footage.sh PHOTOS TEACHER [OPTION=VALUE ...]'
 photos=$(realpath -- "${1:?$usage}") teacher=${2:?$usage} overrides=("${@:3}")

@@ -1,6 +1,10 @@
 """Repeat a one-off experiment of the docs, such as the paper's long schedule. An interrupted run resumes.
 
 studies.yml lists the commands of each study. They download the photographs and the weights of the metrics.
+
+For on_video, put inputs/G of https://github.com/yhjo09/VSR-DUF in datasets/Vid4/GT, and run
+dlvr models --download basicvsr-vimeo-bi. A virtual camera films the training clips from the benchmark's photographs,
+and the test uses the paper's protocol.
 """
 
 import argparse

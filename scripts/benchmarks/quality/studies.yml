@@ -61,6 +61,8 @@ studies:
       'L1 + LearnedPerceptualLoss=experiments/clean_PCARN_Ours-3000_seed1'
       'L1 + LearnedPerceptualLoss=experiments/clean_PCARN_Ours-3000_seed2' --opt options/published/train_PCARN_clean.yml
       --gt datasets/clean_photos/Set14 datasets/clean_photos/Urban100 --out results/against_gan IMAGE_FLAGS
+  # T trains for 500 iterations, and then all layers of DMPHN for 500, on camera shake and at ten times the paper's rate.
+  # The test has one two-frame clip per held-out photograph.
   on_deblurring:
     - unless {models}/dmphn.safetensors fail 'See options/published/dmphn.py.'
     - photos
@@ -133,7 +135,10 @@ studies:
       --clips 00000 00010 00020 00030 00040 EVALUATE_FLAGS
     - vid4 whole 'official={test}_official/{clips} whole_pixel={test}_whole_pixel/{clips} whole={test}_whole/{clips}
       whole_low={test}_whole_low/{clips}'
-  on_video paper:  # to add real footage, cache it into the same folder first
+  # T trains for 100,000 iterations, and then alternately with the generator for 30,000. Both use the rate 1e-5, and one
+  # three-frame window of 128x128 pixels per batch. The GAN starts from the same T, and uses VGG16. To add real footage,
+  # cache it into the same folder first.
+  on_video paper:
     - video
     - cache 'datasets/paper_clips_cache --restored'
     - python {here}/cache_basicvsr.py {official} datasets/Vid4/GT datasets/Vid4_cache
