@@ -7,10 +7,11 @@ import pickle
 import re
 import shutil
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
+from uuid import uuid4
 
 import torch
 
@@ -154,20 +155,26 @@ class RestoreJournal:
         """Return True if a segment is finished."""
         return (self.folder / f'{segment.number:06d}.done').exists()
 
-    def check_pending(self, segment: Segment, plan: Plan | None) -> None:
-        """Raise InUseError if another process has finished the segment or the job, or has replaced ``plan``."""
+    def check_pending(self, segment: Segment) -> None:
+        """Raise InUseError if another process has finished the segment or the job."""
         is_done = self.is_done(segment) or self.is_finishing()
-        if not self.exists() or (plan and differing(self.read_plan().parameters, plan.parameters)):
-            raise InUseError(
-                f'Another process has finished or restarted the job in {self.folder}. Use its result, or choose '
-                'another output path.'
-            )
+        if not self.exists():
+            raise InUseError(f'Another process has finished the job in {self.folder}. Use its result.')
         if is_done:
             raise OvertakenError(f'Another process has finished a segment in {self.folder}. Run the command again.')
 
+    @contextmanager
+    def running(self) -> Iterator[None]:
+        """Mark the job as running, for ``check_idle``. Each command has its own lock, so several can share the job."""
+        try:
+            with FolderLock(self.folder / f'running-{uuid4().hex[:8]}.lock', self.folder):
+                yield
+        finally:
+            self.remove_remains()  # if another command has finished the job, the lock has kept its folder
+
     def check_idle(self) -> None:
-        """Raise InUseError if another process is restoring a segment."""
-        for file in self.folder.glob('[0-9]*.lock'):
+        """Raise InUseError if a command is running the job."""
+        for file in (*self.folder.glob('running-*.lock'), *self.folder.glob('[0-9]*.lock')):
             with FolderLock(file, self.folder):
                 pass
 
@@ -221,6 +228,9 @@ class RestoreJournal:
 
         The plan and the marker of the last stage are deleted last, so that an interrupted removal can be resumed.
         """
+        for file in self.folder.glob('running-*.lock'):
+            with suppress(InUseError), FolderLock(file, self.folder):  # deletes the lock of a killed command
+                pass
         remove_own(self.folder, lambda path: path.name not in (PLAN, _FINISHING) and self._is_work_file(path))
         if self._link is not None:
             remove_own(self._link, _is_link)

@@ -35,7 +35,7 @@ from dlvr_plugin.tools.restoration.job import (
     parameters_of,
     result_size,
 )
-from dlvr_plugin.tools.restoration.journal import OvertakenError, Plan, RestoreJournal, take_over
+from dlvr_plugin.tools.restoration.journal import OvertakenError, Plan, RestoreJournal, differing, take_over
 from dlvr_plugin.tools.restoration.main_memory import HUGE_FRAME, output_bytes
 from dlvr_plugin.tools.restoration.old_jobs import read_as_planned
 from dlvr_plugin.tools.restoration.output import Results, VideoSegments
@@ -84,28 +84,31 @@ def restore_video(job: VideoRestoration, model: LoadedModel, *, devices: Sequenc
     engine.options = replace(engine.options, tile_bits=16 if video and video.needs_16_bits else job.options.frame_bits)
 
     # Plan, or load the plan of an interrupted job. Earlier versions did not round the size.
-    plan = _plan(job, model, engine, journal, colors=video.colors if video else None, reserved=reserved)
-    engine.options = replace(engine.options, has_old_tiles=plan.has_old_tiles)
-    unrounded = result_size(input_size, engine, job.options, source=job.source)
-    if read_as_planned(job.source, plan) or (plan.has_old_output and size != unrounded):
-        size, video = unrounded, _video(job, unrounded)
-    if video is not None and video.keep_colors(plan.colors):
-        get_logger().warning(
-            f'{job.targets.video}: this job was started with {video.colors}-range colors, which the output may not '
-            f'signal, so players can show them wrongly. To start over with verified colors, delete {journal.folder}.'
-        )
+    with _planned(job, model, engine, journal, colors=video.colors if video else None, reserved=reserved) as plan:
+        engine.options = replace(engine.options, has_old_tiles=plan.has_old_tiles)
+        unrounded = result_size(input_size, engine, job.options, source=job.source)
+        if read_as_planned(job.source, plan) or (plan.has_old_output and size != unrounded):
+            size, video = unrounded, _video(job, unrounded)
+        if video is not None and video.keep_colors(plan.colors):
+            get_logger().warning(
+                f'{job.targets.video}: this job was started with {video.colors}-range colors, which the output may not '
+                f'signal, so players can show them wrongly. To start over with verified colors, delete '
+                f'{journal.folder}.'
+            )
 
-    # Run.
-    results = Results(job.targets, job.source, plan, journal, size=size, frame_bits=job.options.frame_bits, video=video)
-    try:
-        if not journal.is_finishing():
-            _run(job, model, engine, results, devices=devices, share=share, reserved=reserved)
-    except KeyboardInterrupt:
-        count = count_kept(results.plan, results.plan.segments, engine.restorer(plan.size), journal)
-        get_logger().warning(
-            f'{job.targets.first}: {count} of {plan.num_frames} frames are saved. Run the same command again to resume.'
-        )
-        raise
+        # Run.
+        bits = job.options.frame_bits
+        results = Results(job.targets, job.source, plan, journal, size=size, frame_bits=bits, video=video)
+        try:
+            if not journal.is_finishing():
+                _run(job, model, engine, results, devices=devices, share=share, reserved=reserved)
+        except KeyboardInterrupt:
+            count = count_kept(results.plan, results.plan.segments, engine.restorer(plan.size), journal)
+            get_logger().warning(
+                f'{job.targets.first}: {count} of {plan.num_frames} frames are saved. Run the same command again to '
+                'resume.'
+            )
+            raise
 
     # Finish.
     if remaining := _finish(job, plan, journal, results):
@@ -242,6 +245,8 @@ def _finish(job: VideoRestoration, plan: Plan, journal: RestoreJournal, results:
     with _when_free(lock):
         if not journal.exists():  # another process has already assembled the output
             return 0
+        if differing(journal.read_plan().parameters, plan.parameters):
+            raise InUseError(f'Another process has restarted the job in {journal.folder}. Choose another output path.')
         remaining = 0 if journal.is_finishing() else sum(not journal.is_done(each) for each in plan.segments)
         if remaining == 0:
             if num_reused := journal.count_reused():
@@ -253,7 +258,8 @@ def _finish(job: VideoRestoration, plan: Plan, journal: RestoreJournal, results:
         return remaining
 
 
-def _plan(
+@contextmanager
+def _planned(
     job: VideoRestoration,
     model: LoadedModel,
     engine: Engine,
@@ -261,22 +267,25 @@ def _plan(
     *,
     colors: str | None,
     reserved: int,
-) -> Plan:
-    """Return the job's split into segments and tiles, loading it from disk if the job is being resumed.
+) -> Iterator[Plan]:
+    """Yield the job's split into segments and tiles, from disk if it is resumed, and protect the job from a restart.
 
     For a new job, the split is computed under a lock so that concurrent processes do not repeat the work.
     """
     parameters = parameters_of(job, model)
-    with _when_free(FolderLock(journal.folder / 'plan.lock', journal.folder)):
-        if not journal.exists():
-            take_over(journal, job.source.path, parameters)
-        if (known := _known_plan(job, journal, parameters)) is not None:
-            return known
-        plan = replace(_make_plan(job, engine, parameters, journal, reserved), colors=colors)
-        journal.check_idle()
-        journal.clear()
-        journal.write_plan(plan)
-        return plan
+    with ExitStack() as running:
+        with _when_free(FolderLock(journal.folder / 'plan.lock', journal.folder)), ExitStack() as restart:
+            if not journal.exists():
+                take_over(journal, job.source.path, parameters)
+            if (plan := _known_plan(job, journal, parameters)) is None:
+                journal.check_idle()
+                if journal.exists():  # its output must not be assembled while its segments are deleted
+                    restart.enter_context(FolderLock(lock_beside(journal.folder), journal.folder))
+                plan = replace(_make_plan(job, engine, parameters, journal, reserved), colors=colors)
+                journal.clear()
+                journal.write_plan(plan)
+            running.enter_context(journal.running())
+        yield plan
 
 
 def _known_plan(job: VideoRestoration, journal: RestoreJournal, parameters: dict[str, Any]) -> Plan | None:

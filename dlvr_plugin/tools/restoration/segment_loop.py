@@ -130,8 +130,7 @@ def restore_segments(
             lock = locks.enter_context(ExitStack())
             lock.enter_context(journal.lock(chain))
             for number, segment in enumerate(members):
-                # The progress was read before the lock was held. The plan is large, so it is read only once.
-                journal.check_pending(segment, plan if segment is next(iter(first_frames)) else None)
+                journal.check_pending(segment)  # the progress was read before the lock was held
                 loop.resume(segment, first_frames[segment], has_previous_state=number > 0)
                 loop.restore(segment, first_frames[segment])
             submit(lock.close)  # runs after the last frames of the chain are written

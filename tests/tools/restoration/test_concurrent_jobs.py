@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from dlvr_plugin.cli.main import main
+from dlvr_plugin.tools.restoration import pipeline
 from dlvr_plugin.tools.restoration.journal import RestoreJournal
 from dlvr_plugin.video import encoder
 from tests.cli.restore_files import assert_same_results, write_model, write_video
@@ -37,7 +38,12 @@ def run_both(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize(
     ('method', 'flags', 'codes'),
-    [('lock', [], (1, 0)), ('lock', ['--share', '2/3'], (0, 0)), ('check_pending', OTHER_SETTINGS, (0, 1))],
+    [
+        ('lock', [], (1, 0)),
+        ('lock', ['--share', '2/3'], (0, 0)),
+        ('check_pending', OTHER_SETTINGS, (0, 1)),
+        ('lock', OTHER_SETTINGS, (0, 1)),  # between two segments, neither is locked
+    ],
 )
 def test_second_job_leaves_the_result_intact(run_both, host_log, method, flags, codes):
     assert run_both(method, flags) == codes
@@ -46,8 +52,8 @@ def test_second_job_leaves_the_result_intact(run_both, host_log, method, flags, 
     assert not list(Path().glob('.*'))
 
 
-def test_job_does_not_add_segments_to_a_job_with_other_settings(run_both, host_log):
-    assert run_both('lock', [*OTHER_SETTINGS, '--share', '2/3']) == (1, 0)
+def test_job_does_not_assemble_the_segments_of_a_job_with_other_settings(run_both, host_log):
+    assert run_both('_finish', [*OTHER_SETTINGS, '--share', '2/3'], pipeline) == (1, 0)
     assert 'restarted' in host_log[-1]
     assert not Path('out.mp4').exists()
 
