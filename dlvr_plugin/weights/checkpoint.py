@@ -24,7 +24,7 @@ from torch import Tensor, nn
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import CheckpointError, DataError
 from dlvr_plugin.core.filesystem.files import write_atomic
-from dlvr_plugin.core.filesystem.regular_files import check_regular, hash_open, open_regular
+from dlvr_plugin.core.filesystem.regular_files import hash_open, open_regular
 from dlvr_plugin.core.filesystem.stamps import has_stamp
 from dlvr_plugin.core.names import shorten
 from dlvr_plugin.core.typed_values import as_yaml, plain
@@ -94,11 +94,10 @@ def read_checkpoint(path: str | Path) -> dict[str, Any]:
     path = resolve_weights(path)
     if not os.path.lexists(path) and (advice := advise_on_missing(path) + advise_on_names(path)):
         raise CheckpointError(f'{path} does not exist.{advice}')
-    if path.suffix.lower() == _SAFETENSORS:
-        check_regular(path, error=CheckpointError)  # safetensors opens the file by path
-        with wrap_read_errors(path):
+    with open_regular(path, error=CheckpointError) as file, wrap_read_errors(path):
+        # An export can have any extension. Its JSON header follows a 64-bit length.
+        if path.suffix.lower() == _SAFETENSORS or file.read(9)[4:] == b'\0\0\0\0{':
             return _read_safetensors(path)
-    with open_regular(path, error=CheckpointError) as file:
         return _read_open(file, path)
 
 

@@ -65,3 +65,9 @@ def test_official_edsr_loads_without_an_option_file(monkeypatch):
     monkeypatch.setitem(NAMED_MODELS, 'edsr-m', model._replace(sha256=digest))
     for source in ('edsr-m', find_model('edsr-m')):
         torch.testing.assert_close(load_network(source)(image), net(image))
+
+
+def test_export_without_an_extension_can_be_loaded():
+    expected = read_weights('footage_x2')
+    assert main(['export', 'footage_x2', 'footage']) == 0
+    torch.testing.assert_close(read_weights('footage'), expected, check_dtype=False, rtol=0, atol=0)
