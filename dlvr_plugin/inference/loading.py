@@ -111,7 +111,8 @@ def load_network(
 
     Returns:
         A network for RGB frames in [0, 1]. Single-image networks take (B, 3, h, w), and video networks take
-        (B, T, 3, h, w).
+        (B, T, 3, h, w). EDVR returns only the center frame. For the edvr-s models, T is 5, and h and w are multiples
+        of 4.
 
     Raises:
         CheckpointError: If the name is unknown, the file cannot be read, or its architecture cannot be detected.

@@ -66,7 +66,7 @@ class LearnedPerceptualLoss(SelfTrainingLoss):
             three layers, and all four layers of the other recipes.
         lr: Learning rate of T.
         grid_weight: Weight of the penalty on grid artifacts, or 0 to disable it.
-        grid_period: Period of the grid and alias penalties in pixels. Periods that divide it are also penalized, so
+        grid_period: Period of the grid and alias terms in pixels. Periods that divide it are also penalized, so
             the default covers the scale factors 1, 2 and 4. For other factors, set it to the factor.
         alias_weight: Weight of the antialiased recipe's penalty on detail that follows the input's pixel grid. Higher
             values give less mosaic and a softer result.

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 # Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
-# Fine-tune a small STRCNN (the OVD network) for deblurring in the discriminative space on the demo clips.
+# Fine-tune a small STRCNN (the OVD network) for deblurring with the paper's method on the demo clips.
 # The loss network T is trained for 150 iterations, followed by 200 iterations of alternating training.
 # See docs/train.md for the differences from the paper.
 # Measured speed on one CPU core: 0.2 s per iteration for T only, 0.35 s for alternating training.

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 # Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
-# Fine-tune a small TecoGAN generator (x4, BD) in the discriminative space on the demo clips.
+# Fine-tune a small TecoGAN generator (x4, BD) with the paper's method on the demo clips.
 # The loss network T is trained for 100 iterations, followed by 150 iterations of alternating training.
 # See docs/train.md for the differences from the paper.
 # Measured speed on one CPU core: 0.3 s per iteration for T only, 0.5 s for alternating training.

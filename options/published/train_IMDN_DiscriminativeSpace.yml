@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../schema.json
-# Fine-tune IMDN, a published single-image network (x4), in the discriminative space. Training starts from the official
+# Fine-tune IMDN, a published single-image network (x4), with the paper's method. Training starts from the official
 # weights.
 # Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
 name: train_IMDN_DiscriminativeSpace

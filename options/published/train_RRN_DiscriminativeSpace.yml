@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 # Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
-# Fine-tune the small RRN, a published recurrent network (x4), in the discriminative space. Training starts from the
+# Fine-tune the small RRN, a published recurrent network (x4), with the paper's method. Training starts from the
 # official weights.
 # Download the weights: python scripts/fetch_published.py rrn
 # Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI

@@ -1,5 +1,5 @@
 # Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
-# Fine-tune the published IMDN in the discriminative space and compare it with fine-tuning with other losses.
+# Fine-tune the published IMDN with the paper's method and compare it with fine-tuning with other losses.
 # Download the weights: python scripts/fetch_published.py imdn. See options/published/mdf.py for the MDF weights.
 # Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
 # The LPIPS loss uses a SqueezeNet backbone, while the LPIPS metric uses AlexNet.

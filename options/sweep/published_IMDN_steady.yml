@@ -1,5 +1,5 @@
 # Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
-# Compare IMDN as published and fine-tuned in the discriminative space, each with and without flicker removal.
+# Compare IMDN as published and fine-tuned with the paper's method, each with and without flicker removal.
 # Prepare the weights and the datasets as for published_IMDN.yml.
 name: published_IMDN_steady
 base: &base options/published/train_IMDN_DiscriminativeSpace.yml

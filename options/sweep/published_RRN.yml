@@ -1,5 +1,5 @@
 # Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
-# Fine-tune a fully converged recurrent network in the discriminative space, and test the effect of applying the loss to
+# Fine-tune a fully converged recurrent network with the paper's method, and test the effect of applying the loss to
 # all frames of a sample.
 # Download the weights: python scripts/fetch_published.py rrn
 # Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI

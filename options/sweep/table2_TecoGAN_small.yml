@@ -1,6 +1,6 @@
 # Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
 # Small-scale version of Table 2 of the paper for TecoGAN: its generator trained with its own pixel and flow losses vs.
-# in the discriminative space.
+# with the paper's method.
 # Uses FRNet with 32 features and 5 blocks. See table4_small.yml for the EDVR rows of Table 2.
 # Prepare the dataset: dlvr data prepare CLIPS datasets/small.lmdb
 # To load weights from local files instead of downloading them, see docs/sweeps.md.

@@ -1,5 +1,5 @@
 # Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
-# Small-scale version of Table 5 of the paper for DBN: deblurring with a pixel loss vs. in the discriminative space.
+# Small-scale version of Table 5 of the paper for DBN: deblurring with a pixel loss vs. the paper's method.
 # Uses DBN (Deep Video Deblurring) with 16 features. The paper only compares against DBN and does not fine-tune it.
 # Prepare the training datasets:
 #   dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3

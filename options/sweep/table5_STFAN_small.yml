@@ -1,5 +1,5 @@
 # Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
-# Small-scale version of Table 5 of the paper for STFAN: deblurring with a pixel loss vs. in the discriminative space.
+# Small-scale version of Table 5 of the paper for STFAN: deblurring with a pixel loss vs. the paper's method.
 # Uses STFAN with 16 features. It is first trained to remove Gaussian blur, because from scratch it only learns to copy
 # its input (see docs/generators.md).
 # Prepare the training datasets:

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../schema.json
-# Fine-tune BasicVSR (x4), a recurrent network, on REDS in the discriminative space.
+# Fine-tune BasicVSR (x4), a recurrent network, on REDS with the paper's method.
 # Validation is disabled because BasicSR would keep all clips in memory. Use the test file instead.
 name: train_BasicVSR_x4_SR_REDS_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel

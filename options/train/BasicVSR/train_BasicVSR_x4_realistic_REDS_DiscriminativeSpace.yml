@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../schema.json
-# Fine-tune BasicVSR (x4), a recurrent network, in the discriminative space for real-world video with unknown
+# Fine-tune BasicVSR (x4), a recurrent network, with the paper's method for real-world video with unknown
 # degradations.
 # Prepare the training and validation datasets:
 #   dlvr data prepare datasets/REDS/train_sharp datasets/REDS/train_sharp.lmdb

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../schema.json
-# Fine-tune EDSR-M (x4), a single-image network, on REDS in the discriminative space.
+# Fine-tune EDSR-M (x4), a single-image network, on REDS with the paper's method.
 # EDSR restores only the center frame. T receives the neighboring ground-truth frames from the clip.
 name: train_EDSR_M_x4_SR_REDS_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../schema.json
-# Fine-tune EDVR-L for deblurring on REDS in the discriminative space (section 4.2 of the paper).
+# Fine-tune EDVR-L for deblurring on REDS with the paper's method (section 4.2 of the paper).
 # Differences: random_shift is 16 instead of 0, and the generator starts from your own pretraining run.
 name: train_EDVR_L_deblur_REDS_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel

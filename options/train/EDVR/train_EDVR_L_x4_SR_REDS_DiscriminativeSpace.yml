@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../schema.json
-# Fine-tune EDVR-L (x4) on REDS in the discriminative space, with the paper's settings (section 4.1).
+# Fine-tune EDVR-L (x4) on REDS with the paper's method and settings (section 4.1).
 # Differences: random_shift is 16 instead of 0, and the generator starts from your own pretraining run.
 name: train_EDVR_L_x4_SR_REDS_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel

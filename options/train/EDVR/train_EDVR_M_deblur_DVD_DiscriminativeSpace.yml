@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
-# Fine-tune EDVR-M for deblurring on DVD in the discriminative space, with the paper's schedule.
+# Fine-tune EDVR-M for deblurring on DVD with the paper's method and schedule.
 # Differences: random_shift is 16 instead of 0, and the paper trains EDVR only on REDS.
-# Not measured with EDVR. docs/ablations.md has the results of this schedule on BasicVSR.
+# This file has not been run at full size. docs/results.md compares smaller runs with the paper.
 name: train_EDVR_M_deblur_DVD_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel

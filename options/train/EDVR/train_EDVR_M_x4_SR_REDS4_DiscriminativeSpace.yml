@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune BasicSR's official EDVR-M (x4) with the paper's settings (section 4.1). scripts/reproduce_paper.py runs it.
 # Differences: REDS4 replaces the paper's test set, val_sharp, and the paper probably uses the larger EDVR-L.
-# Not measured with EDVR. docs/ablations.md has the results of this schedule on BasicVSR.
+# This file has not been run at full size. docs/results.md compares smaller runs with the paper.
 name: train_EDVR_M_x4_SR_REDS4_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel
 host_model: EDVRModel

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../schema.json
-# Fine-tune EDVR-M (x4) on REDS in the discriminative space, with the paper's schedule (section 4.1).
+# Fine-tune EDVR-M (x4) on REDS with the paper's method and schedule (section 4.1).
 # Differences: random_shift is 16 instead of 0, and the generator starts from your own pretraining run.
 # The paper probably uses the larger EDVR-L.
 name: train_EDVR_M_x4_SR_REDS_DiscriminativeSpace

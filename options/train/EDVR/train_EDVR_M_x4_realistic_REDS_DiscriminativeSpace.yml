@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../schema.json
-# Fine-tune EDVR-M (x4) in the discriminative space for real-world video with unknown degradations.
+# Fine-tune EDVR-M (x4) with the paper's method for real-world video with unknown degradations.
 # All other settings follow the paper, except that random_shift is 16 instead of 0.
 # Prepare the training and validation datasets:
 #   dlvr data prepare datasets/REDS/train_sharp datasets/REDS/train_sharp.lmdb

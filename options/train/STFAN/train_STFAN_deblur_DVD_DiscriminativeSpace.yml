@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../schema.json
-# Fine-tune STFAN for deblurring on DVD in the discriminative space, with the paper's settings (section 4.2).
+# Fine-tune STFAN for deblurring on DVD with the paper's method and settings (section 4.2).
 # The paper does not specify the number of frames per sample. 10 is half the number used to pretrain STFAN.
 # Differences: random_shift is 16 instead of 0, and the generator starts from your own pretraining run.
 name: train_STFAN_deblur_DVD_DiscriminativeSpace

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../schema.json
-# Fine-tune the TecoGAN generator (x4, BD) in the discriminative space, with the paper's settings (section 4.1).
+# Fine-tune the TecoGAN generator (x4, BD) with the paper's method and settings (section 4.1).
 # This file uses REDS, whereas the paper used clips collected online. The paper does not specify the number of frames
 # per sample, so this file uses 10, as TecoGAN does.
 # Differences: random_shift is 16 instead of 0, and the generator starts from your own pretraining run.

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../schema.json
-# Fine-tune the TecoGAN generator (x4) in the discriminative space for real-world video with unknown degradations.
+# Fine-tune the TecoGAN generator (x4) with the paper's method for real-world video with unknown degradations.
 # Prepare the training and validation datasets:
 #   dlvr data prepare datasets/REDS/train_sharp datasets/REDS/train_sharp.lmdb
 #   dlvr data prepare datasets/REDS/val_sharp datasets/REDS/val_sharp.lmdb --degradation realistic --preset real_basicvsr

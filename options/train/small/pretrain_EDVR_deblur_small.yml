@@ -7,7 +7,8 @@
 #   dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3
 #   dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation BD --scale 1
 # Train the starting network:
-#   dlvr train -opt options/train/small/pretrain_EDVR_deblur_small.yml --force_yml name=pretrain_EDVR_sharpen_small \
+#   python -m basicsr.train -opt options/train/small/pretrain_EDVR_deblur_small.yml \
+#     --force_yml name=pretrain_EDVR_sharpen_small \
 #     datasets:train:dataroot_lq=datasets/small_sharp_BD.lmdb path:pretrain_network_g=~ \
 #     train:optim_g:lr=0.001 'train:scheduler:periods=[800]' train:total_iter=800
 name: pretrain_EDVR_deblur_small

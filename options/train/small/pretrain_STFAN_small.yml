@@ -7,7 +7,8 @@
 #   dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation motion_blur --blur-frames 3
 #   dlvr data prepare CLIPS datasets/small_sharp.lmdb --exclude-clips A B --degradation BD --scale 1
 # Train the starting network:
-#   dlvr train -opt options/train/small/pretrain_STFAN_small.yml --force_yml name=pretrain_STFAN_sharpen_small \
+#   python -m basicsr.train -opt options/train/small/pretrain_STFAN_small.yml \
+#     --force_yml name=pretrain_STFAN_sharpen_small \
 #     datasets:train:dataroot_lq=datasets/small_sharp_BD.lmdb path:pretrain_network_g=~ \
 #     'train:scheduler:periods=[600]' train:total_iter=600
 name: pretrain_STFAN_small

@@ -73,7 +73,7 @@ train:
   warmup_iter: -1
   pixel_opt:
     type: HuberLoss
-    loss_weight: 9.0  # same as for training in the discriminative space
+    loss_weight: 9.0  # same as for training with the paper's method
     delta: 0.01
   perceptual_opt:
     type: LPIPSLoss

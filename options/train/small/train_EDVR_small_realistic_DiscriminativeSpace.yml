@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../schema.json
-# Fine-tune a small EDVR (x4) in the discriminative space for compressed phone video.
+# Fine-tune a small EDVR (x4) with the paper's method for compressed phone video.
 # Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation realistic --preset phone --copies 8
 name: train_EDVR_small_realistic_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel

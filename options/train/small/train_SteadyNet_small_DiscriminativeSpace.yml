@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../schema.json
-# Fine-tune SteadyNet (x4), the architecture of the legacy models, in the discriminative space.
+# Fine-tune SteadyNet (x4), the architecture of the legacy models, with the paper's method.
 # Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
 name: train_SteadyNet_small_DiscriminativeSpace
 model_type: DiscriminativeSpaceModel

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../schema.json
-# Fine-tune FRVSR (x4, BD), the TecoGAN generator, in the discriminative space with a short schedule (minutes instead of
+# Fine-tune FRVSR (x4, BD), the TecoGAN generator, with the paper's method on a short schedule (minutes instead of
 # days).
 # See docs/train.md for the differences from the paper.
 # Prepare the dataset: dlvr data prepare CLIPS datasets/small.lmdb
