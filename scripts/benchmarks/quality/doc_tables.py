@@ -37,7 +37,7 @@ def doc_table(file: str, view: str | None) -> str:
 
 def _against_baseline(answer: Row) -> Row:
     """Count the wins of the other side if the pixel model is the subject of a rating."""
-    is_reversed = answer['method'] == 'edvr-s-pixel'
+    is_reversed = answer['method'].endswith('-s-pixel')
     return {**answer, 'method': answer['rival'], 'rival': answer['method']} if is_reversed else answer
 
 

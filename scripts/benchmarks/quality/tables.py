@@ -103,8 +103,8 @@ def rating_table(rows: Sequence[Row]) -> str:
     for (method, rival), answers in grouped(rows, 'method', 'rival').items():
         cells, findings = [], []
         for question, (better, worse) in QUESTIONS.items():
-            wins, losses = wins_and_losses([row for row in answers if row['question'] == question])
-            cells.append(f'{wins} of {total}' if (total := wins + losses) else '')
+            wins, losses = wins_and_losses(asked := [row for row in answers if row['question'] == question])
+            cells.append(f'{wins} of {total}' if (total := wins + losses) else 'All tied' * bool(asked))
             if total and binomtest(wins, total).pvalue < 0.05:
                 findings.append(better if wins > losses else worse)
         lines.append([f'{method} against {rival}', *cells, ', '.join(findings).capitalize() or 'None'])
