@@ -31,7 +31,7 @@ from dlvr_plugin.evaluation.journal import digest_of
 from dlvr_plugin.weights.checkpoint import DESCRIPTION, describe_network, read_weights
 from dlvr_plugin.weights.model_zoo import bundled_file, is_model_name
 
-LAST_STAGES = {'edvr-s-pixel': 'sr_stage_4', 'ovd-s-pixel': 'deblur_stage_4'}
+LAST_STAGES = {'edvr-s-pixel': 'sr_stage_4', 'ovd-s-pixel': 'deblur_stage_6'}
 # The start of each fine-tuned model, its option file, and the changes to that file.
 FINE_TUNED = {
     'edvr-s-learned': ('edvr-s-pixel', 'train_EDVR_S_learned.yml'),
