@@ -161,7 +161,7 @@ def test_each_row_of_the_paper_has_a_training_file_and_its_test_file():
 def test_header_that_claims_the_papers_settings_names_its_differences():
     for path in OPTIONS.rglob('*.yml'):
         header, _, body = path.read_text('utf-8').partition('\nname:')
-        if "the paper's settings" in header:
+        if re.search("the paper's (method and )?settings", header):
             assert 'Differences:' in header, path
             assert 'random_shift' in header or 'random_shift: 0' in body, path
 
