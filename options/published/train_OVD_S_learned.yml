@@ -45,14 +45,14 @@ train:
   ema_decay: 0.98
   optim_g:
     type: Adam
-    lr: !!float 1e-4
+    lr: !!float 1e-5  # 1e-4 undoes a part of the pretraining
     betas: [0.9, 0.99]
   scheduler:
     type: CosineAnnealingRestartLR
-    periods: [3000]
+    periods: [2000]
     restart_weights: [1]
-    eta_min: !!float 1e-5
-  total_iter: 3000
+    eta_min: !!float 1e-6
+  total_iter: 2000
   warmup_iter: 20
   pixel_opt:
     type: L1Loss
@@ -63,7 +63,7 @@ train:
     excess_weight: 20
 
 val:
-  val_freq: 1500
+  val_freq: 2000
   save_img: true
   skip_frames: 2
   missing: leave-out  # if the LPIPS weights (233 MB) cannot be downloaded, continue without LPIPS

@@ -49,7 +49,7 @@ train:
   ema_decay: 0.99
   optim_g:
     type: Adam
-    lr: !!float 1e-4
+    lr: !!float 1e-5  # 1e-4 undoes a part of the pretraining
     betas: [0.9, 0.99]
   optim_t:
     type: Adam
@@ -58,7 +58,7 @@ train:
     fused: true
   scheduler:
     type: CosineAnnealingRestartLR
-    periods: [3000]
+    periods: [2000]
     restart_weights: [1]
     eta_min: !!float 1e-6
   scheduler_t:
@@ -66,7 +66,7 @@ train:
     milestones: [1000000]  # after the last iteration, so the learning rate stays constant
     gamma: 0.5
   init_t_iters: 1500
-  total_iter: 4500
+  total_iter: 3500
   pixel_opt:
     type: HuberLoss
     loss_weight: 3.0
@@ -75,7 +75,7 @@ train:
     random_shift: 16
 
 val:
-  val_freq: 1500
+  val_freq: 3500
   save_img: true
   skip_frames: 2
   missing: leave-out  # if the LPIPS weights (233 MB) cannot be downloaded, continue without LPIPS
