@@ -4,7 +4,7 @@ from pathlib import Path
 from statistics import fmean
 
 from runs import markdown
-from tables import COLUMNS, Row, grouped, rating_table, read_csv, score_table
+from tables import COLUMNS, QUESTIONS, Row, grouped, rating_table, read_csv, score_table
 from tasks import PREVIOUS
 
 RESULTS = Path(__file__).with_name('results')
@@ -26,6 +26,8 @@ def doc_table(file: str, view: str | None) -> str:
     rows = [row for each in file.split(',') for row in read_csv(RESULTS / each)]
     if view == 'headline':
         return headline_table(rows)
+    if view == 'votes':
+        return vote_table([_against_baseline(row) for row in rows])
     if view == 'brief':
         rows = [row for row in rows if not row.get('rival', row['method']).startswith(PREVIOUS)]
     if file.endswith('ratings.csv'):
@@ -39,6 +41,17 @@ def _against_baseline(answer: Row) -> Row:
     """Count the wins of the other side if the pixel model is the subject of a rating."""
     is_reversed = answer['method'].endswith('-s-pixel')
     return {**answer, 'method': answer['rival'], 'rival': answer['method']} if is_reversed else answer
+
+
+def vote_table(rows: list[Row]) -> str:
+    """Format the single votes without ties, for a test set with only one clip."""
+    lines = []
+    for (method, rival), answers in grouped(rows, 'method', 'rival').items():
+        decided = [row for row in answers if row['answer'] != 'tie']
+        winners = ([row[row['answer']] for row in decided if row['question'] == each] for each in QUESTIONS)
+        cells = (f'{each.count(method)} of {len(each)}' if each else 'All tied' for each in winners)
+        lines.append([f'{method} against {rival}', *cells])
+    return markdown(['Model-labelled votes', *(better.capitalize() for better, _ in QUESTIONS.values())], lines)
 
 
 def headline_table(rows: list[Row]) -> str:
