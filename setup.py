@@ -71,7 +71,7 @@ setup(
         'dlvr_plugin.training.scaffold': ['templates/*'],
         'dlvr_plugin.tools.report': ['page/*'],
         'dlvr_plugin.inference': ['bundled/*.safetensors', 'templates/*'],
-        'dlvr_plugin.weights': ['finetuned/*.safetensors', 'edvr_s/*.safetensors'],
+        'dlvr_plugin.weights': ['*/*.safetensors'],
         'dlvr_plugin.tools.survey': ['page/*', 'texts/*'],
     },
     python_requires='>=3.10,<3.15',

@@ -20,6 +20,7 @@ BASE = 'dlvr_base'
 """The key in the metadata of a safetensors file that names the published model with its remaining layers."""
 FINETUNED_FOLDER = Path(__file__).with_name('finetuned')
 EDVR_FOLDER = Path(__file__).with_name('edvr_s')
+OVD_FOLDER = Path(__file__).with_name('ovd_s')
 RESTORERS_FOLDER = Path(__file__).parents[1] / 'inference' / 'bundled'  # users' option files contain this path
 
 
@@ -86,6 +87,7 @@ _BUNDLED_MODELS = {
     'edvr-s-paper': BundledModel(
         "For comparisons. The small EDVR with the paper's method. Looks painted.", folder=EDVR_FOLDER
     ),
+    'ovd-s-pixel': BundledModel('Slight motion blur in clean video. A small OVD.', scale=1, folder=OVD_FOLDER),
 }
 # Source: https://github.com/OpenModelDB/open-model-database for Real-ESRGAN, and scripts/download_pretrained_models.py
 # in BasicSR for its files. Rounded sizes are estimated from the number of parameters.

@@ -38,7 +38,7 @@ network_g:
   batch_norm: false
 
 path:
-  pretrain_network_g: experiments/edvr_s/ovd-s-pixel.safetensors
+  pretrain_network_g: ovd-s-pixel
 
 train:
   freeze_g: [dtb, decoder.f]  # the pretraining does not use the recurrent state

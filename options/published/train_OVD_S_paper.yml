@@ -42,7 +42,7 @@ network_t:
   type: LossNetT
 
 path:
-  pretrain_network_g: experiments/edvr_s/ovd-s-pixel.safetensors
+  pretrain_network_g: ovd-s-pixel
 
 train:
   freeze_g: [dtb, decoder.f]  # the pretraining does not use the recurrent state

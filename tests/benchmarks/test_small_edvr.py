@@ -127,6 +127,17 @@ def test_shipped_fine_tuned_model_adds_detail_for_less_than_2_db(name):
     assert (after - gt[2]).square().mean() < 10**0.2 * (before - gt[2]).square().mean()
 
 
+@torch.no_grad()
+def test_shipped_deblurring_model_sharpens_a_pan_and_keeps_a_static_shot():
+    net, photo = load_network('ovd-s-pixel'), data.astronaut()
+    exposures = windows.to_frames(np.stack([photo[80:144, 170 + x : 234 + x] for x in range(30)])).unflatten(0, (5, 6))
+    blurred, sharp = exposures[:, :5].mean(1), exposures[2, 2]
+    assert (net(blurred[None])[0, 2] - sharp).square().mean() < 0.9 * (blurred[2] - sharp).square().mean()
+    static = net(sharp.expand(1, 30, -1, -1, -1))[0]
+    assert (static - sharp).abs().mean() < 1 / 255
+    assert (static - static[0]).abs().max() < 1 / 255
+
+
 # It runs in its own process, because importing the script registers the benchmark's networks.
 BUILD = """
 import runpy, sys
@@ -174,13 +185,13 @@ def test_deblurring_recipe_trains_all_but_the_recurrent_state(tmp_path, name):
         make_clip(tmp_path / 'datasets/edvr_s' / folder, 5, (96, 96))
     log, trained = build_briefly(tmp_path, name)
     assert ('# lpips' in log, 'percep: ' in log) == (True, 'learned' in name)
-    start = read_weights(tmp_path / 'experiments/edvr_s/ovd-s-pixel.safetensors')
-    unchanged = {key for key in start if trained[key].equal(start[key].float())}
+    start = load_network('ovd-s-pixel').state_dict()
+    unchanged = {key for key in start if trained[key].equal(start[key])}
     assert unchanged == {key for key in start if key.startswith(('dtb.', 'decoder.f.'))}
     clip = torch.rand(1, 3, 3, 16, 16)
     assert load_network(tmp_path / f'experiments/edvr_s/{name}.safetensors')(clip).shape == clip.shape
     if name == 'ovd-s-l1':
-        other_start = "build_model.weights_of = lambda *_: 'experiments/ovd-s-l1/models/net_g_latest.pth'"
+        other_start = "build_model.bundled_file = lambda _: build_model.OUTPUT / 'ovd-s-l1.safetensors'"
         code = f"import build_model; {other_start}; build_model.build('ovd-s-l1', 'cpu')"
         done = run_python(
             ['-c', code], cwd=tmp_path, env=os.environ | {'PYTHONPATH': f'{FOLDER}{os.pathsep}{REPOSITORY}'}

@@ -14,7 +14,7 @@ from dlvr_plugin.data import ClipTestDataset
 from dlvr_plugin.evaluation.evaluation_file import read_evaluation
 from dlvr_plugin.training.scaffold import dataset_sections, time_budget
 from tests.conftest import make_clip
-from tests.helpers import make_lq, read_options, save_backbone, split_command
+from tests.helpers import REPOSITORY, make_lq, read_options, save_backbone, split_command
 
 LOSS = ('--method', 'learned-loss')
 BI = ('--degradation', 'BI')
@@ -70,6 +70,12 @@ def test_model_name_selects_its_degradation():
     opt = generate(*LOSS, '--finetune', 'footage_x2')
     assert (opt['scale'], opt['datasets']['train']['degradation']['type']) == (2, 'realistic')
     assert main(['options', 'check', 'mine/1_learned_loss.yml']) == 0
+
+
+def test_deblurring_model_gets_the_learning_rate_of_its_recipe():
+    opt = generate(*LOSS, '--finetune', 'ovd-s-pixel', '--degradation', 'motion_blur')
+    recipe = read_options(REPOSITORY / 'options/published/train_OVD_S_learned.yml')
+    assert (opt['scale'], opt['train']['optim_g']['lr']) == (1, recipe['train']['optim_g']['lr'])
 
 
 def test_existing_file_takes_precedence_over_a_model_name():

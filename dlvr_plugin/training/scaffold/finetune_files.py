@@ -24,7 +24,7 @@ from dlvr_plugin.training.scaffold.option_files import (
 from dlvr_plugin.training.starting_point import is_gan_model
 from dlvr_plugin.weights.checkpoint import key_to_restore_with, read_checkpoint
 from dlvr_plugin.weights.mmagic_format import from_mmagic
-from dlvr_plugin.weights.model_zoo import portable_path
+from dlvr_plugin.weights.model_zoo import OVD_FOLDER, portable_path
 
 FILES = ('1_discriminative_space.yml', '2_test.yml')
 _DEBLURRING_RECIPE = '\n    recipe: backbone  # rated more natural on blur (docs/results.md)\n    excess_weight: 20'
@@ -141,6 +141,8 @@ def _choose_lr(clips: Clips, weights: Path, arch: str) -> str:
     """Return the generator's learning rate in the closest experiment of scripts/benchmarks/quality."""
     if clips.method and (is_gan_model(weights) or arch == 'RealBasicVSR'):
         return GAN_LR
+    if weights.parent == OVD_FOLDER:
+        return '1e-5'  # as in options/published/train_OVD_S_learned.yml
     return '4e-4' if clips.method == 'learned-loss' and arch in ('BasicVSR', 'BasicVSRHead') else '1e-4'
 
 

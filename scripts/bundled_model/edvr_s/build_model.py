@@ -1,8 +1,8 @@
 """Rebuild a small model or a control, and write it to experiments/edvr_s/NAME.safetensors.
 
 The edvr-s models and the controls upscale, and the ovd-s models deblur. A pixel model is the last stage of pretrain.py.
-The others fine-tune it with BasicSR's script, on an LMDB dataset of the same material (2 GB with its frames). For EDVR,
-they start from the shipped weights. The command downloads the data. Run it again to resume.
+The others fine-tune it with BasicSR's script, on an LMDB dataset of the same material (2 GB with its frames). They
+start from the shipped weights. The command downloads the data. Run it again to resume.
 """
 
 import argparse
@@ -29,7 +29,7 @@ from dlvr_plugin.core.filesystem.outputs import write_outputs
 from dlvr_plugin.core.filesystem.regular_files import hash_file
 from dlvr_plugin.evaluation.journal import digest_of
 from dlvr_plugin.weights.checkpoint import DESCRIPTION, describe_network, read_weights
-from dlvr_plugin.weights.model_zoo import bundled_file, is_model_name
+from dlvr_plugin.weights.model_zoo import bundled_file
 
 LAST_STAGES = {'edvr-s-pixel': 'sr_stage_4', 'ovd-s-pixel': 'deblur_stage_6'}
 # The start of each fine-tuned model, its option file, and the changes to that file.
@@ -73,7 +73,7 @@ def fine_tune(name: str, device: str) -> Path:
     os.environ['DLVR_ROOT'] = os.getcwd()
     start, file, *changes = FINE_TUNED[name]
     options = HERE.parents[2] / 'options/published' / file
-    weights = bundled_file(start) if is_model_name(start) else build(start, device)
+    weights = bundled_file(start)
     check_origin(Path('experiments', name), [hash_file(weights), yaml.safe_load(options.read_bytes()), changes])
     changes += [f'name={name}', f'num_gpu={int(device == "cuda")}']
     for words in (

@@ -1,8 +1,7 @@
 """Run pilots and pretraining stages of the small video networks, as runs.yml defines them.
 
 The command downloads the data, and writes the weights and validation scores of each run to experiments/edvr_s/NAME.
-A stage starts from the previous stage's result there or in the folder stages, and otherwise trains that stage first.
-Run the command again to resume.
+A stage first trains the previous stage, unless its result is there. Run the command again to resume.
 """
 
 import argparse
@@ -33,11 +32,8 @@ _SECONDS_PER_CHECKPOINT = 180
 
 def weights_of(name: str, device: str) -> Path:
     """Return the weights of a finished run, and train it if there are none."""
-    own, committed = OUTPUT / name / 'weights.safetensors', HERE / 'stages' / f'{name}.safetensors'
-    if committed.exists() and not own.exists():
-        return committed
     train(name, device)
-    return own
+    return OUTPUT / name / 'weights.safetensors'
 
 
 def train(name: str, device: str) -> None:
