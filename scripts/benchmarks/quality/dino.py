@@ -1,4 +1,7 @@
-"""The DINOv2 distance, as a metric of ``dlvr evaluate``. None of the compared losses uses its network."""
+"""The DINOv2 distance, as a metric of ``dlvr evaluate``. None of the compared losses uses its network.
+
+It is the cosine distance between the class tokens of DINOv2-small, averaged over tiles of about 192 pixels.
+"""
 
 import functools
 import importlib.util

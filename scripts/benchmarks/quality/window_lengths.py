@@ -2,6 +2,9 @@
 
 A tripod shot is one frame with new noise of 0.7 gray levels in each input frame. A step is the mean change between
 consecutive restored frames, in gray levels. 'chunks' is --chunk 30 --chunk-overlap 10, and 'short' has nine frames.
+
+results/window_lengths.csv is the reason for 16 frames: windows of 12 need more work, and windows of 20 drift more.
+Small frames may understate the benefit of longer windows on moving clips.
 """
 
 import argparse
