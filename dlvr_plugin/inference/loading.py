@@ -24,6 +24,7 @@ from dlvr_plugin.inference.option_files import find_network, load_named_classes
 from dlvr_plugin.weights.checkpoint import (
     check_weights,
     description_in,
+    has_safetensors_header,
     key_to_restore_with,
     read_checkpoint,
     weights_in,
@@ -48,7 +49,7 @@ def check_kind(path: Path) -> None:
         CheckpointError: The file is an ONNX, ncnn, TensorRT, TensorFlow or Keras model.
     """
     reject_onnx(path)
-    if path.suffix.lower() in _OTHER_KINDS:
+    if path.suffix.lower() in _OTHER_KINDS and not (path.is_file() and has_safetensors_header(path)):
         raise CheckpointError(
             f'{path} is {_OTHER_KINDS[path.suffix.lower()]}, but PyTorch weights are required. Pass the original .pth '
             'or .safetensors file, which is usually published with it.'

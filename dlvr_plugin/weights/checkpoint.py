@@ -77,6 +77,12 @@ def write_checkpoint(path: Path, content: Mapping[str, Any]) -> str:
     return hashlib.sha256(data).hexdigest()
 
 
+def has_safetensors_header(path: Path) -> bool:
+    """Return True if a file starts with a 64-bit length and a JSON object, as an export with any extension does."""
+    with open_regular(path, error=CheckpointError) as file, wrap_read_errors(path):
+        return file.read(9)[4:] == b'\0\0\0\0{'
+
+
 def read_checkpoint(path: str | Path) -> dict[str, Any]:
     """Load a checkpoint (.pth, .state or .safetensors) onto the CPU without executing any code from it.
 
@@ -95,8 +101,7 @@ def read_checkpoint(path: str | Path) -> dict[str, Any]:
     if not os.path.lexists(path) and (advice := advise_on_missing(path) + advise_on_names(path)):
         raise CheckpointError(f'{path} does not exist.{advice}')
     with open_regular(path, error=CheckpointError) as file, wrap_read_errors(path):
-        # An export can have any extension. Its JSON header follows a 64-bit length.
-        if path.suffix.lower() == _SAFETENSORS or file.read(9)[4:] == b'\0\0\0\0{':
+        if path.suffix.lower() == _SAFETENSORS or has_safetensors_header(path):
             return _read_safetensors(path)
         return _read_open(file, path)
 

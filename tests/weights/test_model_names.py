@@ -67,7 +67,8 @@ def test_official_edsr_loads_without_an_option_file(monkeypatch):
         torch.testing.assert_close(load_network(source)(image), net(image))
 
 
-def test_export_without_an_extension_can_be_loaded():
+@pytest.mark.parametrize('file', ['footage', 'model.bin'])
+def test_export_with_an_unknown_extension_can_be_loaded(file):
     expected = read_weights('footage_x2')
-    assert main(['export', 'footage_x2', 'footage']) == 0
-    torch.testing.assert_close(read_weights('footage'), expected, check_dtype=False, rtol=0, atol=0)
+    assert main(['export', 'footage_x2', file]) == 0
+    torch.testing.assert_close(load_network(file).state_dict(), expected, check_dtype=False, rtol=0, atol=0)
