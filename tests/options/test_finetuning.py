@@ -1,6 +1,7 @@
 """``dlvr options new --method``: the settings, the time budget, the warnings and the printed commands."""
 
 import math
+import shutil
 from pathlib import Path
 
 import cv2
@@ -72,10 +73,25 @@ def test_model_name_selects_its_degradation():
     assert main(['options', 'check', 'mine/1_learned_loss.yml']) == 0
 
 
-def test_deblurring_model_gets_the_learning_rate_of_its_recipe():
-    opt = generate(*LOSS, '--finetune', 'ovd-s-pixel', '--degradation', 'motion_blur')
-    recipe = read_options(REPOSITORY / 'options/published/train_OVD_S_learned.yml')
-    assert (opt['scale'], opt['train']['optim_g']['lr']) == (1, recipe['train']['optim_g']['lr'])
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    'flags', [('ovd-s-pixel',), ('ovd-s-pixel', '--lq', 'LQ'), ('export.pth', '--lq', 'LQ')], ids=' '.join
+)
+def test_deblurring_model_gets_the_settings_of_its_recipe(flags, host_log):
+    shutil.copytree('GT', 'LQ')
+    assert main(['export', 'ovd-s-pixel', 'export.pth']) == 0
+    opt = generate(*LOSS, '--finetune', *flags)
+    train, recipe = opt['train'], read_options(REPOSITORY / 'options/published/train_OVD_S_learned.yml')['train']
+    assert (train['optim_g']['lr'], train['freeze_g']) == (recipe['optim_g']['lr'], recipe['freeze_g'])
+    assert recipe['perceptual_opt'].items() <= train['perceptual_opt'].items()
+    assert (opt['datasets']['train'].get('dataroot_lq') == 'LQ') == ('--lq' in flags) != ('--lq' in ''.join(host_log))
+
+
+def test_other_ovd_trains_all_layers():
+    flags = pretrained({'type': 'STRCNN', 'num_feat': 8})
+    Path('net.yml').write_text('network_g: {type: STRCNN, num_feat: 8}')
+    train = generate(*LOSS, *flags, '--opt', 'net.yml', '--degradation', 'motion_blur')['train']
+    assert (train['optim_g']['lr'], train.get('freeze_g')) == (1e-4, None)
 
 
 def test_existing_file_takes_precedence_over_a_model_name():

@@ -129,7 +129,7 @@ def run(args: argparse.Namespace) -> None:
     scale = _scale_of_pairs(args) or args.scale
     if args.scale not in (4, scale):
         LOG.warning(f'Ignoring --scale {args.scale}, because the pairs have scale {scale}.')
-    elif scale != args.scale:
+    elif scale != args.scale and args.finetune is None:
         LOG.info(f'Using the scale {scale} of the pairs instead of --scale 4, which is the default.')
     if args.finetune is not None:
         texts, net = _finetune(args, clips)

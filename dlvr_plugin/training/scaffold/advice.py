@@ -1,5 +1,6 @@
 """Applies the findings of docs/learned_loss.md to fine-tuning: suitable defaults, and warnings about harmful ones."""
 
+import math
 import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -11,7 +12,7 @@ from dlvr_plugin.inference.bundled_models import bundled_models
 from dlvr_plugin.inference.loading import LoadedGenerator
 from dlvr_plugin.training.scaffold.dataset_sections import Clips
 from dlvr_plugin.training.starting_point import is_gan_model
-from dlvr_plugin.weights.model_zoo import EDVR_FOLDER, FINETUNED_FOLDER
+from dlvr_plugin.weights.model_zoo import EDVR_FOLDER, FINETUNED_FOLDER, OVD_FOLDER
 
 GAN_LR = '4e-5'
 """The learning rate at which a clean GAN model gained grain, but no mosaic."""
@@ -38,12 +39,20 @@ def known_degradation(weights: Path) -> tuple[AnyDegradationType, RealisticPrese
         return _BUNDLED_INPUTS[weights.stem.partition('_')[0]]
     if weights.parent in (FINETUNED_FOLDER, EDVR_FOLDER):
         return _BUNDLED_INPUTS['photographs']
+    if weights.parent == OVD_FOLDER:
+        return 'motion_blur', 'real_esrgan'
     return next((each for pattern, each in _INPUTS_BY_NAME.items() if re.match(pattern, weights.name.lower())), None)
 
 
 def has_separate_recurrence(spec: NetworkSpec) -> bool:
     """Return True for a network like BasicVSR, whose reconstruction layers do not feed back into its recurrence."""
     return spec.is_recurrent and spec.step is None and bool(spec.reconstruction)
+
+
+def is_stateless_ovd(generator: LoadedGenerator) -> bool:
+    """Return True for ``ovd-s-pixel`` and models derived from it, which were trained with their blending disabled."""
+    beta = generator.net.state_dict().get('dtb.beta')
+    return beta is not None and math.isclose(float(beta), 1, abs_tol=1e-4)
 
 
 def find_risks(opt: Mapping[str, Any], clips: Clips, weights: Path, generator: LoadedGenerator) -> Iterator[str]:
@@ -63,6 +72,11 @@ def find_risks(opt: Mapping[str, Any], clips: Clips, weights: Path, generator: L
         )
     elif known and chosen not in (known[0], 'realistic') and clips.lq is None:
         yield f'{weights.name} was trained on {known[0]}, so part of any gain will come from adapting to {chosen}.'
+    if chosen == 'motion_blur' and clips.lq is None and is_stateless_ovd(generator):
+        yield (
+            'Averaged frames resemble real blur only if the clips have a high frame rate, and other blur can make the '
+            'model worse (docs/results.md). If you have blurred frames, pass them with --lq.'
+        )
     if (spec := generator.spec) and spec.is_recurrent and network != 'BasicVSRHead' and 'freeze_g' not in train:
         can_freeze = has_separate_recurrence(spec)
         fix = 'Pass --method to train only the reconstruction layers' if can_freeze else 'Test a long clip'

@@ -2,9 +2,9 @@
 
 import json
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import yaml
 
@@ -12,7 +12,7 @@ from dlvr_plugin.archs import NetworkSpec
 from dlvr_plugin.clips.clip_store import ClipStore
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.inference.loading import LoadedGenerator
-from dlvr_plugin.training.scaffold.advice import GAN_LR, LOSS_ITERS, has_separate_recurrence
+from dlvr_plugin.training.scaffold.advice import GAN_LR, LOSS_ITERS, has_separate_recurrence, is_stateless_ovd
 from dlvr_plugin.training.scaffold.dataset_sections import VALIDATION_FRAMES, quoted_path
 from dlvr_plugin.training.scaffold.option_files import (
     Clips,
@@ -24,12 +24,14 @@ from dlvr_plugin.training.scaffold.option_files import (
 from dlvr_plugin.training.starting_point import is_gan_model
 from dlvr_plugin.weights.checkpoint import key_to_restore_with, read_checkpoint
 from dlvr_plugin.weights.mmagic_format import from_mmagic
-from dlvr_plugin.weights.model_zoo import OVD_FOLDER, portable_path
+from dlvr_plugin.weights.model_zoo import portable_path
 
 FILES = ('1_discriminative_space.yml', '2_test.yml')
 _DEBLURRING_RECIPE = '\n    recipe: backbone  # rated more natural on blur (docs/results.md)\n    excess_weight: 20'
 _FROZEN = '  freeze_g: all_but_reconstruction  # a recurrence that is trained on short samples can diverge\n'
+_FROZEN_STATE = '  freeze_g: [dtb, decoder.f]  # the pretraining does not use the recurrent state\n'
 _FROZEN_NORM = '  freeze_norm_g: true  # small batches would damage any pretrained batch norm statistics\n'
+_STATELESS_LR = '1e-5'  # as in options/published/train_OVD_S_learned.yml
 _FRAMES_OF_IMAGES, _FRAMES_OF_CLIPS = 3, 7  # frames per sample; T also needs the neighboring frames
 
 
@@ -103,7 +105,7 @@ def make_finetuning(
     content = read_checkpoint(weights)
     content = from_mmagic(content, generator.net.state_dict()) or content
     samples = _values_of(spec, length.num_frame, uses_loss=uses_loss or has_images)
-    num_frame = int(samples['num_frame'])
+    num_frame, is_stateless = int(samples['num_frame']), is_stateless_ovd(generator)
     values = {
         **values_of_clips(
             clips, scale, step=step, smallest=smallest, num_frame=num_frame, val_frames=length.val_frames
@@ -112,9 +114,9 @@ def make_finetuning(
         'batch_size': str(length.batch_size),
         'num_gpu': length.num_gpu,
         'precision': length.precision,
-        'tuning_lr': _choose_lr(clips, weights, network['type']),
-        'recipe': _DEBLURRING_RECIPE * (uses_loss and clips.degradation == 'motion_blur'),
-        'frozen': _FROZEN * is_frozen + _FROZEN_NORM,
+        'tuning_lr': _STATELESS_LR if is_stateless else _choose_lr(clips, weights, network['type']),
+        'recipe': _DEBLURRING_RECIPE * (uses_loss and _is_deblurring(clips, network, scale)),
+        'frozen': _FROZEN * is_frozen + _FROZEN_STATE * is_stateless + _FROZEN_NORM,
         'imports': f'imports: {json.dumps(list(imports))}\n' if imports else '',
         'network_g': yaml.safe_dump({'network_g': network}, sort_keys=False, allow_unicode=True),
         'weights': quoted_path(portable_path(weights)),
@@ -137,12 +139,17 @@ def make_finetuning(
     return {clips.folder / first: text, clips.folder / FILES[1]: fill_in('3_test.yml', values)}
 
 
+def _is_deblurring(clips: Clips, network: Mapping[str, Any], scale: int) -> bool:
+    """Return True if the input is blurred. Stored pairs do not record this, so the architecture decides for them."""
+    if clips.lq is None or clips.degradation is not None:
+        return clips.degradation_at(scale) == 'motion_blur'
+    return scale == 1 and (network['type'] in ('STRCNN', 'STFAN', 'DBN') or bool(network.get('with_predeblur')))
+
+
 def _choose_lr(clips: Clips, weights: Path, arch: str) -> str:
     """Return the generator's learning rate in the closest experiment of scripts/benchmarks/quality."""
     if clips.method and (is_gan_model(weights) or arch == 'RealBasicVSR'):
         return GAN_LR
-    if weights.parent == OVD_FOLDER:
-        return '1e-5'  # as in options/published/train_OVD_S_learned.yml
     return '4e-4' if clips.method == 'learned-loss' and arch in ('BasicVSR', 'BasicVSRHead') else '1e-4'
 
 
