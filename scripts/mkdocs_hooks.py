@@ -12,7 +12,7 @@ ROOT = Path(__file__).resolve().parents[1]
 
 def on_files(files: Files, config: Any) -> None:
     """Copy the benchmark's results into the site."""
-    for path in ROOT.glob('scripts/benchmarks/quality/results/*/*.csv'):
+    for path in ROOT.glob('scripts/benchmarks/quality/results/**/*.csv'):
         files.append(File.generated(config, path.relative_to(ROOT).as_posix(), abs_src_path=str(path)))
 
 
