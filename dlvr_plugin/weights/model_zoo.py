@@ -87,7 +87,9 @@ _BUNDLED_MODELS = {
     'edvr-s-paper': BundledModel(
         "For comparisons. The small EDVR with the paper's method. Looks painted.", folder=EDVR_FOLDER
     ),
-    'ovd-s-pixel': BundledModel('Slight motion blur in clean video. A small OVD.', scale=1, folder=OVD_FOLDER),
+    'ovd-s-pixel': BundledModel(
+        'Reduces motion blur in clean video, but can fray edges. A small OVD.', scale=1, folder=OVD_FOLDER
+    ),
 }
 # Source: https://github.com/OpenModelDB/open-model-database for Real-ESRGAN, and scripts/download_pretrained_models.py
 # in BasicSR for its files. Rounded sizes are estimated from the number of parameters.
