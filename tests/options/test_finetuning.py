@@ -87,6 +87,12 @@ def test_deblurring_model_gets_the_settings_of_its_recipe(flags, host_log):
     assert (opt['datasets']['train'].get('dataroot_lq') == 'LQ') == ('--lq' in flags) != ('--lq' in ''.join(host_log))
 
 
+def test_stored_pairs_select_the_loss_for_blur_with_a_deblurring_edvr():
+    shutil.copytree('GT', 'LQ')
+    opt = generate(*LOSS, *pretrained(EDVR | {'hr_in': True, 'with_predeblur': True}), '--lq', 'LQ')
+    assert opt['train']['perceptual_opt']['recipe'] == 'backbone'
+
+
 def test_other_ovd_trains_all_layers():
     flags = pretrained({'type': 'STRCNN', 'num_feat': 8})
     Path('net.yml').write_text('network_g: {type: STRCNN, num_feat: 8}')

@@ -143,7 +143,7 @@ def _is_deblurring(clips: Clips, network: Mapping[str, Any], scale: int) -> bool
     """Return True if the input is blurred. Stored pairs do not record this, so the architecture decides for them."""
     if clips.lq is None or clips.degradation is not None:
         return clips.degradation_at(scale) == 'motion_blur'
-    return scale == 1 and (network['type'] in ('STRCNN', 'STFAN', 'DBN') or bool(network.get('with_predeblur')))
+    return scale == 1 and (network['type'] in ('STRCNN', 'STFAN', 'DBN', 'DMPHN') or bool(network.get('hr_in')))
 
 
 def _choose_lr(clips: Clips, weights: Path, arch: str) -> str:
