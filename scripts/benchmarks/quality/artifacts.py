@@ -43,6 +43,8 @@ def overshoot(image: np.ndarray, reference: np.ndarray) -> float:
 def phase_variation(images: Iterable[np.ndarray], scale: int) -> float:
     """Return how visible the input's pixel grid is in BGR uint8 images, in percent. It needs no ground truth.
 
+    The tables call this value Mosaic.
+
     The energy of second differences is averaged for each of the ``scale`` sub-pixel phases, along rows and along
     columns. The result is the standard deviation over the phases, relative to their mean, or NaN for flat images.
     """
