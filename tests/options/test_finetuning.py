@@ -16,6 +16,7 @@ from dlvr_plugin.evaluation.evaluation_file import read_evaluation
 from dlvr_plugin.training.scaffold import dataset_sections, time_budget
 from tests.conftest import make_clip
 from tests.helpers import REPOSITORY, make_lq, read_options, save_backbone, split_command
+from tests.own_classes import forgetting_classes
 
 LOSS = ('--method', 'learned-loss')
 BI = ('--degradation', 'BI')
@@ -97,6 +98,31 @@ def test_other_ovd_trains_all_layers():
     flags = pretrained({'type': 'STRCNN', 'num_feat': 8})
     Path('net.yml').write_text('network_g: {type: STRCNN, num_feat: 8}')
     train = generate(*LOSS, *flags, '--opt', 'net.yml', '--degradation', 'motion_blur')['train']
+    assert (train['optim_g']['lr'], train.get('freeze_g')) == (1e-4, None)
+
+
+@pytest.mark.parametrize('size', [1, 8])
+def test_custom_network_with_the_layer_names_of_ovd_trains_all_layers(size, tmp_path):
+    Path('my_blending.py').write_text(f"""
+import torch
+from basicsr.utils.registry import ARCH_REGISTRY
+from dlvr_plugin.archs import ArchSpec
+
+@ARCH_REGISTRY.register()
+class MyBlending(torch.nn.Module):
+    spec = ArchSpec(takes='frame', gives='frame')
+
+    def __init__(self):
+        super().__init__()
+        self.dtb = torch.nn.ParameterDict({{'beta': torch.ones({size})}})
+
+    def forward(self, frame):
+        return frame * self.dtb['beta'].mean()
+""")
+    torch.save({'params': {'dtb.beta': torch.ones(size)}}, 'net.pth')
+    Path('net.yml').write_text('imports: [my_blending.py]\nnetwork_g: {type: MyBlending}')
+    with forgetting_classes(tmp_path):
+        train = generate(*LOSS, '--finetune', 'net.pth', '--opt', 'net.yml', '--degradation', 'motion_blur')['train']
     assert (train['optim_g']['lr'], train.get('freeze_g')) == (1e-4, None)
 
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from dlvr_plugin.archs import NetworkSpec
+from dlvr_plugin.archs import STRCNN, NetworkSpec
 from dlvr_plugin.core.choices import AnyDegradationType, RealisticPreset
 from dlvr_plugin.inference.bundled_models import bundled_models
 from dlvr_plugin.inference.loading import LoadedGenerator
@@ -51,7 +51,7 @@ def has_separate_recurrence(spec: NetworkSpec) -> bool:
 
 def is_stateless_ovd(generator: LoadedGenerator) -> bool:
     """Return True for ``ovd-s-pixel`` and models derived from it, which were trained with their blending disabled."""
-    beta = generator.net.state_dict().get('dtb.beta')
+    beta = generator.net.state_dict().get('dtb.beta') if isinstance(generator.net, STRCNN) else None
     return beta is not None and math.isclose(float(beta), 1, abs_tol=1e-4)
 
 
