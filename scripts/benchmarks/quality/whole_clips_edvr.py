@@ -1,7 +1,7 @@
 """Test the small EDVR models beside the single-image IMDN, with the clips and the protocol of whole_clips.py.
 
 The command downloads the clips and IMDN, and writes to results/benchmark/whole_clips_edvr. Run it again to resume, or
-to count new answers of raters.
+to count new answers of raters. For the controls, pass their files from scripts/bundled_model/edvr_s/build_model.py.
 """
 
 import argparse
