@@ -2,6 +2,9 @@
 
 The command downloads the training data and the official weights, caches the propagation features (2 GB), and trains the
 reconstruction layers with BasicSR's script. It writes them to experiments/NAME.safetensors. Run it again to resume.
+
+The features are propagated through whole clips of 6 to 100 frames, including static ones. The result contains the EMA
+weights in float16.
 """
 
 import argparse

@@ -1,4 +1,8 @@
-"""The control for a gentler loss: a stronger result, blended with the starting model's until the PSNR is the same."""
+"""The control for a gentler loss: a stronger result, blended with the starting model's until the PSNR is the same.
+
+"Ours, blended" mixes our result with the starting model's pixels until it reaches the PSNR of the last --loss, or comes
+as close as it can. Without an added loss, the tables blend the backbone recipe's result to our PSNR instead.
+"""
 
 from pathlib import Path
 

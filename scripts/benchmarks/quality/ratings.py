@@ -1,4 +1,12 @@
-"""Writes blind pairs for raters, and joins their answers with the methods that the pairs show."""
+"""Writes blind pairs for raters, and joins their answers with the methods that the pairs show.
+
+The folder pairs has one subfolder for each of four raters. Each has one of the two questions, and all comparisons of a
+task in its own order. Give a subfolder to a fresh rater who knows nothing about the methods, save the result in it as
+answers.txt, and run the command again.
+
+Crops of one clip are correlated, so each clip or image counts for the method with more votes. With six clips, a
+significant difference requires six wins. With several seeds, the crops alternate between them.
+"""
 
 import hashlib
 import itertools

@@ -2,6 +2,13 @@
 
 The command downloads the images and the weights, and writes to datasets, experiments, sweeps and results/benchmark in
 the checkout. Run it again to resume, or to count new answers of raters. scripts/benchmarks/README.md has the protocol.
+
+Changed arguments, imported files, training images or starting weights lead to a new run. Changes to the package itself
+do not, so give the loss a new name after such a change.
+
+Each task writes scores.csv, ratings.csv and contact sheets to results/benchmark/TASK/MODE. For clips, profiles.png
+shows one row of each crop over time, in which detail that stays in place forms vertical lines. To update the docs, copy
+the two CSV files from the mode test to scripts/benchmarks/quality/results/TASK, and run scripts/generate_docs.py.
 """
 
 import argparse

@@ -1,4 +1,9 @@
-"""The four tasks of the benchmark: their generators, training options, and validation and test sets."""
+"""The four tasks of the benchmark: their generators, training options, and validation and test sets.
+
+The LPIPS settings come from run.py --tune-lpips, which trains for 150 iterations per setting. On the validation set, it
+compares the three networks, and then three weights for the best network. The task images uses the result for video, and
+compressed uses the result for deblurring.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

@@ -2,6 +2,10 @@
 
 The command downloads the data, and writes the weights and validation scores of each run to experiments/edvr_s/NAME.
 A stage first trains the previous stage, unless its result is there. Run the command again to resume.
+
+A virtual camera films 85 percent of the samples, with pans of up to 40 pixels per frame, zoom, rotation, occluding
+layers, motion blur and cuts. The rest come from the real clips in docs/pretrained.md. Early stages train a slim form of
+EDVR, which equals the full network with some weights at zero.
 """
 
 import argparse
