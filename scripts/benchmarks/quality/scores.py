@@ -1,4 +1,9 @@
-"""Computes the columns of the benchmark's tables with the code of ``dlvr evaluate``, which caches them by content."""
+"""Computes the columns of the benchmark's tables with the code of ``dlvr evaluate``, which caches them by content.
+
+artifacts.py defines the columns Mosaic (``phase_variation``), Aliasing and Contrast, and dino.py the DINOv2 distance.
+Grid is the metric of ``dlvr evaluate``, and detects fixed patterns that the first two miss. Minutes is the number of
+iterations times the lowest decile of the step times. In the stored results, it is for one AMD EPYC core.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
