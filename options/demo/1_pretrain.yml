@@ -1,6 +1,7 @@
 # yaml-language-server: $schema=../schema.json
-# Step 1 for the tiny EDVR: adapt a small pretrained EDVR (x4) to the demo clips with a pixel loss, using BasicSR's own model
-# class. The result is the baseline. scripts/bundled_model/train_demo.sh trains the initial weights.
+# Step 1 for the tiny EDVR: adapt its pretrained weights (x4) to panned photographs with a pixel loss, using BasicSR's
+# own model class. The result is the baseline. options/README.md prepares the data.
+# scripts/bundled_model/train_demo.sh trains the initial weights.
 name: demo_1_pretrain
 model_type: EDVRModel
 scale: 4

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 # Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
-# Fine-tune BasicSR's official BasicVSR (x4) with the learned perceptual loss. The samples are small enough for a CPU,
+# Fine-tune BasicSR's official BasicVSR (x4) with the learned loss. The samples are small enough for a CPU,
 # and too short to keep the recurrence stable, so only the reconstruction layers are trained.
 # Prepare the datasets: dlvr data prepare CLIPS datasets/clips.lmdb --degradation BI
 name: train_BasicVSR_LearnedLoss

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../schema.json
-# Fine-tune the reconstruction layers of BasicSR's official BasicVSR (x4) with the learned perceptual loss, on cached
+# Fine-tune the reconstruction layers of BasicSR's official BasicVSR (x4) with the learned loss, on cached
 # features. This is for CPUs. On a GPU, use train_BasicVSR_REDS_LearnedLoss.yml.
 # Run it with: python scripts/benchmarks/quality/studies.py on_video loss
 name: train_BasicVSR_clean

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../schema.json
-# Fine-tune DMPHN, a published deblurring network, on camera shake with the learned perceptual loss.
+# Fine-tune DMPHN, a published deblurring network, on camera shake with the learned loss.
 # See dmphn.py for the weights. Prepare the dataset: dlvr data prepare CLIPS datasets/small.lmdb
 name: train_DMPHN_LearnedLoss
 imports: [options/published/dmphn.py]  # a custom class

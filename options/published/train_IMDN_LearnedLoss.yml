@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../schema.json
 # Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
-# Fine-tune IMDN, a published single-image network (x4), with the learned perceptual loss.
+# Fine-tune IMDN, a published single-image network (x4), with the learned loss.
 # Prepare the datasets: dlvr data prepare CLIPS datasets/small.lmdb --degradation BI
 name: train_IMDN_LearnedLoss
 imports: [options/published/imdn.py]  # a custom class

@@ -1,5 +1,5 @@
 # Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
-# Small-scale version of Table 5 of the paper for EDVR on camera shake: a pixel loss vs. the discriminative space.
+# Small-scale version of Table 5 of the paper for EDVR on camera shake: a pixel loss vs. the paper's method.
 # Prepare the datasets:
 #   dlvr data prepare CLIPS datasets/small.lmdb
 #   dlvr data prepare TEST_CLIPS datasets/shake_test --degradation realistic --preset camera_shake --scale 1 \

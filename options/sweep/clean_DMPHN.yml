@@ -1,4 +1,4 @@
-# Fine-tune the published DMPHN on camera shake, with L1 and with the learned perceptual loss.
+# Fine-tune the published DMPHN on camera shake, with L1 and with the learned loss.
 # scripts/benchmarks/quality/studies.py on_deblurring renders the clips, trains, and evaluates the restored frames.
 name: clean_DMPHN
 base: options/published/train_DMPHN_LearnedLoss.yml

@@ -1,5 +1,5 @@
-# Adapt the published IMDN to compressed video with L1, and fine-tune the result with the photographs and all settings of
-# clean_PCARN.yml. scripts/benchmarks/quality/studies.py on_footage downloads the weights, trains, and compares the
+# Adapt the published IMDN to compressed video with L1, and fine-tune the result with the photographs and all settings
+# of clean_PCARN.yml. scripts/benchmarks/quality/studies.py on_footage downloads the weights, trains, and compares the
 # results.
 name: compressed_IMDN
 base: options/published/train_PCARN_clean.yml

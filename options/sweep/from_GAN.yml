@@ -1,4 +1,4 @@
-# Fine-tune two GAN-trained models with the learned perceptual loss, with the photographs and settings of clean_PCARN.yml.
+# Fine-tune two GAN-trained models with the learned loss, using the photographs and settings of clean_PCARN.yml.
 # scripts/benchmarks/quality/studies.py on_footage downloads the weights, trains, and compares the results with their
 # starting points.
 name: from_GAN

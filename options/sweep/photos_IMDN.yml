@@ -1,4 +1,4 @@
-# Fine-tune the published IMDN on photographs with the learned perceptual loss and with the usual baselines.
+# Fine-tune the published IMDN on photographs with the learned loss and with the usual baselines.
 # Download the weights: python scripts/fetch_published.py imdn
 # Prepare the dataset: python scripts/benchmarks/quality/split_photos.py PHOTOS datasets/photos
 # Compare the checkpoints with scripts/benchmarks/quality/compare_crops.py. DISTS and LPIPS with VGG16 favor the two VGG

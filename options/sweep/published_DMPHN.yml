@@ -1,5 +1,5 @@
 # Unmaintained example: its settings are not tuned for this version. options/README.md lists the recommended files.
-# Fine-tune the published DMPHN on camera shake, and compare the learned perceptual loss with other losses.
+# Fine-tune the published DMPHN on camera shake, and compare the learned loss with other losses.
 # The base and test files explain how to prepare the weights and the datasets.
 # The LPIPS loss uses a SqueezeNet backbone, while the LPIPS metric uses AlexNet.
 name: published_DMPHN

@@ -99,7 +99,7 @@ train:
     relation_distance: elementwise  # or mean
     fake: mixed  # or generated
     bn_statistics: joint  # or per_sequence
-    random_shift: 0  # as in the paper; 16 prevents grid artifacts
+    random_shift: 0  # as in the paper; 16 reduces grid artifacts
 
 val:
   val_freq: !!float 5e3

@@ -98,7 +98,7 @@ train:
     relation_distance: elementwise  # or mean
     fake: mixed  # or generated
     bn_statistics: joint  # or per_sequence
-    random_shift: 16  # prevents grid artifacts; set to 0 to match the paper
+    random_shift: 16  # reduces grid artifacts; set to 0 to match the paper
 
 val:
   val_freq: !!float 5e3

@@ -87,7 +87,7 @@ train:
   perceptual_opt:
     type: DiscriminativeSpaceLoss  # ContentMatchingLoss plus RelationMatchingLoss
     path: ~  # the bundled T, or a net_t_*.pth
-    random_shift: 16  # prevents grid artifacts
+    random_shift: 16  # reduces grid artifacts
     content_weight: 1.0
     relation_weight: 1.0
     radius: 1

@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../../schema.json
 # Fine-tune EDVR-M (x4) on REDS with T as a sequence discriminator and a VGG19 perceptual loss.
-# This is the "Our T w/ Adv+VGG" baseline in Table 4 of the paper. It uses the same data and schedule as training in the
-# discriminative space.
+# This is the "Our T w/ Adv+VGG" baseline in Table 4 of the paper. It uses the same data and schedule as
+# train_EDVR_M_x4_SR_REDS_DiscriminativeSpace.yml.
 name: train_EDVR_M_x4_SR_REDS_Adversarial
 model_type: AdversarialModel
 host_model: EDVRModel

@@ -1,5 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
-# Fine-tune the official EDVR-M (x4) on REDS with LearnedPerceptualLoss. docs/train.md describes the data and the weights.
+# Fine-tune the official EDVR-M (x4) on REDS with LearnedPerceptualLoss.
+# docs/train.md describes the data and the weights.
 # The losses and the length follow train_BasicVSR_REDS_LearnedLoss.yml. The learning rate is lower, because EDVR's
 # alignment can diverge. This file has not been run on REDS or with the official weights.
 name: train_EDVR_M_x4_SR_REDS_LearnedLoss

@@ -84,7 +84,7 @@ train:
   perceptual_opt:
     type: DiscriminativeSpaceLoss
     path: experiments/train_EDVR_M_x4_SR_REDS_DiscriminativeSpace/models/net_t_latest.pth
-    random_shift: 16  # prevents grid artifacts
+    random_shift: 16  # reduces grid artifacts
     content_weight: 1.0
     layers: [1, 2, 3, 4]
     delta: 0.01
