@@ -22,6 +22,10 @@ from dlvr_plugin.clips.clip_folders import log_once
 from dlvr_plugin.core.program import freeze_objects, garbage_collection_paused
 from dlvr_plugin.metrics.weights import load_network
 
+_CONVENIENCE = (
+    *('tests/benchmarks/', 'tests/cli/', 'tests/inference/', 'tests/tools/', 'tests/video/'),
+    *('tests/options/test_finetuning.py', 'tests/options/test_new_files.py'),  # dlvr options new
+)
 # Instructions for enabling skipped tests, keyed by a substring of the skip reason.
 _REMEDIES = {
     'Chromium': 'install Chromium: apt-get install chromium',
@@ -74,7 +78,7 @@ def pytest_xdist_auto_num_workers():
 
 def pytest_itemcollected(item):
     """Leave the convenience commands out of the first tier, which covers the method and BasicSR's scripts."""
-    if item.nodeid.startswith(('tests/benchmarks/', 'tests/cli/', 'tests/inference/', 'tests/tools/', 'tests/video/')):
+    if item.nodeid.startswith(_CONVENIENCE):
         item.add_marker('extended')
 
 

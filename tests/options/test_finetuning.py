@@ -45,7 +45,6 @@ def generate(*flags, gt='GT'):
     return read_options(sorted(Path('mine').glob('*.yml'))[-2])
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize('method', ['learned-loss', 'paper'])
 @pytest.mark.parametrize(
     'network',
@@ -74,7 +73,6 @@ def test_model_name_selects_its_degradation():
     assert main(['options', 'check', 'mine/1_learned_loss.yml']) == 0
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     'flags', [('ovd-s-pixel',), ('ovd-s-pixel', '--lq', 'LQ'), ('export.pth', '--lq', 'LQ')], ids=' '.join
 )
@@ -146,7 +144,6 @@ def test_wrong_choice_is_explained_and_nothing_is_written(host_log, flags, named
     assert not Path('mine').exists()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ('network', 'name', 'flags', 'lr', 'expected'),
     [

@@ -63,7 +63,6 @@ def test_single_clip_with_small_frames_is_supported(here, host_log, capsys):
     assert 'gt_size' in out
 
 
-@pytest.mark.extended
 def test_command_line_flags_are_applied_to_generated_options(here):
     make_clip(here / 'sharp' / '1', 7, (96, 208))
     make_clip(here / 'sharp' / '2', 7, (160, 208))
@@ -147,7 +146,6 @@ def test_time_budget_config_enables_bfloat16_on_supported_gpus(here, monkeypatch
     assert [read_options(here / 'mine' / file)['train']['amp'] for file in FILES[:2]] == ['bf16', 'bf16']
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ('name', 'num_frame', 'host_model'),
     [('SRVGGNetCompact', 3, 'SRModel'), ('EDVR', 5, 'VideoBaseModel'), ('FRNet', 7, 'VideoRecurrentModel')],
