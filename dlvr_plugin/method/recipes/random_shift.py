@@ -1,4 +1,4 @@
-"""Random cropping of the loss network's input, which prevents grid artifacts caused by its strided convolutions."""
+"""Random cropping of the loss network's input, which reduces grid artifacts caused by its strided convolutions."""
 
 import math
 from collections.abc import Callable, Sequence
@@ -16,7 +16,7 @@ _TABLE_GROWTH = 128  # steps
 
 
 def shift_at_random(clips: Sequence[Tensor], largest: int, generator: torch.Generator | None = None) -> list[Tensor]:
-    """Crop all clips at the same random offset to prevent grid artifacts.
+    """Crop all clips at the same random offset to reduce grid artifacts.
 
     The loss network's strided convolutions always start at the first pixel, so the gradient magnitude at an output
     pixel depends on its position relative to the stride. This causes grid artifacts. A random offset removes the bias.

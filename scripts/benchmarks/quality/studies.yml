@@ -26,8 +26,8 @@ steps:
     - judge {0} '{2}=experiments/compressed_IMDN_{3}_seed0 Ours=experiments/compressed_IMDN_Ours_seed0
       Excess=experiments/compressed_IMDN_Excess_seed0 --opt options/published/train_IMDN_photos.yml --preset web'
   video:
-    - unless {official} fail 'See docs/generators.md.'
-    - unless datasets/Vid4/GT fail "See the section on the paper's method in scripts/benchmarks/README.md."
+    - unless {official} fail 'See docs/pretrained.md.'
+    - unless datasets/Vid4/GT fail 'Run this script with --help to see where to get Vid4.'
     - photos
   cache: ['film train clean_clips 7', 'python {here}/cache_basicvsr.py {official} datasets/clean_clips {0}']
   train: ['python -m basicsr.train -opt options/published/train_BasicVSR_{0}.yml --auto_resume {1}']

@@ -74,7 +74,7 @@ $precision  optim_g:
     layers: [1, 2, 3, 4]
     delta: 0.01
     radius: 1
-    random_shift: $random_shift  # prevents grid artifacts; set it to 0 to match the paper
+    random_shift: $random_shift  # reduces grid artifacts; set it to 0 to match the paper
 
 val:
   val_freq: $val_freq
