@@ -6,7 +6,13 @@ set -euo pipefail
 seed=0 lpips=() weights=()
 while [ $# -gt 0 ]; do
   case $1 in
-    --seed) seed=${2:?--seed requires a number} && shift 2 ;;
+    --seed)
+      seed=${2:?--seed requires a number}
+      if ! [[ $seed =~ ^([+]?[0-9_]+|0x[[:xdigit:]]+|~|null)$ ]]; then  # YAML's spellings, where null is random
+        printf -- '--seed must be a non-negative integer, got %s.\n' "$seed" >&2 && exit 2
+      fi
+      shift 2
+      ;;
     --lpips-weights)
       file=$(realpath -- "${2:?--lpips-weights requires a file}")
       if [ ! -f "$file" ]; then printf '%s is not a file.\n' "$2" >&2 && exit 1; fi
@@ -29,6 +35,10 @@ source scripts/setup_env.sh
 export DLVR_NEXT=0 DLVR_ROOT=.  # this script runs the next steps itself, and expects their results here
 logs=results/demo_logs data=datasets/demo_video
 mkdir -p "$logs"
+# A second demo would archive the results that the first is about to evaluate. Not every system has flock.
+if command -v flock >/dev/null && exec 9<"$logs" && { flock -n -E 75 9 2>/dev/null; [ $? = 75 ]; }; then
+  echo 'The demo is already running in this checkout. Wait for it to finish.' >&2 && exit 1
+fi
 
 gpus=${CUDA_VISIBLE_DEVICES-0}
 export CUDA_VISIBLE_DEVICES=${gpus%%,*}  # BasicSR would multiply the batch by the number of GPUs
@@ -51,13 +61,16 @@ finish() {  # finish TEXT: wait for the started steps, and show their progress i
   printf '%s ... ' "$1"
   for index in "${!pids[@]}"; do
     while [ -t 1 ] && kill -0 "${pids[index]}" 2>/dev/null; do
-      left=$(sed -n 's/.*\[eta: \([0-9:]*\).*/\1 left/p' "$logs/${names[index]}.log" | tail -n 1)
+      left=$(sed -n 's/.*\[eta: \([0-9][0-9:]*\).*/\1 left/p' "$logs/${names[index]}.log" | tail -n 1)
       printf '\r%s ... %s\033[K' "$1" "$left" && sleep 1
     done
     if [ -t 1 ]; then printf '\r%s ... \033[K' "$1"; fi
     if ! wait "${pids[index]}"; then
       printf '\nThis step failed. The full output is in %s. Last lines:\n' "$logs/${names[index]}.log" >&2
       tail -n 15 "$logs/${names[index]}.log" >&2
+      if grep -q "ERROR.*$data" "$logs/${names[index]}.log"; then
+        printf 'To create the data again, move %s away and repeat this command.\n' $data >&2
+      fi
       exit 1
     fi
   done

@@ -25,6 +25,7 @@ ROWS = {  # the title and the frames of each method in the evaluation
 }
 COLUMNS = {'lpips': ('LPIPS', 3), 'psnr': ('PSNR (dB)', 2), 'ssim': ('SSIM', 3), 'tof': ('tOF', 3)}
 CREDIT = 'Big Buck Bunny, (c) Blender Foundation, www.bigbuckbunny.org, CC BY 3.0. Cropped and rescaled.'
+ZOOM = 'Top: 100% zoom. Bottom: 200% zoom.'
 ACTIVATE = '.venv/Scripts/activate' if IS_WINDOWS else '.venv/bin/activate'
 NEXT_STEPS = f"""\
   Picture: {PICTURE}
@@ -33,7 +34,7 @@ NEXT_STEPS = f"""\
 
 Next, upscale a video file with the model that you have trained:
   source {ACTIVATE}
-  dlvr restore datasets/demo_video/bunny.mp4 \\
+  dlvr restore datasets/demo_video/bunny.mp4 -o results/demo_restored.mp4 \\
     --model experiments/demo_train_learned/models/net_g_latest.pth"""
 
 
@@ -84,13 +85,18 @@ def describe(means: dict[str, dict[str, float]]) -> list[str]:
         ]
     first, second = (means[name]['lpips'] / means['pixel']['lpips'] - 1 for name in ('paper', 'learned'))
     change = f"LPIPS changed by {first:+.0%} with the paper's method, and {second:+.0%} with the learned loss."
-    return [*lines, 'LPIPS is the perceptual distance, and tOF is the motion error. Lower is better.', change]
+    return [
+        *lines,
+        'LPIPS is the perceptual distance, and tOF is the motion error. Lower is better.',
+        'A lower LPIPS does not always look better, so also compare the pictures.',
+        change,
+    ]
 
 
 def main() -> None:
     """Read the results of scripts/demo.sh from the current folder."""
     columns = (column(*each) for each in ROWS.values())
-    images = [with_label(line_up(each), CREDIT, 20) for each in zip(*columns, strict=True)]
+    images = [with_label(line_up(each), f'{ZOOM} {CREDIT}', 20) for each in zip(*columns, strict=True)]
     files = {PICTURE: image_bytes(PICTURE, images[len(images) // 2]), VIDEO: video_bytes(images + images[::-1])}
     write_outputs(files, keep_aside=True)
     means = {name: each['mean'] for name, each in read_evaluation(EVALUATION)['methods'].items()}

@@ -29,7 +29,7 @@ setup_env() {
   case $(cat "$stamp" 2>/dev/null) in "$wanted$extras"* | "$wanted[test]") return ;; esac
   local python=$PYTHON
   if [ ! -x "$PYTHON" ]; then python=$(find_python); fi
-  echo "== Setting up .venv with $python (first run only; this takes several minutes)"
+  echo "== Setting up .venv with $python (this can take several minutes)"
   if [ ! -x "$PYTHON" ]; then "$python" -m venv .venv; fi
   # Old versions of pip fail to build basicsr.
   "$PYTHON" -m pip install -qq ${constraints:+--constraint "$constraints"} --upgrade pip wheel
