@@ -45,7 +45,7 @@ def run(args: argparse.Namespace) -> int:
     meaning = {
         'registered': 'Programs that import BasicSR now load the plugin. Undo this with dlvr register --remove.',
         'outdated': 'The import hook is from another version of the plugin. Run dlvr register to update it.',
-        'not registered': "Run dlvr register, or add import dlvr_plugin at the top of BasicSR's scripts.",
+        'not registered': "BasicSR's scripts load it only if they import it. To change this, run dlvr register.",
     }[state]
     sys.stdout.write(f'dlvr_plugin is {state} in {folder}. {meaning}\n')
     return 0

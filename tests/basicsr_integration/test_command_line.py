@@ -5,9 +5,9 @@ import sys
 import pytest
 
 from dlvr_plugin.basicsr_integration.scripts.command_line import adapt_argument, report_option_problems
-from dlvr_plugin.core.errors import CheckpointError, InvalidValueError
+from dlvr_plugin.core.errors import CheckpointError, DataError, InvalidValueError
 from tests.basicsr_integration.stock_runs import stock_options
-from tests.helpers import write_options
+from tests.helpers import REPOSITORY, read_options, write_options
 
 
 @pytest.fixture
@@ -28,6 +28,18 @@ def test_test_script_warns_of_a_training_file_and_names_missing_weights(opt, pip
     with pytest.raises(CheckpointError, match='missing.pth.*path.pretrain_network_g'):
         pipeline(opt, '--force_yml', 'path:pretrain_network_g=missing.pth', script='test')
     assert any('is a training file' in line for line in host_log)
+
+
+def test_test_script_names_the_run_that_writes_missing_weights(opt, pipeline):
+    with pytest.raises(CheckpointError, match='run my_run'):
+        pipeline(opt, '--force_yml', 'path:pretrain_network_g=experiments/my_run/models/net_g_9.pth', script='test')
+
+
+@pytest.mark.parametrize('name', ['M_x4_SR_REDS4', 'L_deblur_DVD'])
+def test_recipe_without_its_data_points_to_the_preparation(pipeline, name):
+    opt = read_options(REPOSITORY / f'options/train/EDVR/train_EDVR_{name}_DiscriminativeSpace.yml')
+    with pytest.raises(DataError, match='datasets.*current folder.*docs/train.md'):
+        pipeline(opt)
 
 
 @pytest.mark.parametrize('separator', '.:')

@@ -140,6 +140,7 @@ def test_resume_skips_finished_videos_and_reports_skipped_frames(videos, tmp_pat
     assert started == ['my holiday.avi', 'still.avi', 'z.avi']
     assert '29 frames' in host_log[-2]
     assert all(part in host_log[-1] for part in ('3 frames', '5 frames', 'my holiday.avi', '--min-frames 1'))
+    assert '--scene-threshold 0' in host_log[-1]
     prepare_store(videos, tmp_path / 'all.lmdb')
     assert '32 frames' in host_log[-1]
     with pytest.raises(DataError, match=r'\b8 .*still.avi.*--min-frames 1'):

@@ -1,6 +1,7 @@
 """Patches that save BasicSR checkpoints atomically with their metadata, and load them without executing code."""
 
 import os
+import re
 from pathlib import Path
 from typing import Any
 
@@ -92,10 +93,9 @@ def load_network(
     letter = next((name[4] for name, each in vars(self).items() if each is net), '*')  # 'g' for net_g and net_g_ema
     is_missing = not os.path.lexists(load_path) and not is_model_name(load_path)
     if load_path == self.opt['path'].get(key := f'pretrain_network_{letter}') and is_missing:
-        raise CheckpointError(
-            f'{load_path} does not exist. Train or download these weights, or change path.{key}.'
-            f'{advise_on_missing(load_path)}'
-        )
+        run = re.search(r'experiments/([^/]+)/models/net_[^/]+$', Path(load_path).as_posix())
+        fix = f'Train the run {run[1]} first' if run else 'Train or download these weights'
+        raise CheckpointError(f'{load_path} does not exist. {fix}, or change path.{key}.{advise_on_missing(load_path)}')
     net, content, paths = self.get_bare_model(net), read_checkpoint(load_path), self.opt['path']
     if translated := from_mmagic(content, net.state_dict()):
         content, param_key = translated, _translate_key(translated, load_path, param_key)

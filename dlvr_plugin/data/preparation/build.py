@@ -154,7 +154,8 @@ def _describe_skipped(writer: StoreWriter, min_frames: int) -> str:
     listed = ', '.join(f'{number} from {video}' for video, number in list(skipped.items())[:5])
     return (
         f' Skipped {sum(skipped.values())} frames in scenes shorter than {min_frames} frames: {listed}'
-        f'{", ..." if len(skipped) > 5 else ""}. Use --min-frames 1 --force to keep them.'
+        f'{", ..." if len(skipped) > 5 else ""}. Use --min-frames 1 --force to keep them. If camera shake was '
+        'mistaken for scene cuts, use --scene-threshold 0 --force instead.'
     )
 
 
