@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../schema.json
 # Test the deblurring model on REDS4 without skipping frames or borders, as in the table of docs/pretrained.md.
-# Whole clips need an estimated 7 GiB of main memory. With less, set val.chunk_frames.
+# On a CPU, a whole clip needs 6.5 GiB of memory. With less, set val.chunk_frames.
 name: test_OVD_S_zoo_REDS4
 model_type: VideoRecurrentModel
 scale: 1
