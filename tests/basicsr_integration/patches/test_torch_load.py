@@ -1,5 +1,6 @@
 """Code that calls ``torch.load`` itself can read checkpoints from before PyTorch 1.6."""
 
+import inspect
 import io
 import pickle
 
@@ -48,6 +49,10 @@ def test_unrestricted_calls_still_load_pickled_modules(monkeypatch, value):
     assert torch.load(io.BytesIO(data), weights_only=False).out_features == 3
     assert torch.load(io.BytesIO(data), pickle_module=pickle).out_features == 3
     monkeypatch.setenv('TORCH_FORCE_NO_WEIGHTS_ONLY_LOAD', value)
+    try:
+        inspect.unwrap(torch.load)(io.BytesIO(data))
+    except pickle.UnpicklingError:
+        pytest.skip('this PyTorch reads its variables only in lower case')
     assert torch.load(io.BytesIO(data)).out_features == 3
 
 
