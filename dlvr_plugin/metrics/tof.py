@@ -1,6 +1,7 @@
 """tOF: a temporal metric that compares the optical flow of the output and the ground truth."""
 
-from typing import Annotated
+from collections.abc import Mapping
+from typing import Annotated, Any
 
 import numpy as np
 
@@ -11,7 +12,6 @@ from dlvr_plugin.metrics.optical_flow import farneback_flow
 from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, for_basicsr, register
 
 _STRIP_ROWS = 64
-_SQUARED = {'label': 'tOF (squared)', 'unit': 'squared pixels'}
 
 
 def tof(
@@ -103,6 +103,10 @@ def flow_to(frame: Frame) -> np.ndarray:
     return frame.once(flow_to, lambda: farneback_flow(to_grey(previous.image), to_grey(frame.image)), of_pair=True)
 
 
+def _label_for_norm(settings: Mapping[str, Any]) -> dict[str, Any]:
+    return {'label': 'tOF (squared)', 'unit': 'squared pixels'} if settings.get('norm') == 'squared' else {}
+
+
 register(
     MetricSpec(
         name='tof',
@@ -118,6 +122,6 @@ register(
         packages=('numpy', 'opencv-python'),
         measure=_measure,
         function=calculate_tof,
-        needs_less=lambda settings: _SQUARED if settings.get('norm') == 'squared' else {},
+        needs_less=_label_for_norm,
     )
 )

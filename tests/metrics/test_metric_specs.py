@@ -1,4 +1,5 @@
 import inspect
+import pickle
 import re
 
 import numpy as np
@@ -34,6 +35,10 @@ def test_metric_spec_matches_protocol_fields_and_function_signature(name):
         if spec.read_options is None:  # the options are used as the settings
             options = set(parameters) - set(IMAGE_ARGUMENTS) - {'weights', 'random_weights'}
             assert options == set(spec.settings)
+
+
+def test_metric_specs_can_be_sent_to_spawned_workers():
+    assert pickle.loads(pickle.dumps(METRICS)) == METRICS
 
 
 def test_metric_accepts_basicsr_better_kwarg():
