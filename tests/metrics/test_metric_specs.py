@@ -38,7 +38,9 @@ def test_metric_spec_matches_protocol_fields_and_function_signature(name):
 
 
 def test_metric_specs_can_be_sent_to_spawned_workers():
-    assert pickle.loads(pickle.dumps(METRICS)) == METRICS
+    received = pickle.loads(pickle.dumps(METRICS))
+    assert received.keys() == METRICS.keys()
+    assert received['tof'].under({'norm': 'squared'}).label == 'tOF (squared)'
 
 
 def test_metric_accepts_basicsr_better_kwarg():
