@@ -8,7 +8,7 @@ while [ $# -gt 0 ]; do
   case $1 in
     --seed)
       seed=${2:?--seed requires a number}
-      if ! [[ $seed =~ ^([+]?[0-9_]+|0x[[:xdigit:]]+|~|null)$ ]]; then  # YAML's spellings, where null is random
+      if ! [[ $seed =~ ^([+]?[0-9][0-9_]*|0[xb][[:xdigit:]]+|-0)$ ]]; then  # YAML's spellings of an integer
         printf -- '--seed must be a non-negative integer, got %s.\n' "$seed" >&2 && exit 2
       fi
       shift 2
@@ -30,8 +30,6 @@ while [ $# -gt 0 ]; do
   esac
 done
 cd "$(dirname "$0")/.."
-DLVR_EXTRAS='[demo]'
-source scripts/setup_env.sh
 export DLVR_NEXT=0 DLVR_ROOT=.  # this script runs the next steps itself, and expects their results here
 logs=results/demo_logs data=datasets/demo_video
 mkdir -p "$logs"
@@ -39,6 +37,8 @@ mkdir -p "$logs"
 if command -v flock >/dev/null && exec 9<"$logs" && { flock -n -E 75 9 2>/dev/null; [ $? = 75 ]; }; then
   echo 'The demo is already running in this checkout. Wait for it to finish.' >&2 && exit 1
 fi
+DLVR_EXTRAS='[demo]'
+source scripts/setup_env.sh
 
 gpus=${CUDA_VISIBLE_DEVICES-0}
 export CUDA_VISIBLE_DEVICES=${gpus%%,*}  # BasicSR would multiply the batch by the number of GPUs

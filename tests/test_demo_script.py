@@ -19,7 +19,7 @@ def run_demo(folder, step, *flags):
     return subprocess.run(['bash', folder / 'scripts/demo.sh', *flags], capture_output=True, text=True, check=False)
 
 
-@pytest.mark.parametrize(('seed', 'code'), [('-1', 2), ('abc', 2), ('1.5', 2), ('7', 0), ('4000000000', 0), ('~', 0)])
+@pytest.mark.parametrize(('seed', 'code'), [('-1', 2), ('abc', 2), ('1.5', 2), ('7', 0), ('4000000000', 0), ('~', 2)])
 def test_invalid_seed_is_rejected_before_any_step(tmp_path, seed, code):
     done = run_demo(tmp_path, 'true', '--seed', seed)
     assert (done.returncode, '--seed' in done.stderr, (tmp_path / 'results').exists()) == (code, bool(code), not code)
