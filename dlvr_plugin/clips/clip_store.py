@@ -21,7 +21,7 @@ from dlvr_plugin.clips.clip_folders import (
     log_once,
 )
 from dlvr_plugin.clips.clip_folders import by_number as by_number
-from dlvr_plugin.clips.folder_contents import reject_videos
+from dlvr_plugin.clips.folder_contents import describe_invalid_root, reject_videos
 from dlvr_plugin.clips.frame_numbers import find_gaps
 from dlvr_plugin.clips.images import Channels, DecodeFlag, decode_frame, decode_image, read_channels
 from dlvr_plugin.clips.lmdb_records import LmdbFile, RawRecord, find_lmdb_problem, is_raw, open_lmdb, prefetch
@@ -126,7 +126,7 @@ class ClipStore:
         self._lmdb: LmdbFile | None = None  # opened at the first read
         if not self.root.is_dir():
             reject_videos(self.root)
-            raise DataError(_describe_invalid_root(self.root))
+            raise DataError(describe_invalid_root(self.root))
         self._check_kind()
         found = self._list_lmdb() if self.is_lmdb else self._list_folders()
         check_name(self.root)
@@ -343,14 +343,6 @@ def release_lmdbs() -> None:
         _open_stores.pop()._lmdb = None
 
 
-def _describe_invalid_root(root: Path) -> str:
-    """Return the error message for a path that is not a folder, with advice for the datasets of the option files."""
-    message = f'{root} {what_is_wrong_with(root, wanted="a folder")}'
-    if root.parts[:1] == ('datasets',) and not root.exists():
-        message += f' Paths are relative to the current folder, {Path.cwd()}. To prepare the data, see docs/train.md.'
-    return message
-
-
 def _looks_like_lmdb(root: Path) -> bool:
     """Return True if a path contains an LMDB file or has the ``.lmdb`` extension."""
     return root.suffix == '.lmdb' or (root / 'data.mdb').exists()
@@ -392,7 +384,7 @@ def read_meta_info(path: str | Path) -> dict[str, tuple[int, tuple[int, int]]]:
     path = Path(path)
     if path.name == 'meta_info_clips.txt' and _looks_like_lmdb(path.parent) and not os.path.lexists(path):
         if not path.parent.is_dir():
-            raise DataError(f'dataroot_gt: {_describe_invalid_root(path.parent)}')
+            raise DataError(f'dataroot_gt: {describe_invalid_root(path.parent)}')
         path = path.with_name('meta_info.txt')
     if path.is_dir() or not path.exists():
         raise DataError(f'meta_info_file: {path} {what_is_wrong_with(path, wanted="a file")}')

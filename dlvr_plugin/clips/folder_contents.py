@@ -20,6 +20,11 @@ from dlvr_plugin.core.filesystem.regular_files import check_name
 from dlvr_plugin.core.platforms import format_command
 
 _SYSTEM_FOLDERS = ('$RECYCLE.BIN', '@eaDir', 'lost+found', 'System Volume Information')  # hidden by file managers
+_PREPARATION_PAGES = {
+    **dict.fromkeys(('REDS', 'REDS4', 'DVD', 'DF2K'), 'docs/train.md'),
+    'Vid4': 'docs/pretrained.md',
+    'demo_video': 'docs/tutorial.md',
+}
 _MIN_SEQUENCE = 24  # this many consecutively numbered images count as frames even if there are also videos
 _MAX_LISTED, _MAX_NAMED = 3, 20
 
@@ -95,7 +100,7 @@ def find_videos(root: Path, without: Collection[Path] = ()) -> dict[str, Path]:
     if not root.is_dir():
         if root.exists() and is_video(root):
             return {root.stem: root}
-        raise DataError(f'{root} {what_is_wrong_with(root, wanted="a folder or a video")}')
+        raise DataError(describe_invalid_root(root, wanted='a folder or a video'))
     folders = list(walk_sources(root, without))
     everywhere = [path for each in folders for path in each.paths(*each.videos)]
     if not everywhere:
@@ -140,6 +145,15 @@ def has_videos(root: Path) -> bool:
         return bool(find_videos(root))
     except DataError:  # reported by the code that opens it
         return False
+
+
+def describe_invalid_root(root: Path, *, wanted: str = 'a folder') -> str:
+    """Return the error message for an unusable path, with advice for the datasets of the included option files."""
+    message = f'{root} {what_is_wrong_with(root, wanted=wanted)}'
+    for name, page in _PREPARATION_PAGES.items():
+        if root.parts[:2] == ('datasets', name) and not root.exists():
+            message += f' Paths are relative to the current folder, {Path.cwd()}. To prepare the data, see {page}.'
+    return message
 
 
 def reject_videos(root: Path) -> None:

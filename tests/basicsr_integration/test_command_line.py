@@ -30,16 +30,28 @@ def test_test_script_warns_of_a_training_file_and_names_missing_weights(opt, pip
     assert any('is a training file' in line for line in host_log)
 
 
-def test_test_script_names_the_run_that_writes_missing_weights(opt, pipeline):
-    with pytest.raises(CheckpointError, match='run my_run'):
+@pytest.mark.parametrize(('file', 'advice'), [('notes.txt', 'Train the run my_run'), ('net_g_1.pth', 'another check')])
+def test_advice_on_a_missing_checkpoint_depends_on_the_run(opt, pipeline, tmp_path, file, advice):
+    (tmp_path / 'experiments/my_run/models').mkdir(parents=True)
+    (tmp_path / 'experiments/my_run/models' / file).touch()
+    with pytest.raises(CheckpointError, match=advice):
         pipeline(opt, '--force_yml', 'path:pretrain_network_g=experiments/my_run/models/net_g_9.pth', script='test')
 
 
-@pytest.mark.parametrize('name', ['M_x4_SR_REDS4', 'L_deblur_DVD'])
-def test_recipe_without_its_data_points_to_the_preparation(pipeline, name):
-    opt = read_options(REPOSITORY / f'options/train/EDVR/train_EDVR_{name}_DiscriminativeSpace.yml')
-    with pytest.raises(DataError, match='datasets.*current folder.*docs/train.md'):
-        pipeline(opt)
+@pytest.mark.parametrize(
+    ('file', 'page'),
+    [
+        ('train/EDVR/train_EDVR_M_x4_SR_REDS4_DiscriminativeSpace', 'train'),
+        ('train/EDVR/train_EDVR_L_deblur_DVD_DiscriminativeSpace', 'train'),
+        ('test/OVD/test_OVD_S_zoo_REDS4', 'train'),
+        ('test/EDVR/test_EDVR_S_zoo_Vid4', 'pretrained'),
+        ('demo/train_learned', 'tutorial'),
+    ],
+)
+def test_recipe_without_its_data_points_to_the_preparation(pipeline, file, page):
+    opt = read_options(REPOSITORY / f'options/{file}.yml')
+    with pytest.raises(DataError, match=f'datasets.*current folder.*docs/{page}.md'):
+        pipeline(opt, script='train' if 'train' in opt else 'test')
 
 
 @pytest.mark.parametrize('separator', '.:')

@@ -78,6 +78,15 @@ def save_training_state(self: BaseModel, epoch: int, current_iter: int) -> None:
     write_checkpoint(Path(self.opt['path']['training_states']) / f'{current_iter}.state', state)
 
 
+def _advise_on_weights(missing: Path) -> str:
+    """Return the fix for missing weights. The checkpoints of a training run cannot be downloaded."""
+    if not (run := re.search(r'experiments/([^/]+)/models/net_[^/]+$', missing.as_posix())):
+        return 'Train or download these weights'
+    if any(missing.parent.glob('net_*.pth')):
+        return f'Wait for the run {run[1]} to save it, choose another checkpoint in that folder'
+    return f'Train the run {run[1]} first'
+
+
 def load_network(
     self: BaseModel, net: nn.Module, load_path: str | Path, strict: bool = True, param_key: str | None = 'params'
 ) -> None:
@@ -93,8 +102,7 @@ def load_network(
     letter = next((name[4] for name, each in vars(self).items() if each is net), '*')  # 'g' for net_g and net_g_ema
     is_missing = not os.path.lexists(load_path) and not is_model_name(load_path)
     if load_path == self.opt['path'].get(key := f'pretrain_network_{letter}') and is_missing:
-        run = re.search(r'experiments/([^/]+)/models/net_[^/]+$', Path(load_path).as_posix())
-        fix = f'Train the run {run[1]} first' if run else 'Train or download these weights'
+        fix = _advise_on_weights(Path(load_path))
         raise CheckpointError(f'{load_path} does not exist. {fix}, or change path.{key}.{advise_on_missing(load_path)}')
     net, content, paths = self.get_bare_model(net), read_checkpoint(load_path), self.opt['path']
     if translated := from_mmagic(content, net.state_dict()):
