@@ -31,9 +31,10 @@ def run(args: argparse.Namespace) -> None:
 
 def _test(option_file: Path) -> None:
     from dlvr_plugin.core.project_root import project_root
+    from dlvr_plugin.core.run_resources import RUN_RESOURCES
     from dlvr_plugin.evaluation.test_run import test
     from dlvr_plugin.options.parse import parse_options, process_group
 
-    with process_group():
+    with process_group(), RUN_RESOURCES:
         opt, args = parse_options(project_root(), is_train=False, argv=['-opt', str(option_file)])
         test(opt, args.given)

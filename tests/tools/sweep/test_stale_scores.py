@@ -1,6 +1,7 @@
 """A sweep never shows or reuses scores whose weights, frames or test set have changed."""
 
 import json
+import logging
 import shutil
 from pathlib import Path
 from types import SimpleNamespace
@@ -72,6 +73,12 @@ def _workspace(tmp_path, monkeypatch):
 def score(changes='', name='s'):
     assert dlvr(f'sweep run s.yml --force_yml name={name} {changes}') == 0
     return result_of(read_results(read_sweep(f'sweeps/{name}')).cases['Ours'].of_seed(0))['mean']['psnr']
+
+
+def test_log_of_a_test_is_closed_so_that_windows_can_replace_its_folder():
+    score()
+    files = [getattr(each, 'baseFilename', '') for each in logging.getLogger('basicsr').handlers]
+    assert not any('test_s_Ours' in file for file in files)
 
 
 def as_earlier_release():
