@@ -48,7 +48,9 @@ def test_advice_on_a_missing_checkpoint_depends_on_the_run(opt, pipeline, tmp_pa
         ('demo/train_learned', 'tutorial'),
     ],
 )
-def test_recipe_without_its_data_points_to_the_preparation(pipeline, file, page):
+def test_recipe_without_its_data_points_to_the_preparation(pipeline, tmp_path, monkeypatch, file, page):
+    monkeypatch.chdir(tmp_path)  # the checkout may contain the data
+    monkeypatch.setenv('DLVR_ROOT', str(tmp_path))
     opt = read_options(REPOSITORY / f'options/{file}.yml')
     with pytest.raises(DataError, match=f'datasets.*current folder.*docs/{page}.md'):
         pipeline(opt, script='train' if 'train' in opt else 'test')
