@@ -87,7 +87,7 @@ class Comparison:
                     crops[method][f'{name}/{clip} y{top} x{left}'] = image
         return crops
 
-    def report(self, models: Sequence[Model]) -> None:
+    def report(self, models: Sequence[Model], *, with_pairs: bool = True) -> None:
         """Write all results to the output folder, and print the tables. The last model is rated against the others."""
         rows, crops = self.score(models), self.crops(models)
         files, text, names = {'scores.csv': csv_bytes(rows)}, score_table(rows), list(crops[TRUTH])
@@ -101,7 +101,7 @@ class Comparison:
             if all(map(np.array_equal, rated[blend].values(), rated[blend.removesuffix(BLENDED)].values())):
                 del rated[blend]
         make_folder(self.out)
-        is_rated = len(rated) > 1 and self.args.mode != 'tuning'
+        is_rated = with_pairs and len(rated) > 1 and self.args.mode != 'tuning'
         answers = rate(rated, models[-1].method, self.out / 'pairs') if is_rated else []
         files['ratings.csv'] = csv_bytes(answers)  # also without answers, to replace the ratings of other models
         write_outputs({self.out / name: content for name, content in files.items()}, sync=False)

@@ -49,9 +49,9 @@ def pretraining_of(name: str) -> Run:
     return RUNS[LAST_STAGES[FINE_TUNED[name][0] if name in FINE_TUNED else name]]
 
 
-def pack(name: str, weights: Mapping[str, Tensor]) -> bytes:
-    """Return a safetensors file with float16 weights and their architecture."""
-    run = pretraining_of(name)
+def pack(name: str, weights: Mapping[str, Tensor], run: Run | None = None) -> bytes:
+    """Return a safetensors file with float16 weights, and the architecture of ``run`` or else of the named model."""
+    run = run or pretraining_of(name)
     scale = SCALE if run.task == 'sr' else 1
     description = describe_network({'name': name, 'scale': scale, 'network_g': run.network}, 'net_g')
     return save(
@@ -68,6 +68,12 @@ def check_origin(result: Path, origin: object) -> None:
     write_atomic(record, digest)
 
 
+def run_module(*words: str | Path) -> None:
+    """Run a Python module with arguments, and exit if it fails."""
+    if code := subprocess.call([sys.executable, '-m', *map(str, words)]):
+        sys.exit(code)
+
+
 def fine_tune(name: str, device: str) -> Path:
     """Prepare the dataset and train, unless that is done. Return the last checkpoint."""
     os.environ['DLVR_ROOT'] = os.getcwd()
@@ -76,12 +82,8 @@ def fine_tune(name: str, device: str) -> Path:
     weights = bundled_file(start)
     check_origin(Path('experiments', name), [hash_file(weights), yaml.safe_load(options.read_bytes()), changes])
     changes += [f'name={name}', f'num_gpu={int(device == "cuda")}']
-    for words in (
-        ['dlvr_plugin.cli', 'data', 'prepare', *write_clips(DATA, pretraining_of(name))],
-        ['basicsr.train', '-opt', options, '--auto_resume', '--force_yml', *changes],
-    ):
-        if code := subprocess.call([sys.executable, '-m', *map(str, words)]):
-            sys.exit(code)
+    run_module('dlvr_plugin.cli', 'data', 'prepare', *write_clips(DATA, pretraining_of(name)))
+    run_module('basicsr.train', '-opt', options, '--auto_resume', '--force_yml', *changes)
     return Path('experiments', name, 'models/net_g_latest.pth')
 
 

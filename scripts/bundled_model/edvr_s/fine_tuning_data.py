@@ -58,3 +58,17 @@ def write_clips(data: Path, run: Run, count: int = 2000) -> list[str | Path]:
         The arguments of ``dlvr data prepare`` that convert the training clips to LMDB datasets.
     """
     return (_write_sr_clips if run.task == 'sr' else _write_deblur_clips)(data, run, count)
+
+
+def write_clean_clips(data: Path, run: Run, count: int = 2000) -> Path:
+    """Write seven-frame clips without added noise, cuts or blur, unless they exist. Return their folder.
+
+    A texture loss would copy those flaws. Seven frames allow EDVR to also restore the neighbors of the center frame.
+    """
+    if not (data / 'clean').exists():
+        windows = TrainingWindows(data, 'sr', 160, run.typical_speed)
+        with atomic_folder(data / 'clean') as partial:
+            for index in progress_bar(range(count), desc='Filming', unit='clip'):
+                frames = windows.sample_clean(np.random.default_rng([_SEED, index]), num_frame=7)
+                write_clip(partial / f'{index:04d}', frames[..., ::-1])
+    return data / 'clean'

@@ -7,7 +7,7 @@ import cv2
 import numpy as np
 import torch
 from torch import Tensor
-from virtual_camera import expose, render, sample_scene, true_flow
+from virtual_camera import Layer, expose, render, sample_scene, true_flow
 
 from dlvr_plugin.clips.images import decode_image
 from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
@@ -82,11 +82,21 @@ class TrainingWindows:
             lq, gt = lq[:, order], gt[:, order]
         return {'lq': downscale(lq) if self.task == 'sr' else lq, 'gt': gt, 'flow': motion}
 
-    def _film(self, rng: np.random.Generator) -> tuple[np.ndarray, ...]:
+    def sample_clean(self, rng: np.random.Generator, num_frame: int) -> np.ndarray:
+        """Return ground truth (T, size, size, 3) without the noise, cuts and blur that ``sample`` adds."""
+        if rng.random() < _REAL:
+            return self._crop_real(rng, num_frame)[1]
+        layers = self._sample_scene(rng)
+        return np.stack([render(layers, self.size, time - num_frame // 2) for time in range(num_frame)])
+
+    def _sample_scene(self, rng: np.random.Generator) -> list[Layer]:
         def pick_photo() -> np.ndarray:
             return self.photos[rng.choice(len(self.photos), p=self.chances)]
 
-        layers = sample_scene(pick_photo, self.size, self.typical_speed, rng)
+        return sample_scene(pick_photo, self.size, self.typical_speed, rng)
+
+    def _film(self, rng: np.random.Generator) -> tuple[np.ndarray, ...]:
+        layers = self._sample_scene(rng)
         shutter = rng.uniform(0.5, 1) if self.task == 'deblur' else rng.uniform(0, 0.5) * (rng.random() < _SOFT)
         inputs = np.stack([expose(layers, self.size, time, shutter) for time in _TIMES])
         truth = np.stack([render(layers, self.size, time) for time in _TIMES]) if self.task == 'deblur' else inputs
@@ -96,8 +106,9 @@ class TrainingWindows:
             inputs, truth = (np.rint(x).clip(0, 255).astype(np.uint8) for x in (inputs * gain + noise, truth * gain))
         return inputs, truth, true_flow(layers, self.size, _TIMES, SCALE)
 
-    def _crop_real(self, rng: np.random.Generator) -> tuple[np.ndarray, ...]:
-        pair, size, order = self.pairs[rng.integers(len(self.pairs))], self.size, rng.choice([1, -1])
-        start, top, left = rng.integers(np.array(pair[0].shape[:3]) - (NUM_FRAME, size, size) + 1)
-        crops = (each[start : start + NUM_FRAME, top : top + size, left : left + size][::order].copy() for each in pair)
-        return *crops, np.full((NUM_FRAME, size // SCALE, size // SCALE), np.nan, np.complex64)
+    def _crop_real(self, rng: np.random.Generator, num_frame: int = NUM_FRAME) -> tuple[np.ndarray, ...]:
+        pairs = [each for each in self.pairs if len(each[0]) >= num_frame]
+        pair, size, order = pairs[rng.integers(len(pairs))], self.size, rng.choice([1, -1])
+        start, top, left = rng.integers(np.array(pair[0].shape[:3]) - (num_frame, size, size) + 1)
+        crops = (each[start : start + num_frame, top : top + size, left : left + size][::order].copy() for each in pair)
+        return *crops, np.full((num_frame, size // SCALE, size // SCALE), np.nan, np.complex64)

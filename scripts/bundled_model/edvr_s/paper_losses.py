@@ -1,0 +1,141 @@
+"""Fine-tune edvr-s-pixel with the paper's losses through BasicSR's script, as paper_losses.yml defines.
+
+The command downloads the data, and writes the last generator to experiments/edvr_s/NAME.safetensors. The scores and
+contact sheets of its checkpoints, on crops of five DAVIS clips, go to results/benchmark/paper_losses/NAME. Run it again
+to resume. If the folder stages contains a part of the run, training continues from there.
+"""
+
+import argparse
+import sys
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import yaml
+from build_model import check_origin, pack, pretraining_of, run_module
+from fine_tuning_data import write_clean_clips
+from material import DATA, fetch_material
+from pretrain import HERE, OUTPUT
+from safetensors.torch import save
+from stages import halved, last_iteration, store_stage, unpack_stage
+
+from dlvr_plugin.basicsr_integration import apply_patches
+from dlvr_plugin.core.command import exit_code_of
+from dlvr_plugin.core.filesystem.files import make_folder
+from dlvr_plugin.core.filesystem.outputs import write_outputs
+from dlvr_plugin.core.filesystem.regular_files import hash_file
+from dlvr_plugin.weights.checkpoint import read_weights
+from dlvr_plugin.weights.model_zoo import bundled_file
+
+sys.path.append(str(Path(__file__).parents[2] / 'benchmarks' / 'quality'))
+from downloads import OTHER_SOURCES, fetch_listed
+from fine_tuning import Model
+from tasks import START, VALIDATION, ClipSet
+from whole_clips import TASK, parse_flags
+from whole_clips_edvr import WholeNetworks
+
+_START = 'edvr-s-pixel'
+_VALIDATION_CLIPS = ClipSet(DATA / 'DAVIS_val', (192, 256), rated=(1, 1))
+
+
+@dataclass(frozen=True, kw_only=True)
+class Experiment:
+    """An entry of paper_losses.yml."""
+
+    file: str  # in options/published
+    iterations: int
+    changes: Sequence[str] = ()  # arguments of --force_yml
+    data: str = 'clean'  # or DAVIS_train
+    t: str | None = None  # the experiment that has trained T
+    score_every: int = 0  # iterations; 0 means that only T is trained
+
+    @property
+    def option_file(self) -> Path:
+        """The absolute path of the option file."""
+        return HERE.parents[2] / 'options/published' / self.file
+
+    def overrides(self, name: str) -> list[str]:
+        """Return all arguments of ``--force_yml`` that affect the weights."""
+        return [
+            f'name={name}',
+            f'train:total_iter={self.iterations}',
+            f'datasets:train:dataroot_gt={(DATA / self.data).as_posix()}.lmdb',
+            f'datasets:train:dataroot_lq={(DATA / self.data).as_posix()}_BIx4.lmdb',
+            *([f'path:pretrain_network_t={result_of(self.t).as_posix()}', 'train:init_t_iters=0'] if self.t else []),
+            *self.changes,
+        ]
+
+
+EXPERIMENTS = {
+    name: Experiment(**each) for name, each in yaml.safe_load((HERE / 'paper_losses.yml').read_bytes()).items()
+}
+
+
+def result_of(name: str) -> Path:
+    """Return the file with the trained network of an experiment."""
+    return OUTPUT / f'{name}.safetensors'
+
+
+def prepare_data(name: str, host: str) -> None:
+    """Write the validation clips, and the LMDB datasets of the training data ``name``, unless they exist."""
+    davis = yaml.safe_load(OTHER_SOURCES.read_bytes())['sources']
+    fetch_listed(davis, DATA, host, [_VALIDATION_CLIPS.source, DATA / name])
+    if name == 'clean':
+        fetch_material(host)
+        write_clean_clips(DATA, pretraining_of(_START))
+    run_module('dlvr_plugin.cli', 'data', 'prepare', DATA / name, DATA / f'{name}.lmdb', '--degradation', 'BI')
+
+
+def train(name: str, args: argparse.Namespace) -> None:
+    """Finish an experiment and the one that trains its T, and write the trained network."""
+    experiment, folder = EXPERIMENTS[name], Path('experiments', name)
+    if experiment.t:
+        train(experiment.t, args)
+    options, overrides = yaml.safe_load(experiment.option_file.read_bytes()), experiment.overrides(name)
+    check_origin(folder, [hash_file(bundled_file(_START)), options, overrides])
+    if (stage := HERE / 'stages' / f'{name}.pth').exists():
+        unpack_stage(stage, folder)
+    if last_iteration(folder) < experiment.iterations:
+        prepare_data(experiment.data, args.mirror)
+        overrides.append(f'num_gpu={int(args.device == "cuda")}')
+        if args.lpips_weights and 'val=~' not in overrides and 'lpips' in options['val']['metrics']:
+            overrides.append(f'val:metrics:lpips:weights={args.lpips_weights}')
+        run_module('basicsr.train', '-opt', experiment.option_file, '--auto_resume', '--force_yml', *overrides)
+    if experiment.score_every:
+        content = pack(name, read_weights(folder / f'models/net_g_{experiment.iterations}.pth'), pretraining_of(_START))
+    else:
+        content = save(halved(read_weights(folder / f'models/net_t_{experiment.iterations}.pth')))
+    make_folder(OUTPUT)
+    write_outputs({result_of(name): content})
+    print(f'Wrote {result_of(name)}.')
+
+
+def score(name: str, args: argparse.Namespace) -> None:
+    """Score the checkpoints of an experiment that exist, beside the starting model."""
+    if not (step := EXPERIMENTS[name].score_every):
+        return
+    folder = Path('experiments', name)
+    files = {each: folder / f'models/net_g_{each}.pth' for each in range(step, last_iteration(folder) + 1, step)}
+    models = [Model(f'{name} {iteration}', file) for iteration, file in files.items() if file.exists()]
+    task = replace(TASK, name='paper_losses', cached=None, sets={VALIDATION: _VALIDATION_CLIPS})
+    comparison = WholeNetworks(task, argparse.Namespace(**{**vars(args), 'mode': name}))
+    comparison.report([Model(START, bundled_file(_START)), *models], with_pairs=False)
+
+
+def run(args: argparse.Namespace) -> None:
+    """Train or store each named experiment, and score it."""
+    apply_patches()
+    for name in args.names:
+        if args.store:
+            store_stage(Path('experiments', name), HERE / 'stages' / f'{name}.pth')
+        else:
+            train(name, args)
+        score(name, args)
+
+
+if __name__ == '__main__':
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument('names', nargs='+', choices=EXPERIMENTS, metavar='NAME', help=', '.join(EXPERIMENTS))
+    text = 'do not train, but write the newest checkpoint to the folder stages, to continue on another machine'
+    parser.add_argument('--store', action='store_true', help=text)
+    sys.exit(exit_code_of(lambda: run(parse_flags(parser))))
