@@ -9,6 +9,7 @@ import numpy as np
 
 from dlvr_plugin.clips.images import line_up
 from dlvr_plugin.evaluation.validation_frames import RestoredFrame
+from dlvr_plugin.metrics.frames import in_color
 
 
 @dataclass
@@ -26,10 +27,10 @@ class ClipPictures:
         """Add a restored frame to the side-by-side comparison image and the temporal profile of its clip."""
         if self.clips != 'all' and frame.clip not in [str(clip) for clip in self.clips]:
             return
-        sides = [_in_color(image) for image in (frame.result, frame.truth) if image is not None]
+        sides = [in_color(image) for image in (frame.result, frame.truth) if image is not None]
         if frame.index == frame.num_frames // 2:
             height, width = frame.result.shape[:2]
-            lq = cv2.resize(_in_color(frame.lq), (width, height), interpolation=cv2.INTER_NEAREST)
+            lq = cv2.resize(in_color(frame.lq), (width, height), interpolation=cv2.INTER_NEAREST)
             self.frames[frame.clip] = line_up([lq, *sides])
         self.rows.setdefault(frame.clip, {})[frame.index] = np.stack([image[len(image) // 2] for image in sides])
 
@@ -51,10 +52,6 @@ class ClipPictures:
             by_time = np.stack([rows[index] for index in sorted(rows)])  # (T, sides, w, 3)
             picture = line_up([np.repeat(by_time[:, side], 4, axis=0) for side in range(by_time.shape[1])])
             tb_logger.add_image(f'profiles/{self.set_name}/{clip}', _to_rgb(picture), step, dataformats='HWC')
-
-
-def _in_color(image: np.ndarray) -> np.ndarray:
-    return cv2.cvtColor(image, cv2.COLOR_GRAY2BGR) if image.ndim == 2 else image
 
 
 def _to_rgb(image: np.ndarray) -> np.ndarray:

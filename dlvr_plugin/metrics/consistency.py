@@ -11,7 +11,7 @@ import torch
 from torch import Tensor
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.metrics.frames import Frame, check_images, check_size
+from dlvr_plugin.metrics.frames import Frame, check_images, check_size, in_color
 from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, register
 from dlvr_plugin.ops.resize import bicubic_downsample, round_to_eight_bits
 
@@ -61,7 +61,7 @@ def scale_between(small: tuple[int, ...], large: tuple[int, ...]) -> int | None:
 
 
 def _to_frame(image: np.ndarray) -> Tensor:
-    return torch.from_numpy(image).permute(2, 0, 1).float()  # (h, w, 3) -> (3, h, w)
+    return torch.from_numpy(in_color(image)).permute(2, 0, 1).float()  # (h, w, 3) -> (3, h, w)
 
 
 def _measure(restored: Frame, lq: Frame, context: MetricContext) -> float:

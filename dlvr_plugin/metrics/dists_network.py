@@ -13,7 +13,7 @@ from torchvision.transforms.functional import resize
 from dlvr_plugin.core.choices import DistsSize
 from dlvr_plugin.core.errors import DataError
 from dlvr_plugin.core.random_state import seeded_on_cpu
-from dlvr_plugin.metrics.frames import check_size
+from dlvr_plugin.metrics.frames import check_size, in_color
 from dlvr_plugin.metrics.weights import WeightsSpec
 from dlvr_plugin.weights.checkpoint import read_hashed_checkpoint
 from dlvr_plugin.weights.pretrained import (
@@ -147,7 +147,7 @@ class DistsDistance:
             InvalidValueError: If the image is too small.
         """
         check_size(image, _MIN_SIDE, 'DISTS')
-        rgb = torch.from_numpy(np.ascontiguousarray(image[..., ::-1])).permute(2, 0, 1)  # (h, w, 3) -> (3, h, w)
+        rgb = torch.from_numpy(np.ascontiguousarray(in_color(image)[..., ::-1])).permute(2, 0, 1)  # (3, h, w)
         if size == 'shorter-256' and min(image.shape[:2]) > _SHORTER_SIDE:
             rgb = resize(rgb, [_SHORTER_SIDE], antialias=True)
         return self.model(rgb[None].to(self.device).float() / 255)

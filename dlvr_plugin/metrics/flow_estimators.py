@@ -11,7 +11,7 @@ from torch import Tensor, nn
 from torchvision.models.optical_flow import Raft_Large_Weights, raft_large
 
 from dlvr_plugin.core.random_state import seeded_on_cpu
-from dlvr_plugin.metrics.frames import check_size, to_grey
+from dlvr_plugin.metrics.frames import check_size, in_color, to_grey
 from dlvr_plugin.metrics.weights import WeightsSpec
 from dlvr_plugin.weights.pretrained import load_weights, missing_published, read_file_or_published
 
@@ -76,7 +76,7 @@ class RaftFlow:
 
     def _prepare(self, image: np.ndarray) -> Tensor:
         """Convert an image (h, w, 3) to (1, 3, H, W), RGB in [-1, 1], padded evenly to a multiple of the stride."""
-        rgb = torch.from_numpy(np.ascontiguousarray(image[..., ::-1])).to(self.device)
+        rgb = torch.from_numpy(np.ascontiguousarray(in_color(image)[..., ::-1])).to(self.device)
         frame = rgb.permute(2, 0, 1)[None].float() / 127.5 - 1
         down, across = (self._missing(side) for side in image.shape[:2])
         return F.pad(frame, (across // 2, across - across // 2, down // 2, down - down // 2), mode='replicate')

@@ -55,14 +55,18 @@ class Frame:
 
 
 def check_images(img: np.ndarray, img2: np.ndarray) -> None:
-    """Check that both images are uint8 arrays (h, w, 3) of the same size.
+    """Check that both images are uint8 arrays of the same shape: BGR (h, w, 3), or gray (h, w) or (h, w, 1).
 
     Raises:
         InvalidValueError: If a dtype or shape is wrong, or the sizes differ.
     """
     for image in (img, img2):
-        if image.dtype != np.uint8 or image.ndim != 3 or image.shape[2] != 3:
-            raise InvalidValueError(f'Images must be uint8 with shape (h, w, 3), got {image.dtype} {image.shape}.')
+        if image.dtype != np.uint8 or image.ndim < 2 or image.shape[2:] not in ((), (1,), (3,)):
+            raise InvalidValueError(
+                f'Images must be uint8 with shape (h, w, 3) or (h, w), got {image.dtype} {image.shape}.'
+            )
+    if img.shape[2:] != img2.shape[2:]:
+        raise InvalidValueError(f'The images have different channels: got the shapes {img.shape} and {img2.shape}.')
     if img.shape != img2.shape:
         raise InvalidValueError(f'The images have different sizes: {img.shape[:2]} and {img2.shape[:2]} (h, w).')
 
@@ -105,5 +109,15 @@ def crop_slices(size: tuple[int, ...], crop: Crop, crop_border: int) -> tuple[sl
 
 
 def to_grey(image: np.ndarray) -> np.ndarray:
-    """Convert a BGR image (h, w, 3) to a uint8 grayscale image (h, w)."""
-    return cv2.cvtColor(image, cv2.COLOR_BGR2GRAY)
+    """Convert a BGR image (h, w, 3) or a gray image to a uint8 grayscale image (h, w)."""
+    return image.reshape(image.shape[:2]) if is_grey(image) else cv2.cvtColor(image, cv2.COLOR_BGR2GRAY)
+
+
+def is_grey(image: np.ndarray) -> bool:
+    """Return True if an image has the shape (h, w) or (h, w, 1)."""
+    return image.shape[2:] in ((), (1,))
+
+
+def in_color(image: np.ndarray) -> np.ndarray:
+    """Return a BGR image (h, w, 3). A gray image gets three equal channels."""
+    return cv2.cvtColor(image, cv2.COLOR_GRAY2BGR) if is_grey(image) else image

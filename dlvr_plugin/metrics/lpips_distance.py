@@ -7,7 +7,7 @@ import torch
 from torch import Tensor
 
 from dlvr_plugin.core.choices import LpipsNet
-from dlvr_plugin.metrics.frames import check_size
+from dlvr_plugin.metrics.frames import check_size, in_color
 from dlvr_plugin.metrics.weights import WeightsSpec
 from dlvr_plugin.weights.lpips_network import load_lpips_network, missing_lpips_weights
 
@@ -56,7 +56,7 @@ class LpipsDistance:
         from lpips import normalize_tensor  # absent from a partial installation
 
         check_size(image, _MIN_SIDE, 'LPIPS')
-        rgb = torch.from_numpy(np.ascontiguousarray(image[..., ::-1])).to(self.device)
+        rgb = torch.from_numpy(np.ascontiguousarray(in_color(image)[..., ::-1])).to(self.device)
         # (h, w, 3), 0 to 255 -> (1, 3, h, w), -1 to 1
         frame = rgb.permute(2, 0, 1).unsqueeze(0).float() / 127.5 - 1
         layers = self.model.net(self.model.scaling_layer(frame))

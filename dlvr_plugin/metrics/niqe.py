@@ -7,7 +7,7 @@ from typing import Any, Literal
 import numpy as np
 
 from dlvr_plugin.core.basicsr_api import from_basicsr
-from dlvr_plugin.metrics.frames import Frame, check_images
+from dlvr_plugin.metrics.frames import Frame, check_images, is_grey
 from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, NoValueError, register
 
 calculate_niqe = from_basicsr('metrics', 'calculate_niqe')
@@ -42,7 +42,7 @@ def niqe(img: np.ndarray, *, crop_border: int = 8, convert_to: Literal['y', 'gra
     with warnings.catch_warnings():
         warnings.simplefilter('ignore', RuntimeWarning)  # flat blocks have NaN statistics, which BasicSR excludes
         try:
-            return float(calculate_niqe(img, crop_border, convert_to=convert_to))
+            return float(calculate_niqe(img, crop_border, convert_to='y' if is_grey(img) else convert_to))
         except np.linalg.LinAlgError as error:
             raise NoValueError(
                 f'NIQE is undefined because the frame is flat: fewer than two {_BLOCK}x{_BLOCK} blocks have texture.'

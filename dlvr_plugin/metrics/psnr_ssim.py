@@ -12,7 +12,7 @@ from torch import Tensor
 
 from dlvr_plugin.core.choices import ColorSpace
 from dlvr_plugin.core.declarations import NOT_NEGATIVE
-from dlvr_plugin.metrics.frames import Frame, check_images
+from dlvr_plugin.metrics.frames import Frame, check_images, is_grey
 from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, TooSmallError, for_basicsr, register
 
 _Y_FROM_BGR = np.array([[24.966, 128.553, 65.481]]) / 255  # ITU-R BT.601, as MATLAB's rgb2ycbcr
@@ -113,7 +113,9 @@ def _check_border(height: int, width: int, crop_border: int, at_least: int) -> N
 
 
 def _to_y(image: np.ndarray) -> np.ndarray:
-    """Convert an image (h, w, 3), BGR, uint8, to float32 luma (h, w)."""
+    """Convert an image (h, w, 3), BGR, uint8, to float32 luma (h, w). As in BasicSR, gray counts as luma."""
+    if is_grey(image):
+        return image.astype(np.float32)
     return cv2.transform(image.astype(np.float32), _Y_FROM_BGR) + np.float32(_Y_OFFSET)
 
 
@@ -151,7 +153,7 @@ def _prepare_batch(frames: Tensor, crop_border: int, color_space: ColorSpace, at
     height, width = frames.shape[-2:]
     _check_border(height, width, crop_border, at_least)
     inside = frames[..., crop_border : height - crop_border, crop_border : width - crop_border].double()
-    if color_space == 'rgb':
+    if color_space == 'rgb' or frames.shape[1] == 1:
         return inside
     weights = torch.from_numpy(_Y_FROM_BGR[0]).to(frames.device)
     return (inside * weights[:, None, None]).sum(dim=1, keepdim=True) + _Y_OFFSET
@@ -206,8 +208,8 @@ def _measure(
 
 
 def _to_batch(frame: Frame, device: torch.device) -> Tensor:
-    # (h, w, 3) -> (1, 3, h, w)
-    return frame.once((_to_batch, device), lambda: torch.from_numpy(frame.image).to(device).permute(2, 0, 1)[None])
+    image = np.atleast_3d(frame.image)  # (h, w, C) -> (1, C, h, w)
+    return frame.once((_to_batch, device), lambda: torch.from_numpy(image).to(device).permute(2, 0, 1)[None])
 
 
 _PSNR: dict[str, Any] = {

@@ -11,7 +11,7 @@ from pathlib import Path
 import numpy as np
 
 from dlvr_plugin.core.errors import DataError, InvalidValueError
-from dlvr_plugin.metrics.frames import check_size
+from dlvr_plugin.metrics.frames import check_size, in_color
 from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, for_basicsr, register
 
 _MIN_SIDE = 17  # pixels; libvmaf fails on smaller frames
@@ -75,7 +75,7 @@ def _write_raw(path: Path, frames: Iterable[np.ndarray]) -> tuple[int, tuple[int
                     f'VMAF requires a constant frame size (h, w), got {size} and {frame.shape[:2]}.'
                 )
             count, size = count + 1, frame.shape[:2]
-            file.write(np.ascontiguousarray(frame).tobytes())
+            file.write(np.ascontiguousarray(in_color(frame)).tobytes())
     return count, size
 
 

@@ -11,7 +11,7 @@ from dlvr_plugin.core.choices import Crop, WarpingFlow, WarpingFrames, WarpingMa
 from dlvr_plugin.core.declarations import NOT_NEGATIVE
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.metrics.flow_estimators import RAFT_WEIGHTS, dis_flow
-from dlvr_plugin.metrics.frames import Frame, check_images, crop_slices
+from dlvr_plugin.metrics.frames import Frame, check_images, crop_slices, in_color
 from dlvr_plugin.metrics.spec import MetricContext, MetricSpec, NoValueError, for_basicsr, register
 from dlvr_plugin.ops.flow import warp
 
@@ -108,8 +108,8 @@ def error_along(
     counted = visible[inside]
     if not counted.any():
         raise NoValueError('The warping error is undefined: no pixel of the previous frame is visible in this frame.')
-    warped = _sample(img, flow)[inside]
-    difference = (warped - previous_img[inside])[counted] / 255
+    warped = _sample(in_color(img), flow)[inside]
+    difference = (warped - in_color(previous_img)[inside])[counted] / 255
     return float(_SCALE * np.square(difference).mean())
 
 
