@@ -8,6 +8,7 @@ from torch import Tensor, nn
 from dlvr_plugin.core.declarations import Range, check_arguments
 from dlvr_plugin.core.errors import InvalidValueError
 from dlvr_plugin.core.versions import autocast_disabled
+from dlvr_plugin.losses.target_windows import target_of
 from dlvr_plugin.method._runtime.scalar_loss import as_scalar_loss
 from dlvr_plugin.method._tensors.inputs import MIN_SIZE, as_clips, check_order
 from dlvr_plugin.method.paper.huber import Weight
@@ -33,6 +34,8 @@ class AntialiasingLoss(nn.Module):
         InvalidTypeError: If an argument has the wrong type.
     """
 
+    accepts_windows = True
+
     def __init__(
         self,
         *,
@@ -53,7 +56,8 @@ class AntialiasingLoss(nn.Module):
 
         Args:
             output: Restored images (B, C, H, W) or clips (B, T, C, H, W) in [0, 1], of at least 17x17 pixels.
-            gt: Ground truth of the same shape. It gets no gradient.
+            gt: Ground truth of the same shape, or a window (B, T, C, H, W) for each restored frame, of which only the
+                center frame is used. It gets no gradient.
 
         Returns:
             The loss as a scalar tensor, which also unpacks as BasicSR's pair of a perceptual loss and a style loss.
@@ -62,6 +66,7 @@ class AntialiasingLoss(nn.Module):
             InvalidValueError: If the arguments are swapped, or their shapes differ or are not supported.
         """
         check_order('AntialiasingLoss', output, gt)
+        gt = target_of('AntialiasingLoss', output, gt)
         if output.shape != gt.shape or gt.dim() not in (4, 5) or min(gt.shape[-2:]) < MIN_SIZE:
             raise InvalidValueError(
                 f'AntialiasingLoss got the shapes {tuple(output.shape)} and {tuple(gt.shape)}. Pass images '

@@ -57,6 +57,8 @@ class FrozenMatchingLoss(nn.Module):
         """Return the content loss, and the relation loss if it is requested and ``gt`` has enough frames."""
         check_order(name := type(self).__name__, output, gt)
         radius = self.matching.radius if gt.dim() == 5 and gt.shape[1] > 2 * self.matching.radius else 0
+        if output.dim() == 5 and output.shape[1] == 1:
+            output = output[:, 0]
         if is_window_of(output, gt):
             output, gt = output.unsqueeze(1), around_center(name, gt, radius)
         elif output.dim() != gt.dim() or gt.dim() not in (4, 5):
@@ -66,6 +68,11 @@ class FrozenMatchingLoss(nn.Module):
             )
         elif gt.dim() == 4:  # (B, C, H, W) -> (B, 1, C, H, W)
             output, gt = output.unsqueeze(1), gt.unsqueeze(1)
+        if gt.shape[2] not in (1, output.shape[2]):
+            raise InvalidValueError(
+                f'{name} got the shapes {tuple(output.shape)} and {tuple(gt.shape)}, whose channels differ. Pass '
+                'ground truth with the channels of the output.'
+            )
         if radius and not with_relation:  # T does not need to run on the neighbors
             output = output[:, radius:-radius] if output.shape[1] == gt.shape[1] else output
             gt, radius = gt[:, radius:-radius], 0

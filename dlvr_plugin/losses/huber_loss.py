@@ -5,7 +5,8 @@ from typing import Any
 from torch import Tensor, nn
 
 from dlvr_plugin.core.declarations import check_arguments
-from dlvr_plugin.losses.target_windows import around_center, is_window_of
+from dlvr_plugin.core.errors import InvalidValueError
+from dlvr_plugin.losses.target_windows import target_of
 from dlvr_plugin.method.paper.huber import Delta, Reduction, Weight, huber_loss
 
 
@@ -35,7 +36,7 @@ class HuberLoss(nn.Module):
         """Compute the weighted Huber loss.
 
         Args:
-            pred: Restored frames (B, C, H, W) or clips (B, T, C, H, W).
+            pred: Restored frames (B, C, H, W) or clips (B, T, C, H, W). With T = 1, a clip counts as one frame.
             target: Ground truth of the same shape, or a window (B, T, C, H, W) for each restored frame. Only the
                 center frame of a window is used.
             weight: Optional elementwise weights, see ``huber_loss``.
@@ -45,8 +46,23 @@ class HuberLoss(nn.Module):
             A scalar tensor, or a tensor with the shape of ``pred`` if ``reduction`` is 'none'.
 
         Raises:
-            InvalidValueError: If a window has an even number of frames.
+            InvalidValueError: If a window has an even number of frames, or the shapes differ in another way. Only a
+                constant, a gray target, or one target for the whole batch is broadcast.
         """
-        if is_window_of(pred, target):
-            target = around_center('HuberLoss', target)[:, 0]
+        target = target_of('HuberLoss', pred, target)
+        if not _is_unambiguous(pred, target):
+            raise InvalidValueError(
+                f'HuberLoss got the shapes {tuple(pred.shape)} and {tuple(target.shape)}, and would compare the wrong '
+                'values. Pass ground truth with the frames, channels and size of the output.'
+            )
         return self.loss_weight * huber_loss(pred, target, weight, delta=self.delta, reduction=self.reduction)
+
+
+def _is_unambiguous(pred: Tensor, target: Tensor) -> bool:
+    if target.numel() == 1 or (pred.dim() <= 4 and target.shape == pred.shape[1:]):
+        return True
+    if pred.shape == (1, *target.shape) or target.shape == (1, *pred.shape):
+        return True
+    shared = (0, pred.dim() - 3)  # the batch and the channels
+    sides = enumerate(zip(pred.shape, target.shape, strict=False))
+    return pred.dim() == target.dim() and all(a == b or (b == 1 and dim in shared) for dim, (a, b) in sides)

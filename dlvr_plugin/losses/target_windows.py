@@ -1,4 +1,4 @@
-"""Lets a loss compare one restored frame (B, C, H, W) with a ground-truth window (B, T, C, H, W)."""
+"""Lets a loss compare one restored frame with a ground-truth window (B, T, C, H, W), without broadcasting."""
 
 from torch import Tensor
 
@@ -6,8 +6,23 @@ from dlvr_plugin.core.errors import InvalidValueError
 
 
 def is_window_of(output: Tensor, gt: Tensor) -> bool:
-    """Return True if ``gt`` has a window for each frame in ``output``."""
-    return (output.dim(), gt.dim()) == (4, 5) and len(output) == len(gt)
+    """Return True if ``gt`` has a window for each frame in ``output``, which is (B, C, H, W) or (B, 1, C, H, W)."""
+    is_one_frame = output.dim() == 4 or (output.dim() == 5 and output.shape[1] == 1)
+    return is_one_frame and gt.dim() == 5 and len(output) == len(gt)
+
+
+def target_of(name: str, output: Tensor, gt: Tensor) -> Tensor:
+    """Return the ground truth of exactly the restored frames. ``name`` identifies the loss in the error.
+
+    This is the center of a window. One restored frame may have a time axis. Other shapes are returned as they are.
+
+    Raises:
+        InvalidValueError: If a window has an even number of frames.
+    """
+    if is_window_of(output, gt):
+        center = around_center(name, gt)
+        return center if output.dim() == 5 else center[:, 0]
+    return gt.unsqueeze(1) if gt.dim() == 4 and is_window_of(output, gt.unsqueeze(1)) and output.dim() == 5 else gt
 
 
 def around_center(name: str, window: Tensor, radius: int = 0) -> Tensor:

@@ -1,3 +1,5 @@
+import re
+
 import pytest
 import torch
 import torch.nn.functional as F
@@ -55,3 +57,28 @@ def test_elementwise_weights_follow_basicsr_convention():
 def test_invalid_options_are_rejected(options, error, message):
     with pytest.raises(error, match=message):
         HuberLoss(**options)
+
+
+@pytest.mark.parametrize('frames', [(), (1,), (5,)])
+def test_restored_frame_with_a_time_axis_is_compared_with_its_center_frame(frames):
+    gt = torch.rand(2, *frames, 3, 8, 8)
+    output = (gt[:, frames[0] // 2] if frames else gt)[:, None] + 0.005
+    values = HuberLoss(reduction='none')(output, gt)
+    assert values.shape == output.shape
+    assert torch.allclose(values, torch.tensor(0.5 * 0.005**2), rtol=1e-3)
+
+
+@pytest.mark.parametrize(
+    ('output', 'gt'),
+    [((1, 1, 8, 8), (1, 3, 8, 8)), ((1, 5, 3, 8, 8), (1, 3, 8, 8)), ((2, 5, 3, 8, 8), (2, 1, 3, 8, 8))],
+)
+def test_shapes_that_would_compare_the_wrong_values_are_rejected(output, gt):
+    with pytest.raises(ValueError, match=re.escape(str(gt))):
+        HuberLoss()(torch.rand(output), torch.rand(gt))
+
+
+@pytest.mark.filterwarnings('ignore:Using a target size')
+@pytest.mark.parametrize('shape', [(), (3, 8, 8), (1, 3, 8, 8), (2, 1, 8, 8)])
+def test_constant_gray_and_shared_targets_are_broadcast(shape):
+    output, gt = torch.rand(2, 3, 8, 8), torch.rand(shape)
+    assert HuberLoss()(output, gt) == HuberLoss()(output, gt.expand_as(output))

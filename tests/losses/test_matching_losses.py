@@ -4,7 +4,14 @@ from basicsr.losses import build_loss
 from basicsr.models import build_model
 
 from dlvr_plugin.core.errors import InvalidValueError
-from dlvr_plugin.losses import HuberLoss, RelationMatchingLoss, content_matching, relation_matching, shift_at_random
+from dlvr_plugin.losses import (
+    ContentMatchingLoss,
+    HuberLoss,
+    RelationMatchingLoss,
+    content_matching,
+    relation_matching,
+    shift_at_random,
+)
 from tests.helpers import REPOSITORY, read_options
 from tests.losses.equation_six import terms
 
@@ -73,3 +80,9 @@ def test_relation_gradient_is_at_most_delta_times_the_content_gradient(delta):
     ratio = (relation / content).abs()
     assert ratio.max().item() == pytest.approx(delta)
     assert (ratio <= delta * error.abs().clamp(delta, 1) * (1 + 1e-6)).all()
+
+
+@pytest.mark.parametrize('kind', [ContentMatchingLoss, RelationMatchingLoss])
+def test_restored_frame_may_have_a_time_axis(kind):
+    output, window, loss = torch.rand(1, 3, 32, 32), torch.rand(1, 5, 3, 32, 32), kind()
+    assert loss(output[:, None], window) == loss(output, window)
