@@ -14,8 +14,10 @@ import mmap
 import struct
 import sys
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from pathlib import Path
 from tokenize import TokenError
+from typing import Any
 from weakref import WeakValueDictionary
 
 import lmdb
@@ -38,6 +40,40 @@ _MAGIC = b'\x93NUMPY\x01\x00'
 _LENGTH_END = len(_MAGIC) + 2  # the magic string is followed by the length of the rest of the header
 
 
+_Identity = tuple[str, int, int]
+_environments: WeakValueDictionary[_Identity, lmdb.Environment] = WeakValueDictionary()
+
+
+def _identity_of(root: str | Path) -> _Identity:
+    """Return a key that differs if the dataset is replaced on disk. Raise OSError if it is missing."""
+    state = Path(root, 'data.mdb').stat()
+    return str(Path(root).resolve()), state.st_dev, state.st_ino
+
+
+def open_environment(root: str | Path, **options: Any) -> lmdb.Environment:
+    """Return the read-only environment that all readers of a dataset share, also in forked workers.
+
+    The lmdb library opens a dataset only once per process. The environment closes with its last reference.
+
+    Args:
+        root: The folder of the dataset.
+        **options: Arguments of ``lmdb.open``. They apply only if the dataset is not open yet.
+
+    Raises:
+        lmdb.Error: If the dataset cannot be opened.
+    """
+    try:
+        identity = _identity_of(root)
+    except OSError as error:
+        raise lmdb.Error(f'{root}: {error.strerror}') from error
+    with suppress(KeyError, lmdb.Error):
+        (environment := _environments[identity]).info()  # fails if a reader has closed it
+        return environment
+    options = {'readonly': True, 'lock': False, 'readahead': False, **options}
+    environment = _environments[identity] = lmdb.Environment(str(root), **options)
+    return environment
+
+
 def find_lmdb_problem(root: str | Path) -> str | None:
     """Return a message that explains why an LMDB cannot be read, or None if it is readable.
 
@@ -48,12 +84,11 @@ def find_lmdb_problem(root: str | Path) -> str | None:
         return f'{file} is missing.'
     try:
         check_regular(file)  # the lmdb library opens the file by name
-        with lmdb.open(str(root), readonly=True, lock=False) as env:
-            return find_cut(env, file)
+        return find_cut(open_environment(root), file)
     except DataError as error:
         return str(error)
     except lmdb.Error as error:
-        if 'already open' in str(error):  # another reader in this process has already checked and opened it
+        if 'already open' in str(error):  # the user's own code has opened it
             return None
         return f'{file} cannot be read: {error}.'
 
@@ -71,7 +106,7 @@ class LmdbFile:
         self.root = root
         check_regular(root / 'data.mdb')
         try:
-            self._env = lmdb.open(str(root), readonly=True, lock=False, readahead=False)
+            self._env = open_environment(root)
         except lmdb.Error as error:
             raise DataError(f'{root} cannot be opened as an LMDB: {error}.') from error
         file = root / 'data.mdb'
@@ -97,23 +132,22 @@ class LmdbFile:
         return found
 
 
-_open_files: WeakValueDictionary[tuple[str, int, int], LmdbFile] = WeakValueDictionary()
+_open_files: WeakValueDictionary[_Identity, LmdbFile] = WeakValueDictionary()
 
 
 def open_lmdb(root: Path) -> LmdbFile:
     """Return a cached reader for an LMDB dataset, opening the dataset if necessary.
 
-    Readers are shared because an LMDB can be opened only once per process. If the file has been replaced on disk, a new
-    reader is opened, and existing readers continue to use the old file.
+    Readers are shared because they index all records. If the file has been replaced on disk, a new reader is opened,
+    and existing readers continue to use the old file.
 
     Raises:
         DataError: The LMDB is missing, corrupt or truncated.
     """
     try:
-        state = (root / 'data.mdb').stat()
+        key = _identity_of(root)
     except OSError as error:
         raise DataError(f'{root} cannot be opened as an LMDB: {error.strerror}.') from error
-    key = (str(root.resolve()), state.st_dev, state.st_ino)
     opened = _open_files.get(key)
     if opened is None:
         opened = _open_files[key] = LmdbFile(root)

@@ -62,7 +62,8 @@ def build_paired(build: Callable[[Mapping[str, Any]], Any], options: Mapping[str
         paths = [f'{key} ({value})' for key, value in options.items() if value and key.startswith(_PATH_KEYS)]
         raise DataError(f'The dataset {options.get("name")} is empty. Check {" and ".join(paths) or "its options"}.')
     if any(each.__name__ == 'VideoTestDataset' for each in type(dataset).__mro__):
-        _check_partners(getattr(dataset, 'data_info', {}))
+        _check_partners(info := getattr(dataset, 'data_info', {}))
+        _check_clip_names(info)
     return dataset
 
 
@@ -93,6 +94,17 @@ def _check_partners(info: Mapping[str, Any]) -> None:
             raise DataError(
                 f'{lq} would be compared with {gt}, because BasicSR pairs clips by position. Give both folders the '
                 'same clips with the same names, or list the clips in a meta_info_file.'
+            )
+
+
+def _check_clip_names(info: Mapping[str, Any]) -> None:
+    """Reject listed clips such as a/000 and b/000. BasicSR names both 000, and reads the second one in their place."""
+    first_paths: dict[str, Any] = {}
+    for clip, index, path in zip(*(info.get(key, ()) for key in ('folder', 'idx', 'lq_path')), strict=False):
+        if str(index).startswith('0/') and first_paths.setdefault(clip, path) != path:
+            raise DataError(
+                f'The clips of {first_paths[clip]} and {path} both get the name {clip}, so BasicSR would confuse them. '
+                'Use type: ClipTestDataset, which supports nested folders.'
             )
 
 
@@ -143,11 +155,6 @@ def _check_reds(options: Mapping[str, Any]) -> None:
                 f'gt_size must be at most {min(size)}, got {gt_size}. The frames of clip {clip} are only '
                 f'{size[0]}x{size[1]} pixels (h x w).'
             )
-    roots = [Path(root).resolve() for name in ('gt', 'lq', 'flow') if (root := options.get(f'dataroot_{name}'))]
-    if options['io_backend']['type'] == 'lmdb' and len(set(roots)) < len(roots):
-        raise InvalidValueError(
-            f'dataroot_gt and dataroot_lq must be different LMDBs, because {kind} cannot open the same LMDB twice.'
-        )
 
 
 def _check_vimeo(options: Mapping[str, Any]) -> None:

@@ -1,16 +1,20 @@
 """Wraps ``LmdbBackend``, ``imfrombytes`` and the REDS datasets' crop, so that they read raw (uncompressed) records.
 
 Only the cropped region of a raw frame is copied, and the samples are identical to samples read from PNG records.
+``LmdbBackend`` also shares each LMDB environment with the plugin's readers.
 """
 
 import functools
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+import lmdb
 import numpy as np
 
 from dlvr_plugin.basicsr_integration.patch import replace_everywhere
-from dlvr_plugin.clips.lmdb_records import RawRecord, RecordMap, is_raw, prefetch
+from dlvr_plugin.clips.lmdb_records import RawRecord, RecordMap, is_raw, open_environment, prefetch
 from dlvr_plugin.core.basicsr_api import from_basicsr, hash_source, is_missing
 from dlvr_plugin.core.errors import DataError
 
@@ -30,13 +34,30 @@ def install() -> None:
         _convert_after_cropping()
 
 
+@contextmanager
+def _sharing_environments() -> Iterator[None]:
+    """Make ``lmdb.open`` return the environment that the other readers of this process use."""
+    original = lmdb.open
+
+    def open_shared(path: Any, *args: Any, **options: Any) -> Any:
+        is_reader = not args and options.get('readonly') and options.get('subdir', True)
+        return open_environment(path, **options) if is_reader else original(path, *args, **options)
+
+    lmdb.open = open_shared  # type: ignore[assignment, misc]
+    try:
+        yield
+    finally:
+        lmdb.open = original  # type: ignore[misc]
+
+
 def _map_lmdb_records() -> None:
     original_init, original_get = LmdbBackend.__init__, LmdbBackend.get
     is_stock = hash_source(original_get) == 'cb730943e663116c'  # a fork's version may translate keys or records
 
     @functools.wraps(original_init)
     def init(self: Any, *args: Any, **kwargs: Any) -> None:
-        original_init(self, *args, **kwargs)
+        with _sharing_environments():
+            original_init(self, *args, **kwargs)
         self.record_maps = {name: RecordMap(Path(env.path()) / 'data.mdb') for name, env in self._client.items()}
 
     @functools.wraps(original_get)

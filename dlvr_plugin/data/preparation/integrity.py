@@ -11,7 +11,6 @@ from pathlib import Path
 from typing import Literal, TypeVar
 
 import cv2
-import lmdb
 import numpy as np
 from lmdb.verify import VerifyError, verify
 from torch.utils.data import Dataset
@@ -19,7 +18,7 @@ from torch.utils.data import Dataset
 from dlvr_plugin.clips.clip_store import Clip, ClipStore, check_pair, describe_missing, read_records
 from dlvr_plugin.clips.dataset_origin import compare_ground_truth, read_description
 from dlvr_plugin.clips.folder_contents import list_below, reject_videos
-from dlvr_plugin.clips.lmdb_records import RawRecord
+from dlvr_plugin.clips.lmdb_records import RawRecord, open_environment
 from dlvr_plugin.clips.own_outputs import find_restored
 from dlvr_plugin.clips.store_writer import read_warnings
 from dlvr_plugin.clips.unrelated_frames import describe_unrelated
@@ -212,7 +211,7 @@ def _check_keys(report: StoreReport, store: ClipStore) -> None:
     if not store.is_lmdb:
         return
     known = {frame for clip in store.clips.values() for frame in clip.frames}
-    with lmdb.open(str(store.root), readonly=True, lock=False) as env, env.begin() as transaction:
+    with open_environment(store.root).begin() as transaction:
         keys = {key.decode(errors='replace') for key in transaction.cursor().iternext(values=False)}
     if unlisted := sorted(keys - known):
         what = f'found {len(unlisted)} LMDB record(s) not listed in meta_info.txt'
