@@ -60,6 +60,7 @@ _SPECS: dict[str, ArchSpec] = {
         num_frame='num_frame',
         multiple=lambda arguments: 16 if arguments['hr_in'] else 4,
         parts=EDVR_PARTS,
+        center='center_frame_idx',
         reconstruction=('fusion', 'reconstruction', *UPSAMPLER),
     ),
     'duf_arch.DUF': ArchSpec(takes='window', gives='frame', scale='scale', num_frame=7, reconstruction=('conv3d_*',)),

@@ -26,6 +26,7 @@ from dlvr_plugin.archs.spandrel_net import SpandrelNet
 from dlvr_plugin.core.choices import Original
 from dlvr_plugin.core.errors import CheckpointError
 from dlvr_plugin.weights.checkpoint import check_weights, key_to_restore_with, read_checkpoint, weights_in
+from dlvr_plugin.weights.foreign_names import with_basicsr_names
 from dlvr_plugin.weights.mmagic_format import from_mmagic
 from dlvr_plugin.weights.tensorflow_reader import read_tensorflow_checkpoint
 
@@ -159,7 +160,7 @@ def _reverse_colors(weight: Tensor, axis: int) -> Tensor:
 
 def _convert_edvr(path: Path) -> Converted:
     content = read_checkpoint(path)
-    content = from_mmagic(content) or content
+    content = with_basicsr_names(content) or content
     weights = weights_in(content, path, 'params_ema' if 'params_ema' in content else 'params')
     network = describe_edvr(weights)
     _check(weights, expected_state(network), path, network)
@@ -176,7 +177,7 @@ def _convert_mmagic(path: Path) -> Converted:
 
 def _read_for_mmagic(path: Path) -> Converted:
     content = read_checkpoint(path)
-    network, weights = _video_network_in(from_mmagic(content) or content, path)
+    network, weights = _video_network_in(with_basicsr_names(content) or content, path)
     if network.get('with_predeblur') or (network['type'] == 'IconVSR' and network['num_feat'] != 64):
         option = 'with_predeblur: true' if network['type'] == 'EDVR' else f'num_feat: {network["num_feat"]}'
         raise CheckpointError(f"MMagic's {network['type']} does not support {option}. Use {path} with BasicSR.")

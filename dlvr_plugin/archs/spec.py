@@ -75,6 +75,8 @@ class ArchSpec:
         prefers_torch: Whether OpenVINO is slower than PyTorch for this architecture and is only used on request.
         reconstruction: Names of the last layers, which turn features into the restored frame, or a function of the
             constructor arguments that returns them. ``train.freeze_g: all_but_reconstruction`` trains only these.
+        center: Name of the constructor argument with the index of the restored frame in a window. Without it, or if its
+            value is None, the middle frame is restored.
 
     Raises:
         InvalidValueError: If the attributes are inconsistent.
@@ -95,6 +97,7 @@ class ArchSpec:
     channels_last: bool = False
     prefers_torch: bool = False
     reconstruction: Layers = ()
+    center: str | None = None
 
     def __post_init__(self) -> None:
         if self.takes != 'clip' and self.gives == 'clip':
@@ -139,7 +142,14 @@ class ArchSpec:
             channels_last=self.channels_last,
             prefers_torch=self.prefers_torch,
             reconstruction=_resolve_layers(self.reconstruction, arguments),
+            off_center=self._off_center(arguments),
         )
+
+    def _off_center(self, arguments: Mapping[str, Any]) -> tuple[str, int] | None:
+        index, length = _resolve(self.center, arguments), _resolve(self.num_frame, arguments)
+        if self.center is None or index is None or not length or index in (length // 2, length // 2 - length):
+            return None
+        return self.center, index
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -147,7 +157,8 @@ class NetworkSpec:
     """Input/output specification of a configured network: an ``ArchSpec`` resolved for specific arguments.
 
     It has the attributes of ``ArchSpec``, and the architecture's name in ``arch``. ``scale`` and ``num_frame`` are None
-    if the arguments do not determine them.
+    if the arguments do not determine them. If the network does not restore the middle of its window, ``off_center`` has
+    the name and the value of the argument that selects the frame.
     """
 
     arch: str
@@ -166,10 +177,20 @@ class NetworkSpec:
     channels_last: bool
     prefers_torch: bool = False
     reconstruction: tuple[str, ...] = ()
+    off_center: tuple[str, int] | None = None
 
     def padded(self, side: int) -> int:
         """Round a height or width up to the nearest size that the network supports."""
         return -(-max(side, self.smallest) // self.multiple) * self.multiple
+
+    def describe_off_center(self) -> str | None:
+        """Return the problem for data that centers each window on its target, or None if there is no problem."""
+        if self.off_center is None or self.num_frame is None:
+            return None
+        return (
+            f'network_g.{self.off_center[0]} is {self.off_center[1]}, but the middle of a window of {self.num_frame} '
+            f'frames has the index {self.num_frame // 2}, so {self.arch} would restore the wrong frame. Set it to ~.'
+        )
 
     def check_frames(self, shape: Sequence[int], option: str = 'num_frame') -> None:
         """Check that the network supports the number of input frames in a sample.

@@ -6,6 +6,7 @@ Shapes: (h, w) is the size of the low-quality frames, and (H, W) is the size of 
 import copy
 import itertools
 import math
+import re
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
@@ -45,6 +46,10 @@ from dlvr_plugin.ops.steady import steady_step
 
 Way = Literal['frames', 'windows', 'steps', 'chunks']  # the inference strategy
 Runtime = Literal['torch', 'openvino', 'winograd', 'auto']  # auto: a faster backend if one suits the network
+_ONE_CHANNEL = (
+    'expects single-channel input, which is only supported for architectures that spandrel recognizes. Use an RGB '
+    'model, or evaluate this model with dlvr test.'
+)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -306,7 +311,14 @@ def _in_fast_format(net: nn.Module) -> Callable[[Tensor], Tensor]:
 def _run(function: Callable[..., Any], device_type: str, dtype: torch.dtype | None, *inputs: Any) -> Any:
     """Run a network without gradients, and convert mixed-precision outputs to float32."""
     with torch.no_grad(), torch.autocast(device_type, dtype=dtype or torch.bfloat16, enabled=dtype is not None):
-        output = function(*inputs)
+        try:
+            output = function(*inputs)
+        except RuntimeError as error:
+            # A custom network may not declare its channels.
+            counts = re.search(r'to have (\d+) channels, but got (\d+)', str(error))
+            if counts and 3 * int(counts[1]) == int(counts[2]):
+                raise InvalidValueError(f'The network {_ONE_CHANNEL}') from error
+            raise
     return for_each_tensor(output, lambda value: value.float() if value.dtype in (torch.bfloat16, dtype) else value)
 
 
@@ -317,12 +329,10 @@ def _known_spec(generator: LoadedGenerator) -> NetworkSpec:
         raise InvalidValueError(
             f'{name} has no ArchSpec, so its input format is unknown. Add one as described in docs/own_code.md.'
         )
-    channels = (generator.description.get('network') or {}).get('num_in_ch', 3)
-    if channels == 1:
-        raise InvalidValueError(
-            f'{name} expects single-channel input, which is only supported for architectures that spandrel '
-            'recognizes. Use an RGB model, or evaluate this model with dlvr test.'
-        )
+    if problem := spec.describe_off_center():
+        raise InvalidValueError(problem)
+    if (generator.description.get('network') or {}).get('num_in_ch', 3) == 1:
+        raise InvalidValueError(f'{name} {_ONE_CHANNEL}')
     if spec.takes == 'clip' and spec.gives != 'clip':
         raise InvalidValueError(f'{name} returns only one frame per input clip, so it cannot restore a video.')
     if spec.takes == 'window' and not spec.num_frame:

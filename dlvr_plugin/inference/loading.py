@@ -12,7 +12,7 @@ from torch import Tensor, nn
 
 from dlvr_plugin.archs import LossNetwork, NetworkSpec, SpandrelNet, spec_of
 from dlvr_plugin.archs.basicvsrpp import match_alignment
-from dlvr_plugin.archs.detection import build_arch, section_of
+from dlvr_plugin.archs.detection import build_arch, describe_edvr, section_of
 from dlvr_plugin.archs.spec import find_arch
 from dlvr_plugin.core.basicsr_api import get_logger
 from dlvr_plugin.core.errors import CheckpointError
@@ -29,7 +29,7 @@ from dlvr_plugin.weights.checkpoint import (
     read_checkpoint,
     weights_in,
 )
-from dlvr_plugin.weights.mmagic_format import from_mmagic
+from dlvr_plugin.weights.foreign_names import with_basicsr_names
 from dlvr_plugin.weights.model_zoo import listed_network
 from dlvr_plugin.weights.onnx_files import is_onnx, reject_onnx
 
@@ -177,12 +177,14 @@ def _generator_in(
     content: Any, path: Path, network: Mapping[str, Any] | None, param_key: str | None
 ) -> LoadedGenerator:
     description = dict(description_in(content, path) or {})
-    translated = from_mmagic(content)
+    translated = with_basicsr_names(content)
     weights = _choose_weights(translated or content, path, param_key)
     if network is not None:
         description['network'] = dict(network)
     if 'network' not in description:
         section = section_of(weights) or listed_network(path)
+        if section is None and translated and 'conv_first_3.weight' in weights:
+            section = describe_edvr(weights)  # a variant of the first release, which check_weights names
         if section is None:
             return _find_by_weights(weights, path, description)
         description['network'] = section
@@ -193,7 +195,7 @@ def _generator_in(
         with suppress(CheckpointError):
             return _find_by_weights(weights, path, description)
     net = _build(section, path)
-    if translated and not from_mmagic(content, net.state_dict()):  # a custom class with MMagic's names
+    if translated and not with_basicsr_names(content, net.state_dict()):  # a custom class with the checkpoint's names
         weights = _choose_weights(content, path, param_key)
     match_alignment(net, weights)
     check_weights(weights, net.state_dict(), where=str(path), network=section['type'])

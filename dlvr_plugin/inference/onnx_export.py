@@ -137,6 +137,8 @@ def _check(loaded: LoadedGenerator) -> NetworkSpec:
             'with dlvr restore, or export it to a .pth file. For ONNX, use a single-image network such as footage, a '
             'sliding-window network such as EDVR, or a recurrent network with a step method.'
         )
+    if problem := spec.describe_off_center():  # programs that run the graph center each window
+        raise CheckpointError(f'Cannot export {name} to ONNX: {problem}')
     channels = section.get('num_in_ch', _CHANNELS)
     if channels != _CHANNELS:
         raise CheckpointError(

@@ -13,7 +13,8 @@ from dlvr_plugin.weights.checkpoint import (
     read_checkpoint,
     weights_in,
 )
-from dlvr_plugin.weights.mmagic_format import from_mmagic, is_whole_model
+from dlvr_plugin.weights.foreign_names import with_basicsr_names
+from dlvr_plugin.weights.mmagic_format import is_whole_model
 from dlvr_plugin.weights.onnx_files import reject_onnx
 
 
@@ -29,8 +30,9 @@ def blend(first_path: Path, second_path: Path, share: float) -> bytes:
     reject_onnx(second_path)
     contents = [(path, read_checkpoint(path)) for path in (first_path, second_path)]
     # A model from MMagic can also contain a discriminator, and its fine-tuned version has BasicSR's names.
-    if sum(from_mmagic(each) is None for _, each in contents) == 1 or any(is_whole_model(x) for _, x in contents):
-        contents = [(path, from_mmagic(each) or each) for path, each in contents]
+    names_differ = sum(with_basicsr_names(each) is None for _, each in contents) == 1
+    if names_differ or any(is_whole_model(each) for _, each in contents):
+        contents = [(path, with_basicsr_names(each) or each) for path, each in contents]
     first, second = (weights_in(each, path, key_to_restore_with(each, path)) for path, each in contents)
     check_weights(second, first, where=str(second_path), network=f'the network in {first_path}')
     blended = dict(second)

@@ -29,10 +29,11 @@ from dlvr_plugin.core.filesystem.stamps import has_stamp
 from dlvr_plugin.core.names import shorten
 from dlvr_plugin.core.typed_values import as_yaml, plain
 from dlvr_plugin.core.version import __version__
+from dlvr_plugin.weights.foreign_names import with_basicsr_names
 from dlvr_plugin.weights.legacy_format import MAX_STORAGES, convert_to_zip, is_legacy
-from dlvr_plugin.weights.mmagic_format import from_mmagic
 from dlvr_plugin.weights.model_zoo import (
     BASE,
+    EDVR_FOLDER,
     NAMED_MODELS,
     advise_on_missing,
     advise_on_names,
@@ -184,6 +185,9 @@ def _read_safetensors(path: Path) -> dict[str, Any]:
             content[DESCRIPTION] = json.loads(metadata[DESCRIPTION])
     except ValueError as error:
         raise SafetensorError(f'the description in the metadata is not valid JSON: {error}') from error
+    if path.parent == EDVR_FOLDER:
+        # The files stay byte-identical, because their hashes identify interrupted jobs and the runs of sweeps.
+        content[DESCRIPTION]['network'] = with_free_center(content[DESCRIPTION]['network'])
     if BASE in metadata:
         content['params'] = _completed(content['params'], metadata[BASE], path)
     return content
@@ -325,7 +329,8 @@ def check_weights(
         where: File name to show in the error message.
         network: Network name to show in the error message.
         is_strict: If True, all tensors must match. Otherwise, at least one must match.
-        option: Name of the option that controls strict loading, if any. The error message suggests disabling it.
+        option: Name of the option that controls strict loading, if any. The error message suggests disabling it
+            if most tensors match.
 
     Raises:
         CheckpointError: The weights belong to a different network. The message names the first mismatched tensor.
@@ -339,12 +344,16 @@ def check_weights(
     if (wrong or extra) if is_strict else len(wrong) == len(wanted_shapes):
         first = (wrong or extra)[0]
         fitting = len(wanted_shapes) - len(wrong)
-        remedy = f' To load the {fitting} matching tensors and train the rest from scratch, set {option}: false.'
+        remedy = ' Match the network options to the checkpoint, or choose another file.'
+        if option and fitting > len(wrong):
+            remedy = f' To load the {fitting} matching tensors and train the rest from scratch, set {option}: false.'
+        if 'conv_first_3.weight' in extra and 'pcd_align.cas_dcnpack.weight' in found:
+            remedy = ' This EDVR has HR_in without predeblur, a variant of the first release that BasicSR cannot run.'
         raise CheckpointError(
             f'{where} does not match {network}: {len(wrong)} of {len(wanted_shapes)} tensors are missing or have a '
             f'different shape, and {len(extra)} are unexpected. For example, {first} is '
             f'{found_shapes.get(first, "missing")} in the file and {wanted_shapes.get(first, "missing")} in the '
-            'network.' + (remedy if option and fitting else '')
+            f'network.{remedy}'
         )
 
 
@@ -355,7 +364,7 @@ def load_weights(net: nn.Module, path: str | Path, *, param_key: str | None = 'p
         CheckpointError: The weights cannot be read (see ``read_weights``) or do not match the network.
     """
     content = read_checkpoint(path)
-    weights = weights_in(from_mmagic(content, net.state_dict()) or content, path, param_key)
+    weights = weights_in(with_basicsr_names(content, net.state_dict()) or content, path, param_key)
     check_weights(weights, net.state_dict(), where=name_checkpoint(content, path), network=type(net).__name__)
     net.load_state_dict(weights)
 
@@ -384,6 +393,19 @@ def describe_network(opt: Mapping[str, Any], label: str) -> dict[str, Any] | Non
         'scale': opt.get('scale', 1),
         'network': plain(network),
     }
+
+
+def with_free_center(network: Mapping[str, Any]) -> dict[str, Any]:
+    """Return network options in which an EDVR that restores its middle frame also does so with another ``num_frame``.
+
+    >>> with_free_center({'type': 'EDVR', 'center_frame_idx': 2})
+    {'type': 'EDVR', 'num_frame': 5, 'center_frame_idx': None}
+    """
+    num_frame = network.get('num_frame', 5)
+    if network.get('type') != 'EDVR' or network.get('center_frame_idx') != num_frame // 2:
+        return dict(network)
+    others = {key: value for key, value in network.items() if key != 'center_frame_idx'}
+    return {**others, 'num_frame': num_frame, 'center_frame_idx': None}
 
 
 def description_in(content: Mapping[str, Any], path: str | Path) -> dict[str, Any] | None:

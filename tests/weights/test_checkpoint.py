@@ -92,7 +92,7 @@ def test_network_round_trip_and_mismatch_errors(model, tmp_path):
     model.net_g_ema = nn.Linear(4, 3)
     with pytest.raises(ValueError, match=r'Linear: 1 of 2 .* weight is \(3, 2\)') as e:
         model.load_network(model.net_g_ema, path)
-    assert 'path.strict_load_g: false' in str(e.value)
+    assert 'strict_load_g' not in str(e.value)
 
 
 @pytest.mark.parametrize(

@@ -24,7 +24,9 @@ from dlvr_plugin.weights.checkpoint import (
     weights_in,
     write_checkpoint,
 )
-from dlvr_plugin.weights.mmagic_format import PARAM_KEYS, from_mmagic
+from dlvr_plugin.weights.foreign_names import with_basicsr_names
+from dlvr_plugin.weights.loaded_tensors import record_load
+from dlvr_plugin.weights.mmagic_format import PARAM_KEYS
 from dlvr_plugin.weights.model_zoo import advise_on_missing, is_model_name
 from dlvr_plugin.weights.training_state import best_metrics_of
 
@@ -105,7 +107,7 @@ def load_network(
         fix = _advise_on_weights(Path(load_path))
         raise CheckpointError(f'{load_path} does not exist. {fix}, or change path.{key}.{advise_on_missing(load_path)}')
     net, content, paths = self.get_bare_model(net), read_checkpoint(load_path), self.opt['path']
-    if translated := from_mmagic(content, net.state_dict()):
+    if translated := with_basicsr_names(content, net.state_dict()):
         content, param_key = translated, _translate_key(translated, load_path, param_key)
     is_open, has_both = 'param_key_g' not in paths, {'params', 'params_ema'} <= content.keys()
     if is_open and not self.is_train:
@@ -127,16 +129,18 @@ def load_network(
     if strict or paths.get('resume_state') or not self.is_train:
         match_alignment(net, weights)
     if strict:
-        option = f'path.strict_load_{letter}'
+        option = f'path.strict_load_{letter}' if self.is_train and not paths.get('resume_state') else None
         where = name_checkpoint(content, load_path)
         check_weights(weights, net.state_dict(), where=where, network=type(net).__name__, option=option)
     else:
         self._print_different_keys_loading(net, weights, strict)
     net.load_state_dict(weights, strict=strict)
+    if f'net_{letter}' in vars(self) and self.get_bare_model(vars(self)[f'net_{letter}']) is net:
+        record_load(self, letter, net, weights, load_path)
 
 
 def _translate_key(content: dict[str, Any], path: str | Path, key: str | None) -> str | None:
-    """Return the key in a translated checkpoint from MMagic."""
+    """Return the key in a translated checkpoint."""
     if (key := PARAM_KEYS.get(key or '', key)) in content:
         return key
     default = key_to_restore_with(content, path)

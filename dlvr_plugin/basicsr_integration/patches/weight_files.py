@@ -14,7 +14,7 @@ from torch import nn
 from dlvr_plugin.basicsr_integration.patch import Function, patches
 from dlvr_plugin.core.basicsr_api import from_basicsr
 from dlvr_plugin.weights.checkpoint import check_weights, read_checkpoint, weights_in
-from dlvr_plugin.weights.mmagic_format import from_mmagic
+from dlvr_plugin.weights.foreign_names import with_basicsr_names
 from dlvr_plugin.weights.pretrained import NamedWeights, load_weights, read_file, read_published
 
 EDVRFeatureExtractor = from_basicsr('archs.basicvsr_arch', 'EDVRFeatureExtractor')
@@ -40,7 +40,7 @@ def _load_by_reader(original: Function, self: nn.Module, *args: Any, **kwargs: A
     original(*bound.args, **bound.kwargs)
     if path:
         content = read_checkpoint(path)
-        weights = weights_in(from_mmagic(content) or content, path)
+        weights = weights_in(with_basicsr_names(content) or content, path)
         weights = {name: value for name, value in weights.items() if name not in _SET_AFTER_LOADING}
         wanted = {name: value for name, value in self.state_dict().items() if name not in _SET_AFTER_LOADING}
         check_weights(weights, wanted, where=str(path), network=type(self).__name__)

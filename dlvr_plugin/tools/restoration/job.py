@@ -16,6 +16,7 @@ from dlvr_plugin.inference.loading import LoadedModel, load_model
 from dlvr_plugin.tools.restoration.output import Targets, VideoOptions, size_multiples
 from dlvr_plugin.tools.restoration.scan import Position
 from dlvr_plugin.tools.restoration.sources import FrameSource, VideoSource
+from dlvr_plugin.weights.model_zoo import EDVR_FOLDER
 
 # These are recorded only if they are set, so that jobs of older versions still match.
 _LATER_OPTIONS = ('target_size', 'fp16', 'steady', 'window', 'fade')
@@ -66,6 +67,8 @@ def parameters_of(job: VideoRestoration, model: LoadedModel) -> dict[str, Any]:
     """Return the parameters that determine a job's output, as a JSON-compatible dict."""
     section = model.generator.description.get('network')
     section = section and {name: value for name, value in section.items() if name != 'path'}
+    if section and model.network is None and model.file.parent == EDVR_FOLDER:  # as these files record it
+        section = {name: value for name, value in section.items() if name != 'num_frame'} | {'center_frame_idx': 2}
     network = json.dumps(section, sort_keys=True, default=str)  # independent of the checkpoint's location
     given = {name: value for name, value in asdict(job.options).items() if name != 'engine'}
     engine = {

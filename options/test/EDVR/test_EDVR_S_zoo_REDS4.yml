@@ -26,7 +26,8 @@ network_g:
   deformable_groups: 4
   num_extract_block: 2
   num_reconstruct_block: 16
-  center_frame_idx: 2
+  num_frame: 5
+  center_frame_idx: ~
 
 path:
   pretrain_network_g: edvr-s-pixel  # or edvr-s-learned, edvr-s-paper

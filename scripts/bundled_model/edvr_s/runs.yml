@@ -4,7 +4,7 @@
 sr_pilot: &sr_pilot
   task: sr
   network: &edvr
-    {type: EDVR, num_feat: 32, deformable_groups: 4, num_extract_block: 2, num_reconstruct_block: 16, center_frame_idx: 2}
+    {type: EDVR, num_feat: 32, deformable_groups: 4, num_extract_block: 2, num_reconstruct_block: 16, num_frame: 5}
   slim: true
   cpu_minutes: 8
   optimizer: SOAP

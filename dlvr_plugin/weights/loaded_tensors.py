@@ -1,0 +1,67 @@
+"""Records how many tensors a checkpoint supplied without strict loading, which leaves the others at random values."""
+
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import torch
+from torch import Tensor, nn
+
+from dlvr_plugin.core.errors import CheckpointError
+
+_RECORDS = 'dlvr_partial_loads'  # the attribute of the model
+
+
+class PartialLoad(NamedTuple):
+    """A load that has left some parameters unchanged. Buffers do not count, because many are constants."""
+
+    path: str | Path
+    supplied: int
+    total: int
+    first_missing: str
+    checksum: float
+
+
+def record_load(model: Any, letter: str, net: nn.Module, weights: Mapping[str, Tensor], path: str | Path) -> None:
+    """Remember which parameters of ``net_LETTER`` the last loaded ``weights`` did not contain."""
+    parameters = dict(net.named_parameters())
+    missing = [name for name, each in parameters.items() if name not in weights or weights[name].shape != each.shape]
+    records = vars(model).setdefault(_RECORDS, {})
+    is_completing = records.pop(letter, None) is not None  # a custom model may load several files
+    if missing and not is_completing:
+        records[letter] = PartialLoad(path, len(parameters) - len(missing), len(parameters), missing[0], _checksum(net))
+
+
+def partial_loads(model: Any) -> dict[str, PartialLoad]:
+    """Return the loads by network letter, except for networks that the model has changed afterwards."""
+    return {
+        letter: load
+        for letter, load in vars(model).get(_RECORDS, {}).items()
+        if _checksum(model.get_bare_model(vars(model)[f'net_{letter}'])) == load.checksum
+    }
+
+
+def describe_partial_loads(model: Any) -> Iterator[str]:
+    """Yield a warning for each network with missing tensors in a test, or with mostly missing tensors in training.
+
+    Raises:
+        CheckpointError: If the checkpoint of the generator has supplied no tensor.
+    """
+    for letter, load in partial_loads(model).items():
+        found = (
+            f'path.pretrain_network_{letter}: {load.path} supplies {load.supplied} of the {load.total} tensors of '
+            f'network_{letter}. For example, {load.first_missing} is missing or has another shape.'
+        )
+        fix = f'match network_{letter} to the checkpoint, and set path.strict_load_{letter}: true.'
+        if letter == 'g' and not load.supplied:
+            scratch = ' To train from scratch, set path.pretrain_network_g: ~.' * bool(model.opt['is_train'])
+            raise CheckpointError(f'{found} To use it, {fix}{scratch}')
+        if not model.opt['is_train']:
+            yield f'{found} The other tensors are random, so the scores are wrong. To test it, {fix}'
+        elif 2 * load.supplied <= load.total:
+            yield f'{found} The other tensors are trained from scratch. If that is not intended, {fix}'
+
+
+@torch.no_grad()
+def _checksum(net: nn.Module) -> float:
+    return sum(float(each.float().nan_to_num().abs().sum()) for each in net.parameters())
