@@ -8,13 +8,10 @@ manual_seed: 0
 
 datasets:
   test:
-    name: REDS4  # BasicSR accepts only this name and two others; the clips are from DVD
-    type: VideoTestDataset
+    name: DVD
+    type: ClipTestDataset
     dataroot_gt: datasets/DVD/test/GT
     dataroot_lq: datasets/DVD/test/input
-    io_backend:
-      type: disk
-    cache_data: false
     num_frame: 5
     padding: replicate
 
