@@ -84,13 +84,4 @@ val:
 logger:
   print_freq: 100
   save_checkpoint_freq: 250
-  use_tb_val:
-  val_freq: 1000
-  save_img: false
-  metrics:
-    psnr:
-      type: calculate_psnr
-      crop_border: 8
-      test_y_channel: false
-
-logger: false
+  use_tb_logger: false

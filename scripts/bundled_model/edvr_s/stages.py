@@ -1,6 +1,6 @@
 """Moves an unfinished run to another machine, as one file that is a sixth of the size of a checkpoint.
 
-A stage has the networks in float16 and the iteration, so the run continues with the same samples. Adam's moments restart.
+A stage has the networks in float16, and the iteration that determines the next samples. Adam's moments restart.
 """
 
 from pathlib import Path
@@ -38,7 +38,7 @@ def store_stage(experiment: Path, stage: Path) -> None:
 
 
 def unpack_stage(stage: Path, experiment: Path) -> None:
-    """Write a stage as a checkpoint from which ``--auto_resume`` continues, unless the experiment is at least as far."""
+    """Write a stage as a checkpoint for ``--auto_resume``, unless the experiment is at least as far."""
     content = read_checkpoint(stage)
     if (iteration := content['state']['iter']) <= last_iteration(experiment):
         return
